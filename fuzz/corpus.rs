@@ -7,11 +7,19 @@ use flate2::read::GzDecoder;
 
 /// Returns the inputs of a fuzz target.
 pub(crate) fn inputs(target: &str) -> Vec<Vec<u8>> {
-    let path = format!("{}/../../fuzz/corpus/{target}.tar.gz", env!("CARGO_MANIFEST_DIR"));
-    let mut archive = tar::Archive::new(GzDecoder::new(File::open(path).expect("the corpus is there")));
+    let path = format!(
+        "{}/../../fuzz/corpus/{target}.tar.gz",
+        env!("CARGO_MANIFEST_DIR")
+    );
+    let mut archive = tar::Archive::new(GzDecoder::new(
+        File::open(path).expect("the corpus is there"),
+    ));
     let read = |entry: std::io::Result<tar::Entry<_>>| {
         let mut input = Vec::new();
-        entry.expect("readable").read_to_end(&mut input).expect("readable");
+        entry
+            .expect("readable")
+            .read_to_end(&mut input)
+            .expect("readable");
         input
     };
     archive.entries().expect("readable").map(read).collect()

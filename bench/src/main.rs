@@ -58,9 +58,12 @@ fn parse(mut words: impl Iterator<Item = String>) -> Result<Options, String> {
             "--rounds" => {
                 let text = value()?;
                 let rounds = text.parse().ok().filter(|rounds| *rounds > 0);
-                options.rounds = Some(rounds.ok_or(format!("`{text}` is no number of rounds above 0"))?);
+                options.rounds =
+                    Some(rounds.ok_or(format!("`{text}` is no number of rounds above 0"))?);
             }
-            unknown if unknown.starts_with('-') => return Err(format!("unknown option `{unknown}`")),
+            unknown if unknown.starts_with('-') => {
+                return Err(format!("unknown option `{unknown}`"));
+            }
             filter => options.filters.push(filter.to_lowercase()),
         }
     }
@@ -71,7 +74,8 @@ fn parse(mut words: impl Iterator<Item = String>) -> Result<Options, String> {
 fn run(options: &Options) -> Result<bool, String> {
     let wanted = |row: &Row| {
         let name = row.name().to_lowercase();
-        let named = options.filters.is_empty() || options.filters.iter().any(|filter| name.contains(filter));
+        let named = options.filters.is_empty()
+            || options.filters.iter().any(|filter| name.contains(filter));
         named && !(options.quick && row.is_long)
     };
     let rows: Vec<Row> = cases::all()?.into_iter().filter(wanted).collect();
@@ -100,13 +104,20 @@ fn run(options: &Options) -> Result<bool, String> {
     }
     let failed = table::failed(&measured);
     if !failed.is_empty() {
-        println!("peers that failed, and are left out there:\n  {}\n", failed.join("\n  "));
+        println!(
+            "peers that failed, and are left out there:\n  {}\n",
+            failed.join("\n  ")
+        );
     }
     let missed = table::missed(&measured);
     if missed.is_empty() {
         println!("all targets met");
     } else {
-        println!("missed {} of the targets:\n  {}", missed.len(), missed.join("\n  "));
+        println!(
+            "missed {} of the targets:\n  {}",
+            missed.len(),
+            missed.join("\n  ")
+        );
     }
     Ok(missed.is_empty())
 }
@@ -127,7 +138,9 @@ fn measure_all(rows: Vec<Row>, plan: &Plan) -> Result<Vec<quipu_bench::run::Meas
 /// Returns the processor's name, the number of cores, and the operating system.
 fn machine() -> String {
     let info = std::fs::read_to_string("/proc/cpuinfo").unwrap_or_default();
-    let model = info.lines().find_map(|line| line.strip_prefix("model name")?.split_once(": "));
+    let model = info
+        .lines()
+        .find_map(|line| line.strip_prefix("model name")?.split_once(": "));
     let model = model.map_or("unknown processor", |(_, name)| name);
     let cores = std::thread::available_parallelism().map_or(1, usize::from);
     format!("{model}, {cores} cores, {}", std::env::consts::OS)

@@ -34,7 +34,10 @@ pub struct Batch {
 
 impl Batch {
     /// One input, one call.
-    pub const ONE: Self = Self { inputs: 1, calls: 1 };
+    pub const ONE: Self = Self {
+        inputs: 1,
+        calls: 1,
+    };
 
     /// Several inputs, one call each.
     pub const fn of_inputs(inputs: usize) -> Self {
@@ -56,13 +59,22 @@ impl Meter {
                 processor_nanoseconds() - begin
             })
             .collect();
-        Self { enough: milliseconds * 1e6, look: median(&mut looks) }
+        Self {
+            enough: milliseconds * 1e6,
+            look: median(&mut looks),
+        }
     }
 
     /// Returns the processor time of one call of `run`, in nanoseconds. Making inputs with `make` and dropping them is
     /// not measured.
-    pub fn time<I, O>(&self, batch: Batch, make: impl FnMut() -> I, run: impl FnMut(&mut I) -> O) -> f64 {
-        self.time_checked(batch, make, run, |_| Ok(())).unwrap_or(f64::NAN)
+    pub fn time<I, O>(
+        &self,
+        batch: Batch,
+        make: impl FnMut() -> I,
+        run: impl FnMut(&mut I) -> O,
+    ) -> f64 {
+        self.time_checked(batch, make, run, |_| Ok(()))
+            .unwrap_or(f64::NAN)
     }
 
     /// Does the same, and calls `check` on each input afterwards, which is not measured.
@@ -134,10 +146,18 @@ mod tests {
 
     #[test]
     fn a_call_is_measured_per_call_and_inputs_are_not_measured() {
-        let work = |rounds: u64| (0..rounds).fold(0_u64, |sum, n| black_box(sum ^ n.wrapping_mul(31)));
+        let work =
+            |rounds: u64| (0..rounds).fold(0_u64, |sum, n| black_box(sum ^ n.wrapping_mul(31)));
         let meter = Meter::new(5.0);
         let one = meter.time(Batch::of_inputs(10), || work(100_000), |_| work(1_000));
-        let ten = meter.time(Batch::of_calls(10), || (), |()| (0..10).map(|_| work(1_000)).sum::<u64>());
-        assert!((0.3..3.0).contains(&(one / ten)), "{one} ns and {ten} ns for the same call");
+        let ten = meter.time(
+            Batch::of_calls(10),
+            || (),
+            |()| (0..10).map(|_| work(1_000)).sum::<u64>(),
+        );
+        assert!(
+            (0.3..3.0).contains(&(one / ten)),
+            "{one} ns and {ten} ns for the same call"
+        );
     }
 }

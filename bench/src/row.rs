@@ -80,7 +80,14 @@ impl Row {
     /// Creates a row without entries.
     pub fn new(group: &'static str, work: impl Into<String>, unit: Unit) -> Self {
         let work = work.into();
-        Self { group, work, unit, entries: Vec::new(), targets: Vec::new(), is_long: false }
+        Self {
+            group,
+            work,
+            unit,
+            entries: Vec::new(),
+            targets: Vec::new(),
+            is_long: false,
+        }
     }
 
     /// Adds our library.
@@ -113,7 +120,11 @@ impl Row {
         role: Role,
         prepare: impl FnOnce() -> Result<Sampler, String> + 'static,
     ) -> Self {
-        self.entries.push(Entry { library, role, prepare: Box::new(prepare) });
+        self.entries.push(Entry {
+            library,
+            role,
+            prepare: Box::new(prepare),
+        });
         self
     }
 
@@ -136,7 +147,9 @@ impl Row {
 }
 
 /// Creates a sampler from a closure.
-pub fn sampler(sample: impl FnMut(&Meter) -> Result<f64, String> + 'static) -> Result<Sampler, String> {
+pub fn sampler(
+    sample: impl FnMut(&Meter) -> Result<f64, String> + 'static,
+) -> Result<Sampler, String> {
     Ok(Box::new(sample))
 }
 
@@ -147,5 +160,9 @@ pub fn constant(value: usize) -> Result<Sampler, String> {
 
 /// Returns an error unless the condition holds. If the result of a task is wrong, its time means nothing.
 pub fn ensure(holds: bool, what: &str) -> Result<(), String> {
-    if holds { Ok(()) } else { Err(format!("wrong result: {what}")) }
+    if holds {
+        Ok(())
+    } else {
+        Err(format!("wrong result: {what}"))
+    }
 }

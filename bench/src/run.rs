@@ -51,7 +51,14 @@ pub struct Figure {
 /// Measures one row. If a peer fails or gives a wrong result, it is left out and listed. If ours does, an error is
 /// returned.
 pub fn measure(row: Row, plan: &Plan, meter: &Meter) -> Result<Measured, String> {
-    let Row { group, work, unit, entries, targets, .. } = row;
+    let Row {
+        group,
+        work,
+        unit,
+        entries,
+        targets,
+        ..
+    } = row;
     let (mut running, mut failed) = (Vec::new(), Vec::new());
     for (place, entry) in entries.into_iter().enumerate() {
         let library = entry.library;
@@ -75,7 +82,14 @@ pub fn measure(row: Row, plan: &Plan, meter: &Meter) -> Result<Measured, String>
     }
     running.sort_by_key(|entry| entry.place);
     let figures = running.into_iter().map(Running::figure).collect();
-    Ok(Measured { group, work, unit, figures, targets, failed })
+    Ok(Measured {
+        group,
+        work,
+        unit,
+        figures,
+        targets,
+        failed,
+    })
 }
 
 fn note_failure(
@@ -126,7 +140,14 @@ impl Running {
         let median = median(&mut self.samples);
         let (lowest, highest) = (self.samples[0], self.samples[self.samples.len() - 1]);
         let samples = self.samples.len();
-        Figure { library: self.library, role: self.role, median, lowest, highest, samples }
+        Figure {
+            library: self.library,
+            role: self.role,
+            median,
+            lowest,
+            highest,
+            samples,
+        }
     }
 }
 
@@ -143,7 +164,10 @@ impl Measured {
 
     /// Returns the smallest figure among the peers. Floors are not peers. A lower bound counts with its value.
     pub fn best_peer(&self) -> Option<&Figure> {
-        let peers = self.figures.iter().filter(|figure| figure.library != OURS && figure.role != Role::Floor);
+        let peers = self
+            .figures
+            .iter()
+            .filter(|figure| figure.library != OURS && figure.role != Role::Floor);
         peers.min_by(|one, other| one.median.total_cmp(&other.median))
     }
 
@@ -161,13 +185,17 @@ impl Measured {
 
     /// Returns true if a target is met. A target whose peer or floor is missing counts as missed.
     fn meets(&self, target: Target) -> bool {
-        let Some(ours) = self.ours().map(|figure| figure.median) else { return false };
+        let Some(ours) = self.ours().map(|figure| figure.median) else {
+            return false;
+        };
         let of = |library: &str| self.figure(library).map(|figure| figure.median);
         let best = || self.best_peer().map(|figure| figure.median);
         match target {
             Target::Fastest => best().is_some_and(|best| ours <= best * 1.02),
             Target::WithinBest(times) => best().is_some_and(|best| ours <= best * times),
-            Target::WithinFloor(times, floor) => of(floor).is_some_and(|floor| ours <= floor * times),
+            Target::WithinFloor(times, floor) => {
+                of(floor).is_some_and(|floor| ours <= floor * times)
+            }
             Target::AtMost(limit) => ours <= limit,
             Target::TimesLess(times, peer) => of(peer).is_some_and(|peer| ours * times <= peer),
         }
@@ -187,7 +215,11 @@ mod tests {
     }
 
     fn measured(row: Row) -> Measured {
-        let plan = Plan { rounds: 3, sample_milliseconds: 1.0, seconds_at_most: 1.0 };
+        let plan = Plan {
+            rounds: 3,
+            sample_milliseconds: 1.0,
+            seconds_at_most: 1.0,
+        };
         measure(row, &plan, &Meter::new(1.0)).unwrap()
     }
 
@@ -214,24 +246,36 @@ mod tests {
         let mut calls = 0;
         let slow = move |meter: &Meter| {
             calls += 1;
-            Ok(meter.time_of(1, || (0..3_000_000_u64).map(std::hint::black_box).sum::<u64>())
-                + f64::from(calls))
+            Ok(meter.time_of(1, || {
+                (0..3_000_000_u64).map(std::hint::black_box).sum::<u64>()
+            }) + f64::from(calls))
         };
         let row = Row::new("group", "work", Unit::Time).ours(move || sampler(slow));
-        let plan = Plan { rounds: 5, sample_milliseconds: 0.1, seconds_at_most: 0.0 };
+        let plan = Plan {
+            rounds: 5,
+            sample_milliseconds: 0.1,
+            seconds_at_most: 0.0,
+        };
         let measured = measure(row, &plan, &Meter::new(0.1)).unwrap();
         assert_eq!(measured.figures[0].samples, 1);
     }
 
     #[test]
     fn a_peer_with_a_wrong_result_is_left_out_and_named_and_ours_stops_everything() {
-        let plan = Plan { rounds: 2, sample_milliseconds: 1.0, seconds_at_most: 1.0 };
+        let plan = Plan {
+            rounds: 2,
+            sample_milliseconds: 1.0,
+            seconds_at_most: 1.0,
+        };
         let wrong = || Err("wrong result: 3".into());
         let row = row(10.0, 30.0, 6.0).peer("broken", wrong);
         let measured = measure(row, &plan, &Meter::new(1.0)).unwrap();
         assert_eq!(measured.failed, [("broken", "wrong result: 3".to_owned())]);
         assert_eq!(measured.ratio(), Some(3.0));
         let ours = Row::new("group", "work", Unit::Time).ours(wrong);
-        assert_eq!(measure(ours, &plan, &Meter::new(1.0)).unwrap_err(), "quipu: wrong result: 3");
+        assert_eq!(
+            measure(ours, &plan, &Meter::new(1.0)).unwrap_err(),
+            "quipu: wrong result: 3"
+        );
     }
 }

@@ -22,7 +22,11 @@ pub fn render(groups: &[(&'static str, &'static str)], rows: &[Measured]) -> Str
 fn wrapped(words: &str) -> String {
     let (mut text, mut length) = (String::new(), 0);
     for word in words.split_whitespace() {
-        let (between, after) = if length == 0 { ("", 0) } else { (" ", length + 1) };
+        let (between, after) = if length == 0 {
+            ("", 0)
+        } else {
+            (" ", length + 1)
+        };
         if after + word.chars().count() > 120 {
             let _ = write!(text, "\n{word}");
             length = word.chars().count();
@@ -48,7 +52,9 @@ pub fn failed(rows: &[Measured]) -> Vec<String> {
 /// Returns the tasks that miss a target, with their targets.
 pub fn missed(rows: &[Measured]) -> Vec<String> {
     let missed = rows.iter().filter(|row| row.is_met() == Some(false));
-    missed.map(|row| format!("{}: {} ({})", row.group, row.work, targets(row))).collect()
+    missed
+        .map(|row| format!("{}: {} ({})", row.group, row.work, targets(row)))
+        .collect()
 }
 
 fn table(rows: &[&Measured]) -> String {
@@ -75,7 +81,10 @@ fn cells(row: &Measured, libraries: &[&str]) -> Vec<String> {
     cells.extend(libraries.iter().map(|library| {
         let failed = row.failed.iter().any(|(name, _)| name == library);
         let none = if failed { "failed" } else { "-" };
-        row.figure(library).map_or_else(|| none.to_owned(), |figure| figure_in_words(figure, row.unit))
+        row.figure(library).map_or_else(
+            || none.to_owned(),
+            |figure| figure_in_words(figure, row.unit),
+        )
     }));
     cells.push(row.ratio().map_or_else(|| "-".to_owned(), ratio_in_words));
     cells.push(targets(row));
@@ -89,7 +98,13 @@ fn cells(row: &Measured, libraries: &[&str]) -> Vec<String> {
 
 fn aligned(lines: &[Vec<String>]) -> String {
     let columns = lines.first().map_or(0, Vec::len);
-    let width = |column: usize| lines.iter().map(|line| line[column].chars().count()).max().unwrap_or(0);
+    let width = |column: usize| {
+        lines
+            .iter()
+            .map(|line| line[column].chars().count())
+            .max()
+            .unwrap_or(0)
+    };
     let widths: Vec<usize> = (0..columns).map(width).collect();
     let mut text = String::new();
     for (index, line) in lines.iter().enumerate() {
@@ -106,12 +121,19 @@ fn aligned(lines: &[Vec<String>]) -> String {
 }
 
 fn figure_in_words(figure: &Figure, unit: Unit) -> String {
-    let bound = if figure.role == Role::AtLeast { "≥ " } else { "" };
+    let bound = if figure.role == Role::AtLeast {
+        "≥ "
+    } else {
+        ""
+    };
     let value = value_in_words(figure.median, unit);
     let spread = match (unit, figure.samples) {
         (Unit::Time, 1) => " (once)".to_owned(),
         (Unit::Time, _) if figure.median > 0.0 => {
-            format!(" ±{:.0}%", (figure.highest - figure.lowest) / 2.0 / figure.median * 100.0)
+            format!(
+                " ±{:.0}%",
+                (figure.highest - figure.lowest) / 2.0 / figure.median * 100.0
+            )
         }
         _ => String::new(),
     };
@@ -157,7 +179,9 @@ fn targets(row: &Measured) -> String {
         Target::WithinBest(times) => format!("≤ {times} x best peer"),
         Target::WithinFloor(times, floor) => format!("≤ {times} x {floor}"),
         Target::AtMost(limit) => format!("≤ {}", value_in_words(*limit, row.unit)),
-        Target::TimesLess(times, peer) if (*times - 1.0).abs() < f64::EPSILON => format!("below {peer}"),
+        Target::TimesLess(times, peer) if (*times - 1.0).abs() < f64::EPSILON => {
+            format!("below {peer}")
+        }
         Target::TimesLess(times, peer) => format!("{peer} / {times}"),
     });
     words.collect::<Vec<_>>().join(", ")
@@ -168,7 +192,14 @@ mod tests {
     use super::*;
 
     fn figure(library: &'static str, role: Role, median: f64, samples: usize) -> Figure {
-        Figure { library, role, median, lowest: median * 0.9, highest: median * 1.1, samples }
+        Figure {
+            library,
+            role,
+            median,
+            lowest: median * 0.9,
+            highest: median * 1.1,
+            samples,
+        }
     }
 
     #[test]

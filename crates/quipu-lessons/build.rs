@@ -12,7 +12,11 @@ const DIRECTORIES: [&str; 3] = ["tasks", "challenges", "runtimes"];
 const IGNORED: [&str; 3] = ["__pycache__", "node_modules", "target"];
 
 fn main() -> io::Result<()> {
-    let directory = |name| env::var_os(name).map(PathBuf::from).ok_or_else(|| io::Error::other(name));
+    let directory = |name| {
+        env::var_os(name)
+            .map(PathBuf::from)
+            .ok_or_else(|| io::Error::other(name))
+    };
     let root = directory("CARGO_MANIFEST_DIR")?;
     let mut paths = Vec::new();
     for name in DIRECTORIES {
@@ -25,7 +29,8 @@ fn main() -> io::Result<()> {
     for table in ["DEFINITIONS", "TEXTS", "SOURCES"] {
         let _ = writeln!(code, "static {table}: &[(&str, &str)] = &[");
         for path in paths.iter().filter(|path| table_of(path) == table) {
-            let content = format!(r#"include_str!(concat!(env!("CARGO_MANIFEST_DIR"), "/", {path:?}))"#);
+            let content =
+                format!(r#"include_str!(concat!(env!("CARGO_MANIFEST_DIR"), "/", {path:?}))"#);
             let _ = writeln!(code, "    ({path:?}, {content}),");
         }
         code.push_str("];\n");
@@ -41,7 +46,10 @@ fn collect(root: &Path, path: &str, paths: &mut Vec<String>) -> io::Result<()> {
     } else if full.is_dir() {
         for entry in fs::read_dir(full)? {
             let name = entry?.file_name().to_string_lossy().into_owned();
-            if !name.starts_with(['.', '#']) && !name.ends_with('~') && !IGNORED.contains(&name.as_str()) {
+            if !name.starts_with(['.', '#'])
+                && !name.ends_with('~')
+                && !IGNORED.contains(&name.as_str())
+            {
                 collect(root, &format!("{path}/{name}"), paths)?;
             }
         }

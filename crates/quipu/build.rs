@@ -38,11 +38,17 @@ fn checked_out() -> Option<String> {
 fn watch_head() {
     let branch = git(&["symbolic-ref", "--quiet", "HEAD"]);
     for name in ["HEAD", "reftable"].into_iter().chain(branch.as_deref()) {
-        let Some(path) = git(&["rev-parse", "--git-path", name]) else { continue };
+        let Some(path) = git(&["rev-parse", "--git-path", name]) else {
+            continue;
+        };
         // A missing file would make Cargo run this script on every build. A packed branch has no file until its next
         // commit, so its directory is watched instead.
         let candidates = name.matches('/').count().max(1);
-        if let Some(path) = Path::new(&path).ancestors().take(candidates).find(|path| path.exists()) {
+        if let Some(path) = Path::new(&path)
+            .ancestors()
+            .take(candidates)
+            .find(|path| path.exists())
+        {
             watch(path);
         }
     }

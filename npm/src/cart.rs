@@ -49,7 +49,8 @@ impl Cart {
     #[wasm_bindgen(js_name = setQuantity)]
     pub fn set_quantity(&mut self, product: String, quantity: f64) -> Change {
         let quantity = unsigned("quantity", quantity)?;
-        self.0.change(|cart, id| cart.set_quantity(id, product, quantity))
+        self.0
+            .change(|cart, id| cart.set_quantity(id, product, quantity))
     }
 
     /// Replaces the notes of a product in the cart, such as its size, and returns the delta.
@@ -70,8 +71,13 @@ impl Cart {
 
     /// Removes an order that was fulfilled or withdrawn, and returns the delta.
     pub fn close(&mut self, order: &str) -> Change {
-        let dot = self.0.orders().map(|(dot, _)| dot).find(|dot| dot.to_string() == order);
-        self.0.change(|cart, id| cart.close(id, dot.ok_or(CartError::NoSuchOrder)?))
+        let dot = self
+            .0
+            .orders()
+            .map(|(dot, _)| dot)
+            .find(|dot| dot.to_string() == order);
+        self.0
+            .change(|cart, id| cart.close(id, dot.ok_or(CartError::NoSuchOrder)?))
     }
 
     /// The quantity of a product in the cart.
@@ -82,27 +88,52 @@ impl Cart {
     /// The products in the cart, in order.
     #[wasm_bindgen(getter, unchecked_return_type = "CartLine[]")]
     pub fn value(&self) -> Array {
-        self.0.lines().map(|(product, quantity)| line(product, quantity, self.0.notes(product))).collect()
+        self.0
+            .lines()
+            .map(|(product, quantity)| line(product, quantity, self.0.notes(product)))
+            .collect()
     }
 
     /// The open orders.
     #[wasm_bindgen(getter, unchecked_return_type = "CartOrder[]")]
     pub fn orders(&self) -> Array {
-        self.0.orders().map(|(dot, order)| self.order(dot, order)).collect()
+        self.0
+            .orders()
+            .map(|(dot, order)| self.order(dot, order))
+            .collect()
     }
 
     fn order(&self, dot: Dot, order: &Order<String>) -> JsValue {
         let lines = order.lines().iter();
         let lines: Array = lines
-            .map(|each| line(&each.product, each.quantity, each.notes.iter().map(String::as_str).collect()))
+            .map(|each| {
+                line(
+                    &each.product,
+                    each.quantity,
+                    each.notes.iter().map(String::as_str).collect(),
+                )
+            })
             .collect();
-        let others = self.0.orders().filter(|(other, theirs)| *other != dot && order.overlaps(theirs));
-        let overlaps: Array = others.map(|(other, _)| JsValue::from(other.to_string())).collect();
-        object([("id", dot.to_string().into()), ("lines", lines.into()), ("overlaps", overlaps.into())])
+        let others = self
+            .0
+            .orders()
+            .filter(|(other, theirs)| *other != dot && order.overlaps(theirs));
+        let overlaps: Array = others
+            .map(|(other, _)| JsValue::from(other.to_string()))
+            .collect();
+        object([
+            ("id", dot.to_string().into()),
+            ("lines", lines.into()),
+            ("overlaps", overlaps.into()),
+        ])
     }
 }
 
 fn line(product: &str, quantity: u128, notes: Vec<&str>) -> JsValue {
     let notes: Array = notes.into_iter().map(JsValue::from).collect();
-    object([("product", product.into()), ("quantity", (quantity as f64).into()), ("notes", notes.into())])
+    object([
+        ("product", product.into()),
+        ("quantity", (quantity as f64).into()),
+        ("notes", notes.into()),
+    ])
 }

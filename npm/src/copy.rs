@@ -23,8 +23,15 @@ pub(crate) type Plan<'a> = Vec<(Vec<Step<'a>>, Write<'a>)>;
 /// Plans the write of `new` at a place that holds `old`.
 ///
 /// Fails if a number in `new` may stand for a counter that it does not match.
-pub(crate) fn plan<'a>(path: &[Step<'a>], old: Option<&'a Json>, new: &'a Json) -> Result<Plan<'a>, Failure> {
-    let mut planner = Planner { path: path.to_vec(), plan: Plan::new() };
+pub(crate) fn plan<'a>(
+    path: &[Step<'a>],
+    old: Option<&'a Json>,
+    new: &'a Json,
+) -> Result<Plan<'a>, Failure> {
+    let mut planner = Planner {
+        path: path.to_vec(),
+        plan: Plan::new(),
+    };
     match old {
         // Any other scalar that is written to the counter's own place replaces it.
         Some(old) if matches!(new, Json::Object(_) | Json::List(_)) || same(old, new) => {
@@ -48,7 +55,8 @@ impl<'a> Planner<'a> {
             }
             (Json::Counter(_), _) if same(shown(old), new) => {}
             (Json::Counter(_), new) if is_number(new) => {
-                return Err(self.refusal("is a counter with another value: use increment() or setCounter()"));
+                return Err(self
+                    .refusal("is a counter with another value: use increment() or setCounter()"));
             }
             (Json::Object(old), Json::Object(new)) => {
                 for (key, field) in new {
@@ -80,10 +88,16 @@ impl<'a> Planner<'a> {
     fn write_list(&mut self, old: &'a [Json], new: &'a [Json]) -> Result<(), Failure> {
         let equal = |(old, new): &(&Json, &Json)| same(old, new);
         let head = old.iter().zip(new).take_while(equal).count();
-        let tail = old[head..].iter().rev().zip(new[head..].iter().rev()).take_while(equal).count();
+        let tail = old[head..]
+            .iter()
+            .rev()
+            .zip(new[head..].iter().rev())
+            .take_while(equal)
+            .count();
         let (old, new) = (&old[head..old.len() - tail], &new[head..new.len() - tail]);
-        let has_moved =
-            |(index, item): (usize, &Json)| !same(&old[index], item) && old.iter().any(|old| same(old, item));
+        let has_moved = |(index, item): (usize, &Json)| {
+            !same(&old[index], item) && old.iter().any(|old| same(old, item))
+        };
 
         let (removed, added) = if let Some(removed) = surplus(old, new, same) {
             (removed, Vec::new())
@@ -91,13 +105,14 @@ impl<'a> Planner<'a> {
             (Vec::new(), added)
         } else if old.len() == new.len() && !new.iter().enumerate().any(has_moved) {
             let mut pairs = (head..).zip(old.iter().zip(new));
-            return pairs.try_for_each(|(index, (old, new))| self.write_child(Step::At(index), old, new));
+            return pairs
+                .try_for_each(|(index, (old, new))| self.write_child(Step::At(index), old, new));
         } else if old.iter().any(|item| holds(item, is_counter))
             && new.iter().any(|item| holds(item, is_number))
         {
-            return Err(
-                self.refusal("has items with counters that cannot be matched: use insert() and delete()")
-            );
+            return Err(self.refusal(
+                "has items with counters that cannot be matched: use insert() and delete()",
+            ));
         } else {
             ((0..old.len()).collect(), (0..new.len()).collect())
         };
@@ -111,7 +126,8 @@ impl<'a> Planner<'a> {
     }
 
     fn push(&mut self, step: Option<Step<'a>>, write: Write<'a>) {
-        self.plan.push((self.path.iter().copied().chain(step).collect(), write));
+        self.plan
+            .push((self.path.iter().copied().chain(step).collect(), write));
     }
 
     fn refusal(&self, problem: &str) -> Failure {
@@ -120,14 +136,18 @@ impl<'a> Planner<'a> {
             Step::At(index) => index.to_string(),
         });
         let path = steps.collect::<Vec<_>>().join(", ");
-        Failure::argument("value", &format!("[{path}] {problem}, or delete() the old value to replace it"))
+        Failure::argument(
+            "value",
+            &format!("[{path}] {problem}, or delete() the old value to replace it"),
+        )
     }
 }
 
 /// The indexes of the items that `long` has beyond `short`, if it has all of those in order.
 fn surplus(long: &[Json], short: &[Json], equal: fn(&Json, &Json) -> bool) -> Option<Vec<usize>> {
     let mut rest = short.iter().peekable();
-    let surplus = (0..long.len()).filter(|index| rest.next_if(|item| equal(&long[*index], item)).is_none());
+    let surplus =
+        (0..long.len()).filter(|index| rest.next_if(|item| equal(&long[*index], item)).is_none());
     let surplus = surplus.collect();
     rest.peek().is_none().then_some(surplus)
 }
@@ -140,7 +160,11 @@ fn same(old: &Json, new: &Json) -> bool {
             old.len() == new.len() && old.iter().zip(new).all(|(old, new)| same(old, new))
         }
         (Json::Object(old), Json::Object(new)) => {
-            old.keys().eq(new.keys()) && old.values().zip(new.values()).all(|(old, new)| same(old, new))
+            old.keys().eq(new.keys())
+                && old
+                    .values()
+                    .zip(new.values())
+                    .all(|(old, new)| same(old, new))
         }
         _ => old == new,
     }

@@ -107,7 +107,12 @@ impl BoundedCounter {
     /// The amounts that replicas may take, by their ids, as far as known here.
     #[wasm_bindgen(getter, unchecked_return_type = "Record<string, number>")]
     pub fn holders(&self) -> JsValue {
-        record(self.0.holders().into_iter().map(|(id, rights)| (id.to_string(), (rights as f64).into())))
+        record(
+            self.0
+                .holders()
+                .into_iter()
+                .map(|(id, rights)| (id.to_string(), (rights as f64).into())),
+        )
     }
 }
 
@@ -134,7 +139,10 @@ impl Amounts {
 
     fn without_unit(&self, bytes: &[u8]) -> Change {
         let rest = bytes.strip_prefix(self.head().as_slice()).ok_or_else(|| {
-            let expected = format!("expected a sum in {} with {} decimals", self.code, self.decimals);
+            let expected = format!(
+                "expected a sum in {} with {} decimals",
+                self.code, self.decimals
+            );
             Failure::new(&expected)
         })?;
         Ok([&[wire::VERSION, Kind::PnCounter as u8], rest].concat())
@@ -182,17 +190,31 @@ impl AmountCounter {
     ///
     /// For name and incarnation see `PnCounter`.
     #[wasm_bindgen(constructor)]
-    pub fn new(name: &str, unit: String, decimals: f64, incarnation: Option<f64>) -> Result<Self, Failure> {
+    pub fn new(
+        name: &str,
+        unit: String,
+        decimals: f64,
+        incarnation: Option<f64>,
+    ) -> Result<Self, Failure> {
         let decimals = unsigned("decimals", decimals)?;
         let minor = Replica::new(Some(name), incarnation)?;
-        Ok(Self(Amounts { id: minor.id, minor, code: unit, decimals }))
+        Ok(Self(Amounts {
+            id: minor.id,
+            minor,
+            code: unit,
+            decimals,
+        }))
     }
 
     /// Adds an amount in minor units, which may be negative, and returns the delta: `add(1234n)` adds 12.34.
     pub fn add(&mut self, minor: i128) -> Change {
         let size = u64::try_from(minor.unsigned_abs()).map_err(|_| quipu_crdt::Overflow)?;
         let delta = self.0.minor.change(|counter, id| {
-            if minor < 0 { counter.decrement(id, size) } else { counter.increment(id, size) }
+            if minor < 0 {
+                counter.decrement(id, size)
+            } else {
+                counter.increment(id, size)
+            }
         })?;
         Ok(self.0.with_unit(&delta))
     }
@@ -206,11 +228,19 @@ impl AmountCounter {
     /// The sum with its decimals and unit: `12.34 EUR`.
     #[wasm_bindgen(js_name = toString)]
     pub fn text(&self) -> String {
-        let Amounts { minor, code, decimals, .. } = &self.0;
+        let Amounts {
+            minor,
+            code,
+            decimals,
+            ..
+        } = &self.0;
         let (sum, decimals) = (minor.value(), usize::from(*decimals));
         let digits = format!("{:0>width$}", sum.unsigned_abs(), width = decimals + 1);
         let (whole, fraction) = digits.split_at(digits.len() - decimals);
-        let (sign, point) = (if sum < 0 { "-" } else { "" }, if decimals > 0 { "." } else { "" });
+        let (sign, point) = (
+            if sum < 0 { "-" } else { "" },
+            if decimals > 0 { "." } else { "" },
+        );
         format!("{sign}{whole}{point}{fraction} {code}")
     }
 }
@@ -229,8 +259,10 @@ macro_rules! windowed {
             /// Throws if `time` is in the future by more than the lateness: one such event would close all
             /// windows.
             pub fn add(&mut self, amount: Option<f64>, time: Option<f64>) -> Change {
-                let (amount, now) =
-                    (unsigned("amount", amount.unwrap_or(1.0))?, unsigned::<u64>("time", Date::now())?);
+                let (amount, now) = (
+                    unsigned("amount", amount.unwrap_or(1.0))?,
+                    unsigned::<u64>("time", Date::now())?,
+                );
                 let time = time.map_or(Ok(now), |time| unsigned("time", time))?;
                 self.0.change(|counter, id| {
                     Ok::<_, AddError>(counter.add(id, time, amount, now + $lateness)?.into_delta())
@@ -316,12 +348,17 @@ replica!(VersionVector);
 impl VersionVector {
     /// Counts a change of this replica and returns the delta.
     pub fn next(&mut self) -> Change {
-        self.0.change(|versions, id| versions.next_dot(id).map(quipu_crdt::VersionVector::up_to))
+        self.0
+            .change(|versions, id| versions.next_dot(id).map(quipu_crdt::VersionVector::up_to))
     }
 
     /// The numbers of changes, by the ids of the replicas.
     #[wasm_bindgen(getter, unchecked_return_type = "Record<string, number>")]
     pub fn value(&self) -> JsValue {
-        record(self.0.iter().map(|(id, changes)| (id.to_string(), (changes as f64).into())))
+        record(
+            self.0
+                .iter()
+                .map(|(id, changes)| (id.to_string(), (changes as f64).into())),
+        )
     }
 }

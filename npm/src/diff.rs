@@ -25,7 +25,11 @@ const FEW_HUNKS: usize = 64;
 ///
 /// `caret` is the byte in `new` at which the edit ended. It decides where a repeated character was typed or
 /// deleted.
-pub(crate) fn difference<'a>(old: &str, new: &'a str, caret: Option<usize>) -> Vec<Replacement<'a>> {
+pub(crate) fn difference<'a>(
+    old: &str,
+    new: &'a str,
+    caret: Option<usize>,
+) -> Vec<Replacement<'a>> {
     let (mut byte, mut place) = (0, 0);
     let mut advance = |to: usize| {
         place += utf16_len(&old[byte..to]);
@@ -44,7 +48,11 @@ pub(crate) fn difference<'a>(old: &str, new: &'a str, caret: Option<usize>) -> V
 }
 
 pub(crate) fn utf16_len(text: &str) -> usize {
-    if text.is_ascii() { text.len() } else { text.chars().map(char::len_utf16).sum() }
+    if text.is_ascii() {
+        text.len()
+    } else {
+        text.chars().map(char::len_utf16).sum()
+    }
 }
 
 /// Bytes of the old string, and those of the new string that replace them.
@@ -62,12 +70,21 @@ struct Pair<'a> {
 
 impl Pair<'_> {
     fn hunks(self, caret: Option<usize>) -> Vec<Hunk> {
-        let whole = Hunk { old: 0..self.old.len(), new: 0..self.new.len() };
+        let whole = Hunk {
+            old: 0..self.old.len(),
+            new: 0..self.new.len(),
+        };
         // A keystroke inserts or deletes in one place.
         let before_caret = caret.and_then(|caret| {
-            Some(Hunk { old: 0..self.old.strip_suffix(&self.new[caret..])?.len(), new: 0..caret })
+            Some(Hunk {
+                old: 0..self.old.strip_suffix(&self.new[caret..])?.len(),
+                new: 0..caret,
+            })
         });
-        let mut single = before_caret.iter().chain([&whole]).map(|hunk| self.trimmed(hunk));
+        let mut single = before_caret
+            .iter()
+            .chain([&whole])
+            .map(|hunk| self.trimmed(hunk));
         if let Some(hunk) = single.find(|hunk| hunk.old.is_empty() || hunk.new.is_empty()) {
             return vec![hunk];
         }
@@ -80,19 +97,33 @@ impl Pair<'_> {
             }
             merges
         });
-        lines.iter().flat_map(|hunk| self.words(hunk)).flat_map(|hunk| self.characters(&hunk)).collect()
+        lines
+            .iter()
+            .flat_map(|hunk| self.words(hunk))
+            .flat_map(|hunk| self.characters(&hunk))
+            .collect()
     }
 
     /// Compares by words. A passage that keeps no word is replaced as a whole, so that two concurrent rewrites
     /// do not interleave at its spaces. So is a long one that keeps less than a third, which unrelated prose does.
     fn words(self, passage: &Hunk) -> Vec<Hunk> {
         let hunks = self.compare(passage, word_len);
-        let starts = [passage.old.start].into_iter().chain(hunks.iter().map(|hunk| hunk.old.end));
-        let ends = hunks.iter().map(|hunk| hunk.old.start).chain([passage.old.end]);
+        let starts = [passage.old.start]
+            .into_iter()
+            .chain(hunks.iter().map(|hunk| hunk.old.end));
+        let ends = hunks
+            .iter()
+            .map(|hunk| hunk.old.start)
+            .chain([passage.old.end]);
         let kept = starts.zip(ends).map(|(start, end)| &self.old[start..end]);
         let kept: usize = kept.filter(|text| has_word(text)).map(str::len).sum();
-        let is_coincidence = hunks.len() > FEW_HUNKS && kept * 3 < passage.old.len().min(passage.new.len());
-        if kept == 0 || is_coincidence { vec![passage.clone()] } else { hunks }
+        let is_coincidence =
+            hunks.len() > FEW_HUNKS && kept * 3 < passage.old.len().min(passage.new.len());
+        if kept == 0 || is_coincidence {
+            vec![passage.clone()]
+        } else {
+            hunks
+        }
     }
 
     /// Compares by characters, if that keeps two thirds of the passage. Fewer matches are a coincidence.
@@ -101,7 +132,13 @@ impl Pair<'_> {
         let size = passage.old.len() + passage.new.len();
         if size <= CHARACTERS_BYTES_MAX {
             let hunks = self.compare(&passage, char_len);
-            if hunks.iter().map(|hunk| hunk.old.len() + hunk.new.len()).sum::<usize>() * 3 <= size {
+            if hunks
+                .iter()
+                .map(|hunk| hunk.old.len() + hunk.new.len())
+                .sum::<usize>()
+                * 3
+                <= size
+            {
                 return hunks;
             }
         }
@@ -111,12 +148,25 @@ impl Pair<'_> {
     /// The hunk without the characters that its sides have in common at their start and their end.
     fn trimmed(self, hunk: &Hunk) -> Hunk {
         let (old, new) = (&self.old[hunk.old.clone()], &self.new[hunk.new.clone()]);
-        let head = old.floor_char_boundary(old.bytes().zip(new.bytes()).take_while(|(a, b)| a == b).count());
+        let head = old.floor_char_boundary(
+            old.bytes()
+                .zip(new.bytes())
+                .take_while(|(a, b)| a == b)
+                .count(),
+        );
         let (old, new) = (&old[head..], &new[head..]);
-        let tail = old.bytes().rev().zip(new.bytes().rev()).take_while(|(a, b)| a == b).count();
+        let tail = old
+            .bytes()
+            .rev()
+            .zip(new.bytes().rev())
+            .take_while(|(a, b)| a == b)
+            .count();
         let tail = old.len() - old.ceil_char_boundary(old.len() - tail);
         let trim = |range: &Range<usize>| range.start + head..range.end - tail;
-        Hunk { old: trim(&hunk.old), new: trim(&hunk.new) }
+        Hunk {
+            old: trim(&hunk.old),
+            new: trim(&hunk.new),
+        }
     }
 
     /// Compares the tokens of a passage. `token_len` returns the length of a string's first token.
@@ -132,8 +182,10 @@ impl Pair<'_> {
         let (mut hunks, mut next) = (Vec::new(), (0, 0));
         for (old_at, new_at, count) in matches.0.into_iter().chain([(old.len(), new.len(), 0)]) {
             if next != (old_at, new_at) {
-                let (old, new) =
-                    (old_starts[next.0]..old_starts[old_at], new_starts[next.1]..new_starts[new_at]);
+                let (old, new) = (
+                    old_starts[next.0]..old_starts[old_at],
+                    new_starts[next.1]..new_starts[new_at],
+                );
                 hunks.push(Hunk { old, new });
             }
             next = (old_at + count, new_at + count);
@@ -177,8 +229,11 @@ fn line_len(text: &str) -> usize {
 /// A word, or one other character. Scripts from Thai on are mostly written without spaces, so each of their
 /// characters is a token.
 fn word_len(text: &str) -> usize {
-    let is_letter = |char: char| char.is_ascii_alphanumeric() || ('\u{c0}'..'\u{e00}').contains(&char);
-    text.find(|char| !is_letter(char)).unwrap_or(text.len()).max(char_len(text))
+    let is_letter =
+        |char: char| char.is_ascii_alphanumeric() || ('\u{c0}'..'\u{e00}').contains(&char);
+    text.find(|char| !is_letter(char))
+        .unwrap_or(text.len())
+        .max(char_len(text))
 }
 
 fn char_len(text: &str) -> usize {
@@ -186,5 +241,6 @@ fn char_len(text: &str) -> usize {
 }
 
 fn has_word(text: &str) -> bool {
-    text.bytes().any(|byte| byte.is_ascii_alphanumeric() || !byte.is_ascii())
+    text.bytes()
+        .any(|byte| byte.is_ascii_alphanumeric() || !byte.is_ascii())
 }

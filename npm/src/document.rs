@@ -40,18 +40,26 @@ impl Document {
     ) -> Change {
         let value = from_js(value, path.len())?;
         with_steps(&path, |path| {
-            let old = if path.is_empty() { None } else { self.0.get(path) };
+            let old = if path.is_empty() {
+                None
+            } else {
+                self.0.get(path)
+            };
             let writes = plan(path, old.as_ref(), &value)?;
             self.0.change(|document, id| {
                 let mut deltas = writes.into_iter().map(|(path, write)| match write {
-                    Write::Set(value) => document.change(id, |store, writer| store.set(writer, &path, value)),
+                    Write::Set(value) => {
+                        document.change(id, |store, writer| store.set(writer, &path, value))
+                    }
                     Write::Insert(value) => {
                         document.change(id, |store, writer| store.insert(writer, &path, value))
                     }
                     Write::Remove => document.remove(id, &path),
                 });
                 let first = deltas.next().transpose()?.unwrap_or_default();
-                deltas.try_fold(first, |all, delta| Ok::<_, DocumentError>(all.joined(&delta?)))
+                deltas.try_fold(first, |all, delta| {
+                    Ok::<_, DocumentError>(all.joined(&delta?))
+                })
             })
         })?
     }
@@ -67,7 +75,10 @@ impl Document {
     }
 
     /// Removes a field or an item and returns the delta. Concurrent changes inside it stay.
-    pub fn delete(&mut self, #[wasm_bindgen(unchecked_param_type = "Path")] path: Vec<JsValue>) -> Change {
+    pub fn delete(
+        &mut self,
+        #[wasm_bindgen(unchecked_param_type = "Path")] path: Vec<JsValue>,
+    ) -> Change {
         self.at(&path, Causal::<quipu_crdt::Document>::remove)
     }
 
@@ -89,7 +100,9 @@ impl Document {
         change: Option<f64>,
     ) -> Change {
         let change = signed("change", change.unwrap_or(1.0))?;
-        self.at(&path, |document, id, path| document.increment(id, path, change))
+        self.at(&path, |document, id, path| {
+            document.increment(id, path, change)
+        })
     }
 
     /// The plain value of a place, or `undefined` if the place does not exist.
@@ -130,7 +143,9 @@ impl Document {
             &[Step<'_>],
         ) -> Result<Causal<quipu_crdt::Document>, DocumentError>,
     ) -> Change {
-        with_steps(path, |path| self.0.change(|document, id| change(document, id, path)))?
+        with_steps(path, |path| {
+            self.0.change(|document, id| change(document, id, path))
+        })?
     }
 }
 
@@ -142,10 +157,13 @@ fn with_steps<R>(path: &[JsValue], read: impl FnOnce(&[Step<'_>]) -> R) -> Resul
         None => index(step).map(Some),
     };
     let indexes: Vec<Option<usize>> = keys.iter().zip(path).map(step).collect::<Result<_, _>>()?;
-    let steps = keys.iter().zip(&indexes).filter_map(|(key, index)| match (key, index) {
-        (Some(key), _) => Some(Step::Key(key)),
-        (None, index) => index.map(Step::At),
-    });
+    let steps = keys
+        .iter()
+        .zip(&indexes)
+        .filter_map(|(key, index)| match (key, index) {
+            (Some(key), _) => Some(Step::Key(key)),
+            (None, index) => index.map(Step::At),
+        });
     Ok(read(&steps.collect::<Vec<_>>()))
 }
 

@@ -29,7 +29,11 @@
 
 #![cfg_attr(
     not(feature = "all"),
-    allow(dead_code, unused_macros, reason = "one family needs only a part of what the classes share")
+    allow(
+        dead_code,
+        unused_macros,
+        reason = "one family needs only a part of what the classes share"
+    )
 )]
 
 #[macro_use]

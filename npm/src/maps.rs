@@ -42,7 +42,11 @@ macro_rules! map {
             #[wasm_bindgen(getter, unchecked_return_type = $typescript)]
             pub fn value(&self) -> JsValue {
                 let plain: fn(&$value) -> JsValue = $plain;
-                record(self.0.iter().map(|(key, value)| (key.clone(), plain(value))))
+                record(
+                    self.0
+                        .iter()
+                        .map(|(key, value)| (key.clone(), plain(value))),
+                )
             }
         }
     };
@@ -54,25 +58,33 @@ macro_rules! map {
 #[wasm_bindgen]
 pub struct SetMap(Map<OrSet<String>>);
 
-map!(SetMap, OrSet<String>, "Record<string, string[]>", |set| texts(set.value()));
+map!(SetMap, OrSet<String>, "Record<string, string[]>", |set| {
+    texts(set.value())
+});
 
 #[wasm_bindgen]
 impl SetMap {
     /// Adds an element to the set of a key and returns the delta.
     pub fn add(&mut self, key: String, element: String) -> Change {
-        self.0.change(|map, id| map.update(id, key, |set, writer| set.add(writer, element)))
+        self.0
+            .change(|map, id| map.update(id, key, |set, writer| set.add(writer, element)))
     }
 
     /// Removes an element from the set of a key and returns the delta.
     pub fn remove(&mut self, key: String, element: &str) -> Change {
         self.0.change(|map, id| {
-            map.update(id, key, |set, writer| Ok::<_, quipu_crdt::Overflow>(set.remove(writer, element)))
+            map.update(id, key, |set, writer| {
+                Ok::<_, quipu_crdt::Overflow>(set.remove(writer, element))
+            })
         })
     }
 
     /// The elements of the set of a key, in order.
     pub fn get(&self, key: &str) -> Vec<String> {
-        self.0.get(key).map(|set| set.value().into_iter().cloned().collect()).unwrap_or_default()
+        self.0
+            .get(key)
+            .map(|set| set.value().into_iter().cloned().collect())
+            .unwrap_or_default()
     }
 }
 
@@ -82,20 +94,27 @@ impl SetMap {
 #[wasm_bindgen]
 pub struct CounterMap(Map<quipu_crdt::ResettableCounter>);
 
-map!(CounterMap, quipu_crdt::ResettableCounter, "Record<string, number>", |count| (count.value() as f64)
-    .into());
+map!(
+    CounterMap,
+    quipu_crdt::ResettableCounter,
+    "Record<string, number>",
+    |count| (count.value() as f64).into()
+);
 
 #[wasm_bindgen]
 impl CounterMap {
     /// Adds `change`, which may be negative, to the count of a key, and returns the delta.
     pub fn add(&mut self, key: String, change: f64) -> Change {
         let change = signed("change", change)?;
-        self.0.change(|map, id| map.update(id, key, |count, writer| count.add(writer, change)))
+        self.0
+            .change(|map, id| map.update(id, key, |count, writer| count.add(writer, change)))
     }
 
     /// The count of a key, or 0.
     pub fn get(&self, key: &str) -> f64 {
-        self.0.get(key).map_or(0, quipu_crdt::ResettableCounter::value) as f64
+        self.0
+            .get(key)
+            .map_or(0, quipu_crdt::ResettableCounter::value) as f64
     }
 }
 
@@ -106,23 +125,34 @@ impl CounterMap {
 #[wasm_bindgen]
 pub struct RegisterMap(Map<quipu_crdt::MvRegister<String>>);
 
-map!(RegisterMap, quipu_crdt::MvRegister<String>, "Record<string, string[]>", |register| texts(
-    register.value()
-));
+map!(
+    RegisterMap,
+    quipu_crdt::MvRegister<String>,
+    "Record<string, string[]>",
+    |register| texts(register.value())
+);
 
 #[wasm_bindgen]
 impl RegisterMap {
     /// Replaces the value of a key and returns the delta.
     pub fn set(&mut self, key: String, value: String) -> Change {
-        self.0.change(|map, id| map.update(id, key, |register, writer| register.write(writer, value)))
+        self.0
+            .change(|map, id| map.update(id, key, |register, writer| register.write(writer, value)))
     }
 
     /// The present values of a key in order: one, none, or several that were written at the same time.
     pub fn get(&self, key: &str) -> Vec<String> {
-        self.0.get(key).map(|register| register.value().into_iter().cloned().collect()).unwrap_or_default()
+        self.0
+            .get(key)
+            .map(|register| register.value().into_iter().cloned().collect())
+            .unwrap_or_default()
     }
 }
 
 fn texts(texts: Vec<&String>) -> JsValue {
-    texts.into_iter().map(JsValue::from).collect::<Array>().into()
+    texts
+        .into_iter()
+        .map(JsValue::from)
+        .collect::<Array>()
+        .into()
 }

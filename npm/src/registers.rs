@@ -23,12 +23,14 @@ impl MvRegister {
             return self.0.change(|register, id| register.write(id, value));
         };
         let context: ReadContext = postcard::from_bytes(&context)?;
-        self.0.change(|register, id| register.write_over(id, &context, value))
+        self.0
+            .change(|register, id| register.write_over(id, &context, value))
     }
 
     /// Removes all values that are known here and returns the delta.
     pub fn clear(&mut self) -> Vec<u8> {
-        self.0.apply(Causal::<quipu_crdt::MvRegister<String>>::clear)
+        self.0
+            .apply(Causal::<quipu_crdt::MvRegister<String>>::clear)
     }
 
     /// The present values in order: one, none, or several that were written at the same time.
@@ -60,7 +62,8 @@ impl LwwRegister {
         // The register remembers the latest timestamp, so the clock has nothing to remember. Without a bound
         // for its drift, a write from a clock that is ahead can still be overwritten.
         let mut clock = HybridClock::new(u64::MAX);
-        self.0.change(|register, id| register.set(id, &mut clock, now, value))
+        self.0
+            .change(|register, id| register.set(id, &mut clock, now, value))
     }
 
     /// The present value, or `undefined` before the first write.

@@ -50,7 +50,11 @@ where
             Some(_) => return Err(Failure::argument("name", NAMELESS)),
         };
         let node = NodeName::new(name.unwrap_or_default());
-        Ok(Self { id: ReplicaId::new(node, incarnation), state: T::default(), changed: false })
+        Ok(Self {
+            id: ReplicaId::new(node, incarnation),
+            state: T::default(),
+            changed: false,
+        })
     }
 
     /// Makes a change that may be refused.
@@ -132,7 +136,9 @@ impl<S: DotStore> Replica<Causal<S>> {
             )));
         }
         let version = |member: JsValue| -> Result<Version, Failure> {
-            Ok(wire::decode(&member.unchecked_ref::<Uint8Array>().to_vec())?)
+            Ok(wire::decode(
+                &member.unchecked_ref::<Uint8Array>().to_vec(),
+            )?)
         };
         let members = members.iter().map(version).collect::<Result<Vec<_>, _>>()?;
         Ok(self.state.forget(ended, &members)?)
@@ -148,7 +154,8 @@ impl<T> Deref for Replica<T> {
 }
 
 /// The error for two replicas that could get the same id.
-const NAMELESS: &str = "a replica with an incarnation needs a name: others may have the same number";
+const NAMELESS: &str =
+    "a replica with an incarnation needs a name: others may have the same number";
 
 fn random() -> Result<u64, Failure> {
     let mut bytes = [0; 8];
@@ -159,7 +166,8 @@ fn random() -> Result<u64, Failure> {
 
 /// The argument `name` as the id of a replica.
 pub(crate) fn replica_id(name: &str, id: &str) -> Result<ReplicaId, Failure> {
-    id.parse().map_err(|error: ParseReplicaIdError| Failure::argument(name, &error.to_string()))
+    id.parse()
+        .map_err(|error: ParseReplicaIdError| Failure::argument(name, &error.to_string()))
 }
 
 /// An object with these fields.
@@ -169,7 +177,10 @@ pub(crate) fn object<const N: usize>(fields: [(&str, JsValue); N]) -> JsValue {
 
 /// An object with these fields, whatever their names.
 pub(crate) fn record(fields: impl IntoIterator<Item = (String, JsValue)>) -> JsValue {
-    let entries: Array = fields.into_iter().map(|(key, value)| Array::of2(&key.into(), &value)).collect();
+    let entries: Array = fields
+        .into_iter()
+        .map(|(key, value)| Array::of2(&key.into(), &value))
+        .collect();
     Object::from_entries(&entries).map_or(JsValue::UNDEFINED, JsValue::from)
 }
 

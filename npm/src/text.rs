@@ -4,7 +4,9 @@ use std::cell::RefCell;
 use std::rc::Rc;
 
 use js_sys::{Array, Date, Uint8Array};
-use quipu_crdt::text::{Anchor, Bias, Direction, Edit, History, Offset, Selection, TextError, Unit};
+use quipu_crdt::text::{
+    Anchor, Bias, Direction, Edit, History, Offset, Selection, TextError, Unit,
+};
 use quipu_crdt::{Lattice, wire};
 use wasm_bindgen::prelude::*;
 
@@ -52,20 +54,43 @@ impl Text {
     #[wasm_bindgen(constructor)]
     pub fn new(name: Option<String>, incarnation: Option<f64>) -> Result<Self, Failure> {
         let replica = Replica::new(name.as_deref(), incarnation)?;
-        let history = Rc::new(RefCell::new(History::new(replica.id).with_unit(Unit::Utf16)));
-        Ok(Self(replica, Editing { history, key: 0, edits: None }))
+        let history = Rc::new(RefCell::new(
+            History::new(replica.id).with_unit(Unit::Utf16),
+        ));
+        Ok(Self(
+            replica,
+            Editing {
+                history,
+                key: 0,
+                edits: None,
+            },
+        ))
     }
 
     /// Inserts `text` at a place and returns the delta.
     pub fn insert(&mut self, at: f64, text: &str) -> Change {
         let at = self.place("at", at)?;
-        self.replace(&[Replacement { from: at, to: at, insert: text }], None)
+        self.replace(
+            &[Replacement {
+                from: at,
+                to: at,
+                insert: text,
+            }],
+            None,
+        )
     }
 
     /// Deletes the text from `start` up to `end` and returns the delta.
     pub fn delete(&mut self, start: f64, end: f64) -> Change {
         let (from, to) = (self.place("start", start)?, self.place("end", end)?);
-        self.replace(&[Replacement { from, to, insert: "" }], None)
+        self.replace(
+            &[Replacement {
+                from,
+                to,
+                insert: "",
+            }],
+            None,
+        )
     }
 
     /// Changes the text into `text` and returns the delta. It compares by lines, then by words, and replaces
@@ -95,8 +120,14 @@ impl Text {
     /// A place that moves with the text, such as a cursor, as bytes for all replicas. Text that is inserted
     /// at the place goes before the anchor, or behind it if `stays` is true.
     pub fn anchor(&self, at: f64, stays: Option<bool>) -> Result<Vec<u8>, Failure> {
-        let bias = if stays.unwrap_or(false) { Bias::Left } else { Bias::Right };
-        Ok(postcard::to_allocvec(&self.0.anchor(Offset::Utf16(self.place("at", at)?), bias)?)?)
+        let bias = if stays.unwrap_or(false) {
+            Bias::Left
+        } else {
+            Bias::Right
+        };
+        Ok(postcard::to_allocvec(
+            &self.0.anchor(Offset::Utf16(self.place("at", at)?), bias)?,
+        )?)
     }
 
     /// The present place of an anchor, or `undefined` if the text next to it has not arrived yet.
@@ -115,7 +146,11 @@ impl Text {
     /// so opening a text only to show it costs little. For name and incarnation see the constructor.
     ///
     /// Throws if the bytes are damaged. Use it for your own bytes, and `join` for those of others.
-    pub fn load(bytes: &[u8], name: Option<String>, incarnation: Option<f64>) -> Result<Self, Failure> {
+    pub fn load(
+        bytes: &[u8],
+        name: Option<String>,
+        incarnation: Option<f64>,
+    ) -> Result<Self, Failure> {
         let mut text = Self::new(name, incarnation)?;
         text.0.state = quipu_crdt::Text::load(bytes)?;
         Ok(text)
@@ -169,12 +204,22 @@ impl Text {
 
     /// The replacements that turn one string into another, as `{ from, to, insert }`.
     #[wasm_bindgen(skip_typescript)]
-    #[expect(clippy::unused_self, reason = "the caller has an object, but not its class")]
+    #[expect(
+        clippy::unused_self,
+        reason = "the caller has an object, but not its class"
+    )]
     pub fn difference(&self, old: &str, new: &str, caret: f64) -> Array {
         let replacement = |Replacement { from, to, insert }| {
-            object([("from", from.into()), ("to", to.into()), ("insert", insert.into())])
+            object([
+                ("from", from.into()),
+                ("to", to.into()),
+                ("insert", insert.into()),
+            ])
         };
-        difference(old, new, byte_of(new, caret).ok()).into_iter().map(replacement).collect()
+        difference(old, new, byte_of(new, caret).ok())
+            .into_iter()
+            .map(replacement)
+            .collect()
     }
 
     /// Starts to collect the edits of all changes for `takeEdits`.
@@ -186,7 +231,14 @@ impl Text {
     /// The edits since the last call.
     #[wasm_bindgen(skip_typescript, js_name = takeEdits)]
     pub fn take_edits(&mut self) -> Array {
-        self.1.edits.as_mut().map(std::mem::take).iter().flatten().map(edit).collect()
+        self.1
+            .edits
+            .as_mut()
+            .map(std::mem::take)
+            .iter()
+            .flatten()
+            .map(edit)
+            .collect()
     }
 
     /// Records this text's edits in the history of another text, under `key`. A history belongs to one replica,
@@ -212,12 +264,22 @@ impl Text {
     /// step was skipped.
     #[wasm_bindgen(skip_typescript)]
     pub fn revert(&mut self, redo: bool) -> Result<JsValue, Failure> {
-        let reverted = self.1.history.borrow_mut().revert(direction(redo), &mut self.0.state)?;
-        let Some(reverted) = reverted else { return Ok(JsValue::UNDEFINED) };
+        let reverted = self
+            .1
+            .history
+            .borrow_mut()
+            .revert(direction(redo), &mut self.0.state)?;
+        let Some(reverted) = reverted else {
+            return Ok(JsValue::UNDEFINED);
+        };
         let delta = Uint8Array::from(self.0.apply(|_, _| reverted.delta).as_slice());
         self.1.log(reverted.edits);
         let (anchor, head) = reverted.selection;
-        Ok(object([("delta", delta.into()), ("anchor", anchor.into()), ("head", head.into())]))
+        Ok(object([
+            ("delta", delta.into()),
+            ("anchor", anchor.into()),
+            ("head", head.into()),
+        ]))
     }
 }
 
@@ -226,7 +288,12 @@ impl Text {
     fn place(&self, name: &str, at: f64) -> Result<usize, Failure> {
         let (at, length) = (unsigned::<u64>(name, at)?, self.length());
         let place = usize::try_from(at).ok().filter(|place| *place <= length);
-        place.ok_or_else(|| Failure::range(name, &format!("{at} is beyond the end of the text at {length}")))
+        place.ok_or_else(|| {
+            Failure::range(
+                name,
+                &format!("{at} is beyond the end of the text at {length}"),
+            )
+        })
     }
 
     /// Makes ascending replacements as one change, and records it in the history.
@@ -235,10 +302,20 @@ impl Text {
         clippy::cast_sign_loss,
         reason = "whole milliseconds since 1970"
     )]
-    fn replace(&mut self, replacements: &[Replacement<'_>], selection: Option<Selection>) -> Change {
+    fn replace(
+        &mut self,
+        replacements: &[Replacement<'_>],
+        selection: Option<Selection>,
+    ) -> Change {
         let (id, text) = (self.0.id, &mut self.0.state);
         let mut delta = quipu_crdt::Text::default();
-        let mut add = |part| if delta.is_bottom() { delta = part } else { delta.join(&part) };
+        let mut add = |part| {
+            if delta.is_bottom() {
+                delta = part
+            } else {
+                delta.join(&part)
+            }
+        };
         // A single operation checks its own arguments. Of several, none may fail after another has been made.
         if !matches!(replacements, [one] if one.insert.is_empty() || one.from == one.to) {
             check(&text.to_string(), replacements)?;
@@ -249,16 +326,25 @@ impl Text {
             let (from, to) = (from + inserted - removed, to + inserted - removed);
             if !insert.is_empty() || from == to {
                 add(text.insert(id, Offset::Utf16(to), insert)?);
-                self.1.log((!insert.is_empty()).then(|| Edit::Insert { at: to, text: insert.into() }));
+                self.1.log((!insert.is_empty()).then(|| Edit::Insert {
+                    at: to,
+                    text: insert.into(),
+                }));
                 inserted += utf16_len(insert);
             }
             if from != to {
                 add(text.delete(id, Offset::Utf16(from)..Offset::Utf16(to))?);
-                self.1.log([Edit::Delete { at: from, len: to - from }]);
+                self.1.log([Edit::Delete {
+                    at: from,
+                    len: to - from,
+                }]);
                 removed += to - from;
             }
         }
-        self.1.history.borrow_mut().record(self.1.key, text, &delta, selection, Date::now() as u64);
+        self.1
+            .history
+            .borrow_mut()
+            .record(self.1.key, text, &delta, selection, Date::now() as u64);
         Ok(self.0.apply(|_, _| delta))
     }
 }
@@ -276,14 +362,18 @@ fn check(text: &str, replacements: &[Replacement<'_>]) -> Result<(), TextError> 
     let (mut chars, mut place) = (text.chars(), 0);
     for replacement in replacements {
         if replacement.insert.len() > INSERTED_BYTES_MAX {
-            return Err(TextError::TooLong { bytes: replacement.insert.len() });
+            return Err(TextError::TooLong {
+                bytes: replacement.insert.len(),
+            });
         }
         for at in [replacement.from, replacement.to] {
             while place < at {
                 place += chars.next().map_or(1, char::len_utf16);
             }
             if place > at {
-                return Err(TextError::InsideCharacter { offset: Offset::Utf16(at) });
+                return Err(TextError::InsideCharacter {
+                    offset: Offset::Utf16(at),
+                });
             }
         }
     }
@@ -299,11 +389,18 @@ fn byte_of(text: &str, caret: f64) -> Result<usize, Failure> {
         }
         place += char.len_utf16() as u64;
     }
-    Err(Failure::range("caret", &format!("{caret} is beyond the end of the new text")))
+    Err(Failure::range(
+        "caret",
+        &format!("{caret} is beyond the end of the new text"),
+    ))
 }
 
 fn direction(redo: bool) -> Direction {
-    if redo { Direction::Redo } else { Direction::Undo }
+    if redo {
+        Direction::Redo
+    } else {
+        Direction::Undo
+    }
 }
 
 fn edit(edit: &Edit) -> JsValue {
@@ -311,5 +408,9 @@ fn edit(edit: &Edit) -> JsValue {
         Edit::Insert { at, text } => (*at, 0, text.as_str()),
         Edit::Delete { at, len } => (*at, *len, ""),
     };
-    object([("at", at.into()), ("remove", remove.into()), ("insert", insert.into())])
+    object([
+        ("at", at.into()),
+        ("remove", remove.into()),
+        ("insert", insert.into()),
+    ])
 }

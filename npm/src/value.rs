@@ -25,14 +25,26 @@ pub(crate) fn to_js(value: Json) -> JsValue {
         Json::Text(value) => value.into(),
         Json::Counter(value) => (value as f64).into(),
         Json::List(items) => {
-            let counters = items.iter().enumerate().filter(|(_, item)| is_counter(item));
+            let counters = items
+                .iter()
+                .enumerate()
+                .filter(|(_, item)| is_counter(item));
             let counters = counters.map(|(index, _)| index.into()).collect();
-            marked(items.into_iter().map(to_js).collect::<Array>().into(), counters)
+            marked(
+                items.into_iter().map(to_js).collect::<Array>().into(),
+                counters,
+            )
         }
         Json::Object(fields) => {
-            let counters = fields.iter().filter(|(_, field)| is_counter(field)).map(|(key, _)| key.into());
+            let counters = fields
+                .iter()
+                .filter(|(_, field)| is_counter(field))
+                .map(|(key, _)| key.into());
             let counters = counters.collect();
-            marked(record(fields.into_iter().map(|(key, value)| (key, to_js(value)))), counters)
+            marked(
+                record(fields.into_iter().map(|(key, value)| (key, to_js(value)))),
+                counters,
+            )
         }
         Json::Conflict(values) => values.into_iter().next().map_or(JsValue::NULL, to_js),
     }
@@ -49,22 +61,32 @@ pub(crate) fn from_js(value: &JsValue, depth: usize) -> Result<Json, Failure> {
         Ok(Json::Bool(value))
     } else if let Some(number) = value.as_f64() {
         let whole = exact(number).filter(|_| number != 0.0 || number.is_sign_positive());
-        whole.map(Json::Int).or_else(|| Float::new(number).map(Json::Float)).ok_or_else(|| refused(value))
+        whole
+            .map(Json::Int)
+            .or_else(|| Float::new(number).map(Json::Float))
+            .ok_or_else(|| refused(value))
     } else if let Some(text) = value.as_string() {
         Ok(Json::Text(text))
     } else if let Some(items) = value.dyn_ref::<Array>() {
         let child = children(value, depth);
-        let items = (0u32..).zip(items.iter()).map(|(index, item)| child(&index.into(), &item));
+        let items = (0u32..)
+            .zip(items.iter())
+            .map(|(index, item)| child(&index.into(), &item));
         Ok(Json::List(items.collect::<Result<_, _>>()?))
     } else if is_plain(value) {
         let child = children(value, depth);
         let field = |entry: JsValue| {
             let entry: Array = entry.unchecked_into();
             let key = entry.get(0);
-            Ok((key.as_string().unwrap_or_default(), child(&key, &entry.get(1))?))
+            Ok((
+                key.as_string().unwrap_or_default(),
+                child(&key, &entry.get(1))?,
+            ))
         };
         let entries = Object::entries(value.unchecked_ref());
-        Ok(Json::Object(entries.iter().map(field).collect::<Result<_, Failure>>()?))
+        Ok(Json::Object(
+            entries.iter().map(field).collect::<Result<_, Failure>>()?,
+        ))
     } else {
         Err(refused(value))
     }
@@ -88,8 +110,14 @@ fn marked(container: JsValue, counters: Vec<JsValue>) -> JsValue {
 }
 
 /// Returns the function that converts a child of this container, given its key or index.
-fn children(container: &JsValue, depth: usize) -> impl Fn(&JsValue, &JsValue) -> Result<Json, Failure> {
-    let counters = COUNTERS.with(|key| Reflect::get(container, key)).ok().filter(|list| !list.is_undefined());
+fn children(
+    container: &JsValue,
+    depth: usize,
+) -> impl Fn(&JsValue, &JsValue) -> Result<Json, Failure> {
+    let counters = COUNTERS
+        .with(|key| Reflect::get(container, key))
+        .ok()
+        .filter(|list| !list.is_undefined());
     let counters = counters.and_then(|list| list.dyn_into::<Array>().ok());
     move |key, child| match from_js(child, depth + 1)? {
         Json::Int(count) if counters.as_ref().is_some_and(|keys| keys.includes(key, 0)) => {
@@ -107,7 +135,10 @@ fn is_plain(value: &JsValue) -> bool {
 
 fn refused(value: &JsValue) -> Failure {
     let cure = "use null, booleans, numbers, text, lists and plain objects";
-    Failure::argument("value", &format!("a document cannot hold {}: {cure}", describe(value)))
+    Failure::argument(
+        "value",
+        &format!("a document cannot hold {}: {cure}", describe(value)),
+    )
 }
 
 /// Names a value that is not JSON: `NaN`, `undefined`, `a function`, `an instance of Date`.
@@ -119,7 +150,13 @@ fn describe(value: &JsValue) -> String {
         "undefined".to_owned()
     } else if value.is_object() {
         let class = get(value, "constructor").and_then(|class| get(&class, "name")?.as_string());
-        format!("an instance of {}", class.filter(|name| !name.is_empty()).as_deref().unwrap_or("a class"))
+        format!(
+            "an instance of {}",
+            class
+                .filter(|name| !name.is_empty())
+                .as_deref()
+                .unwrap_or("a class")
+        )
     } else {
         format!("a {}", value.js_typeof().as_string().unwrap_or_default())
     }

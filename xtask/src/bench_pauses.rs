@@ -40,11 +40,23 @@ enum Work {
 
 const WORKS: [(&str, Work); 9] = [
     ("FLUSHALL of 1,000,000 keys", Work::Command(&["FLUSHALL"])),
-    ("DEL of a set with 1,000,000 members", Work::Command(&["DEL", "set"])),
+    (
+        "DEL of a set with 1,000,000 members",
+        Work::Command(&["DEL", "set"]),
+    ),
     ("UNLINK of the same", Work::Command(&["UNLINK", "set"])),
-    ("DEL of a hash with 1,000,000 fields", Work::Command(&["DEL", "hash"])),
-    ("UNLINK of the same hash", Work::Command(&["UNLINK", "hash"])),
-    ("DEL of a hash with 1,000,000 counters", Work::Command(&["DEL", "counters"])),
+    (
+        "DEL of a hash with 1,000,000 fields",
+        Work::Command(&["DEL", "hash"]),
+    ),
+    (
+        "UNLINK of the same hash",
+        Work::Command(&["UNLINK", "hash"]),
+    ),
+    (
+        "DEL of a hash with 1,000,000 counters",
+        Work::Command(&["DEL", "counters"]),
+    ),
     ("1,000,000 keys expire in one second", Work::Expire),
     ("the content is saved while it is written", Work::Save),
     ("the content is sent to a server that joins", Work::Join),
@@ -56,7 +68,10 @@ pub(crate) fn pauses(root: &Path, only: Option<&str>) -> Result<String, String> 
     println!("{}\n", machine());
     let program = root.join("target/release/quipu");
     let mut rows = Vec::new();
-    for (what, work) in WORKS.into_iter().filter(|(what, _)| only.is_none_or(|part| what.contains(part))) {
+    for (what, work) in WORKS
+        .into_iter()
+        .filter(|(what, _)| only.is_none_or(|part| what.contains(part)))
+    {
         let (mut waits, mut ratios) = ([const { Vec::new() }; 3], Vec::new());
         for _ in 0..ROUNDS {
             let folder = emptied(root, "bench-pauses")?;
@@ -80,9 +95,24 @@ pub(crate) fn pauses(root: &Path, only: Option<&str>) -> Result<String, String> 
             );
         }
         let [idle, redis, quipu] = &waits;
-        rows.push(Row::new(format!("{what}: Redis"), redis, "ms", Target::None));
-        rows.push(Row::new("the same: quipu serve".into(), quipu, "ms", Target::None));
-        rows.push(Row::new("before it: Redis".into(), idle, "ms", Target::None));
+        rows.push(Row::new(
+            format!("{what}: Redis"),
+            redis,
+            "ms",
+            Target::None,
+        ));
+        rows.push(Row::new(
+            "the same: quipu serve".into(),
+            quipu,
+            "ms",
+            Target::None,
+        ));
+        rows.push(Row::new(
+            "before it: Redis".into(),
+            idle,
+            "ms",
+            Target::None,
+        ));
         rows.push(Row::new(
             "ratio, but no wait counts as less than before".into(),
             &ratios,
@@ -115,11 +145,14 @@ fn longest_wait(
                 Some(&"set") => {
                     client.send((0..MANY).map(|at| vec!["SADD".into(), "set".into(), number(at)]))
                 }
-                Some(&"counters") => client.send(
-                    (0..MANY).map(|at| vec!["HINCRBY".into(), "counters".into(), number(at), "1".into()]),
+                Some(&"counters") => {
+                    client.send((0..MANY).map(|at| {
+                        vec!["HINCRBY".into(), "counters".into(), number(at), "1".into()]
+                    }))
+                }
+                Some(_) => client.send(
+                    (0..MANY).map(|at| vec!["HSET".into(), "hash".into(), number(at), "v".into()]),
                 ),
-                Some(_) => client
-                    .send((0..MANY).map(|at| vec!["HSET".into(), "hash".into(), number(at), "v".into()])),
                 None => client.send((0..MANY).map(|at| vec!["SET".into(), number(at), "v".into()])),
             }?;
             let waiting = Waiting::begin(server.port)?;
@@ -129,12 +162,23 @@ fn longest_wait(
         }
         Work::Expire => {
             let due = SystemTime::now() + FILL;
-            let millis = due.duration_since(UNIX_EPOCH).map_err(|_| "the clock is wrong")?.as_millis();
+            let millis = due
+                .duration_since(UNIX_EPOCH)
+                .map_err(|_| "the clock is wrong")?
+                .as_millis();
             let at = |key: usize| (millis + (key % 1000) as u128).to_string();
-            client.send(
-                (0..MANY).map(|key| vec!["SET".into(), number(key), "v".into(), "PXAT".into(), at(key)]),
-            )?;
-            let left = due.duration_since(SystemTime::now()).map_err(|_| "filling took too long")?;
+            client.send((0..MANY).map(|key| {
+                vec![
+                    "SET".into(),
+                    number(key),
+                    "v".into(),
+                    "PXAT".into(),
+                    at(key),
+                ]
+            }))?;
+            let left = due
+                .duration_since(SystemTime::now())
+                .map_err(|_| "filling took too long")?;
             sleep(left);
             let waiting = Waiting::begin(server.port)?;
             sleep(3 * AFTER);
@@ -159,7 +203,9 @@ fn longest_wait(
             let other = join()?;
             other.ask(&["REPLICAOF", "127.0.0.1", &server.port.to_string()])?;
             other.wait_until("receives the content", || {
-                Ok(other.number(&["DBSIZE"]).is_ok_and(|keys| keys >= MANY as f64))
+                Ok(other
+                    .number(&["DBSIZE"])
+                    .is_ok_and(|keys| keys >= MANY as f64))
             })?;
             waiting.end()
         }

@@ -84,12 +84,22 @@ pub(crate) struct Options {
 
 impl Options {
     pub(crate) fn parse(root: &Path, arguments: &[&str]) -> Result<Self, String> {
-        let mut options = Self { root: root.to_owned(), ..Self::default() };
+        let mut options = Self {
+            root: root.to_owned(),
+            ..Self::default()
+        };
         let mut arguments = arguments.iter().copied();
         while let Some(argument) = arguments.next() {
-            let mut value = || arguments.next().ok_or_else(|| format!("{argument} needs a value"));
+            let mut value = || {
+                arguments
+                    .next()
+                    .ok_or_else(|| format!("{argument} needs a value"))
+            };
             let mut count = |max: usize| {
-                let count = value()?.parse().ok().filter(|count| (1..=max).contains(count));
+                let count = value()?
+                    .parse()
+                    .ok()
+                    .filter(|count| (1..=max).contains(count));
                 count.ok_or_else(|| format!("{argument} takes a number from 1 to {max}"))
             };
             match argument {
@@ -99,7 +109,9 @@ impl Options {
                 "--valkey" => options.valkey = Some(existing(value()?)?),
                 "--only" => options.only.push(value()?.to_lowercase()),
                 "--quick" => options.is_quick = true,
-                part if PARTS.iter().any(|(name, _)| *name == part) => options.parts.push(part.to_owned()),
+                part if PARTS.iter().any(|(name, _)| *name == part) => {
+                    options.parts.push(part.to_owned())
+                }
                 other => return Err(format!("`{other}` is no part or option")),
             }
         }
@@ -111,7 +123,9 @@ impl Options {
 
     /// Returns the path of `quipu`.
     fn program(&self) -> PathBuf {
-        self.program.clone().unwrap_or_else(|| self.root.join("target/release/quipu"))
+        self.program
+            .clone()
+            .unwrap_or_else(|| self.root.join("target/release/quipu"))
     }
 
     /// Returns an empty directory for data. Earlier servers must have ended.
@@ -120,7 +134,8 @@ impl Options {
     }
 
     fn rounds(&self, default: usize) -> usize {
-        self.rounds.unwrap_or(if self.is_quick { 1 } else { default })
+        self.rounds
+            .unwrap_or(if self.is_quick { 1 } else { default })
     }
 
     const fn requests(&self, default: u32) -> u32 {
@@ -128,7 +143,11 @@ impl Options {
     }
 
     fn has_row(&self, name: &str) -> bool {
-        self.only.is_empty() || self.only.iter().any(|text| name.to_lowercase().contains(text))
+        self.only.is_empty()
+            || self
+                .only
+                .iter()
+                .any(|text| name.to_lowercase().contains(text))
     }
 }
 
@@ -151,7 +170,9 @@ pub(crate) fn run(options: &Options) -> Result<String, String> {
         }
     }
     match &missed[..] {
-        _ if options.is_quick => Ok("\nall results are correct; the numbers of --quick mean little".into()),
+        _ if options.is_quick => {
+            Ok("\nall results are correct; the numbers of --quick mean little".into())
+        }
         [] => Ok("\nall targets met".into()),
         _ => Err(format!("\nmissed: {}", missed.join("; "))),
     }
@@ -169,8 +190,15 @@ struct Table {
 
 impl Table {
     fn new(title: &str, columns: &[&str]) -> Self {
-        let text = format!("\n{title}\n\n| {} |\n{}|\n", columns.join(" | "), "|---".repeat(columns.len()));
-        Self { text, missed: Vec::new() }
+        let text = format!(
+            "\n{title}\n\n| {} |\n{}|\n",
+            columns.join(" | "),
+            "|---".repeat(columns.len())
+        );
+        Self {
+            text,
+            missed: Vec::new(),
+        }
     }
 
     /// Adds a row, and shows it as progress.
@@ -215,16 +243,21 @@ mod tests {
 
     #[test]
     fn invalid_command_lines_are_refused_with_the_cause() {
-        let error = |line: &str| Options::parse(Path::new(""), &line.split(' ').collect::<Vec<_>>()).err();
+        let error =
+            |line: &str| Options::parse(Path::new(""), &line.split(' ').collect::<Vec<_>>()).err();
         assert_eq!(error("valkey --only GET --rounds 3 --quick"), None);
-        assert_eq!(error("--rounds 0").unwrap(), "--rounds takes a number from 1 to 1000");
+        assert_eq!(
+            error("--rounds 0").unwrap(),
+            "--rounds takes a number from 1 to 1000"
+        );
         assert_eq!(error("--only").unwrap(), "--only needs a value");
         assert_eq!(error("valky").unwrap(), "`valky` is no part or option");
     }
 
     #[test]
     fn medians_and_means() {
-        let close = |number: f64, expected: f64| assert!((number - expected).abs() < 1e-9, "{number}");
+        let close =
+            |number: f64, expected: f64| assert!((number - expected).abs() < 1e-9, "{number}");
         close(median([9.0, 1.0, 2.0].into_iter()), 2.0);
         close(median([9.0, 1.0, 2.0, 4.0].into_iter()), 3.0);
         close(geometric_mean([1.0, 4.0].into_iter()), 2.0);

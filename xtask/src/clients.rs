@@ -33,13 +33,18 @@ struct Row {
 
 /// Runs the selected scripts, and returns the tables. Fails, with the tables, unless every run had the expected result.
 pub(crate) fn table(root: &Path, words: &[&str]) -> Result<String, String> {
-    let (failover, words): (Vec<&str>, Vec<&str>) = words.iter().partition(|word| **word == "--failover");
+    let (failover, words): (Vec<&str>, Vec<&str>) =
+        words.iter().partition(|word| **word == "--failover");
     let mut options = Options::parse(root, &words)?;
     options.has_failover = !failover.is_empty();
     // One site cannot elect a home.
-    options.runs.retain(|run| !options.has_failover || *run != Run::OneSite);
+    options
+        .runs
+        .retain(|run| !options.has_failover || *run != Run::OneSite);
     if options.runs.is_empty() {
-        return Err("--failover needs three sites; use `--runs loopback,distant,control`".to_owned());
+        return Err(
+            "--failover needs three sites; use `--runs loopback,distant,control`".to_owned(),
+        );
     }
     let scripts = options.select(scripts::packages(root)?)?;
     options.prepare(root, &scripts)?;
@@ -53,13 +58,25 @@ pub(crate) fn table(root: &Path, words: &[&str]) -> Result<String, String> {
         let _ = write!(table, "| {} | {} |", script.package, script.purpose);
         for (run, result) in options.runs.iter().zip(&row.results) {
             if *run != Run::Control {
-                table += if matches!(result, Some(Ok(()))) { " works |" } else { " fails |" };
+                table += if matches!(result, Some(Ok(()))) {
+                    " works |"
+                } else {
+                    " fails |"
+                };
             }
         }
         let _ = writeln!(table, " {} | {} |", script.need.setting(), row.latency);
     }
-    let failures: Vec<_> = rows.into_iter().flat_map(|row| row.results).filter_map(|it| it?.err()).collect();
-    if failures.is_empty() { Ok(table) } else { Err(format!("{table}\n{}", failures.join("\n"))) }
+    let failures: Vec<_> = rows
+        .into_iter()
+        .flat_map(|row| row.results)
+        .filter_map(|it| it?.err())
+        .collect();
+    if failures.is_empty() {
+        Ok(table)
+    } else {
+        Err(format!("{table}\n{}", failures.join("\n")))
+    }
 }
 
 fn heading(language: &str, options: &Options) -> String {
@@ -71,22 +88,35 @@ fn heading(language: &str, options: &Options) -> String {
         Run::Control => None,
     }));
     columns.extend(["needed setting", "added round trips"].map(str::to_owned));
-    format!("\n| {} |\n{}|\n", columns.join(" | "), "|---".repeat(columns.len()))
+    format!(
+        "\n| {} |\n{}|\n",
+        columns.join(" | "),
+        "|---".repeat(columns.len())
+    )
 }
 
 fn row(root: &Path, options: &Options, script: &Script) -> Row {
-    let mut row = Row { results: Vec::new(), latency: String::new() };
+    let mut row = Row {
+        results: Vec::new(),
+        latency: String::new(),
+    };
     for &run in &options.runs {
         if run == Run::Control && (script.need == Need::Nothing || options.consistency.is_some()) {
             row.results.push(None);
             continue;
         }
         let name = format!("{} ({})", script.package, run.name());
-        let attempt = || try_script(root, options, script, run).map_err(|error| format!("{name}: {error}"));
+        let attempt =
+            || try_script(root, options, script, run).map_err(|error| format!("{name}: {error}"));
         // One lost race shows that the script can detect the fault. All other runs must pass at once.
         let retries = if run == Run::Control { 2 } else { 0 };
         let result = (0..retries).fold(attempt(), |result, _| result.or_else(|_| attempt()));
-        println!("{}", result.as_ref().map_or_else(String::clone, |_| format!("{name}: as expected")));
+        println!(
+            "{}",
+            result
+                .as_ref()
+                .map_or_else(String::clone, |_| format!("{name}: as expected"))
+        );
         if let (Run::Distant, Ok(output)) = (run, &result) {
             row.latency = round_trips(output, options.round_trip_ms);
         }
@@ -111,7 +141,11 @@ fn try_script(root: &Path, options: &Options, script: &Script, run: Run) -> Resu
         site = Site::start(&options.program, &data, "paris", &options.of_first_site())?;
         [site.port; 2]
     } else {
-        let round_trip_ms = if run == Run::Loopback { 0 } else { options.round_trip_ms };
+        let round_trip_ms = if run == Run::Loopback {
+            0
+        } else {
+            options.round_trip_ms
+        };
         pair = Cluster::start(options, &data, round_trip_ms, configure)?;
         if options.has_failover {
             pair.sites[0].wait_to_lead()?;
@@ -119,10 +153,17 @@ fn try_script(root: &Path, options: &Options, script: &Script, run: Run) -> Resu
         pair.ports()
     };
     let log = data.join("output.log");
-    let status = script.start(root, &[], ports, &log, TIMEOUT)?.wait().map_err(|error| error.to_string())?;
+    let status = script
+        .start(root, &[], ports, &log, TIMEOUT)?
+        .wait()
+        .map_err(|error| error.to_string())?;
     match (run, status.code()) {
-        (Run::Control, Some(0)) => Err("passes without what it needs, so its race proves nothing".to_owned()),
-        (Run::Control, Some(LOST_RACE)) | (_, Some(0)) => Ok(fs::read_to_string(log).unwrap_or_default()),
+        (Run::Control, Some(0)) => {
+            Err("passes without what it needs, so its race proves nothing".to_owned())
+        }
+        (Run::Control, Some(LOST_RACE)) | (_, Some(0)) => {
+            Ok(fs::read_to_string(log).unwrap_or_default())
+        }
         _ => Err(format!("{status}; see {}", log.display())),
     }
 }
@@ -149,8 +190,17 @@ mod tests {
     fn the_manual_has_each_package_with_its_use_and_its_setting() {
         let scripts = scripts::packages(&crate::root()).unwrap();
         let page = fs::read_to_string(crate::root().join("docs/server/packages.md")).unwrap();
-        for Script { package, purpose, need, .. } in &scripts {
-            let row = format!("| {package} | {purpose} | works | works | works | {} |", need.setting());
+        for Script {
+            package,
+            purpose,
+            need,
+            ..
+        } in &scripts
+        {
+            let row = format!(
+                "| {package} | {purpose} | works | works | works | {} |",
+                need.setting()
+            );
             assert!(page.contains(&row), "{row}");
         }
         assert_eq!(scripts.len(), page.matches("| works | works |").count());
@@ -158,7 +208,8 @@ mod tests {
 
     #[test]
     fn latencies_are_read_from_the_output() {
-        let output = "a warning\nadded latency of get: -0.2\nadded latency of lock and unlock: 163.4\n";
+        let output =
+            "a warning\nadded latency of get: -0.2\nadded latency of lock and unlock: 163.4\n";
         assert_eq!(round_trips(output, 80), "get: 0; lock and unlock: 2");
     }
 }

@@ -21,14 +21,19 @@ pub(crate) fn cargo(root: &Path) -> Command {
 /// would be compiled again.
 pub(crate) fn forget_own_package(command: &mut Command) {
     let own = std::env::vars_os().filter_map(|(name, _)| name.into_string().ok());
-    for name in own.filter(|name| name.starts_with("CARGO_PKG_") || name.starts_with("CARGO_MANIFEST_")) {
+    for name in
+        own.filter(|name| name.starts_with("CARGO_PKG_") || name.starts_with("CARGO_MANIFEST_"))
+    {
         command.env_remove(name);
     }
 }
 
 /// Runs a build of cargo, and returns the files of all its crates, in the order in which they were finished.
 pub(crate) fn compiled_files(build: &mut Command) -> Result<Vec<PathBuf>, String> {
-    build.arg("--message-format=json-render-diagnostics").stdin(Stdio::null()).stderr(Stdio::inherit());
+    build
+        .arg("--message-format=json-render-diagnostics")
+        .stdin(Stdio::null())
+        .stderr(Stdio::inherit());
     let output = build.output().map_err(|error| cannot_run(build, &error))?;
     if !output.status.success() {
         return Err(format!("`{}` ended with {}", shown(build), output.status));
@@ -58,11 +63,16 @@ pub(crate) fn in_parallel<I: Sync, T: Send>(
     let next = AtomicUsize::new(0);
     let work = || {
         let indexes = std::iter::repeat_with(|| next.fetch_add(1, Ordering::Relaxed));
-        indexes.map_while(|index| Some((index, run(items.get(index)?)))).collect::<Vec<_>>()
+        indexes
+            .map_while(|index| Some((index, run(items.get(index)?))))
+            .collect::<Vec<_>>()
     };
     let mut results: Vec<_> = thread::scope(|scope| {
         let threads: Vec<_> = (0..threads.max(1)).map(|_| scope.spawn(work)).collect();
-        threads.into_iter().flat_map(|it| it.join().unwrap_or_else(|panic| resume_unwind(panic))).collect()
+        threads
+            .into_iter()
+            .flat_map(|it| it.join().unwrap_or_else(|panic| resume_unwind(panic)))
+            .collect()
     });
     results.sort_by_key(|(index, _)| *index);
     results.into_iter().map(|(_, result)| result).collect()
@@ -71,7 +81,11 @@ pub(crate) fn in_parallel<I: Sync, T: Send>(
 /// Runs a command and shows its output. Fails unless the command succeeds.
 pub(crate) fn run(command: &mut Command) -> Result<(), String> {
     let status = status(command)?;
-    if status.success() { Ok(()) } else { Err(format!("`{}` ended with {status}", shown(command))) }
+    if status.success() {
+        Ok(())
+    } else {
+        Err(format!("`{}` ended with {status}", shown(command)))
+    }
 }
 
 /// The exit code of a program, and its output on both streams.
@@ -83,8 +97,13 @@ pub(crate) struct Ended {
 /// Runs a command and captures its output. Fails, with that output, unless the exit code is one of `expected`.
 pub(crate) fn run_quietly(command: &mut Command, expected: &[i32]) -> Result<Ended, String> {
     command.stdin(Stdio::null());
-    let output = command.output().map_err(|error| cannot_run(command, &error))?;
-    let (out, err) = (String::from_utf8_lossy(&output.stdout), String::from_utf8_lossy(&output.stderr));
+    let output = command
+        .output()
+        .map_err(|error| cannot_run(command, &error))?;
+    let (out, err) = (
+        String::from_utf8_lossy(&output.stdout),
+        String::from_utf8_lossy(&output.stderr),
+    );
     let printed = format!("{out}{err}");
     match output.status.code() {
         Some(code) if expected.contains(&code) => Ok(Ended { code, printed }),
@@ -99,20 +118,31 @@ pub(crate) fn run_quietly(command: &mut Command, expected: &[i32]) -> Result<End
 /// True if `program --version` succeeds.
 pub(crate) fn answers_version(program: impl AsRef<OsStr>, arguments: &[&str]) -> bool {
     let mut command = Command::new(program);
-    command.args(arguments).arg("--version").stdin(Stdio::null()).stdout(Stdio::null()).stderr(Stdio::null());
+    command
+        .args(arguments)
+        .arg("--version")
+        .stdin(Stdio::null())
+        .stdout(Stdio::null())
+        .stderr(Stdio::null());
     command.status().is_ok_and(|status| status.success())
 }
 
 /// The command as it would be typed, without quoting.
 pub(crate) fn shown(command: &Command) -> String {
     let mut words = vec![file_name(command.get_program())];
-    words.extend(command.get_args().map(|argument| argument.to_string_lossy().into_owned()));
+    words.extend(
+        command
+            .get_args()
+            .map(|argument| argument.to_string_lossy().into_owned()),
+    );
     words.join(" ")
 }
 
 fn status(command: &mut Command) -> Result<ExitStatus, String> {
     command.stdin(Stdio::null());
-    command.status().map_err(|error| cannot_run(command, &error))
+    command
+        .status()
+        .map_err(|error| cannot_run(command, &error))
 }
 
 fn cannot_run(command: &Command, error: &std::io::Error) -> String {
@@ -120,5 +150,9 @@ fn cannot_run(command: &Command, error: &std::io::Error) -> String {
 }
 
 fn file_name(program: &OsStr) -> String {
-    Path::new(program).file_name().unwrap_or(program).to_string_lossy().into_owned()
+    Path::new(program)
+        .file_name()
+        .unwrap_or(program)
+        .to_string_lossy()
+        .into_owned()
 }

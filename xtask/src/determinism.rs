@@ -64,14 +64,27 @@ fn compare_runs(root: &Path, programs: [&str; 2]) -> Result<(), String> {
 }
 
 /// Runs a case with its files under `folder`, which is emptied first. Returns the exit code.
-fn run_once(quipu: &Path, case: &str, seed: u64, folder: &Path, time_zone: &str) -> Result<i32, String> {
+fn run_once(
+    quipu: &Path,
+    case: &str,
+    seed: u64,
+    folder: &Path,
+    time_zone: &str,
+) -> Result<i32, String> {
     if folder.exists() {
-        fs::remove_dir_all(folder).map_err(|error| format!("cannot empty {}: {error}", folder.display()))?;
+        fs::remove_dir_all(folder)
+            .map_err(|error| format!("cannot empty {}: {error}", folder.display()))?;
     }
-    fs::create_dir_all(folder).map_err(|error| format!("cannot make {}: {error}", folder.display()))?;
+    fs::create_dir_all(folder)
+        .map_err(|error| format!("cannot make {}: {error}", folder.display()))?;
     let mut command = Command::new(quipu);
-    command.arg("test").args(case.split(' ')).args(["--rate", "100", "--time-limit", "10"]);
-    command.args(["--seed", &seed.to_string(), "--out"]).arg(folder.join("run"));
+    command
+        .arg("test")
+        .args(case.split(' '))
+        .args(["--rate", "100", "--time-limit", "10"]);
+    command
+        .args(["--seed", &seed.to_string(), "--out"])
+        .arg(folder.join("run"));
     command.current_dir(folder).env("TZ", time_zone);
     // Valid, invalid and unknown (0, 1, 2) are outcomes that must repeat. A crash or a usage error is a failure.
     run_quietly(&mut command, &[0, 1, 2]).map(|ended| ended.code)
@@ -79,14 +92,17 @@ fn run_once(quipu: &Path, case: &str, seed: u64, folder: &Path, time_zone: &str)
 
 fn compare(folder: &Path, file: &str) -> Result<(), String> {
     let read = |side: &str| {
-        let path = find(&folder.join(side), file).ok_or_else(|| format!("no {file} was written"))?;
+        let path =
+            find(&folder.join(side), file).ok_or_else(|| format!("no {file} was written"))?;
         fs::read(&path).map_err(|error| format!("cannot read {}: {error}", path.display()))
     };
     let (first, second) = (read("first")?, read("second")?);
     match first_difference(&first, &second) {
         None if first.is_empty() => Err(format!("{file} is empty")),
         None => Ok(()),
-        Some(line) => Err(format!("{file} differs between two runs, first in line {line}")),
+        Some(line) => Err(format!(
+            "{file} differs between two runs, first in line {line}"
+        )),
     }
 }
 
@@ -106,7 +122,10 @@ fn find(folder: &Path, file: &str) -> Option<PathBuf> {
         return Some(here);
     }
     let entries = fs::read_dir(folder).ok()?;
-    entries.flatten().filter(|entry| entry.path().is_dir()).find_map(|entry| find(&entry.path(), file))
+    entries
+        .flatten()
+        .filter(|entry| entry.path().is_dir())
+        .find_map(|entry| find(&entry.path(), file))
 }
 
 #[cfg(test)]

@@ -96,12 +96,29 @@ pub(crate) fn make(root: &Path) -> Result<String, String> {
     let release = Release::new(root)?;
     let directory = &release.directory;
     let _ = fs::remove_dir_all(directory);
-    let files = [release.archive()?, release.package()?, npm::pack(root, directory)?, release.image()?];
+    let files = [
+        release.archive()?,
+        release.package()?,
+        npm::pack(root, directory)?,
+        release.image()?,
+    ];
     let mut printed = String::new();
     for file in files {
-        let size = if file.is_file() { fs::metadata(&file).map_or(0, |file| file.len()) } else { 0 };
-        let size = if size > 0 { format!(" ({:.1} MB)", size as f64 / 1e6) } else { String::new() };
-        let _ = writeln!(printed, "{}{size}", file.strip_prefix(root).unwrap_or(&file).display());
+        let size = if file.is_file() {
+            fs::metadata(&file).map_or(0, |file| file.len())
+        } else {
+            0
+        };
+        let size = if size > 0 {
+            format!(" ({:.1} MB)", size as f64 / 1e6)
+        } else {
+            String::new()
+        };
+        let _ = writeln!(
+            printed,
+            "{}{size}",
+            file.strip_prefix(root).unwrap_or(&file).display()
+        );
     }
     Ok(printed)
 }
@@ -113,19 +130,32 @@ pub(crate) fn make_and_try(root: &Path) -> Result<String, String> {
     let release = Release::new(root)?;
     let debian = release.directory.join("debian");
     // The mirror and the release of this machine.
-    let list = ["indextargets", "--format", "$(REPO_URI) $(CODENAME)", "Created-By: Packages"];
+    let list = [
+        "indextargets",
+        "--format",
+        "$(REPO_URI) $(CODENAME)",
+        "Created-By: Packages",
+    ];
     let sources = run_quietly(Command::new("apt-get").args(list), &[0])?.printed;
     // `bookworm-updates` and `bookworm-security` are not complete.
     let mut sources = sources.lines().filter_map(|line| line.split_once(' '));
-    let (mirror, codename) =
-        sources.find(|(_, codename)| !codename.contains('-')).ok_or("apt has no source of Debian")?;
+    let (mirror, codename) = sources
+        .find(|(_, codename)| !codename.contains('-'))
+        .ok_or("apt has no source of Debian")?;
     println!("installing Debian {codename} in {}", debian.display());
     let mut bootstrap = Command::new("debootstrap");
-    bootstrap.args(["--variant=minbase", codename]).arg(&debian).arg(mirror);
+    bootstrap
+        .args(["--variant=minbase", codename])
+        .arg(&debian)
+        .arg(mirror);
     run_quietly(&mut bootstrap, &[0])?;
     let trial = fs::copy(release.package_file(), debian.join("tmp/quipu.deb"))
         .map_err(|error| format!("cannot copy the package: {error}"))
-        .and_then(|_| run(Command::new("chroot").arg(&debian).args(["sh", "-c", TRIAL])));
+        .and_then(|_| {
+            run(Command::new("chroot")
+                .arg(&debian)
+                .args(["sh", "-c", TRIAL]))
+        });
     let _ = fs::remove_dir_all(&debian);
     trial.map(|()| printed)
 }
@@ -139,7 +169,8 @@ struct Release<'a> {
 
 impl<'a> Release<'a> {
     fn new(root: &'a Path) -> Result<Self, String> {
-        let architecture = run_quietly(Command::new("dpkg").arg("--print-architecture"), &[0])?.printed;
+        let architecture =
+            run_quietly(Command::new("dpkg").arg("--print-architecture"), &[0])?.printed;
         Ok(Self {
             root,
             directory: root.join("target/dist"),
@@ -152,12 +183,16 @@ impl<'a> Release<'a> {
     fn program(&self, directory: &Path) -> Result<(), String> {
         create(directory)?;
         let mut strip = Command::new("strip");
-        run(strip.arg("-o").arg(directory.join("quipu")).arg(self.root.join("target/release/quipu")))
+        run(strip
+            .arg("-o")
+            .arg(directory.join("quipu"))
+            .arg(self.root.join("target/release/quipu")))
     }
 
     /// Copies the manual and the deployment files into a directory.
     fn docs(&self, directory: &Path) -> Result<(), String> {
-        DOCS.iter().try_for_each(|path| copy(&self.root.join(path), &directory.join(path)))
+        DOCS.iter()
+            .try_for_each(|path| copy(&self.root.join(path), &directory.join(path)))
     }
 
     fn archive(&self) -> Result<PathBuf, String> {
@@ -167,44 +202,71 @@ impl<'a> Release<'a> {
         self.docs(&content)?;
         let file = self.directory.join(format!("{name}.tar.gz"));
         let mut tar = Command::new("tar");
-        tar.args(["--create", "--gzip", "--owner=0", "--group=0", "--file"]).arg(&file);
+        tar.args(["--create", "--gzip", "--owner=0", "--group=0", "--file"])
+            .arg(&file);
         run(tar.arg("--directory").arg(&self.directory).arg(&name))?;
         fs::remove_dir_all(&content).map_err(|error| error.to_string())?;
         Ok(file)
     }
 
     fn package_file(&self) -> PathBuf {
-        self.directory.join(format!("quipu_{}_{}.deb", self.version, self.architecture))
+        self.directory
+            .join(format!("quipu_{}_{}.deb", self.version, self.architecture))
     }
 
     fn package(&self) -> Result<PathBuf, String> {
         let content = self.directory.join("package");
         self.program(&content.join("usr/bin"))?;
         self.docs(&content.join("usr/share/doc/quipu"))?;
-        let unit =
-            fs::read_to_string(self.root.join("deploy/quipu.service")).map_err(|error| error.to_string())?;
+        let unit = fs::read_to_string(self.root.join("deploy/quipu.service"))
+            .map_err(|error| error.to_string())?;
         // The first line says how to install it by hand.
-        let unit = unit.split_once('\n').unwrap_or_default().1.replace("/usr/local/bin", "/usr/bin");
-        write(&content.join("usr/lib/systemd/system/quipu.service"), &unit, 0o644)?;
+        let unit = unit
+            .split_once('\n')
+            .unwrap_or_default()
+            .1
+            .replace("/usr/local/bin", "/usr/bin");
+        write(
+            &content.join("usr/lib/systemd/system/quipu.service"),
+            &unit,
+            0o644,
+        )?;
         write(&content.join("etc/quipu.env"), SETTINGS, 0o600)?;
         write(&content.join("DEBIAN/conffiles"), "/etc/quipu.env\n", 0o644)?;
         write(&content.join("DEBIAN/postinst"), AFTER_INSTALL, 0o755)?;
         write(&content.join("DEBIAN/prerm"), BEFORE_REMOVAL, 0o755)?;
         write(&content.join("DEBIAN/postrm"), AFTER_REMOVAL, 0o755)?;
-        write(&content.join("DEBIAN/control"), &self.control(&content)?, 0o644)?;
+        write(
+            &content.join("DEBIAN/control"),
+            &self.control(&content)?,
+            0o644,
+        )?;
         let file = self.package_file();
         let mut pack = Command::new("dpkg-deb");
-        run_quietly(pack.args(["--build", "--root-owner-group"]).arg(&content).arg(&file), &[0])?;
+        run_quietly(
+            pack.args(["--build", "--root-owner-group"])
+                .arg(&content)
+                .arg(&file),
+            &[0],
+        )?;
         fs::remove_dir_all(&content).map_err(|error| error.to_string())?;
         Ok(file)
     }
 
     /// The description of the Debian package.
     fn control(&self, content: &Path) -> Result<String, String> {
-        let size =
-            run_quietly(Command::new("du").args(["--summarize", "--block-size=1K"]).arg(content), &[0])?
-                .printed;
-        let size = size.split_whitespace().next().unwrap_or_default().to_owned();
+        let size = run_quietly(
+            Command::new("du")
+                .args(["--summarize", "--block-size=1K"])
+                .arg(content),
+            &[0],
+        )?
+        .printed;
+        let size = size
+            .split_whitespace()
+            .next()
+            .unwrap_or_default()
+            .to_owned();
         Ok(format!(
             "Package: quipu\n\
              Version: {}\n\
@@ -226,12 +288,20 @@ impl<'a> Release<'a> {
     /// Returns the oldest version of libc that has all functions of the program.
     fn oldest_libc(&self) -> Result<String, String> {
         let mut list = Command::new("objdump");
-        let symbols =
-            run_quietly(list.arg("--dynamic-syms").arg(self.root.join("target/release/quipu")), &[0])?;
+        let symbols = run_quietly(
+            list.arg("--dynamic-syms")
+                .arg(self.root.join("target/release/quipu")),
+            &[0],
+        )?;
         let versions = symbols.printed.split("GLIBC_").skip(1).filter_map(|rest| {
-            let numbers = rest.split(|letter: char| !letter.is_ascii_digit() && letter != '.').next()?;
+            let numbers = rest
+                .split(|letter: char| !letter.is_ascii_digit() && letter != '.')
+                .next()?;
             let (major, minor) = numbers.split_once('.')?;
-            Some((major.parse::<u32>().ok()?, minor.split('.').next()?.parse::<u32>().ok()?))
+            Some((
+                major.parse::<u32>().ok()?,
+                minor.split('.').next()?.parse::<u32>().ok()?,
+            ))
         });
         let (major, minor) = versions.max().ok_or("the program does not use libc")?;
         Ok(format!("{major}.{minor}"))
@@ -240,13 +310,19 @@ impl<'a> Release<'a> {
     fn image(&self) -> Result<PathBuf, String> {
         let directory = self.directory.join("image");
         self.program(&directory)?;
-        let file =
-            fs::read_to_string(self.root.join("deploy/Dockerfile")).map_err(|error| error.to_string())?;
+        let file = fs::read_to_string(self.root.join("deploy/Dockerfile"))
+            .map_err(|error| error.to_string())?;
         // The first stage compiles the program.
-        let last = file.rsplit_once("\nFROM ").ok_or("deploy/Dockerfile has one stage")?.1;
+        let last = file
+            .rsplit_once("\nFROM ")
+            .ok_or("deploy/Dockerfile has one stage")?
+            .1;
         let text = format!(
             "# docker build --tag quipu .\nFROM {}",
-            last.replace("COPY --from=build /quipu/target/release/quipu", "COPY quipu")
+            last.replace(
+                "COPY --from=build /quipu/target/release/quipu",
+                "COPY quipu"
+            )
         );
         write(&directory.join("Dockerfile"), &text, 0o644)?;
         Ok(directory)
@@ -254,7 +330,8 @@ impl<'a> Release<'a> {
 }
 
 fn create(directory: &Path) -> Result<(), String> {
-    fs::create_dir_all(directory).map_err(|error| format!("cannot create {}: {error}", directory.display()))
+    fs::create_dir_all(directory)
+        .map_err(|error| format!("cannot create {}: {error}", directory.display()))
 }
 
 /// Copies a file, or a directory with its content.

@@ -29,12 +29,14 @@ const BOTH_WAYS: &str =
 /// The store shows an old state whenever this is allowed, so that the verdict does not depend on chance.
 const OLD_ANSWERS: &str =
     "-w g-counter --node-count 3 --rate 50 --time-limit 3 --quiet-time 1 --seq-kv adversary";
-const SET: &str = "-w g-set --node-count 3 --rate 50 --time-limit 5 --quiet-time 6 --nemesis partition";
+const SET: &str =
+    "-w g-set --node-count 3 --rate 50 --time-limit 5 --quiet-time 6 --nemesis partition";
 const ALONE: &str = "-w g-counter --node-count 1 --rate 50 --time-limit 5 --quiet-time 1";
 /// Long enough for an answer after six seconds, even on a busy machine.
 const ALONE_LONGER: &str = "-w g-counter --node-count 1 --rate 50 --time-limit 5 --quiet-time 4";
 
-const CART: &str = "-w cart --node-count 3 --rate 50 --time-limit 5 --quiet-time 6 --nemesis partition";
+const CART: &str =
+    "-w cart --node-count 3 --rate 50 --time-limit 5 --quiet-time 6 --nemesis partition";
 
 const CASES: [Case; 15] = [
     Case {
@@ -86,7 +88,13 @@ const CASES: [Case; 15] = [
         expected: 1,
         says: "Stale read: seq-kv ",
     },
-    Case { options: COUNTER, program: LONELY, arguments: "", expected: 1, says: "final reads are wrong" },
+    Case {
+        options: COUNTER,
+        program: LONELY,
+        arguments: "",
+        expected: 1,
+        says: "final reads are wrong",
+    },
     Case {
         options: ALONE,
         program: LONELY,
@@ -129,7 +137,13 @@ const CASES: [Case; 15] = [
         expected: 0,
         says: "Everything looks good! ヽ(‘ー`)ノ n0 answered a client that had given up; Maelstrom ignores",
     },
-    Case { options: ALONE, program: LONELY, arguments: "exit", expected: 255, says: "exited by itself" },
+    Case {
+        options: ALONE,
+        program: LONELY,
+        arguments: "exit",
+        expected: 255,
+        says: "exited by itself",
+    },
 ];
 
 /// The path of the compiled wrong node in C.
@@ -144,7 +158,9 @@ pub(crate) fn check(root: &Path) -> Result<(), String> {
     let numbered: Vec<(usize, &Case)> = (1..).zip(&CASES).collect();
     for group in numbered.chunks(AT_ONCE) {
         let verdicts = std::thread::scope(|scope| {
-            let run = |(number, case): (usize, &'static Case)| scope.spawn(move || case.judge(root, number));
+            let run = |(number, case): (usize, &'static Case)| {
+                scope.spawn(move || case.judge(root, number))
+            };
             let running: Vec<_> = group.iter().copied().map(run).collect();
             running.into_iter().map(ended).collect::<Vec<_>>()
         });
@@ -156,8 +172,12 @@ pub(crate) fn check(root: &Path) -> Result<(), String> {
     Ok(())
 }
 
-fn ended(running: std::thread::ScopedJoinHandle<'_, Result<String, String>>) -> Result<String, String> {
-    running.join().unwrap_or_else(|panic| std::panic::resume_unwind(panic))
+fn ended(
+    running: std::thread::ScopedJoinHandle<'_, Result<String, String>>,
+) -> Result<String, String> {
+    running
+        .join()
+        .unwrap_or_else(|panic| std::panic::resume_unwind(panic))
 }
 
 impl Case {
@@ -166,15 +186,28 @@ impl Case {
         let folder = root.join(format!("target/xtask/end-to-end/{number}"));
         let ended = run_quietly(&mut self.command(root, &folder), &[self.expected])?;
         if !ended.printed.contains(self.says) {
-            return Err(format!("{}\nthe output does not contain `{}`", ended.printed, self.says));
+            return Err(format!(
+                "{}\nthe output does not contain `{}`",
+                ended.printed, self.says
+            ));
         }
-        Ok(format!("exit code {} and `{}`, as expected", ended.code, self.says))
+        Ok(format!(
+            "exit code {} and `{}`, as expected",
+            ended.code, self.says
+        ))
     }
 
     fn command(&self, root: &Path, folder: &Path) -> Command {
         let mut command = Command::new(root.join("target/debug/quipu"));
-        command.current_dir(root).arg("test").args(self.options.split(' '));
-        command.arg("--out").arg(folder).arg("--bin").arg(root.join(self.program));
+        command
+            .current_dir(root)
+            .arg("test")
+            .args(self.options.split(' '));
+        command
+            .arg("--out")
+            .arg(folder)
+            .arg("--bin")
+            .arg(root.join(self.program));
         if !self.arguments.is_empty() {
             command.arg("--").args(self.arguments.split(' '));
         }
@@ -185,8 +218,13 @@ impl Case {
 fn compile(root: &Path) -> Result<(), String> {
     let output: PathBuf = root.join(LONELY);
     let folder = root.join("target/xtask");
-    std::fs::create_dir_all(&folder).map_err(|error| format!("cannot make {}: {error}", folder.display()))?;
+    std::fs::create_dir_all(&folder)
+        .map_err(|error| format!("cannot make {}: {error}", folder.display()))?;
     let mut command = Command::new("cc");
-    command.args(["-std=c11", "-O2", "-Wall", "-Wextra", "-Werror", "-pthread", "-o"]);
-    run(command.arg(output).arg(root.join("examples/nodes/lonely_counter.c")))
+    command.args([
+        "-std=c11", "-O2", "-Wall", "-Wextra", "-Werror", "-pthread", "-o",
+    ]);
+    run(command
+        .arg(output)
+        .arg(root.join("examples/nodes/lonely_counter.c")))
 }

@@ -6,7 +6,13 @@ use crate::command::{cargo, run};
 
 /// Runs the conformance suite of `quipu-engines` on each engine. Installs missing engines.
 pub(crate) fn check(root: &Path) -> Result<(), String> {
-    let example = ["--package", "quipu-engines", "--all-features", "--example", "conformance"];
+    let example = [
+        "--package",
+        "quipu-engines",
+        "--all-features",
+        "--example",
+        "conformance",
+    ];
     run(cargo(root).arg("run").args(example))
 }
 
@@ -14,15 +20,40 @@ pub(crate) fn check(root: &Path) -> Result<(), String> {
 pub(crate) fn check_all(root: &Path) -> Result<(), String> {
     run(cargo(root).args(["test", "--package", "quipu-engines", "--all-features"]))?;
     // The program with this feature must not replace the one that other steps run.
-    let command_line = ["--package=quipu", "--features=engines", "--target-dir=target/engines"];
-    run(cargo(root).arg("test").args(command_line).args(["--test=cli", "engines::"]))?;
+    let command_line = [
+        "--package=quipu",
+        "--features=engines",
+        "--target-dir=target/engines",
+    ];
+    run(cargo(root)
+        .arg("test")
+        .args(command_line)
+        .args(["--test=cli", "engines::"]))?;
     check(root)
 }
 
 /// Measures all engines and writes the page into `docs/compare`. Its figures depend on the machine and its load, so no
 /// check compares them with the committed page.
 pub(crate) fn report(root: &Path) -> Result<(), String> {
-    let quipu = ["--release", "--package", "quipu", "--bin", "quipu", "--features", "engines"];
-    let compare = ["compare", "--engine", "all", "--rounds", "3", "--seconds", "1", "--out", "docs/compare"];
+    let quipu = [
+        "--release",
+        "--package",
+        "quipu",
+        "--bin",
+        "quipu",
+        "--features",
+        "engines",
+    ];
+    let compare = [
+        "compare",
+        "--engine",
+        "all",
+        "--rounds",
+        "3",
+        "--seconds",
+        "1",
+        "--out",
+        "docs/compare",
+    ];
     run(cargo(root).arg("run").args(quipu).arg("--").args(compare))
 }

@@ -13,8 +13,13 @@ pub(crate) fn start(root: &Path, name: &str) -> Result<String, String> {
 
     // Unlike `run`, this leaves stdin connected: the launcher reads commands.
     let mut node = Command::new("node");
-    node.current_dir(root).args(["examples/launcher/start.js", name]).env("QUIPU", root.join(QUIPU));
-    match node.status().map_err(|error| format!("cannot run node: {error}"))? {
+    node.current_dir(root)
+        .args(["examples/launcher/start.js", name])
+        .env("QUIPU", root.join(QUIPU));
+    match node
+        .status()
+        .map_err(|error| format!("cannot run node: {error}"))?
+    {
         status if status.success() => Ok("the example has stopped".to_owned()),
         status => Err(format!("the example failed: {status}")),
     }

@@ -70,15 +70,26 @@ const SYSTEMS: [(System, &str, &str); 4] = [
 /// Each fault with its name on the command line and in the table, and its script for `quipu test --faults`.
 const FAULTS: [(&str, &str, &str); 5] = [
     ("kill", "kill", "3:kill:n0"),
-    ("partition-kill", "partition of 1 s, then kill", "3:isolate:n0,4:kill:n0"),
+    (
+        "partition-kill",
+        "partition of 1 s, then kill",
+        "3:isolate:n0,4:kill:n0",
+    ),
     ("partition", "partition of 5 s", "3:isolate:n0,8:heal"),
-    ("one-way", "receives nothing for 5 s", "3:block-inbound:n0,8:heal"),
+    (
+        "one-way",
+        "receives nothing for 5 s",
+        "3:block-inbound:n0,8:heal",
+    ),
     ("pause", "pause of 4 s", "3:pause:n0,7:resume:n0"),
 ];
 
 /// Each test of a row with its name and its options for `quipu test`.
-const WORKLOADS: [(&str, &str); 3] =
-    [("queue", "-w queue"), ("pops", "-w queue --delivery at-most-once"), ("lock", "-w lock")];
+const WORKLOADS: [(&str, &str); 3] = [
+    ("queue", "-w queue"),
+    ("pops", "-w queue --delivery at-most-once"),
+    ("lock", "-w lock"),
+];
 
 const COLUMNS: &str = "| fault | servers | outage: queue | outage: lock | popped twice | jobs | lost | run twice | \
                        overlapping holders | stale tokens |\n|---|---|---|---|---|---|---|---|---|---|\n";
@@ -112,14 +123,18 @@ impl Case {
 
 impl Options {
     pub(crate) fn parse(root: &Path, words: &[&str]) -> Result<Self, String> {
-        let (mut program, mut valkey, mut systems, mut faults) = (None, None, Vec::new(), Vec::new());
+        let (mut program, mut valkey, mut systems, mut faults) =
+            (None, None, Vec::new(), Vec::new());
         let (mut round_trip_ms, mut rounds, mut parallel) = (0, 1, 3 * cores());
         let mut words = words.iter().copied();
         while let Some(word) = words.next() {
             let mut value = || words.next().ok_or_else(|| format!("{word} needs a value"));
             let file = |name| path::absolute(name).map_err(|error| format!("{word}: {error}"));
             let number = |text: &str, min: usize| {
-                let number = text.parse().ok().filter(|number| (min..=1000).contains(number));
+                let number = text
+                    .parse()
+                    .ok()
+                    .filter(|number| (min..=1000).contains(number));
                 number.ok_or_else(|| format!("{word} takes a number from {min} to 1000"))
             };
             match word {
@@ -135,14 +150,35 @@ impl Options {
         }
         let is_chosen = |chosen: &[&str], name| chosen.is_empty() || chosen.contains(&name);
         let mut cases = Vec::new();
-        for (fault, fault_title, script) in FAULTS.into_iter().filter(|(name, ..)| is_chosen(&faults, name)) {
-            for (system, name, title) in SYSTEMS.into_iter().filter(|(_, name, _)| is_chosen(&systems, name))
+        for (fault, fault_title, script) in FAULTS
+            .into_iter()
+            .filter(|(name, ..)| is_chosen(&faults, name))
+        {
+            for (system, name, title) in SYSTEMS
+                .into_iter()
+                .filter(|(_, name, _)| is_chosen(&systems, name))
             {
-                let (name, heading) = (format!("{name}-{fault}"), format!("{fault_title} | {title}"));
-                cases.push(Case { system, name, heading, script });
+                let (name, heading) = (
+                    format!("{name}-{fault}"),
+                    format!("{fault_title} | {title}"),
+                );
+                cases.push(Case {
+                    system,
+                    name,
+                    heading,
+                    script,
+                });
             }
         }
-        Ok(Self { root: root.to_owned(), cases, program, valkey, round_trip_ms, rounds, parallel })
+        Ok(Self {
+            root: root.to_owned(),
+            cases,
+            program,
+            valkey,
+            round_trip_ms,
+            rounds,
+            parallel,
+        })
     }
 }
 
@@ -151,7 +187,11 @@ pub(crate) fn table(mut options: Options) -> Result<String, String> {
     if options.program.is_none() {
         build_release(&options.root)?;
     }
-    if options.cases.iter().any(|case| case.system == System::Sentinel) {
+    if options
+        .cases
+        .iter()
+        .any(|case| case.system == System::Sentinel)
+    {
         options.valkey = Some(valkey_program(&options.root, options.valkey.take())?);
     }
     let directory = emptied(&options.root, "failover")?;
@@ -167,15 +207,28 @@ pub(crate) fn table(mut options: Options) -> Result<String, String> {
     });
     let results = results.into_iter().collect::<Result<Vec<_>, _>>()?;
     let (mut table, mut broken) = (COLUMNS.to_owned(), String::new());
-    for (case, results) in options.cases.iter().zip(results.chunks(WORKLOADS.len() * options.rounds)) {
-        let _ = writeln!(table, "| {} | {} |", case.heading, cells(results)?.join(" | "));
+    for (case, results) in options
+        .cases
+        .iter()
+        .zip(results.chunks(WORKLOADS.len() * options.rounds))
+    {
+        let _ = writeln!(
+            table,
+            "| {} | {} |",
+            case.heading,
+            cells(results)?.join(" | ")
+        );
         for result in results {
             if let Some(promise) = result.broken_promise(case)? {
                 let _ = writeln!(broken, "{promise}: see {}", result.directory.display());
             }
         }
     }
-    if broken.is_empty() { Ok(table) } else { Err(format!("{table}\n{broken}")) }
+    if broken.is_empty() {
+        Ok(table)
+    } else {
+        Err(format!("{table}\n{broken}"))
+    }
 }
 
 /// Runs `quipu test` once.
@@ -194,25 +247,42 @@ fn test(
     // Sentinels need about ten seconds to demote a master that has returned.
     let has_two_masters = case.system == System::Sentinel && !case.kills();
     let quiet_time = if has_two_masters { "12" } else { "2" };
-    let program = options.program.clone().unwrap_or_else(|| options.root.join("target/release/quipu"));
+    let program = options
+        .program
+        .clone()
+        .unwrap_or_else(|| options.root.join("target/release/quipu"));
     let mut command = Command::new(&program);
     command.env("QUIPU", program);
-    command.current_dir(&options.root).envs(options.valkey.iter().map(|valkey| ("VALKEY", valkey)));
+    command
+        .current_dir(&options.root)
+        .envs(options.valkey.iter().map(|valkey| ("VALKEY", valkey)));
     command.args(["test", "--start", start, "--faults", case.script]);
     command.args(flags.split(' ')).args(LOAD.split(' '));
-    command.args(["--quiet-time", quiet_time, "--latency", &(options.round_trip_ms / 2).to_string()]);
+    command.args([
+        "--quiet-time",
+        quiet_time,
+        "--latency",
+        &(options.round_trip_ms / 2).to_string(),
+    ]);
     run_quietly(command.arg("--out").arg(out), &[0, 1, 2])?;
     eprintln!("done: {}, {workload}", case.name);
     let json = fs::read_to_string(out.join("results.json"));
     let json = json.map_err(|error| format!("no results in {}: {error}", out.display()))?;
-    Ok(Results { workload, directory: out.to_owned(), json })
+    Ok(Results {
+        workload,
+        directory: out.to_owned(),
+        json,
+    })
 }
 
 /// Returns the measured cells of a row.
 fn cells(results: &[Results]) -> Result<Vec<String>, String> {
     let cell = |workload: &str, read: &dyn Fn(&Results) -> Result<Measured, String>| {
         let of_workload = results.iter().filter(|result| result.workload == workload);
-        of_workload.map(read).collect::<Result<Vec<_>, _>>().map(|values| range(&values))
+        of_workload
+            .map(read)
+            .collect::<Result<Vec<_>, _>>()
+            .map(|values| range(&values))
     };
     let count = |workload, key| cell(workload, &|result| result.count(key));
     Ok(vec![
@@ -233,7 +303,10 @@ fn range(values: &[Measured]) -> String {
         Some(((_, lowest), (_, highest))) if lowest == highest => lowest.clone(),
         Some(((_, lowest), (_, highest))) => {
             let unit = highest.find(' ').map_or("", |space| &highest[space..]);
-            format!("{} to {highest}", lowest.strip_suffix(unit).unwrap_or(lowest))
+            format!(
+                "{} to {highest}",
+                lowest.strip_suffix(unit).unwrap_or(lowest)
+            )
         }
         None => String::new(),
     }
@@ -272,7 +345,10 @@ impl Results {
     fn outage(&self) -> Result<Measured, String> {
         let (milliseconds, _) = self.count("longest-ms")?;
         Ok(match self.value("recovered?")? {
-            "true" => (milliseconds, format!("{:.1} s", milliseconds as f64 / 1000.0)),
+            "true" => (
+                milliseconds,
+                format!("{:.1} s", milliseconds as f64 / 1000.0),
+            ),
             _ => (u64::MAX, "no failover".to_owned()),
         })
     }
@@ -281,20 +357,34 @@ impl Results {
     fn lost(&self) -> Result<Measured, String> {
         let (count, text) = self.count("lost-count")?;
         let is_stuck = count > 0 && self.value("recovered?")? != "true";
-        Ok((count, if is_stuck { format!("{text} stuck") } else { text }))
+        Ok((
+            count,
+            if is_stuck {
+                format!("{text} stuck")
+            } else {
+                text
+            },
+        ))
     }
 
     fn count(&self, key: &str) -> Result<Measured, String> {
         let value = self.value(key)?;
-        let count = value.parse().map_err(|_| format!("{key} is {value} in {}", self.directory.display()))?;
+        let count = value
+            .parse()
+            .map_err(|_| format!("{key} is {value} in {}", self.directory.display()))?;
         Ok((count, value.to_owned()))
     }
 
     /// Returns the number or Boolean after the last occurrence of a key. The entry `workload` comes last.
     fn value(&self, key: &str) -> Result<&str, String> {
-        let rest = self.json.rsplit_once(&format!("\"{key}\":")).map(|(_, rest)| rest);
+        let rest = self
+            .json
+            .rsplit_once(&format!("\"{key}\":"))
+            .map(|(_, rest)| rest);
         let value = rest.and_then(|rest| rest.split([',', '}']).next());
-        value.map(str::trim).ok_or_else(|| format!("the results in {} lack {key}", self.directory.display()))
+        value
+            .map(str::trim)
+            .ok_or_else(|| format!("the results in {} lack {key}", self.directory.display()))
     }
 }
 
@@ -308,9 +398,18 @@ mod tests {
             let options = Options::parse(Path::new(""), &line.split(' ').collect::<Vec<_>>())?;
             Ok::<Vec<_>, String>(options.cases.into_iter().map(|case| case.name).collect())
         };
-        assert_eq!(names("sentinel kill elected").unwrap(), ["elected-kill", "sentinel-kill"]);
-        assert_eq!(names("--rounds 0").unwrap_err(), "--rounds takes a number from 1 to 1000");
-        assert_eq!(names("crash").unwrap_err(), "`crash` is no system, fault or option");
+        assert_eq!(
+            names("sentinel kill elected").unwrap(),
+            ["elected-kill", "sentinel-kill"]
+        );
+        assert_eq!(
+            names("--rounds 0").unwrap_err(),
+            "--rounds takes a number from 1 to 1000"
+        );
+        assert_eq!(
+            names("crash").unwrap_err(),
+            "`crash` is no system, fault or option"
+        );
     }
 
     #[test]
@@ -327,7 +426,11 @@ mod tests {
                 r#"{{"outage": {{"error-count": {errors}, "longest-ms": {milliseconds}, "recovered?": {is_recovered}}},
                 "workload": {{"valid?": {is_valid}}}}}"#
             );
-            let results = Results { workload: "lock", directory: PathBuf::new(), json };
+            let results = Results {
+                workload: "lock",
+                directory: PathBuf::new(),
+                json,
+            };
             let options = Options::parse(Path::new(""), &["elected", "kill"]).unwrap();
             results.broken_promise(&options.cases[0]).unwrap().is_some()
         };

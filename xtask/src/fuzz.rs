@@ -21,13 +21,20 @@ const MIN_NEW_EDGES: u64 = 1000;
 
 /// Runs every target for `seconds`, then reduces its corpus to inputs that add coverage.
 pub(crate) fn look(root: &Path, seconds: &str) -> Result<String, String> {
-    let seconds: u32 = seconds.parse().map_err(|_| format!("`{seconds}` is not a number of seconds"))?;
+    let seconds: u32 = seconds
+        .parse()
+        .map_err(|_| format!("`{seconds}` is not a number of seconds"))?;
     install(root)?;
     unpack(root)?;
     for target in TARGETS {
         println!("==> {target}: {seconds} s");
         let limit = format!("-max_total_time={seconds}");
-        run(cargo_fuzz(root, "run", target).args(["--", &limit, "-print_final_stats=1", "-verbosity=0"]))?;
+        run(cargo_fuzz(root, "run", target).args([
+            "--",
+            &limit,
+            "-print_final_stats=1",
+            "-verbosity=0",
+        ]))?;
     }
     pack(root)?;
     Ok(format!(
@@ -42,7 +49,9 @@ pub(crate) fn replay(root: &Path) -> Result<(), String> {
     let host = run_quietly(Command::new("rustc").args(["--print", "host-tuple"]), &[0])?.printed;
     let host = host.trim();
     let mut build = cargo(&root.join("fuzz"));
-    build.args(["build", "--quiet", "--locked", "--target", host]).env("RUSTFLAGS", COVERAGE.join(" "));
+    build
+        .args(["build", "--quiet", "--locked", "--target", host])
+        .env("RUSTFLAGS", COVERAGE.join(" "));
     run(&mut build)?;
     unpack(root)?;
 
@@ -63,17 +72,26 @@ pub(crate) fn replay(root: &Path) -> Result<(), String> {
 /// Runs a target once on each input of the corpus, and returns the number of covered edges.
 fn coverage(root: &Path, program: &Path, corpus: &[&str]) -> Result<u64, String> {
     let mut fuzzer = Command::new(program);
-    fuzzer.current_dir(root.join("fuzz")).args(["-runs=0", "-timeout=60", "-artifact_prefix=target/"]);
+    fuzzer.current_dir(root.join("fuzz")).args([
+        "-runs=0",
+        "-timeout=60",
+        "-artifact_prefix=target/",
+    ]);
     let printed = run_quietly(fuzzer.args(corpus), &[0])?.printed;
 
-    let edges = printed.rsplit_once(" cov: ").and_then(|(_, rest)| rest.split(' ').next()?.parse().ok());
+    let edges = printed
+        .rsplit_once(" cov: ")
+        .and_then(|(_, rest)| rest.split(' ').next()?.parse().ok());
     edges.ok_or_else(|| format!("{printed}{} reports no coverage", program.display()))
 }
 
 /// Makes a folder of files from the archive of each target.
 pub(crate) fn unpack(root: &Path) -> Result<String, String> {
     run(archives(root).arg("unpack").args(TARGETS))?;
-    Ok("fuzz/corpus has a folder for each target; `cargo xtask fuzz --pack` packs them again".to_owned())
+    Ok(
+        "fuzz/corpus has a folder for each target; `cargo xtask fuzz --pack` packs them again"
+            .to_owned(),
+    )
 }
 
 /// Adds the folder of each target to its archive, reduced to inputs that add coverage.
@@ -100,13 +118,21 @@ fn install(root: &Path) -> Result<(), String> {
 /// Runs cargo-fuzz without a sanitizer. There is no `unsafe` code to check, and stable Rust supports only this.
 fn cargo_fuzz(root: &Path, subcommand: &str, target: &str) -> Command {
     let mut command = cargo(root);
-    command.env("RUSTC_BOOTSTRAP", "1").args(["fuzz", subcommand, "--sanitizer", "none", target]);
+    command
+        .env("RUSTC_BOOTSTRAP", "1")
+        .args(["fuzz", subcommand, "--sanitizer", "none", target]);
     command
 }
 
 /// The program that packs and unpacks. It is not part of this crate, which must compile quickly.
 fn archives(root: &Path) -> Command {
     let mut command = cargo(root);
-    command.args(["run", "--quiet", "--manifest-path", "fuzz/pack/Cargo.toml", "--"]);
+    command.args([
+        "run",
+        "--quiet",
+        "--manifest-path",
+        "fuzz/pack/Cargo.toml",
+        "--",
+    ]);
     command
 }

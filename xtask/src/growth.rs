@@ -13,13 +13,29 @@ const HEAD: &str = "\
 /// largest size.
 pub(crate) fn print(root: &Path) -> Result<String, String> {
     let mut tests = cargo(root);
-    tests.args(["test", "--quiet", "--package", "quipu-crdt", "--all-features", "--test", "growth", "--"]);
-    tests.args(["--nocapture", "--test-threads=1"]).stderr(Stdio::inherit());
+    tests.args([
+        "test",
+        "--quiet",
+        "--package",
+        "quipu-crdt",
+        "--all-features",
+        "--test",
+        "growth",
+        "--",
+    ]);
+    tests
+        .args(["--nocapture", "--test-threads=1"])
+        .stderr(Stdio::inherit());
     tests.env("QUIPU_GROWTH_DOUBLINGS", "4");
-    let output = tests.output().map_err(|error| format!("cannot run `{}`: {error}", shown(&tests)))?;
+    let output = tests
+        .output()
+        .map_err(|error| format!("cannot run `{}`: {error}", shown(&tests)))?;
     let printed = String::from_utf8_lossy(&output.stdout);
     println!("{HEAD}");
-    printed.lines().filter(|line| line.starts_with('|')).for_each(|line| println!("{line}"));
+    printed
+        .lines()
+        .filter(|line| line.starts_with('|'))
+        .for_each(|line| println!("{line}"));
     if output.status.success() {
         Ok("every cost grows as documented".to_owned())
     } else {

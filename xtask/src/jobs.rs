@@ -27,7 +27,8 @@ const RECOVERING: [&str; 4] = ["bull", "bullmq", "laravel", "rq"];
 
 /// Runs the selected queues, and returns a table.
 pub(crate) fn table(root: &Path, words: &[&str]) -> Result<String, String> {
-    let (failover, words): (Vec<&str>, Vec<&str>) = words.iter().partition(|word| **word == "--failover");
+    let (failover, words): (Vec<&str>, Vec<&str>) =
+        words.iter().partition(|word| **word == "--failover");
     let mut options = Options::parse(root, &words)?;
     options.has_failover = !failover.is_empty();
     let scripts = options.select(scripts::with_prefix(root, "jobs")?)?;
@@ -40,16 +41,27 @@ pub(crate) fn table(root: &Path, words: &[&str]) -> Result<String, String> {
             trial.run_with_restarts()
         }
     });
-    let (column, rule) = if options.has_failover { (" outage |", "---|") } else { ("", "") };
-    let mut table = format!("| queue | jobs | lost | run twice |{column}\n|---|---|---|---|{rule}\n");
+    let (column, rule) = if options.has_failover {
+        (" outage |", "---|")
+    } else {
+        ("", "")
+    };
+    let mut table =
+        format!("| queue | jobs | lost | run twice |{column}\n|---|---|---|---|{rule}\n");
     let (mut notes, mut is_good) = (String::new(), true);
     for (Script { package, .. }, count) in scripts.iter().zip(counts) {
         match count {
-            Ok(Count { all, missing, again, outage }) => {
+            Ok(Count {
+                all,
+                missing,
+                again,
+                outage,
+            }) => {
                 let (may_lose, may_repeat) = tolerance(package, options.has_failover);
                 is_good &= missing.len() <= may_lose && again.len() <= may_repeat;
                 let outage = outage.map(|outage| format!(" {:.1} s |", outage.as_secs_f64()));
-                let (lost, twice, outage) = (missing.len(), again.len(), outage.unwrap_or_default());
+                let (lost, twice, outage) =
+                    (missing.len(), again.len(), outage.unwrap_or_default());
                 let _ = writeln!(table, "| {package} | {all} | {lost} | {twice} |{outage}");
                 if lost + twice > 0 {
                     let _ = writeln!(notes, "{package}: lost {missing:?}, run twice {again:?}");

@@ -19,7 +19,8 @@ const PICTURES_AT_LEAST: usize = 40;
 pub(crate) fn check(root: &Path) -> Result<(), String> {
     let folder = root.join("target/xtask/lessons");
     if folder.exists() {
-        fs::remove_dir_all(&folder).map_err(|error| format!("cannot empty {}: {error}", folder.display()))?;
+        fs::remove_dir_all(&folder)
+            .map_err(|error| format!("cannot empty {}: {error}", folder.display()))?;
     }
     let site = folder.join("site");
     lessons(&run_quietly(quipu(root).args(["--all", "--pages"]).arg(&site), &[0])?.printed)?;
@@ -34,18 +35,31 @@ fn quipu(root: &Path) -> Command {
 
 /// Checks that every lesson has all parts, that every claim is shown, and that every rate matches its counts.
 fn lessons(given: &str) -> Result<(), String> {
-    for part in ["The failure", "The idea", "The fix", "Exercise", "Interview questions", "Checked claims"] {
+    for part in [
+        "The failure",
+        "The idea",
+        "The fix",
+        "Exercise",
+        "Interview questions",
+        "Checked claims",
+    ] {
         let count = given.lines().filter(|line| *line == part).count();
         if count < LESSONS_AT_LEAST {
-            return Err(format!("{count} lessons have a part `{part}`, not {LESSONS_AT_LEAST}"));
+            return Err(format!(
+                "{count} lessons have a part `{part}`, not {LESSONS_AT_LEAST}"
+            ));
         }
     }
     if let Some(line) = given.lines().find(|line| line.contains("NOT SHOWN")) {
         return Err(format!("a claim of a lesson is not confirmed: {line}"));
     }
-    let answers = given.split("\nA: ").skip(1).filter_map(|rest| rest.split("\n\n").next());
-    if let Some(answer) =
-        answers.clone().find(|answer| !answer.contains(|letter: char| letter.is_ascii_digit()))
+    let answers = given
+        .split("\nA: ")
+        .skip(1)
+        .filter_map(|rest| rest.split("\n\n").next());
+    if let Some(answer) = answers
+        .clone()
+        .find(|answer| !answer.contains(|letter: char| letter.is_ascii_digit()))
     {
         return Err(format!("an answer without a number: {answer}"));
     }
@@ -59,7 +73,9 @@ fn lessons(given: &str) -> Result<(), String> {
     if rates < RATES_AT_LEAST {
         return Err(format!("only {rates} rates in all lessons"));
     }
-    println!("{LESSONS_AT_LEAST} lessons, {rates} rates with correct confidence intervals; all claims shown");
+    println!(
+        "{LESSONS_AT_LEAST} lessons, {rates} rates with correct confidence intervals; all claims shown"
+    );
     Ok(())
 }
 
@@ -67,17 +83,27 @@ fn lessons(given: &str) -> Result<(), String> {
 fn rate(line: &str) -> Result<(), String> {
     let (counts, rest) = line.rsplit_once(" = ").ok_or("no share")?;
     let mut words = counts.split_whitespace().rev();
-    let mut number = || words.next().and_then(|word| word.parse::<f64>().ok()).ok_or("no count");
+    let mut number = || {
+        words
+            .next()
+            .and_then(|word| word.parse::<f64>().ok())
+            .ok_or("no count")
+    };
     let trials = number()?;
     if words.next() != Some("of") {
         return Err("no count".into());
     }
-    let hits = words.next().and_then(|word| word.parse::<f64>().ok()).ok_or("no count")?;
+    let hits = words
+        .next()
+        .and_then(|word| word.parse::<f64>().ok())
+        .ok_or("no count")?;
     let figures: Vec<f64> = rest
         .split(|letter: char| !letter.is_ascii_digit() && letter != '.')
         .filter_map(|word| word.parse().ok())
         .collect();
-    let [share, ninety_five, low, high] = figures[..] else { return Err("no interval".into()) };
+    let [share, ninety_five, low, high] = figures[..] else {
+        return Err("no interval".into());
+    };
     let (wilson_low, wilson_high) = wilson(hits, trials);
     let near = |shown: f64, computed: f64| (shown - 100.0 * computed).abs() < 0.006;
     if near(ninety_five, 0.95)
@@ -87,7 +113,11 @@ fn rate(line: &str) -> Result<(), String> {
     {
         Ok(())
     } else {
-        Err(format!("its counts give {:.2} to {:.2} %", 100.0 * wilson_low, 100.0 * wilson_high))
+        Err(format!(
+            "its counts give {:.2} to {:.2} %",
+            100.0 * wilson_low,
+            100.0 * wilson_high
+        ))
     }
 }
 
@@ -102,16 +132,22 @@ fn wilson(hits: f64, trials: f64) -> (f64, f64) {
 /// Checks that every link and picture of the site exists, and that every picture is used on a page.
 fn links(site: &Path) -> Result<(), String> {
     let mut seen = BTreeSet::new();
-    let pages: Vec<PathBuf> = files(site)?.into_iter().filter(|path| ends_with(path, "html")).collect();
+    let pages: Vec<PathBuf> = files(site)?
+        .into_iter()
+        .filter(|path| ends_with(path, "html"))
+        .collect();
     for page in &pages {
-        let text =
-            fs::read_to_string(page).map_err(|error| format!("cannot read {}: {error}", page.display()))?;
+        let text = fs::read_to_string(page)
+            .map_err(|error| format!("cannot read {}: {error}", page.display()))?;
         for attribute in ["href='", "src='"] {
             for rest in text.split(attribute).skip(1) {
                 let target = rest.split('\'').next().unwrap_or_default();
                 let path = site.join(target);
                 if !path.is_file() {
-                    return Err(format!("{} links to {target}, which does not exist", page.display()));
+                    return Err(format!(
+                        "{} links to {target}, which does not exist",
+                        page.display()
+                    ));
                 }
                 seen.insert(path);
             }
@@ -122,20 +158,37 @@ fn links(site: &Path) -> Result<(), String> {
         return Err(format!("no page shows {}", path.display()));
     }
     if pages.len() <= LESSONS_AT_LEAST || pictures.len() < PICTURES_AT_LEAST {
-        return Err(format!("the site has {} pages and {} pictures", pages.len(), pictures.len()));
+        return Err(format!(
+            "the site has {} pages and {} pictures",
+            pages.len(),
+            pictures.len()
+        ));
     }
-    println!("site: {} pages, {} pictures, {} links, none broken", pages.len(), pictures.len(), seen.len());
+    println!(
+        "site: {} pages, {} pictures, {} links, none broken",
+        pages.len(),
+        pictures.len(),
+        seen.len()
+    );
     Ok(())
 }
 
 fn files(folder: &Path) -> Result<Vec<PathBuf>, String> {
     let problem = |error| format!("cannot list {}: {error}", folder.display());
-    let entries = fs::read_dir(folder).map_err(problem)?.collect::<Result<Vec<_>, _>>().map_err(problem)?;
-    Ok(entries.into_iter().map(|entry| entry.path()).filter(|path| path.is_file()).collect())
+    let entries = fs::read_dir(folder)
+        .map_err(problem)?
+        .collect::<Result<Vec<_>, _>>()
+        .map_err(problem)?;
+    Ok(entries
+        .into_iter()
+        .map(|entry| entry.path())
+        .filter(|path| path.is_file())
+        .collect())
 }
 
 fn ends_with(path: &Path, ending: &str) -> bool {
-    path.extension().is_some_and(|extension| extension == ending)
+    path.extension()
+        .is_some_and(|extension| extension == ending)
 }
 
 #[cfg(test)]
@@ -144,8 +197,14 @@ mod tests {
 
     #[test]
     fn a_rate_is_held_against_its_counts() {
-        assert_eq!(rate("cas: failed tests: 31 of 100 = 31.00 %  (95 % interval: 22.78 to 40.63 %)"), Ok(()));
-        assert_eq!(rate("0 of 60 = 0.00 %  (95 % interval: 0.00 to 6.02 %)"), Ok(()));
+        assert_eq!(
+            rate("cas: failed tests: 31 of 100 = 31.00 %  (95 % interval: 22.78 to 40.63 %)"),
+            Ok(())
+        );
+        assert_eq!(
+            rate("0 of 60 = 0.00 %  (95 % interval: 0.00 to 6.02 %)"),
+            Ok(())
+        );
         assert!(rate("31 of 100 = 32.00 %  (95 % interval: 22.78 to 40.63 %)").is_err());
         assert!(rate("31 of 100 = 31.00 %  (95 % interval: 20.00 to 40.63 %)").is_err());
         assert!(rate("no rate at all (95 % interval: )").is_err());

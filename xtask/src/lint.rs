@@ -18,7 +18,14 @@ use crate::command::run_quietly;
 use crate::tools::{self, GIT, NODE, NPM, PYTHON, Tool, python_program};
 use files::Check;
 
-pub(crate) const TOOLS: &[Tool] = &[GIT, NODE, NPM, PYTHON, Tool::NodeModules("web"), Tool::Python("lint")];
+pub(crate) const TOOLS: &[Tool] = &[
+    GIT,
+    NODE,
+    NPM,
+    PYTHON,
+    Tool::NodeModules("web"),
+    Tool::Python("lint"),
+];
 
 /// The settings of ruff and mypy for all Python files.
 const PYPROJECT: &str = "examples/views/pyproject.toml";
@@ -30,12 +37,24 @@ pub(crate) fn check(root: &Path) -> Result<(), String> {
     let mut failures = Vec::new();
     for check in Check::ALL {
         let list = check.exempt_list();
-        let exempt = fs::read_to_string(root.join(&list)).map_err(|error| format!("{list}: {error}"))?;
+        let exempt =
+            fs::read_to_string(root.join(&list)).map_err(|error| format!("{list}: {error}"))?;
         let selection = check.select(&all, &exempt);
-        let stale = selection.stale.iter().map(|file| format!("{list}: {file} is gone; remove the entry"));
+        let stale = selection
+            .stale
+            .iter()
+            .map(|file| format!("{list}: {file} is gone; remove the entry"));
         let mut findings: Vec<String> = stale.collect();
-        findings.extend(commands(root, check, &selection.checked).into_iter().filter_map(findings_of));
-        let verdict = if findings.is_empty() { "passed" } else { "FAILED" };
+        findings.extend(
+            commands(root, check, &selection.checked)
+                .into_iter()
+                .filter_map(findings_of),
+        );
+        let verdict = if findings.is_empty() {
+            "passed"
+        } else {
+            "FAILED"
+        };
         println!(
             "{}: {verdict}, {} files, {} exempt",
             check.name(),
@@ -46,25 +65,41 @@ pub(crate) fn check(root: &Path) -> Result<(), String> {
             failures.push(format!("{} failed:\n{}", check.name(), findings.join("\n")));
         }
     }
-    if failures.is_empty() { Ok(()) } else { Err(failures.join("\n\n")) }
+    if failures.is_empty() {
+        Ok(())
+    } else {
+        Err(failures.join("\n\n"))
+    }
 }
 
 /// Returns the commands that run a check on `files`.
 fn commands(root: &Path, check: Check, files: &[&str]) -> Vec<Command> {
     let node = |arguments: &[&str]| {
         let mut node = Command::new("node");
-        node.current_dir(root).args(arguments).args(files.iter().map(|file| format!("./{file}")));
-        if files.is_empty() { Vec::new() } else { vec![node] }
+        node.current_dir(root)
+            .args(arguments)
+            .args(files.iter().map(|file| format!("./{file}")));
+        if files.is_empty() {
+            Vec::new()
+        } else {
+            vec![node]
+        }
     };
     let ruff = |arguments: &[&str]| {
         let mut ruff = Command::new(python_program(root, "lint", "ruff"));
-        ruff.args(arguments).args(["--no-cache", "--config"]).arg(root.join(PYPROJECT));
+        ruff.args(arguments)
+            .args(["--no-cache", "--config"])
+            .arg(root.join(PYPROJECT));
         ruff
     };
     let mypy = || {
         let mut mypy = Command::new(python_program(root, "lint", "mypy"));
         // An imported file may be exempt.
-        mypy.args(["--strict", "--follow-imports=silent", "--python-version=3.11"]);
+        mypy.args([
+            "--strict",
+            "--follow-imports=silent",
+            "--python-version=3.11",
+        ]);
         mypy.arg("--cache-dir").arg(root.join("target/mypy"));
         mypy.arg("--config-file").arg(root.join(PYPROJECT));
         mypy
@@ -89,7 +124,9 @@ fn per_directory(root: &Path, files: &[&str], tool: impl Fn() -> Command) -> Vec
     for file in files {
         let (directory, name) = file.rsplit_once('/').unwrap_or((".", file));
         let command = commands.entry(directory).or_insert_with(&tool);
-        command.current_dir(root.join(directory)).arg(format!("./{name}"));
+        command
+            .current_dir(root.join(directory))
+            .arg(format!("./{name}"));
     }
     commands.into_values().collect()
 }
@@ -101,5 +138,12 @@ fn findings_of(mut command: Command) -> Option<String> {
         Ok(ended) => ended.printed,
         Err(error) => error,
     };
-    Some(format!("in {}:\n{}", command.get_current_dir().unwrap_or(Path::new(".")).display(), printed.trim()))
+    Some(format!(
+        "in {}:\n{}",
+        command
+            .get_current_dir()
+            .unwrap_or(Path::new("."))
+            .display(),
+        printed.trim()
+    ))
 }

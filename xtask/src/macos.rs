@@ -12,9 +12,18 @@ pub(crate) const ZIG: Tool = Tool::Python("zig");
 
 pub(crate) fn check(root: &Path) -> Result<(), String> {
     let mut check = Command::new(python_program(root, "zig", "cargo-zigbuild"));
-    check.current_dir(root).args(["check", "--quiet", "--locked", "--workspace", "--all-targets"]);
+    check.current_dir(root).args([
+        "check",
+        "--quiet",
+        "--locked",
+        "--workspace",
+        "--all-targets",
+    ]);
     check.args(["--target", MACOS, "--target-dir", "target/macos"]);
-    check.env("CARGO_ZIGBUILD_PYTHON_PATH", python_program(root, "zig", "python"));
+    check.env(
+        "CARGO_ZIGBUILD_PYTHON_PATH",
+        python_program(root, "zig", "python"),
+    );
     check.env("RUSTC", toolchain::compiler(root, MACOS)?);
     // Code that only Linux uses must say so, or it is dead code here.
     check.env("RUSTFLAGS", "--deny=unused");

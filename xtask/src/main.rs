@@ -9,7 +9,11 @@
 //! Both commands print each step before it starts, and the time that it took. They start no further step after a failure,
 //! which the last line and the exit code report.
 
-#![expect(clippy::print_stdout, clippy::print_stderr, reason = "a command line talks to people")]
+#![expect(
+    clippy::print_stdout,
+    clippy::print_stderr,
+    reason = "a command line talks to people"
+)]
 
 #[expect(clippy::disallowed_methods, reason = "a benchmark measures real time")]
 mod bench;
@@ -146,8 +150,10 @@ Exit codes: 0 success, 1 a check failed, 2 invalid command line.
 
 fn main() -> ExitCode {
     let arguments: Vec<String> = std::env::args().skip(1).collect();
-    let (yes, words): (Vec<&str>, Vec<&str>) =
-        arguments.iter().map(String::as_str).partition(|word| *word == "--yes");
+    let (yes, words): (Vec<&str>, Vec<&str>) = arguments
+        .iter()
+        .map(String::as_str)
+        .partition(|word| *word == "--yes");
     if !yes.is_empty() {
         tools::agree();
     }
@@ -172,12 +178,12 @@ fn main() -> ExitCode {
         ["bench", "harness"] => {
             exit_code(steps::build_release(&root()).and_then(|()| bench::harness(&root())))
         }
-        ["bench", "pauses"] => {
-            exit_code(steps::build_release(&root()).and_then(|()| bench_pauses::pauses(&root(), None)))
-        }
-        ["bench", "pauses", part] => {
-            exit_code(steps::build_release(&root()).and_then(|()| bench_pauses::pauses(&root(), Some(part))))
-        }
+        ["bench", "pauses"] => exit_code(
+            steps::build_release(&root()).and_then(|()| bench_pauses::pauses(&root(), None)),
+        ),
+        ["bench", "pauses", part] => exit_code(
+            steps::build_release(&root()).and_then(|()| bench_pauses::pauses(&root(), Some(part))),
+        ),
         ["growth"] => exit_code(growth::print(&root())),
         ["fuzz"] => exit_code(fuzz::look(&root(), "60")),
         ["fuzz", "--unpack"] => exit_code(fuzz::unpack(&root())),
@@ -188,10 +194,12 @@ fn main() -> ExitCode {
         ["museum", names @ ..] => exit_code(museum::check(&root(), names)),
         ["proofs"] => exit_code(proofs::check(&root())),
         ["proofs", "--bless"] => exit_code(proofs::bless(&root())),
-        ["engines"] => exit_code(engines::check(&root()).map(|()| "the engines conform".to_owned())),
-        ["engines", "--report"] => {
-            exit_code(engines::report(&root()).map(|()| "docs/compare/engines.md was updated".to_owned()))
+        ["engines"] => {
+            exit_code(engines::check(&root()).map(|()| "the engines conform".to_owned()))
         }
+        ["engines", "--report"] => exit_code(
+            engines::report(&root()).map(|()| "docs/compare/engines.md was updated".to_owned()),
+        ),
         ["clients", names @ ..] => exit_code(clients::table(&root(), names)),
         ["jobs", names @ ..] => exit_code(jobs::table(&root(), names)),
         ["sentinel", names @ ..] => exit_code(sentinel::table(&root(), names)),
@@ -212,9 +220,14 @@ fn main() -> ExitCode {
 }
 
 fn run_steps(default: Suite, names: &[&str]) -> ExitCode {
-    let is_ci = std::env::var("CI").is_ok_and(|value| !matches!(value.as_str(), "" | "0" | "false"));
+    let is_ci =
+        std::env::var("CI").is_ok_and(|value| !matches!(value.as_str(), "" | "0" | "false"));
     match steps::select(default, names) {
-        Ok(selected) => exit_code(steps::run_steps(&root(), &selected, is_ci || names == ["--all"])),
+        Ok(selected) => exit_code(steps::run_steps(
+            &root(),
+            &selected,
+            is_ci || names == ["--all"],
+        )),
         Err(message) => usage_error(&message),
     }
 }
@@ -225,7 +238,10 @@ fn setup(root: &Path) -> Result<String, String> {
 }
 
 fn bench_crdt(arguments: &[&str]) -> ExitCode {
-    if arguments.iter().any(|word| matches!(*word, "-h" | "--help")) {
+    if arguments
+        .iter()
+        .any(|word| matches!(*word, "-h" | "--help"))
+    {
         print!("{}", bench_crdt::HELP);
         return ExitCode::SUCCESS;
     }
@@ -233,21 +249,29 @@ fn bench_crdt(arguments: &[&str]) -> ExitCode {
 }
 
 fn bench_server(arguments: &[&str]) -> ExitCode {
-    if arguments.iter().any(|word| matches!(*word, "-h" | "--help")) {
+    if arguments
+        .iter()
+        .any(|word| matches!(*word, "-h" | "--help"))
+    {
         print!("{}", bench_server::HELP);
         return ExitCode::SUCCESS;
     }
     match bench_server::Options::parse(&root(), arguments) {
         Ok(options) => exit_code(bench_server::run(&options)),
         Err(message) => {
-            eprintln!("error: {message}; `cargo xtask bench server --help` lists the parts and options");
+            eprintln!(
+                "error: {message}; `cargo xtask bench server --help` lists the parts and options"
+            );
             ExitCode::from(2)
         }
     }
 }
 
 fn failover(arguments: &[&str]) -> ExitCode {
-    if arguments.iter().any(|word| matches!(*word, "-h" | "--help")) {
+    if arguments
+        .iter()
+        .any(|word| matches!(*word, "-h" | "--help"))
+    {
         print!("{}", failover::HELP);
         return ExitCode::SUCCESS;
     }

@@ -24,7 +24,11 @@ struct Bug {
 pub(crate) fn check(root: &Path, names: &[&str]) -> Result<String, String> {
     let mut bugs = bugs(root)?;
     if !names.is_empty() {
-        bugs.retain(|bug| names.iter().any(|name| bug.patch.to_string_lossy().contains(name)));
+        bugs.retain(|bug| {
+            names
+                .iter()
+                .any(|name| bug.patch.to_string_lossy().contains(name))
+        });
     }
     if bugs.is_empty() {
         return Err("no patch in museum has such a name".to_owned());
@@ -34,13 +38,25 @@ pub(crate) fn check(root: &Path, names: &[&str]) -> Result<String, String> {
     for (index, bug) in bugs.iter().enumerate() {
         let (result, problem) = match bug.is_found(root, &copy) {
             Ok(true) => ("found", None),
-            Ok(false) => ("MISSED", Some(format!("`cargo {}` passes", bug.found_by.join(" ")))),
+            Ok(false) => (
+                "MISSED",
+                Some(format!("`cargo {}` passes", bug.found_by.join(" "))),
+            ),
             Err(error) => ("BROKEN", Some(error)),
         };
-        println!("{:>2}/{} {result:<6}  {}", index + 1, bugs.len(), bug.patch.display());
+        println!(
+            "{:>2}/{} {result:<6}  {}",
+            index + 1,
+            bugs.len(),
+            bug.patch.display()
+        );
         missed.extend(problem.map(|problem| format!("{}: {problem}", bug.patch.display())));
     }
-    if missed.is_empty() { Ok(format!("all {} bugs are found", bugs.len())) } else { Err(missed.join("\n")) }
+    if missed.is_empty() {
+        Ok(format!("all {} bugs are found", bugs.len()))
+    } else {
+        Err(missed.join("\n"))
+    }
 }
 
 /// Reads all patches, in the order of their paths.
@@ -52,13 +68,19 @@ fn bugs(root: &Path) -> Result<Vec<Bug>, String> {
             let path = folder.join(entry.map_err(cannot)?.file_name());
             if root.join(&path).is_dir() {
                 folders.push(path);
-            } else if path.extension().is_some_and(|extension| extension == "patch") {
+            } else if path
+                .extension()
+                .is_some_and(|extension| extension == "patch")
+            {
                 patches.push(path);
             }
         }
     }
     patches.sort();
-    patches.into_iter().map(|patch| Bug::read(root, patch)).collect()
+    patches
+        .into_iter()
+        .map(|patch| Bug::read(root, patch))
+        .collect()
 }
 
 /// Makes a copy of the last commit, or updates the existing one. Files that did not change keep their time, so cargo
@@ -66,10 +88,16 @@ fn bugs(root: &Path) -> Result<Vec<Bug>, String> {
 fn copy(root: &Path) -> Result<PathBuf, String> {
     let copy = root.join("target/museum/copy");
     if !copy.exists() {
-        run(Command::new("git").args(["clone", "--quiet", "--shared"]).arg(root).arg(&copy))?;
+        run(Command::new("git")
+            .args(["clone", "--quiet", "--shared"])
+            .arg(root)
+            .arg(&copy))?;
     }
     git(&copy, &["fetch", "--quiet", "origin", "HEAD"])?;
-    git(&copy, &["checkout", "--quiet", "--force", "--detach", "FETCH_HEAD"])?;
+    git(
+        &copy,
+        &["checkout", "--quiet", "--force", "--detach", "FETCH_HEAD"],
+    )?;
     Ok(copy)
 }
 
@@ -80,22 +108,41 @@ fn git(folder: &Path, arguments: &[&str]) -> Result<(), String> {
 impl Bug {
     fn read(root: &Path, patch: PathBuf) -> Result<Self, String> {
         let shown = patch.display();
-        let text =
-            fs::read_to_string(root.join(&patch)).map_err(|error| format!("cannot read {shown}: {error}"))?;
-        let (head, _) = text.split_once("\n---\n").ok_or_else(|| format!("{shown} has no line `---`"))?;
-        let (names, _) =
-            head.split_once("\n\n").ok_or_else(|| format!("{shown} does not explain its bug"))?;
-        let found_by = names.lines().skip(1).find_map(|line| line.strip_prefix(FOUND_BY));
-        let found_by = found_by.ok_or_else(|| format!("{shown} has no line `{FOUND_BY}` below its title"))?;
-        Ok(Self { found_by: found_by.split_whitespace().map(str::to_owned).collect(), patch })
+        let text = fs::read_to_string(root.join(&patch))
+            .map_err(|error| format!("cannot read {shown}: {error}"))?;
+        let (head, _) = text
+            .split_once("\n---\n")
+            .ok_or_else(|| format!("{shown} has no line `---`"))?;
+        let (names, _) = head
+            .split_once("\n\n")
+            .ok_or_else(|| format!("{shown} does not explain its bug"))?;
+        let found_by = names
+            .lines()
+            .skip(1)
+            .find_map(|line| line.strip_prefix(FOUND_BY));
+        let found_by =
+            found_by.ok_or_else(|| format!("{shown} has no line `{FOUND_BY}` below its title"))?;
+        Ok(Self {
+            found_by: found_by.split_whitespace().map(str::to_owned).collect(),
+            patch,
+        })
     }
 
     /// Applies the patch to the copy, runs the check, and takes the patch back.
     fn is_found(&self, root: &Path, copy: &Path) -> Result<bool, String> {
-        git(copy, &["apply", "--recount", &root.join(&self.patch).to_string_lossy()])?;
+        git(
+            copy,
+            &[
+                "apply",
+                "--recount",
+                &root.join(&self.patch).to_string_lossy(),
+            ],
+        )?;
         // Cargo ends with 101 if a test fails and also if the code does not compile. A program passes on its own code.
         let mut command = cargo(copy);
-        command.env("CARGO_TARGET_DIR", root.join("target/museum/target")).args(&self.found_by);
+        command
+            .env("CARGO_TARGET_DIR", root.join("target/museum/target"))
+            .args(&self.found_by);
         command.env("PATH", path_with_tools(root)?);
         let ended = run_quietly(&mut command, &[0, 1, 101]);
         git(copy, &["checkout", "--quiet", "--force", "."])?;
@@ -123,9 +170,14 @@ mod tests {
         for bug in bugs(&root).unwrap() {
             let patch = bug.patch.to_string_lossy();
             let mut git = Command::new("git");
-            git.current_dir(&root).args(["apply", "--recount", "--check", &patch]);
+            git.current_dir(&root)
+                .args(["apply", "--recount", "--check", &patch]);
             run_quietly(&mut git, &[0]).unwrap();
-            assert!(matches!(&*bug.found_by[0], "test" | "run"), "{patch}: {:?}", bug.found_by);
+            assert!(
+                matches!(&*bug.found_by[0], "test" | "run"),
+                "{patch}: {:?}",
+                bug.found_by
+            );
         }
     }
 }

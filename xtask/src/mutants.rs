@@ -14,10 +14,16 @@ pub(crate) fn test(root: &Path, commit: &str) -> Result<String, String> {
         println!("cargo mutants: missing, installing it from source");
         run(cargo(root).args(["install", "cargo-mutants", "--locked"]))?;
     }
-    let difference = run_quietly(Command::new("git").current_dir(root).args(["diff", commit]), &[0])?;
+    let difference = run_quietly(
+        Command::new("git").current_dir(root).args(["diff", commit]),
+        &[0],
+    )?;
     let file = root.join("target/mutants.diff");
-    let written = fs::create_dir_all(root.join("target")).and_then(|()| fs::write(&file, difference.printed));
+    let written =
+        fs::create_dir_all(root.join("target")).and_then(|()| fs::write(&file, difference.printed));
     written.map_err(|error| format!("cannot write {}: {error}", file.display()))?;
-    run(cargo(root).args(["mutants", "--output", "target", "--in-diff"]).arg(file))?;
+    run(cargo(root)
+        .args(["mutants", "--output", "target", "--in-diff"])
+        .arg(file))?;
     Ok("a test detects every mutant".to_owned())
 }

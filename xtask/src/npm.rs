@@ -12,13 +12,24 @@ use crate::tools::{self, NODE, NPM, Tool};
 use crate::wasm;
 
 /// The families of classes. Each gets a module of its own, so that a page loads only those that it uses.
-const FAMILIES: [&str; 7] = ["cart", "counters", "document", "maps", "registers", "sets", "text"];
+const FAMILIES: [&str; 7] = [
+    "cart",
+    "counters",
+    "document",
+    "maps",
+    "registers",
+    "sets",
+    "text",
+];
 
 /// `cargo xtask npm`: builds the tarball. It compiles no server and runs no test.
 pub(crate) fn tarball(root: &Path) -> Result<String, String> {
     build(root)?;
     let tarball = pack(root, &root.join("npm/dist"))?;
-    Ok(format!("the package is built; install it in a project with: npm install {}", tarball.display()))
+    Ok(format!(
+        "the package is built; install it in a project with: npm install {}",
+        tarball.display()
+    ))
 }
 
 /// Step `npm`: checks the package against its generated types, and runs its tests and those of the client.
@@ -41,13 +52,21 @@ pub(crate) fn build(root: &Path) -> Result<(), String> {
 }
 
 fn build_anew(root: &Path) -> Result<(), String> {
-    tools::ensure(root, &[NODE, NPM, Tool::RustTarget(WASM), Tool::NodeModules("npm")])?;
+    tools::ensure(
+        root,
+        &[NODE, NPM, Tool::RustTarget(WASM), Tool::NodeModules("npm")],
+    )?;
 
     let directory = root.join("npm");
     wasm::build(root, &directory, &[], &directory.join("dist"))?;
     for family in FAMILIES {
         let features = ["--no-default-features", "--features", family];
-        wasm::build(root, &directory, &features, &directory.join("dist").join(family))?;
+        wasm::build(
+            root,
+            &directory,
+            &features,
+            &directory.join("dist").join(family),
+        )?;
     }
 
     for licence in ["LICENSE-APACHE", "LICENSE-MIT"] {
@@ -61,12 +80,18 @@ fn build_anew(root: &Path) -> Result<(), String> {
 pub(crate) fn pack(root: &Path, destination: &Path) -> Result<PathBuf, String> {
     let mut node = Command::new("node");
     let printed = run_quietly(node.arg(root.join("npm/pack.js")).arg(destination), &[0])?.printed;
-    let tarball = printed.lines().map(|line| destination.join(line)).find(|path| path.is_file());
+    let tarball = printed
+        .lines()
+        .map(|line| destination.join(line))
+        .find(|path| path.is_file());
     tarball.ok_or_else(|| format!("{printed}npm/pack.js named no tarball"))
 }
 
 /// Runs a script of the npm project in the directory `project`. Its tests start the program of the step `build`.
 pub(crate) fn run_script(root: &Path, project: &str, script: &str) -> Result<(), String> {
     let mut npm = tools::command(root, "npm")?;
-    run(npm.current_dir(root.join(project)).args(["run", script]).env("QUIPU", root.join(QUIPU)))
+    run(npm
+        .current_dir(root.join(project))
+        .args(["run", script])
+        .env("QUIPU", root.join(QUIPU)))
 }

@@ -32,7 +32,8 @@ impl Folder {
         root.hash(&mut hasher);
         let folder = Self(std::env::temp_dir().join(format!("quipu-{name}-{:x}", hasher.finish())));
         folder.delete();
-        fs::create_dir_all(&folder.0).map_err(|error| format!("{}: {error}", folder.0.display()))?;
+        fs::create_dir_all(&folder.0)
+            .map_err(|error| format!("{}: {error}", folder.0.display()))?;
         Ok(folder)
     }
 
@@ -57,9 +58,16 @@ pub(crate) fn check(root: &Path) -> Result<(), String> {
         .and_then(|()| fs::copy(root.join("Cargo.lock"), place.join("Cargo.lock")));
     written.map_err(|error| format!("{}: {error}", place.display()))?;
     // The lock file keeps its versions, and loses the members that are not published.
-    run_quietly(cargo(place).args(["update", "--workspace", "--offline"]), &[0])?;
+    run_quietly(
+        cargo(place).args(["update", "--workspace", "--offline"]),
+        &[0],
+    )?;
     let source = format!("quipu-{VERSION}");
-    install(root, place, &["--path", &source, "--bin", "quipu", "--debug", "--offline"])?;
+    install(
+        root,
+        place,
+        &["--path", &source, "--bin", "quipu", "--debug", "--offline"],
+    )?;
     try_out(root, place)
 }
 
@@ -68,20 +76,46 @@ pub(crate) fn check_git(root: &Path) -> Result<(), String> {
     let folder = Folder::new(root, "install")?;
     let place = folder.0.as_path();
     let clone = place.join("clone");
-    run_quietly(Command::new("git").args(["clone", "--quiet"]).arg(root).arg(&clone), &[0])?;
-    install(root, place, &["--git", &format!("file://{}", clone.display()), "quipu"])?;
+    run_quietly(
+        Command::new("git")
+            .args(["clone", "--quiet"])
+            .arg(root)
+            .arg(&clone),
+        &[0],
+    )?;
+    install(
+        root,
+        place,
+        &["--git", &format!("file://{}", clone.display()), "quipu"],
+    )?;
     let program = place.join("bin/quipu");
-    let size = fs::metadata(&program).map_err(|error| format!("{}: {error}", program.display()))?.len();
+    let size = fs::metadata(&program)
+        .map_err(|error| format!("{}: {error}", program.display()))?
+        .len();
     println!("the installed program has {:.1} MB", size as f64 / 1e6);
     try_out(root, place)
 }
 
 fn make_packages(root: &Path, place: &Path) -> Result<(), String> {
     let mut package = cargo(root);
-    package.args(["package", "--workspace", "--no-verify", "--allow-dirty", "--offline", "--quiet"]);
-    let metadata =
-        MetadataCommand::new().current_dir(root).no_deps().exec().map_err(|error| error.to_string())?;
-    for member in metadata.packages.iter().filter(|member| member.publish.is_some()) {
+    package.args([
+        "package",
+        "--workspace",
+        "--no-verify",
+        "--allow-dirty",
+        "--offline",
+        "--quiet",
+    ]);
+    let metadata = MetadataCommand::new()
+        .current_dir(root)
+        .no_deps()
+        .exec()
+        .map_err(|error| error.to_string())?;
+    for member in metadata
+        .packages
+        .iter()
+        .filter(|member| member.publish.is_some())
+    {
         package.args(["--exclude", &member.name]);
     }
     run_quietly(package.arg("--target-dir").arg(place.join("made")), &[0]).map(drop)
@@ -92,10 +126,21 @@ fn unpack(place: &Path) -> Result<Vec<String>, String> {
     let made = place.join("made/package");
     let entries = fs::read_dir(&made).map_err(|error| format!("{}: {error}", made.display()))?;
     let mut names = Vec::new();
-    for file in entries.flatten().map(|entry| entry.file_name().to_string_lossy().into_owned()) {
-        let Some(name) = file.strip_suffix(&format!("-{VERSION}.crate")) else { continue };
+    for file in entries
+        .flatten()
+        .map(|entry| entry.file_name().to_string_lossy().into_owned())
+    {
+        let Some(name) = file.strip_suffix(&format!("-{VERSION}.crate")) else {
+            continue;
+        };
         // `m`: the files are new. Packages say that they are from 2006, and cargo would not compile them again.
-        run_quietly(Command::new("tar").current_dir(place).arg("-xmf").arg(made.join(&file)), &[0])?;
+        run_quietly(
+            Command::new("tar")
+                .current_dir(place)
+                .arg("-xmf")
+                .arg(made.join(&file)),
+            &[0],
+        )?;
         names.push(name.to_owned());
     }
     names.sort();
@@ -104,7 +149,8 @@ fn unpack(place: &Path) -> Result<Vec<String>, String> {
 
 /// A workspace of the unpacked packages, in which they find each other instead of published ones.
 fn manifest(names: &[String]) -> String {
-    let mut text = "[workspace]\nresolver = \"3\"\nmembers = [\"quipu*\"]\n\n[patch.crates-io]\n".to_owned();
+    let mut text =
+        "[workspace]\nresolver = \"3\"\nmembers = [\"quipu*\"]\n\n[patch.crates-io]\n".to_owned();
     for name in names {
         let _ = writeln!(text, "{name} = {{ path = \"{name}-{VERSION}\" }}");
     }
@@ -114,9 +160,14 @@ fn manifest(names: &[String]) -> String {
 /// Runs `cargo install`. The program is then in `place/bin`.
 fn install(root: &Path, place: &Path, source: &[&str]) -> Result<(), String> {
     let mut install = cargo(place);
-    install.args(["install", "--locked", "--quiet", "--root"]).arg(place).args(source);
+    install
+        .args(["install", "--locked", "--quiet", "--root"])
+        .arg(place)
+        .args(source);
     // Intermediate results go to the folder of the other steps, the programs to another one.
-    install.env("CARGO_BUILD_BUILD_DIR", root.join("target")).env("CARGO_TARGET_DIR", place.join("target"));
+    install
+        .env("CARGO_BUILD_BUILD_DIR", root.join("target"))
+        .env("CARGO_TARGET_DIR", place.join("target"));
     // As for the dependencies of the other steps, which are then used again.
     install.env("CARGO_PROFILE_DEV_DEBUG", "none");
     run_quietly(&mut install, &[0]).map(drop)
@@ -130,7 +181,10 @@ fn try_out(root: &Path, place: &Path) -> Result<(), String> {
         quipu.current_dir(place);
         quipu
     };
-    run_quietly(quipu().args(["learn", "fixed-point", "--seeds", "20", "--no-progress"]), &[0])?;
+    run_quietly(
+        quipu().args(["learn", "fixed-point", "--seeds", "20", "--no-progress"]),
+        &[0],
+    )?;
     run_quietly(quipu().args(["learn", "--html", "course"]), &[0])?;
     ping(quipu().arg("serve"))
 }
@@ -141,7 +195,14 @@ fn ping(serve: &mut Command) -> Result<(), String> {
     let mut server = started.map_err(|error| format!("cannot start `quipu serve`: {error}"))?;
     let reply = server.stderr.take().map_or(Ok(String::new()), |printed| {
         let mut lines = BufReader::new(printed).lines().map_while(Result::ok);
-        let port = lines.find_map(|line| line.split_once(" listens on ")?.1.rsplit(':').next()?.parse().ok());
+        let port = lines.find_map(|line| {
+            line.split_once(" listens on ")?
+                .1
+                .rsplit(':')
+                .next()?
+                .parse()
+                .ok()
+        });
         ask(port.unwrap_or_default())
     });
     let _ = server.kill();

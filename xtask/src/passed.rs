@@ -19,16 +19,22 @@ impl Passed {
         hash.update(Sha256::digest(versions));
         for directory in directories.iter().chain(&["xtask/src"]) {
             for path in tree::files(root, directory)? {
-                let content =
-                    fs::read(&path).map_err(|error| format!("cannot read {}: {error}", path.display()))?;
+                let content = fs::read(&path)
+                    .map_err(|error| format!("cannot read {}: {error}", path.display()))?;
                 let name = path.strip_prefix(root).unwrap_or(&path);
                 hash.update(Sha256::digest(name.as_os_str().as_encoded_bytes()));
                 hash.update(Sha256::digest(content));
             }
         }
 
-        let digits: Vec<String> = hash.finalize().iter().map(|byte| format!("{byte:02x}")).collect();
-        Ok(Self(tools::cache(root).join("passed").join(digits.concat())))
+        let digits: Vec<String> = hash
+            .finalize()
+            .iter()
+            .map(|byte| format!("{byte:02x}"))
+            .collect();
+        Ok(Self(
+            tools::cache(root).join("passed").join(digits.concat()),
+        ))
     }
 
     /// True if the check has passed with these inputs.
@@ -38,7 +44,8 @@ impl Passed {
 
     /// Records that the check has passed.
     pub(crate) fn record(&self) -> Result<(), String> {
-        let written = fs::create_dir_all(self.0.with_file_name("")).and_then(|()| fs::write(&self.0, ""));
+        let written =
+            fs::create_dir_all(self.0.with_file_name("")).and_then(|()| fs::write(&self.0, ""));
         written.map_err(|error| format!("cannot write {}: {error}", self.0.display()))
     }
 }
@@ -59,9 +66,12 @@ mod tests {
 
         let mut seen = BTreeSet::from([record("1"), record("2")]);
         assert_eq!(seen.len(), 2);
-        for (file, content) in
-            [("proofs/A.v", "a"), ("proofs/A.v", "b"), ("proofs/more/B", ""), ("xtask/src/a", "")]
-        {
+        for (file, content) in [
+            ("proofs/A.v", "a"),
+            ("proofs/A.v", "b"),
+            ("proofs/more/B", ""),
+            ("xtask/src/a", ""),
+        ] {
             fs::write(root.join(file), content).unwrap();
             assert!(seen.insert(record("1")), "{file}");
         }

@@ -61,7 +61,9 @@ pub(crate) fn check_if_changed(root: &Path) -> Result<(), String> {
     let version = run_quietly(Command::new("coqc").arg("--version"), &[0])?.printed;
     let passed = Passed::new(root, &["proofs"], &version)?;
     if passed.is_recorded() {
-        println!("these proofs have passed on this machine; `cargo xtask proofs` checks them again");
+        println!(
+            "these proofs have passed on this machine; `cargo xtask proofs` checks them again"
+        );
         return Ok(());
     }
 
@@ -76,20 +78,31 @@ pub(crate) fn bless(root: &Path) -> Result<String, String> {
     let folder = copy_to(&root.join("target/proofs"), &sources)?;
     let workers = cores();
     compile::all(&folder, &sources, workers)?;
-    let (from, to) = (folder.join(SPECIFICATION), root.join("proofs").join(SPECIFICATION));
+    let (from, to) = (
+        folder.join(SPECIFICATION),
+        root.join("proofs").join(SPECIFICATION),
+    );
     fs::copy(&from, &to).map_err(|error| cannot("copy", &from, &error))?;
-    Ok(format!("proofs/{SPECIFICATION} now equals the specification in the proofs"))
+    Ok(format!(
+        "proofs/{SPECIFICATION} now equals the specification in the proofs"
+    ))
 }
 
 /// Reads every `.v` file, sorted by name.
 fn read_all(folder: &Path) -> Result<Vec<Source>, String> {
     let entries = fs::read_dir(folder).map_err(|error| cannot("list", folder, &error))?;
-    let mut paths: Vec<PathBuf> = entries.filter_map(|entry| Some(entry.ok()?.path())).collect();
+    let mut paths: Vec<PathBuf> = entries
+        .filter_map(|entry| Some(entry.ok()?.path()))
+        .collect();
     paths.retain(|path| path.extension().is_some_and(|ending| ending == "v"));
     paths.sort();
     let read = |path: &PathBuf| {
         let text = fs::read_to_string(path).map_err(|error| cannot("read", path, &error))?;
-        let name = path.file_stem().unwrap_or_default().to_string_lossy().into_owned();
+        let name = path
+            .file_stem()
+            .unwrap_or_default()
+            .to_string_lossy()
+            .into_owned();
         Ok(Source::new(name, text))
     };
     paths.iter().map(read).collect()
@@ -121,7 +134,11 @@ fn list(folder: &Path, sources: &[Source]) -> Result<Vec<Listed>, String> {
 /// Verifies all compiled files with the independent checker.
 fn recheck(folder: &Path, sources: &[Source]) -> Result<(), String> {
     let mut coqchk = coq("coqchk", folder);
-    coqchk.arg("-silent").args(sources.iter().map(|source| format!("Quipu.{}", source.name())));
+    coqchk.arg("-silent").args(
+        sources
+            .iter()
+            .map(|source| format!("Quipu.{}", source.name())),
+    );
     run_quietly(&mut coqchk, &[0]).map(drop)
 }
 
@@ -135,7 +152,12 @@ fn compare(committed: &Path, folder: &Path) -> Result<(), String> {
     if ours == new {
         return Ok(());
     }
-    let line = ours.lines().zip(new.lines()).take_while(|(ours, new)| ours == new).count() + 1;
+    let line = ours
+        .lines()
+        .zip(new.lines())
+        .take_while(|(ours, new)| ours == new)
+        .count()
+        + 1;
     Err(format!(
         "proofs/{SPECIFICATION} differs from the specification in the proofs, from line {line} on; \
          `cargo xtask proofs --bless` updates it"

@@ -12,8 +12,10 @@ use crate::steps::QUIPU;
 const BEGINS: &str = "```rust\nuse quipu_crdt::";
 
 /// The pages with a program, and a text that its output must contain.
-const PROGRAMS: [(&str, &str); 2] =
-    [("README.md", "alice sees 3, bob sees 3"), ("docs/library/rust.md", "ask alice@1 (10)")];
+const PROGRAMS: [(&str, &str); 2] = [
+    ("README.md", "alice sees 3, bob sees 3"),
+    ("docs/library/rust.md", "ask alice@1 (10)"),
+];
 
 /// The manifest of a new user's crate. It is its own workspace, so that it does not become a member of this one.
 const MANIFEST: &str = "\
@@ -33,8 +35,16 @@ pub(crate) fn check(root: &Path) -> Result<(), String> {
     let library = rust_tests::library(root, "quipu_crdt")?;
     check_programs(root, |directory| {
         let mut rustc = Command::new(std::env::var_os("RUSTC").unwrap_or_else(|| "rustc".into()));
-        rustc.current_dir(directory).args(["--edition=2024", "--deny=warnings", "src/main.rs", "-o", "shop"]);
-        rustc.arg("--extern").arg(format!("quipu_crdt={}", library.display()));
+        rustc.current_dir(directory).args([
+            "--edition=2024",
+            "--deny=warnings",
+            "src/main.rs",
+            "-o",
+            "shop",
+        ]);
+        rustc
+            .arg("--extern")
+            .arg(format!("quipu_crdt={}", library.display()));
         run_quietly(rustc.arg("-L").arg(library.parent().unwrap_or(root)), &[0])?;
         Ok(Command::new(directory.join("shop")))
     })?;
@@ -51,7 +61,10 @@ pub(crate) fn check_with_cargo(root: &Path) -> Result<(), String> {
 }
 
 /// Copies each program into a crate, and runs the command that `prepare` returns for the crate's directory.
-fn check_programs(root: &Path, prepare: impl Fn(&Path) -> Result<Command, String>) -> Result<(), String> {
+fn check_programs(
+    root: &Path,
+    prepare: impl Fn(&Path) -> Result<Command, String>,
+) -> Result<(), String> {
     for (page, says) in PROGRAMS {
         let text = read(root, page)?;
         let program = program_in(&text)
@@ -63,7 +76,9 @@ fn check_programs(root: &Path, prepare: impl Fn(&Path) -> Result<Command, String
         written.map_err(|error| format!("{}: {error}", directory.display()))?;
         let printed = run_quietly(&mut prepare(&directory)?, &[0])?.printed;
         if !printed.contains(says) {
-            return Err(format!("{printed}the program in {page} does not print `{says}`"));
+            return Err(format!(
+                "{printed}the program in {page} does not print `{says}`"
+            ));
         }
     }
     Ok(())
@@ -127,9 +142,11 @@ mod tests {
 
     #[test]
     fn the_program_is_what_stands_between_the_fences() {
-        let readme =
-            "text\n```rust\nuse other::X;\n```\n```rust\nuse quipu_crdt::Y;\nfn main() {}\n```\nmore";
-        assert_eq!(program_in(readme), Some("use quipu_crdt::Y;\nfn main() {}\n"));
+        let readme = "text\n```rust\nuse other::X;\n```\n```rust\nuse quipu_crdt::Y;\nfn main() {}\n```\nmore";
+        assert_eq!(
+            program_in(readme),
+            Some("use quipu_crdt::Y;\nfn main() {}\n")
+        );
         assert_eq!(program_in("no program"), None);
     }
 

@@ -20,19 +20,35 @@ const TESTS: [&[&str]; 4] = [
 /// Records the last commit. Returns the last message.
 pub(crate) fn release(root: &Path) -> Result<String, String> {
     let mut git = Command::new("git");
-    let commit = run_quietly(git.current_dir(root).args(["rev-parse", "--short=7", "HEAD"]), &[0])?.printed;
+    let commit = run_quietly(
+        git.current_dir(root)
+            .args(["rev-parse", "--short=7", "HEAD"]),
+        &[0],
+    )?
+    .printed;
     let commit = commit.trim();
     tools::ensure(root, &[CHROMIUM, NATS])?;
     npm::build(root)?;
 
     for test in TESTS {
         let mut cargo = cargo_test(root);
-        cargo.args(test).env("QUIPU_RECORD", "release").env("QUIPU_RELEASE", commit);
+        cargo
+            .args(test)
+            .env("QUIPU_RECORD", "release")
+            .env("QUIPU_RELEASE", commit);
         run(&mut cargo)?;
     }
-    for script in ["web/tests/released.test.mjs", "npm/tests/client/released.test.js"] {
+    for script in [
+        "web/tests/released.test.mjs",
+        "npm/tests/client/released.test.js",
+    ] {
         let mut node = Command::new("node");
-        run(node.current_dir(root).args([script, "record", commit]).env("QUIPU", root.join(QUIPU)))?;
+        run(node
+            .current_dir(root)
+            .args([script, "record", commit])
+            .env("QUIPU", root.join(QUIPU)))?;
     }
-    Ok(format!("recorded {commit}: commit the new files, and never change them"))
+    Ok(format!(
+        "recorded {commit}: commit the new files, and never change them"
+    ))
 }

@@ -16,13 +16,19 @@ const OLDEST: &str = "a41cb8c";
 /// The releases from which a running cluster is upgraded: the last one with an older format, and the latest.
 const PREVIOUS: [&str; 2] = ["b6876d5", "1318f10"];
 
-pub(crate) const TOOLS: &[Tool] =
-    &[GIT, Tool::Release(OLDEST), Tool::Release(PREVIOUS[0]), Tool::Release(PREVIOUS[1])];
+pub(crate) const TOOLS: &[Tool] = &[
+    GIT,
+    Tool::Release(OLDEST),
+    Tool::Release(PREVIOUS[0]),
+    Tool::Release(PREVIOUS[1]),
+];
 
 /// Step `upgrade`.
 pub(crate) fn check_upgrades(root: &Path) -> Result<(), String> {
     PREVIOUS.iter().try_for_each(|commit| {
-        run(rust_tests::runner(root)?.arg("upgrade::").env("QUIPU_PREVIOUS", program(root, commit)))
+        run(rust_tests::runner(root)?
+            .arg("upgrade::")
+            .env("QUIPU_PREVIOUS", program(root, commit)))
     })
 }
 
@@ -33,7 +39,10 @@ pub(crate) fn program(root: &Path, commit: &str) -> PathBuf {
 
 /// The path of a release's program in the cache.
 pub(crate) fn cached(root: &Path, commit: &str) -> PathBuf {
-    tools::cache(root).join(format!("releases/quipu-{commit}-{}", std::env::consts::ARCH))
+    tools::cache(root).join(format!(
+        "releases/quipu-{commit}-{}",
+        std::env::consts::ARCH
+    ))
 }
 
 /// Puts the program of a release among the tools.
@@ -47,13 +56,22 @@ pub(crate) fn provide(root: &Path, commit: &str) -> Result<(), String> {
 
 fn build(root: &Path, commit: &str, program: &Path) -> Result<(), String> {
     let sources = root.join("target").join(commit);
-    fs::create_dir_all(&sources).map_err(|error| format!("cannot create {}: {error}", sources.display()))?;
+    fs::create_dir_all(&sources)
+        .map_err(|error| format!("cannot create {}: {error}", sources.display()))?;
     let archive = sources.join("sources.tar");
     let mut git = Command::new("git");
-    git.current_dir(root).arg("archive").arg("--output").arg(&archive).arg(commit);
-    let cure = "the tests of upgrades need the whole history: use `git clone`, or `git fetch --unshallow`";
+    git.current_dir(root)
+        .arg("archive")
+        .arg("--output")
+        .arg(&archive)
+        .arg(commit);
+    let cure =
+        "the tests of upgrades need the whole history: use `git clone`, or `git fetch --unshallow`";
     run_quietly(&mut git, &[0]).map_err(|error| format!("{error}\n{cure}"))?;
-    run(Command::new("tar").current_dir(&sources).arg("-xf").arg(&archive))?;
+    run(Command::new("tar")
+        .current_dir(&sources)
+        .arg("-xf")
+        .arg(&archive))?;
     let mut build = cargo(&sources);
     build.args([
         "build",
@@ -67,13 +85,20 @@ fn build(root: &Path, commit: &str, program: &Path) -> Result<(), String> {
         "built",
     ]);
     // The tests only need the server, so nothing is optimized. Cargo only warns about a package that a release lacks.
-    for package in ["crdt", "harness", "lua", "node", "sim", "site", "store", "study"] {
-        build.arg("--config").arg(format!("profile.dev.package.quipu-{package}.opt-level=0"));
+    for package in [
+        "crdt", "harness", "lua", "node", "sim", "site", "store", "study",
+    ] {
+        build
+            .arg("--config")
+            .arg(format!("profile.dev.package.quipu-{package}.opt-level=0"));
     }
     build.args(["--config", "profile.dev.package.serde_json.opt-level=0"]);
-    run(build.env("CARGO_PROFILE_DEV_DEBUG", "none").env("CARGO_INCREMENTAL", "0"))?;
+    run(build
+        .env("CARGO_PROFILE_DEV_DEBUG", "none")
+        .env("CARGO_INCREMENTAL", "0"))?;
     copy(&sources.join("built/debug/quipu"), program)?;
-    fs::remove_dir_all(&sources).map_err(|error| format!("cannot remove {}: {error}", sources.display()))
+    fs::remove_dir_all(&sources)
+        .map_err(|error| format!("cannot remove {}: {error}", sources.display()))
 }
 
 /// Copies a program. An interrupted copy leaves nothing at `to`.

@@ -11,12 +11,17 @@ use crate::command::{cargo, compiled_files, cores, run};
 use crate::tools::{NEXTEST, path_with_tools};
 
 /// The setting that all builds of the tests share. Some tests call cargo, and inherit it.
-const WRAPPER: (&str, &str) =
-    ("RUSTC_WORKSPACE_WRAPPER", concat!(env!("CARGO_MANIFEST_DIR"), "/rustc-wrapper.sh"));
+const WRAPPER: (&str, &str) = (
+    "RUSTC_WORKSPACE_WRAPPER",
+    concat!(env!("CARGO_MANIFEST_DIR"), "/rustc-wrapper.sh"),
+);
 
 /// Smaller samples for the longest random tests. `cargo test` runs their defaults, and `--all` far more.
-const SAMPLES: [(&str, &str); 3] =
-    [("QUIPU_LAWS_EXECUTIONS", "10"), ("QUIPU_SEEDS", "25"), ("QUIPU_COMBINATIONS", "1")];
+const SAMPLES: [(&str, &str); 3] = [
+    ("QUIPU_LAWS_EXECUTIONS", "10"),
+    ("QUIPU_SEEDS", "25"),
+    ("QUIPU_COMBINATIONS", "1"),
+];
 
 /// Compiles all tests, and with them the programs that the later steps run.
 pub(crate) fn build(root: &Path) -> Result<(), String> {
@@ -27,10 +32,14 @@ pub(crate) fn build(root: &Path) -> Result<(), String> {
 pub(crate) fn library(root: &Path, name: &str) -> Result<PathBuf, String> {
     let is_library = |path: &PathBuf| {
         let file = path.file_name().unwrap_or_default().to_string_lossy();
-        file.starts_with(&format!("lib{name}-")) && path.extension().is_some_and(|ending| ending == "rlib")
+        file.starts_with(&format!("lib{name}-"))
+            && path.extension().is_some_and(|ending| ending == "rlib")
     };
     let files = compiled_files(cargo_test(root).args(["--no-run", "--quiet"]))?;
-    files.into_iter().find(is_library).ok_or_else(|| format!("cargo has not built {name}"))
+    files
+        .into_iter()
+        .find(is_library)
+        .ok_or_else(|| format!("cargo has not built {name}"))
 }
 
 /// Runs all tests, except those that lack a tool or belong to another step.
@@ -42,7 +51,10 @@ pub(crate) fn check(root: &Path) -> Result<(), String> {
         }
     }
     for (variable, value) in SAMPLES {
-        tests.env(variable, std::env::var_os(variable).unwrap_or_else(|| value.into()));
+        tests.env(
+            variable,
+            std::env::var_os(variable).unwrap_or_else(|| value.into()),
+        );
     }
     run(&mut tests).map_err(|_| "tests have failed; their names and output are above".to_owned())
 }
@@ -57,27 +69,35 @@ pub(crate) fn runner(root: &Path) -> Result<Command, String> {
     let mut command;
     if NEXTEST.is_present(root) {
         command = cargo(root);
-        command.args(["nextest", "run", "--workspace", "--show-progress=none"]).env(WRAPPER.0, WRAPPER.1);
+        command
+            .args(["nextest", "run", "--workspace", "--show-progress=none"])
+            .env(WRAPPER.0, WRAPPER.1);
         // Many tests wait for other processes.
         command.arg(format!("--test-threads={}", 2 * cores()));
     } else {
         command = cargo_test(root);
         command.args(["--tests", "--quiet", "--no-fail-fast"]);
     }
-    command.args(["--", "--include-ignored"]).env("PATH", path_with_tools(root)?);
+    command
+        .args(["--", "--include-ignored"])
+        .env("PATH", path_with_tools(root)?);
     Ok(command)
 }
 
 /// Returns a command that runs the ignored tests of one test program, however long they take. Further arguments are filters.
 pub(crate) fn runner_without_timeout(root: &Path, program: &str) -> Result<Command, String> {
     let mut command = cargo_test(root);
-    command.args(["--test", program, "--", "--ignored", "--nocapture"]).env("PATH", path_with_tools(root)?);
+    command
+        .args(["--test", program, "--", "--ignored", "--nocapture"])
+        .env("PATH", path_with_tools(root)?);
     Ok(command)
 }
 
 /// `cargo test` for the whole workspace. Every such command shares one build.
 pub(crate) fn cargo_test(root: &Path) -> Command {
     let mut command = cargo(root);
-    command.args(["test", "--workspace"]).env(WRAPPER.0, WRAPPER.1);
+    command
+        .args(["test", "--workspace"])
+        .env(WRAPPER.0, WRAPPER.1);
     command
 }

@@ -28,14 +28,19 @@ pub(crate) fn table(root: &Path, words: &[&str]) -> Result<String, String> {
     options.prepare(root, &scripts)?;
     let results = options.run_each(&scripts, |script| trial(root, &options, script));
     let mut table =
-        "| package | adds jobs after the kill | runs jobs after `--force` |\n|---|---|---|\n".to_owned();
+        "| package | adds jobs after the kill | runs jobs after `--force` |\n|---|---|---|\n"
+            .to_owned();
     for (Script { package, .. }, result) in scripts.iter().zip(&results) {
         let _ = match result {
             Ok([adds, runs]) => writeln!(table, "| {package} | {adds:.1?} | {runs:.1?} |"),
             Err(error) => writeln!(table, "| {package} | {error} | |"),
         };
     }
-    if results.iter().all(Result::is_ok) { Ok(table) } else { Err(table) }
+    if results.iter().all(Result::is_ok) {
+        Ok(table)
+    } else {
+        Err(table)
+    }
 }
 
 /// Kills the home of three sites, and later moves it. Returns the times until jobs are added and run again.
@@ -78,7 +83,13 @@ impl Role {
     fn start(root: &Path, script: &Script, role: &str, ports: [u16; 3]) -> Result<Self, String> {
         let log = script.new_directory(root, role)?.join("output.log");
         let [first, second, third] = ports.map(|port| port.to_string());
-        let child = script.start(root, &[role, &first, &second, &third], [ports[0]; 2], &log, 4 * TIMEOUT)?;
+        let child = script.start(
+            root,
+            &[role, &first, &second, &third],
+            [ports[0]; 2],
+            &log,
+            4 * TIMEOUT,
+        )?;
         Ok(Self { child, log })
     }
 
@@ -88,7 +99,10 @@ impl Role {
         let (before, begin) = (done(), Instant::now());
         while done() == before {
             if begin.elapsed().as_secs() >= TIMEOUT.into() {
-                return Err(format!("no job for {TIMEOUT} s; see {}", self.log.display()));
+                return Err(format!(
+                    "no job for {TIMEOUT} s; see {}",
+                    self.log.display()
+                ));
             }
             thread::sleep(Duration::from_millis(20));
         }
@@ -99,7 +113,10 @@ impl Role {
 impl Drop for Role {
     fn drop(&mut self) {
         // `timeout` passes the signal on.
-        let _ = run_quietly(Command::new("kill").arg(self.child.id().to_string()), &[0, 1]);
+        let _ = run_quietly(
+            Command::new("kill").arg(self.child.id().to_string()),
+            &[0, 1],
+        );
         let _ = self.child.wait();
     }
 }

@@ -57,15 +57,19 @@ pub(crate) fn check(root: &Path) -> Result<(), String> {
     for (name, site) in [("REDIS_URL", &paris), ("REDIS_URL2", &tokyo)] {
         load.env(name, format!("redis://127.0.0.1:{}", site.port));
     }
-    let mut load =
-        load.arg(seconds.to_string()).spawn().map_err(|error| format!("cannot start node: {error}"))?;
+    let mut load = load
+        .arg(seconds.to_string())
+        .spawn()
+        .map_err(|error| format!("cannot start node: {error}"))?;
     let mut sites = [("paris", paris, Vec::new()), ("tokyo", tokyo, Vec::new())];
     let status = loop {
         if let Some(status) = load.try_wait().map_err(|error| error.to_string())? {
             break status;
         }
         for (name, site, samples) in &mut sites {
-            samples.push(sample(site.port, &data.join(*name)).ok_or(format!("{name} does not answer"))?);
+            samples.push(
+                sample(site.port, &data.join(*name)).ok_or(format!("{name} does not answer"))?,
+            );
         }
         if sites[0].2.len() % 60 == 0 {
             println!("soak: {} of {seconds} s", sites[0].2.len());
@@ -80,7 +84,10 @@ pub(crate) fn check(root: &Path) -> Result<(), String> {
         let phases = phases(&samples);
         for (number, phase) in (1..).zip(&phases) {
             let (memory, disk) = (phase.min_memory / 1e6, phase.max_disk / 1e6);
-            println!("{name}  {number:>5}  {memory:>9.2} MB  {disk:>6.0} MB  {:>6.1} s", phase.cpu_seconds);
+            println!(
+                "{name}  {number:>5}  {memory:>9.2} MB  {disk:>6.0} MB  {:>6.1} s",
+                phase.cpu_seconds
+            );
         }
         judge(&phases).map_err(|problem| format!("{name}: {problem}"))
     });
@@ -89,14 +96,24 @@ pub(crate) fn check(root: &Path) -> Result<(), String> {
 
 fn sample(port: u16, directory: &Path) -> Option<Sample> {
     let mut stream = TcpStream::connect(("127.0.0.1", port)).ok()?;
-    stream.set_read_timeout(Some(Duration::from_secs(10))).ok()?;
+    stream
+        .set_read_timeout(Some(Duration::from_secs(10)))
+        .ok()?;
     stream.write_all(b"INFO memory cpu\r\n").ok()?;
     let (mut reader, mut head, mut info) = (BufReader::new(stream), String::new(), String::new());
     reader.read_line(&mut head).ok()?;
-    reader.take(head.strip_prefix('$')?.trim().parse().ok()?).read_to_string(&mut info).ok()?;
-    let field = |name: &str| info.lines().find_map(|line| line.strip_prefix(name)?.parse::<f64>().ok());
+    reader
+        .take(head.strip_prefix('$')?.trim().parse().ok()?)
+        .read_to_string(&mut info)
+        .ok()?;
+    let field = |name: &str| {
+        info.lines()
+            .find_map(|line| line.strip_prefix(name)?.parse::<f64>().ok())
+    };
     // A file can be deleted after it was listed.
-    let sizes = fs::read_dir(directory).ok()?.filter_map(|file| Some(file.ok()?.metadata().ok()?.len()));
+    let sizes = fs::read_dir(directory)
+        .ok()?
+        .filter_map(|file| Some(file.ok()?.metadata().ok()?.len()));
     Some(Sample {
         memory: field("allocator_allocated:")?,
         disk: sizes.sum::<u64>() as f64,
@@ -106,15 +123,24 @@ fn sample(port: u16, directory: &Path) -> Option<Sample> {
 
 fn phases(samples: &[Sample]) -> Vec<Phase> {
     let phase = |samples: &[Sample]| Phase {
-        min_memory: samples.iter().map(|sample| sample.memory).fold(f64::INFINITY, f64::min),
+        min_memory: samples
+            .iter()
+            .map(|sample| sample.memory)
+            .fold(f64::INFINITY, f64::min),
         max_disk: samples.iter().map(|sample| sample.disk).fold(0.0, f64::max),
         cpu_seconds: samples[samples.len() - 1].cpu_seconds - samples[0].cpu_seconds,
     };
-    samples.chunks_exact((samples.len() / PHASES).max(1)).take(PHASES).map(phase).collect()
+    samples
+        .chunks_exact((samples.len() / PHASES).max(1))
+        .take(PHASES)
+        .map(phase)
+        .collect()
 }
 
 fn judge(phases: &[Phase]) -> Result<(), &'static str> {
-    let [_, early, _, late] = phases else { return Err("the run is too short") };
+    let [_, early, _, late] = phases else {
+        return Err("the run is too short");
+    };
     if late.min_memory > early.min_memory + MEMORY_GROWTH {
         Err("memory grows")
     } else if late.max_disk > early.max_disk * DISK_GROWTH {
@@ -138,7 +164,9 @@ mod tests {
                 disk: second % 70.0 * 1e6 + litter * second,
                 cpu_seconds: 0.1 * second + slowdown * second * second,
             };
-            judge(&phases(&(0..600).map(f64::from).map(sample).collect::<Vec<_>>()))
+            judge(&phases(
+                &(0..600).map(f64::from).map(sample).collect::<Vec<_>>(),
+            ))
         };
         assert_eq!(verdict([0.0; 3]), Ok(()));
         assert_eq!(verdict([4000.0, 0.0, 0.0]), Err("memory grows"));

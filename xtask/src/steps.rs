@@ -8,10 +8,13 @@ use std::process::Command;
 
 use crate::command::{cargo, run};
 use crate::toolchain::{MACOS, WASM};
-use crate::tools::{self, CC, CHROMIUM, GIT, GO, NATS, NGINX, NODE, NPM, PYTHON, PYTHON_CLIENTS, Tool};
+use crate::tools::{
+    self, CC, CHROMIUM, GIT, GO, NATS, NGINX, NODE, NPM, PYTHON, PYTHON_CLIENTS, Tool,
+};
 use crate::{
-    clients, determinism, end_to_end, engines, failover, fuzz, jobs, lessons, lint, macos, museum, npm,
-    packages, proofs, readme, releases, runtimes, rust_tests, sentinel, soak, study, views, web,
+    clients, determinism, end_to_end, engines, failover, fuzz, jobs, lessons, lint, macos, museum,
+    npm, packages, proofs, readme, releases, runtimes, rust_tests, sentinel, soak, study, views,
+    web,
 };
 pub(crate) use run::{run as run_steps, test_tools};
 
@@ -56,16 +59,38 @@ const fn step(
     tools: &'static [Tool],
     check: fn(&Path) -> Result<(), String>,
 ) -> Step {
-    Step { name, what, tools, check }
+    Step {
+        name,
+        what,
+        tools,
+        check,
+    }
 }
 
-const BUILD: Step = step("build", "Compile all tests and programs", &[], rust_tests::build);
-const TESTS: Step = step("tests", "Run the tests of the workspace", &[], rust_tests::check);
+const BUILD: Step = step(
+    "build",
+    "Compile all tests and programs",
+    &[],
+    rust_tests::build,
+);
+const TESTS: Step = step(
+    "tests",
+    "Run the tests of the workspace",
+    &[],
+    rust_tests::check,
+);
 
 const REDIS_CLI: Tool = Tool::Debian("redis-cli", "redis-tools");
 const NPM_MODULES: Tool = Tool::NodeModules("npm");
 const WEB_MODULES: Tool = Tool::NodeModules("web");
-const BUNDLER_TOOLS: &[Tool] = &[NODE, NPM, CHROMIUM, REDIS_CLI, NPM_MODULES, Tool::RustTarget(WASM)];
+const BUNDLER_TOOLS: &[Tool] = &[
+    NODE,
+    NPM,
+    CHROMIUM,
+    REDIS_CLI,
+    NPM_MODULES,
+    Tool::RustTarget(WASM),
+];
 
 #[rustfmt::skip]
 const TEST: &[Step] = &[
@@ -147,7 +172,11 @@ const LONG: &[Step] = &[
 /// The part of the help that lists the steps.
 pub(crate) fn help() -> String {
     let mut text = String::new();
-    for (suite, title) in Suite::ALL.into_iter().zip(["`test`", "`check`", "`test --all`, after both"]) {
+    for (suite, title) in
+        Suite::ALL
+            .into_iter()
+            .zip(["`test`", "`check`", "`test --all`, after both"])
+    {
         let _ = writeln!(text, "Steps of {title}:");
         for step in suite.steps() {
             let _ = writeln!(text, "  {:<16}{}", step.name, step.what);
@@ -166,12 +195,19 @@ pub(crate) fn select(default: Suite, words: &[&str]) -> Result<Vec<(Suite, Step)
     if words == ["--all"] {
         return Ok(steps);
     }
-    if let Some(unknown) = words.iter().find(|word| steps.iter().all(|(_, step)| step.name != **word)) {
+    if let Some(unknown) = words
+        .iter()
+        .find(|word| steps.iter().all(|(_, step)| step.name != **word))
+    {
         return Err(format!("unknown step `{unknown}`"));
     }
 
     steps.retain(|(suite, step)| {
-        let is_selected = if words.is_empty() { *suite == default } else { words.contains(&step.name) };
+        let is_selected = if words.is_empty() {
+            *suite == default
+        } else {
+            words.contains(&step.name)
+        };
         is_selected || step.name == BUILD.name
     });
     Ok(steps)
@@ -190,26 +226,36 @@ fn clippy(root: &Path) -> Result<(), String> {
     ];
     selections.into_iter().try_for_each(|selection| {
         // With a directory of its own, it blocks no other step.
-        let options = ["clippy", "--quiet", "--locked", "--target-dir=target/clippy"];
-        run(cargo(root).args(options).args(selection).args(["--", "-D", "warnings"]))
+        let options = [
+            "clippy",
+            "--quiet",
+            "--locked",
+            "--target-dir=target/clippy",
+        ];
+        run(cargo(root)
+            .args(options)
+            .args(selection)
+            .args(["--", "-D", "warnings"]))
     })
 }
 
 /// Checks the dependencies of what is shipped: the crates and the npm package.
 fn deny(root: &Path) -> Result<(), String> {
-    ["Cargo.toml", "npm/Cargo.toml"].into_iter().try_for_each(|manifest| {
-        let mut deny = tools::command(root, "cargo-deny")?;
-        deny.args([
-            "--locked",
-            "--all-features",
-            "--manifest-path",
-            manifest,
-            "check",
-            "--config",
-            "deny.toml",
-        ]);
-        run(deny.args(["--allow=license-not-encountered", "licenses", "sources"]))
-    })
+    ["Cargo.toml", "npm/Cargo.toml"]
+        .into_iter()
+        .try_for_each(|manifest| {
+            let mut deny = tools::command(root, "cargo-deny")?;
+            deny.args([
+                "--locked",
+                "--all-features",
+                "--manifest-path",
+                manifest,
+                "check",
+                "--config",
+                "deny.toml",
+            ]);
+            run(deny.args(["--allow=license-not-encountered", "licenses", "sources"]))
+        })
 }
 
 fn promises(root: &Path) -> Result<(), String> {
@@ -231,9 +277,17 @@ fn benchmarks(root: &Path) -> Result<(), String> {
 /// part of the result.
 fn laws(root: &Path) -> Result<(), String> {
     let mut tests = cargo(root);
-    tests.args(["test", "--release", "--package", "quipu-crdt", "--all-features"]);
+    tests.args([
+        "test",
+        "--release",
+        "--package",
+        "quipu-crdt",
+        "--all-features",
+    ]);
     tests.args(["--test", "laws", "--test", "cases", "--", "--nocapture"]);
-    run(tests.env("QUIPU_LAWS_SEARCH", "long").env("QUIPU_LAWS_EXECUTIONS", "1000"))
+    run(tests
+        .env("QUIPU_LAWS_SEARCH", "long")
+        .env("QUIPU_LAWS_EXECUTIONS", "1000"))
 }
 
 fn projects(root: &Path) -> Result<(), String> {
@@ -247,12 +301,26 @@ fn pairs(root: &Path) -> Result<(), String> {
 /// Runs the searches for failures of the built-in nodes, and of sites, for longer.
 fn seeds(root: &Path) -> Result<(), String> {
     let mut nodes = cargo(root);
-    nodes.args(["test", "--release", "--package", "quipu-harness", "--test", "integration"]);
+    nodes.args([
+        "test",
+        "--release",
+        "--package",
+        "quipu-harness",
+        "--test",
+        "integration",
+    ]);
     nodes.args(["--", "exploring::", "searching::"]);
     run(nodes.env("QUIPU_TIMES", "30").env("QUIPU_EXHAUSTIVE", "1"))?;
 
     let mut store = cargo(root);
-    store.args(["test", "--release", "--package", "quipu-site", "--test", "faults"]);
+    store.args([
+        "test",
+        "--release",
+        "--package",
+        "quipu-site",
+        "--test",
+        "faults",
+    ]);
     run(store.env("QUIPU_SEEDS", "1000"))
 }
 
@@ -262,7 +330,10 @@ fn rates(root: &Path) -> Result<(), String> {
 }
 
 /// Runs a chore on the program of the step `build`, with a fixed and with an elected home.
-fn with_both_homes(root: &Path, chore: fn(&Path, &[&str]) -> Result<String, String>) -> Result<(), String> {
+fn with_both_homes(
+    root: &Path,
+    chore: fn(&Path, &[&str]) -> Result<String, String>,
+) -> Result<(), String> {
     let program = root.join(QUIPU);
     let program = program.to_string_lossy();
     print(chore(root, &["--program", &program]))?;
@@ -280,7 +351,14 @@ pub(crate) fn build_quipu(root: &Path) -> Result<(), String> {
 
 /// Builds the optimized programs.
 pub(crate) fn build_release(root: &Path) -> Result<(), String> {
-    run(cargo(root).args(["build", "--release", "--locked", "--package", "quipu", "--bins"]))
+    run(cargo(root).args([
+        "build",
+        "--release",
+        "--locked",
+        "--package",
+        "quipu",
+        "--bins",
+    ]))
 }
 
 #[cfg(test)]
@@ -288,19 +366,29 @@ mod tests {
     use super::*;
 
     fn names(default: Suite, words: &[&str]) -> Vec<&'static str> {
-        select(default, words).unwrap().iter().map(|(_, step)| step.name).collect()
+        select(default, words)
+            .unwrap()
+            .iter()
+            .map(|(_, step)| step.name)
+            .collect()
     }
 
     #[test]
     fn all_selects_every_suite() {
         assert_eq!(names(Suite::Test, &[]).len(), TEST.len());
         assert_eq!(names(Suite::Check, &[]).len(), 1 + CHECK.len());
-        assert_eq!(names(Suite::Test, &["--all"]).len(), TEST.len() + CHECK.len() + LONG.len());
+        assert_eq!(
+            names(Suite::Test, &["--all"]).len(),
+            TEST.len() + CHECK.len() + LONG.len()
+        );
     }
 
     #[test]
     fn named_steps_run_in_the_fixed_order_after_the_build() {
-        assert_eq!(names(Suite::Test, &["docs", "format"]), ["build", "format", "docs"]);
+        assert_eq!(
+            names(Suite::Test, &["docs", "format"]),
+            ["build", "format", "docs"]
+        );
     }
 
     #[test]
@@ -315,7 +403,10 @@ mod tests {
         let steps: Vec<String> = tests.into_iter().filter_map(|test| test.step).collect();
         assert!(!steps.is_empty());
         for name in steps {
-            assert!(CHECK.iter().any(|step| step.name == name), "`{name}` is no step of `check`");
+            assert!(
+                CHECK.iter().any(|step| step.name == name),
+                "`{name}` is no step of `check`"
+            );
         }
     }
 }

@@ -15,10 +15,14 @@ const COMMITTED: &str = "docs/compare";
 pub(crate) fn check(root: &Path) -> Result<(), String> {
     let folder = root.join("target/xtask/compare");
     if folder.exists() {
-        fs::remove_dir_all(&folder).map_err(|error| format!("cannot empty {}: {error}", folder.display()))?;
+        fs::remove_dir_all(&folder)
+            .map_err(|error| format!("cannot empty {}: {error}", folder.display()))?;
     }
     let quipu = root.join(QUIPU);
-    run_quietly(Command::new(quipu).args(["compare", "--out"]).arg(&folder), &[0])?;
+    run_quietly(
+        Command::new(quipu).args(["compare", "--out"]).arg(&folder),
+        &[0],
+    )?;
     let files = files_in(&folder)?;
     for file in &files {
         let made = read(&folder.join(file))?;
@@ -30,7 +34,10 @@ pub(crate) fn check(root: &Path) -> Result<(), String> {
             ));
         }
     }
-    println!("{} files of {COMMITTED} equal the report of `quipu compare`", files.len());
+    println!(
+        "{} files of {COMMITTED} equal the report of `quipu compare`",
+        files.len()
+    );
     Ok(())
 }
 
@@ -44,12 +51,17 @@ fn files_in(folder: &Path) -> Result<Vec<PathBuf>, String> {
     let mut folders = vec![PathBuf::new()];
     while let Some(next) = folders.pop() {
         let below = folder.join(&next);
-        let entries =
-            fs::read_dir(&below).map_err(|error| format!("cannot list {}: {error}", below.display()))?;
+        let entries = fs::read_dir(&below)
+            .map_err(|error| format!("cannot list {}: {error}", below.display()))?;
         for entry in entries {
-            let entry = entry.map_err(|error| format!("cannot list {}: {error}", below.display()))?;
+            let entry =
+                entry.map_err(|error| format!("cannot list {}: {error}", below.display()))?;
             let path = next.join(entry.file_name());
-            if entry.path().is_dir() { folders.push(path) } else { files.push(path) }
+            if entry.path().is_dir() {
+                folders.push(path)
+            } else {
+                files.push(path)
+            }
         }
     }
     files.sort();

@@ -19,7 +19,9 @@ const VERSION: &str = "1.96.0";
 /// Returns a compiler that has the standard library of `target`.
 pub(crate) fn find(root: &Path, target: &str) -> Option<PathBuf> {
     let installed = PathBuf::from(std::env::var_os("RUSTC").unwrap_or_else(|| "rustc".into()));
-    [installed, prefix(root).join("bin/rustc")].into_iter().find(|compiler| has_target(compiler, target))
+    [installed, prefix(root).join("bin/rustc")]
+        .into_iter()
+        .find(|compiler| has_target(compiler, target))
 }
 
 /// Like [`find`], with an error that names the cure.
@@ -30,7 +32,10 @@ pub(crate) fn compiler(root: &Path, target: &str) -> Result<PathBuf, String> {
 /// Says what [`install`] will do, and how to avoid it.
 pub(crate) fn describe(root: &Path, target: &str) -> String {
     let prefix = prefix(root);
-    format!("1.9 GB from conda-forge, into {}; `rustup target add {target}` is smaller", prefix.display())
+    format!(
+        "1.9 GB from conda-forge, into {}; `rustup target add {target}` is smaller",
+        prefix.display()
+    )
 }
 
 /// Installs conda-forge's compiler, or adds the target to it.
@@ -41,9 +46,18 @@ pub(crate) fn install(root: &Path, target: &str) -> Result<(), String> {
 
     let prefix = prefix(root);
     let mut micromamba = Command::new("micromamba");
-    micromamba.arg(if prefix.join("conda-meta").exists() { "install" } else { "create" });
-    micromamba.args(["--yes", "--quiet", "--channel", "conda-forge", "--prefix"]).arg(prefix);
-    run(micromamba.args([format!("rust={VERSION}"), format!("rust-std-{target}={VERSION}")]))
+    micromamba.arg(if prefix.join("conda-meta").exists() {
+        "install"
+    } else {
+        "create"
+    });
+    micromamba
+        .args(["--yes", "--quiet", "--channel", "conda-forge", "--prefix"])
+        .arg(prefix);
+    run(micromamba.args([
+        format!("rust={VERSION}"),
+        format!("rust-std-{target}={VERSION}"),
+    ]))
 }
 
 fn lacks(target: &str) -> String {
@@ -52,13 +66,17 @@ fn lacks(target: &str) -> String {
 
 fn prefix(root: &Path) -> PathBuf {
     let named = std::env::var_os("QUIPU_WASM_RUSTC").map(PathBuf::from);
-    named.unwrap_or_else(|| cache(root).with_file_name("quipu-wasm")).join("conda")
+    named
+        .unwrap_or_else(|| cache(root).with_file_name("quipu-wasm"))
+        .join("conda")
 }
 
 fn has_target(compiler: &Path, target: &str) -> bool {
     let mut print = Command::new(compiler);
     print.args(["--print", "target-libdir", "--target", target]);
-    let Ok(ended) = run_quietly(&mut print, &[0]) else { return false };
+    let Ok(ended) = run_quietly(&mut print, &[0]) else {
+        return false;
+    };
 
     let is_std = |name: OsString| name.to_string_lossy().starts_with("libstd");
     let files = std::fs::read_dir(ended.printed.lines().next().unwrap_or_default());

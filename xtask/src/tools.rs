@@ -63,18 +63,23 @@ impl Tool {
     pub(crate) fn is_present(self, root: &Path) -> bool {
         match self {
             Self::Debian(program, _) | Self::Unpacked(program, _) | Self::Conda(program) => {
-                search_path(root).iter().any(|directory| directory.join(program).is_file())
+                search_path(root)
+                    .iter()
+                    .any(|directory| directory.join(program).is_file())
             }
-            Self::CondaVersion(..) => {
-                search_path(root).iter().any(|directory| directory.join(self.name()).is_file())
-            }
+            Self::CondaVersion(..) => search_path(root)
+                .iter()
+                .any(|directory| directory.join(self.name()).is_file()),
             Self::DebianLibrary(package) => {
                 let mut query = Command::new("dpkg-query");
                 query.args(["--show", "--showformat=${db:Status-Status}", package]);
-                run_quietly(&mut query, &[0, 1]).map_or(true, |status| status.printed == "installed")
+                run_quietly(&mut query, &[0, 1])
+                    .map_or(true, |status| status.printed == "installed")
             }
             // A virtual environment loses its interpreter when that is uninstalled.
-            Self::Python(name) => self.is_stamped(root) && python_program(root, name, "python").exists(),
+            Self::Python(name) => {
+                self.is_stamped(root) && python_program(root, name, "python").exists()
+            }
             Self::NpmPackage(_) | Self::NodeModules(_) => self.is_stamped(root),
             Self::RustTarget(target) => toolchain::find(root, target).is_some(),
             Self::Release(commit) => releases::program(root, commit).exists(),
@@ -91,7 +96,9 @@ impl Tool {
             | Self::NpmPackage(name) => name.to_owned(),
             Self::CondaVersion(program, version) => format!("{program}-{version}"),
             Self::Python(name) => format!("the Python packages of {}", requirements(name)),
-            Self::NodeModules(directory) => format!("the npm packages of {directory}/package-lock.json"),
+            Self::NodeModules(directory) => {
+                format!("the npm packages of {directory}/package-lock.json")
+            }
             Self::RustTarget(target) => format!("a Rust compiler for {target}"),
             Self::Release(commit) => format!("the release {commit} of Quipu"),
         }
@@ -100,13 +107,17 @@ impl Tool {
     /// The path and the content of the [`STAMP`], for tools whose versions are pinned.
     fn stamp(self, root: &Path) -> Option<(PathBuf, Vec<u8>)> {
         let (directory, versions) = match self {
-            Self::Python(name) => {
-                (root.join(TOOLS).join(name), fs::read(root.join(requirements(name))).ok()?)
-            }
+            Self::Python(name) => (
+                root.join(TOOLS).join(name),
+                fs::read(root.join(requirements(name))).ok()?,
+            ),
             Self::NpmPackage(package) => (root.join(TOOLS).join("javascript"), package.into()),
             Self::NodeModules(project) => {
                 let project = root.join(project);
-                (project.join("node_modules"), fs::read(project.join("package-lock.json")).ok()?)
+                (
+                    project.join("node_modules"),
+                    fs::read(project.join("package-lock.json")).ok()?,
+                )
             }
             _ => return None,
         };
@@ -114,27 +125,33 @@ impl Tool {
     }
 
     fn is_stamped(self, root: &Path) -> bool {
-        self.stamp(root).is_some_and(|(path, versions)| fs::read(path).is_ok_and(|found| found == versions))
+        self.stamp(root)
+            .is_some_and(|(path, versions)| fs::read(path).is_ok_and(|found| found == versions))
     }
 }
 
 /// Installs those of the programs that are missing. Each has the Debian packages that provide it.
 pub(crate) fn ensure_programs(programs: &[(&'static str, &'static str)]) -> Result<(), String> {
-    let tools: Vec<Tool> =
-        programs.iter().map(|(program, packages)| Tool::Debian(program, packages)).collect();
+    let tools: Vec<Tool> = programs
+        .iter()
+        .map(|(program, packages)| Tool::Debian(program, packages))
+        .collect();
     ensure(&crate::root(), &tools)
 }
 
 /// Returns a command that runs in `root`, and finds the installed tools.
 pub(crate) fn command(root: &Path, program: impl AsRef<OsStr>) -> Result<Command, String> {
     let mut command = Command::new(program);
-    command.current_dir(root).env("PATH", path_with_tools(root)?);
+    command
+        .current_dir(root)
+        .env("PATH", path_with_tools(root)?);
     Ok(command)
 }
 
 /// The `PATH`, preceded by the directories of the installed tools.
 pub(crate) fn path_with_tools(root: &Path) -> Result<OsString, String> {
-    std::env::join_paths(search_path(root)).map_err(|error| format!("cannot extend the PATH: {error}"))
+    std::env::join_paths(search_path(root))
+        .map_err(|error| format!("cannot extend the PATH: {error}"))
 }
 
 /// The path of a program in the virtual environment of [`Tool::Python`].
@@ -144,7 +161,10 @@ pub(crate) fn python_program(root: &Path, environment: &str, program: &str) -> P
 
 /// The directory for tools and results that all checkouts of a user share.
 pub(crate) fn cache(root: &Path) -> PathBuf {
-    std::env::home_dir().map_or_else(|| root.join("target/cache"), |home| home.join(".cache/quipu"))
+    std::env::home_dir().map_or_else(
+        || root.join("target/cache"),
+        |home| home.join(".cache/quipu"),
+    )
 }
 
 fn requirements(environment: &str) -> String {
@@ -152,9 +172,13 @@ fn requirements(environment: &str) -> String {
 }
 
 fn search_path(root: &Path) -> Vec<PathBuf> {
-    let installed = ["bin", "usr/bin", "usr/sbin"].map(|directory| root.join(TOOLS).join(directory));
+    let installed =
+        ["bin", "usr/bin", "usr/sbin"].map(|directory| root.join(TOOLS).join(directory));
     let path = std::env::var_os("PATH").unwrap_or_default();
-    installed.into_iter().chain(std::env::split_paths(&path)).collect()
+    installed
+        .into_iter()
+        .chain(std::env::split_paths(&path))
+        .collect()
 }
 
 #[cfg(test)]

@@ -30,7 +30,9 @@ pub(crate) fn files(root: &Path, directory: &str) -> Result<Vec<PathBuf>, String
 pub(crate) fn entries(directory: &Path) -> Result<Vec<PathBuf>, String> {
     let cannot = |error: std::io::Error| format!("cannot list {}: {error}", directory.display());
     let listed = fs::read_dir(directory).map_err(cannot)?;
-    listed.map(|entry| entry.map(|entry| entry.path()).map_err(cannot)).collect()
+    listed
+        .map(|entry| entry.map(|entry| entry.path()).map_err(cannot))
+        .collect()
 }
 
 fn has_sources(root: &Path, directory: &Path) -> bool {

@@ -9,7 +9,11 @@ use crate::tools::{path_with_tools, python_program};
 
 /// The runs with their expected exit codes, and a text that they must print. The careless consumer shows that wrong counts are found.
 const RUNS: [(&str, i32, &str); 2] = [
-    ("--events 12000 --kills 6 --sites 2 --cuts 2", 0, "Every view is counted exactly once"),
+    (
+        "--events 12000 --kills 6 --sites 2 --cuts 2",
+        0,
+        "Every view is counted exactly once",
+    ),
     ("--events 12000 --kills 6 --careless", 1, "WRONG"),
 ];
 
@@ -23,9 +27,14 @@ pub(crate) fn check(root: &Path) -> Result<(), String> {
             .args(options.split(' '));
         let ended = run_quietly(example.arg("--quipu").arg(root.join(QUIPU)), &[expected])?;
         if !ended.printed.contains(says) {
-            return Err(format!("{}\nthe output does not contain `{says}`", ended.printed));
+            return Err(format!(
+                "{}\nthe output does not contain `{says}`",
+                ended.printed
+            ));
         }
-        println!("examples/views/run.py {options}\n    exit code {expected} and `{says}`, as expected");
+        println!(
+            "examples/views/run.py {options}\n    exit code {expected} and `{says}`, as expected"
+        );
     }
     Ok(())
 }

@@ -21,8 +21,13 @@ const PAGE: &str = "crates/quipu/src/commands/learn/course.html.z";
 /// `cargo xtask web`: rewrites the committed page.
 pub(crate) fn build(root: &Path) -> Result<String, String> {
     build_simulator(root)?;
-    run(Command::new("node").current_dir(root.join("web")).arg("build.mjs").arg(root.join(PAGE)))?;
-    Ok(format!("the course is {PAGE}; `cargo quipu learn --open` shows it"))
+    run(Command::new("node")
+        .current_dir(root.join("web"))
+        .arg("build.mjs")
+        .arg(root.join(PAGE)))?;
+    Ok(format!(
+        "the course is {PAGE}; `cargo quipu learn --open` shows it"
+    ))
 }
 
 /// Step `course`.
@@ -40,15 +45,25 @@ pub(crate) fn check_all(root: &Path) -> Result<(), String> {
 
 /// Step `page`.
 pub(crate) fn check_committed(root: &Path) -> Result<(), String> {
-    run(Command::new("node").arg(root.join("web/tests/committed.mjs")).env("QUIPU", root.join(QUIPU)))
+    run(Command::new("node")
+        .arg(root.join("web/tests/committed.mjs"))
+        .env("QUIPU", root.join(QUIPU)))
 }
 
 /// Builds the simulator in `web/module`, once for all steps of a run.
 fn build_simulator(root: &Path) -> Result<(), String> {
     static BUILT: OnceLock<Result<(), String>> = OnceLock::new();
     let build = || {
-        tools::ensure(root, &[NODE, NPM, Tool::RustTarget(WASM), Tool::NodeModules("web")])?;
-        wasm::build(root, &root.join("crates/quipu-web"), &[], &root.join("web/module"))
+        tools::ensure(
+            root,
+            &[NODE, NPM, Tool::RustTarget(WASM), Tool::NodeModules("web")],
+        )?;
+        wasm::build(
+            root,
+            &root.join("crates/quipu-web"),
+            &[],
+            &root.join("web/module"),
+        )
     };
     BUILT.get_or_init(build).clone()
 }

@@ -22,18 +22,48 @@ const ARROWS: [(&str, &[&str]); 18] = [
     ("quipu-rdb", &[]),
     ("quipu-store", &["quipu-crdt", "quipu-lua", "quipu-rdb"]),
     ("quipu-site", &["quipu-crdt", "quipu-store"]),
-    ("quipu-server", &["quipu-crdt", "quipu-rdb", "quipu-store", "quipu-site"]),
+    (
+        "quipu-server",
+        &["quipu-crdt", "quipu-rdb", "quipu-store", "quipu-site"],
+    ),
     ("quipu-node", &["quipu-crdt", "quipu-store", "quipu-site"]),
     ("quipu-maelstrom", &["quipu-node"]),
     ("quipu-sim", &["quipu-node"]),
     ("quipu-engines", &["quipu-node"]),
-    ("quipu-harness", &["quipu-histories", "quipu-maelstrom", "quipu-node", "quipu-sim"]),
-    ("quipu-study", &["quipu-crdt", "quipu-harness", "quipu-node", "quipu-sim"]),
+    (
+        "quipu-harness",
+        &[
+            "quipu-histories",
+            "quipu-maelstrom",
+            "quipu-node",
+            "quipu-sim",
+        ],
+    ),
+    (
+        "quipu-study",
+        &["quipu-crdt", "quipu-harness", "quipu-node", "quipu-sim"],
+    ),
     (
         "quipu-lessons",
-        &["quipu-laws", "quipu-crdt", "quipu-maelstrom", "quipu-node", "quipu-sim", "quipu-harness"],
+        &[
+            "quipu-laws",
+            "quipu-crdt",
+            "quipu-maelstrom",
+            "quipu-node",
+            "quipu-sim",
+            "quipu-harness",
+        ],
     ),
-    ("quipu-web", &["quipu-maelstrom", "quipu-node", "quipu-sim", "quipu-harness", "quipu-lessons"]),
+    (
+        "quipu-web",
+        &[
+            "quipu-maelstrom",
+            "quipu-node",
+            "quipu-sim",
+            "quipu-harness",
+            "quipu-lessons",
+        ],
+    ),
     (
         "quipu",
         &[
@@ -53,12 +83,73 @@ const ARROWS: [(&str, &[&str]); 18] = [
 
 /// Foreign crates that a crate must not use, because it must not know what they are for. Its tests may.
 const FORBIDDEN: [(&str, &[&str]); 6] = [
-    ("quipu-crdt", &["serde_json", "rustix", "clap", "indicatif", "fastrand", "rand", "getrandom"]),
-    ("quipu-lua", &["serde_json", "rustix", "clap", "indicatif", "rand", "getrandom"]),
-    ("quipu-store", &["serde_json", "rustix", "clap", "indicatif", "rand", "getrandom"]),
-    ("quipu-site", &["serde_json", "rustix", "clap", "indicatif", "rand", "getrandom"]),
-    ("quipu-node", &["serde_json", "rustix", "clap", "indicatif", "rand", "getrandom"]),
-    ("quipu-sim", &["serde_json", "rustix", "clap", "indicatif", "rand", "getrandom"]),
+    (
+        "quipu-crdt",
+        &[
+            "serde_json",
+            "rustix",
+            "clap",
+            "indicatif",
+            "fastrand",
+            "rand",
+            "getrandom",
+        ],
+    ),
+    (
+        "quipu-lua",
+        &[
+            "serde_json",
+            "rustix",
+            "clap",
+            "indicatif",
+            "rand",
+            "getrandom",
+        ],
+    ),
+    (
+        "quipu-store",
+        &[
+            "serde_json",
+            "rustix",
+            "clap",
+            "indicatif",
+            "rand",
+            "getrandom",
+        ],
+    ),
+    (
+        "quipu-site",
+        &[
+            "serde_json",
+            "rustix",
+            "clap",
+            "indicatif",
+            "rand",
+            "getrandom",
+        ],
+    ),
+    (
+        "quipu-node",
+        &[
+            "serde_json",
+            "rustix",
+            "clap",
+            "indicatif",
+            "rand",
+            "getrandom",
+        ],
+    ),
+    (
+        "quipu-sim",
+        &[
+            "serde_json",
+            "rustix",
+            "clap",
+            "indicatif",
+            "rand",
+            "getrandom",
+        ],
+    ),
 ];
 
 /// The crate of ours that only tests may use; and the lessons, whose subject testing is.
@@ -69,8 +160,11 @@ const RUNTIMES: [&str; 4] = ["tokio", "async-std", "smol", "futures-executor"];
 
 /// The crates that use one: the clients of the engines need it, a server has thousands of connections, and axum serves the page of
 /// `quipu demo --sites`.
-const MAY_RUN: [(&str, &str); 3] =
-    [("quipu-engines", "tokio"), ("quipu-server", "tokio"), ("quipu", "tokio")];
+const MAY_RUN: [(&str, &str); 3] = [
+    ("quipu-engines", "tokio"),
+    ("quipu-server", "tokio"),
+    ("quipu", "tokio"),
+];
 
 /// One line of a manifest.
 struct Dependency {
@@ -83,22 +177,41 @@ struct Dependency {
 /// Returns the root of the workspace. Cargo runs a test in the directory of its package.
 fn root() -> PathBuf {
     let here = std::env::current_dir().unwrap();
-    here.ancestors().find(|directory| directory.join("crates").is_dir()).map(Path::to_owned).unwrap()
+    here.ancestors()
+        .find(|directory| directory.join("crates").is_dir())
+        .map(Path::to_owned)
+        .unwrap()
 }
 
 /// Returns the output of a cargo command.
 fn cargo(arguments: &str) -> String {
     let cargo = std::env::var_os("CARGO").unwrap_or_else(|| "cargo".into());
-    let output =
-        Command::new(cargo).current_dir(root()).args(arguments.split(' ')).arg("--offline").output().unwrap();
-    assert!(output.status.success(), "{}", String::from_utf8_lossy(&output.stderr));
+    let output = Command::new(cargo)
+        .current_dir(root())
+        .args(arguments.split(' '))
+        .arg("--offline")
+        .output()
+        .unwrap();
+    assert!(
+        output.status.success(),
+        "{}",
+        String::from_utf8_lossy(&output.stderr)
+    );
     String::from_utf8(output.stdout).unwrap()
 }
 
 /// Every crate of the workspace with all it depends on: normal, build and development.
 fn manifests() -> BTreeMap<String, Vec<Dependency>> {
-    let metadata = MetadataCommand::new().current_dir(root()).no_deps().exec().unwrap();
-    metadata.packages.iter().map(|package| (package.name.to_string(), dependencies(package))).collect()
+    let metadata = MetadataCommand::new()
+        .current_dir(root())
+        .no_deps()
+        .exec()
+        .unwrap();
+    metadata
+        .packages
+        .iter()
+        .map(|package| (package.name.to_string(), dependencies(package)))
+        .collect()
 }
 
 fn dependencies(package: &Package) -> Vec<Dependency> {
@@ -119,10 +232,17 @@ fn is_ours(name: &str) -> bool {
 fn every_crate_knows_only_what_the_arrows_allow() {
     let arrows = BTreeMap::from(ARROWS);
     for (package, dependencies) in manifests() {
-        let allowed =
-            arrows.get(package.as_str()).unwrap_or_else(|| panic!("{package} has no line in ARROWS"));
-        for Dependency { name, .. } in dependencies.iter().filter(|dependency| is_ours(&dependency.name)) {
-            assert!(*name == package || allowed.contains(&name.as_str()), "{package} must not know {name}");
+        let allowed = arrows
+            .get(package.as_str())
+            .unwrap_or_else(|| panic!("{package} has no line in ARROWS"));
+        for Dependency { name, .. } in dependencies
+            .iter()
+            .filter(|dependency| is_ours(&dependency.name))
+        {
+            assert!(
+                *name == package || allowed.contains(&name.as_str()),
+                "{package} must not know {name}"
+            );
         }
     }
 }
@@ -146,7 +266,10 @@ fn what_is_for_tests_is_used_by_tests_alone() {
 fn every_crate_named_in_the_arrows_exists() {
     let manifests = manifests();
     for (package, _) in ARROWS {
-        assert!(manifests.contains_key(package), "{package} is in ARROWS but not in the workspace");
+        assert!(
+            manifests.contains_key(package),
+            "{package} is in ARROWS but not in the workspace"
+        );
     }
 }
 
@@ -166,7 +289,10 @@ fn no_crate_uses_what_it_must_not_know() {
     let manifests = manifests();
     for (package, forbidden) in FORBIDDEN {
         for Dependency { name, for_tests } in &manifests[package] {
-            assert!(*for_tests || !forbidden.contains(&name.as_str()), "{package} must not use {name}");
+            assert!(
+                *for_tests || !forbidden.contains(&name.as_str()),
+                "{package} must not use {name}"
+            );
         }
     }
 }
@@ -178,7 +304,10 @@ fn no_crate_but_the_engines_uses_an_async_runtime() {
             if MAY_RUN.contains(&(package.as_str(), name.as_str())) {
                 continue;
             }
-            assert!(!RUNTIMES.contains(&name.as_str()), "{package} must not use {name}");
+            assert!(
+                !RUNTIMES.contains(&name.as_str()),
+                "{package} must not use {name}"
+            );
         }
     }
 }
@@ -188,13 +317,22 @@ fn no_crate_but_the_engines_uses_an_async_runtime() {
 fn a_maelstrom_node_can_leave_out_the_store() {
     for (selection, has_store) in [
         ("--package quipu-maelstrom", false),
-        ("--package quipu-maelstrom --package quipu-node --no-default-features", false),
+        (
+            "--package quipu-maelstrom --package quipu-node --no-default-features",
+            false,
+        ),
         ("--package quipu-node", true),
         ("--package quipu", true),
     ] {
-        let tree = cargo(&format!("tree --edges normal,build --prefix none {selection}"));
+        let tree = cargo(&format!(
+            "tree --edges normal,build --prefix none {selection}"
+        ));
         for name in ["quipu-store ", "quipu-site "] {
-            assert_eq!(tree.lines().any(|line| line.starts_with(name)), has_store, "{selection}:\n{tree}");
+            assert_eq!(
+                tree.lines().any(|line| line.starts_with(name)),
+                has_store,
+                "{selection}:\n{tree}"
+            );
         }
     }
 }
@@ -203,8 +341,16 @@ fn a_maelstrom_node_can_leave_out_the_store() {
 fn assert_layers(package: &str, check: impl FnOnce(Crate) -> Vec<String>) {
     let src = format!("crates/{package}/src");
     let violations = check(Crate::read(&root().join(&src)));
-    let lines: Vec<String> = violations.iter().map(|violation| format!("{src}/{violation}")).collect();
-    assert!(lines.is_empty(), "{} violations:\n{}", lines.len(), lines.join("\n"));
+    let lines: Vec<String> = violations
+        .iter()
+        .map(|violation| format!("{src}/{violation}"))
+        .collect();
+    assert!(
+        lines.is_empty(),
+        "{} violations:\n{}",
+        lines.len(),
+        lines.join("\n")
+    );
 }
 
 fn all_rules(code: Crate) -> Vec<String> {
@@ -216,7 +362,9 @@ fn all_rules(code: Crate) -> Vec<String> {
 
 #[test]
 fn the_harness_keeps_its_layers() {
-    assert_layers("quipu-harness", |code| code.with_shared_files().import_violations());
+    assert_layers("quipu-harness", |code| {
+        code.with_shared_files().import_violations()
+    });
 }
 
 #[test]

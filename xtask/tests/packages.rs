@@ -13,16 +13,29 @@ const INTERNAL: &str = "internal part of [`quipu`](https://docs.rs/crate/quipu)"
 
 /// The members of the workspace as cargo reads them, without those that have `publish = false`.
 fn published() -> Vec<Package> {
-    let metadata = MetadataCommand::new().current_dir(env!("CARGO_MANIFEST_DIR")).no_deps().exec().unwrap();
-    metadata.packages.into_iter().filter(|package| package.publish.is_none()).collect()
+    let metadata = MetadataCommand::new()
+        .current_dir(env!("CARGO_MANIFEST_DIR"))
+        .no_deps()
+        .exec()
+        .unwrap();
+    metadata
+        .packages
+        .into_iter()
+        .filter(|package| package.publish.is_none())
+        .collect()
 }
 
 /// The first example of a crate's front page, as readers see it: without the lines that rustdoc hides.
 fn example(library: &str) -> String {
     let page = library.lines().filter_map(|line| line.strip_prefix("//!"));
     let page = page.map(|line| line.strip_prefix(' ').unwrap_or(line));
-    let code = page.skip_while(|line| !line.starts_with("```")).skip(1).take_while(|line| *line != "```");
-    code.filter(|line| *line != "#" && !line.starts_with("# ")).flat_map(|line| [line, "\n"]).collect()
+    let code = page
+        .skip_while(|line| !line.starts_with("```"))
+        .skip(1)
+        .take_while(|line| *line != "```");
+    code.filter(|line| *line != "#" && !line.starts_with("# "))
+        .flat_map(|line| [line, "\n"])
+        .collect()
 }
 
 /// Reports what the manifest of a package lacks.
@@ -35,11 +48,21 @@ fn manifest(package: &Package, text: &str) -> Vec<String> {
             &format!("documentation = \"{documentation}\""),
         ),
         ((1..=5).contains(&package.keywords.len()), "1 to 5 keywords"),
-        ((1..=5).contains(&package.categories.len()), "1 to 5 categories"),
+        (
+            (1..=5).contains(&package.categories.len()),
+            "1 to 5 categories",
+        ),
         (package.license.is_some(), "license.workspace = true"),
-        (text.contains("\ninclude.workspace = true\n"), "include.workspace = true"),
+        (
+            text.contains("\ninclude.workspace = true\n"),
+            "include.workspace = true",
+        ),
     ];
-    rules.iter().filter(|(holds, _)| !holds).map(|(_, cure)| format!("Cargo.toml needs {cure}")).collect()
+    rules
+        .iter()
+        .filter(|(holds, _)| !holds)
+        .map(|(_, cure)| format!("Cargo.toml needs {cure}"))
+        .collect()
 }
 
 /// Reports what the README of a package lacks.
@@ -50,12 +73,20 @@ fn readme(name: &str, readme: &str, library: &str) -> Vec<String> {
     }
     let shows_example = readme.contains(&format!("```rust\n{}```\n", example(library)));
     if name != "quipu" && !shows_example && !readme.contains(INTERNAL) {
-        breaches.push(format!("README.md needs the first example of src/lib.rs, or the words `{INTERNAL}`"));
+        breaches.push(format!(
+            "README.md needs the first example of src/lib.rs, or the words `{INTERNAL}`"
+        ));
     }
     // Nothing leads from a package's page to the folders of this repository.
-    for link in readme.split("](").skip(1).filter(|link| !link.starts_with("https://")) {
+    for link in readme
+        .split("](")
+        .skip(1)
+        .filter(|link| !link.starts_with("https://"))
+    {
         let target = link.split(')').next().unwrap_or_default();
-        breaches.push(format!("README.md: the link to `{target}` is dead outside this repository"));
+        breaches.push(format!(
+            "README.md: the link to `{target}` is dead outside this repository"
+        ));
     }
     breaches
 }
@@ -72,17 +103,31 @@ fn every_published_package_is_complete() {
         let path = package.manifest_path.as_std_path();
         let folder = path.parent().unwrap();
         let mut found = manifest(package, &read(path));
-        found.extend(readme(name, &read(&folder.join("README.md")), &read(&folder.join("src/lib.rs"))));
+        found.extend(readme(
+            name,
+            &read(&folder.join("README.md")),
+            &read(&folder.join("src/lib.rs")),
+        ));
         for licence in ["LICENSE-APACHE", "LICENSE-MIT"] {
             if read(&folder.join(licence)) != read(&root.join(licence)) {
-                found.push(format!("{licence} is missing: ln -s ../../{licence} crates/{name}/"));
+                found.push(format!(
+                    "{licence} is missing: ln -s ../../{licence} crates/{name}/"
+                ));
             }
         }
-        for dependency in package.dependencies.iter().filter(|dependency| dependency.path.is_some()) {
+        for dependency in package
+            .dependencies
+            .iter()
+            .filter(|dependency| dependency.path.is_some())
+        {
             let other = &dependency.name;
             let has_version = !dependency.req.comparators.is_empty();
-            if !is_published(other) || !has_version && dependency.kind != DependencyKind::Development {
-                found.push(format!("Cargo.toml: {other} is not published, or has no version"));
+            if !is_published(other)
+                || !has_version && dependency.kind != DependencyKind::Development
+            {
+                found.push(format!(
+                    "Cargo.toml: {other} is not published, or has no version"
+                ));
             }
         }
         if package.repository != packages[0].repository {
@@ -90,7 +135,11 @@ fn every_published_package_is_complete() {
         }
         breaches.extend(found.into_iter().map(|breach| format!("{name}: {breach}")));
     }
-    assert!(breaches.is_empty(), "CONTRIBUTING.md, \"Add a crate\", explains:\n{}", breaches.join("\n"));
+    assert!(
+        breaches.is_empty(),
+        "CONTRIBUTING.md, \"Add a crate\", explains:\n{}",
+        breaches.join("\n")
+    );
 }
 
 #[test]
@@ -107,7 +156,11 @@ fn the_library_is_packaged_without_the_other_crates() {
         "--target-dir",
     ]);
     let output = package.arg(target.path()).output().unwrap();
-    assert!(output.status.success(), "{}", String::from_utf8_lossy(&output.stderr));
+    assert!(
+        output.status.success(),
+        "{}",
+        String::from_utf8_lossy(&output.stderr)
+    );
 }
 
 #[test]
@@ -122,5 +175,13 @@ fn a_package_without_metadata_is_reported() {
     let library = "//! Adds.\n//!\n//! ```\n//! # use new::add;\n//! add(1);\n//! ```\n";
     assert_eq!(readme("new", "", library).len(), 2);
     assert!(readme("new", "# new\n```rust\nadd(1);\n```\n", library).is_empty());
-    assert_eq!(readme("new", "# new\n```rust\nadd(1);\n```\n[docs](../docs)", library).len(), 1);
+    assert_eq!(
+        readme(
+            "new",
+            "# new\n```rust\nadd(1);\n```\n[docs](../docs)",
+            library
+        )
+        .len(),
+        1
+    );
 }

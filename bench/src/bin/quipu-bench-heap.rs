@@ -15,7 +15,9 @@ static ALLOCATOR: PeakAlloc = PeakAlloc;
 fn main() -> ExitCode {
     let arguments: Vec<String> = std::env::args().skip(1).collect();
     let [library, session] = arguments.as_slice() else {
-        eprintln!("error: needs a library and a session, as in `quipu-bench-heap yrs sveltecomponent`");
+        eprintln!(
+            "error: needs a library and a session, as in `quipu-bench-heap yrs sveltecomponent`"
+        );
         return ExitCode::from(2);
     };
     let counter = Counter {

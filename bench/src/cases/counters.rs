@@ -21,7 +21,8 @@ No counter is known to the compiler from one call to the next. abyo-crdt logs ev
 log and stands in no row here. Floors: merging two sorted vectors into a third, with ids of 24 and of 8 bytes. Joins: both \
 sides know the same replicas, every other of them better than the other side. Sizes: postcard for all, with two bytes in front for quipu that say what it is.";
 
-pub(crate) const NOTES_PN: &str = "As for the G-Counter; every replica has both added and taken away.";
+pub(crate) const NOTES_PN: &str =
+    "As for the G-Counter; every replica has both added and taken away.";
 
 /// Number of replicas of a large counter.
 const MANY: usize = 1_000;
@@ -32,14 +33,20 @@ pub(crate) fn rows() -> Vec<Row> {
         increment("increment, one replica", 1),
         increment("increment, one of 1,000 replicas", MANY),
         increment_kept(),
-        join().target(Target::WithinFloor(2.0, FLOOR)).target(Target::Fastest),
+        join()
+            .target(Target::WithinFloor(2.0, FLOOR))
+            .target(Target::Fastest),
         join_of_strangers().target(Target::Fastest),
         read("value of 1 replica", 1),
-        read("value of 1,000 replicas", MANY).target(Target::AtMost(20.0)).target(Target::Fastest),
+        read("value of 1,000 replicas", MANY)
+            .target(Target::AtMost(20.0))
+            .target(Target::Fastest),
         encoded(),
         pn_increment(),
         pn_join().target(Target::Fastest),
-        pn_read().target(Target::AtMost(20.0)).target(Target::Fastest),
+        pn_read()
+            .target(Target::AtMost(20.0))
+            .target(Target::Fastest),
     ]
 }
 
@@ -54,7 +61,9 @@ fn count(index: usize, side: usize) -> u64 {
 fn ours(replicas: usize, side: usize) -> Result<GCounter, String> {
     let mut counter = GCounter::default();
     for index in 0..replicas {
-        counter.increment(replica(index), count(index, side)).map_err(|error| error.to_string())?;
+        counter
+            .increment(replica(index), count(index, side))
+            .map_err(|error| error.to_string())?;
     }
     Ok(counter)
 }
@@ -80,7 +89,15 @@ fn kit_counter(replicas: usize, side: usize) -> crdt_kit::GCounter {
 }
 
 fn sum(sides: [usize; 2]) -> u64 {
-    (0..MANY).map(|index| sides.into_iter().map(|side| count(index, side)).max().unwrap_or(0)).sum()
+    (0..MANY)
+        .map(|index| {
+            sides
+                .into_iter()
+                .map(|side| count(index, side))
+                .max()
+                .unwrap_or(0)
+        })
+        .sum()
 }
 
 fn increment(work: &str, among: usize) -> Row {
@@ -91,7 +108,9 @@ fn increment(work: &str, among: usize) -> Row {
                 Ok(meter.time(
                     Batch::of_calls(CALLS),
                     || counter.clone(),
-                    |counter| (0..CALLS).for_each(|_| drop(black_box(&mut *counter).increment(me, 1))),
+                    |counter| {
+                        (0..CALLS).for_each(|_| drop(black_box(&mut *counter).increment(me, 1)))
+                    },
                 ))
             })
         })
@@ -142,23 +161,27 @@ fn increment_kept() -> Row {
         .ours(|| {
             let me = replica(0);
             sampler(move |meter| {
-                Ok(meter.time(Batch::of_calls(CALLS), GCounter::default, |counter| {
-                    for _ in 0..CALLS {
-                        drop(black_box(black_box(&mut *counter).increment(me, 1)));
-                    }
-                }))
+                Ok(
+                    meter.time(Batch::of_calls(CALLS), GCounter::default, |counter| {
+                        for _ in 0..CALLS {
+                            drop(black_box(black_box(&mut *counter).increment(me, 1)));
+                        }
+                    }),
+                )
             })
         })
         .peer("crdts", || {
             let me = numbers(1)[0];
             sampler(move |meter| {
-                Ok(meter.time(Batch::of_calls(CALLS), crdts::GCounter::new, |counter| {
-                    for _ in 0..CALLS {
-                        let counter = black_box(&mut *counter);
-                        let operation = black_box(counter.inc(me));
-                        counter.apply(operation);
-                    }
-                }))
+                Ok(
+                    meter.time(Batch::of_calls(CALLS), crdts::GCounter::new, |counter| {
+                        for _ in 0..CALLS {
+                            let counter = black_box(&mut *counter);
+                            let operation = black_box(counter.inc(me));
+                            counter.apply(operation);
+                        }
+                    }),
+                )
             })
         })
         .peer("abyo-crdt", || {
@@ -179,47 +202,69 @@ fn increment_kept() -> Row {
 
 fn join() -> Row {
     let inputs = Batch::of_inputs(8);
-    Row::new(G_COUNTER, "join, 1,000 replicas with the same 1,000", Unit::Time)
-        .ours(move || {
-            let (left, right) = (ours(MANY, 0)?, ours(MANY, 1)?);
-            ensure(left.clone().joined(&right).value() == u128::from(sum([0, 1])), "value after the join")?;
-            sampler(move |meter| Ok(meter.time(inputs, || left.clone(), |left| left.join(&right))))
+    Row::new(
+        G_COUNTER,
+        "join, 1,000 replicas with the same 1,000",
+        Unit::Time,
+    )
+    .ours(move || {
+        let (left, right) = (ours(MANY, 0)?, ours(MANY, 1)?);
+        ensure(
+            left.clone().joined(&right).value() == u128::from(sum([0, 1])),
+            "value after the join",
+        )?;
+        sampler(move |meter| Ok(meter.time(inputs, || left.clone(), |left| left.join(&right))))
+    })
+    .peer("crdts", move || {
+        let (left, right) = (crdts_counter(MANY, 0), crdts_counter(MANY, 1));
+        let mut both = left.clone();
+        both.merge(right.clone());
+        ensure(both.read() == sum([0, 1]).into(), "value after the join")?;
+        sampler(move |meter| {
+            let make = || (left.clone(), Some(right.clone()));
+            Ok(meter.time(inputs, make, |(left, right)| {
+                right.take().map(|right| left.merge(right))
+            }))
         })
-        .peer("crdts", move || {
-            let (left, right) = (crdts_counter(MANY, 0), crdts_counter(MANY, 1));
-            let mut both = left.clone();
-            both.merge(right.clone());
-            ensure(both.read() == sum([0, 1]).into(), "value after the join")?;
-            sampler(move |meter| {
-                let make = || (left.clone(), Some(right.clone()));
-                Ok(meter.time(inputs, make, |(left, right)| right.take().map(|right| left.merge(right))))
-            })
+    })
+    .peer("crdt-kit", move || {
+        let (left, right) = (kit_counter(MANY, 0), kit_counter(MANY, 1));
+        let mut both = left.clone();
+        both.merge(&right);
+        ensure(both.value() == sum([0, 1]), "value after the join")?;
+        sampler(move |meter| Ok(meter.time(inputs, || left.clone(), |left| left.merge(&right))))
+    })
+    .floor(FLOOR, move || {
+        let (left, right) = (slots(MANY, replica, 0), slots(MANY, replica, 1));
+        sampler(move |meter| {
+            Ok(meter.time(
+                inputs,
+                || left.clone(),
+                |left| *left = floors::merged(left, &right),
+            ))
         })
-        .peer("crdt-kit", move || {
-            let (left, right) = (kit_counter(MANY, 0), kit_counter(MANY, 1));
-            let mut both = left.clone();
-            both.merge(&right);
-            ensure(both.value() == sum([0, 1]), "value after the join")?;
-            sampler(move |meter| Ok(meter.time(inputs, || left.clone(), |left| left.merge(&right))))
+    })
+    .floor(FLOOR_SMALL, move || {
+        let ids = numbers(MANY);
+        let (left, right) = (
+            slots(MANY, |index| ids[index], 0),
+            slots(MANY, |index| ids[index], 1),
+        );
+        sampler(move |meter| {
+            Ok(meter.time(
+                inputs,
+                || left.clone(),
+                |left| *left = floors::merged(left, &right),
+            ))
         })
-        .floor(FLOOR, move || {
-            let (left, right) = (slots(MANY, replica, 0), slots(MANY, replica, 1));
-            sampler(move |meter| {
-                Ok(meter.time(inputs, || left.clone(), |left| *left = floors::merged(left, &right)))
-            })
-        })
-        .floor(FLOOR_SMALL, move || {
-            let ids = numbers(MANY);
-            let (left, right) = (slots(MANY, |index| ids[index], 0), slots(MANY, |index| ids[index], 1));
-            sampler(move |meter| {
-                Ok(meter.time(inputs, || left.clone(), |left| *left = floors::merged(left, &right)))
-            })
-        })
+    })
 }
 
 /// Returns the counter as a vector sorted by id.
 fn slots<K: Ord>(replicas: usize, id: impl Fn(usize) -> K, side: usize) -> Vec<(K, u64)> {
-    let mut slots: Vec<(K, u64)> = (0..replicas).map(|index| (id(index), count(index, side))).collect();
+    let mut slots: Vec<(K, u64)> = (0..replicas)
+        .map(|index| (id(index), count(index, side)))
+        .collect();
     slots.sort_unstable();
     slots
 }
@@ -228,57 +273,72 @@ fn slots<K: Ord>(replicas: usize, id: impl Fn(usize) -> K, side: usize) -> Vec<(
 fn join_of_strangers() -> Row {
     let inputs = Batch::of_inputs(8);
     let half = |side: usize| (0..2 * MANY).filter(move |index| index % 2 == side);
-    Row::new(G_COUNTER, "join, 1,000 replicas with 1,000 others", Unit::Time)
-        .ours(move || {
-            let of = |side| -> Result<GCounter, String> {
-                let mut counter = GCounter::default();
-                for index in half(side) {
-                    counter.increment(replica(index), 5).map_err(|error| error.to_string())?;
-                }
-                Ok(counter)
-            };
-            let (left, right) = (of(0)?, of(1)?);
-            ensure(left.clone().joined(&right).value() == 10 * MANY as u128, "value after the join")?;
-            sampler(move |meter| Ok(meter.time(inputs, || left.clone(), |left| left.join(&right))))
-        })
-        .peer("crdts", move || {
-            let ids = numbers(2 * MANY);
-            let of = |side| {
-                let mut counter = crdts::GCounter::new();
-                half(side).for_each(|index| counter.apply(counter.inc_many(ids[index], 5)));
+    Row::new(
+        G_COUNTER,
+        "join, 1,000 replicas with 1,000 others",
+        Unit::Time,
+    )
+    .ours(move || {
+        let of = |side| -> Result<GCounter, String> {
+            let mut counter = GCounter::default();
+            for index in half(side) {
                 counter
-            };
-            let (left, right) = (of(0), of(1));
-            sampler(move |meter| {
-                let make = || (left.clone(), Some(right.clone()));
-                Ok(meter.time(inputs, make, |(left, right)| right.take().map(|right| left.merge(right))))
-            })
+                    .increment(replica(index), 5)
+                    .map_err(|error| error.to_string())?;
+            }
+            Ok(counter)
+        };
+        let (left, right) = (of(0)?, of(1)?);
+        ensure(
+            left.clone().joined(&right).value() == 10 * MANY as u128,
+            "value after the join",
+        )?;
+        sampler(move |meter| Ok(meter.time(inputs, || left.clone(), |left| left.join(&right))))
+    })
+    .peer("crdts", move || {
+        let ids = numbers(2 * MANY);
+        let of = |side| {
+            let mut counter = crdts::GCounter::new();
+            half(side).for_each(|index| counter.apply(counter.inc_many(ids[index], 5)));
+            counter
+        };
+        let (left, right) = (of(0), of(1));
+        sampler(move |meter| {
+            let make = || (left.clone(), Some(right.clone()));
+            Ok(meter.time(inputs, make, |(left, right)| {
+                right.take().map(|right| left.merge(right))
+            }))
         })
-        .peer("crdt-kit", move || {
-            let ids = numbers(2 * MANY);
-            let of = |side| {
-                let mut counter = crdt_kit::GCounter::new(ids[side]);
-                for index in half(side) {
-                    let mut one = crdt_kit::GCounter::new(ids[index]);
-                    one.increment_by(5);
-                    counter.merge(&one);
-                }
-                counter
-            };
-            let (left, right) = (of(0), of(1));
-            sampler(move |meter| Ok(meter.time(inputs, || left.clone(), |left| left.merge(&right))))
+    })
+    .peer("crdt-kit", move || {
+        let ids = numbers(2 * MANY);
+        let of = |side| {
+            let mut counter = crdt_kit::GCounter::new(ids[side]);
+            for index in half(side) {
+                let mut one = crdt_kit::GCounter::new(ids[index]);
+                one.increment_by(5);
+                counter.merge(&one);
+            }
+            counter
+        };
+        let (left, right) = (of(0), of(1));
+        sampler(move |meter| Ok(meter.time(inputs, || left.clone(), |left| left.merge(&right))))
+    })
+    .floor(FLOOR, move || {
+        let of = |side: usize| {
+            let mut slots: Vec<_> = half(side).map(|index| (replica(index), 5_u64)).collect();
+            slots.sort_unstable();
+            slots
+        };
+        let (left, right) = (of(0), of(1));
+        sampler(move |meter| {
+            Ok(meter.time(
+                inputs,
+                || left.clone(),
+                |left| *left = floors::merged(left, &right),
+            ))
         })
-        .floor(FLOOR, move || {
-            let of = |side: usize| {
-                let mut slots: Vec<_> = half(side).map(|index| (replica(index), 5_u64)).collect();
-                slots.sort_unstable();
-                slots
-            };
-            let (left, right) = (of(0), of(1));
-            sampler(move |meter| {
-                Ok(meter.time(inputs, || left.clone(), |left| *left = floors::merged(left, &right)))
-            })
-        })
+    })
 }
 
 fn read(work: &str, among: usize) -> Row {
@@ -300,15 +360,23 @@ fn read(work: &str, among: usize) -> Row {
 fn encoded() -> Row {
     Row::new(G_COUNTER, "bytes, 1,000 replicas", Unit::Bytes)
         .ours(|| constant(super::encode_ours(&ours(MANY, 0)?).len()))
-        .peer("crdts", || constant(super::encode(&crdts_counter(MANY, 0))?.len()))
-        .peer("crdt-kit", || constant(super::encode(&kit_counter(MANY, 0))?.len()))
+        .peer("crdts", || {
+            constant(super::encode(&crdts_counter(MANY, 0))?.len())
+        })
+        .peer("crdt-kit", || {
+            constant(super::encode(&kit_counter(MANY, 0))?.len())
+        })
 }
 
 fn pn_ours(side: usize) -> Result<PnCounter, String> {
     let mut counter = PnCounter::default();
     for index in 0..MANY {
-        counter.increment(replica(index), count(index, side)).map_err(|error| error.to_string())?;
-        counter.decrement(replica(index), 3).map_err(|error| error.to_string())?;
+        counter
+            .increment(replica(index), count(index, side))
+            .map_err(|error| error.to_string())?;
+        counter
+            .decrement(replica(index), 3)
+            .map_err(|error| error.to_string())?;
     }
     Ok(counter)
 }
@@ -336,67 +404,86 @@ fn pn_kit(side: usize) -> crdt_kit::PNCounter {
 }
 
 fn pn_increment() -> Row {
-    Row::new(PN_COUNTER, "increment and decrement, one replica", Unit::Time)
-        .ours(|| {
-            let me = replica(0);
-            sampler(move |meter| {
-                Ok(meter.time(Batch::of_calls(2 * CALLS), PnCounter::default, |counter| {
+    Row::new(
+        PN_COUNTER,
+        "increment and decrement, one replica",
+        Unit::Time,
+    )
+    .ours(|| {
+        let me = replica(0);
+        sampler(move |meter| {
+            Ok(
+                meter.time(Batch::of_calls(2 * CALLS), PnCounter::default, |counter| {
                     for _ in 0..CALLS {
                         drop(black_box(&mut *counter).increment(me, 1));
                         drop(black_box(&mut *counter).decrement(me, 1));
                     }
-                }))
-            })
+                }),
+            )
         })
-        .peer("crdts", || {
-            sampler(|meter| {
-                Ok(meter.time(Batch::of_calls(2 * CALLS), crdts::PNCounter::new, |counter| {
+    })
+    .peer("crdts", || {
+        sampler(|meter| {
+            Ok(meter.time(
+                Batch::of_calls(2 * CALLS),
+                crdts::PNCounter::new,
+                |counter| {
                     for _ in 0..CALLS {
                         let counter = black_box(&mut *counter);
                         counter.apply(counter.inc(1_u64));
                         let counter = black_box(&mut *counter);
                         counter.apply(counter.dec(1));
                     }
-                }))
-            })
+                },
+            ))
         })
-        .peer("crdt-kit", || {
-            sampler(|meter| {
-                Ok(meter.time(
-                    Batch::of_calls(2 * CALLS),
-                    || crdt_kit::PNCounter::new(1),
-                    |counter| {
-                        for _ in 0..CALLS {
-                            black_box(&mut *counter).increment();
-                            black_box(&mut *counter).decrement();
-                        }
-                    },
-                ))
-            })
+    })
+    .peer("crdt-kit", || {
+        sampler(|meter| {
+            Ok(meter.time(
+                Batch::of_calls(2 * CALLS),
+                || crdt_kit::PNCounter::new(1),
+                |counter| {
+                    for _ in 0..CALLS {
+                        black_box(&mut *counter).increment();
+                        black_box(&mut *counter).decrement();
+                    }
+                },
+            ))
         })
-        .target(Target::Fastest)
+    })
+    .target(Target::Fastest)
 }
 
 fn pn_join() -> Row {
     let inputs = Batch::of_inputs(8);
-    Row::new(PN_COUNTER, "join, 1,000 replicas with the same 1,000", Unit::Time)
-        .ours(move || {
-            let (left, right) = (pn_ours(0)?, pn_ours(1)?);
-            let value = i128::from(sum([0, 1])) - 3 * MANY as i128;
-            ensure(left.clone().joined(&right).value() == value, "value after the join")?;
-            sampler(move |meter| Ok(meter.time(inputs, || left.clone(), |left| left.join(&right))))
+    Row::new(
+        PN_COUNTER,
+        "join, 1,000 replicas with the same 1,000",
+        Unit::Time,
+    )
+    .ours(move || {
+        let (left, right) = (pn_ours(0)?, pn_ours(1)?);
+        let value = i128::from(sum([0, 1])) - 3 * MANY as i128;
+        ensure(
+            left.clone().joined(&right).value() == value,
+            "value after the join",
+        )?;
+        sampler(move |meter| Ok(meter.time(inputs, || left.clone(), |left| left.join(&right))))
+    })
+    .peer("crdts", move || {
+        let (left, right) = (pn_crdts(0), pn_crdts(1));
+        sampler(move |meter| {
+            let make = || (left.clone(), Some(right.clone()));
+            Ok(meter.time(inputs, make, |(left, right)| {
+                right.take().map(|right| left.merge(right))
+            }))
         })
-        .peer("crdts", move || {
-            let (left, right) = (pn_crdts(0), pn_crdts(1));
-            sampler(move |meter| {
-                let make = || (left.clone(), Some(right.clone()));
-                Ok(meter.time(inputs, make, |(left, right)| right.take().map(|right| left.merge(right))))
-            })
-        })
-        .peer("crdt-kit", move || {
-            let (left, right) = (pn_kit(0), pn_kit(1));
-            sampler(move |meter| Ok(meter.time(inputs, || left.clone(), |left| left.merge(&right))))
-        })
+    })
+    .peer("crdt-kit", move || {
+        let (left, right) = (pn_kit(0), pn_kit(1));
+        sampler(move |meter| Ok(meter.time(inputs, || left.clone(), |left| left.merge(&right))))
+    })
 }
 
 fn pn_read() -> Row {

@@ -3,7 +3,10 @@
 use std::cmp::Ordering;
 
 /// Returns the union of two vectors that are sorted by key. If both have a key, the larger value is kept.
-pub(crate) fn merged<K: Ord + Copy, V: Ord + Copy>(one: &[(K, V)], other: &[(K, V)]) -> Vec<(K, V)> {
+pub(crate) fn merged<K: Ord + Copy, V: Ord + Copy>(
+    one: &[(K, V)],
+    other: &[(K, V)],
+) -> Vec<(K, V)> {
     let mut all = Vec::with_capacity(one.len() + other.len());
     let (mut at_one, mut at_other) = (0, 0);
     while at_one < one.len() && at_other < other.len() {
@@ -52,9 +55,24 @@ pub(crate) fn joined(ours: &FlatSet, theirs: &FlatSet) -> FlatSet {
             }
         }
     }
-    elements.extend(ours.elements[at_ours..].iter().copied().filter(|left| !theirs.has_seen(*left)));
-    elements.extend(theirs.elements[at_theirs..].iter().copied().filter(|right| !ours.has_seen(*right)));
-    let seen = ours.seen.iter().zip(&theirs.seen).map(|(left, right)| *left.max(right)).collect();
+    elements.extend(
+        ours.elements[at_ours..]
+            .iter()
+            .copied()
+            .filter(|left| !theirs.has_seen(*left)),
+    );
+    elements.extend(
+        theirs.elements[at_theirs..]
+            .iter()
+            .copied()
+            .filter(|right| !ours.has_seen(*right)),
+    );
+    let seen = ours
+        .seen
+        .iter()
+        .zip(&theirs.seen)
+        .map(|(left, right)| *left.max(right))
+        .collect();
     FlatSet { elements, seen }
 }
 
@@ -79,13 +97,22 @@ mod tests {
 
     #[test]
     fn the_larger_value_of_a_key_stays() {
-        assert_eq!(merged(&[(1, 5), (3, 1)], &[(1, 4), (2, 2), (3, 9)]), [(1, 5), (2, 2), (3, 9)]);
+        assert_eq!(
+            merged(&[(1, 5), (3, 1)], &[(1, 4), (2, 2), (3, 9)]),
+            [(1, 5), (2, 2), (3, 9)]
+        );
     }
 
     #[test]
     fn a_flat_set_joins_as_an_or_set() {
-        let ours = FlatSet { elements: vec![(10, 0, 1), (20, 0, 2)], seen: vec![2, 0] };
-        let theirs = FlatSet { elements: vec![(20, 0, 2), (30, 1, 1)], seen: vec![2, 1] };
+        let ours = FlatSet {
+            elements: vec![(10, 0, 1), (20, 0, 2)],
+            seen: vec![2, 0],
+        };
+        let theirs = FlatSet {
+            elements: vec![(20, 0, 2), (30, 1, 1)],
+            seen: vec![2, 1],
+        };
         let both = joined(&ours, &theirs);
         assert_eq!(both.elements, [(20, 0, 2), (30, 1, 1)]);
         assert_eq!(both.seen, [2, 1]);

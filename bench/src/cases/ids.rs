@@ -4,7 +4,10 @@ use quipu_crdt::{NodeName, ReplicaId};
 
 /// Returns our id number `index`: a short name and a random incarnation.
 pub(crate) fn replica(index: usize) -> ReplicaId {
-    ReplicaId::new(NodeName::new(&format!("n{index}")), fastrand::Rng::with_seed(index as u64).u64(..))
+    ReplicaId::new(
+        NodeName::new(&format!("n{index}")),
+        fastrand::Rng::with_seed(index as u64).u64(..),
+    )
 }
 
 /// Returns the random part of an author's id in a text, with as many bits as the library chooses by default.

@@ -33,7 +33,9 @@ impl List for Ours {
     /// All documents begin with the same change, which creates the list.
     fn new(author: usize) -> Result<Self, String> {
         let mut document = Causal::<Document>::default();
-        document.set(replica(99), &path!["list"], Json::list()).map_err(|error| error.to_string())?;
+        document
+            .set(replica(99), &path!["list"], Json::list())
+            .map_err(|error| error.to_string())?;
         Ok(Self(document, replica(author)))
     }
 
@@ -43,7 +45,8 @@ impl List for Ours {
     }
 
     fn receive(&mut self, change: &[u8]) -> Result<(), String> {
-        self.0.join(&wire::decode(change).map_err(|error| error.to_string())?);
+        self.0
+            .join(&wire::decode(change).map_err(|error| error.to_string())?);
         Ok(())
     }
 
@@ -63,13 +66,20 @@ impl List for Yrs {
 
     fn insert(&mut self, at: usize, value: i64) -> Result<Vec<u8>, String> {
         let mut transaction = self.0.transact_mut();
-        self.1.insert(&mut transaction, u32::try_from(at).map_err(|error| error.to_string())?, value);
+        self.1.insert(
+            &mut transaction,
+            u32::try_from(at).map_err(|error| error.to_string())?,
+            value,
+        );
         Ok(transaction.encode_update_v1())
     }
 
     fn receive(&mut self, change: &[u8]) -> Result<(), String> {
         let update = Update::decode_v1(change).map_err(|error| error.to_string())?;
-        self.0.transact_mut().apply_update(update).map_err(|error| error.to_string())
+        self.0
+            .transact_mut()
+            .apply_update(update)
+            .map_err(|error| error.to_string())
     }
 
     fn len(&self) -> usize {
@@ -78,7 +88,8 @@ impl List for Yrs {
 }
 
 pub(crate) fn rows() -> Vec<Row> {
-    let work = |authors| format!("{ITEMS} items, inserted in the middle by {authors} people in turn");
+    let work =
+        |authors| format!("{ITEMS} items, inserted in the middle by {authors} people in turn");
     let each = |authors| format!("bytes of a change, {}", work(authors));
     let time = |authors| {
         Row::new(LISTS, work(authors), Unit::Time)
@@ -90,7 +101,12 @@ pub(crate) fn rows() -> Vec<Row> {
             .ours(move || largest::<Ours>(authors))
             .peer("yrs", move || largest::<Yrs>(authors))
     };
-    vec![time(3).target(Target::AtMost(1e9)), time(10), size(3).target(Target::AtMost(1e3)), size(10)]
+    vec![
+        time(3).target(Target::AtMost(1e9)),
+        time(10),
+        size(3).target(Target::AtMost(1e3)),
+        size(10),
+    ]
 }
 
 fn filling<L: List>(authors: usize) -> Result<Sampler, String> {
@@ -111,7 +127,9 @@ fn largest<L: List>(authors: usize) -> Result<Sampler, String> {
 
 /// Fills the list and returns the size of the largest change.
 fn fill<L: List>(authors: usize) -> Result<usize, String> {
-    let mut replicas = (0..authors).map(L::new).collect::<Result<Vec<L>, String>>()?;
+    let mut replicas = (0..authors)
+        .map(L::new)
+        .collect::<Result<Vec<L>, String>>()?;
     let mut largest = 0;
     for (number, value) in (0..ITEMS).zip(0..) {
         let change = replicas[number % authors].insert(number / 2, value)?;
@@ -120,6 +138,9 @@ fn fill<L: List>(authors: usize) -> Result<usize, String> {
             replicas[other].receive(&change)?;
         }
     }
-    ensure(replicas.iter().all(|replica| replica.len() == ITEMS), "the number of items")?;
+    ensure(
+        replicas.iter().all(|replica| replica.len() == ITEMS),
+        "the number of items",
+    )?;
     Ok(largest)
 }

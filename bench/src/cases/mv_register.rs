@@ -35,8 +35,9 @@ pub(crate) fn rows() -> Vec<Row> {
 fn ours(writers: std::ops::Range<usize>) -> Result<Ours, String> {
     let mut register = Ours::default();
     for index in writers {
-        let written =
-            Ours::default().write(replica(index), index as u64).map_err(|error| error.to_string())?;
+        let written = Ours::default()
+            .write(replica(index), index as u64)
+            .map_err(|error| error.to_string())?;
         register.join(&written);
     }
     Ok(register)
@@ -85,7 +86,9 @@ fn write() -> Row {
                     |register| {
                         for value in 0..CALLS as u64 {
                             let register = black_box(&mut *register);
-                            register.apply(register.write(value, register.read_ctx().derive_add_ctx(me)));
+                            register.apply(
+                                register.write(value, register.read_ctx().derive_add_ctx(me)),
+                            );
                         }
                     },
                 ))
@@ -111,21 +114,32 @@ fn join(work: &str, siblings: usize, inputs: usize) -> Row {
     Row::new(MV_REGISTER, work, Unit::Time)
         .ours(move || {
             let (left, right) = (ours(0..siblings)?, ours(siblings..2 * siblings)?);
-            ensure(left.clone().joined(&right).len() == 2 * siblings, "the join")?;
+            ensure(
+                left.clone().joined(&right).len() == 2 * siblings,
+                "the join",
+            )?;
             sampler(move |meter| Ok(meter.time(batch, || left.clone(), |left| left.join(&right))))
         })
         .peer("crdts", move || {
-            let (left, right) = (crdts_register(0..siblings), crdts_register(siblings..2 * siblings));
+            let (left, right) = (
+                crdts_register(0..siblings),
+                crdts_register(siblings..2 * siblings),
+            );
             let mut both = left.clone();
             both.merge(right.clone());
             ensure(both.read().val.len() == 2 * siblings, "the join")?;
             sampler(move |meter| {
                 let make = || (left.clone(), Some(right.clone()));
-                Ok(meter.time(batch, make, |(left, right)| right.take().map(|right| left.merge(right))))
+                Ok(meter.time(batch, make, |(left, right)| {
+                    right.take().map(|right| left.merge(right))
+                }))
             })
         })
         .peer("crdt-kit", move || {
-            let (left, right) = (kit_register(0..siblings), kit_register(siblings..2 * siblings));
+            let (left, right) = (
+                kit_register(0..siblings),
+                kit_register(siblings..2 * siblings),
+            );
             let mut both = left.clone();
             both.merge(&right);
             ensure(both.values().len() == 2 * siblings, "the join")?;
@@ -137,6 +151,10 @@ fn join(work: &str, siblings: usize, inputs: usize) -> Row {
 fn bytes() -> Row {
     Row::new(MV_REGISTER, "bytes, 16 siblings", Unit::Bytes)
         .ours(|| constant(super::encode_ours(&ours(0..16)?).len()))
-        .peer("crdts", || constant(super::encode(&crdts_register(0..16))?.len()))
-        .peer("crdt-kit", || constant(super::encode(&kit_register(0..16))?.len()))
+        .peer("crdts", || {
+            constant(super::encode(&crdts_register(0..16))?.len())
+        })
+        .peer("crdt-kit", || {
+            constant(super::encode(&kit_register(0..16))?.len())
+        })
 }

@@ -101,7 +101,8 @@ sketch_of_hyperloglogplus!(Plus, HyperLogLogPlus);
 sketch_of_hyperloglogplus!(Plain, HyperLogLogPF);
 
 pub(crate) fn rows() -> Vec<Row> {
-    let timed = |work: &str| Row::new(HYPER_LOG_LOG, work, Unit::Time).target(Target::WithinBest(1.5));
+    let timed =
+        |work: &str| Row::new(HYPER_LOG_LOG, work, Unit::Time).target(Target::WithinBest(1.5));
     let mut rows = vec![
         all(
             timed("add, the first 100"),
@@ -181,7 +182,10 @@ fn sketch<S: Sketch>(seed: u64, size: u64) -> S {
 
 fn add_first<S: Sketch>() -> Result<Sampler, String> {
     sampler(|meter| {
-        let batch = Batch { inputs: 20, calls: 100 };
+        let batch = Batch {
+            inputs: 20,
+            calls: 100,
+        };
         Ok(meter.time(
             batch,
             || None,
@@ -213,7 +217,13 @@ fn merge<S: Sketch>(size: u64) -> Result<Sampler, String> {
     both.merge(&right);
     let ratio = both.estimate() / (2 * size) as f64;
     ensure((0.9..1.1).contains(&ratio), "the estimate after the merge")?;
-    sampler(move |meter| Ok(meter.time(Batch::of_inputs(8), || left.clone(), |left| left.merge(&right))))
+    sampler(move |meter| {
+        Ok(meter.time(
+            Batch::of_inputs(8),
+            || left.clone(),
+            |left| left.merge(&right),
+        ))
+    })
 }
 
 fn merge_large<S: Sketch>() -> Result<Sampler, String> {
@@ -241,8 +251,9 @@ fn estimate<S: Sketch>() -> Result<Sampler, String> {
 
 fn error<S: Sketch>(size: u64) -> Result<Sampler, String> {
     const SEEDS: u64 = 30;
-    let squares: f64 =
-        (0..SEEDS).map(|seed| (sketch::<S>(seed, size).estimate() / size as f64 - 1.0).powi(2)).sum();
+    let squares: f64 = (0..SEEDS)
+        .map(|seed| (sketch::<S>(seed, size).estimate() / size as f64 - 1.0).powi(2))
+        .sum();
     let percent = (squares / SEEDS as f64).sqrt() * 100.0;
     sampler(move |_| Ok(percent))
 }

@@ -11,7 +11,11 @@
 //!
 //! Each service keeps its changes in a log, `east.log` and `west.log`. To start afresh, remove both.
 
-#![expect(clippy::print_stdout, clippy::print_stderr, reason = "a service says where it listens")]
+#![expect(
+    clippy::print_stdout,
+    clippy::print_stderr,
+    reason = "a service says where it listens"
+)]
 #![expect(clippy::disallowed_methods, reason = "a service waits in real time")]
 
 use std::error::Error;
@@ -34,7 +38,11 @@ struct Service {
 impl Service {
     /// Joins all deltas of the log.
     fn open(name: &str) -> io::Result<Self> {
-        let mut log = OpenOptions::new().read(true).append(true).create(true).open(format!("{name}.log"))?;
+        let mut log = OpenOptions::new()
+            .read(true)
+            .append(true)
+            .create(true)
+            .open(format!("{name}.log"))?;
         let mut text = String::new();
         log.read_to_string(&mut text)?;
         // A last line without an end means that the process was killed while it wrote. Nobody has received a
@@ -46,7 +54,11 @@ impl Service {
             counter.join(&serde_json::from_str(line)?);
         }
         // Nothing that was sent can be lost, so the id stays the same.
-        Ok(Self { id: ReplicaId::new(NodeName::new(name), 1), counter, log })
+        Ok(Self {
+            id: ReplicaId::new(NodeName::new(name), 1),
+            counter,
+            log,
+        })
     }
 
     /// Changes the counter and returns its value.
@@ -63,7 +75,11 @@ impl Service {
             return;
         }
         let line = serde_json::to_string(&news).expect("counters have a JSON form") + "\n";
-        if let Err(error) = self.log.write_all(line.as_bytes()).and_then(|()| self.log.sync_data()) {
+        if let Err(error) = self
+            .log
+            .write_all(line.as_bytes())
+            .and_then(|()| self.log.sync_data())
+        {
             eprintln!("cannot write the log: {error}");
             process::exit(1);
         }
@@ -72,7 +88,9 @@ impl Service {
 }
 
 fn lock(service: &Mutex<Service>) -> MutexGuard<'_, Service> {
-    service.lock().expect("no thread panics while it holds the lock")
+    service
+        .lock()
+        .expect("no thread panics while it holds the lock")
 }
 
 /// Answers a client, which sends changes, or another service, which sends its counter.
@@ -88,7 +106,8 @@ fn answer(service: &Mutex<Service>, line: &str) -> Result<String, Box<dyn Error>
 
 fn serve(service: &Mutex<Service>, stream: &TcpStream) -> io::Result<()> {
     for line in BufReader::new(stream).lines() {
-        let answer = answer(service, line?.trim()).unwrap_or_else(|error| format!("error: {error}"));
+        let answer =
+            answer(service, line?.trim()).unwrap_or_else(|error| format!("error: {error}"));
         writeln!(&*stream, "{answer}")?;
     }
     Ok(())
@@ -113,7 +132,11 @@ fn main() -> Result<(), Box<dyn Error>> {
     };
     let service = Mutex::new(Service::open(name)?);
     let listener = TcpListener::bind(("localhost", port.parse()?))?;
-    println!("{name} counts {} at {}", lock(&service).counter.value(), listener.local_addr()?);
+    println!(
+        "{name} counts {} at {}",
+        lock(&service).counter.value(),
+        listener.local_addr()?
+    );
     thread::scope(|scope| {
         for peer in peers {
             scope.spawn(|| {

@@ -32,7 +32,12 @@ impl Editor {
     fn new(name: &str) -> Result<Self, TextError> {
         let text = Text::default();
         let cursor = text.anchor(Offset::Bytes(0), Bias::Left)?;
-        Ok(Self { id: ReplicaId::new(NodeName::new(name), 1), text, screen: String::new(), cursor })
+        Ok(Self {
+            id: ReplicaId::new(NodeName::new(name), 1),
+            text,
+            screen: String::new(),
+            cursor,
+        })
     }
 
     /// Places the cursor after a word.
@@ -47,7 +52,9 @@ impl Editor {
         let at = self.cursor();
         let delta = self.text.insert(self.id, Offset::Bytes(at), typed)?;
         self.screen.insert_str(at, typed);
-        self.cursor = self.text.anchor(Offset::Bytes(at + typed.len()), Bias::Left)?;
+        self.cursor = self
+            .text
+            .anchor(Offset::Bytes(at + typed.len()), Bias::Left)?;
         Ok(wire::encode(&delta))
     }
 
@@ -63,7 +70,9 @@ impl Editor {
     }
 
     fn cursor(&self) -> usize {
-        self.text.resolve(self.cursor, Unit::Bytes).expect("the cursor is in this text")
+        self.text
+            .resolve(self.cursor, Unit::Bytes)
+            .expect("the cursor is in this text")
     }
 
     fn show(&self, what: &str) {

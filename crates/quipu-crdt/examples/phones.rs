@@ -37,12 +37,20 @@ struct Phone<'a> {
 
 impl<'a> Phone<'a> {
     fn new(name: &'a str, folder: &'a Path) -> Self {
-        Self { name, id: ReplicaId::new(NodeName::new(name), 1), cart: Causal::default(), folder }
+        Self {
+            name,
+            id: ReplicaId::new(NodeName::new(name), 1),
+            cart: Causal::default(),
+            folder,
+        }
     }
 
     /// Writes the cart into this phone's own file.
     fn save(&self) -> Result<(), Box<dyn Error>> {
-        Ok(fs::write(self.folder.join(self.name), wire::encode(&self.cart))?)
+        Ok(fs::write(
+            self.folder.join(self.name),
+            wire::encode(&self.cart),
+        )?)
     }
 
     /// Joins all files that are there. Files that are old, or known already, change nothing.
@@ -54,14 +62,19 @@ impl<'a> Phone<'a> {
     }
 
     fn show(&self) {
-        let lines: Vec<String> = self.cart.lines().map(|(item, count)| format!("{item} {count}")).collect();
+        let lines: Vec<String> = self
+            .cart
+            .lines()
+            .map(|(item, count)| format!("{item} {count}"))
+            .collect();
         println!("  {:<5} {}", format!("{}:", self.name), lines.join(", "));
     }
 }
 
 fn main() -> Result<(), Box<dyn Error>> {
     let folder = tempfile::tempdir()?;
-    let [mut anna, mut ben, mut cleo] = ["anna", "ben", "cleo"].map(|name| Phone::new(name, folder.path()));
+    let [mut anna, mut ben, mut cleo] =
+        ["anna", "ben", "cleo"].map(|name| Phone::new(name, folder.path()));
 
     anna.cart.add(anna.id, "tea".into(), 2)?;
     anna.cart.add(anna.id, "milk".into(), 1)?;

@@ -58,7 +58,10 @@ impl<U: Unit> AmountCounter<U> {
         } else {
             self.minor.increment(replica, size)?
         };
-        Ok(Self { minor: delta, unit: PhantomData })
+        Ok(Self {
+            minor: delta,
+            unit: PhantomData,
+        })
     }
 
     /// The sum of all amounts known here. Exact.
@@ -69,7 +72,10 @@ impl<U: Unit> AmountCounter<U> {
     /// The sums that `replica` has added and taken away, as far as known here.
     pub fn of(&self, replica: ReplicaId) -> (Amount<U>, Amount<U>) {
         let (added, taken) = self.minor.of(replica);
-        (Amount::from_minor(added.into()), Amount::from_minor(taken.into()))
+        (
+            Amount::from_minor(added.into()),
+            Amount::from_minor(taken.into()),
+        )
     }
 }
 
@@ -83,7 +89,10 @@ impl<U> Lattice for AmountCounter<U> {
     }
 
     fn difference(&self, known: &Self) -> Self {
-        Self { minor: self.minor.difference(&known.minor), unit: PhantomData }
+        Self {
+            minor: self.minor.difference(&known.minor),
+            unit: PhantomData,
+        }
     }
 
     fn is_bottom(&self) -> bool {
@@ -108,13 +117,19 @@ impl<U: Unit> fmt::Debug for AmountCounter<U> {
 // values.
 impl<U> Clone for AmountCounter<U> {
     fn clone(&self) -> Self {
-        Self { minor: self.minor.clone(), unit: PhantomData }
+        Self {
+            minor: self.minor.clone(),
+            unit: PhantomData,
+        }
     }
 }
 
 impl<U> Default for AmountCounter<U> {
     fn default() -> Self {
-        Self { minor: PnCounter::default(), unit: PhantomData }
+        Self {
+            minor: PnCounter::default(),
+            unit: PhantomData,
+        }
     }
 }
 
@@ -160,7 +175,11 @@ mod wire {
     impl<U: Unit> Serialize for AmountCounter<U> {
         /// Serializes with the unit in front: `{"unit": ["EUR", 2], "minor": {"n0@1f": [1234, 0]}}`.
         fn serialize<S: Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
-            Written { unit: Declared::<U>::UNIT, minor: &self.minor }.serialize(serializer)
+            Written {
+                unit: Declared::<U>::UNIT,
+                minor: &self.minor,
+            }
+            .serialize(serializer)
         }
     }
 
@@ -168,7 +187,10 @@ mod wire {
         /// Rejects another unit and another scale.
         fn deserialize<D: Deserializer<'de>>(deserializer: D) -> Result<Self, D::Error> {
             let read = Read::<U>::deserialize(deserializer)?;
-            Ok(Self { minor: read.minor, unit: PhantomData })
+            Ok(Self {
+                minor: read.minor,
+                unit: PhantomData,
+            })
         }
     }
 }

@@ -134,7 +134,12 @@ impl BoundedCounter {
     /// [`RightsError::ToItself`] if both ids are the same; [`RightsError::Insufficient`] as for
     /// [`BoundedCounter::decrement`]; [`RightsError::Overflow`] if the sum of all gifts to `to` would exceed
     /// 2^64 - 1. Nothing is changed then.
-    pub fn transfer(&mut self, replica: ReplicaId, to: ReplicaId, amount: u64) -> Result<Self, RightsError> {
+    pub fn transfer(
+        &mut self,
+        replica: ReplicaId,
+        to: ReplicaId,
+        amount: u64,
+    ) -> Result<Self, RightsError> {
         if replica == to {
             return Err(RightsError::ToItself);
         }
@@ -195,7 +200,8 @@ impl BoundedCounter {
     /// number comes first; replicas with equal numbers are in id order.
     pub fn holders(&self) -> Vec<(ReplicaId, u128)> {
         let balances = self.balances().into_iter();
-        let positive = balances.filter_map(|(replica, rights)| Some((replica, u128::try_from(rights).ok()?)));
+        let positive =
+            balances.filter_map(|(replica, rights)| Some((replica, u128::try_from(rights).ok()?)));
         let mut holders: Vec<_> = positive.filter(|(_, rights)| *rights > 0).collect();
         holders.sort_by_key(|(replica, rights)| (Reverse(*rights), *replica));
         holders
@@ -214,18 +220,28 @@ impl BoundedCounter {
     /// leave no trace in any state. An overdrawn state can be joined, read, encoded and decoded like any
     /// other.
     pub fn oversold(&self) -> u128 {
-        self.balances().into_values().map(|balance| balance.min(0).unsigned_abs()).sum()
+        self.balances()
+            .into_values()
+            .map(|balance| balance.min(0).unsigned_abs())
+            .sum()
     }
 
     /// Returns an error if `replica` holds fewer rights than `amount`.
     fn demand(&self, replica: ReplicaId, amount: u64) -> Result<(), InsufficientRights> {
-        let covered = self.rows.get(&replica).is_some_and(|row| row.alone() >= i128::from(amount));
+        let covered = self
+            .rows
+            .get(&replica)
+            .is_some_and(|row| row.alone() >= i128::from(amount));
         if covered || self.rights(replica) >= u128::from(amount) {
             return Ok(());
         }
         let mut elsewhere = self.holders();
         elsewhere.retain(|(holder, _)| *holder != replica);
-        Err(InsufficientRights { asked: amount, here: self.rights(replica), elsewhere })
+        Err(InsufficientRights {
+            asked: amount,
+            here: self.rights(replica),
+            elsewhere,
+        })
     }
 
     /// Changes one row and returns the delta: the row with those on which it depends, or nothing if the row
@@ -294,19 +310,34 @@ impl BoundedCounter {
 
 impl Lattice for BoundedCounter {
     fn join(&mut self, other: &Self) {
-        other.rows.iter().for_each(|(replica, row)| self.put(*replica, row.clone()));
+        other
+            .rows
+            .iter()
+            .for_each(|(replica, row)| self.put(*replica, row.clone()));
     }
 
     fn includes(&self, other: &Self) -> bool {
         let mut rows = other.rows.iter();
-        rows.all(|(replica, theirs)| self.rows.get(replica).is_some_and(|row| row.includes(theirs)))
+        rows.all(|(replica, theirs)| {
+            self.rows
+                .get(replica)
+                .is_some_and(|row| row.includes(theirs))
+        })
     }
 
     /// The rows that `known` lacks, and those on which they depend. So the difference is also a state without
     /// negative rights, for every receiver.
     fn difference(&self, known: &Self) -> Self {
-        let known = |replica, row| known.rows.get(replica).is_some_and(|theirs: &Row| theirs.includes(row));
-        let lacking = self.rows.iter().filter(|(replica, row)| !known(*replica, row));
+        let known = |replica, row| {
+            known
+                .rows
+                .get(replica)
+                .is_some_and(|theirs: &Row| theirs.includes(row))
+        };
+        let lacking = self
+            .rows
+            .iter()
+            .filter(|(replica, row)| !known(*replica, row));
         self.with_support(lacking.map(|(replica, _)| *replica))
     }
 

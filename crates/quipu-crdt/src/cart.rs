@@ -71,7 +71,10 @@ pub struct Cart<K> {
 /// An order: the lines that a checkout took from the cart.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 #[cfg_attr(feature = "serde", derive(serde::Serialize, serde::Deserialize))]
-#[cfg_attr(feature = "serde", serde(deny_unknown_fields, bound(deserialize = "K: serde::Deserialize<'de>")))]
+#[cfg_attr(
+    feature = "serde",
+    serde(deny_unknown_fields, bound(deserialize = "K: serde::Deserialize<'de>"))
+)]
 pub struct Order<K> {
     #[cfg_attr(feature = "serde", serde(deserialize_with = "crate::grown::list"))]
     lines: Vec<OrderLine<K>>,
@@ -111,9 +114,18 @@ impl<K: Clone + Ord> Cart<K> {
     ///
     /// # Errors
     /// [`CartError::Overflow`]; then nothing is changed.
-    pub fn add(&mut self, writer: &mut Writer<'_>, product: K, quantity: u32) -> Result<Self, CartError> {
+    pub fn add(
+        &mut self,
+        writer: &mut Writer<'_>,
+        product: K,
+        quantity: u32,
+    ) -> Result<Self, CartError> {
         self.line(writer, product, |(added, _, _), writer| {
-            Ok((added.add(writer, quantity.into())?, MvRegister::default(), MvRegister::default()))
+            Ok((
+                added.add(writer, quantity.into())?,
+                MvRegister::default(),
+                MvRegister::default(),
+            ))
         })
     }
 
@@ -140,12 +152,21 @@ impl<K: Clone + Ord> Cart<K> {
     ///
     /// # Errors
     /// [`CartError::NotInCart`] if the product is not in the cart, or [`CartError::Overflow`]; then nothing is changed.
-    pub fn set_note(&mut self, writer: &mut Writer<'_>, product: K, note: String) -> Result<Self, CartError> {
+    pub fn set_note(
+        &mut self,
+        writer: &mut Writer<'_>,
+        product: K,
+        note: String,
+    ) -> Result<Self, CartError> {
         if self.quantity(&product) == 0 {
             return Err(CartError::NotInCart);
         }
         self.line(writer, product, |(_, _, notes), writer| {
-            Ok((ResettableCounter::default(), MvRegister::default(), notes.write(writer, note)?))
+            Ok((
+                ResettableCounter::default(),
+                MvRegister::default(),
+                notes.write(writer, note)?,
+            ))
         })
     }
 
@@ -154,7 +175,10 @@ impl<K: Clone + Ord> Cart<K> {
     where
         K: Borrow<Q>,
     {
-        Self { lines: self.lines.remove(writer, product), orders: DotFun::default() }
+        Self {
+            lines: self.lines.remove(writer, product),
+            orders: DotFun::default(),
+        }
     }
 
     /// Moves all lines known here from the cart into an order, and returns the delta, which holds the order.
@@ -169,7 +193,11 @@ impl<K: Clone + Ord> Cart<K> {
                 taken.join(&quantity_dots(line));
             }
             let notes = self.notes(product).into_iter().map(String::from).collect();
-            lines.push(OrderLine { product: product.clone(), quantity, notes });
+            lines.push(OrderLine {
+                product: product.clone(),
+                quantity,
+                notes,
+            });
         }
         if lines.is_empty() {
             return Err(CartError::Empty);
@@ -178,7 +206,10 @@ impl<K: Clone + Ord> Cart<K> {
         self.lines.clear(writer);
         let order = Order { lines, taken };
         self.orders.insert(dot, order.clone());
-        Ok(Self { lines: OrMap::default(), orders: DotFun::of(dot, order) })
+        Ok(Self {
+            lines: OrMap::default(),
+            orders: DotFun::of(dot, order),
+        })
     }
 
     /// Removes an order that was fulfilled or withdrawn, and returns the delta.
@@ -206,12 +237,16 @@ impl<K: Clone + Ord> Cart<K> {
         K: Borrow<Q>,
     {
         let line = self.lines.get(product).filter(|line| quantity(line) > 0);
-        line.map(|(_, _, notes)| notes.value().into_iter().map(String::as_str).collect()).unwrap_or_default()
+        line.map(|(_, _, notes)| notes.value().into_iter().map(String::as_str).collect())
+            .unwrap_or_default()
     }
 
     /// The products in the cart, in order, each with its quantity of at least 1.
     pub fn lines(&self) -> impl Iterator<Item = (&K, u128)> + '_ {
-        let lines = self.lines.iter().map(|(product, line)| (product, quantity(line)));
+        let lines = self
+            .lines
+            .iter()
+            .map(|(product, line)| (product, quantity(line)));
         lines.filter(|(_, quantity)| *quantity > 0)
     }
 
@@ -227,13 +262,21 @@ impl<K: Clone + Ord> Cart<K> {
         change: impl FnOnce(&mut Line, &mut Writer<'_>) -> Result<Line, Overflow>,
     ) -> Result<Self, CartError> {
         let lines = self.lines.update(writer, product, change)?;
-        Ok(Self { lines, orders: DotFun::default() })
+        Ok(Self {
+            lines,
+            orders: DotFun::default(),
+        })
     }
 }
 
 fn quantity((added, set, _): &Line) -> u128 {
     let added = u128::try_from(added.value()).unwrap_or(0);
-    added.saturating_add(set.siblings().map(|(_, quantity)| u128::from(*quantity)).max().unwrap_or(0))
+    added.saturating_add(
+        set.siblings()
+            .map(|(_, quantity)| u128::from(*quantity))
+            .max()
+            .unwrap_or(0),
+    )
 }
 
 fn quantity_dots((added, set, _): &Line) -> CausalContext {
@@ -264,7 +307,12 @@ impl<K: Clone + Ord> Causal<Cart<K>> {
     ///
     /// # Errors
     /// As for [`Cart::add`].
-    pub fn add(&mut self, replica: ReplicaId, product: K, quantity: u32) -> Result<Self, CartError> {
+    pub fn add(
+        &mut self,
+        replica: ReplicaId,
+        product: K,
+        quantity: u32,
+    ) -> Result<Self, CartError> {
         self.change(replica, |cart, writer| cart.add(writer, product, quantity))
     }
 
@@ -272,15 +320,27 @@ impl<K: Clone + Ord> Causal<Cart<K>> {
     ///
     /// # Errors
     /// As for [`Cart::set_quantity`].
-    pub fn set_quantity(&mut self, replica: ReplicaId, product: K, quantity: u32) -> Result<Self, CartError> {
-        self.change(replica, |cart, writer| cart.set_quantity(writer, product, quantity))
+    pub fn set_quantity(
+        &mut self,
+        replica: ReplicaId,
+        product: K,
+        quantity: u32,
+    ) -> Result<Self, CartError> {
+        self.change(replica, |cart, writer| {
+            cart.set_quantity(writer, product, quantity)
+        })
     }
 
     /// Replaces the known notes of a product and returns the delta.
     ///
     /// # Errors
     /// As for [`Cart::set_note`].
-    pub fn set_note(&mut self, replica: ReplicaId, product: K, note: String) -> Result<Self, CartError> {
+    pub fn set_note(
+        &mut self,
+        replica: ReplicaId,
+        product: K,
+        note: String,
+    ) -> Result<Self, CartError> {
         self.change(replica, |cart, writer| cart.set_note(writer, product, note))
     }
 
@@ -329,23 +389,34 @@ impl<K: Clone + Ord> DotStore for Cart<K> {
     }
 
     fn dots_within(&self, context: &CausalContext) -> CausalContext {
-        self.lines.dots_within(context).joined(&self.orders.dots_within(context))
+        self.lines
+            .dots_within(context)
+            .joined(&self.orders.dots_within(context))
     }
 
     fn unknown_to(&self, context: &CausalContext) -> Self {
-        Self { lines: self.lines.unknown_to(context), orders: self.orders.unknown_to(context) }
+        Self {
+            lines: self.lines.unknown_to(context),
+            orders: self.orders.unknown_to(context),
+        }
     }
 }
 
 impl<K> Default for Cart<K> {
     fn default() -> Self {
-        Self { lines: OrMap::default(), orders: DotFun::default() }
+        Self {
+            lines: OrMap::default(),
+            orders: DotFun::default(),
+        }
     }
 }
 
 impl<K: fmt::Debug> fmt::Debug for Cart<K> {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.debug_struct("Cart").field("lines", &self.lines).field("orders", &self.orders).finish()
+        f.debug_struct("Cart")
+            .field("lines", &self.lines)
+            .field("orders", &self.orders)
+            .finish()
     }
 }
 
@@ -361,7 +432,9 @@ impl fmt::Display for CartError {
             Self::Overflow => Overflow.fmt(f),
             Self::NotInCart => f.pad("the product is not in the cart as known here: add it first"),
             Self::Empty => f.pad("the cart as known here is empty: there is nothing to order"),
-            Self::NoSuchOrder => f.pad("the order is not known here: it was closed, or has not arrived yet"),
+            Self::NoSuchOrder => {
+                f.pad("the order is not known here: it was closed, or has not arrived yet")
+            }
         }
     }
 }
@@ -384,7 +457,11 @@ mod wire {
     }
 
     #[derive(Deserialize)]
-    #[serde(rename = "Cart", deny_unknown_fields, bound = "K: Deserialize<'de> + Clone + Ord")]
+    #[serde(
+        rename = "Cart",
+        deny_unknown_fields,
+        bound = "K: Deserialize<'de> + Clone + Ord"
+    )]
     struct OwnedParts<K> {
         lines: OrMap<K, Line>,
         orders: DotFun<Order<K>>,
@@ -393,7 +470,11 @@ mod wire {
     impl<K: Serialize> Serialize for Cart<K> {
         /// Serializes as `{"lines": {product: [added, set, notes]}, "orders": [[dot, order]]}`.
         fn serialize<S: Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
-            Parts { lines: &self.lines, orders: &self.orders }.serialize(serializer)
+            Parts {
+                lines: &self.lines,
+                orders: &self.orders,
+            }
+            .serialize(serializer)
         }
     }
 
@@ -403,10 +484,14 @@ mod wire {
         fn deserialize<D: Deserializer<'de>>(deserializer: D) -> Result<Self, D::Error> {
             let OwnedParts { lines, orders } = OwnedParts::deserialize(deserializer)?;
             if !lines.iter().all(|(_, line)| is_line(line)) {
-                return Err(D::Error::custom("a line has a subtraction, a setting to 0, or a dot twice"));
+                return Err(D::Error::custom(
+                    "a line has a subtraction, a setting to 0, or a dot twice",
+                ));
             }
             if !orders.iter().all(|(_, order)| is_order(order)) {
-                return Err(D::Error::custom("an order has no lines, a line of 0, or products out of order"));
+                return Err(D::Error::custom(
+                    "an order has no lines, a line of 0, or products out of order",
+                ));
             }
             if !lines.dots_within(&orders.dots()).is_empty() {
                 return Err(D::Error::custom("an order has the dot of a line"));
@@ -424,7 +509,8 @@ mod wire {
     }
 
     fn is_order<K: Ord>(order: &Order<K>) -> bool {
-        let is_line = |line: &OrderLine<K>| line.quantity > 0 && line.notes.is_sorted_by(|a, b| a < b);
+        let is_line =
+            |line: &OrderLine<K>| line.quantity > 0 && line.notes.is_sorted_by(|a, b| a < b);
         !order.lines.is_empty()
             && order.lines.iter().all(is_line)
             && order.lines.is_sorted_by(|a, b| a.product < b.product)

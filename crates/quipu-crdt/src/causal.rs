@@ -76,7 +76,12 @@ impl<'a> Writer<'a> {
     /// be changed.
     #[inline]
     pub fn new(context: &'a mut CausalContext, replica: ReplicaId) -> Self {
-        Self { context, replica, own: (0, 0), others: CausalContext::default() }
+        Self {
+            context,
+            replica,
+            own: (0, 0),
+            others: CausalContext::default(),
+        }
     }
 
     /// The replica that makes the change.
@@ -106,7 +111,9 @@ impl<'a> Writer<'a> {
     /// # Errors
     /// As for [`Writer::dot`].
     pub fn next_dot(&self) -> Result<Dot, Overflow> {
-        let counter = NonZeroU64::MIN.checked_add(self.context.largest(self.replica)).ok_or(Overflow)?;
+        let counter = NonZeroU64::MIN
+            .checked_add(self.context.largest(self.replica))
+            .ok_or(Overflow)?;
         Ok(Dot::new(self.replica, counter))
     }
 
@@ -133,18 +140,29 @@ impl<'a> Writer<'a> {
         let number = dot.counter.get();
         match self.own {
             _ if dot.replica != self.replica => {
-                self.note_other(dot.replica.node.word(), dot.replica.incarnation, dot.counter);
+                self.note_other(
+                    dot.replica.node.word(),
+                    dot.replica.incarnation,
+                    dot.counter,
+                );
             }
             (_, 0) => self.own = (number, number),
             (first, last) if last == number - 1 => self.own = (first, number),
             (first, last) if first - 1 == number => self.own = (number, last),
-            _ => self.note_other(dot.replica.node.word(), dot.replica.incarnation, dot.counter),
+            _ => self.note_other(
+                dot.replica.node.word(),
+                dot.replica.incarnation,
+                dot.counter,
+            ),
         }
     }
 
     #[inline(never)]
     fn note_other(&mut self, name: u128, incarnation: u64, counter: NonZeroU64) {
-        self.others.insert(Dot::new(ReplicaId::new(NodeName::from_word(name), incarnation), counter));
+        self.others.insert(Dot::new(
+            ReplicaId::new(NodeName::from_word(name), incarnation),
+            counter,
+        ));
     }
 
     /// Records that the change removes all these dots: see [`Writer::forget`].
@@ -159,7 +177,11 @@ impl<'a> Writer<'a> {
     /// # Errors
     /// [`Overflow`] if the replica would exceed 2^64 - 1 changes.
     pub fn reserve(&self, changes: u64) -> Result<(), Overflow> {
-        self.context.largest(self.replica).checked_add(changes).map(|_| ()).ok_or(Overflow)
+        self.context
+            .largest(self.replica)
+            .checked_add(changes)
+            .map(|_| ())
+            .ok_or(Overflow)
     }
 
     /// Runs a part of the change, such as the change of one nested value. Returns its result, and the dots
@@ -311,12 +333,19 @@ impl<S: DotStore> Causal<S> {
     )]
     #[inline(always)]
     pub(crate) fn end(writer: &mut Writer<'_>, store: S) -> Self {
-        Self { store, context: writer.collected() }
+        Self {
+            store,
+            context: writer.collected(),
+        }
     }
 
     /// Like [`Causal::change`], for changes that cannot fail.
     #[inline]
-    pub fn apply(&mut self, replica: ReplicaId, change: impl FnOnce(&mut S, &mut Writer<'_>) -> S) -> Self {
+    pub fn apply(
+        &mut self,
+        replica: ReplicaId,
+        change: impl FnOnce(&mut S, &mut Writer<'_>) -> S,
+    ) -> Self {
         let (store, mut writer) = self.begin(replica);
         let delta = change(store, &mut writer);
         Self::end(&mut writer, delta)
@@ -363,7 +392,10 @@ impl<S: DotStore> Lattice for Causal<S> {
         let alive_there = known.store.dots_within(&self.context);
         let gone_here = alive_there.difference(&self.store.dots_within(&alive_there));
         let context = self.context.difference(&known.context).joined(&gone_here);
-        Self { store: self.store.unknown_to(&known.context), context }
+        Self {
+            store: self.store.unknown_to(&known.context),
+            context,
+        }
     }
 
     fn is_bottom(&self) -> bool {
@@ -410,7 +442,11 @@ pub struct UnseenDot(pub Dot);
 
 impl fmt::Display for UnseenDot {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(f, "{} is alive and not in the causal context: no replica has such a state", self.0)
+        write!(
+            f,
+            "{} is alive and not in the causal context: no replica has such a state",
+            self.0
+        )
     }
 }
 
@@ -440,7 +476,11 @@ mod wire {
     impl<S: Serialize> Serialize for Causal<S> {
         /// Serializes as `{"seen": context, "alive": store}`.
         fn serialize<Z: Serializer>(&self, serializer: Z) -> Result<Z::Ok, Z::Error> {
-            Parts { seen: &self.context, alive: &self.store }.serialize(serializer)
+            Parts {
+                seen: &self.context,
+                alive: &self.store,
+            }
+            .serialize(serializer)
         }
     }
 

@@ -65,8 +65,14 @@ impl CausalContext {
     /// The context with this one dot.
     #[inline]
     pub fn of(dot: Dot) -> Self {
-        let row = Row { replica: dot.replica, seen: Ranges::of(dot.counter) };
-        Self { rows: SmallVec::from_buf([row]), hint: 0 }
+        let row = Row {
+            replica: dot.replica,
+            seen: Ranges::of(dot.counter),
+        };
+        Self {
+            rows: SmallVec::from_buf([row]),
+            hint: 0,
+        }
     }
 
     /// The dots of one replica from `first` to `last`; none if both are 0.
@@ -75,8 +81,14 @@ impl CausalContext {
         if last == 0 {
             return Self::default();
         }
-        let row = Row { replica, seen: Ranges::span(first, last) };
-        Self { rows: SmallVec::from_buf([row]), hint: 0 }
+        let row = Row {
+            replica,
+            seen: Ranges::span(first, last),
+        };
+        Self {
+            rows: SmallVec::from_buf([row]),
+            hint: 0,
+        }
     }
 
     /// Numbers the next change of `replica`, which must be the caller's own id, and records it.
@@ -85,7 +97,8 @@ impl CausalContext {
     /// [`Overflow`] if the replica has made 2^64 - 1 changes; then nothing is changed.
     #[inline]
     pub fn next_dot(&mut self, replica: ReplicaId) -> Result<Dot, Overflow> {
-        self.next_counter(replica).map(|counter| Dot::new(replica, counter))
+        self.next_counter(replica)
+            .map(|counter| Dot::new(replica, counter))
     }
 
     /// Like [`CausalContext::next_dot`], but returns only the number.
@@ -99,12 +112,22 @@ impl CausalContext {
 
     /// The id is passed in registers: see [`CausalContext::search`].
     #[inline(never)]
-    fn next_counter_sought(&mut self, name: u128, incarnation: u64) -> Result<NonZeroU64, Overflow> {
+    fn next_counter_sought(
+        &mut self,
+        name: u128,
+        incarnation: u64,
+    ) -> Result<NonZeroU64, Overflow> {
         let replica = ReplicaId::new(NodeName::from_word(name), incarnation);
         let at = match self.search(name, incarnation) {
             Ok(at) => at,
             Err(at) => {
-                self.rows.insert(at, Row { replica, seen: Ranges::default() });
+                self.rows.insert(
+                    at,
+                    Row {
+                        replica,
+                        seen: Ranges::default(),
+                    },
+                );
                 at
             }
         };
@@ -121,14 +144,25 @@ impl CausalContext {
                 self.rows[at].seen.fill(number, number);
                 self.hint = at;
             }
-            Err(at) => self.insert_row(at, dot.replica.node.word(), dot.replica.incarnation, dot.counter),
+            Err(at) => self.insert_row(
+                at,
+                dot.replica.node.word(),
+                dot.replica.incarnation,
+                dot.counter,
+            ),
         }
     }
 
     #[inline(never)]
     fn insert_row(&mut self, at: usize, name: u128, incarnation: u64, number: NonZeroU64) {
         let replica = ReplicaId::new(NodeName::from_word(name), incarnation);
-        self.rows.insert(at, Row { replica, seen: Ranges::of(number) });
+        self.rows.insert(
+            at,
+            Row {
+                replica,
+                seen: Ranges::of(number),
+            },
+        );
         self.hint = at;
     }
 
@@ -142,7 +176,13 @@ impl CausalContext {
     /// Adds a span of dots.
     pub(crate) fn insert_span(&mut self, (replica, first, last): Span) {
         let at = self.find(replica).unwrap_or_else(|at| {
-            self.rows.insert(at, Row { replica, seen: Ranges::default() });
+            self.rows.insert(
+                at,
+                Row {
+                    replica,
+                    seen: Ranges::default(),
+                },
+            );
             at
         });
         self.rows[at].seen.fill(first, last);
@@ -152,18 +192,23 @@ impl CausalContext {
     /// True if the dot has been seen.
     #[inline]
     pub fn contains(&self, dot: Dot) -> bool {
-        self.find(dot.replica).is_ok_and(|at| self.rows[at].seen.contains(dot.counter.get()))
+        self.find(dot.replica)
+            .is_ok_and(|at| self.rows[at].seen.contains(dot.counter.get()))
     }
 
     /// The largest number of a change of `replica` that has been seen; 0 if none has.
     #[inline]
     pub fn largest(&self, replica: ReplicaId) -> u64 {
-        self.find(replica).map_or(0, |at| self.rows[at].seen.largest())
+        self.find(replica)
+            .map_or(0, |at| self.rows[at].seen.largest())
     }
 
     /// The number of dots that have been seen.
     pub fn len(&self) -> u64 {
-        self.rows.iter().map(|row| row.seen.len()).fold(0, u64::saturating_add)
+        self.rows
+            .iter()
+            .map(|row| row.seen.len())
+            .fold(0, u64::saturating_add)
     }
 
     /// True if nothing has been seen.
@@ -178,19 +223,28 @@ impl CausalContext {
 
     /// The ranges of each replica, first and last number, in the order of the replicas' ids.
     pub fn ranges(&self) -> impl Iterator<Item = (ReplicaId, u64, u64)> + '_ {
-        self.rows.iter().flat_map(|row| row.seen.ranges().map(|(first, last)| (row.replica, first, last)))
+        self.rows.iter().flat_map(|row| {
+            row.seen
+                .ranges()
+                .map(|(first, last)| (row.replica, first, last))
+        })
     }
 
     /// All dots in order. A range of a million changes gives a million dots.
     pub fn dots(&self) -> impl Iterator<Item = Dot> + '_ {
         self.ranges().flat_map(|(replica, first, last)| {
-            (first..=last).filter_map(NonZeroU64::new).map(move |counter| Dot::new(replica, counter))
+            (first..=last)
+                .filter_map(NonZeroU64::new)
+                .map(move |counter| Dot::new(replica, counter))
         })
     }
 
     /// The ranges of one replica, first and last number.
     pub fn ranges_of(&self, replica: ReplicaId) -> impl Iterator<Item = (u64, u64)> + '_ {
-        self.find(replica).ok().into_iter().flat_map(|at| self.rows[at].seen.ranges())
+        self.find(replica)
+            .ok()
+            .into_iter()
+            .flat_map(|at| self.rows[at].seen.ranges())
     }
 
     /// The replicas in id order, each with its seen changes.
@@ -207,7 +261,9 @@ impl CausalContext {
     /// True if every change of `replica` that `other` has seen was seen here.
     pub(crate) fn includes_all_of(&self, replica: ReplicaId, other: &Self) -> bool {
         let mine = self.seen_of(replica);
-        other.seen_of(replica).is_none_or(|theirs| mine.is_some_and(|mine| mine.includes(theirs)))
+        other
+            .seen_of(replica)
+            .is_none_or(|theirs| mine.is_some_and(|mine| mine.includes(theirs)))
     }
 
     /// Removes all dots of a replica.
@@ -221,15 +277,26 @@ impl CausalContext {
         if other.rows.len() < self.rows.len() {
             return other.intersection(self);
         }
-        self.pointwise(other, |mine, theirs| theirs.map(|theirs| mine.intersection(theirs)))
+        self.pointwise(other, |mine, theirs| {
+            theirs.map(|theirs| mine.intersection(theirs))
+        })
     }
 
     /// Combines each row with the other's row of the same replica. Leaves out empty results.
-    fn pointwise(&self, other: &Self, op: impl Fn(&Ranges, Option<&Ranges>) -> Option<Ranges>) -> Self {
+    fn pointwise(
+        &self,
+        other: &Self,
+        op: impl Fn(&Ranges, Option<&Ranges>) -> Option<Ranges>,
+    ) -> Self {
         let mut result = Self::default();
         for row in &self.rows {
-            if let Some(seen) = op(&row.seen, other.seen_of(row.replica)).filter(|seen| !seen.is_empty()) {
-                result.rows.push(Row { replica: row.replica, seen });
+            if let Some(seen) =
+                op(&row.seen, other.seen_of(row.replica)).filter(|seen| !seen.is_empty())
+            {
+                result.rows.push(Row {
+                    replica: row.replica,
+                    seen,
+                });
             }
         }
         result
@@ -240,7 +307,10 @@ impl CausalContext {
         let mut from = 0;
         for row in &other.rows {
             // Usually both sides have the same replicas. Otherwise the row is searched for.
-            if self.rows[from..known].first().is_none_or(|mine| mine.replica != row.replica) {
+            if self.rows[from..known]
+                .first()
+                .is_none_or(|mine| mine.replica != row.replica)
+            {
                 from += self.rows[from..known].partition_point(|mine| mine.replica < row.replica);
             }
             match self.rows[from..known].first_mut() {
@@ -277,8 +347,14 @@ impl CausalContext {
 
 impl From<&VersionVector> for CausalContext {
     fn from(known: &VersionVector) -> Self {
-        let rows = known.iter().map(|(replica, count)| Row { replica, seen: Ranges::span(1, count) });
-        Self { rows: rows.collect(), hint: 0 }
+        let rows = known.iter().map(|(replica, count)| Row {
+            replica,
+            seen: Ranges::span(1, count),
+        });
+        Self {
+            rows: rows.collect(),
+            hint: 0,
+        }
     }
 }
 
@@ -307,7 +383,10 @@ impl Lattice for CausalContext {
     fn includes(&self, other: &Self) -> bool {
         let mut rows = other.rows.iter();
         self.rows.len() >= other.rows.len()
-            && rows.all(|row| self.seen_of(row.replica).is_some_and(|seen| seen.includes(&row.seen)))
+            && rows.all(|row| {
+                self.seen_of(row.replica)
+                    .is_some_and(|seen| seen.includes(&row.seen))
+            })
     }
 
     /// The dots that `known` lacks.
@@ -419,7 +498,9 @@ mod wire {
 
         fn visit_map<A: MapAccess<'de>>(self, mut map: A) -> Result<CausalContext, A::Error> {
             let mut rows: SmallVec<[Row; 1]> = SmallVec::new();
-            while let Some((replica, form)) = next_replica(&mut map, rows.last().map(|row| row.replica))? {
+            while let Some((replica, form)) =
+                next_replica(&mut map, rows.last().map(|row| row.replica))?
+            {
                 let seen = map.next_value_seed(RangesSeed { form })?;
                 if seen.is_empty() {
                     return Err(A::Error::custom(format_args!("{replica} has no ranges")));
@@ -427,8 +508,14 @@ mod wire {
                 rows.push(Row { replica, seen });
             }
             super::sort_rows(&mut rows);
-            if let Some(twice) = rows.windows(2).find(|pair| pair[0].replica == pair[1].replica) {
-                return Err(A::Error::custom(format_args!("{} occurs twice", twice[0].replica)));
+            if let Some(twice) = rows
+                .windows(2)
+                .find(|pair| pair[0].replica == pair[1].replica)
+            {
+                return Err(A::Error::custom(format_args!(
+                    "{} occurs twice",
+                    twice[0].replica
+                )));
             }
             Ok(CausalContext { rows, hint: 0 })
         }
@@ -461,7 +548,9 @@ mod wire {
                     Form::Compact => absolute(ranges.largest(), a, b),
                 };
                 if !bounds.is_some_and(|(first, last)| ranges.append(first, last, ())) {
-                    return Err(A::Error::custom(format_args!("the range ({a}, {b}) is out of place")));
+                    return Err(A::Error::custom(format_args!(
+                        "the range ({a}, {b}) is out of place"
+                    )));
                 }
             }
             Ok(ranges)

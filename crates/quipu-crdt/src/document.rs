@@ -137,7 +137,9 @@ impl Document {
         value: &Json,
     ) -> Result<Self, DocumentError> {
         check(writer, path.len(), value)?;
-        self.descend(writer, path, true, &mut |node, writer| node.assign(writer, value))
+        self.descend(writer, path, true, &mut |node, writer| {
+            node.assign(writer, value)
+        })
     }
 
     /// Inserts an item into a list and returns the delta. The last step of the path is an index. The item is
@@ -153,8 +155,12 @@ impl Document {
         value: &Json,
     ) -> Result<Self, DocumentError> {
         check(writer, path.len(), value)?;
-        let Some((Step::At(index), list)) = path.split_last() else { return Err(DocumentError::NotAList) };
-        self.descend(writer, list, false, &mut |node, writer| node.insert(writer, *index, value))
+        let Some((Step::At(index), list)) = path.split_last() else {
+            return Err(DocumentError::NotAList);
+        };
+        self.descend(writer, list, false, &mut |node, writer| {
+            node.insert(writer, *index, value)
+        })
     }
 
     /// Removes a field or an item and returns the delta. Changes in it that are not known here stay.
@@ -162,16 +168,20 @@ impl Document {
     /// # Errors
     /// A [`DocumentError`] that says why; then nothing is changed.
     #[inline]
-    pub fn remove(&mut self, writer: &mut Writer<'_>, path: &[Step<'_>]) -> Result<Self, DocumentError> {
+    pub fn remove(
+        &mut self,
+        writer: &mut Writer<'_>,
+        path: &[Step<'_>],
+    ) -> Result<Self, DocumentError> {
         match path {
             [] | [Step::At(_)] => Err(DocumentError::NotInRoot),
-            [Step::Key(key)] if self.fields.contains_key(*key) => {
-                Ok(Self { fields: self.fields.remove(writer, *key) })
-            }
+            [Step::Key(key)] if self.fields.contains_key(*key) => Ok(Self {
+                fields: self.fields.remove(writer, *key),
+            }),
             [Step::Key(_)] => Err(DocumentError::NoSuchPlace),
-            [around @ .., last] => {
-                self.descend(writer, around, false, &mut |node, writer| node.remove(writer, *last))
-            }
+            [around @ .., last] => self.descend(writer, around, false, &mut |node, writer| {
+                node.remove(writer, *last)
+            }),
         }
     }
 
@@ -186,14 +196,20 @@ impl Document {
         path: &[Step<'_>],
         step: i64,
     ) -> Result<Self, DocumentError> {
-        self.descend(writer, path, false, &mut |node, writer| node.increment(writer, step))
+        self.descend(writer, path, false, &mut |node, writer| {
+            node.increment(writer, step)
+        })
     }
 
     /// The plain value of a place, conflicts included, or `None` if the place does not exist. An empty path
     /// stands for the whole document.
     #[inline]
     pub fn get(&self, path: &[Step<'_>]) -> Option<Json> {
-        if path.is_empty() { Some(self.value()) } else { self.find(path).map(Node::value) }
+        if path.is_empty() {
+            Some(self.value())
+        } else {
+            self.find(path).map(Node::value)
+        }
     }
 
     /// The plain values of a list's items, in order, conflicts included; `None` if there is no list at the path.
@@ -224,7 +240,9 @@ impl Document {
 
     #[inline]
     fn find(&self, path: &[Step<'_>]) -> Option<&Node> {
-        let (Step::Key(key), rest) = path.split_first()? else { return None };
+        let (Step::Key(key), rest) = path.split_first()? else {
+            return None;
+        };
         self.fields.get(*key)?.find(rest)
     }
 
@@ -239,7 +257,9 @@ impl Document {
         if path.len() > Self::DEPTH_MAX {
             return Err(DocumentError::TooDeep);
         }
-        let Some((Step::Key(key), rest)) = path.split_first() else { return Err(DocumentError::NotInRoot) };
+        let Some((Step::Key(key), rest)) = path.split_first() else {
+            return Err(DocumentError::NotInRoot);
+        };
         let fields = in_fields(&mut self.fields, writer, key, rest, creates, change)?;
         Ok(Self { fields })
     }
@@ -262,7 +282,9 @@ fn changes_of(depth: usize, value: &Json) -> Result<u64, DocumentError> {
     match value {
         Json::List(items) => items.iter().try_fold(1, add),
         Json::Object(fields) => fields.values().try_fold(1, add),
-        Json::Counter(first) => i64::try_from(*first).map(|_| 2).map_err(|_| DocumentError::NotWritable),
+        Json::Counter(first) => i64::try_from(*first)
+            .map(|_| 2)
+            .map_err(|_| DocumentError::NotWritable),
         Json::Conflict(_) => Err(DocumentError::NotWritable),
         _ => Ok(1),
     }
@@ -280,7 +302,9 @@ impl Causal<Document> {
         path: &[Step<'_>],
         value: impl Into<Json>,
     ) -> Result<Self, DocumentError> {
-        self.change(replica, |document, writer| document.set(writer, path, &value.into()))
+        self.change(replica, |document, writer| {
+            document.set(writer, path, &value.into())
+        })
     }
 
     /// Inserts an item before the one at the path's last step, an index, or at the end, and returns the
@@ -295,7 +319,9 @@ impl Causal<Document> {
         path: &[Step<'_>],
         value: impl Into<Json>,
     ) -> Result<Self, DocumentError> {
-        self.change(replica, |document, writer| document.insert(writer, path, &value.into()))
+        self.change(replica, |document, writer| {
+            document.insert(writer, path, &value.into())
+        })
     }
 
     /// Removes a field or an item and returns the delta. Changes in it that are not known here stay.
@@ -318,7 +344,9 @@ impl Causal<Document> {
         path: &[Step<'_>],
         step: i64,
     ) -> Result<Self, DocumentError> {
-        self.change(replica, |document, writer| document.increment(writer, path, step))
+        self.change(replica, |document, writer| {
+            document.increment(writer, path, step)
+        })
     }
 }
 
@@ -350,7 +378,9 @@ impl DotStore for Document {
 
     #[inline]
     fn unknown_to(&self, context: &CausalContext) -> Self {
-        Self { fields: self.fields.unknown_to(context) }
+        Self {
+            fields: self.fields.unknown_to(context),
+        }
     }
 }
 

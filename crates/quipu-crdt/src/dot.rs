@@ -60,7 +60,8 @@ impl serde::Serialize for Dot {
 #[cfg(feature = "serde")]
 impl<'de> serde::Deserialize<'de> for Dot {
     fn deserialize<D: serde::Deserializer<'de>>(deserializer: D) -> Result<Self, D::Error> {
-        let (replica, crate::forms::Number(counter)) = serde::Deserialize::deserialize(deserializer)?;
+        let (replica, crate::forms::Number(counter)) =
+            serde::Deserialize::deserialize(deserializer)?;
         let counter = NonZeroU64::new(counter);
         counter
             .map(|counter| Self { replica, counter })

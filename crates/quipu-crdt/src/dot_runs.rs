@@ -30,7 +30,9 @@ impl<V: Clone + PartialEq> DotRuns<V> {
     /// value.
     #[cfg(feature = "serde")]
     pub(crate) fn insert_new(&mut self, (replica, first, last): Span, value: V) -> bool {
-        let is_free = self.row(replica).is_none_or(|runs| runs.overlapping(first, last).next().is_none());
+        let is_free = self
+            .row(replica)
+            .is_none_or(|runs| runs.overlapping(first, last).next().is_none());
         if is_free {
             self.insert((replica, first, last), value);
         }
@@ -65,7 +67,8 @@ impl<V> DotRuns<V> {
 
     /// All runs with their values, in the order of dots.
     pub(crate) fn iter(&self) -> impl Iterator<Item = (Span, &V)> {
-        self.rows().flat_map(|(replica, runs)| named(replica, runs.iter()))
+        self.rows()
+            .flat_map(|(replica, runs)| named(replica, runs.iter()))
     }
 
     /// All dots.
@@ -77,10 +80,12 @@ impl<V> DotRuns<V> {
     pub(crate) fn within(&self, context: &CausalContext) -> impl Iterator<Item = (Span, &V)> {
         let is_shorter = self.rows.len() < context.rows().len();
         let here = is_shorter.then(|| self.rows()).into_iter().flatten();
-        let here = here.filter_map(|(replica, runs)| Some((replica, runs, context.seen_of(replica)?)));
+        let here =
+            here.filter_map(|(replica, runs)| Some((replica, runs, context.seen_of(replica)?)));
         let there = (!is_shorter).then(|| context.rows()).into_iter().flatten();
         let there = there.filter_map(|(replica, seen)| Some((replica, self.row(replica)?, seen)));
-        here.chain(there).flat_map(|(replica, runs, seen)| named(replica, runs.within(seen)))
+        here.chain(there)
+            .flat_map(|(replica, runs, seen)| named(replica, runs.within(seen)))
     }
 
     /// The parts of runs whose dots are in `context` and not in `other`.
@@ -89,10 +94,11 @@ impl<V> DotRuns<V> {
         context: &CausalContext,
         other: &Self,
     ) -> impl Iterator<Item = (Span, &V)> {
-        self.within(context).flat_map(|((replica, first, last), value)| {
-            let lacking = lacking(other.row(replica), first, last);
-            lacking.map(move |(first, last)| ((replica, first, last), value))
-        })
+        self.within(context)
+            .flat_map(|((replica, first, last), value)| {
+                let lacking = lacking(other.row(replica), first, last);
+                lacking.map(move |(first, last)| ((replica, first, last), value))
+            })
     }
 
     /// The parts of runs whose dots are not in `context`.
@@ -114,12 +120,16 @@ fn named<'a, V: 'a>(
 /// The numbers from `first` to `last` that a replica's runs lack, if it has any.
 fn lacking<V>(runs: Option<&Runs<V>>, first: u64, last: u64) -> impl Iterator<Item = (u64, u64)> {
     let all = runs.is_none().then_some((first, last));
-    runs.into_iter().flat_map(move |runs| runs.gaps(first, last)).chain(all)
+    runs.into_iter()
+        .flat_map(move |runs| runs.gaps(first, last))
+        .chain(all)
 }
 
 impl<V> Default for DotRuns<V> {
     fn default() -> Self {
-        Self { rows: SmallMap::default() }
+        Self {
+            rows: SmallMap::default(),
+        }
     }
 }
 

@@ -108,13 +108,20 @@ impl DotStore for DwFlag {
     }
 
     fn unknown_to(&self, context: &CausalContext) -> Self {
-        Self { marks: self.marks.unknown_to(context) }
+        Self {
+            marks: self.marks.unknown_to(context),
+        }
     }
 }
 
 impl fmt::Debug for DwFlag {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(f, "{} {:?}", if self.value() { "on" } else { "off" }, self.marks)
+        write!(
+            f,
+            "{} {:?}",
+            if self.value() { "on" } else { "off" },
+            self.marks
+        )
     }
 }
 
@@ -129,6 +136,8 @@ impl serde::Serialize for DwFlag {
 #[cfg(feature = "serde")]
 impl<'de> serde::Deserialize<'de> for DwFlag {
     fn deserialize<D: serde::Deserializer<'de>>(deserializer: D) -> Result<Self, D::Error> {
-        Ok(Self { marks: DotFun::deserialize(deserializer)? })
+        Ok(Self {
+            marks: DotFun::deserialize(deserializer)?,
+        })
     }
 }

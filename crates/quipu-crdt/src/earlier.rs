@@ -58,11 +58,15 @@ impl<'de> Visitor<'de> for &mut Positions {
     type Value = Written;
 
     fn expecting(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.write_str("a position: the number of places shared with the one before, and the other places")
+        f.write_str(
+            "a position: the number of places shared with the one before, and the other places",
+        )
     }
 
     fn visit_seq<A: SeqAccess<'de>>(self, mut seq: A) -> Result<Written, A::Error> {
-        let first = seq.next_element()?.ok_or_else(|| A::Error::invalid_length(0, &self))?;
+        let first = seq
+            .next_element()?
+            .ok_or_else(|| A::Error::invalid_length(0, &self))?;
         let is_first = !core::mem::replace(&mut self.has_begun, true);
         let places = match first {
             First::Number(shared) if self.before.is_none() && (shared == 0 || !is_first) => {
@@ -70,7 +74,9 @@ impl<'de> Visitor<'de> for &mut Positions {
                 let Grown(places) = places.ok_or_else(|| A::Error::invalid_length(1, &self))?;
                 return Ok(Written(shared, places));
             }
-            First::Number(len) => seq.next_element_seed(Places(len as usize))?.unwrap_or_default(),
+            First::Number(len) => seq
+                .next_element_seed(Places(len as usize))?
+                .unwrap_or_default(),
             First::Place(first) => {
                 let mut places = Vec::from([first]);
                 while let Some(place) = seq.next_element()? {
@@ -91,9 +97,15 @@ impl Positions {
             place.convert(&mut path)?;
         }
         let before = self.before.take().unwrap_or_default();
-        let shared = before.iter().zip(&path).take_while(|(before, new)| before == new).count();
-        let written =
-            Written(u32::try_from(shared).map_err(|_| "a path is too long")?, path[shared..].into());
+        let shared = before
+            .iter()
+            .zip(&path)
+            .take_while(|(before, new)| before == new)
+            .count();
+        let written = Written(
+            u32::try_from(shared).map_err(|_| "a path is too long")?,
+            path[shared..].into(),
+        );
         self.before = Some(path);
         Ok(written)
     }
@@ -122,7 +134,9 @@ impl<'de> Visitor<'de> for FirstVisitor {
     }
 
     fn visit_u64<E: Error>(self, number: u64) -> Result<First, E> {
-        u32::try_from(number).map(First::Number).map_err(|_| E::custom("a path is too long"))
+        u32::try_from(number)
+            .map(First::Number)
+            .map_err(|_| E::custom("a path is too long"))
     }
 
     fn visit_seq<A: SeqAccess<'de>>(self, seq: A) -> Result<First, A::Error> {
@@ -156,7 +170,12 @@ impl<'de> Visitor<'de> for Places {
 /// A place of c777c60: its rank, a whole number and digits after the point to the base 256; the run; and the item's
 /// number in the run, which is negative in front of the first.
 #[derive(Deserialize)]
-struct Place(i64, #[serde(deserialize_with = "crate::grown::list")] Vec<u8>, Dot, i64);
+struct Place(
+    i64,
+    #[serde(deserialize_with = "crate::grown::list")] Vec<u8>,
+    Dot,
+    i64,
+);
 
 impl Place {
     /// Appends places that sort like this one. The result depends on nothing else, so all replicas convert a position
@@ -177,8 +196,15 @@ impl Place {
         }
         let steps = index.unsigned_abs();
         // The sides of the odd and the even steps, as far as there are any.
-        let sides = if index > 0 { [0, 2, 3][steps.min(2) as usize] } else { 0 };
-        let way = steps.checked_mul(4).ok_or("an item is too far from the first of its run")? + sides;
+        let sides = if index > 0 {
+            [0, 2, 3][steps.min(2) as usize]
+        } else {
+            0
+        };
+        let way = steps
+            .checked_mul(4)
+            .ok_or("an item is too far from the first of its run")?
+            + sides;
         path.push((Some((rank, run)), way, steps));
         Ok(())
     }
@@ -200,15 +226,16 @@ pub(crate) enum DotOrRow {
 
 impl<'de> Deserialize<'de> for DotOrRow {
     fn deserialize<D: Deserializer<'de>>(deserializer: D) -> Result<Self, D::Error> {
-        let (name, forms::Number(number)) = <(String, forms::Number<u64>)>::deserialize(deserializer)?;
+        let (name, forms::Number(number)) =
+            <(String, forms::Number<u64>)>::deserialize(deserializer)?;
         if let Ok(replica) = name.parse() {
             let counter = NonZeroU64::new(number);
             return counter
                 .map(|counter| Self::Dot(Dot::new(replica, counter)))
                 .ok_or_else(|| D::Error::custom("changes are numbered from 1"));
         }
-        let node =
-            NodeName::from_canonical(&name).ok_or_else(|| D::Error::custom("not the name of a node"))?;
+        let node = NodeName::from_canonical(&name)
+            .ok_or_else(|| D::Error::custom("not the name of a node"))?;
         Ok(Self::Row(ReplicaId::new(node, number)))
     }
 }
@@ -216,8 +243,15 @@ impl<'de> Deserialize<'de> for DotOrRow {
 /// The anchor with these parts. c777c60 has no `before`: its anchors stay at the place of their character if that is
 /// deleted, and so do anchors that have the character itself there.
 fn anchor(character: Option<Dot>, bias: Bias, before: Option<Neighbour>) -> Anchor {
-    let before = before.map_or(character.filter(|_| bias == Bias::Left), |Neighbour(before)| before);
-    Anchor { character, bias, before }
+    let before = before.map_or(
+        character.filter(|_| bias == Bias::Left),
+        |Neighbour(before)| before,
+    );
+    Anchor {
+        character,
+        bias,
+        before,
+    }
 }
 
 /// The field `before`, where there is one.
@@ -231,7 +265,9 @@ struct Neighbour(Option<Dot>);
 ///
 /// # Errors
 /// Those of the format.
-pub fn anchor_without_before<'de, D: Deserializer<'de>>(deserializer: D) -> Result<Anchor, D::Error> {
+pub fn anchor_without_before<'de, D: Deserializer<'de>>(
+    deserializer: D,
+) -> Result<Anchor, D::Error> {
     let (character, bias) = Deserialize::deserialize(deserializer)?;
     Ok(anchor(character, bias, None))
 }
@@ -239,7 +275,11 @@ pub fn anchor_without_before<'de, D: Deserializer<'de>>(deserializer: D) -> Resu
 impl<'de> Deserialize<'de> for Anchor {
     fn deserialize<D: Deserializer<'de>>(deserializer: D) -> Result<Self, D::Error> {
         // No release writes the last field. It lets the visitor see whether anything follows.
-        deserializer.deserialize_struct("Anchor", &["character", "bias", "before", "end"], AnchorVisitor)
+        deserializer.deserialize_struct(
+            "Anchor",
+            &["character", "bias", "before", "end"],
+            AnchorVisitor,
+        )
     }
 }
 
@@ -266,16 +306,25 @@ impl<'de> Visitor<'de> for AnchorVisitor {
     }
 
     fn visit_map<A: MapAccess<'de>>(self, map: A) -> Result<Anchor, A::Error> {
-        let AnchorFields { character, bias, before } =
-            Deserialize::deserialize(MapAccessDeserializer::new(map))?;
+        let AnchorFields {
+            character,
+            bias,
+            before,
+        } = Deserialize::deserialize(MapAccessDeserializer::new(map))?;
         Ok(anchor(character, bias, before))
     }
 
     fn visit_seq<A: SeqAccess<'de>>(self, mut seq: A) -> Result<Anchor, A::Error> {
-        let character = seq.next_element()?.ok_or_else(|| A::Error::invalid_length(0, &self))?;
-        let bias = seq.next_element()?.ok_or_else(|| A::Error::invalid_length(1, &self))?;
+        let character = seq
+            .next_element()?
+            .ok_or_else(|| A::Error::invalid_length(0, &self))?;
+        let bias = seq
+            .next_element()?
+            .ok_or_else(|| A::Error::invalid_length(1, &self))?;
         let mut has_begun = false;
-        let before = match seq.next_element_seed(Before { has_begun: &mut has_begun }) {
+        let before = match seq.next_element_seed(Before {
+            has_begun: &mut has_begun,
+        }) {
             // The bytes end before the field.
             Err(_) if !has_begun && !matches!(seq.next_element::<u8>(), Ok(Some(_))) => None,
             before => before?.map(Neighbour),

@@ -54,14 +54,18 @@ impl EwFlag {
     /// [`Overflow`] if the replica has made 2^64 - 1 changes; then nothing is changed.
     pub fn enable(&mut self, writer: &mut Writer<'_>) -> Result<Self, Overflow> {
         let dot = writer.dot()?;
-        self.enables.iter().for_each(|(seen, ())| writer.forget(seen));
+        self.enables
+            .iter()
+            .for_each(|(seen, ())| writer.forget(seen));
         self.enables = DotFun::of(dot, ());
         Ok(self.clone())
     }
 
     /// Switches the flag off and returns the delta. Enables that are not known here stay.
     pub fn disable(&mut self, writer: &mut Writer<'_>) -> Self {
-        self.enables.iter().for_each(|(seen, ())| writer.forget(seen));
+        self.enables
+            .iter()
+            .for_each(|(seen, ())| writer.forget(seen));
         *self = Self::default();
         Self::default()
     }
@@ -101,13 +105,20 @@ impl DotStore for EwFlag {
     }
 
     fn unknown_to(&self, context: &CausalContext) -> Self {
-        Self { enables: self.enables.unknown_to(context) }
+        Self {
+            enables: self.enables.unknown_to(context),
+        }
     }
 }
 
 impl fmt::Debug for EwFlag {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(f, "{} {:?}", if self.value() { "on" } else { "off" }, self.enables.dots())
+        write!(
+            f,
+            "{} {:?}",
+            if self.value() { "on" } else { "off" },
+            self.enables.dots()
+        )
     }
 }
 
@@ -132,7 +143,10 @@ impl<'de> serde::Deserialize<'de> for EwFlag {
                 f.write_str("the dots of the enables, in order")
             }
 
-            fn visit_seq<A: serde::de::SeqAccess<'de>>(self, mut seq: A) -> Result<EwFlag, A::Error> {
+            fn visit_seq<A: serde::de::SeqAccess<'de>>(
+                self,
+                mut seq: A,
+            ) -> Result<EwFlag, A::Error> {
                 let mut enables = DotFun::default();
                 let mut last: Option<Dot> = None;
                 while let Some(dot) = seq.next_element::<Dot>()? {

@@ -60,7 +60,9 @@ impl GCounter {
     #[inline]
     pub fn increment(&mut self, replica: ReplicaId, amount: u64) -> Result<Self, Overflow> {
         let grown = |Count(before): Count| before.checked_add(amount).map(Count).ok_or(Overflow);
-        Ok(Self { slots: self.slots.grow(replica, grown)? })
+        Ok(Self {
+            slots: self.slots.grow(replica, grown)?,
+        })
     }
 
     /// The sum of all increments known here. Exact: 2^64 full slots fit.
@@ -77,7 +79,9 @@ impl GCounter {
 
     /// The replicas in id order, each with the sum of its increments. Replicas with a sum of 0 are left out.
     pub fn iter(&self) -> impl ExactSizeIterator<Item = (ReplicaId, u64)> + '_ {
-        self.slots.iter().map(|(replica, Count(count))| (replica, count))
+        self.slots
+            .iter()
+            .map(|(replica, Count(count))| (replica, count))
     }
 }
 
@@ -91,7 +95,9 @@ impl Lattice for GCounter {
     }
 
     fn difference(&self, known: &Self) -> Self {
-        Self { slots: self.slots.difference(&known.slots) }
+        Self {
+            slots: self.slots.difference(&known.slots),
+        }
     }
 
     fn is_bottom(&self) -> bool {
@@ -123,6 +129,8 @@ impl serde::Serialize for GCounter {
 #[cfg(feature = "serde")]
 impl<'de> serde::Deserialize<'de> for GCounter {
     fn deserialize<D: serde::Deserializer<'de>>(deserializer: D) -> Result<Self, D::Error> {
-        Ok(Self { slots: Slots::deserialize(deserializer)? })
+        Ok(Self {
+            slots: Slots::deserialize(deserializer)?,
+        })
     }
 }

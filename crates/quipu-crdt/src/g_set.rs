@@ -86,13 +86,17 @@ impl<'a, T> IntoIterator for &'a GSet<T> {
 
 impl<T: Ord> FromIterator<T> for GSet<T> {
     fn from_iter<I: IntoIterator<Item = T>>(elements: I) -> Self {
-        Self { elements: elements.into_iter().collect() }
+        Self {
+            elements: elements.into_iter().collect(),
+        }
     }
 }
 
 impl<T> Default for GSet<T> {
     fn default() -> Self {
-        Self { elements: BTreeSet::new() }
+        Self {
+            elements: BTreeSet::new(),
+        }
     }
 }
 
@@ -110,7 +114,9 @@ impl<T: Ord + Clone> Lattice for GSet<T> {
     }
 
     fn difference(&self, known: &Self) -> Self {
-        Self { elements: self.elements.difference(&known.elements).cloned().collect() }
+        Self {
+            elements: self.elements.difference(&known.elements).cloned().collect(),
+        }
     }
 
     fn is_bottom(&self) -> bool {
@@ -154,7 +160,10 @@ mod wire {
         /// them in order and once, as replicas write them.
         fn deserialize<D: Deserializer<'de>>(deserializer: D) -> Result<Self, D::Error> {
             let any_order = deserializer.is_human_readable();
-            deserializer.deserialize_seq(ElementsVisitor { any_order, elements: PhantomData })
+            deserializer.deserialize_seq(ElementsVisitor {
+                any_order,
+                elements: PhantomData,
+            })
         }
     }
 

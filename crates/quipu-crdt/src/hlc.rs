@@ -57,7 +57,13 @@ pub struct HybridClock {
 impl HybridClock {
     /// A clock that follows timestamps up to `max_drift_millis` ahead of its own physical time.
     pub const fn new(max_drift_millis: u64) -> Self {
-        Self::resume(Hlc { millis: 0, counter: 0 }, max_drift_millis)
+        Self::resume(
+            Hlc {
+                millis: 0,
+                counter: 0,
+            },
+            max_drift_millis,
+        )
     }
 
     /// A clock that continues after `last`, the [`HybridClock::latest`] timestamp it had before a restart. It
@@ -80,7 +86,10 @@ impl HybridClock {
     /// # Ok::<(), quipu_crdt::CounterFull>(())
     /// ```
     pub const fn resume(last: Hlc, max_drift_millis: u64) -> Self {
-        Self { latest: last, max_drift_millis }
+        Self {
+            latest: last,
+            max_drift_millis,
+        }
     }
 
     /// The next timestamp at the physical time `now`: larger than all that were given out or observed here.
@@ -90,11 +99,19 @@ impl HybridClock {
     /// it. Nothing is changed then.
     pub fn tick(&mut self, now: u64) -> Result<Hlc, CounterFull> {
         let next = if now > self.latest.millis {
-            Hlc { millis: now, counter: 0 }
+            Hlc {
+                millis: now,
+                counter: 0,
+            }
         } else {
-            let counter =
-                self.latest.counter.checked_add(1).ok_or(CounterFull { latest: self.latest, now })?;
-            Hlc { counter, ..self.latest }
+            let counter = self.latest.counter.checked_add(1).ok_or(CounterFull {
+                latest: self.latest,
+                now,
+            })?;
+            Hlc {
+                counter,
+                ..self.latest
+            }
         };
         self.latest = next;
         Ok(next)
@@ -110,7 +127,11 @@ impl HybridClock {
             return Ok(());
         }
         if timestamp.millis.saturating_sub(now) > self.max_drift_millis {
-            return Err(Drift { timestamp, now, max_drift_millis: self.max_drift_millis });
+            return Err(Drift {
+                timestamp,
+                now,
+                max_drift_millis: self.max_drift_millis,
+            });
         }
         self.latest = timestamp;
         Ok(())
@@ -172,7 +193,11 @@ impl From<Hlc> for (u64, u32) {
 
 impl fmt::Display for Drift {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let Self { timestamp, now, max_drift_millis } = self;
+        let Self {
+            timestamp,
+            now,
+            max_drift_millis,
+        } = self;
         padded!(
             f,
             "the timestamp {timestamp} is more than {max_drift_millis} ms ahead of the clock here ({now}): one of the \
@@ -211,7 +236,8 @@ impl serde::Serialize for Hlc {
 #[cfg(feature = "serde")]
 impl<'de> serde::Deserialize<'de> for Hlc {
     fn deserialize<D: serde::Deserializer<'de>>(deserializer: D) -> Result<Self, D::Error> {
-        let (crate::forms::Number(millis), counter) = serde::Deserialize::deserialize(deserializer)?;
+        let (crate::forms::Number(millis), counter) =
+            serde::Deserialize::deserialize(deserializer)?;
         Ok(Self { millis, counter })
     }
 }

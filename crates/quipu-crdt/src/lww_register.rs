@@ -84,7 +84,11 @@ impl<T: Ord + Clone> LwwRegister<T> {
         }
         let time = ahead.tick(now)?;
         *clock = ahead;
-        self.latest = Some(Write { time, replica, value });
+        self.latest = Some(Write {
+            time,
+            replica,
+            value,
+        });
         Ok(self.clone())
     }
 }
@@ -124,7 +128,11 @@ impl<T: Ord + Clone> Lattice for LwwRegister<T> {
     }
 
     fn difference(&self, known: &Self) -> Self {
-        if known.includes(self) { Self::default() } else { self.clone() }
+        if known.includes(self) {
+            Self::default()
+        } else {
+            self.clone()
+        }
     }
 
     fn is_bottom(&self) -> bool {
@@ -135,7 +143,11 @@ impl<T: Ord + Clone> Lattice for LwwRegister<T> {
 impl<T: fmt::Debug> fmt::Debug for LwwRegister<T> {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match &self.latest {
-            Some(Write { time, replica, value }) => write!(f, "{value:?} at {time} by {replica}"),
+            Some(Write {
+                time,
+                replica,
+                value,
+            }) => write!(f, "{value:?} at {time} by {replica}"),
             None => f.write_str("nothing"),
         }
     }
@@ -169,7 +181,11 @@ mod wire {
 
     impl<'de, T: Deserialize<'de>> Deserialize<'de> for LwwRegister<T> {
         fn deserialize<D: Deserializer<'de>>(deserializer: D) -> Result<Self, D::Error> {
-            forms::read(deserializer, RegisterVisitor(PhantomData), D::deserialize_option)
+            forms::read(
+                deserializer,
+                RegisterVisitor(PhantomData),
+                D::deserialize_option,
+            )
         }
     }
 
@@ -196,10 +212,22 @@ mod wire {
     impl<T> Fields<T> {
         fn into_register<E: Error>(self) -> Result<LwwRegister<T>, E> {
             match self {
-                Self { time: Some(time), replica: Some(replica), value: Some(value) } => {
-                    Ok(LwwRegister { latest: Some(Write { time, replica, value }) })
-                }
-                Self { time: None, replica: None, value: None } => Ok(LwwRegister::default()),
+                Self {
+                    time: Some(time),
+                    replica: Some(replica),
+                    value: Some(value),
+                } => Ok(LwwRegister {
+                    latest: Some(Write {
+                        time,
+                        replica,
+                        value,
+                    }),
+                }),
+                Self {
+                    time: None,
+                    replica: None,
+                    value: None,
+                } => Ok(LwwRegister::default()),
                 _ => Err(E::custom("a write needs `time`, `replica` and `value`")),
             }
         }
@@ -222,7 +250,10 @@ mod wire {
             Ok(LwwRegister::default())
         }
 
-        fn visit_some<D: Deserializer<'de>>(self, deserializer: D) -> Result<LwwRegister<T>, D::Error> {
+        fn visit_some<D: Deserializer<'de>>(
+            self,
+            deserializer: D,
+        ) -> Result<LwwRegister<T>, D::Error> {
             Fields::deserialize(deserializer)?.into_register()
         }
 

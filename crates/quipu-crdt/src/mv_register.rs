@@ -58,7 +58,11 @@ pub struct MvRegister<T> {
 /// The writes that a reader has seen in a register. Pass it to [`MvRegister::write_over`] to replace these
 /// and no others.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Hash)]
-#[cfg_attr(feature = "serde", derive(serde::Serialize, serde::Deserialize), serde(transparent))]
+#[cfg_attr(
+    feature = "serde",
+    derive(serde::Serialize, serde::Deserialize),
+    serde(transparent)
+)]
 pub struct ReadContext(CausalContext);
 
 impl<T: Clone + PartialEq> MvRegister<T> {
@@ -75,7 +79,9 @@ impl<T: Clone + PartialEq> MvRegister<T> {
             None => self.forget_all(writer),
         }
         self.siblings.replace_all(dot, value.clone());
-        Ok(Self { siblings: DotFun::of(dot, value) })
+        Ok(Self {
+            siblings: DotFun::of(dot, value),
+        })
     }
 
     /// Replaces the values that were read, and no others, and returns the delta.
@@ -94,7 +100,9 @@ impl<T: Clone + PartialEq> MvRegister<T> {
         }
         writer.forget_all(&read.0);
         self.siblings.insert(dot, value.clone());
-        Ok(Self { siblings: DotFun::of(dot, value) })
+        Ok(Self {
+            siblings: DotFun::of(dot, value),
+        })
     }
 
     /// Removes all values that are here and returns the delta.
@@ -106,7 +114,9 @@ impl<T: Clone + PartialEq> MvRegister<T> {
 
     #[inline(never)]
     fn forget_all(&self, writer: &mut Writer<'_>) {
-        self.siblings.iter().for_each(|(seen, _)| writer.forget(seen));
+        self.siblings
+            .iter()
+            .for_each(|(seen, _)| writer.forget(seen));
     }
 }
 
@@ -173,8 +183,15 @@ impl<T: Clone + PartialEq> Causal<MvRegister<T>> {
     ///
     /// # Errors
     /// As for [`MvRegister::write`].
-    pub fn write_over(&mut self, replica: ReplicaId, read: &ReadContext, value: T) -> Result<Self, Overflow> {
-        self.change(replica, |register, writer| register.write_over(writer, read, value))
+    pub fn write_over(
+        &mut self,
+        replica: ReplicaId,
+        read: &ReadContext,
+        value: T,
+    ) -> Result<Self, Overflow> {
+        self.change(replica, |register, writer| {
+            register.write_over(writer, read, value)
+        })
     }
 
     /// Removes all values that are here and returns the delta.
@@ -201,13 +218,17 @@ impl<T: Clone + PartialEq> DotStore for MvRegister<T> {
     }
 
     fn unknown_to(&self, context: &CausalContext) -> Self {
-        Self { siblings: self.siblings.unknown_to(context) }
+        Self {
+            siblings: self.siblings.unknown_to(context),
+        }
     }
 }
 
 impl<T> Default for MvRegister<T> {
     fn default() -> Self {
-        Self { siblings: DotFun::default() }
+        Self {
+            siblings: DotFun::default(),
+        }
     }
 }
 
@@ -228,6 +249,8 @@ impl<T: serde::Serialize> serde::Serialize for MvRegister<T> {
 #[cfg(feature = "serde")]
 impl<'de, T: serde::Deserialize<'de>> serde::Deserialize<'de> for MvRegister<T> {
     fn deserialize<D: serde::Deserializer<'de>>(deserializer: D) -> Result<Self, D::Error> {
-        Ok(Self { siblings: DotFun::deserialize(deserializer)? })
+        Ok(Self {
+            siblings: DotFun::deserialize(deserializer)?,
+        })
     }
 }

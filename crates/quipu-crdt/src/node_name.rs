@@ -63,7 +63,11 @@ impl NodeName {
 
     /// The text: the name itself, or its hash form if it was too long.
     pub fn as_str(&self) -> &str {
-        let end = self.0.iter().position(|byte| *byte == 0).unwrap_or(Self::BYTES_MAX);
+        let end = self
+            .0
+            .iter()
+            .position(|byte| *byte == 0)
+            .unwrap_or(Self::BYTES_MAX);
         core::str::from_utf8(&self.0[..end]).expect("made of a whole `str`, or of ASCII digits")
     }
 }

@@ -143,21 +143,36 @@ impl<K: Clone + Ord, S: DotStore> OrMap<K, S> {
     /// Updates the index after a change of one key's value, which created and removed `dots`. Of these,
     /// `live` are alive.
     fn reindex(&mut self, key: &K, dots: &CausalContext, live: &CausalContext) {
-        let gone: Vec<(Span, K)> = self.index.within(dots).map(|(span, key)| (span, key.clone())).collect();
+        let gone: Vec<(Span, K)> = self
+            .index
+            .within(dots)
+            .map(|(span, key)| (span, key.clone()))
+            .collect();
         for (span, owner) in gone {
             self.index.remove(span);
             // These dots belong to another key. A read context of that key named them, so they are removed as
             // well.
             if owner != *key {
                 // The live dots were seen. No others matter, because nothing new arrives.
-                let seen = self.entries.get(&owner).map(DotStore::dots).unwrap_or_default();
+                let seen = self
+                    .entries
+                    .get(&owner)
+                    .map(DotStore::dots)
+                    .unwrap_or_default();
                 self.join_value(&owner, &seen, None, &CausalContext::of_spans([span]));
             }
         }
-        live.ranges().for_each(|span| self.index.insert(span, key.clone()));
+        live.ranges()
+            .for_each(|span| self.index.insert(span, key.clone()));
     }
 
-    fn join_value(&mut self, key: &K, ours: &CausalContext, other: Option<&S>, theirs: &CausalContext) {
+    fn join_value(
+        &mut self,
+        key: &K,
+        ours: &CausalContext,
+        other: Option<&S>,
+        theirs: &CausalContext,
+    ) {
         let value = self.entries.or_default(key.clone());
         match other {
             Some(other) => value.join(ours, other, theirs),
@@ -172,7 +187,11 @@ impl<K: Clone + Ord, S: DotStore> OrMap<K, S> {
     pub(crate) fn neighbours(&self, key: &K) -> [Option<&K>; 2] {
         let range = |from: Option<&K>, to: Option<&K>| {
             let keys = from.zip(to).filter(|(from, to)| from <= to)?;
-            Some(self.entries.range(keys.0.clone()..=keys.1.clone()).map(|(key, _)| key))
+            Some(
+                self.entries
+                    .range(keys.0.clone()..=keys.1.clone())
+                    .map(|(key, _)| key),
+            )
         };
         let before = range(self.keys().next(), Some(key)).and_then(|mut keys| keys.next_back());
         let behind = range(Some(key), self.keys().next_back()).and_then(|mut keys| keys.next());
@@ -182,7 +201,10 @@ impl<K: Clone + Ord, S: DotStore> OrMap<K, S> {
     /// Inserts a value, unless it is empty.
     pub(crate) fn put(&mut self, key: K, value: S) {
         if !value.is_empty() {
-            value.dots().ranges().for_each(|span| self.index.insert(span, key.clone()));
+            value
+                .dots()
+                .ranges()
+                .for_each(|span| self.index.insert(span, key.clone()));
             self.entries.insert(key, value);
         }
     }
@@ -292,7 +314,9 @@ impl<K: Clone + Ord, S: DotStore> DotStore for OrMap<K, S> {
     }
 
     fn for_each_dot(&self, visit: &mut dyn FnMut(Dot)) {
-        self.entries.iter().for_each(|(_, value)| value.for_each_dot(visit));
+        self.entries
+            .iter()
+            .for_each(|(_, value)| value.for_each_dot(visit));
     }
 
     fn dots(&self) -> CausalContext {
@@ -308,7 +332,10 @@ impl<K: Clone + Ord, S: DotStore> DotStore for OrMap<K, S> {
         keys.sort_unstable();
         keys.dedup();
         let mut unknown = Self::default();
-        for (key, value) in keys.into_iter().filter_map(|key| Some((key, self.entries.get(key)?))) {
+        for (key, value) in keys
+            .into_iter()
+            .filter_map(|key| Some((key, self.entries.get(key)?)))
+        {
             unknown.put(key.clone(), value.unknown_to(context));
         }
         unknown
@@ -317,7 +344,10 @@ impl<K: Clone + Ord, S: DotStore> DotStore for OrMap<K, S> {
 
 impl<K, S> Default for OrMap<K, S> {
     fn default() -> Self {
-        Self { entries: SmallMap::default(), index: DotRuns::default() }
+        Self {
+            entries: SmallMap::default(),
+            index: DotRuns::default(),
+        }
     }
 }
 
@@ -366,7 +396,11 @@ pub(crate) mod wire {
         /// Rejects maps that no replica writes: a key that occurs twice, an empty value, or a dot under two
         /// keys.
         fn deserialize<D: Deserializer<'de>>(deserializer: D) -> Result<Self, D::Error> {
-            MapSeed { value: PhantomData, key: PhantomData }.deserialize(deserializer)
+            MapSeed {
+                value: PhantomData,
+                key: PhantomData,
+            }
+            .deserialize(deserializer)
         }
     }
 
@@ -379,7 +413,11 @@ pub(crate) mod wire {
             if value.is_empty() {
                 return Err("a key has an empty value");
             }
-            if !value.dots().ranges().all(|span| self.index.insert_new(span, key.clone())) {
+            if !value
+                .dots()
+                .ranges()
+                .all(|span| self.index.insert_new(span, key.clone()))
+            {
                 return Err("a change is alive under two keys");
             }
             self.entries.insert(key, value);
@@ -400,7 +438,10 @@ pub(crate) mod wire {
     {
         type Value = OrMap<K, V::Value>;
 
-        fn deserialize<D: Deserializer<'de>>(self, deserializer: D) -> Result<Self::Value, D::Error> {
+        fn deserialize<D: Deserializer<'de>>(
+            self,
+            deserializer: D,
+        ) -> Result<Self::Value, D::Error> {
             deserializer.deserialize_map(self)
         }
     }

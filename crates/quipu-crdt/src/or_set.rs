@@ -76,7 +76,10 @@ impl<T: Clone + Ord + Hash> OrSet<T> {
         let dot = writer.dot()?;
         let hash = hash_of(&element);
         self.take(writer, hash, &element);
-        let delta = Self { elements: DotFun::of(dot, element.clone()), index: None };
+        let delta = Self {
+            elements: DotFun::of(dot, element.clone()),
+            index: None,
+        };
         let row = self.elements.put(dot, element);
         match &mut self.index {
             Some(index) => index.insert_new(hash, row, dot.counter),
@@ -111,13 +114,18 @@ impl<T: Clone + Ord + Hash> OrSet<T> {
     {
         match (self.elements.rows(), &self.index) {
             (Some(rows), Some(index)) => index.contains(&rows, hash_of(element), element),
-            _ => self.elements.iter().any(|(_, other)| Borrow::<Q>::borrow(other) == element),
+            _ => self
+                .elements
+                .iter()
+                .any(|(_, other)| Borrow::<Q>::borrow(other) == element),
         }
     }
 
     /// The number of different elements.
     pub fn len(&self) -> usize {
-        self.index.as_ref().map_or_else(|| self.iter().count(), |index| index.elements())
+        self.index
+            .as_ref()
+            .map_or_else(|| self.iter().count(), |index| index.elements())
     }
 
     /// True if there is no element.
@@ -127,7 +135,10 @@ impl<T: Clone + Ord + Hash> OrSet<T> {
 
     /// The elements, each once, in the order of their first dots. Equal states give the same order.
     pub fn iter(&self) -> impl Iterator<Item = &T> + '_ {
-        self.elements.iter().filter(|(dot, element)| self.is_first(*dot, element)).map(|(_, element)| element)
+        self.elements
+            .iter()
+            .filter(|(dot, element)| self.is_first(*dot, element))
+            .map(|(_, element)| element)
     }
 
     /// The elements in ascending order.
@@ -154,9 +165,9 @@ impl<T: Clone + Ord + Hash> OrSet<T> {
     fn is_first(&self, dot: Dot, element: &T) -> bool {
         match (self.elements.rows(), &self.index) {
             (Some(_), Some(index)) if index.elements() == self.elements.len() => true,
-            (Some(rows), Some(index)) => {
-                index.dots_of(&rows, hash_of(element), element).all(|other| dot <= other)
-            }
+            (Some(rows), Some(index)) => index
+                .dots_of(&rows, hash_of(element), element)
+                .all(|other| dot <= other),
             _ => self.few_dots_of(element).all(|other| dot <= other),
         }
     }
@@ -212,7 +223,9 @@ impl<T: Clone + Ord + Hash> OrSet<T> {
     #[inline(never)]
     fn rebuild(&mut self) {
         let elements = &self.elements;
-        let index = elements.rows().map(|rows| Index::of(&rows, elements.len(), elements.entries()));
+        let index = elements
+            .rows()
+            .map(|rows| Index::of(&rows, elements.len(), elements.entries()));
         self.index = index.map(Box::new);
     }
 }
@@ -252,14 +265,15 @@ impl<T: Clone + Ord + Hash> DotStore for OrSet<T> {
             return;
         }
         let mut index = self.index.as_deref_mut();
-        self.elements.join_watched(ours, &other.elements, theirs, |elements, step| {
-            if let (Some(rows), Some(index)) = (elements.rows(), &mut index) {
-                match step {
-                    Step::Leaving(leaving) => index.remove_all(&rows, &leaving),
-                    Step::Arrived(entry) => index.insert(&rows, &entry),
+        self.elements
+            .join_watched(ours, &other.elements, theirs, |elements, step| {
+                if let (Some(rows), Some(index)) = (elements.rows(), &mut index) {
+                    match step {
+                        Step::Leaving(leaving) => index.remove_all(&rows, &leaving),
+                        Step::Arrived(entry) => index.insert(&rows, &entry),
+                    }
                 }
-            }
-        });
+            });
         self.settle();
     }
 
@@ -287,7 +301,10 @@ impl<T: Clone + Ord + Hash> DotStore for OrSet<T> {
 impl<T: Clone + Ord + Hash> From<DotFun<T>> for OrSet<T> {
     /// Creates the set with these adds.
     fn from(elements: DotFun<T>) -> Self {
-        let mut set = Self { elements, index: None };
+        let mut set = Self {
+            elements,
+            index: None,
+        };
         set.settle();
         set
     }
@@ -296,7 +313,10 @@ impl<T: Clone + Ord + Hash> From<DotFun<T>> for OrSet<T> {
 impl<T> Default for OrSet<T> {
     #[inline]
     fn default() -> Self {
-        Self { elements: DotFun::default(), index: None }
+        Self {
+            elements: DotFun::default(),
+            index: None,
+        }
     }
 }
 

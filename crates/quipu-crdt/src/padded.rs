@@ -6,7 +6,11 @@ use core::fmt;
 
 /// Writes a text of several parts. Allocates only if it must be padded or truncated.
 pub(crate) fn pad(f: &mut fmt::Formatter<'_>, text: fmt::Arguments<'_>) -> fmt::Result {
-    if f.width().is_none() && f.precision().is_none() { f.write_fmt(text) } else { f.pad(&format(text)) }
+    if f.width().is_none() && f.precision().is_none() {
+        f.write_fmt(text)
+    } else {
+        f.pad(&format(text))
+    }
 }
 
 /// `write!`, for implementations of `Display`.

@@ -60,7 +60,9 @@ impl PnCounter {
     /// Creates a counter with one slot: the sums that `replica` has added and taken away. Use it to restore a
     /// stored slot.
     pub fn of_slot(replica: ReplicaId, added: u64, taken: u64) -> Self {
-        Self { slots: Slots::of(replica, Tally { added, taken }) }
+        Self {
+            slots: Slots::of(replica, Tally { added, taken }),
+        }
     }
 
     /// Adds `change`, which may be negative, in the name of `replica`, which must be the caller's own id, and returns
@@ -88,7 +90,9 @@ impl PnCounter {
             let added = tally.added.checked_add(amount).ok_or(Overflow)?;
             Ok(Tally { added, ..tally })
         };
-        Ok(Self { slots: self.slots.grow(replica, grown)? })
+        Ok(Self {
+            slots: self.slots.grow(replica, grown)?,
+        })
     }
 
     /// Takes `amount` away; otherwise like [`PnCounter::add`]. Taking 0 changes nothing and returns the empty delta.
@@ -101,7 +105,9 @@ impl PnCounter {
             let taken = tally.taken.checked_add(amount).ok_or(Overflow)?;
             Ok(Tally { taken, ..tally })
         };
-        Ok(Self { slots: self.slots.grow(replica, grown)? })
+        Ok(Self {
+            slots: self.slots.grow(replica, grown)?,
+        })
     }
 
     /// The sum of all changes known here. Exact: 2^63 full slots fit.
@@ -120,7 +126,9 @@ impl PnCounter {
     /// The replicas in id order, each with the sums that it has added and taken away. Replicas with two sums
     /// of 0 are left out.
     pub fn iter(&self) -> impl ExactSizeIterator<Item = (ReplicaId, (u64, u64))> + '_ {
-        self.slots.iter().map(|(replica, tally)| (replica, (tally.added, tally.taken)))
+        self.slots
+            .iter()
+            .map(|(replica, tally)| (replica, (tally.added, tally.taken)))
     }
 }
 
@@ -134,7 +142,9 @@ impl Lattice for PnCounter {
     }
 
     fn difference(&self, known: &Self) -> Self {
-        Self { slots: self.slots.difference(&known.slots) }
+        Self {
+            slots: self.slots.difference(&known.slots),
+        }
     }
 
     fn is_bottom(&self) -> bool {
@@ -156,7 +166,11 @@ impl Lattice for Tally {
 
     /// Returns both numbers or neither, so that a reader never sees one without the other.
     fn difference(&self, known: &Self) -> Self {
-        if known.includes(self) { Self::default() } else { *self }
+        if known.includes(self) {
+            Self::default()
+        } else {
+            *self
+        }
     }
 }
 
@@ -204,7 +218,9 @@ mod wire {
 
     impl<'de> Deserialize<'de> for PnCounter {
         fn deserialize<D: Deserializer<'de>>(deserializer: D) -> Result<Self, D::Error> {
-            Ok(Self { slots: Slots::deserialize(deserializer)? })
+            Ok(Self {
+                slots: Slots::deserialize(deserializer)?,
+            })
         }
     }
 

@@ -28,14 +28,18 @@ impl Ranges {
 
     /// The number of numbers.
     pub(crate) fn len(&self) -> u64 {
-        self.ranges().map(|(first, last)| last - first + 1).fold(0, u64::saturating_add)
+        self.ranges()
+            .map(|(first, last)| last - first + 1)
+            .fold(0, u64::saturating_add)
     }
 
     /// The members among the 64 numbers from 64 * `page` on, as bits, the lowest number first.
     #[inline]
     pub(crate) fn word(&self, page: u64) -> u64 {
         let found = self.between((page * 64).max(1), page * 64 + 63);
-        found.fold(0, |bits, (first, last, ())| bits | bits_between(first, last))
+        found.fold(0, |bits, (first, last, ())| {
+            bits | bits_between(first, last)
+        })
     }
 
     /// Adds the number after the largest and returns it.
@@ -44,7 +48,9 @@ impl Ranges {
     /// [`Overflow`] if the largest is 2^64 - 1; then nothing is changed.
     #[inline]
     pub(crate) fn append_next(&mut self) -> Result<NonZeroU64, Overflow> {
-        let next = NonZeroU64::MIN.checked_add(self.largest()).ok_or(Overflow)?;
+        let next = NonZeroU64::MIN
+            .checked_add(self.largest())
+            .ok_or(Overflow)?;
         self.fill(next.get(), next.get());
         Ok(next)
     }
@@ -59,30 +65,42 @@ impl Ranges {
     pub(crate) fn join(&mut self, other: &Self) {
         if self.count() < other.count() {
             let fewer = core::mem::replace(self, other.clone());
-            fewer.ranges().for_each(|(first, last)| self.fill(first, last));
+            fewer
+                .ranges()
+                .for_each(|(first, last)| self.fill(first, last));
         } else {
-            other.ranges().for_each(|(first, last)| self.fill(first, last));
+            other
+                .ranges()
+                .for_each(|(first, last)| self.fill(first, last));
         }
     }
 
     pub(crate) fn includes(&self, other: &Self) -> bool {
-        other.ranges().all(|(first, last)| self.gaps(first, last).next().is_none())
+        other
+            .ranges()
+            .all(|(first, last)| self.gaps(first, last).next().is_none())
     }
 
     pub(crate) fn intersection(&self, other: &Self) -> Self {
-        self.within(other).map(|(first, last, ())| (first, last)).collect()
+        self.within(other)
+            .map(|(first, last, ())| (first, last))
+            .collect()
     }
 
     /// The numbers that `other` lacks.
     pub(crate) fn difference(&self, other: &Self) -> Self {
-        self.ranges().flat_map(|(first, last)| other.gaps(first, last)).collect()
+        self.ranges()
+            .flat_map(|(first, last)| other.gaps(first, last))
+            .collect()
     }
 }
 
 impl FromIterator<(u64, u64)> for Ranges {
     fn from_iter<I: IntoIterator<Item = (u64, u64)>>(ranges: I) -> Self {
         let mut set = Self::default();
-        ranges.into_iter().for_each(|(first, last)| set.fill(first, last));
+        ranges
+            .into_iter()
+            .for_each(|(first, last)| set.fill(first, last));
         set
     }
 }

@@ -129,7 +129,9 @@ impl FromStr for ReplicaId {
     /// Accepts only the spelling that [`fmt::Display`] writes.
     fn from_str(text: &str) -> Result<Self, ParseReplicaIdError> {
         let (node, digits) = text.rsplit_once('@').ok_or(ParseReplicaIdError)?;
-        let plain = digits.bytes().all(|byte| matches!(byte, b'0'..=b'9' | b'a'..=b'f'));
+        let plain = digits
+            .bytes()
+            .all(|byte| matches!(byte, b'0'..=b'9' | b'a'..=b'f'));
         if !plain || (digits.len() > 1 && digits.starts_with('0')) {
             return Err(ParseReplicaIdError);
         }

@@ -76,7 +76,10 @@ impl Total {
     /// The total of a run. Its sum is below 2^127 for any step.
     fn of((_, first, last): Span, step: i64) -> Self {
         let steps = (last - first).saturating_add(1);
-        Self { sum: i128::from(step) * i128::from(steps), steps: steps.into() }
+        Self {
+            sum: i128::from(step) * i128::from(steps),
+            steps: steps.into(),
+        }
     }
 }
 
@@ -107,7 +110,11 @@ impl ResettableCounter {
     /// The sum of the live steps. It is exact for fewer than 2^64 steps, and saturates at the limits of 128
     /// bits beyond that. No machine runs long enough to make so many.
     pub fn value(&self) -> i128 {
-        if self.total.steps <= u64::MAX.into() { self.total.sum } else { self.limited_sum() }
+        if self.total.steps <= u64::MAX.into() {
+            self.total.sum
+        } else {
+            self.limited_sum()
+        }
     }
 
     /// The number of live steps.
@@ -132,7 +139,11 @@ impl ResettableCounter {
     }
 
     fn limited_sum(&self) -> i128 {
-        let all = || self.steps.iter().map(|(span, step)| Total::of(span, *step).sum);
+        let all = || {
+            self.steps
+                .iter()
+                .map(|(span, step)| Total::of(span, *step).sum)
+        };
         let up = all().map(|sum| sum.max(0)).fold(0, i128::saturating_add);
         all().map(|sum| sum.min(0)).fold(up, i128::saturating_add)
     }
@@ -176,7 +187,10 @@ impl DotStore for ResettableCounter {
         for (span, step) in gone {
             self.take(span, step);
         }
-        other.steps.outside(ours).for_each(|(span, step)| self.put(span, *step));
+        other
+            .steps
+            .outside(ours)
+            .for_each(|(span, step)| self.put(span, *step));
     }
 
     fn is_empty(&self) -> bool {
@@ -186,7 +200,9 @@ impl DotStore for ResettableCounter {
     /// Visits the dots of a run one by one, even if the run is long. [`DotStore::dots`] is faster.
     fn for_each_dot(&self, visit: &mut dyn FnMut(Dot)) {
         for ((replica, first, last), _) in self.steps.iter() {
-            (first..=last).filter_map(NonZeroU64::new).for_each(|number| visit(Dot::new(replica, number)));
+            (first..=last)
+                .filter_map(NonZeroU64::new)
+                .for_each(|number| visit(Dot::new(replica, number)));
         }
     }
 
@@ -200,7 +216,9 @@ impl DotStore for ResettableCounter {
 
     fn unknown_to(&self, context: &CausalContext) -> Self {
         let mut unknown = Self::default();
-        self.steps.outside(context).for_each(|(span, step)| unknown.put(span, *step));
+        self.steps
+            .outside(context)
+            .for_each(|(span, step)| unknown.put(span, *step));
         unknown
     }
 }
@@ -253,7 +271,10 @@ mod wire {
         /// length minus one, and the step.
         fn serialize<S: Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
             let form = Form::of(&serializer);
-            let rows = self.steps.rows().map(|(replica, runs)| (InForm(replica, form), triples(runs, form)));
+            let rows = self
+                .steps
+                .rows()
+                .map(|(replica, runs)| (InForm(replica, form), triples(runs, form)));
             serializer.collect_map(rows)
         }
     }
@@ -299,7 +320,8 @@ mod wire {
                 if counter.steps.row(replica).is_some() {
                     return Err(A::Error::custom(format_args!("{replica} occurs twice")));
                 }
-                runs.iter().for_each(|(first, last, step)| counter.put((replica, first, last), *step));
+                runs.iter()
+                    .for_each(|(first, last, step)| counter.put((replica, first, last), *step));
                 last = Some(replica);
             }
             Ok(counter)
@@ -332,8 +354,11 @@ mod wire {
                     Form::Readable => Some((a, b)),
                     Form::Compact => absolute(runs.largest(), a, b),
                 };
-                if step == 0 || !bounds.is_some_and(|(first, last)| runs.append(first, last, step)) {
-                    return Err(A::Error::custom(format_args!("the run ({a}, {b}, {step}) is out of place")));
+                if step == 0 || !bounds.is_some_and(|(first, last)| runs.append(first, last, step))
+                {
+                    return Err(A::Error::custom(format_args!(
+                        "the run ({a}, {b}, {step}) is out of place"
+                    )));
                 }
             }
             Ok(runs)

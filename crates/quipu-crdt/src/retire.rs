@@ -39,7 +39,9 @@ impl<S: DotStore> Causal<S> {
     /// # Ok::<(), quipu_crdt::Overflow>(())
     /// ```
     pub fn has_all_of(&self, ended: ReplicaId, members: &[Version]) -> bool {
-        members.iter().all(|member| self.context.includes_all_of(ended, member.context()))
+        members
+            .iter()
+            .all(|member| self.context.includes_all_of(ended, member.context()))
     }
 
     /// Removes the entry of `ended`, a replica that will never write again, from the causal context.

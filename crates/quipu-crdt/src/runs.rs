@@ -47,7 +47,10 @@ impl<V> Runs<V> {
     #[inline]
     pub(crate) fn one(first: NonZeroU64, last: u64, value: V) -> Self {
         let last = (first.get() <= last).then_some(Run { first, last, value });
-        Self { last, earlier: None }
+        Self {
+            last,
+            earlier: None,
+        }
     }
 
     #[inline]
@@ -89,22 +92,35 @@ impl<V> Runs<V> {
 
     /// The runs that have a number from `first` to `last`, uncut.
     #[inline]
-    pub(crate) fn overlapping(&self, first: u64, last: u64) -> impl Iterator<Item = (u64, u64, &V)> {
+    pub(crate) fn overlapping(
+        &self,
+        first: u64,
+        last: u64,
+    ) -> impl Iterator<Item = (u64, u64, &V)> {
         let in_last = self.last.iter().map(Run::parts);
         let in_last = in_last.filter(move |(start, end, _)| *start <= last && first <= *end);
-        let begins_in_last = self.last.as_ref().is_some_and(|run| run.first.get() <= first);
+        let begins_in_last = self
+            .last
+            .as_ref()
+            .is_some_and(|run| run.first.get() <= first);
         let earlier = self.earlier.as_deref().filter(|_| !begins_in_last);
         let earlier = earlier.into_iter().flat_map(move |runs| {
-            let before = runs.range(0..=first - 1).next_back().filter(|(_, (end, _))| first <= *end);
+            let before = runs
+                .range(0..=first - 1)
+                .next_back()
+                .filter(|(_, (end, _))| first <= *end);
             before.into_iter().chain(runs.range(first..=last))
         });
-        earlier.map(|(start, (end, value))| (*start, *end, value)).chain(in_last)
+        earlier
+            .map(|(start, (end, value))| (*start, *end, value))
+            .chain(in_last)
     }
 
     /// The parts of runs from `first` to `last`.
     #[inline]
     pub(crate) fn between(&self, first: u64, last: u64) -> impl Iterator<Item = (u64, u64, &V)> {
-        self.overlapping(first, last).map(move |(start, end, value)| (start.max(first), end.min(last), value))
+        self.overlapping(first, last)
+            .map(move |(start, end, value)| (start.max(first), end.min(last), value))
     }
 
     /// The parts of runs whose numbers are in a set. Takes O(log n) for each run here or each range of the
@@ -113,9 +129,14 @@ impl<V> Runs<V> {
         let is_shorter = self.count() < numbers.count();
         let runs = is_shorter.then(|| self.iter()).into_iter().flatten();
         let by_run = runs.flat_map(|(first, last, value)| {
-            numbers.between(first, last).map(move |(first, last, ())| (first, last, value))
+            numbers
+                .between(first, last)
+                .map(move |(first, last, ())| (first, last, value))
         });
-        let ranges = (!is_shorter).then(|| numbers.ranges()).into_iter().flatten();
+        let ranges = (!is_shorter)
+            .then(|| numbers.ranges())
+            .into_iter()
+            .flatten();
         by_run.chain(ranges.flat_map(|(first, last)| self.between(first, last)))
     }
 
@@ -146,7 +167,9 @@ impl<V: Clone + PartialEq> Runs<V> {
     pub(crate) fn insert(&mut self, first: u64, last: u64, value: V) {
         match &mut self.last {
             Some(run)
-                if run.first.get() <= first && first <= run.last.saturating_add(1) && run.value == value =>
+                if run.first.get() <= first
+                    && first <= run.last.saturating_add(1)
+                    && run.value == value =>
             {
                 run.last = run.last.max(last);
             }
@@ -160,7 +183,9 @@ impl<V: Clone + PartialEq> Runs<V> {
     #[cfg(feature = "serde")]
     pub(crate) fn append(&mut self, first: u64, last: u64, value: V) -> bool {
         let is_beyond = match &self.last {
-            Some(run) if run.value == value => run.last.checked_add(1).is_some_and(|next| next < first),
+            Some(run) if run.value == value => {
+                run.last.checked_add(1).is_some_and(|next| next < first)
+            }
             Some(run) => run.last < first,
             None => 0 < first,
         };
@@ -204,12 +229,22 @@ impl<V: Clone + PartialEq> Runs<V> {
 
     /// Removes the runs that have a number from `first` to `last`, and returns them.
     fn take(&mut self, first: u64, last: u64) -> SmallVec<[(u64, u64, V); 2]> {
-        let starts: SmallVec<[u64; 2]> = self.overlapping(first, last).map(|(start, ..)| start).collect();
-        starts.into_iter().filter_map(|start| self.take_run(start)).collect()
+        let starts: SmallVec<[u64; 2]> = self
+            .overlapping(first, last)
+            .map(|(start, ..)| start)
+            .collect();
+        starts
+            .into_iter()
+            .filter_map(|start| self.take_run(start))
+            .collect()
     }
 
     fn take_run(&mut self, first: u64) -> Option<(u64, u64, V)> {
-        let (last, value) = if self.last.as_ref().is_some_and(|run| run.first.get() == first) {
+        let (last, value) = if self
+            .last
+            .as_ref()
+            .is_some_and(|run| run.first.get() == first)
+        {
             let before = self.earlier.as_mut().and_then(|runs| runs.pop_last());
             let before = before.and_then(|(first, (last, value))| {
                 NonZeroU64::new(first).map(|first| Run { first, last, value })
@@ -226,10 +261,18 @@ impl<V: Clone + PartialEq> Runs<V> {
 
     /// Inserts a run that does not overlap another one and need not be merged with one.
     fn put(&mut self, first: u64, last: u64, value: V) {
-        let Some(start) = NonZeroU64::new(first) else { return };
+        let Some(start) = NonZeroU64::new(first) else {
+            return;
+        };
         if self.last.as_ref().is_some_and(|run| start < run.first) {
-            self.earlier.get_or_insert_default().insert(first, (last, value));
-        } else if let Some(before) = self.last.replace(Run { first: start, last, value }) {
+            self.earlier
+                .get_or_insert_default()
+                .insert(first, (last, value));
+        } else if let Some(before) = self.last.replace(Run {
+            first: start,
+            last,
+            value,
+        }) {
             let earlier = self.earlier.get_or_insert_default();
             earlier.insert(before.first.get(), (before.last, before.value));
         }
@@ -239,7 +282,10 @@ impl<V: Clone + PartialEq> Runs<V> {
 impl<V> Default for Runs<V> {
     #[inline]
     fn default() -> Self {
-        Self { last: None, earlier: None }
+        Self {
+            last: None,
+            earlier: None,
+        }
     }
 }
 

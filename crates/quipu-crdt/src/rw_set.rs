@@ -89,7 +89,8 @@ impl<T: Clone + Ord + Hash> RwSet<T> {
 
     fn mark(&mut self, writer: &mut Writer<'_>, mark: Mark<T>) -> Result<Self, Overflow> {
         let dot = writer.dot()?;
-        let known: SmallVec<[(Dot, bool); 1]> = self.dots.get(mark.element()).cloned().unwrap_or_default();
+        let known: SmallVec<[(Dot, bool); 1]> =
+            self.dots.get(mark.element()).cloned().unwrap_or_default();
         for (seen, _) in known {
             writer.forget(seen);
             if let Some(old) = self.marks.remove(seen) {
@@ -108,7 +109,9 @@ impl<T: Ord> RwSet<T> {
     where
         T: Borrow<Q>,
     {
-        self.dots.get(element).is_some_and(|marks| marks.iter().all(|(_, added)| *added))
+        self.dots
+            .get(element)
+            .is_some_and(|marks| marks.iter().all(|(_, added)| *added))
     }
 }
 
@@ -140,7 +143,10 @@ impl<T> RwSet<T> {
 
     fn of_kind(&self, present: bool) -> impl Iterator<Item = &T> + '_ {
         let is = move |marks: &[(Dot, bool)]| marks.iter().all(|(_, added)| *added) == present;
-        self.dots.iter().filter(move |(_, marks)| is(marks)).map(|(element, _)| element)
+        self.dots
+            .iter()
+            .filter(move |(_, marks)| is(marks))
+            .map(|(element, _)| element)
     }
 }
 
@@ -236,7 +242,11 @@ impl<T: Clone + Ord + Hash> DotStore for RwSet<T> {
 
 impl<T> Default for RwSet<T> {
     fn default() -> Self {
-        Self { marks: DotFun::default(), dots: BTreeMap::new(), len: 0 }
+        Self {
+            marks: DotFun::default(),
+            dots: BTreeMap::new(),
+            len: 0,
+        }
     }
 }
 

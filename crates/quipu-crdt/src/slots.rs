@@ -51,12 +51,17 @@ impl<V: Slot> Slots<V> {
 
     #[inline]
     fn one(replica: ReplicaId, value: V) -> Self {
-        Self { lists: Lists::One(replica, value) }
+        Self {
+            lists: Lists::One(replica, value),
+        }
     }
 
     /// Applies `grown` to a replica's own slot and returns the delta: the new slot, or an empty map if
     /// nothing changed.
-    #[expect(clippy::inline_always, reason = "when inlined, a delta that the caller ignores is never built")]
+    #[expect(
+        clippy::inline_always,
+        reason = "when inlined, a delta that the caller ignores is never built"
+    )]
     #[inline(always)]
     pub(crate) fn grow(
         &mut self,
@@ -72,7 +77,11 @@ impl<V: Slot> Slots<V> {
             }
             _ => self.grow_sought(replica.node.word(), replica.incarnation, grown)?,
         };
-        Ok(if after == before { Self::default() } else { Self::one(replica, after) })
+        Ok(if after == before {
+            Self::default()
+        } else {
+            Self::one(replica, after)
+        })
     }
 
     /// The general case of [`Slots::grow`], which searches for the slot. The id is passed in registers. In
@@ -100,12 +109,19 @@ impl<V: Slot> Slots<V> {
 
     #[inline]
     pub(crate) fn get(&self, replica: ReplicaId) -> V {
-        self.find(replica).map_or_else(|_| V::default(), |at| self.lists.values()[at])
+        self.find(replica)
+            .map_or_else(|_| V::default(), |at| self.lists.values()[at])
     }
 
     /// The slots in id order.
-    pub(crate) fn iter(&self) -> impl DoubleEndedIterator<Item = (ReplicaId, V)> + ExactSizeIterator + '_ {
-        self.lists.ids().iter().copied().zip(self.lists.values().iter().copied())
+    pub(crate) fn iter(
+        &self,
+    ) -> impl DoubleEndedIterator<Item = (ReplicaId, V)> + ExactSizeIterator + '_ {
+        self.lists
+            .ids()
+            .iter()
+            .copied()
+            .zip(self.lists.values().iter().copied())
     }
 
     /// The sum of all slots.
@@ -214,7 +230,11 @@ impl<V: Slot> Slots<V> {
         let mut from = 0;
         other.lists.ids().iter().map(move |replica| {
             from += steps_to(&ids[from..], *replica, sparse);
-            if ids.get(from) == Some(replica) { values[from] } else { V::default() }
+            if ids.get(from) == Some(replica) {
+                values[from]
+            } else {
+                V::default()
+            }
         })
     }
 }
@@ -243,7 +263,11 @@ fn raise<V: Slot>(slot: &mut V, value: V) -> V::Total {
 #[inline(never)]
 fn search(ids: &[ReplicaId], replica: ReplicaId) -> Result<usize, usize> {
     let place = ids.partition_point(|id| *id < replica);
-    if ids.get(place) == Some(&replica) { Ok(place) } else { Err(place) }
+    if ids.get(place) == Some(&replica) {
+        Ok(place)
+    } else {
+        Err(place)
+    }
 }
 
 /// The number of `ids` before `replica`. Searches if the replicas are `sparse`, otherwise scans.
@@ -261,15 +285,24 @@ fn steps_to(ids: &[ReplicaId], replica: ReplicaId, sparse: bool) -> usize {
 fn same(ours: &[ReplicaId], theirs: &[ReplicaId]) -> bool {
     const BLOCK: usize = 16;
     ours.len() == theirs.len()
-        && ours.chunks(BLOCK).zip(theirs.chunks(BLOCK)).all(|(ours, theirs)| {
-            ours.iter().zip(theirs).filter(|(ours, theirs)| ours != theirs).count() == 0
-        })
+        && ours
+            .chunks(BLOCK)
+            .zip(theirs.chunks(BLOCK))
+            .all(|(ours, theirs)| {
+                ours.iter()
+                    .zip(theirs)
+                    .filter(|(ours, theirs)| ours != theirs)
+                    .count()
+                    == 0
+            })
 }
 
 impl<V: Slot> Default for Slots<V> {
     #[inline]
     fn default() -> Self {
-        Self { lists: Lists::Empty }
+        Self {
+            lists: Lists::Empty,
+        }
     }
 }
 
@@ -318,9 +351,16 @@ impl<V: Slot> Lattice for Slots<V> {
         }
         let theirs = other.lists.values().iter();
         if same(self.lists.ids(), other.lists.ids()) {
-            return self.lists.values().iter().zip(theirs).all(|(ours, theirs)| ours.includes(theirs));
+            return self
+                .lists
+                .values()
+                .iter()
+                .zip(theirs)
+                .all(|(ours, theirs)| ours.includes(theirs));
         }
-        self.beside(other).zip(theirs).all(|(ours, theirs)| ours.includes(theirs))
+        self.beside(other)
+            .zip(theirs)
+            .all(|(ours, theirs)| ours.includes(theirs))
     }
 
     fn difference(&self, known: &Self) -> Self {
@@ -398,7 +438,10 @@ mod wire {
         /// Serializes as a map in id order.
         fn serialize<S: Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
             let form = Form::of(&serializer);
-            serializer.collect_map(self.iter().map(|(replica, value)| (InForm(replica, form), value)))
+            serializer.collect_map(
+                self.iter()
+                    .map(|(replica, value)| (InForm(replica, form), value)),
+            )
         }
     }
 
@@ -423,16 +466,21 @@ mod wire {
             let mut slots = Slots::default();
             let mut in_order = true;
             // The lists grow as slots are decoded. The length that the input claims is not trusted.
-            while let Some((replica, _)) = next_replica(&mut map, slots.lists.ids().last().copied())? {
+            while let Some((replica, _)) =
+                next_replica(&mut map, slots.lists.ids().last().copied())?
+            {
                 let value: V = map.next_value()?;
                 if value.is_bottom() {
-                    return Err(A::Error::custom(format_args!("{replica} has an empty slot")));
+                    return Err(A::Error::custom(format_args!(
+                        "{replica} has an empty slot"
+                    )));
                 }
                 in_order &= slots.lists.ids().last().is_none_or(|last| *last < replica);
                 slots.lists.insert(slots.len(), replica, value);
             }
             if !in_order {
-                sort(&mut slots).map_err(|twice| A::Error::custom(format_args!("{twice} has two slots")))?;
+                sort(&mut slots)
+                    .map_err(|twice| A::Error::custom(format_args!("{twice} has two slots")))?;
             }
             Ok(slots)
         }
@@ -451,7 +499,10 @@ mod wire {
     /// Sorts the slots by replica, or returns a replica that has two.
     fn sort<V: Slot>(slots: &mut Slots<V>) -> Result<(), ReplicaId> {
         let (ids, values): (Vec<ReplicaId>, Vec<V>) = slots.iter().unzip();
-        let (ids, values) = order(ids)?.into_iter().map(|(replica, index)| (replica, values[index])).unzip();
+        let (ids, values) = order(ids)?
+            .into_iter()
+            .map(|(replica, index)| (replica, values[index]))
+            .unzip();
         let lists = slots.lists.many();
         (lists.ids, lists.values) = (ids, values);
         Ok(())

@@ -24,7 +24,10 @@ const FEW: usize = 8;
 pub(crate) enum SmallMap<K, V> {
     /// Ascending by key.
     Few(Vec<(K, V)>),
-    #[expect(clippy::box_collection, reason = "so that the map itself takes three words and not four")]
+    #[expect(
+        clippy::box_collection,
+        reason = "so that the map itself takes three words and not four"
+    )]
     Many(Box<BTreeMap<K, V>>),
 }
 
@@ -108,7 +111,10 @@ impl<K: Ord, V> SmallMap<K, V> {
     }
 
     /// The entries in a range of keys, which must not end before it begins.
-    pub(crate) fn range(&self, keys: RangeInclusive<K>) -> impl DoubleEndedIterator<Item = (&K, &V)> {
+    pub(crate) fn range(
+        &self,
+        keys: RangeInclusive<K>,
+    ) -> impl DoubleEndedIterator<Item = (&K, &V)> {
         match self {
             Self::Few(few) => {
                 let from = few.partition_point(|(key, _)| key < keys.start());
@@ -195,7 +201,9 @@ impl<F: Iterator, M: Iterator<Item = F::Item>> Iterator for Entries<F, M> {
     }
 }
 
-impl<F: DoubleEndedIterator, M: DoubleEndedIterator<Item = F::Item>> DoubleEndedIterator for Entries<F, M> {
+impl<F: DoubleEndedIterator, M: DoubleEndedIterator<Item = F::Item>> DoubleEndedIterator
+    for Entries<F, M>
+{
     fn next_back(&mut self) -> Option<F::Item> {
         match self {
             Self::Few(few) => few.next_back(),
@@ -204,7 +212,10 @@ impl<F: DoubleEndedIterator, M: DoubleEndedIterator<Item = F::Item>> DoubleEnded
     }
 }
 
-impl<F: ExactSizeIterator, M: ExactSizeIterator<Item = F::Item>> ExactSizeIterator for Entries<F, M> {}
+impl<F: ExactSizeIterator, M: ExactSizeIterator<Item = F::Item>> ExactSizeIterator
+    for Entries<F, M>
+{
+}
 
 impl<K, V> Default for SmallMap<K, V> {
     fn default() -> Self {

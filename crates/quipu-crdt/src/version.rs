@@ -21,8 +21,8 @@ use alloc::vec::Vec;
 use xxhash_rust::xxh3::xxh3_64_with_seed;
 
 use crate::{
-    AmountCounter, BoundedCounter, Causal, CausalContext, DotStore, GCounter, GSet, HyperLogLog, Lattice,
-    LwwRegister, PnCounter, ReplicaId, Text, VersionVector, WindowedCounter,
+    AmountCounter, BoundedCounter, Causal, CausalContext, DotStore, GCounter, GSet, HyperLogLog,
+    Lattice, LwwRegister, PnCounter, ReplicaId, Text, VersionVector, WindowedCounter,
 };
 
 /// A state that a peer can bring up to date when it knows the version.
@@ -157,7 +157,10 @@ fn blocks(alive: &CausalContext) -> Blocks {
     let mut blocks = Blocks::new();
     for (replica, first, last) in alive.ranges() {
         let row = blocks.entry(replica).or_default();
-        let (block, run) = (first / BLOCK, (u128::from(last) << 64 | u128::from(first)).to_le_bytes());
+        let (block, run) = (
+            first / BLOCK,
+            (u128::from(last) << 64 | u128::from(first)).to_le_bytes(),
+        );
         match row.last_mut() {
             Some((last, hash)) if *last == block => {
                 *hash = xxh3_64_with_seed(&run, u64::from_le_bytes(*hash)).to_le_bytes();
@@ -191,7 +194,10 @@ fn differing(ours: &[(u64, [u8; 8])], theirs: &[(u64, [u8; 8])]) -> Vec<(u64, u6
 impl<S: DotStore> Causal<S> {
     /// The version of this state. A peer answers it with [`Causal::since`].
     pub fn version(&self) -> Version {
-        Version { seen: self.context.clone(), alive: blocks(&self.store.dots()) }
+        Version {
+            seen: self.context.clone(),
+            alive: blocks(&self.store.dots()),
+        }
     }
 
     /// Returns all that a peer with this version lacks of this state, including removals. See [`Version`] for
@@ -203,7 +209,10 @@ impl<S: DotStore> Causal<S> {
         let outdated = version.outdated(&self.store.dots_within(&version.seen));
         let news = self.context.difference(&version.seen);
         let context = news.joined(&outdated.intersection(&self.context));
-        Self { store: self.store.unknown_to(&version.seen), context }
+        Self {
+            store: self.store.unknown_to(&version.seen),
+            context,
+        }
     }
 }
 
@@ -281,6 +290,9 @@ mod wire {
     /// Decodes the blocks without trusting the lengths that the input claims.
     pub(super) fn blocks<'de, D: Deserializer<'de>>(deserializer: D) -> Result<Blocks, D::Error> {
         let rows: BTreeMap<ReplicaId, Grown<(u64, [u8; 8])>> = BTreeMap::deserialize(deserializer)?;
-        Ok(rows.into_iter().map(|(replica, Grown(blocks))| (replica, blocks)).collect())
+        Ok(rows
+            .into_iter()
+            .map(|(replica, Grown(blocks))| (replica, blocks))
+            .collect())
     }
 }

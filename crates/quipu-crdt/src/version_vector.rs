@@ -47,7 +47,9 @@ pub struct VersionVector {
 impl VersionVector {
     /// All changes of one replica up to and including `dot`.
     pub fn up_to(dot: Dot) -> Self {
-        Self { counts: Slots::of(dot.replica, Count(dot.counter.get())) }
+        Self {
+            counts: Slots::of(dot.replica, Count(dot.counter.get())),
+        }
     }
 
     /// Numbers the next change of `replica`, which must be the caller's own id, and records it.
@@ -79,7 +81,9 @@ impl VersionVector {
     /// The replicas in id order, each with the number of its known changes. Replicas without changes are left
     /// out.
     pub fn iter(&self) -> impl ExactSizeIterator<Item = (ReplicaId, u64)> + '_ {
-        self.counts.iter().map(|(replica, Count(count))| (replica, count))
+        self.counts
+            .iter()
+            .map(|(replica, Count(count))| (replica, count))
     }
 
     /// True if each of the two knows a change that the other lacks.
@@ -100,7 +104,9 @@ impl Lattice for VersionVector {
     /// The entries that are ahead of `known`. As a set of dots the result may overlap with `known`: an entry is a
     /// whole prefix.
     fn difference(&self, known: &Self) -> Self {
-        Self { counts: self.counts.difference(&known.counts) }
+        Self {
+            counts: self.counts.difference(&known.counts),
+        }
     }
 
     fn is_bottom(&self) -> bool {
@@ -132,6 +138,8 @@ impl serde::Serialize for VersionVector {
 #[cfg(feature = "serde")]
 impl<'de> serde::Deserialize<'de> for VersionVector {
     fn deserialize<D: serde::Deserializer<'de>>(deserializer: D) -> Result<Self, D::Error> {
-        Ok(Self { counts: Slots::deserialize(deserializer)? })
+        Ok(Self {
+            counts: Slots::deserialize(deserializer)?,
+        })
     }
 }

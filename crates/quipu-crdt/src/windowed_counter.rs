@@ -89,11 +89,16 @@ impl<D> Added<D> {
     }
 }
 
-impl<const WIDTH: u64, const WINDOW: u64, const LATENESS: u64> WindowedCounter<WIDTH, WINDOW, LATENESS> {
+impl<const WIDTH: u64, const WINDOW: u64, const LATENESS: u64>
+    WindowedCounter<WIDTH, WINDOW, LATENESS>
+{
     /// The number of buckets that are kept, counted back from the newest. The oldest open window needs as
     /// many.
     const KEPT: u64 = {
-        assert!(WIDTH > 0 && WINDOW > 0, "a bucket has a width and a window has a bucket");
+        assert!(
+            WIDTH > 0 && WINDOW > 0,
+            "a bucket has a width and a window has a bucket"
+        );
         WINDOW.saturating_add(LATENESS)
     };
 
@@ -117,14 +122,24 @@ impl<const WIDTH: u64, const WINDOW: u64, const LATENESS: u64> WindowedCounter<W
             return Err(TooFarAhead { time, not_after }.into());
         }
         let number = time / WIDTH;
-        if self.newest().is_some_and(|newest| newest.saturating_sub(number) > LATENESS) {
+        if self
+            .newest()
+            .is_some_and(|newest| newest.saturating_sub(number) > LATENESS)
+        {
             let late = self.late.increment(replica, amount)?;
-            return Ok(Added::Late(Self { buckets: BTreeMap::new(), late }));
+            return Ok(Added::Late(Self {
+                buckets: BTreeMap::new(),
+                late,
+            }));
         }
         let mut delta = Self::default();
         if amount > 0 {
             // A bucket that is not there has room for any amount, so an error leaves no empty one behind.
-            let count = self.buckets.entry(number).or_default().increment(replica, amount)?;
+            let count = self
+                .buckets
+                .entry(number)
+                .or_default()
+                .increment(replica, amount)?;
             delta.buckets.insert(number, count);
             self.forget();
         }
@@ -143,7 +158,11 @@ impl<const WIDTH: u64, const WINDOW: u64, const LATENESS: u64> WindowedCounter<W
             let earliest = oldest.saturating_add(WINDOW - 1).saturating_mul(WIDTH);
             return Err(Forgotten { time, earliest });
         }
-        Ok(self.buckets.range(first..=last).map(|(_, count)| count.value()).sum())
+        Ok(self
+            .buckets
+            .range(first..=last)
+            .map(|(_, count)| count.value())
+            .sum())
     }
 
     /// The number of events that were late at the replica that received them first. They count in no window.
@@ -165,7 +184,9 @@ impl<const WIDTH: u64, const WINDOW: u64, const LATENESS: u64> WindowedCounter<W
     /// The buckets that are kept, oldest first, each with its start and its number of events. Empty ones are
     /// left out.
     pub fn buckets(&self) -> impl Iterator<Item = (u64, u128)> + '_ {
-        self.buckets.iter().map(|(number, count)| (number * WIDTH, count.value()))
+        self.buckets
+            .iter()
+            .map(|(number, count)| (number * WIDTH, count.value()))
     }
 
     fn newest(&self) -> Option<u64> {
@@ -174,12 +195,17 @@ impl<const WIDTH: u64, const WINDOW: u64, const LATENESS: u64> WindowedCounter<W
 
     /// The number of the oldest bucket that is kept, even if there is no event in it.
     fn oldest(&self) -> u64 {
-        self.newest().map_or(0, |newest| newest.saturating_sub(Self::KEPT - 1))
+        self.newest()
+            .map_or(0, |newest| newest.saturating_sub(Self::KEPT - 1))
     }
 
     fn forget(&mut self) {
         let oldest = self.oldest();
-        while let Some(bucket) = self.buckets.first_entry().filter(|bucket| *bucket.key() < oldest) {
+        while let Some(bucket) = self
+            .buckets
+            .first_entry()
+            .filter(|bucket| *bucket.key() < oldest)
+        {
             bucket.remove();
         }
     }
@@ -198,18 +224,30 @@ impl<const WIDTH: u64, const WINDOW: u64, const LATENESS: u64> Lattice
     }
 
     fn includes(&self, other: &Self) -> bool {
-        let known = |(number, count)| self.buckets.get(number).is_some_and(|own| own.includes(count));
+        let known = |(number, count)| {
+            self.buckets
+                .get(number)
+                .is_some_and(|own| own.includes(count))
+        };
         self.late.includes(&other.late) && other.buckets.range(self.oldest()..).all(known)
     }
 
     /// Leaves out buckets that `known` has dropped.
     fn difference(&self, known: &Self) -> Self {
-        let unknown = self.buckets.range(known.oldest()..).filter_map(|(number, count)| {
-            let lacking =
-                known.buckets.get(number).map_or_else(|| count.clone(), |own| count.difference(own));
-            (!lacking.is_bottom()).then_some((*number, lacking))
-        });
-        Self { buckets: unknown.collect(), late: self.late.difference(&known.late) }
+        let unknown = self
+            .buckets
+            .range(known.oldest()..)
+            .filter_map(|(number, count)| {
+                let lacking = known
+                    .buckets
+                    .get(number)
+                    .map_or_else(|| count.clone(), |own| count.difference(own));
+                (!lacking.is_bottom()).then_some((*number, lacking))
+            });
+        Self {
+            buckets: unknown.collect(),
+            late: self.late.difference(&known.late),
+        }
     }
 
     fn is_bottom(&self) -> bool {
@@ -230,7 +268,10 @@ impl<const WIDTH: u64, const WINDOW: u64, const LATENESS: u64> fmt::Debug
     for WindowedCounter<WIDTH, WINDOW, LATENESS>
 {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.debug_struct("WindowedCounter").field("buckets", &self.buckets).field("late", &self.late).finish()
+        f.debug_struct("WindowedCounter")
+            .field("buckets", &self.buckets)
+            .field("late", &self.late)
+            .finish()
     }
 }
 
@@ -346,8 +387,14 @@ mod wire {
         /// `{"width": 10, "window": 6, "lateness": 2, "buckets": {"99": {"n0@1f": 2}}, "late": {}}`.
         fn serialize<S: Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
             let [width, window, lateness] = [WIDTH, WINDOW, LATENESS].map(Number);
-            Written { width, window, lateness, buckets: &self.buckets, late: &self.late }
-                .serialize(serializer)
+            Written {
+                width,
+                window,
+                lateness,
+                buckets: &self.buckets,
+                late: &self.late,
+            }
+            .serialize(serializer)
         }
     }
 
@@ -357,8 +404,13 @@ mod wire {
         /// Rejects other parameters, empty buckets, two buckets of one number, and buckets that would have
         /// been dropped.
         fn deserialize<D: Deserializer<'de>>(deserializer: D) -> Result<Self, D::Error> {
-            let Read { width, window, lateness, buckets: Buckets(buckets), late } =
-                Read::deserialize(deserializer)?;
+            let Read {
+                width,
+                window,
+                lateness,
+                buckets: Buckets(buckets),
+                late,
+            } = Read::deserialize(deserializer)?;
             let [width, window, lateness] = [width, window, lateness].map(|Number(number)| number);
             if (width, window, lateness) != (WIDTH, WINDOW, LATENESS) {
                 return Err(D::Error::custom(format_args!(
@@ -367,10 +419,17 @@ mod wire {
                 )));
             }
             let read = Self { buckets, late };
-            let past_the_end = read.newest().is_some_and(|newest| newest > u64::MAX / WIDTH);
-            let dropped = read.buckets.first_key_value().is_some_and(|(number, _)| *number < read.oldest());
+            let past_the_end = read
+                .newest()
+                .is_some_and(|newest| newest > u64::MAX / WIDTH);
+            let dropped = read
+                .buckets
+                .first_key_value()
+                .is_some_and(|(number, _)| *number < read.oldest());
             if past_the_end || dropped {
-                return Err(D::Error::custom("a bucket is outside of the range that is kept"));
+                return Err(D::Error::custom(
+                    "a bucket is outside of the range that is kept",
+                ));
             }
             Ok(read)
         }
@@ -399,7 +458,9 @@ mod wire {
                     return Err(A::Error::custom(format_args!("bucket {number} is empty")));
                 }
                 if buckets.insert(number, count).is_some() {
-                    return Err(A::Error::custom(format_args!("bucket {number} occurs twice")));
+                    return Err(A::Error::custom(format_args!(
+                        "bucket {number} occurs twice"
+                    )));
                 }
             }
             Ok(Buckets(buckets))

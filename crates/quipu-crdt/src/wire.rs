@@ -44,9 +44,9 @@ use serde::de::DeserializeOwned;
 use crate::earlier;
 use crate::padded::padded;
 use crate::{
-    AmountCounter, BoundedCounter, Cart, Causal, Composed, Document, DotStore, DwFlag, EwFlag, GCounter,
-    GSet, HyperLogLog, LwwRegister, MvRegister, OrMap, OrSet, PnCounter, ResettableCounter, RwSet, Text,
-    Unit, Version, VersionVector, WindowedCounter,
+    AmountCounter, BoundedCounter, Cart, Causal, Composed, Document, DotStore, DwFlag, EwFlag,
+    GCounter, GSet, HyperLogLog, LwwRegister, MvRegister, OrMap, OrSet, PnCounter,
+    ResettableCounter, RwSet, Text, Unit, Version, VersionVector, WindowedCounter,
 };
 pub use named::Named;
 
@@ -116,7 +116,8 @@ impl Kind {
             Self::Cart, Self::Text, Self::Document, Self::Parts, Self::End, Self::Named, Self::LwwRegister,
             Self::WindowedCounter, Self::AmountCounter, Self::HyperLogLog, Self::Version,
         ];
-        all.into_iter().find(|kind| *kind as u8 == number || earlier::number(*kind) == Some(number))
+        all.into_iter()
+            .find(|kind| *kind as u8 == number || earlier::number(*kind) == Some(number))
     }
 }
 
@@ -147,7 +148,8 @@ pub trait Encoded: Serialize + DeserializeOwned {
 pub fn encode<T: Encoded>(state: &T) -> Vec<u8> {
     let mut bytes = Vec::from([VERSION]);
     bytes.extend(kinds::<T>().into_iter().map(|kind| kind as u8));
-    postcard::to_extend(state, bytes).expect("all states have lengths and none refuses to be written")
+    postcard::to_extend(state, bytes)
+        .expect("all states have lengths and none refuses to be written")
 }
 
 /// Decodes a state, a delta or a version.
@@ -155,26 +157,39 @@ pub fn encode<T: Encoded>(state: &T) -> Vec<u8> {
 /// # Errors
 /// [`DecodeError`] if the bytes have another version or type, or are no state that a replica can have.
 pub fn decode<T: Encoded>(bytes: &[u8]) -> Result<T, DecodeError> {
-    let (version, rest) = bytes.split_first().ok_or(DecodeError::Malformed { at: 0 })?;
+    let (version, rest) = bytes
+        .split_first()
+        .ok_or(DecodeError::Malformed { at: 0 })?;
     if *version != VERSION {
         return T::decode_other(bytes);
     }
     let kinds = kinds::<T>();
     for (at, kind) in kinds.iter().enumerate() {
-        let found = *rest.get(at).ok_or(DecodeError::Malformed { at: bytes.len() })?;
+        let found = *rest
+            .get(at)
+            .ok_or(DecodeError::Malformed { at: bytes.len() })?;
         if found != *kind as u8 && Some(found) != earlier::number(*kind) {
-            return Err(DecodeError::Kind { expected: *kind, found });
+            return Err(DecodeError::Kind {
+                expected: *kind,
+                found,
+            });
         }
     }
     let body = &rest[kinds.len()..];
-    if T::parameters().iter().zip(body).any(|(ours, theirs)| ours != theirs) {
+    if T::parameters()
+        .iter()
+        .zip(body)
+        .any(|(ours, theirs)| ours != theirs)
+    {
         return Err(DecodeError::Parameters);
     }
     let mut deserializer = postcard::Deserializer::from_bytes(body);
     let state = T::deserialize(&mut deserializer);
     let left = deserializer.finalize().map_or(0, <[u8]>::len);
     match state {
-        Err(_) => Err(DecodeError::Malformed { at: bytes.len() - left }),
+        Err(_) => Err(DecodeError::Malformed {
+            at: bytes.len() - left,
+        }),
         Ok(_) if left > 0 => Err(DecodeError::Trailing { bytes: left }),
         Ok(state) => Ok(state),
     }
@@ -186,7 +201,10 @@ pub fn decode<T: Encoded>(bytes: &[u8]) -> Result<T, DecodeError> {
 /// Those of [`decode`], and [`DecodeError::TooLarge`].
 pub fn decode_at_most<T: Encoded>(bytes: &[u8], limit: usize) -> Result<T, DecodeError> {
     if bytes.len() > limit {
-        return Err(DecodeError::TooLarge { bytes: bytes.len(), limit });
+        return Err(DecodeError::TooLarge {
+            bytes: bytes.len(),
+            limit,
+        });
     }
     decode(bytes)
 }

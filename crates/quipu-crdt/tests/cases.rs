@@ -37,9 +37,21 @@ fn laws<S: Lattice + Debug>(a: &S, b: &S, c: &S) {
     assert_eq!(ab, join(b, a), "commutative");
     assert_eq!(join(&ab, c), join(a, &join(b, c)), "associative");
     assert_eq!(join(a, a), *a, "idempotent");
-    assert_eq!(a.includes(b), ab == *a, "`includes` is the order of the join");
+    assert_eq!(
+        a.includes(b),
+        ab == *a,
+        "`includes` is the order of the join"
+    );
     let difference = a.difference(b);
-    assert_eq!(join(b, &difference), ab, "the difference is all that is lacking");
-    assert_eq!(difference.is_bottom(), b.includes(a), "and nothing if nothing is");
+    assert_eq!(
+        join(b, &difference),
+        ab,
+        "the difference is all that is lacking"
+    );
+    assert_eq!(
+        difference.is_bottom(),
+        b.includes(a),
+        "and nothing if nothing is"
+    );
     assert!(a.includes(&difference));
 }

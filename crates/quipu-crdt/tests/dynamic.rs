@@ -4,7 +4,9 @@
 use quipu_crdt::dynamic::{AnyError, AnyState};
 use quipu_crdt::text::Offset;
 use quipu_crdt::wire::{self, DecodeError, Encoded, Named};
-use quipu_crdt::{Cart, Causal, Document, Float, GCounter, Json, Lattice, OrSet, Text, Versioned, path};
+use quipu_crdt::{
+    Cart, Causal, Document, Float, GCounter, Json, Lattice, OrSet, Text, Versioned, path,
+};
 use serde_json::{Value, json};
 
 use crate::replica;
@@ -14,12 +16,17 @@ fn any(state: &impl Encoded) -> AnyState {
 }
 
 fn named<const N: usize>(parts: [(&str, &AnyState); N]) -> AnyState {
-    let parts: Named = parts.into_iter().map(|(name, part)| (name.to_owned(), part.encode())).collect();
+    let parts: Named = parts
+        .into_iter()
+        .map(|(name, part)| (name.to_owned(), part.encode()))
+        .collect();
     AnyState::decode(&parts.encode()).unwrap()
 }
 
 fn typed(who: &str, content: &str) -> AnyState {
-    any(&Text::default().insert(replica(who), Offset::Chars(0), content).unwrap())
+    any(&Text::default()
+        .insert(replica(who), Offset::Chars(0), content)
+        .unwrap())
 }
 
 fn counted(who: &str) -> AnyState {
@@ -35,15 +42,25 @@ fn recorded() -> Vec<Vec<Vec<u8>>> {
     let files = std::fs::read_dir(concat!(env!("CARGO_MANIFEST_DIR"), "/vectors")).unwrap();
     let mut paths: Vec<_> = files.map(|file| file.unwrap().path()).collect();
     paths.retain(|path| path.extension().is_some_and(|ending| ending == "json"));
-    paths.retain(|path| !path.ends_with("hyper-log-log.json") && !path.ends_with("windowed-counter.json"));
+    paths.retain(|path| {
+        !path.ends_with("hyper-log-log.json") && !path.ends_with("windowed-counter.json")
+    });
     paths.sort();
     let bytes = |step: &Value| {
         let hex = step["state"]["bytes"].as_str().unwrap();
-        (0..hex.len()).step_by(2).map(|at| u8::from_str_radix(&hex[at..at + 2], 16).unwrap()).collect()
+        (0..hex.len())
+            .step_by(2)
+            .map(|at| u8::from_str_radix(&hex[at..at + 2], 16).unwrap())
+            .collect()
     };
     let states = |path| {
         let file: Value = serde_json::from_slice(&std::fs::read(path).unwrap()).unwrap();
-        file["steps"].as_array().unwrap().iter().map(bytes).collect()
+        file["steps"]
+            .as_array()
+            .unwrap()
+            .iter()
+            .map(bytes)
+            .collect()
     };
     paths.into_iter().map(states).collect()
 }
@@ -57,7 +74,10 @@ fn every_recorded_state_is_decoded_joined_and_synchronized() {
         for bytes in states {
             let state = AnyState::decode(&bytes).unwrap();
             assert_eq!(state.encode(), bytes);
-            let (news, since) = (all.news(&state).unwrap(), state.since(&all.version()).unwrap());
+            let (news, since) = (
+                all.news(&state).unwrap(),
+                state.since(&all.version()).unwrap(),
+            );
             let (mut by_news, mut by_version) = (all.clone(), all.clone());
             assert_eq!(all.join(&state).unwrap(), news.is_some());
             by_news.merge(&news.unwrap_or_else(|| all.empty()));
@@ -92,19 +112,37 @@ fn named_parts_have_fixed_bytes_and_ascending_names() {
     let mut parts = Named::default();
     parts.insert("b", &GCounter::default());
     parts.insert("a", &GCounter::default());
-    assert_eq!(parts.encode(), [1, 19, 2, 1, b'a', 3, 1, 2, 0, 1, b'b', 3, 1, 2, 0]);
+    assert_eq!(
+        parts.encode(),
+        [1, 19, 2, 1, b'a', 3, 1, 2, 0, 1, b'b', 3, 1, 2, 0]
+    );
     assert!(AnyState::decode(&parts.encode()).unwrap().is_bottom());
     let repeated = [1, 19, 2, 1, b'a', 3, 1, 2, 0, 1, b'a', 3, 1, 2, 0];
-    assert_eq!(Named::decode(&repeated), Err(DecodeError::Malformed { at: 9 }));
-    assert_eq!(Named::decode(&[1, 19, 0, 0]), Err(DecodeError::Trailing { bytes: 1 }));
-    assert_eq!(AnyState::decode(&[1, 19, 1, 1, b'a', 3, 1, 19, 0]), Err(AnyError::Unsupported { kind: 19 }));
+    assert_eq!(
+        Named::decode(&repeated),
+        Err(DecodeError::Malformed { at: 9 })
+    );
+    assert_eq!(
+        Named::decode(&[1, 19, 0, 0]),
+        Err(DecodeError::Trailing { bytes: 1 })
+    );
+    assert_eq!(
+        AnyState::decode(&[1, 19, 1, 1, b'a', 3, 1, 19, 0]),
+        Err(AnyError::Unsupported { kind: 19 })
+    );
 }
 
 #[test]
 fn a_peer_gets_the_parts_that_it_lacks() {
     let (title, likes) = (typed("alice", "Tea"), counted("bob"));
-    let (mut peer, note) = (named([("title", &title)]), named([("title", &title), ("likes", &likes)]));
-    assert_eq!(note.since(&peer.version()).unwrap(), named([("likes", &likes)]));
+    let (mut peer, note) = (
+        named([("title", &title)]),
+        named([("title", &title), ("likes", &likes)]),
+    );
+    assert_eq!(
+        note.since(&peer.version()).unwrap(),
+        named([("likes", &likes)])
+    );
     assert_eq!(peer.news(&note).unwrap(), Some(named([("likes", &likes)])));
     assert_eq!([peer.join(&note), peer.join(&note)], [Ok(true), Ok(false)]);
     assert_eq!(peer.to_json(0), r#"{"likes":1,"title":"Tea"}"#);
@@ -114,16 +152,32 @@ fn a_peer_gets_the_parts_that_it_lacks() {
 fn a_part_of_another_type_refuses_the_whole_join() {
     let mut note = named([("title", &typed("alice", "Tea"))]);
     let before = note.clone();
-    let error = note.join(&named([("likes", &counted("bob")), ("title", &counted("bob"))])).unwrap_err();
-    assert_eq!(error.to_string(), r#"expected Text in the part "title", found GCounter"#);
-    assert_eq!(note.join(&counted("bob")).unwrap_err().to_string(), "expected Parts, found GCounter");
+    let error = note
+        .join(&named([
+            ("likes", &counted("bob")),
+            ("title", &counted("bob")),
+        ]))
+        .unwrap_err();
+    assert_eq!(
+        error.to_string(),
+        r#"expected Text in the part "title", found GCounter"#
+    );
+    assert_eq!(
+        note.join(&counted("bob")).unwrap_err().to_string(),
+        "expected Parts, found GCounter"
+    );
     assert_eq!(note, before);
 }
 
 #[test]
 fn merging_states_of_different_types_obeys_the_laws() {
     let sum = |code: u8| AnyState::decode(&[1, 22, 1, code, 2, 0]).unwrap();
-    let mut states = vec![typed("alice", "a"), typed("bob", "b"), counted("alice"), counted("bob")];
+    let mut states = vec![
+        typed("alice", "a"),
+        typed("bob", "b"),
+        counted("alice"),
+        counted("bob"),
+    ];
     states.extend(states.clone().iter().map(|part| named([("x", part)])));
     states.extend([named([("y", &counted("bob"))]), sum(b'E'), sum(b'Y')]);
     let merged = |a: &AnyState, b: &AnyState| {
@@ -131,9 +185,16 @@ fn merging_states_of_different_types_obeys_the_laws() {
         assert_eq!(result.merge(b), result != *a);
         result
     };
-    for (a, b) in states.iter().flat_map(|a| states.iter().map(move |b| (a, b))) {
+    for (a, b) in states
+        .iter()
+        .flat_map(|a| states.iter().map(move |b| (a, b)))
+    {
         assert_eq!(merged(a, b), merged(b, a));
-        assert!(states.iter().all(|c| merged(&merged(a, b), c) == merged(a, &merged(b, c))));
+        assert!(
+            states
+                .iter()
+                .all(|c| merged(&merged(a, b), c) == merged(a, &merged(b, c)))
+        );
     }
 }
 
@@ -143,18 +204,32 @@ fn values_are_json() {
     assert_eq!(value(&typed("alice", odd)), json!(odd));
 
     let mut document = Causal::<Document>::default();
-    let items = [Json::Null, true.into(), Json::Counter(-5), Float::new(1e300).unwrap().into()];
-    document.set(alice, &path![odd], Json::from_iter(items)).unwrap();
-    assert_eq!(value(&any(&document)), json!({ odd: [null, true, -5, 1e300] }));
+    let items = [
+        Json::Null,
+        true.into(),
+        Json::Counter(-5),
+        Float::new(1e300).unwrap().into(),
+    ];
+    document
+        .set(alice, &path![odd], Json::from_iter(items))
+        .unwrap();
+    assert_eq!(
+        value(&any(&document)),
+        json!({ odd: [null, true, -5, 1e300] })
+    );
 
     let mut cart = Causal::<Cart<String>>::default();
     cart.add(alice, "tea".into(), 2).unwrap();
     cart.checkout(alice).unwrap();
     cart.add(alice, "milk".into(), 1).unwrap();
-    let line = |product, quantity| json!([{ "product": product, "quantity": quantity, "notes": [] }]);
+    let line =
+        |product, quantity| json!([{ "product": product, "quantity": quantity, "notes": [] }]);
     let id = cart.orders().next().unwrap().0.to_string();
     let orders = json!([{ "id": id, "lines": line("tea", 2), "overlaps": [] }]);
-    assert_eq!(value(&any(&cart)), json!({ "lines": line("milk", 1), "orders": orders }));
+    assert_eq!(
+        value(&any(&cart)),
+        json!({ "lines": line("milk", 1), "orders": orders })
+    );
 }
 
 #[test]
@@ -163,7 +238,8 @@ fn deleted_text_is_dropped_from_deltas_too() {
     text.insert(alice, Offset::Chars(0), "code: ").unwrap();
     let mut peer = any(&text);
     text.insert(alice, Offset::Chars(6), "is 4711 ok").unwrap();
-    text.delete(alice, Offset::Chars(9)..Offset::Chars(14)).unwrap();
+    text.delete(alice, Offset::Chars(9)..Offset::Chars(14))
+        .unwrap();
     let mut delta = any(&text).since(&peer.version()).unwrap();
     delta.drop_deleted_text();
     peer.join(&delta).unwrap();
@@ -181,14 +257,23 @@ fn deleted_text_is_dropped_from_deltas_too() {
 #[test]
 fn a_missed_change_leaves_a_gap_until_it_arrives() {
     let (alice, mut source) = (replica("alice"), <(Text, Causal<OrSet<u8>>)>::default());
-    let mut typed = |at| (source.0.insert(alice, Offset::Chars(at), "x").unwrap(), Causal::default());
+    let mut typed = |at| {
+        (
+            source.0.insert(alice, Offset::Chars(at), "x").unwrap(),
+            Causal::default(),
+        )
+    };
     // The third character needs only the first, so it is visible while the second is missing.
     let (front, back) = ([0, 1, 0].map(&mut typed), typed(3));
     let added = [1, 2, 3].map(|element| (Text::default(), source.1.add(alice, element).unwrap()));
     for [first, second, third] in [&front, &added] {
         let early = first.clone().joined(third);
         assert_eq!(
-            [first.has_gaps(), early.has_gaps(), early.joined(second).has_gaps()],
+            [
+                first.has_gaps(),
+                early.has_gaps(),
+                early.joined(second).has_gaps()
+            ],
             [false, true, false]
         );
     }
@@ -197,7 +282,9 @@ fn a_missed_change_leaves_a_gap_until_it_arrives() {
 
 #[test]
 fn only_the_visible_characters_count_as_deleted_by_a_delta() {
-    let (ada, range) = (replica("ada"), |from, until| Offset::Chars(from)..Offset::Chars(until));
+    let (ada, range) = (replica("ada"), |from, until| {
+        Offset::Chars(from)..Offset::Chars(until)
+    });
     let mut text = Text::default();
     text.insert(ada, Offset::Chars(0), "thé au lait").unwrap();
     let mut other = text.clone();
@@ -211,8 +298,17 @@ fn only_the_visible_characters_count_as_deleted_by_a_delta() {
     assert_eq!(state.characters_deleted_by(&counted("ada")), None);
 
     let parts = named([("body", &state), ("likes", &counted("ada"))]);
-    assert_eq!(parts.characters_deleted_by(&named([("body", &deletion), ("title", &unseen)])), Some(5));
-    assert_eq!(parts.characters_deleted_by(&named([("body", &deletion), ("likes", &counted("bob"))])), None);
-    assert_eq!(parts.characters_deleted_by(&named([("likes", &deletion)])), None);
+    assert_eq!(
+        parts.characters_deleted_by(&named([("body", &deletion), ("title", &unseen)])),
+        Some(5)
+    );
+    assert_eq!(
+        parts.characters_deleted_by(&named([("body", &deletion), ("likes", &counted("bob"))])),
+        None
+    );
+    assert_eq!(
+        parts.characters_deleted_by(&named([("likes", &deletion)])),
+        None
+    );
     assert_eq!(parts.characters_deleted_by(&deletion), None);
 }

@@ -3,8 +3,8 @@
 use std::num::NonZeroU64;
 
 use quipu_crdt::{
-    Causal, CausalContext, Dot, DotStore, EwFlag, GCounter, Hlc, Lattice, NodeName, OrMap, Overflow,
-    PnCounter, ReplicaId, VersionVector, Writer,
+    Causal, CausalContext, Dot, DotStore, EwFlag, GCounter, Hlc, Lattice, NodeName, OrMap,
+    Overflow, PnCounter, ReplicaId, VersionVector, Writer,
 };
 
 use crate::replica;
@@ -30,7 +30,9 @@ fn one_full_direction_of_a_counter_leaves_the_other_free() {
     let before = counter.clone();
     assert_eq!(counter.add(n0, -1), Err(Overflow));
     assert_eq!(counter, before);
-    counter.add(n0, i64::MAX).expect("the other direction is empty");
+    counter
+        .add(n0, i64::MAX)
+        .expect("the other direction is empty");
     assert_eq!(counter.value(), i128::from(i64::MAX) - i128::from(u64::MAX));
 }
 
@@ -62,7 +64,8 @@ fn the_last_dot_can_be_given_out_and_no_further_one() {
     let before = known.clone();
     assert_eq!(known.next_dot(n0), Err(Overflow));
     assert_eq!(known, before);
-    let mut nearly = VersionVector::up_to(Dot::new(n0, NonZeroU64::new(u64::MAX - 1).expect("not 0")));
+    let mut nearly =
+        VersionVector::up_to(Dot::new(n0, NonZeroU64::new(u64::MAX - 1).expect("not 0")));
     assert_eq!(nearly.next_dot(n0), Ok(Dot::new(n0, NonZeroU64::MAX)));
 }
 
@@ -75,7 +78,8 @@ fn a_key_under_the_last_dot_there_is_can_be_removed_after_a_join() {
         writer.forget(Dot::new(n0, NonZeroU64::new(u64::MAX - 1).expect("not 0")));
         OrMap::default()
     });
-    here.update(n0, 1, EwFlag::enable).expect("there is one more");
+    here.update(n0, 1, EwFlag::enable)
+        .expect("there is one more");
     assert!(here.dots().contains(Dot::new(n0, NonZeroU64::MAX)));
     let mut there = here.clone();
     there.join(&here);
@@ -93,7 +97,10 @@ fn a_change_that_needs_more_dots_than_there_are_is_told_so_before() {
     assert_eq!(writer.reserve(3), Ok(()));
     assert_eq!(writer.reserve(4), Err(Overflow));
     writer.dot().expect("one of three");
-    assert_eq!((writer.reserve(2), writer.reserve(3)), (Ok(()), Err(Overflow)));
+    assert_eq!(
+        (writer.reserve(2), writer.reserve(3)),
+        (Ok(()), Err(Overflow))
+    );
 }
 
 #[test]
@@ -121,13 +128,20 @@ fn a_delta_makes_good_for_the_lost_ones_before_it() {
 #[test]
 fn a_node_without_memory_needs_a_new_incarnation() {
     // The mistake happens under the old id, and not under a new one.
-    let mut elsewhere =
-        GCounter::default().joined(&GCounter::default().increment(replica("n0"), 5).expect("fits"));
+    let mut elsewhere = GCounter::default().joined(
+        &GCounter::default()
+            .increment(replica("n0"), 5)
+            .expect("fits"),
+    );
     let mut forgotten = GCounter::default();
     elsewhere.join(&forgotten.increment(replica("n0"), 2).expect("fits"));
     assert_eq!(elsewhere.value(), 5, "under the old id the add is lost");
     let mut reborn = GCounter::default();
-    elsewhere.join(&reborn.increment(ReplicaId::new(NodeName::new("n0"), 2), 2).expect("fits"));
+    elsewhere.join(
+        &reborn
+            .increment(ReplicaId::new(NodeName::new("n0"), 2), 2)
+            .expect("fits"),
+    );
     assert_eq!(elsewhere.value(), 7);
 }
 
@@ -136,23 +150,38 @@ fn short_names_are_kept_and_long_ones_stay_apart() {
     for name in ["", "n0", "n24", "sixteen-bytes-ok", "größe"] {
         assert_eq!(NodeName::new(name).as_str(), name);
     }
-    assert!(NodeName::new("n0") < NodeName::new("n1") && NodeName::new("n1") < NodeName::new("n10"));
+    assert!(
+        NodeName::new("n0") < NodeName::new("n1") && NodeName::new("n1") < NodeName::new("n10")
+    );
     let east = NodeName::new("counter-eu-east-1.example.com:7000");
     let west = NodeName::new("counter-eu-west-1.example.com:7000");
     assert_ne!(east, west);
     // The published FNV-1a hash, computed independently of this code. Names must not change between versions.
     assert_eq!(east.as_str(), "~4qjdemgh4e7q0su");
     assert_eq!(east.as_str().len(), 16);
-    assert_eq!(NodeName::new(east.as_str()), east, "the short form is a name for itself");
+    assert_eq!(
+        NodeName::new(east.as_str()),
+        east,
+        "the short form is a name for itself"
+    );
     assert_ne!(NodeName::new("a"), NodeName::new("a\0"));
 }
 
 #[test]
 fn names_and_times_are_padded_in_tables() {
     let id = replica("n0");
-    let time = Hlc { millis: 5000, counter: 1 };
-    assert_eq!(format!("{:>12}|{:<6}|{:^8}|", id.node, id, time), "          n0|n0@1  | 5000.1 |");
-    assert_eq!(format!("{:>12}|{:.2}", Dot::new(id, NonZeroU64::MIN), id), "      n0@1:1|n0");
+    let time = Hlc {
+        millis: 5000,
+        counter: 1,
+    };
+    assert_eq!(
+        format!("{:>12}|{:<6}|{:^8}|", id.node, id, time),
+        "          n0|n0@1  | 5000.1 |"
+    );
+    assert_eq!(
+        format!("{:>12}|{:.2}", Dot::new(id, NonZeroU64::MIN), id),
+        "      n0@1:1|n0"
+    );
 }
 
 #[test]
@@ -160,12 +189,22 @@ fn a_replica_is_read_back_from_its_text_and_from_no_other_spelling() {
     let id = ReplicaId::new(NodeName::new("a@b"), 0x1f);
     assert_eq!(id.to_string(), "a@b@1f");
     assert_eq!(id.to_string().parse(), Ok(id));
-    for text in ["n0", "n0@", "n0@1F", "n0@01", "n0@+1", "n0@g", "n0@10000000000000000"] {
+    for text in [
+        "n0",
+        "n0@",
+        "n0@1F",
+        "n0@01",
+        "n0@+1",
+        "n0@g",
+        "n0@10000000000000000",
+    ] {
         assert!(text.parse::<ReplicaId>().is_err(), "{text}");
     }
     assert_eq!("n0@0".parse(), Ok(ReplicaId::new(NodeName::new("n0"), 0)));
     assert_eq!(
-        ReplicaId::new(NodeName::new("n0"), u64::MAX).to_string().parse(),
+        ReplicaId::new(NodeName::new("n0"), u64::MAX)
+            .to_string()
+            .parse(),
         Ok(ReplicaId::new(NodeName::new("n0"), u64::MAX))
     );
 }

@@ -2,8 +2,8 @@
 
 use quipu_crdt::wire::{DecodeError, Kind, decode, decode_at_most, encode};
 use quipu_crdt::{
-    Cart, Causal, Document, DocumentError, GCounter, HyperLogLog, Json, Lattice, NodeName, OrMap, OrSet,
-    Overflow, PnCounter, ReplicaId, ResettableCounter, Text, Versioned, path, text,
+    Cart, Causal, Document, DocumentError, GCounter, HyperLogLog, Json, Lattice, NodeName, OrMap,
+    OrSet, Overflow, PnCounter, ReplicaId, ResettableCounter, Text, Versioned, path, text,
 };
 
 /// Version and kind, one slot: name, incarnation, count.
@@ -11,7 +11,9 @@ const BYTES: [u8; 9] = *b"\x01\x02\x01\x02n0\x1f\xac\x02";
 
 fn counter() -> GCounter {
     let mut counter = GCounter::default();
-    counter.increment(ReplicaId::new(NodeName::new("n0"), 0x1f), 300).expect("fits");
+    counter
+        .increment(ReplicaId::new(NodeName::new("n0"), 0x1f), 300)
+        .expect("fits");
     counter
 }
 
@@ -29,8 +31,14 @@ fn a_version_travels_as_a_state_does() {
     let before = set.version();
     set.remove(me, &1);
     let received = decode(&encode(&before)).expect("comes back");
-    assert_eq!((&received, set.since(&received).context()), (&before, set.context()));
-    assert!(decode::<Causal<OrSet<u8>>>(&encode(&before)).is_err(), "a version is no state");
+    assert_eq!(
+        (&received, set.since(&received).context()),
+        (&before, set.context())
+    );
+    assert!(
+        decode::<Causal<OrSet<u8>>>(&encode(&before)).is_err(),
+        "a version is no state"
+    );
 }
 
 #[test]
@@ -42,18 +50,55 @@ fn a_refusal_says_what_is_there_and_at_which_byte() {
         bytes
     };
     assert_eq!(refused(&with(0, 2)), DecodeError::Version { found: 2 });
-    assert_eq!(refused(&with(1, 3)), DecodeError::Kind { expected: Kind::GCounter, found: 3 });
-    assert_eq!(decode::<PnCounter>(&BYTES), Err(DecodeError::Kind { expected: Kind::PnCounter, found: 2 }));
-    assert_eq!(refused(&with(1, 13)).to_string(), "expected GCounter, found Cart");
-    let is_unknown = |kind: &u8| refused(&with(1, *kind)).to_string().contains("the unknown kind");
+    assert_eq!(
+        refused(&with(1, 3)),
+        DecodeError::Kind {
+            expected: Kind::GCounter,
+            found: 3
+        }
+    );
+    assert_eq!(
+        decode::<PnCounter>(&BYTES),
+        Err(DecodeError::Kind {
+            expected: Kind::PnCounter,
+            found: 2
+        })
+    );
+    assert_eq!(
+        refused(&with(1, 13)).to_string(),
+        "expected GCounter, found Cart"
+    );
+    let is_unknown = |kind: &u8| {
+        refused(&with(1, *kind))
+            .to_string()
+            .contains("the unknown kind")
+    };
     assert_eq!((3..=25).filter(is_unknown).collect::<Vec<_>>(), [25]);
     for length in [0, 1, 2, 3, 4, 6, 7, 8] {
-        assert_eq!(refused(&BYTES[..length]), DecodeError::Malformed { at: length }, "cut short");
+        assert_eq!(
+            refused(&BYTES[..length]),
+            DecodeError::Malformed { at: length },
+            "cut short"
+        );
     }
-    assert_eq!(refused(&with(4, 0)), DecodeError::Malformed { at: 6 }, "a zero byte in a name");
-    assert_eq!(refused(&[&BYTES[..7], &[0, 0]].concat()), DecodeError::Malformed { at: 8 }, "an empty slot");
-    assert_eq!(refused(&[&BYTES[..], &[0]].concat()), DecodeError::Trailing { bytes: 1 });
-    assert_eq!(refused(&[&BYTES[..], &BYTES[..]].concat()), DecodeError::Trailing { bytes: BYTES.len() });
+    assert_eq!(
+        refused(&with(4, 0)),
+        DecodeError::Malformed { at: 6 },
+        "a zero byte in a name"
+    );
+    assert_eq!(
+        refused(&[&BYTES[..7], &[0, 0]].concat()),
+        DecodeError::Malformed { at: 8 },
+        "an empty slot"
+    );
+    assert_eq!(
+        refused(&[&BYTES[..], &[0]].concat()),
+        DecodeError::Trailing { bytes: 1 }
+    );
+    assert_eq!(
+        refused(&[&BYTES[..], &BYTES[..]].concat()),
+        DecodeError::Trailing { bytes: BYTES.len() }
+    );
 }
 
 #[test]
@@ -65,7 +110,11 @@ fn what_is_larger_than_the_limit_is_not_read() {
         let error = decode_at_most::<GCounter>(&BYTES, limit);
         assert_eq!(error, Err(DecodeError::TooLarge { bytes, limit }));
     }
-    assert_eq!(decode_at_most::<PnCounter>(&BYTES, bytes), decode(&BYTES), "and otherwise as without one");
+    assert_eq!(
+        decode_at_most::<PnCounter>(&BYTES, bytes),
+        decode(&BYTES),
+        "and otherwise as without one"
+    );
 }
 
 #[test]
@@ -76,7 +125,11 @@ fn a_list_filled_inwards_stays_small() -> Result<(), DocumentError> {
     for number in 0..2000 {
         document.insert(a, &path!["l", number / 2], 0)?;
     }
-    assert!(encode(&document).len() < 50_000, "{}", encode(&document).len());
+    assert!(
+        encode(&document).len() < 50_000,
+        "{}",
+        encode(&document).len()
+    );
     Ok(())
 }
 
@@ -115,13 +168,28 @@ fn tuples_travel_in_one_message() {
 #[test]
 fn a_tuple_of_other_parts_is_refused() {
     let bytes = encode(&<(GCounter, PnCounter)>::default());
-    let refused = |expected, found: Kind| DecodeError::Kind { expected, found: found as u8 };
+    let refused = |expected, found: Kind| DecodeError::Kind {
+        expected,
+        found: found as u8,
+    };
     assert!(decode::<(GCounter, PnCounter)>(&bytes).is_ok());
-    assert_eq!(decode::<(GCounter, GCounter)>(&bytes), Err(refused(Kind::GCounter, Kind::PnCounter)));
-    assert_eq!(decode::<(GCounter, PnCounter, PnCounter)>(&bytes), Err(refused(Kind::PnCounter, Kind::End)));
-    assert_eq!(decode::<GCounter>(&bytes), Err(refused(Kind::GCounter, Kind::Parts)));
+    assert_eq!(
+        decode::<(GCounter, GCounter)>(&bytes),
+        Err(refused(Kind::GCounter, Kind::PnCounter))
+    );
+    assert_eq!(
+        decode::<(GCounter, PnCounter, PnCounter)>(&bytes),
+        Err(refused(Kind::PnCounter, Kind::End))
+    );
+    assert_eq!(
+        decode::<GCounter>(&bytes),
+        Err(refused(Kind::GCounter, Kind::Parts))
+    );
     let sketches = encode(&<(HyperLogLog<12>, GCounter)>::default());
-    assert_eq!(decode::<(HyperLogLog<11>, GCounter)>(&sketches), Err(DecodeError::Parameters));
+    assert_eq!(
+        decode::<(HyperLogLog<11>, GCounter)>(&sketches),
+        Err(DecodeError::Parameters)
+    );
 }
 
 /// A map whose keys hold values of different types.

@@ -21,7 +21,9 @@ fn numbers() -> u64 {
 /// Checks the laws on the states that `make` creates from two numbers each, for all orders. Returns the
 /// number of cases.
 fn every_order<S: Lattice + std::fmt::Debug>(make: impl Fn(u64, u64) -> S) -> u64 {
-    let states: Vec<S> = (0..numbers().pow(2)).map(|code| make(code / numbers(), code % numbers())).collect();
+    let states: Vec<S> = (0..numbers().pow(2))
+        .map(|code| make(code / numbers(), code % numbers()))
+        .collect();
     let mut cases = 0;
     for a in &states {
         for b in &states {
@@ -50,7 +52,9 @@ fn the_laws_hold_for_every_order_of_the_counts() {
     cases += every_order(|first, second| {
         let up_to = |id, count| {
             let count = NonZeroU64::new(count);
-            count.map_or_else(VersionVector::default, |count| VersionVector::up_to(Dot::new(id, count)))
+            count.map_or_else(VersionVector::default, |count| {
+                VersionVector::up_to(Dot::new(id, count))
+            })
         };
         up_to(n0, first).joined(&up_to(n1, second))
     });

@@ -9,7 +9,10 @@ type Model = BTreeMap<ReplicaId, (u64, u64)>;
 
 fn replica(number: u16) -> ReplicaId {
     // The order of the names is not that of the numbers, and some nodes have two incarnations.
-    ReplicaId::new(NodeName::new(&format!("{:x}", number / 2)), u64::from(number % 2))
+    ReplicaId::new(
+        NodeName::new(&format!("{:x}", number / 2)),
+        u64::from(number % 2),
+    )
 }
 
 fn counter(model: &Model) -> PnCounter {
@@ -22,9 +25,20 @@ fn counter(model: &Model) -> PnCounter {
 
 /// Checks that every method gives the same result as the model.
 fn assert_is(counter: &PnCounter, model: &Model) {
-    assert!(counter.iter().eq(model.iter().map(|(replica, tally)| (*replica, *tally))));
-    let sum: i128 = model.values().map(|(added, taken)| i128::from(*added) - i128::from(*taken)).sum();
-    assert_eq!(counter.value(), sum, "the sum that is kept is the sum of the slots");
+    assert!(
+        counter
+            .iter()
+            .eq(model.iter().map(|(replica, tally)| (*replica, *tally)))
+    );
+    let sum: i128 = model
+        .values()
+        .map(|(added, taken)| i128::from(*added) - i128::from(*taken))
+        .sum();
+    assert_eq!(
+        counter.value(),
+        sum,
+        "the sum that is kept is the sum of the slots"
+    );
     for number in 0..200 {
         let tally = model.get(&replica(number)).copied().unwrap_or_default();
         assert_eq!(counter.of(replica(number)), tally);
@@ -43,13 +57,19 @@ fn joined(ours: &Model, theirs: &Model) -> Model {
 fn models() -> impl Strategy<Value = (Model, Model)> {
     let model = |count: usize, most: u16| {
         proptest::collection::vec((0..most, 0_u64..4, 0_u64..4), 0..count).prop_map(|slots| {
-            let slots = slots.into_iter().filter(|(_, added, taken)| added + taken > 0);
-            slots.map(|(number, added, taken)| (replica(number), (added, taken))).collect::<Model>()
+            let slots = slots
+                .into_iter()
+                .filter(|(_, added, taken)| added + taken > 0);
+            slots
+                .map(|(number, added, taken)| (replica(number), (added, taken)))
+                .collect::<Model>()
         })
     };
     // Few slots into many, many into few, many into many, and the same ids with other values.
     let same_ids = (model(200, 200), 0_u64..4).prop_map(|(ours, more)| {
-        let theirs = ours.iter().map(|(id, (added, taken))| (*id, (added + more % 3, taken ^ more | 1)));
+        let theirs = ours
+            .iter()
+            .map(|(id, (added, taken))| (*id, (added + more % 3, taken ^ more | 1)));
         (ours.clone(), theirs.collect())
     });
     prop_oneof![

@@ -4,8 +4,8 @@ use std::fmt::Debug;
 use std::hash::{DefaultHasher, Hash, Hasher};
 
 use quipu_crdt::{
-    Amount, AmountCounter, Causal, Float, GSet, HyperLogLog, Lattice, MvRegister, NodeName, OrMap, ReplicaId,
-    ResettableCounter, RwSet, Unit,
+    Amount, AmountCounter, Causal, Float, GSet, HyperLogLog, Lattice, MvRegister, NodeName, OrMap,
+    ReplicaId, ResettableCounter, RwSet, Unit,
 };
 
 enum Eur {}
@@ -54,7 +54,9 @@ fn equal_states_hash_alike_and_others_do_not() {
     assert_told_apart(&[0, 1, 2, 60, 61, 1000, 2000].map(|count| {
         let [mut up, mut down] = [HyperLogLog::<11>::default(), HyperLogLog::default()];
         (0..count).for_each(|element| _ = up.add_number(element));
-        (0..count).rev().for_each(|element| _ = down.add_number(element));
+        (0..count)
+            .rev()
+            .for_each(|element| _ = down.add_number(element));
         [up, down]
     }));
 
@@ -71,20 +73,30 @@ fn equal_states_hash_alike_and_others_do_not() {
         let deltas = steps.map(|step| state.add(alice(), step).expect("fits"));
         [state, deltas[1].clone().joined(&deltas[0])].map(|state| state.store().clone())
     };
-    assert_told_apart(&[counted([1, 1]), counted([1, 2]), counted([2, 1]), counted([1, 0])]);
+    assert_told_apart(&[
+        counted([1, 1]),
+        counted([1, 2]),
+        counted([2, 1]),
+        counted([1, 0]),
+    ]);
 
     let mapped = |step: i64| {
         let mut state = Causal::<OrMap<u8, ResettableCounter>>::default();
-        let deltas = [1, 2]
-            .map(|key| state.update(alice(), key, |count, writer| count.add(writer, step)).expect("fits"));
+        let deltas = [1, 2].map(|key| {
+            state
+                .update(alice(), key, |count, writer| count.add(writer, step))
+                .expect("fits")
+        });
         [state, deltas[1].clone().joined(&deltas[0])].map(|state| state.store().clone())
     };
     assert_told_apart(&[mapped(0), mapped(1), mapped(2)]);
 
     let marked = |added: u8, removed: u8| {
         let mut state = Causal::<RwSet<u8>>::default();
-        let deltas =
-            [state.add(alice(), added).expect("fits"), state.remove(alice(), removed).expect("fits")];
+        let deltas = [
+            state.add(alice(), added).expect("fits"),
+            state.remove(alice(), removed).expect("fits"),
+        ];
         [state, deltas[1].clone().joined(&deltas[0])].map(|state| state.store().clone())
     };
     assert_told_apart(&[marked(1, 2), marked(2, 1), marked(1, 1), marked(2, 2)]);
@@ -120,7 +132,11 @@ fn how_many_there_are_and_which_is_one_story() {
     register.write(alice(), 1).expect("fits");
     assert_eq!((register.len(), register.is_empty()), (1, false));
     register.join(&beside.write(bob(), 1).expect("fits"));
-    assert_eq!((register.len(), register.is_empty()), (2, false), "equal values count each");
+    assert_eq!(
+        (register.len(), register.is_empty()),
+        (2, false),
+        "equal values count each"
+    );
     register.clear(alice());
     assert_eq!((register.len(), register.is_empty()), (0, true));
 
@@ -129,5 +145,9 @@ fn how_many_there_are_and_which_is_one_story() {
     set.add(alice(), 1).expect("fits");
     assert_eq!((set.len(), set.is_empty()), (1, false));
     set.remove(alice(), 1).expect("fits");
-    assert_eq!((set.len(), set.is_empty(), set.removed().count()), (0, true, 1), "remembered, not in it");
+    assert_eq!(
+        (set.len(), set.is_empty(), set.removed().count()),
+        (0, true, 1),
+        "remembered, not in it"
+    );
 }

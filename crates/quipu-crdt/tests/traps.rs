@@ -1,8 +1,8 @@
 //! Mistakes of other libraries. Each test checks that this crate does not make one of them.
 
 use quipu_crdt::{
-    Causal, Dot, EwFlag, Lattice, MvRegister, NodeName, OrMap, OrSet, Overflow, ReplicaId, ResettableCounter,
-    Writer,
+    Causal, Dot, EwFlag, Lattice, MvRegister, NodeName, OrMap, OrSet, Overflow, ReplicaId,
+    ResettableCounter, Writer,
 };
 
 use crate::replica;
@@ -12,11 +12,13 @@ type Nested = Causal<OrMap<u8, OrMap<u8, (OrSet<u8>, EwFlag)>>>;
 type Registers = Causal<OrMap<&'static str, MvRegister<u8>>>;
 
 fn count(map: &mut Counters, by: ReplicaId, key: &'static str, step: i64) -> Counters {
-    map.update(by, key, |counter, writer| counter.add(writer, step)).expect("fits")
+    map.update(by, key, |counter, writer| counter.add(writer, step))
+        .expect("fits")
 }
 
 fn write(map: &mut Registers, by: ReplicaId, key: &'static str, value: u8) -> Registers {
-    map.update(by, key, |register, writer| register.write(writer, value)).expect("fits")
+    map.update(by, key, |register, writer| register.write(writer, value))
+        .expect("fits")
 }
 
 /// `riak_dt`, pull request 82: a merge kept an element that both sides held, although one side held it under
@@ -24,7 +26,10 @@ fn write(map: &mut Registers, by: ReplicaId, key: &'static str, value: u8) -> Re
 #[test]
 fn a_merge_keeps_nothing_that_was_removed_on_the_other_side() {
     let (alice, bob) = (replica("alice"), replica("bob"));
-    let (mut set, mut flag) = (Causal::<OrSet<&str>>::default(), Causal::<EwFlag>::default());
+    let (mut set, mut flag) = (
+        Causal::<OrSet<&str>>::default(),
+        Causal::<EwFlag>::default(),
+    );
     set.add(alice, "milk").expect("fits");
     flag.enable(alice).expect("fits");
     let (old_set, old_flag) = (set.clone(), flag.clone());
@@ -70,9 +75,11 @@ fn a_map_join_judges_every_key_by_the_contexts_before_the_join() {
     }
     let copy = Nested::default().joined(&nested);
     assert_eq!(copy, nested);
-    assert!(
-        copy.iter().all(|(_, inner)| inner.iter().all(|(_, (set, flag))| set.len() == 1 && flag.value()))
-    );
+    assert!(copy.iter().all(|(_, inner)| {
+        inner
+            .iter()
+            .all(|(_, (set, flag))| set.len() == 1 && flag.value())
+    }));
 }
 
 /// `riak_dt`, pull request 78: a dot was compared with a clock by `>=` instead of `>`, which differs for one
@@ -81,7 +88,9 @@ fn a_map_join_judges_every_key_by_the_contexts_before_the_join() {
 fn a_dot_is_seen_from_its_own_number_on_and_not_before() {
     let alice = replica("alice");
     let mut whole = Causal::<OrSet<u64>>::default();
-    let deltas: Vec<_> = (1..=4).map(|n| whole.add(alice, n).expect("fits")).collect();
+    let deltas: Vec<_> = (1..=4)
+        .map(|n| whole.add(alice, n).expect("fits"))
+        .collect();
     for known in 0..=4_u64 {
         // A replica that saw the first changes, and where all of them were removed.
         let mut empty = Causal::<OrSet<u64>>::default();
@@ -91,7 +100,11 @@ fn a_dot_is_seen_from_its_own_number_on_and_not_before() {
         });
         for n in 1..=4_u64 {
             let delta = &deltas[usize::try_from(n - 1).expect("small")];
-            assert_eq!(empty.clone().joined(delta).contains(&n), n > known, "{n} of {known}");
+            assert_eq!(
+                empty.clone().joined(delta).contains(&n),
+                n > known,
+                "{n} of {known}"
+            );
             assert_eq!(empty.includes(delta), n <= known);
         }
     }
@@ -102,17 +115,27 @@ fn a_dot_is_seen_from_its_own_number_on_and_not_before() {
 fn two_updates_of_one_replica_may_arrive_in_any_order() {
     let alice = replica("alice");
     let mut counter = Causal::<ResettableCounter>::default();
-    let steps = [counter.add(alice, 1).expect("fits"), counter.add(alice, 10).expect("fits")];
+    let steps = [
+        counter.add(alice, 1).expect("fits"),
+        counter.add(alice, 10).expect("fits"),
+    ];
     let late = steps[1].clone().joined(&steps[0]);
     assert_eq!((late.value(), &late), (11, &counter));
 
     let mut set = Causal::<OrSet<u8>>::default();
-    let adds = [set.add(alice, 1).expect("fits"), set.add(alice, 2).expect("fits"), set.remove(alice, &1)];
+    let adds = [
+        set.add(alice, 1).expect("fits"),
+        set.add(alice, 2).expect("fits"),
+        set.remove(alice, &1),
+    ];
     let late = adds.iter().rev().fold(Causal::default(), Lattice::joined);
     assert_eq!((late.value(), &late), (vec![&2], &set));
 
     let mut register = Causal::<MvRegister<u8>>::default();
-    let writes = [register.write(alice, 1).expect("fits"), register.write(alice, 2).expect("fits")];
+    let writes = [
+        register.write(alice, 1).expect("fits"),
+        register.write(alice, 2).expect("fits"),
+    ];
     let late = writes[1].clone().joined(&writes[0]);
     assert_eq!((late.value(), &late), (vec![&2], &register));
 }
@@ -132,7 +155,13 @@ fn a_removed_key_does_not_come_back_with_its_old_count() {
     at_alice.join(&at_bob);
     at_bob.join(&at_alice);
     assert_eq!(at_bob.get("hits").map(ResettableCounter::value), Some(102));
-    assert_eq!((at_alice.get("other").map(ResettableCounter::value), &at_alice), (Some(1), &at_bob));
+    assert_eq!(
+        (
+            at_alice.get("other").map(ResettableCounter::value),
+            &at_alice
+        ),
+        (Some(1), &at_bob)
+    );
 }
 
 /// Some stores give a write the clock of the server instead of the reader's. Values that the reader never saw
@@ -147,7 +176,9 @@ fn a_write_leaves_the_siblings_that_its_writer_has_not_read() {
     let unseen = at_bob.write(bob, "from bob").expect("fits");
     at_alice.join(&unseen);
     // A client of Alice now writes a value that depends on its earlier read.
-    at_alice.write_over(alice, &read, "from the client").expect("fits");
+    at_alice
+        .write_over(alice, &read, "from the client")
+        .expect("fits");
     assert_eq!(at_alice.value(), [&"from bob", &"from the client"]);
 }
 
@@ -177,7 +208,11 @@ fn a_remove_delta_claims_what_it_removes_and_no_more() {
     // Carol receives the removal first, then what was there before it, and an add of Bob.
     let mut at_carol = removed.clone();
     at_carol.join(&bread);
-    at_carol.join(&Causal::<OrSet<&str>>::default().add(bob, "tea").expect("fits"));
+    at_carol.join(
+        &Causal::<OrSet<&str>>::default()
+            .add(bob, "tea")
+            .expect("fits"),
+    );
     at_carol.join(&milk);
     assert_eq!(at_carol.value(), [&"bread", &"tea"]);
 
@@ -185,7 +220,10 @@ fn a_remove_delta_claims_what_it_removes_and_no_more() {
     let one = write(&mut map, alice, "one", 1);
     write(&mut map, alice, "two", 2);
     let removed = map.remove(alice, &"two");
-    assert_eq!((removed.context().len(), removed.joined(&one).len()), (1, 1));
+    assert_eq!(
+        (removed.context().len(), removed.joined(&one).len()),
+        (1, 1)
+    );
 }
 
 /// rust-crdt, issue 10: a register in a map was tagged with a clock that held dots of other keys, so that a
@@ -206,7 +244,10 @@ fn a_value_is_tagged_with_its_own_dots_only() {
     }
     at_alice.join(&before);
     assert_eq!(at_bob, at_alice);
-    assert_eq!(at_alice.get("unrelated").map(MvRegister::value), Some(vec![&1]));
+    assert_eq!(
+        at_alice.get("unrelated").map(MvRegister::value),
+        Some(vec![&1])
+    );
 }
 
 /// `riak_kv`, issue 679: a virtual node that had lost its disk continued under its old id. Its new writes
@@ -216,12 +257,20 @@ fn a_value_is_tagged_with_its_own_dots_only() {
 fn equal_ids_after_a_crash_lose_what_a_new_incarnation_keeps() {
     let [first_life, second_life] = [1, 2].map(|life| ReplicaId::new(NodeName::new("alice"), life));
     let mut at_bob = Causal::<OrSet<&str>>::default();
-    at_bob.join(&Causal::<OrSet<&str>>::default().add(first_life, "milk").expect("fits"));
+    at_bob.join(
+        &Causal::<OrSet<&str>>::default()
+            .add(first_life, "milk")
+            .expect("fits"),
+    );
 
     // Alice has lost everything. Her next change has an id that stands for something else elsewhere.
     let mut same_life = Causal::<OrSet<&str>>::default();
     let reused = same_life.add(first_life, "bread").expect("fits");
-    assert_eq!(at_bob.clone().joined(&reused).value(), [&"milk"], "the loss");
+    assert_eq!(
+        at_bob.clone().joined(&reused).value(),
+        [&"milk"],
+        "the loss"
+    );
 
     let mut new_life = Causal::<OrSet<&str>>::default();
     let fresh = new_life.add(second_life, "bread").expect("fits");

@@ -3,12 +3,16 @@
 use std::num::NonZeroU64;
 
 use quipu_crdt::{
-    CausalContext, Dot, GCounter, GSet, NodeName, PnCounter, ReplicaId, ResettableCounter, VersionVector,
+    CausalContext, Dot, GCounter, GSet, NodeName, PnCounter, ReplicaId, ResettableCounter,
+    VersionVector,
 };
 use serde::de::DeserializeOwned;
 use serde_json::{from_str, to_string};
 
-fn round_trip<T: serde::Serialize + DeserializeOwned + PartialEq + std::fmt::Debug>(value: &T, text: &str) {
+fn round_trip<T: serde::Serialize + DeserializeOwned + PartialEq + std::fmt::Debug>(
+    value: &T,
+    text: &str,
+) {
     assert_eq!(to_string(value).expect("serialises"), text);
     assert_eq!(&from_str::<T>(text).expect("comes back"), value);
 }
@@ -19,7 +23,10 @@ fn states_look_as_documented_and_come_back() {
     let mut up = GCounter::default();
     up.increment(n0, u64::MAX).expect("fits");
     round_trip(&up, r#"{"n0@1f":"18446744073709551615"}"#);
-    assert_eq!(from_str::<GCounter>(r#"{"n0@1f":18446744073709551615}"#).ok(), Some(up));
+    assert_eq!(
+        from_str::<GCounter>(r#"{"n0@1f":18446744073709551615}"#).ok(),
+        Some(up)
+    );
     round_trip(&PnCounter::of_slot(n0, 5, 1), r#"{"n0@1f":[5,1]}"#);
     round_trip(&PnCounter::default(), "{}");
     let dot = Dot::new(n0, NonZeroU64::new(3).expect("not 0"));
@@ -42,7 +49,12 @@ fn what_no_replica_writes_is_refused() {
         assert!(from_str::<GCounter>(text).is_err(), "{text}");
         assert!(from_str::<VersionVector>(text).is_err(), "{text}");
     }
-    for text in [r#"{"n0@1": [0, 0]}"#, r#"{"n0@1": [1]}"#, r#"{"n0@1": 1}"#, r#"{"n0@1": [1, 2, 3]}"#] {
+    for text in [
+        r#"{"n0@1": [0, 0]}"#,
+        r#"{"n0@1": [1]}"#,
+        r#"{"n0@1": 1}"#,
+        r#"{"n0@1": [1, 2, 3]}"#,
+    ] {
         assert!(from_str::<PnCounter>(text).is_err(), "{text}");
     }
     assert!(from_str::<Dot>(r#"["n0@1", 0]"#).is_err());
@@ -64,7 +76,11 @@ fn ranges_out_of_place_are_refused() {
         ("[[1,18446744073709551615],[1,1]]", false),
     ] {
         let text = format!(r#"{{"n0@1":{ranges}}}"#);
-        assert_eq!(from_str::<CausalContext>(&text).is_ok(), is_context, "{text}");
+        assert_eq!(
+            from_str::<CausalContext>(&text).is_ok(),
+            is_context,
+            "{text}"
+        );
     }
 }
 

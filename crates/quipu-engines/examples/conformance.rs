@@ -40,7 +40,10 @@ fn check(kinds: &[EngineKind]) -> Result<u32, LaunchError> {
         let begin = now();
         let launched = Launched::start(*kind, true)?;
         let subject = run(InProcess::new(launched))??;
-        println!("{kind}: answers after {:.1} s", begin.elapsed().as_secs_f64());
+        println!(
+            "{kind}: answers after {:.1} s",
+            begin.elapsed().as_secs_f64()
+        );
         for case in Case::ALL {
             let begin = now();
             let outcome = run(try_case(&subject, case, "conformance"))?;
@@ -49,7 +52,9 @@ fn check(kinds: &[EngineKind]) -> Result<u32, LaunchError> {
                 Ok(()) => passed += 1,
                 Err(_) => failed += 1,
             }
-            let says = outcome.err().map_or_else(|| "ok".to_owned(), |breach| format!("FAILED: {breach}"));
+            let says = outcome
+                .err()
+                .map_or_else(|| "ok".to_owned(), |breach| format!("FAILED: {breach}"));
             println!("{kind}: {} ... {says} ({seconds:.1} s)", case.name());
         }
     }

@@ -41,7 +41,15 @@ mod tests {
         let pauses = draw();
         assert_eq!(pauses, draw());
         assert!(pauses[0] < FIRST * 2);
-        assert!(pauses.iter().all(|pause| *pause < Duration::from_millis(64)));
-        assert!(pauses[100..].iter().any(|pause| *pause > Duration::from_millis(40)));
+        assert!(
+            pauses
+                .iter()
+                .all(|pause| *pause < Duration::from_millis(64))
+        );
+        assert!(
+            pauses[100..]
+                .iter()
+                .any(|pause| *pause > Duration::from_millis(40))
+        );
     }
 }

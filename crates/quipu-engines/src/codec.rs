@@ -19,23 +19,39 @@ pub(crate) fn encode(value: &Value) -> Result<String, KvError> {
 /// The value of a text.
 pub(crate) fn decode(text: &[u8]) -> Result<Value, KvError> {
     serde_json::from_slice(text).map_err(|error| {
-        KvError::Malformed(format!("the stored value `{}` is not JSON: {error}", shortened(text)).into())
+        KvError::Malformed(
+            format!(
+                "the stored value `{}` is not JSON: {error}",
+                shortened(text)
+            )
+            .into(),
+        )
     })
 }
 
 /// The integer of a text.
-#[cfg(any(test, feature = "etcd", feature = "nats", feature = "postgres", feature = "redis"))]
+#[cfg(any(
+    test,
+    feature = "etcd",
+    feature = "nats",
+    feature = "postgres",
+    feature = "redis"
+))]
 pub(crate) fn decode_int(text: &[u8]) -> Result<i64, KvError> {
     let value = decode(text)?;
     value
         .as_int()
         .and_then(|int| i64::try_from(int).ok())
-        .ok_or_else(|| KvError::Malformed(format!("the stored value {value} is not a 64-bit integer").into()))
+        .ok_or_else(|| {
+            KvError::Malformed(format!("the stored value {value} is not a 64-bit integer").into())
+        })
 }
 
 /// The sum, or an error on overflow.
 pub(crate) fn sum(value: i64, delta: i64) -> Result<i64, KvError> {
-    value.checked_add(delta).ok_or_else(|| KvError::Refused(format!("{value} + {delta} overflows").into()))
+    value
+        .checked_add(delta)
+        .ok_or_else(|| KvError::Refused(format!("{value} + {delta} overflows").into()))
 }
 
 fn shortened(text: &[u8]) -> String {
@@ -49,13 +65,19 @@ mod tests {
     #[test]
     fn integers_are_plain_digits() {
         assert_eq!(encode(&Value::from(-7_i64)).unwrap(), "-7");
-        assert_eq!(encode(&Value::from(u64::MAX)).unwrap(), "18446744073709551615");
+        assert_eq!(
+            encode(&Value::from(u64::MAX)).unwrap(),
+            "18446744073709551615"
+        );
     }
 
     #[test]
     fn what_would_not_come_back_the_same_is_refused() {
         for value in [Value::Float(f64::NAN), Value::Float(f64::INFINITY)] {
-            assert!(matches!(encode(&value), Err(KvError::Refused(_))), "{value}");
+            assert!(
+                matches!(encode(&value), Err(KvError::Refused(_))),
+                "{value}"
+            );
         }
         let long = Value::Int(i128::MAX);
         assert_eq!(decode(encode(&long).unwrap().as_bytes()), Ok(long));
@@ -66,7 +88,10 @@ mod tests {
         assert!(matches!(decode(b"{"), Err(KvError::Malformed(_))));
         assert!(matches!(decode(&[0xff; 200]), Err(KvError::Malformed(_))));
         assert!(matches!(decode_int(b"1.0"), Err(KvError::Malformed(_))));
-        assert!(matches!(decode_int(b"9223372036854775808"), Err(KvError::Malformed(_))));
+        assert!(matches!(
+            decode_int(b"9223372036854775808"),
+            Err(KvError::Malformed(_))
+        ));
     }
 
     #[test]

@@ -81,8 +81,14 @@ pub enum Case {
 
 impl Case {
     /// All cases.
-    pub const ALL: [Self; 6] =
-        [Self::Semantics, Self::Swaps, Self::Counts, Self::Leases, Self::LostReplies, Self::Restart];
+    pub const ALL: [Self; 6] = [
+        Self::Semantics,
+        Self::Swaps,
+        Self::Counts,
+        Self::Leases,
+        Self::LostReplies,
+        Self::Restart,
+    ];
 
     /// The name of the case.
     pub const fn name(self) -> &'static str {
@@ -108,7 +114,9 @@ pub async fn run<S: Subject>(subject: &S, run: &str) -> Vec<(Case, Result<(), St
 
 /// Tries one case. The error describes the first broken promise.
 pub async fn try_case<S: Subject>(subject: &S, case: Case, run: &str) -> Result<(), String> {
-    let keys = Keys { prefix: format!("{run}-{}", case.name()) };
+    let keys = Keys {
+        prefix: format!("{run}-{}", case.name()),
+    };
     match case {
         Case::Semantics => semantics::check(subject, &keys).await,
         Case::Swaps => swaps::check(subject, &keys).await,
@@ -140,7 +148,9 @@ fn ensure(holds: bool, breach: impl FnOnce() -> String) -> Result<(), String> {
 
 /// Fails unless an operation had the expected result.
 fn expect<T: PartialEq + std::fmt::Debug>(what: &str, expected: &T, got: &T) -> Result<(), String> {
-    ensure(expected == got, || format!("{what}: expected {expected:?}, got {got:?}"))
+    ensure(expected == got, || {
+        format!("{what}: expected {expected:?}, got {got:?}")
+    })
 }
 
 /// Describes an unexpected failure.

@@ -41,7 +41,14 @@ impl Counter {
     /// The counter under `key`, for writer number `writer`. Two writers with the same number may lose counts. Pauses
     /// are drawn from `seed`.
     pub fn new(key: impl Into<String>, mechanism: Mechanism, writer: usize, seed: u64) -> Self {
-        Self { key: key.into(), mechanism, writer, rng: Rng::new(seed), total: None, patience: PATIENCE }
+        Self {
+            key: key.into(),
+            mechanism,
+            writer,
+            rng: Rng::new(seed),
+            total: None,
+            patience: PATIENCE,
+        }
     }
 
     /// Changes the time during which conflicts are retried.
@@ -91,7 +98,9 @@ impl Counter {
         match self.mechanism {
             Mechanism::ReadModifyWrite => {
                 let (sum, _) = self.sum(engine).await?;
-                engine.write(&self.key, codec::sum(sum, delta)?.into()).await
+                engine
+                    .write(&self.key, codec::sum(sum, delta)?.into())
+                    .await
             }
             Mechanism::Swap | Mechanism::PatientSwap => {
                 let (sum, is_new) = self.sum(engine).await?;
@@ -135,11 +144,17 @@ impl Counter {
     }
 
     const fn pauses(&self) -> bool {
-        matches!(self.mechanism, Mechanism::PatientSwap | Mechanism::Own(Own::Optimistic | Own::Lease))
+        matches!(
+            self.mechanism,
+            Mechanism::PatientSwap | Mechanism::Own(Own::Optimistic | Own::Lease)
+        )
     }
 }
 
 /// A swap that found no key lost a race like any other.
 const fn is_conflict(error: &KvError) -> bool {
-    matches!(error, KvError::PreconditionFailed | KvError::KeyDoesNotExist)
+    matches!(
+        error,
+        KvError::PreconditionFailed | KvError::KeyDoesNotExist
+    )
 }

@@ -22,13 +22,20 @@ impl Deadline {
         step: impl Future<Output = Result<T, KvError>>,
     ) -> Result<T, KvError> {
         let over = || KvError::Refused("timed out before the change was sent".into());
-        timeout_at(self.0, step).await.unwrap_or_else(|_| Err(over()))
+        timeout_at(self.0, step)
+            .await
+            .unwrap_or_else(|_| Err(over()))
     }
 
     /// Runs a step that sends a change or waits for a read. After a timeout here, the outcome is unknown.
-    pub(crate) async fn sent<T>(self, step: impl Future<Output = Result<T, KvError>>) -> Result<T, KvError> {
+    pub(crate) async fn sent<T>(
+        self,
+        step: impl Future<Output = Result<T, KvError>>,
+    ) -> Result<T, KvError> {
         let over = || KvError::Unknown("timed out while waiting for the answer".into());
-        timeout_at(self.0, step).await.unwrap_or_else(|_| Err(over()))
+        timeout_at(self.0, step)
+            .await
+            .unwrap_or_else(|_| Err(over()))
     }
 
     /// True if a wait of this length would still end in time.

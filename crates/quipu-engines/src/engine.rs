@@ -27,7 +27,13 @@ pub enum EngineKind {
 
 impl EngineKind {
     /// All engines.
-    pub const ALL: [Self; 5] = [Self::Memory, Self::Postgres, Self::Redis, Self::Etcd, Self::Nats];
+    pub const ALL: [Self; 5] = [
+        Self::Memory,
+        Self::Postgres,
+        Self::Redis,
+        Self::Etcd,
+        Self::Nats,
+    ];
     /// The engines that are separate programs.
     pub const REAL: [Self; 4] = [Self::Postgres, Self::Redis, Self::Etcd, Self::Nats];
 
@@ -72,7 +78,10 @@ impl FromStr for EngineKind {
     type Err = UnknownEngine;
 
     fn from_str(name: &str) -> Result<Self, UnknownEngine> {
-        Self::ALL.into_iter().find(|kind| kind.name() == name).ok_or_else(|| UnknownEngine(name.to_owned()))
+        Self::ALL
+            .into_iter()
+            .find(|kind| kind.name() == name)
+            .ok_or_else(|| UnknownEngine(name.to_owned()))
     }
 }
 
@@ -120,25 +129,39 @@ impl Engine {
     /// [`KvError::Refused`] if no engine of this build has such URLs, or if this one cannot be reached within the
     /// deadline.
     #[cfg_attr(
-        not(any(feature = "etcd", feature = "nats", feature = "postgres", feature = "redis")),
-        expect(clippy::unused_async, reason = "memory is the only engine then, and nothing to wait for")
+        not(any(
+            feature = "etcd",
+            feature = "nats",
+            feature = "postgres",
+            feature = "redis"
+        )),
+        expect(
+            clippy::unused_async,
+            reason = "memory is the only engine then, and nothing to wait for"
+        )
     )]
     pub async fn connect(url: &str, settings: &Settings) -> Result<Self, KvError> {
-        let kind = EngineKind::of_url(url).map_err(|error| KvError::Refused(error.to_string().into()))?;
+        let kind =
+            EngineKind::of_url(url).map_err(|error| KvError::Refused(error.to_string().into()))?;
         match kind {
             EngineKind::Memory => Ok(Self::Memory(Memory::new(settings))),
             #[cfg(feature = "postgres")]
-            EngineKind::Postgres => crate::Postgres::connect(url, settings).await.map(Self::Postgres),
+            EngineKind::Postgres => crate::Postgres::connect(url, settings)
+                .await
+                .map(Self::Postgres),
             #[cfg(feature = "redis")]
             EngineKind::Redis => crate::Redis::connect(url, settings).await.map(Self::Redis),
             #[cfg(feature = "etcd")]
             EngineKind::Etcd => crate::Etcd::connect(url, settings).await.map(Self::Etcd),
             #[cfg(feature = "nats")]
             EngineKind::Nats => crate::Nats::connect(url, settings).await.map(Self::Nats),
-            #[allow(unreachable_patterns, reason = "with all features no engine is left over")]
-            other => {
-                Err(KvError::Refused(format!("this program was built without the feature `{other}`").into()))
-            }
+            #[allow(
+                unreachable_patterns,
+                reason = "with all features no engine is left over"
+            )]
+            other => Err(KvError::Refused(
+                format!("this program was built without the feature `{other}`").into(),
+            )),
         }
     }
 
@@ -229,8 +252,14 @@ mod tests {
 
     #[test]
     fn a_url_names_its_engine() {
-        assert_eq!(EngineKind::of_url("postgresql://a@b/c"), Ok(EngineKind::Postgres));
-        assert_eq!(EngineKind::of_url("nats://127.0.0.1:4222"), Ok(EngineKind::Nats));
+        assert_eq!(
+            EngineKind::of_url("postgresql://a@b/c"),
+            Ok(EngineKind::Postgres)
+        );
+        assert_eq!(
+            EngineKind::of_url("nats://127.0.0.1:4222"),
+            Ok(EngineKind::Nats)
+        );
         assert!(EngineKind::of_url("redis").is_err());
         let error = EngineKind::of_url("mysql://x").unwrap_err().to_string();
         assert!(error.contains("`mysql`"), "{error}");

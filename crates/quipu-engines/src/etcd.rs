@@ -26,8 +26,8 @@ use tonic::{Code, Status};
 use tonic_prost::ProstCodec;
 
 use self::wire::{
-    Compare, DeleteRangeRequest, KeyValue, LeaseGrantRequest, LeaseGrantResponse, PutRequest, PutResponse,
-    RangeRequest, RangeResponse, Request, Response, TxnRequest, TxnResponse,
+    Compare, DeleteRangeRequest, KeyValue, LeaseGrantRequest, LeaseGrantResponse, PutRequest,
+    PutResponse, RangeRequest, RangeResponse, Request, Response, TxnRequest, TxnResponse,
 };
 use crate::codec;
 use crate::deadline::Deadline;
@@ -73,10 +73,12 @@ impl Etcd {
     /// [`KvError::Refused`] if `url` has another form, or if no server answers there within the deadline. Nothing was
     /// changed.
     pub async fn connect(url: &str, settings: &Settings) -> Result<Self, KvError> {
-        let refused =
-            |error: &dyn std::fmt::Display| KvError::Refused(format!("not a URL of etcd: {error}").into());
-        let address =
-            url.strip_prefix("etcd://").ok_or_else(|| refused(&"it does not begin with etcd://"))?;
+        let refused = |error: &dyn std::fmt::Display| {
+            KvError::Refused(format!("not a URL of etcd: {error}").into())
+        };
+        let address = url
+            .strip_prefix("etcd://")
+            .ok_or_else(|| refused(&"it does not begin with etcd://"))?;
         let endpoint = Endpoint::from_shared(format!("http://{}", address.trim_end_matches('/')))
             .map_err(|error| refused(&error))?
             .tcp_nodelay(true);
@@ -88,7 +90,9 @@ impl Etcd {
             lease: settings.lease,
             granted: Mutex::new(None),
         };
-        let this = Self { shared: Arc::new(shared) };
+        let this = Self {
+            shared: Arc::new(shared),
+        };
         // A connection alone proves little, because a starting server listens before it serves.
         match this.get(b"quipu/kv/").await {
             Ok(_) => Ok(this),
@@ -103,9 +107,13 @@ impl Etcd {
     async fn session(&self, deadline: Deadline) -> Result<Borrowed<'_, Grpc<Channel>>, KvError> {
         let open = Box::pin(async {
             let channel = self.shared.endpoint.connect().await;
-            channel.map(Grpc::new).map_err(|error| KvError::Refused(described(&error).into()))
+            channel
+                .map(Grpc::new)
+                .map_err(|error| KvError::Refused(described(&error).into()))
         });
-        deadline.unsent(self.shared.sessions.take(|_| true, open)).await
+        deadline
+            .unsent(self.shared.sessions.take(|_| true, open))
+            .await
     }
 
     async fn call<Q, A>(&self, path: &'static str, request: Q) -> Result<A, KvError>
@@ -121,9 +129,14 @@ impl Etcd {
         request.set_timeout(self.shared.deadline);
         // Boxed, because the client library's future is large and several calls may be nested.
         let answer = deadline.sent(Box::pin(async {
-            session.ready().await.map_err(|error| KvError::Refused(described(&error).into()))?;
+            session
+                .ready()
+                .await
+                .map_err(|error| KvError::Refused(described(&error).into()))?;
             let codec = ProstCodec::<Q, A>::default();
-            let answer = session.unary(request, PathAndQuery::from_static(path), codec).await;
+            let answer = session
+                .unary(request, PathAndQuery::from_static(path), codec)
+                .await;
             answer.map(tonic::Response::into_inner).map_err(failure)
         }));
         let answer = answer.await;
@@ -145,30 +158,51 @@ impl Etcd {
         let key = data(key);
         let there = self.get(&key).await.map_err(before_change)?;
         let (sum, revision) = match &there {
-            Some(there) => (codec::decode_int(&there.value).map_err(before_change)?, there.mod_revision),
+            Some(there) => (
+                codec::decode_int(&there.value).map_err(before_change)?,
+                there.mod_revision,
+            ),
             None => (0, 0),
         };
         let value = codec::encode(&codec::sum(sum, delta)?.into())?.into_bytes();
         let condition = Compare::mod_revision(&key, revision);
-        let put = Request::Put(PutRequest { key, value, lease: 0 });
+        let put = Request::Put(PutRequest {
+            key,
+            value,
+            lease: 0,
+        });
         held(&self.transact(TxnRequest::when(condition, put)).await?)
     }
 
     /// An etcd lease with at least half its time left.
     async fn granted(&self) -> Result<i64, KvError> {
         let now = Instant::now();
-        let granted = *self.shared.granted.lock().unwrap_or_else(PoisonError::into_inner);
+        let granted = *self
+            .shared
+            .granted
+            .lock()
+            .unwrap_or_else(PoisonError::into_inner);
         if let Some(granted) = granted.filter(|granted| granted.fresh_until > now) {
             return Ok(granted.id);
         }
         // etcd counts in seconds.
         let seconds = self.shared.lease.as_secs_f64().ceil().max(1.0);
-        #[expect(clippy::cast_possible_truncation, reason = "a whole number of seconds, far below the bound")]
+        #[expect(
+            clippy::cast_possible_truncation,
+            reason = "a whole number of seconds, far below the bound"
+        )]
         let ttl = seconds as i64;
         let answer: LeaseGrantResponse = self.call(LEASE_GRANT, LeaseGrantRequest { ttl }).await?;
         let fresh_until = now + self.shared.lease / 2;
-        let granted = Granted { id: answer.id, fresh_until };
-        *self.shared.granted.lock().unwrap_or_else(PoisonError::into_inner) = Some(granted);
+        let granted = Granted {
+            id: answer.id,
+            fresh_until,
+        };
+        *self
+            .shared
+            .granted
+            .lock()
+            .unwrap_or_else(PoisonError::into_inner) = Some(granted);
         Ok(answer.id)
     }
 }
@@ -181,7 +215,16 @@ impl Kv for Etcd {
 
     async fn write(&self, key: &str, value: Value) -> Result<(), KvError> {
         let value = codec::encode(&value)?.into_bytes();
-        self.call::<_, PutResponse>(PUT, PutRequest { key: data(key), value, lease: 0 }).await.map(|_| ())
+        self.call::<_, PutResponse>(
+            PUT,
+            PutRequest {
+                key: data(key),
+                value,
+                lease: 0,
+            },
+        )
+        .await
+        .map(|_| ())
     }
 
     async fn compare_and_swap(
@@ -194,8 +237,11 @@ impl Kv for Etcd {
         // A value that cannot be stored is never present, so nothing equals it.
         let from = codec::encode(&from).unwrap_or_default();
         let key = data(key);
-        let put =
-            Request::Put(PutRequest { key: key.clone(), value: codec::encode(&to)?.into_bytes(), lease: 0 });
+        let put = Request::Put(PutRequest {
+            key: key.clone(),
+            value: codec::encode(&to)?.into_bytes(),
+            lease: 0,
+        });
         let look = Request::Range(RangeRequest { key: key.clone() });
         let otherwise = if create_if_not_exists {
             let absent = Compare::create_revision(&key, 0);
@@ -203,7 +249,8 @@ impl Kv for Etcd {
         } else {
             look
         };
-        let swap = TxnRequest::when(Compare::value(&key, from.as_bytes()), put).otherwise(otherwise);
+        let swap =
+            TxnRequest::when(Compare::value(&key, from.as_bytes()), put).otherwise(otherwise);
         swapped(&self.transact(swap).await?)
     }
 }
@@ -225,16 +272,26 @@ impl Mechanisms for Etcd {
         let lease = self.granted().await?;
         let key = lock(key);
         let absent = Compare::create_revision(&key, 0);
-        let put = Request::Put(PutRequest { key, value: b"held".to_vec(), lease });
+        let put = Request::Put(PutRequest {
+            key,
+            value: b"held".to_vec(),
+            lease,
+        });
         let answer = self.transact(TxnRequest::when(absent, put)).await?;
         let revision = answer.header.map_or(0, |header| header.revision);
-        Ok(answer.succeeded.then(|| Token(u64::try_from(revision).unwrap_or(0))))
+        Ok(answer
+            .succeeded
+            .then(|| Token(u64::try_from(revision).unwrap_or(0))))
     }
 
     async fn write_fenced(&self, key: &str, token: Token, value: Value) -> Result<(), KvError> {
         let value = codec::encode(&value)?.into_bytes();
         let condition = Compare::create_revision(&lock(key), created(token));
-        let put = Request::Put(PutRequest { key: data(key), value, lease: 0 });
+        let put = Request::Put(PutRequest {
+            key: data(key),
+            value,
+            lease: 0,
+        });
         held(&self.transact(TxnRequest::when(condition, put)).await?)
     }
 
@@ -242,13 +299,17 @@ impl Mechanisms for Etcd {
         let key = lock(key);
         let condition = Compare::create_revision(&key, created(token));
         let delete = Request::Delete(DeleteRangeRequest { key });
-        self.transact(TxnRequest::when(condition, delete)).await.map(|_| ())
+        self.transact(TxnRequest::when(condition, delete))
+            .await
+            .map(|_| ())
     }
 }
 
 impl std::fmt::Debug for Etcd {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
-        f.debug_struct("Etcd").field("deadline", &self.shared.deadline).finish_non_exhaustive()
+        f.debug_struct("Etcd")
+            .field("deadline", &self.shared.deadline)
+            .finish_non_exhaustive()
     }
 }
 
@@ -266,7 +327,11 @@ fn created(token: Token) -> i64 {
 }
 
 fn held(answer: &TxnResponse) -> Result<(), KvError> {
-    if answer.succeeded { Ok(()) } else { Err(KvError::PreconditionFailed) }
+    if answer.succeeded {
+        Ok(())
+    } else {
+        Err(KvError::PreconditionFailed)
+    }
 }
 
 /// The result of a swap: done at once, done in the inner transaction, or explained by the key's current state.
@@ -278,7 +343,9 @@ fn swapped(answer: &TxnResponse) -> Result<(), KvError> {
         Some(Response::Txn(inner)) => swapped(inner),
         Some(Response::Range(range)) if range.kvs.is_empty() => Err(KvError::KeyDoesNotExist),
         Some(Response::Range(_)) => Err(KvError::PreconditionFailed),
-        _ => Err(KvError::Malformed("the answer to a swap does not contain the current value".into())),
+        _ => Err(KvError::Malformed(
+            "the answer to a swap does not contain the current value".into(),
+        )),
     }
 }
 

@@ -62,7 +62,10 @@ impl fmt::Display for LaunchError {
                  Homebrew, and add its folder to PATH"
             ),
             Self::Missing(program, packages) => {
-                write!(f, "{program} is missing; install the Debian packages {packages}")
+                write!(
+                    f,
+                    "{program} is missing; install the Debian packages {packages}"
+                )
             }
             Self::NoProgram => f.write_str("the memory engine is not a program"),
             Self::System(what, error) => write!(f, "{what}: {error}"),
@@ -82,21 +85,36 @@ impl Launched {
     /// data, as far as the engine supports this.
     pub fn start(kind: EngineKind, fsync: bool) -> Result<Self, LaunchError> {
         let folder = tempfile::Builder::new().prefix("quipu-engine-").tempdir();
-        let folder =
-            folder.map_err(|error| LaunchError::System("a temporary directory".to_owned(), error))?;
-        let user = if kind == EngineKind::Postgres { User::who_may_serve()? } else { None };
+        let folder = folder
+            .map_err(|error| LaunchError::System("a temporary directory".to_owned(), error))?;
+        let user = if kind == EngineKind::Postgres {
+            User::who_may_serve()?
+        } else {
+            None
+        };
         if let Some(user) = &user {
             let handed_over = chown(folder.path(), Some(user.id), Some(user.group));
-            handed_over
-                .map_err(|error| LaunchError::System(format!("a directory for {}", user.name), error))?;
+            handed_over.map_err(|error| {
+                LaunchError::System(format!("a directory for {}", user.name), error)
+            })?;
         }
-        let place =
-            Place { data: folder.path().join("data"), port: free_port()?, second_port: free_port()?, user };
+        let place = Place {
+            data: folder.path().join("data"),
+            port: free_port()?,
+            second_port: free_port()?,
+            user,
+        };
         for mut preparation in commands::preparations(kind, &place)? {
             run(&mut preparation)?;
         }
         let child = spawn(kind, fsync, &place, &folder)?;
-        Ok(Self { kind, fsync, place, folder, child })
+        Ok(Self {
+            kind,
+            fsync,
+            place,
+            folder,
+            child,
+        })
     }
 
     /// Waits until the engine answers, and returns a client.
@@ -105,7 +123,9 @@ impl Launched {
         loop {
             match Engine::connect(&self.url(), settings).await {
                 Ok(engine) => return Ok(engine),
-                Err(error) => self.still_starting(&error, tokio::time::Instant::now() >= give_up)?,
+                Err(error) => {
+                    self.still_starting(&error, tokio::time::Instant::now() >= give_up)?
+                }
             }
             tokio::time::sleep(Duration::from_millis(50)).await;
         }
@@ -160,8 +180,16 @@ impl Launched {
         if !ended && !time_is_up {
             return Ok(());
         }
-        let how = if ended { "exited by itself" } else { "does not answer" };
-        Err(LaunchError::Failed(format!("{} {how}: {error}\n{}", self.kind, self.last_words())))
+        let how = if ended {
+            "exited by itself"
+        } else {
+            "does not answer"
+        };
+        Err(LaunchError::Failed(format!(
+            "{} {how}: {error}\n{}",
+            self.kind,
+            self.last_words()
+        )))
     }
 
     /// The end of the engine's output.
@@ -182,11 +210,23 @@ impl Drop for Launched {
 /// The file for the engine's output, beside its data.
 const LOG: &str = "printed";
 
-fn spawn(kind: EngineKind, fsync: bool, place: &Place, folder: &TempDir) -> Result<Child, LaunchError> {
+fn spawn(
+    kind: EngineKind,
+    fsync: bool,
+    place: &Place,
+    folder: &TempDir,
+) -> Result<Child, LaunchError> {
     let system = |error| LaunchError::System(format!("start {kind}"), error);
-    let log = File::options().create(true).append(true).open(folder.path().join(LOG)).map_err(system)?;
+    let log = File::options()
+        .create(true)
+        .append(true)
+        .open(folder.path().join(LOG))
+        .map_err(system)?;
     let mut command = commands::serve(kind, fsync, place)?;
-    command.stdin(Stdio::null()).stdout(log.try_clone().map_err(system)?).stderr(log);
+    command
+        .stdin(Stdio::null())
+        .stdout(log.try_clone().map_err(system)?)
+        .stderr(log);
     command.spawn().map_err(system)
 }
 
@@ -199,16 +239,26 @@ fn run(command: &mut Command) -> Result<(), LaunchError> {
         return Ok(());
     }
     let printed = String::from_utf8_lossy(&output.stderr);
-    Err(LaunchError::Failed(format!("{program} ended with {}: {}", output.status, printed.trim())))
+    Err(LaunchError::Failed(format!(
+        "{program} ended with {}: {}",
+        output.status,
+        printed.trim()
+    )))
 }
 
 /// A free port. If another process takes it before the engine does, the engine reports this and ends.
 fn free_port() -> Result<u16, LaunchError> {
-    let bound = TcpListener::bind((Ipv4Addr::LOCALHOST, 0)).and_then(|listener| listener.local_addr());
-    bound.map(|address| address.port()).map_err(|error| LaunchError::System("a free port".to_owned(), error))
+    let bound =
+        TcpListener::bind((Ipv4Addr::LOCALHOST, 0)).and_then(|listener| listener.local_addr());
+    bound
+        .map(|address| address.port())
+        .map_err(|error| LaunchError::System("a free port".to_owned(), error))
 }
 
-#[expect(clippy::disallowed_methods, reason = "a process is waited for in real time")]
+#[expect(
+    clippy::disallowed_methods,
+    reason = "a process is waited for in real time"
+)]
 fn ended_within(child: &mut Child, span: Duration) -> bool {
     let give_up = Instant::now() + span;
     while Instant::now() < give_up {

@@ -24,9 +24,15 @@ pub(crate) async fn add<E: Mechanisms>(
     delta: i64,
 ) -> Result<(), KvError> {
     let mut rng = rng.lock().unwrap_or_else(PoisonError::into_inner).fork();
-    let token = deadline.unsent(wait(engine, deadline, &mut rng, key)).await?;
+    let token = deadline
+        .unsent(wait(engine, deadline, &mut rng, key))
+        .await?;
     let changed = match deadline.unsent(increased(engine, key, delta)).await {
-        Ok(sum) => deadline.sent(engine.write_fenced(key, token, sum.into())).await,
+        Ok(sum) => {
+            deadline
+                .sent(engine.write_fenced(key, token, sum.into()))
+                .await
+        }
         Err(error) => Err(error),
     };
     // A lease that cannot be released in time expires. The result of the change decides.
@@ -47,7 +53,9 @@ async fn wait<E: Mechanisms>(
         }
         let pause = backoff.next();
         if !deadline.allows(pause) {
-            return Err(KvError::Refused("timed out while other clients held the lease".into()));
+            return Err(KvError::Refused(
+                "timed out while other clients held the lease".into(),
+            ));
         }
         tokio::time::sleep(pause).await;
     }
@@ -63,5 +71,9 @@ async fn increased<E: Mechanisms>(engine: &E, key: &str, delta: i64) -> Result<i
 
 /// Converts an error of a preparation step: the change did not happen.
 pub(crate) fn before_change(error: KvError) -> KvError {
-    if error.is_definite() { error } else { KvError::Refused(format!("before the change: {error}").into()) }
+    if error.is_definite() {
+        error
+    } else {
+        KvError::Refused(format!("before the change: {error}").into())
+    }
 }

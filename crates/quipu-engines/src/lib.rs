@@ -66,7 +66,12 @@ mod postgres;
 #[cfg(feature = "redis")]
 mod redis;
 mod runtime;
-#[cfg(any(feature = "etcd", feature = "nats", feature = "postgres", feature = "redis"))]
+#[cfg(any(
+    feature = "etcd",
+    feature = "nats",
+    feature = "postgres",
+    feature = "redis"
+))]
 mod sessions;
 mod settings;
 mod wire;

@@ -83,7 +83,8 @@ impl Measured {
     pub fn verdict(&self) -> Verdict {
         let least = i128::from(self.acknowledged);
         let most = least + i128::from(self.unknown);
-        let difference = |larger: i128, smaller: i128| u64::try_from(larger - smaller).unwrap_or(u64::MAX);
+        let difference =
+            |larger: i128, smaller: i128| u64::try_from(larger - smaller).unwrap_or(u64::MAX);
         if self.count < least {
             Verdict::Lost(difference(least, self.count))
         } else if self.count > most {
@@ -135,8 +136,24 @@ where
     }
     let counter = Counter::new(&load.key, load.mechanism, 0, load.seed);
     let count = counter.read(&connect().await?, load.clients).await?;
-    let Seen { in_time, acknowledged, unknown, given_up, retries, latency } = total;
-    Ok(Measured { in_time, span: load.span, acknowledged, unknown, given_up, retries, count, latency })
+    let Seen {
+        in_time,
+        acknowledged,
+        unknown,
+        given_up,
+        retries,
+        latency,
+    } = total;
+    Ok(Measured {
+        in_time,
+        span: load.span,
+        acknowledged,
+        unknown,
+        given_up,
+        retries,
+        count,
+        latency,
+    })
 }
 
 async fn add_until_over<E: Mechanisms>(
@@ -158,8 +175,9 @@ async fn add_until_over<E: Mechanisms>(
                 seen.acknowledged += 1;
                 seen.in_time += u64::from(Instant::now() <= over);
                 seen.retries += u64::from(added.retries);
-                seen.latency
-                    .saturating_record(u64::try_from(begin.elapsed().as_micros()).unwrap_or(u64::MAX));
+                seen.latency.saturating_record(
+                    u64::try_from(begin.elapsed().as_micros()).unwrap_or(u64::MAX),
+                );
             }
             Err(error) if error.is_definite() => seen.given_up += 1,
             Err(_) => seen.unknown += 1,
@@ -174,7 +192,14 @@ fn histogram() -> Histogram<u64> {
 
 impl Seen {
     fn new() -> Self {
-        Self { in_time: 0, acknowledged: 0, unknown: 0, given_up: 0, retries: 0, latency: histogram() }
+        Self {
+            in_time: 0,
+            acknowledged: 0,
+            unknown: 0,
+            given_up: 0,
+            retries: 0,
+            latency: histogram(),
+        }
     }
 
     fn add(&mut self, other: &Self) {
@@ -214,7 +239,11 @@ mod tests {
         let opened = AtomicUsize::new(0);
         let connect = || async {
             let is_client = opened.fetch_add(1, Ordering::SeqCst) < CLIENTS;
-            let wire = if is_client { wire.clone() } else { Wire::default() };
+            let wire = if is_client {
+                wire.clone()
+            } else {
+                Wire::default()
+            };
             Ok(memory.over(&wire, Duration::from_millis(5)))
         };
         block_on(measure(&load, connect)).unwrap().unwrap()
@@ -222,12 +251,19 @@ mod tests {
 
     #[test]
     fn counts_are_right_and_every_addition_has_a_latency() {
-        for mechanism in [Mechanism::Swap, Mechanism::KeyPerWriter, Mechanism::Own(Own::AtomicAdd)] {
+        for mechanism in [
+            Mechanism::Swap,
+            Mechanism::KeyPerWriter,
+            Mechanism::Own(Own::AtomicAdd),
+        ] {
             let measured = measured(mechanism, &Wire::default());
             assert_eq!(measured.verdict(), Verdict::Right, "{mechanism}");
             assert!(measured.goodput() > 0.0, "{mechanism}");
             assert_eq!(measured.latency.len(), measured.acknowledged, "{mechanism}");
-            assert!(measured.latency(0.5) <= measured.latency(0.99), "{mechanism}");
+            assert!(
+                measured.latency(0.5) <= measured.latency(0.99),
+                "{mechanism}"
+            );
         }
     }
 

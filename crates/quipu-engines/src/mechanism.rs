@@ -39,12 +39,19 @@ pub enum Own {
 
 impl Mechanism {
     /// The mechanisms that need only the port.
-    pub const OF_THE_PORT: [Self; 4] =
-        [Self::ReadModifyWrite, Self::Swap, Self::PatientSwap, Self::KeyPerWriter];
+    pub const OF_THE_PORT: [Self; 4] = [
+        Self::ReadModifyWrite,
+        Self::Swap,
+        Self::PatientSwap,
+        Self::KeyPerWriter,
+    ];
 
     /// All mechanisms of an engine with these additional ones.
     pub fn all(own: &[Own]) -> Vec<Self> {
-        Self::OF_THE_PORT.into_iter().chain(own.iter().map(|own| Self::Own(*own))).collect()
+        Self::OF_THE_PORT
+            .into_iter()
+            .chain(own.iter().map(|own| Self::Own(*own)))
+            .collect()
     }
 
     /// Its name in tables and files.
@@ -81,7 +88,12 @@ pub trait Mechanisms: Kv + Send + 'static {
     /// Tries once to add to the integer under `key` (0 if missing) by one of the engine's own mechanisms.
     /// [`KvError::PreconditionFailed`] means that another client came between: nothing happened, and the caller may
     /// retry.
-    fn attempt(&self, own: Own, key: &str, delta: i64) -> impl Future<Output = Result<(), KvError>> + Send;
+    fn attempt(
+        &self,
+        own: Own,
+        key: &str,
+        delta: i64,
+    ) -> impl Future<Output = Result<(), KvError>> + Send;
 
     /// Takes the lease of `key` if it is free. The token is greater than every earlier one.
     fn acquire(&self, key: &str) -> impl Future<Output = Result<Option<Token>, KvError>> + Send {

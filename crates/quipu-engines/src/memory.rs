@@ -62,7 +62,11 @@ impl Memory {
 
     /// Another client of the same store, whose replies pass through `wire` and must arrive within `deadline`.
     pub fn over(&self, wire: &Wire, deadline: Duration) -> Self {
-        Self { wire: wire.clone(), deadline, ..self.clone() }
+        Self {
+            wire: wire.clone(),
+            deadline,
+            ..self.clone()
+        }
     }
 
     /// Forgets everything, as a restart would.
@@ -71,7 +75,10 @@ impl Memory {
     }
 
     /// Carries out one step and answers if the wire allows it.
-    async fn step<T>(&self, step: impl FnOnce(&mut Store) -> Result<T, KvError>) -> Result<T, KvError> {
+    async fn step<T>(
+        &self,
+        step: impl FnOnce(&mut Store) -> Result<T, KvError>,
+    ) -> Result<T, KvError> {
         let deadline = Deadline::after(self.deadline);
         // Lets other tasks run, as a round trip would. A loop over memory would otherwise never release its thread.
         tokio::task::yield_now().await;
@@ -83,9 +90,13 @@ impl Memory {
             Fate::Passes => result,
             Fate::Held => {
                 deadline.pass().await;
-                Err(KvError::Unknown("timed out while waiting for the answer".into()))
+                Err(KvError::Unknown(
+                    "timed out while waiting for the answer".into(),
+                ))
             }
-            Fate::Cut => Err(KvError::Unknown("the connection was cut before the answer".into())),
+            Fate::Cut => Err(KvError::Unknown(
+                "the connection was cut before the answer".into(),
+            )),
         }
     }
 
@@ -97,15 +108,20 @@ impl Memory {
 impl Store {
     fn put(&mut self, key: &str, value: Value) {
         let revision = self.entries.get(key).map_or(0, |entry| entry.revision) + 1;
-        self.entries.insert(key.to_owned(), Entry { value, revision });
+        self.entries
+            .insert(key.to_owned(), Entry { value, revision });
     }
 
     /// The integer under `key` (0 if missing) and its revision.
     fn int(&self, key: &str) -> Result<(i64, u64), KvError> {
-        let Some(Entry { value, revision }) = self.entries.get(key) else { return Ok((0, 0)) };
+        let Some(Entry { value, revision }) = self.entries.get(key) else {
+            return Ok((0, 0));
+        };
         let int = value.as_int().and_then(|int| i64::try_from(int).ok());
         int.map(|int| (int, *revision)).ok_or_else(|| {
-            KvError::Refused(format!("the stored value {value} of `{key}` is not a 64-bit integer").into())
+            KvError::Refused(
+                format!("the stored value {value} of `{key}` is not a 64-bit integer").into(),
+            )
         })
     }
 }
@@ -113,7 +129,8 @@ impl Store {
 impl Kv for Memory {
     async fn read(&self, key: &str) -> Result<Value, KvError> {
         let read = |store: &mut Store| store.entries.get(key).map(|entry| entry.value.clone());
-        self.step(|store| read(store).ok_or(KvError::KeyDoesNotExist)).await
+        self.step(|store| read(store).ok_or(KvError::KeyDoesNotExist))
+            .await
     }
 
     async fn write(&self, key: &str, value: Value) -> Result<(), KvError> {
@@ -173,7 +190,9 @@ impl Mechanisms for Memory {
                 })
                 .await
             }
-            Own::Lease => lease::add(self, Deadline::after(self.deadline), &self.rng, key, delta).await,
+            Own::Lease => {
+                lease::add(self, Deadline::after(self.deadline), &self.rng, key, delta).await
+            }
             Own::RowLock => Err(not_offered(own)),
         }
     }
@@ -187,7 +206,13 @@ impl Mechanisms for Memory {
             }
             store.tokens += 1;
             let token = Token(store.tokens);
-            store.leases.insert(key.to_owned(), Held { token, until: Some(now + self.lease) });
+            store.leases.insert(
+                key.to_owned(),
+                Held {
+                    token,
+                    until: Some(now + self.lease),
+                },
+            );
             Ok(Some(token))
         })
         .await

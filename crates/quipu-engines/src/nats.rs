@@ -74,7 +74,9 @@ impl Nats {
             sessions: Sessions::new(settings.connections),
             deadline: settings.deadline,
         };
-        let this = Self { shared: Arc::new(shared) };
+        let this = Self {
+            shared: Arc::new(shared),
+        };
         this.session(this.deadline()).await?.keep();
         Ok(this)
     }
@@ -87,7 +89,9 @@ impl Nats {
         let is_usable = |session: &Session| session.client.connection_state() == State::Connected;
         // Boxed, because connecting is rare and its future is large.
         let open = Box::pin(Session::open(&self.shared.url, self.shared.deadline));
-        deadline.unsent(self.shared.sessions.take(is_usable, open)).await
+        deadline
+            .unsent(self.shared.sessions.take(is_usable, open))
+            .await
     }
 
     /// Reads, then writes on condition that nothing was written since.
@@ -97,12 +101,16 @@ impl Nats {
         let borrowed = self.session(deadline).await?;
         let prepared = deadline.unsent(async {
             let stored = borrowed.session.read(&subject).await?;
-            let sum = stored.as_ref().map_or(Ok(0), |stored| codec::decode_int(&stored.text))?;
+            let sum = stored
+                .as_ref()
+                .map_or(Ok(0), |stored| codec::decode_int(&stored.text))?;
             let increased = codec::encode(&codec::sum(sum, delta)?.into())?;
             Ok((increased, stored.map_or(0, |stored| stored.revision)))
         });
         let (increased, revision) = prepared.await.map_err(before_change)?;
-        let written = deadline.sent(borrowed.session.write(subject, increased, Some(revision))).await;
+        let written = deadline
+            .sent(borrowed.session.write(subject, increased, Some(revision)))
+            .await;
         borrowed.keep_after(written)
     }
 }
@@ -111,12 +119,20 @@ impl Session {
     async fn open(url: &str, deadline: Duration) -> Result<Self, KvError> {
         let refused = |error: &dyn Error| KvError::Refused(described(error).into());
         // A broken connection must not reconnect and send its kept messages.
-        let options =
-            ConnectOptions::new().max_reconnects(1).connection_timeout(deadline).request_timeout(None);
-        let client = options.connect(url).await.map_err(|error| refused(&error))?;
+        let options = ConnectOptions::new()
+            .max_reconnects(1)
+            .connection_timeout(deadline)
+            .request_timeout(None);
+        let client = options
+            .connect(url)
+            .await
+            .map_err(|error| refused(&error))?;
         // The call's own deadline is shorter.
         let patience = deadline.saturating_mul(2);
-        let context = ContextBuilder::new().timeout(patience).ack_timeout(patience).build(client.clone());
+        let context = ContextBuilder::new()
+            .timeout(patience)
+            .ack_timeout(patience)
+            .build(client.clone());
         let config = stream::Config {
             name: STREAM.to_owned(),
             subjects: vec![SUBJECTS.to_owned()],
@@ -128,15 +144,28 @@ impl Session {
             ..stream::Config::default()
         };
         // Creating an existing stream again changes nothing.
-        context.create_stream(config).await.map_err(|error| refused(&error))?;
-        let stream = context.get_stream_no_info(STREAM).await.map_err(|error| refused(&error))?;
-        Ok(Self { client, context, stream })
+        context
+            .create_stream(config)
+            .await
+            .map_err(|error| refused(&error))?;
+        let stream = context
+            .get_stream_no_info(STREAM)
+            .await
+            .map_err(|error| refused(&error))?;
+        Ok(Self {
+            client,
+            context,
+            stream,
+        })
     }
 
     /// The last message of a subject, read from the stream's leader.
     async fn read(&self, subject: &str) -> Result<Option<Stored>, KvError> {
         match self.stream.get_last_raw_message_by_subject(subject).await {
-            Ok(message) => Ok(Some(Stored { text: message.payload.to_vec(), revision: message.sequence })),
+            Ok(message) => Ok(Some(Stored {
+                text: message.payload.to_vec(),
+                revision: message.sequence,
+            })),
             Err(error) => match error.kind() {
                 LastRawMessageErrorKind::NoMessageFound => Ok(None),
                 LastRawMessageErrorKind::Other => Err(KvError::Unknown(described(&error).into())),
@@ -148,13 +177,22 @@ impl Session {
     }
 
     /// Writes. If `expected` is given, only on condition that the last revision still equals it.
-    async fn write(&self, subject: String, text: String, expected: Option<u64>) -> Result<(), KvError> {
+    async fn write(
+        &self,
+        subject: String,
+        text: String,
+        expected: Option<u64>,
+    ) -> Result<(), KvError> {
         let message = PublishMessage::build().payload(text.into());
         let message = match expected {
             Some(revision) => message.expected_last_subject_sequence(revision),
             None => message,
         };
-        let sent = self.context.send_publish(subject, message).await.map_err(failure)?;
+        let sent = self
+            .context
+            .send_publish(subject, message)
+            .await
+            .map_err(failure)?;
         sent.await.map(|_| ()).map_err(failure)
     }
 }
@@ -164,14 +202,21 @@ impl Kv for Nats {
         let deadline = self.deadline();
         let borrowed = self.session(deadline).await?;
         let stored = deadline.sent(borrowed.session.read(&subject(key))).await;
-        codec::decode(&borrowed.keep_after(stored)?.ok_or(KvError::KeyDoesNotExist)?.text)
+        codec::decode(
+            &borrowed
+                .keep_after(stored)?
+                .ok_or(KvError::KeyDoesNotExist)?
+                .text,
+        )
     }
 
     async fn write(&self, key: &str, value: Value) -> Result<(), KvError> {
         let text = codec::encode(&value)?;
         let deadline = self.deadline();
         let borrowed = self.session(deadline).await?;
-        let written = deadline.sent(borrowed.session.write(subject(key), text, None)).await;
+        let written = deadline
+            .sent(borrowed.session.write(subject(key), text, None))
+            .await;
         borrowed.keep_after(written)
     }
 
@@ -188,25 +233,34 @@ impl Kv for Nats {
         let borrowed = self.session(deadline).await?;
         let session = &borrowed.session;
         for _ in 0..SAME_VALUE_WRITTEN_MOST {
-            let stored = deadline.unsent(session.read(&subject)).await.map_err(before_change)?;
+            let stored = deadline
+                .unsent(session.read(&subject))
+                .await
+                .map_err(before_change)?;
             let revision = match stored {
                 None if !create_if_not_exists => {
                     borrowed.keep();
                     return Err(KvError::KeyDoesNotExist);
                 }
                 None => 0,
-                Some(stored) if codec::decode(&stored.text).as_ref() == Ok(&from) => stored.revision,
+                Some(stored) if codec::decode(&stored.text).as_ref() == Ok(&from) => {
+                    stored.revision
+                }
                 Some(_) => {
                     borrowed.keep();
                     return Err(KvError::PreconditionFailed);
                 }
             };
-            let written = deadline.sent(session.write(subject.clone(), text.clone(), Some(revision))).await;
+            let written = deadline
+                .sent(session.write(subject.clone(), text.clone(), Some(revision)))
+                .await;
             if written != Err(KvError::PreconditionFailed) {
                 return borrowed.keep_after(written);
             }
         }
-        Err(KvError::Refused("the same value was written too often during the swap".into()))
+        Err(KvError::Refused(
+            "the same value was written too often during the swap".into(),
+        ))
     }
 }
 
@@ -225,7 +279,9 @@ impl Mechanisms for Nats {
 
 impl std::fmt::Debug for Nats {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
-        f.debug_struct("Nats").field("deadline", &self.shared.deadline).finish_non_exhaustive()
+        f.debug_struct("Nats")
+            .field("deadline", &self.shared.deadline)
+            .finish_non_exhaustive()
     }
 }
 
@@ -251,8 +307,9 @@ fn subject(key: &str) -> String {
 #[expect(clippy::needless_pass_by_value, reason = "as `map_err` hands it over")]
 fn failure(error: PublishError) -> KvError {
     let text = described(&error).into();
-    let said_by_server =
-        error.source().is_some_and(|source| source.downcast_ref::<jetstream::Error>().is_some());
+    let said_by_server = error
+        .source()
+        .is_some_and(|source| source.downcast_ref::<jetstream::Error>().is_some());
     match error.kind() {
         PublishErrorKind::WrongLastSequence => KvError::PreconditionFailed,
         PublishErrorKind::StreamNotFound

@@ -45,7 +45,8 @@ struct Session {
     create: Statement,
 }
 
-const TABLE: &str = "CREATE TABLE IF NOT EXISTS quipu_kv (key text PRIMARY KEY, value text NOT NULL)";
+const TABLE: &str =
+    "CREATE TABLE IF NOT EXISTS quipu_kv (key text PRIMARY KEY, value text NOT NULL)";
 const READ: &str = "SELECT value FROM quipu_kv WHERE key = $1";
 const WRITE: &str =
     "INSERT INTO quipu_kv (key, value) VALUES ($1, $2) ON CONFLICT (key) DO UPDATE SET value = $2";
@@ -57,7 +58,8 @@ const SWAP_OR_CREATE: &str = "INSERT INTO quipu_kv AS kv (key, value) VALUES ($1
 const ADD: &str = "INSERT INTO quipu_kv AS kv (key, value) VALUES ($1, ($2::bigint)::text) \
      ON CONFLICT (key) DO UPDATE SET value = (kv.value::bigint + $2)::text";
 const LOCK: &str = "SELECT value FROM quipu_kv WHERE key = $1 FOR UPDATE";
-const CREATE: &str = "INSERT INTO quipu_kv (key, value) VALUES ($1, $2) ON CONFLICT (key) DO NOTHING";
+const CREATE: &str =
+    "INSERT INTO quipu_kv (key, value) VALUES ($1, $2) ON CONFLICT (key) DO NOTHING";
 
 const STATEMENTS: [&str; 7] = [READ, WRITE, SWAP, SWAP_OR_CREATE, ADD, LOCK, CREATE];
 
@@ -69,21 +71,32 @@ impl Postgres {
     /// [`KvError::Refused`] if `url` has another form, or if no server answers there within the deadline. Nothing
     /// else was changed.
     pub async fn connect(url: &str, settings: &Settings) -> Result<Self, KvError> {
-        let mut config: Config = url
-            .parse()
-            .map_err(|error| KvError::Refused(format!("not a URL of PostgreSQL: {error}").into()))?;
-        let timeout = format!("-c statement_timeout={}", settings.deadline.as_millis().max(1));
+        let mut config: Config = url.parse().map_err(|error| {
+            KvError::Refused(format!("not a URL of PostgreSQL: {error}").into())
+        })?;
+        let timeout = format!(
+            "-c statement_timeout={}",
+            settings.deadline.as_millis().max(1)
+        );
         config.options(timeout).connect_timeout(settings.deadline);
         let sessions = Sessions::new(settings.connections);
-        let shared = Shared { config, sessions, deadline: settings.deadline };
-        let this = Self { shared: Arc::new(shared) };
+        let shared = Shared {
+            config,
+            sessions,
+            deadline: settings.deadline,
+        };
+        let this = Self {
+            shared: Arc::new(shared),
+        };
         let deadline = Deadline::after(settings.deadline);
         this.session(deadline).await?.keep();
         Ok(this)
     }
 
     async fn session(&self, deadline: Deadline) -> Result<Borrowed<'_, Session>, KvError> {
-        let Shared { sessions, config, .. } = &*self.shared;
+        let Shared {
+            sessions, config, ..
+        } = &*self.shared;
         let is_usable = |session: &Session| !session.client.is_closed();
         // Boxed, because it is large and rarely needed.
         let open = async { Box::pin(Session::open(config)).await };
@@ -99,17 +112,31 @@ impl Postgres {
         let transaction = begun.await?;
         let zero = codec::encode(&Value::from(0_i64))?;
         let prepared = deadline.unsent(async {
-            let mut row = transaction.query_opt(&session.lock, &[&key]).await.map_err(refused)?;
+            let mut row = transaction
+                .query_opt(&session.lock, &[&key])
+                .await
+                .map_err(refused)?;
             if row.is_none() {
-                transaction.execute(&session.create, &[&key, &zero]).await.map_err(refused)?;
-                row = transaction.query_opt(&session.lock, &[&key]).await.map_err(refused)?;
+                transaction
+                    .execute(&session.create, &[&key, &zero])
+                    .await
+                    .map_err(refused)?;
+                row = transaction
+                    .query_opt(&session.lock, &[&key])
+                    .await
+                    .map_err(refused)?;
             }
             let sum = stored_int(row.as_ref())?;
             let increased = codec::encode(&codec::sum(sum, delta)?.into())?;
-            transaction.execute(&session.write, &[&key, &increased]).await.map_err(refused)
+            transaction
+                .execute(&session.write, &[&key, &increased])
+                .await
+                .map_err(refused)
         });
         prepared.await.map_err(before_change)?;
-        deadline.sent(async { transaction.commit().await.map_err(conflict_or_failure) }).await?;
+        deadline
+            .sent(async { transaction.commit().await.map_err(conflict_or_failure) })
+            .await?;
         borrowed.keep();
         Ok(())
     }
@@ -120,16 +147,27 @@ impl Postgres {
         let mut borrowed = self.session(deadline).await?;
         let session = &mut borrowed.session;
         let prepared = deadline.unsent(async {
-            let begin = session.client.build_transaction().isolation_level(IsolationLevel::Serializable);
+            let begin = session
+                .client
+                .build_transaction()
+                .isolation_level(IsolationLevel::Serializable);
             let transaction = begin.start().await.map_err(refused)?;
-            let row = transaction.query_opt(&session.read, &[&key]).await.map_err(conflict_or_refusal)?;
+            let row = transaction
+                .query_opt(&session.read, &[&key])
+                .await
+                .map_err(conflict_or_refusal)?;
             let increased = codec::encode(&codec::sum(stored_int(row.as_ref())?, delta)?.into())?;
-            transaction.execute(&session.write, &[&key, &increased]).await.map_err(conflict_or_refusal)?;
+            transaction
+                .execute(&session.write, &[&key, &increased])
+                .await
+                .map_err(conflict_or_refusal)?;
             Ok(transaction)
         });
         let result = match prepared.await {
             Ok(transaction) => {
-                deadline.sent(async { transaction.commit().await.map_err(conflict_or_failure) }).await
+                deadline
+                    .sent(async { transaction.commit().await.map_err(conflict_or_failure) })
+                    .await
             }
             Err(error) => Err(before_change(error)),
         };
@@ -155,10 +193,20 @@ impl Session {
         // All in one round trip.
         let prepared = all(STATEMENTS.map(|sql| client.prepare(sql))).await;
         let prepared: Result<Vec<Statement>, _> = prepared.into_iter().collect();
-        let prepared: Result<[Statement; STATEMENTS.len()], _> = prepared.map_err(refused)?.try_into();
+        let prepared: Result<[Statement; STATEMENTS.len()], _> =
+            prepared.map_err(refused)?.try_into();
         let [read, write, swap, swap_or_create, add, lock, create] =
             prepared.map_err(|_| KvError::Refused("a statement could not be prepared".into()))?;
-        Ok(Self { client, read, write, swap, swap_or_create, add, lock, create })
+        Ok(Self {
+            client,
+            read,
+            write,
+            swap,
+            swap_or_create,
+            add,
+            lock,
+            create,
+        })
     }
 }
 
@@ -168,7 +216,11 @@ async fn create_table(client: &Client) -> Result<(), KvError> {
         Err(error)
             if !matches!(
                 error.code(),
-                Some(&SqlState::UNIQUE_VIOLATION | &SqlState::DUPLICATE_TABLE | &SqlState::DUPLICATE_OBJECT)
+                Some(
+                    &SqlState::UNIQUE_VIOLATION
+                        | &SqlState::DUPLICATE_TABLE
+                        | &SqlState::DUPLICATE_OBJECT
+                )
             ) =>
         {
             Err(refused(error))
@@ -182,7 +234,9 @@ impl Kv for Postgres {
         let deadline = Deadline::after(self.shared.deadline);
         let borrowed = self.session(deadline).await?;
         let Session { client, read, .. } = &borrowed.session;
-        let row = deadline.sent(async { client.query_opt(read, &[&key]).await.map_err(failure) }).await;
+        let row = deadline
+            .sent(async { client.query_opt(read, &[&key]).await.map_err(failure) })
+            .await;
         let row = borrowed.keep_after(row)?;
         codec::decode(stored(&row.ok_or(KvError::KeyDoesNotExist)?)?.as_bytes())
     }
@@ -192,8 +246,14 @@ impl Kv for Postgres {
         let deadline = Deadline::after(self.shared.deadline);
         let borrowed = self.session(deadline).await?;
         let Session { client, write, .. } = &borrowed.session;
-        let written =
-            deadline.sent(async { client.execute(write, &[&key, &value]).await.map_err(failure) }).await;
+        let written = deadline
+            .sent(async {
+                client
+                    .execute(write, &[&key, &value])
+                    .await
+                    .map_err(failure)
+            })
+            .await;
         borrowed.keep_after(written).map(|_| ())
     }
 
@@ -205,16 +265,30 @@ impl Kv for Postgres {
         create_if_not_exists: bool,
     ) -> Result<(), KvError> {
         // A value that cannot be stored is never present, so nothing equals it.
-        let (from, to) = (codec::encode(&from).unwrap_or_default(), codec::encode(&to)?);
+        let (from, to) = (
+            codec::encode(&from).unwrap_or_default(),
+            codec::encode(&to)?,
+        );
         let deadline = Deadline::after(self.shared.deadline);
         let borrowed = self.session(deadline).await?;
-        let Session { client, swap, swap_or_create, .. } = &borrowed.session;
+        let Session {
+            client,
+            swap,
+            swap_or_create,
+            ..
+        } = &borrowed.session;
         let swapped = deadline.sent(async {
             if create_if_not_exists {
-                let rows = client.execute(swap_or_create, &[&key, &from, &to]).await.map_err(failure)?;
+                let rows = client
+                    .execute(swap_or_create, &[&key, &from, &to])
+                    .await
+                    .map_err(failure)?;
                 return Ok((rows > 0, true));
             }
-            let row = client.query_one(swap, &[&key, &from, &to]).await.map_err(failure)?;
+            let row = client
+                .query_one(swap, &[&key, &from, &to])
+                .await
+                .map_err(failure)?;
             Ok((column(&row, 0)?, column(&row, 1)?))
         });
         let swapped = swapped.await;
@@ -251,12 +325,18 @@ impl Mechanisms for Postgres {
 
 impl std::fmt::Debug for Postgres {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
-        f.debug_struct("Postgres").field("deadline", &self.shared.deadline).finish_non_exhaustive()
+        f.debug_struct("Postgres")
+            .field("deadline", &self.shared.deadline)
+            .finish_non_exhaustive()
     }
 }
 
-fn column<'a, T: tokio_postgres::types::FromSql<'a>>(row: &'a Row, index: usize) -> Result<T, KvError> {
-    row.try_get(index).map_err(|error| KvError::Malformed(error.to_string().into()))
+fn column<'a, T: tokio_postgres::types::FromSql<'a>>(
+    row: &'a Row,
+    index: usize,
+) -> Result<T, KvError> {
+    row.try_get(index)
+        .map_err(|error| KvError::Malformed(error.to_string().into()))
 }
 
 fn stored(row: &Row) -> Result<&str, KvError> {
@@ -284,16 +364,27 @@ fn failure(error: tokio_postgres::Error) -> KvError {
 }
 
 fn conflict_or_failure(error: tokio_postgres::Error) -> KvError {
-    if is_conflict(&error) { KvError::PreconditionFailed } else { failure(error) }
+    if is_conflict(&error) {
+        KvError::PreconditionFailed
+    } else {
+        failure(error)
+    }
 }
 
 fn conflict_or_refusal(error: tokio_postgres::Error) -> KvError {
-    if is_conflict(&error) { KvError::PreconditionFailed } else { refused(error) }
+    if is_conflict(&error) {
+        KvError::PreconditionFailed
+    } else {
+        refused(error)
+    }
 }
 
 fn is_conflict(error: &tokio_postgres::Error) -> bool {
-    let conflicts =
-        [&SqlState::T_R_SERIALIZATION_FAILURE, &SqlState::T_R_DEADLOCK_DETECTED, &SqlState::UNIQUE_VIOLATION];
+    let conflicts = [
+        &SqlState::T_R_SERIALIZATION_FAILURE,
+        &SqlState::T_R_DEADLOCK_DETECTED,
+        &SqlState::UNIQUE_VIOLATION,
+    ];
     error.code().is_some_and(|code| conflicts.contains(&code))
 }
 

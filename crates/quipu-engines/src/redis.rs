@@ -94,7 +94,9 @@ impl Redis {
             deadline: settings.deadline,
             lease: settings.lease,
         };
-        let this = Self { shared: Arc::new(shared) };
+        let this = Self {
+            shared: Arc::new(shared),
+        };
         this.session(this.deadline()).await?.keep();
         Ok(this)
     }
@@ -103,22 +105,36 @@ impl Redis {
         Deadline::after(self.shared.deadline)
     }
 
-    async fn session(&self, deadline: Deadline) -> Result<Borrowed<'_, MultiplexedConnection>, KvError> {
+    async fn session(
+        &self,
+        deadline: Deadline,
+    ) -> Result<Borrowed<'_, MultiplexedConnection>, KvError> {
         let open = async {
             // The deadline of the call covers both.
-            let config = AsyncConnectionConfig::new().set_connection_timeout(None).set_response_timeout(None);
+            let config = AsyncConnectionConfig::new()
+                .set_connection_timeout(None)
+                .set_response_timeout(None);
             // Boxed, because it is large and rarely needed.
-            let connecting = self.shared.client.get_multiplexed_async_connection_with_config(&config);
-            Box::pin(connecting).await.map_err(|error| KvError::Refused(error.to_string().into()))
+            let connecting = self
+                .shared
+                .client
+                .get_multiplexed_async_connection_with_config(&config);
+            Box::pin(connecting)
+                .await
+                .map_err(|error| KvError::Refused(error.to_string().into()))
         };
-        deadline.unsent(self.shared.sessions.take(|_| true, open)).await
+        deadline
+            .unsent(self.shared.sessions.take(|_| true, open))
+            .await
     }
 
     async fn command<T: redis::FromRedisValue>(&self, command: &Cmd) -> Result<T, KvError> {
         let deadline = self.deadline();
         let mut borrowed = self.session(deadline).await?;
         let session = &mut borrowed.session;
-        let answer = deadline.sent(async { command.query_async(session).await.map_err(failure) }).await;
+        let answer = deadline
+            .sent(async { command.query_async(session).await.map_err(failure) })
+            .await;
         borrowed.keep_after(answer)
     }
 
@@ -126,7 +142,9 @@ impl Redis {
         let deadline = self.deadline();
         let mut borrowed = self.session(deadline).await?;
         let session = &mut borrowed.session;
-        let answer = deadline.sent(async { script.invoke_async(session).await.map_err(failure) }).await;
+        let answer = deadline
+            .sent(async { script.invoke_async(session).await.map_err(failure) })
+            .await;
         borrowed.keep_after(answer)
     }
 
@@ -165,7 +183,8 @@ impl Kv for Redis {
     }
 
     async fn write(&self, key: &str, value: Value) -> Result<(), KvError> {
-        self.command(cmd("SET").arg(data(key)).arg(codec::encode(&value)?)).await
+        self.command(cmd("SET").arg(data(key)).arg(codec::encode(&value)?))
+            .await
     }
 
     async fn compare_and_swap(
@@ -176,9 +195,15 @@ impl Kv for Redis {
         create_if_not_exists: bool,
     ) -> Result<(), KvError> {
         // A value that cannot be stored is never present, so nothing equals it.
-        let (from, to) = (codec::encode(&from).unwrap_or_default(), codec::encode(&to)?);
+        let (from, to) = (
+            codec::encode(&from).unwrap_or_default(),
+            codec::encode(&to)?,
+        );
         let mut swap = self.shared.scripts.swap.prepare_invoke();
-        swap.key(data(key)).arg(from).arg(to).arg(i32::from(create_if_not_exists));
+        swap.key(data(key))
+            .arg(from)
+            .arg(to)
+            .arg(i32::from(create_if_not_exists));
         match self.script(&swap).await? {
             1 => Ok(()),
             0 => Err(KvError::PreconditionFailed),
@@ -194,7 +219,10 @@ impl Mechanisms for Redis {
 
     async fn attempt(&self, own: Own, key: &str, delta: i64) -> Result<(), KvError> {
         match own {
-            Own::AtomicAdd => self.command::<i64>(cmd("INCRBY").arg(data(key)).arg(delta)).await.map(|_| ()),
+            Own::AtomicAdd => self
+                .command::<i64>(cmd("INCRBY").arg(data(key)).arg(delta))
+                .await
+                .map(|_| ()),
             Own::Optimistic => self.add_watching(key, delta).await,
             Own::Lease => lease::add(self, self.deadline(), &self.shared.rng, key, delta).await,
             Own::RowLock => Err(not_offered(own)),
@@ -206,13 +234,24 @@ impl Mechanisms for Redis {
         let milliseconds = u64::try_from(self.shared.lease.as_millis()).unwrap_or(u64::MAX);
         acquire.key(lock(key)).key(fence(key)).arg(milliseconds);
         let token = self.script(&acquire).await?;
-        Ok(u64::try_from(token).ok().filter(|token| *token > 0).map(Token))
+        Ok(u64::try_from(token)
+            .ok()
+            .filter(|token| *token > 0)
+            .map(Token))
     }
 
     async fn write_fenced(&self, key: &str, token: Token, value: Value) -> Result<(), KvError> {
         let mut write = self.shared.scripts.write_fenced.prepare_invoke();
-        write.key(data(key)).key(fence(key)).arg(token.0).arg(codec::encode(&value)?);
-        if self.script(&write).await? == 1 { Ok(()) } else { Err(KvError::PreconditionFailed) }
+        write
+            .key(data(key))
+            .key(fence(key))
+            .arg(token.0)
+            .arg(codec::encode(&value)?);
+        if self.script(&write).await? == 1 {
+            Ok(())
+        } else {
+            Err(KvError::PreconditionFailed)
+        }
     }
 
     async fn release(&self, key: &str, token: Token) -> Result<(), KvError> {
@@ -224,7 +263,9 @@ impl Mechanisms for Redis {
 
 impl std::fmt::Debug for Redis {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
-        f.debug_struct("Redis").field("deadline", &self.shared.deadline).finish_non_exhaustive()
+        f.debug_struct("Redis")
+            .field("deadline", &self.shared.deadline)
+            .finish_non_exhaustive()
     }
 }
 

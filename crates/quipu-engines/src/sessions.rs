@@ -26,7 +26,10 @@ pub(crate) struct Borrowed<'a, S> {
 impl<S> Sessions<S> {
     pub(crate) const fn new(most: usize) -> Self {
         let places = if most == 0 { 1 } else { most };
-        Self { idle: Mutex::new(Vec::new()), places: Semaphore::const_new(places) }
+        Self {
+            idle: Mutex::new(Vec::new()),
+            places: Semaphore::const_new(places),
+        }
     }
 
     /// Takes an idle, still usable connection, or opens a new one.
@@ -35,12 +38,20 @@ impl<S> Sessions<S> {
         is_usable: impl Fn(&S) -> bool,
         open: impl Future<Output = Result<S, KvError>>,
     ) -> Result<Borrowed<'_, S>, KvError> {
-        let place = self.places.acquire().await.map_err(|_| KvError::Refused("closed".into()))?;
+        let place = self
+            .places
+            .acquire()
+            .await
+            .map_err(|_| KvError::Refused("closed".into()))?;
         let session = match self.pop(is_usable) {
             Some(session) => session,
             None => open.await?,
         };
-        Ok(Borrowed { session, sessions: self, _place: place })
+        Ok(Borrowed {
+            session,
+            sessions: self,
+            _place: place,
+        })
     }
 
     fn pop(&self, is_usable: impl Fn(&S) -> bool) -> Option<S> {
@@ -57,7 +68,11 @@ impl<S> Sessions<S> {
 impl<S> Borrowed<'_, S> {
     /// Returns the connection to the pool after a call that ended normally.
     pub(crate) fn keep(self) {
-        self.sessions.idle.lock().unwrap_or_else(PoisonError::into_inner).push(self.session);
+        self.sessions
+            .idle
+            .lock()
+            .unwrap_or_else(PoisonError::into_inner)
+            .push(self.session);
     }
 
     /// Returns the connection to the pool if the result of its call shows that it is still usable.

@@ -17,7 +17,12 @@ pub struct Settings {
 
 impl Default for Settings {
     fn default() -> Self {
-        Self { deadline: Duration::from_secs(2), lease: Duration::from_secs(5), connections: 8, seed: 1 }
+        Self {
+            deadline: Duration::from_secs(2),
+            lease: Duration::from_secs(5),
+            connections: 8,
+            seed: 1,
+        }
     }
 }
 

@@ -57,7 +57,13 @@ impl Wire {
     pub fn next(&self) -> Fate {
         let fault = self.0.fault.load(Ordering::SeqCst);
         let fewer = |left: u64| left.checked_sub(1);
-        if fault == NONE || self.0.left.fetch_update(Ordering::SeqCst, Ordering::SeqCst, fewer).is_ok() {
+        if fault == NONE
+            || self
+                .0
+                .left
+                .fetch_update(Ordering::SeqCst, Ordering::SeqCst, fewer)
+                .is_ok()
+        {
             return Fate::Passes;
         }
         if fault == HOLD {
@@ -87,7 +93,10 @@ mod tests {
         let wire = Wire::default();
         assert_eq!(wire.next(), Fate::Passes);
         wire.hold_after(1);
-        assert_eq!([wire.next(), wire.next(), wire.next()], [Fate::Passes, Fate::Held, Fate::Held]);
+        assert_eq!(
+            [wire.next(), wire.next(), wire.next()],
+            [Fate::Passes, Fate::Held, Fate::Held]
+        );
         wire.cut_after(1);
         assert_eq!(wire.next(), Fate::Passes);
         assert!(!wire.is_cut(), "a request still arrives");

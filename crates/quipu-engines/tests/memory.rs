@@ -28,6 +28,10 @@ async fn each_mistake_is_found_by_its_case() {
         (Mistake::WaitsForEver, Case::Semantics),
     ] {
         let outcome = conformance::try_case(&Broken::new(mistake), case, "broken").await;
-        assert!(outcome.is_err(), "{mistake:?} was not found by {}", case.name());
+        assert!(
+            outcome.is_err(),
+            "{mistake:?} was not found by {}",
+            case.name()
+        );
     }
 }

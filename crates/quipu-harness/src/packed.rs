@@ -45,8 +45,12 @@ impl fmt::Display for CannotUnpack {
 impl std::error::Error for CannotUnpack {}
 
 /// Beginnings of files that need another program.
-const FOREIGN: [(&[u8], &str); 4] =
-    [(b"\xfd7zXZ\0", "xz"), (b"\x28\xb5\x2f\xfd", "zstd"), (b"BZh", "bzip2"), (b"7z\xbc\xaf\x27\x1c", "7z")];
+const FOREIGN: [(&[u8], &str); 4] = [
+    (b"\xfd7zXZ\0", "xz"),
+    (b"\x28\xb5\x2f\xfd", "zstd"),
+    (b"BZh", "bzip2"),
+    (b"7z\xbc\xaf\x27\x1c", "7z"),
+];
 
 /// Unpacks a file. A file that is not packed comes back as it is.
 ///
@@ -54,12 +58,17 @@ const FOREIGN: [(&[u8], &str); 4] =
 /// The file is damaged, larger than [`UNPACKED_MAX`] when unpacked, or packed by a program other than gzip, zip and tar.
 pub fn unpack(bytes: Vec<u8>) -> Result<Content, CannotUnpack> {
     if let Some((_, name)) = FOREIGN.iter().find(|(mark, _)| bytes.starts_with(mark)) {
-        return Err(CannotUnpack(format!("it is packed with {name}: unpack it first, or use gzip or zip")));
+        return Err(CannotUnpack(format!(
+            "it is packed with {name}: unpack it first, or use gzip or zip"
+        )));
     }
     if bytes.starts_with(b"PK\x03\x04") || bytes.starts_with(b"PK\x05\x06") {
         return Archive::of_zip(bytes).map(Content::Archive);
     }
-    let file = without_gzip(File { bytes, is_cut_off: false })?;
+    let file = without_gzip(File {
+        bytes,
+        is_cut_off: false,
+    })?;
     if file.bytes.get(257..262) == Some(b"ustar") {
         return Archive::of_tar(file.bytes).map(Content::Archive);
     }
@@ -78,7 +87,10 @@ fn without_gzip(file: File) -> Result<File, CannotUnpack> {
 fn unpacked(mut reader: impl Read, size: Option<u64>, limit: u64) -> Result<File, CannotUnpack> {
     let mut bytes = Vec::new();
     let too_large = || {
-        Err(CannotUnpack(format!("it has more than {} MiB when unpacked: unpack it yourself", limit >> 20)))
+        Err(CannotUnpack(format!(
+            "it has more than {} MiB when unpacked: unpack it yourself",
+            limit >> 20
+        )))
     };
     if size.is_some_and(|size| size > limit) {
         return too_large();
@@ -86,9 +98,15 @@ fn unpacked(mut reader: impl Read, size: Option<u64>, limit: u64) -> Result<File
     let end = reader.by_ref().take(limit + 1).read_to_end(&mut bytes);
     match end {
         _ if bytes.len() as u64 > limit => too_large(),
-        Ok(_) => Ok(File { bytes, is_cut_off: false }),
+        Ok(_) => Ok(File {
+            bytes,
+            is_cut_off: false,
+        }),
         Err(error) if error.kind() == io::ErrorKind::UnexpectedEof && !bytes.is_empty() => {
-            Ok(File { bytes, is_cut_off: true })
+            Ok(File {
+                bytes,
+                is_cut_off: true,
+            })
         }
         Err(error) => Err(damaged(&error)),
     }
@@ -119,12 +137,17 @@ impl Archive {
     fn of_zip(bytes: Vec<u8>) -> Result<Self, CannotUnpack> {
         // The list of files is at the end of the archive.
         let zip = ZipArchive::new(Cursor::new(bytes)).map_err(|error| match error {
-            ZipError::InvalidArchive(_) => CannotUnpack("the zip archive is damaged or truncated".into()),
+            ZipError::InvalidArchive(_) => {
+                CannotUnpack("the zip archive is damaged or truncated".into())
+            }
             error => damaged(&error),
         })?;
         let file = |number| Some((plain(&zip.name_for_index(number)?.ok()?)?, number));
         let (names, numbers) = (0..zip.len()).filter_map(file).unzip();
-        Ok(Self { names, packed: Packed::Zip(Box::new(zip), numbers) })
+        Ok(Self {
+            names,
+            packed: Packed::Zip(Box::new(zip), numbers),
+        })
     }
 
     fn of_tar(bytes: Vec<u8>) -> Result<Self, CannotUnpack> {
@@ -136,7 +159,8 @@ impl Archive {
             let begin = usize::try_from(entry.raw_file_position()).unwrap_or(usize::MAX);
             let end = begin.saturating_add(usize::try_from(entry.size()).unwrap_or(usize::MAX));
             if end > bytes.len() {
-                let problem = "the archive is truncated: unpack the rest with tar, and name the file";
+                let problem =
+                    "the archive is truncated: unpack the rest with tar, and name the file";
                 return Err(CannotUnpack(problem.into()));
             }
             if let Some(name) = name.filter(|_| entry.header().entry_type().is_file()) {
@@ -144,7 +168,10 @@ impl Archive {
                 places.push(begin..end);
             }
         }
-        Ok(Self { names, packed: Packed::Tar(bytes, places) })
+        Ok(Self {
+            names,
+            packed: Packed::Tar(bytes, places),
+        })
     }
 
     /// The names of its files, with `/` between folders.
@@ -164,8 +191,14 @@ impl Archive {
                 Err(error) => Err(damaged(&error)),
             },
             Packed::Tar(bytes, places) => {
-                let bytes = bytes.get(places[position].clone()).unwrap_or_default().to_vec();
-                Ok(File { bytes, is_cut_off: false })
+                let bytes = bytes
+                    .get(places[position].clone())
+                    .unwrap_or_default()
+                    .to_vec();
+                Ok(File {
+                    bytes,
+                    is_cut_off: false,
+                })
             }
         };
         // The files of an archive may be packed themselves.
@@ -175,7 +208,11 @@ impl Archive {
 
 /// The name of a file with `/` between folders. `None` for folders, and for the notes that macOS adds to each file.
 fn plain(name: &str) -> Option<String> {
-    let name: Cow<'_, str> = if name.contains('\\') { name.replace('\\', "/").into() } else { name.into() };
+    let name: Cow<'_, str> = if name.contains('\\') {
+        name.replace('\\', "/").into()
+    } else {
+        name.into()
+    };
     let name = name.trim_start_matches("./").trim_start_matches('/');
     let last = name.rsplit('/').next()?;
     (!last.is_empty() && !last.starts_with("._")).then(|| name.to_owned())
@@ -191,7 +228,10 @@ mod tests {
         let expected = "it has more than 512 MiB when unpacked: unpack it yourself";
         // A stated size is enough. Nothing is read then.
         let unread = io::repeat(0).take(u64::MAX);
-        assert_eq!(refused(unpacked(unread, Some(UNPACKED_MAX + 1), UNPACKED_MAX)), expected);
+        assert_eq!(
+            refused(unpacked(unread, Some(UNPACKED_MAX + 1), UNPACKED_MAX)),
+            expected
+        );
         let text = [b'a'; 11];
         assert!(refused(unpacked(&text[..], Some(3), 10)).starts_with("it has more than"));
         assert_eq!(unpacked(&text[..10], None, 10).unwrap().bytes, &text[..10]);

@@ -21,7 +21,10 @@ pub fn wilson_interval(hits: u64, trials: u64) -> (f64, f64) {
     let (n, p) = (trials as f64, hits as f64 / trials as f64);
     let spread = Z * (p * (1.0 - p) / n + Z * Z / (4.0 * n * n)).sqrt();
     let (middle, scale) = (p + Z * Z / (2.0 * n), 1.0 + Z * Z / n);
-    (((middle - spread) / scale).max(0.0), ((middle + spread) / scale).min(1.0))
+    (
+        ((middle - spread) / scale).max(0.0),
+        ((middle + spread) / scale).min(1.0),
+    )
 }
 
 #[cfg(test)]
@@ -40,12 +43,18 @@ mod tests {
     #[test]
     fn no_failure_in_2000_tries_still_leaves_two_in_a_thousand_possible() {
         let (low, high) = wilson_interval(0, 2000);
-        assert!(low.abs() < 1e-12 && (0.0018..0.0020).contains(&high), "{low} {high}");
+        assert!(
+            low.abs() < 1e-12 && (0.0018..0.0020).contains(&high),
+            "{low} {high}"
+        );
     }
 
     #[test]
     fn the_interval_of_66_percent_of_2000_is_the_one_in_the_tables() {
         let (low, high) = wilson_interval(1319, 2000);
-        assert!((0.637..0.640).contains(&low) && (0.679..0.682).contains(&high), "{low} {high}");
+        assert!(
+            (0.637..0.640).contains(&low) && (0.679..0.682).contains(&high),
+            "{low} {high}"
+        );
     }
 }

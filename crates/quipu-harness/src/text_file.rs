@@ -21,7 +21,13 @@ pub struct FileError {
 
 impl fmt::Display for FileError {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(f, "cannot {} {}: {}", self.task, self.path.display(), self.problem)
+        write!(
+            f,
+            "cannot {} {}: {}",
+            self.task,
+            self.path.display(),
+            self.problem
+        )
     }
 }
 
@@ -53,7 +59,11 @@ pub fn decode(bytes: Vec<u8>) -> Result<String, NoText> {
         Some((text, unit)) => utf16(text, unit),
         None => utf8(bytes),
     }?;
-    Ok(if text.contains('\n') { text } else { text.replace('\r', "\n") })
+    Ok(if text.contains('\n') {
+        text
+    } else {
+        text.replace('\r', "\n")
+    })
 }
 
 /// Removes the last character if its end is missing, as in a file that was cut off.
@@ -86,14 +96,21 @@ pub fn read(path: &Path) -> Result<String, String> {
                 let file = archive.read(&name).expect("the archive has listed it");
                 file.map_err(|error| error.to_string())?
             }
-            names => return Err(format!("it holds {} files: unpack it, and name one", names.len())),
+            names => {
+                return Err(format!(
+                    "it holds {} files: unpack it, and name one",
+                    names.len()
+                ));
+            }
         },
         Err(error) => return Err(error.to_string()),
     };
     if file.is_cut_off {
         return Err("the packed file is damaged: its end is missing".into());
     }
-    decode(file.bytes).map(without_fence).map_err(|error| error.to_string())
+    decode(file.bytes)
+        .map(without_fence)
+        .map_err(|error| error.to_string())
 }
 
 /// Reads the bytes of a file that the user has named. `-` is stdin.
@@ -105,7 +122,11 @@ pub(crate) fn read_bytes(path: &Path) -> io::Result<Vec<u8>> {
     }
     let read = || {
         let mut bytes = Vec::new();
-        io::stdin().lock().read_to_end(&mut bytes).map(|_| bytes).map_err(|error| error.kind())
+        io::stdin()
+            .lock()
+            .read_to_end(&mut bytes)
+            .map(|_| bytes)
+            .map_err(|error| error.kind())
     };
     STDIN.get_or_init(read).clone().map_err(io::Error::from)
 }
@@ -116,11 +137,20 @@ pub(crate) fn without_fence(text: String) -> String {
     if !FENCES.iter().any(|fence| text.contains(fence)) {
         return text;
     }
-    let is_fence = |line: &str| FENCES.iter().any(|fence| line.trim_start().starts_with(fence));
-    let mut fences = (0..).zip(text.lines()).filter(|(_, line)| is_fence(line)).map(|(number, _)| number);
+    let is_fence = |line: &str| {
+        FENCES
+            .iter()
+            .any(|fence| line.trim_start().starts_with(fence))
+    };
+    let mut fences = (0..)
+        .zip(text.lines())
+        .filter(|(_, line)| is_fence(line))
+        .map(|(number, _)| number);
     // The second fence may be missing.
     let (begin, end) = (fences.next(), fences.next().unwrap_or(usize::MAX));
-    let Some(begin) = begin.filter(|_| fences.next().is_none()) else { return text };
+    let Some(begin) = begin.filter(|_| fences.next().is_none()) else {
+        return text;
+    };
     let keep = |(number, line): (usize, &'_ str)| match line.ends_with('\n') {
         _ if begin < number && number < end => line.to_owned(),
         true => "\n".into(),
@@ -146,7 +176,9 @@ fn as_utf16(bytes: &[u8]) -> Option<(&[u8], MakeUnit)> {
 fn utf8(bytes: Vec<u8>) -> Result<String, NoText> {
     let mut text = String::from_utf8(bytes).map_err(|error| {
         let valid = &error.as_bytes()[..error.utf8_error().valid_up_to()];
-        NoText { line: valid.split(|byte| *byte == b'\n').count() }
+        NoText {
+            line: valid.split(|byte| *byte == b'\n').count(),
+        }
     })?;
     if text.starts_with('\u{feff}') {
         text.drain(..'\u{feff}'.len_utf8());
@@ -157,11 +189,17 @@ fn utf8(bytes: Vec<u8>) -> Result<String, NoText> {
 fn utf16(bytes: &[u8], unit: MakeUnit) -> Result<String, NoText> {
     let (pairs, rest) = bytes.as_chunks::<2>();
     let mut text = String::with_capacity(pairs.len());
-    let invalid = |text: &str| NoText { line: 1 + text.matches('\n').count() };
+    let invalid = |text: &str| NoText {
+        line: 1 + text.matches('\n').count(),
+    };
     for character in char::decode_utf16(pairs.iter().map(|pair| unit(*pair))) {
         text.push(character.map_err(|_| invalid(&text))?);
     }
-    if rest.is_empty() { Ok(text) } else { Err(invalid(&text)) }
+    if rest.is_empty() {
+        Ok(text)
+    } else {
+        Err(invalid(&text))
+    }
 }
 
 #[cfg(test)]
@@ -191,7 +229,13 @@ mod tests {
     #[test]
     fn other_bytes_are_refused_with_their_line() {
         assert_eq!(decode(b"one\ntwo \xff".to_vec()), Err(NoText { line: 2 }));
-        assert_eq!(decode(b"\xff\xfea\0\n\0b".to_vec()), Err(NoText { line: 2 }));
-        assert_eq!(decode(b"\xff\xfe\0\xd8a\0".to_vec()), Err(NoText { line: 1 }));
+        assert_eq!(
+            decode(b"\xff\xfea\0\n\0b".to_vec()),
+            Err(NoText { line: 2 })
+        );
+        assert_eq!(
+            decode(b"\xff\xfe\0\xd8a\0".to_vec()),
+            Err(NoText { line: 1 })
+        );
     }
 }

@@ -12,14 +12,18 @@ pub struct Zipf {
 impl Zipf {
     /// The distribution over `keys` keys. The k-th has a weight of k to the power of minus `exponent`; 0 is even.
     pub fn new(keys: u64, exponent: f64) -> Self {
-        let weights: Vec<f64> = (1..=keys.max(1)).map(|rank| libm::pow(rank as f64, -exponent)).collect();
+        let weights: Vec<f64> = (1..=keys.max(1))
+            .map(|rank| libm::pow(rank as f64, -exponent))
+            .collect();
         let total: f64 = weights.iter().sum();
         let mut sum = 0.0;
         let add = |weight: &f64| {
             sum += weight / total;
             sum
         };
-        Self { sums: weights.iter().map(add).collect() }
+        Self {
+            sums: weights.iter().map(add).collect(),
+        }
     }
 
     /// The exponent at which the hottest of `keys` keys has this share.
@@ -27,7 +31,11 @@ impl Zipf {
         let (mut low, mut high) = (0.0, 12.0);
         for _ in 0..50 {
             let middle = f64::midpoint(low, high);
-            if Self::new(keys, middle).probabilities()[0] < share { low = middle } else { high = middle }
+            if Self::new(keys, middle).probabilities()[0] < share {
+                low = middle
+            } else {
+                high = middle
+            }
         }
         low
     }
@@ -35,7 +43,11 @@ impl Zipf {
     /// The probability of each key, the most likely first.
     pub fn probabilities(&self) -> Vec<f64> {
         let before = std::iter::once(0.0).chain(self.sums.iter().copied());
-        self.sums.iter().zip(before).map(|(sum, before)| sum - before).collect()
+        self.sums
+            .iter()
+            .zip(before)
+            .map(|(sum, before)| sum - before)
+            .collect()
     }
 
     /// Draws a key.
@@ -52,7 +64,12 @@ mod tests {
 
     #[test]
     fn an_exponent_of_zero_is_even_and_of_one_halves_the_second() {
-        assert!(Zipf::new(4, 0.0).probabilities().iter().all(|share| (share - 0.25).abs() < 1e-12));
+        assert!(
+            Zipf::new(4, 0.0)
+                .probabilities()
+                .iter()
+                .all(|share| (share - 0.25).abs() < 1e-12)
+        );
         let one = Zipf::new(64, 1.0).probabilities();
         assert!((one[1] / one[0] - 0.5).abs() < 1e-12);
         assert!((one.iter().sum::<f64>() - 1.0).abs() < 1e-12);

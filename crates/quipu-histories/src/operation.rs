@@ -30,17 +30,32 @@ pub enum Completion {
 impl<A> Operation<A> {
     /// An operation that succeeded.
     pub const fn ok(process: u32, invoked: u64, completed: u64, action: A) -> Self {
-        Self { process, invoked, completion: Completion::Ok(completed), action }
+        Self {
+            process,
+            invoked,
+            completion: Completion::Ok(completed),
+            action,
+        }
     }
 
     /// An operation that did not happen.
     pub const fn failed(process: u32, invoked: u64, action: A) -> Self {
-        Self { process, invoked, completion: Completion::Failed, action }
+        Self {
+            process,
+            invoked,
+            completion: Completion::Failed,
+            action,
+        }
     }
 
     /// An operation whose client does not know whether it happened.
     pub const fn indeterminate(process: u32, invoked: u64, action: A) -> Self {
-        Self { process, invoked, completion: Completion::Indeterminate, action }
+        Self {
+            process,
+            invoked,
+            completion: Completion::Indeterminate,
+            action,
+        }
     }
 
     /// The position of the answer, if it succeeded.

@@ -20,13 +20,25 @@ pub struct Bounds {
 impl Bounds {
     /// Three replicas, this many operations of all kinds, this many deliveries, and no restart.
     pub const fn new(operations: u8, deliveries: u8) -> Self {
-        Self { replicas: 3, operations, deliveries, restarts: 0, kinds: usize::MAX }
+        Self {
+            replicas: 3,
+            operations,
+            deliveries,
+            restarts: 0,
+            kinds: usize::MAX,
+        }
     }
 }
 
 impl fmt::Display for Bounds {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let Self { replicas, operations, deliveries, restarts, .. } = self;
+        let Self {
+            replicas,
+            operations,
+            deliveries,
+            restarts,
+            ..
+        } = self;
         write!(
             f,
             "{replicas} replicas, {operations} operations, {deliveries} deliveries, {restarts} restarts"
@@ -51,7 +63,13 @@ pub struct Census {
 
 impl fmt::Display for Census {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let Self { bounds, alphabet, states, transitions, replica_states } = self;
+        let Self {
+            bounds,
+            alphabet,
+            states,
+            transitions,
+            replica_states,
+        } = self;
         write!(
             f,
             "all executions of {bounds}, {alphabet} kinds of operation: {states} states, {transitions} \

@@ -55,7 +55,11 @@ impl Settings {
     /// The default with 50 executions, few enough for every run of the tests, unless `QUIPU_LAWS_SEED` and
     /// `QUIPU_LAWS_EXECUTIONS` of the environment choose others.
     pub fn from_environment() -> Self {
-        Self { executions: 50, ..Self::default() }.or_from_environment()
+        Self {
+            executions: 50,
+            ..Self::default()
+        }
+        .or_from_environment()
     }
 
     /// These settings, with `QUIPU_LAWS_SEED` and `QUIPU_LAWS_EXECUTIONS` from the environment.
@@ -87,7 +91,13 @@ pub struct Report {
 
 impl fmt::Display for Report {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let Self { executions, steps, edits, states, seed } = self;
+        let Self {
+            executions,
+            steps,
+            edits,
+            states,
+            seed,
+        } = self;
         write!(
             f,
             "{executions} executions from seed {seed}: {steps} steps, {edits} operations, {states} states checked"
@@ -104,12 +114,21 @@ pub fn check<S: Subject>(settings: &Settings) -> Result<Report, Failure> {
 }
 
 fn check_type(start: Start, settings: &Settings) -> Result<Report, Failure> {
-    let mut report = Report { seed: settings.seed, ..Report::default() };
+    let mut report = Report {
+        seed: settings.seed,
+        ..Report::default()
+    };
     let bottom = start(Replica::first(settings.replicas));
     for index in 0..settings.executions {
         let seed = settings.seed.wrapping_add(index);
         let mut random = Random::new(seed);
-        let steps = script(&bottom, &mut random, settings.replicas, settings.steps, &settings.weights);
+        let steps = script(
+            &bottom,
+            &mut random,
+            settings.replicas,
+            settings.steps,
+            &settings.weights,
+        );
         match attempt(start, &steps, settings, seed) {
             Ok(tally) => {
                 report.executions += 1;
@@ -133,12 +152,20 @@ pub(crate) fn explain(
 ) -> Failure {
     let steps_when_found = steps.len();
     let finish = seed.unwrap_or_default();
-    let law_of = |steps: &[_]| attempt(start, steps, settings, finish).err().map(|broken| broken.law);
+    let law_of = |steps: &[_]| {
+        attempt(start, steps, settings, finish)
+            .err()
+            .map(|broken| broken.law)
+    };
     let law = law_of(&steps);
     // Shrinking must keep the same law, or it may end at another mistake.
     let mut fails = |steps: &[Step]| law_of(steps) == law;
     let alphabet = start(Replica::first(0)).alphabet();
-    let steps = if law.is_some() { shrink(steps, &alphabet, &mut fails) } else { steps };
+    let steps = if law.is_some() {
+        shrink(steps, &alphabet, &mut fails)
+    } else {
+        steps
+    };
     let mut story = Vec::new();
     let outcome = quietly(|| run(start, &steps, settings, finish, Some(&mut story)));
     let Broken { law, detail } = outcome.err().unwrap_or_else(|| Broken {
@@ -146,7 +173,15 @@ pub(crate) fn explain(
         detail: "the same steps fail or not: the type is not deterministic".into(),
     });
     let arguments = settings.arguments;
-    Failure { law, detail, story, seed, found_after, steps_when_found, arguments }
+    Failure {
+        law,
+        detail,
+        story,
+        seed,
+        found_after,
+        steps_when_found,
+        arguments,
+    }
 }
 
 /// Runs a script to the end.
@@ -167,7 +202,10 @@ fn run(
             story.push(step.to_string());
         }
         let outcome = execution.step(step);
-        if let (Some(line), Some(node)) = (story.as_mut().and_then(|story| story.last_mut()), step.node()) {
+        if let (Some(line), Some(node)) = (
+            story.as_mut().and_then(|story| story.last_mut()),
+            step.node(),
+        ) {
             line.push_str("  ->  ");
             line.push_str(&execution.picture(node));
         }
@@ -200,7 +238,12 @@ fn quietly<T>(action: impl FnOnce() -> Result<T, Broken>) -> Result<T, Broken> {
     QUIET.set(false);
     outcome.unwrap_or_else(|payload| {
         let text = payload.downcast_ref::<String>().map(String::as_str);
-        let text = text.or(payload.downcast_ref::<&str>().copied()).unwrap_or("no message");
-        Err(Broken { law: Law::NoPanic, detail: format!("panicked: {text}") })
+        let text = text
+            .or(payload.downcast_ref::<&str>().copied())
+            .unwrap_or("no message");
+        Err(Broken {
+            law: Law::NoPanic,
+            detail: format!("panicked: {text}"),
+        })
     })
 }

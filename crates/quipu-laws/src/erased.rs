@@ -25,7 +25,8 @@ impl Operation {
 
     fn get<O: Any>(&self) -> &O {
         let any: &dyn Any = &*self.0;
-        any.downcast_ref().expect("an operation of the type under test")
+        any.downcast_ref()
+            .expect("an operation of the type under test")
     }
 }
 
@@ -78,7 +79,12 @@ pub(crate) trait AnyState: Any {
 
     fn same(&self, other: &State) -> bool;
 
-    fn stands_for(&self, history: &History<Operation>, id: OperationId, delta: &Delta) -> Operations;
+    fn stands_for(
+        &self,
+        history: &History<Operation>,
+        id: OperationId,
+        delta: &Delta,
+    ) -> Operations;
 
     fn recoded(&self) -> Result<State, String>;
 
@@ -95,11 +101,18 @@ pub(crate) trait AnyState: Any {
 
 impl<S: Subject> AnyState for S {
     fn rules(&self) -> Rules {
-        Rules { delivery: S::DELIVERY, pulls: S::PULLS, always_joins: S::ALWAYS_JOINS }
+        Rules {
+            delivery: S::DELIVERY,
+            pulls: S::PULLS,
+            always_joins: S::ALWAYS_JOINS,
+        }
     }
 
     fn alphabet(&self) -> Vec<Operation> {
-        <S as Subject>::alphabet().into_iter().map(Operation::of).collect()
+        <S as Subject>::alphabet()
+            .into_iter()
+            .map(Operation::of)
+            .collect()
     }
 
     fn draw(&self, random: &mut Random) -> Operation {
@@ -124,9 +137,15 @@ impl<S: Subject> AnyState for S {
     }
 
     fn judged(&self, past: Past<'_, Operation>) -> Result<(), Broken> {
-        Subject::as_the_oracle_says(self).map_err(|detail| Broken { law: Law::Oracle, detail })?;
+        Subject::as_the_oracle_says(self).map_err(|detail| Broken {
+            law: Law::Oracle,
+            detail,
+        })?;
         let history = typed::<S>(past.history());
-        let (view, expected) = (self.view(), S::specification(history.past(past.operations())));
+        let (view, expected) = (
+            self.view(),
+            S::specification(history.past(past.operations())),
+        );
         demand(Law::Specification, view == expected, || {
             let state = Subject::picture(self);
             format!("it shows {view:?}, its history says {expected:?}; its state is {state}")
@@ -141,7 +160,12 @@ impl<S: Subject> AnyState for S {
         Subject::same(self, of_type(other))
     }
 
-    fn stands_for(&self, history: &History<Operation>, id: OperationId, delta: &Delta) -> Operations {
+    fn stands_for(
+        &self,
+        history: &History<Operation>,
+        id: OperationId,
+        delta: &Delta,
+    ) -> Operations {
         <S as Subject>::stands_for(&typed::<S>(history), id, delta_of::<S>(delta))
     }
 
@@ -176,7 +200,9 @@ fn of_type<S: Subject>(state: &State) -> &S {
 }
 
 fn delta_of<S: Subject>(delta: &Delta) -> &S::Delta {
-    delta.downcast_ref().expect("a delta of the type under test")
+    delta
+        .downcast_ref()
+        .expect("a delta of the type under test")
 }
 
 /// The history that the specification of a type reads.
@@ -184,7 +210,12 @@ fn typed<S: Subject>(history: &History<Operation>) -> History<S::Operation> {
     let mut typed = History::new();
     for (_, record) in history.iter() {
         let operation = record.operation.get::<S::Operation>().clone();
-        typed.push(Record { operation, replica: record.replica, seen: record.seen, told: record.told });
+        typed.push(Record {
+            operation,
+            replica: record.replica,
+            seen: record.seen,
+            told: record.told,
+        });
     }
     typed
 }

@@ -60,8 +60,15 @@ impl Execution {
     pub(crate) fn new(start: Start, settings: &Settings) -> Self {
         let seat = |node| {
             let replica = Replica::first(node);
-            let now = Known { state: start(replica), visible: Operations::NONE };
-            Seat { replica, past: vec![now.clone()], now }
+            let now = Known {
+                state: start(replica),
+                visible: Operations::NONE,
+            };
+            Seat {
+                replica,
+                past: vec![now.clone()],
+                now,
+            }
         };
         Self {
             start,
@@ -78,7 +85,10 @@ impl Execution {
     }
 
     pub(crate) fn tally(&self) -> Tally {
-        Tally { edits: self.history.iter().count() as u64, states: self.states }
+        Tally {
+            edits: self.history.iter().count() as u64,
+            states: self.states,
+        }
     }
 
     /// The current state of a node, as a story shows it.
@@ -90,7 +100,11 @@ impl Execution {
     pub(crate) fn step(&mut self, step: &Step) -> Result<(), Broken> {
         match step {
             Step::Edit { .. } if self.history.is_full() => Ok(()),
-            Step::Edit { node, operation, tag } => self.edit(*node, operation, *tag),
+            Step::Edit {
+                node,
+                operation,
+                tag,
+            } => self.edit(*node, operation, *tag),
             Step::Pull { node, from } => self.pull(*node, *from),
             Step::Deliver { node, tag } => self.deliver(*node, *tag),
             Step::Group { node, tags } => self.group(*node, *tags),
@@ -99,7 +113,9 @@ impl Execution {
             Step::Restart { node } => self.come_back(*node, None),
             Step::Restore { node, back } => self.come_back(*node, Some(self.saved(*node, *back))),
             Step::Rewind { node, back } => self.become_copy(*node, self.saved(*node, *back)),
-            Step::Copy { node, from } => self.become_copy(*node, self.seats[usize::from(*from)].now.clone()),
+            Step::Copy { node, from } => {
+                self.become_copy(*node, self.seats[usize::from(*from)].now.clone())
+            }
             Step::Partition { side } => {
                 self.partition = Some(*side);
                 Ok(())
@@ -135,9 +151,20 @@ impl Execution {
                 let stands_for = self.bottom.stands_for(&self.history, id, &delta);
                 if delivery == Delivery::Any {
                     let state = received(&self.bottom, &self.bottom, &delta);
-                    self.check(&Known { state, visible: stands_for })?;
+                    self.check(&Known {
+                        state,
+                        visible: stands_for,
+                    })?;
                 }
-                self.messages.insert(tag, Message { delta, from: node, id, stands_for });
+                self.messages.insert(
+                    tag,
+                    Message {
+                        delta,
+                        from: node,
+                        id,
+                        stands_for,
+                    },
+                );
             }
         }
         self.arrive_after(node, &before)
@@ -152,7 +179,9 @@ impl Execution {
     }
 
     fn deliver(&mut self, node: u8, tag: u32) -> Result<(), Broken> {
-        let Some(message) = self.messages.get(&tag) else { return Ok(()) };
+        let Some(message) = self.messages.get(&tag) else {
+            return Ok(());
+        };
         let now = &mut self.seats[usize::from(node)].now;
         let before = now.clone();
         if !self.connected(node, message.from) || !self.may_receive(before.visible, message) {
@@ -171,7 +200,9 @@ impl Execution {
         let visible = self.seats[usize::from(node)].now.visible;
         let named = tags.iter().filter_map(|tag| self.messages.get(tag));
         let messages: Vec<_> = named
-            .filter(|message| self.connected(node, message.from) && self.may_receive(visible, message))
+            .filter(|message| {
+                self.connected(node, message.from) && self.may_receive(visible, message)
+            })
             .collect();
         if !self.bottom.rules().pulls || messages.is_empty() {
             return Ok(());
@@ -179,7 +210,9 @@ impl Execution {
         let deltas: Vec<&Delta> = messages.iter().map(|message| &message.delta).collect();
         let group = Known {
             state: self.bottom.with(&[], &deltas),
-            visible: messages.iter().fold(Operations::NONE, |all, message| all.union(message.stands_for)),
+            visible: messages.iter().fold(Operations::NONE, |all, message| {
+                all.union(message.stands_for)
+            }),
         };
         self.check(&group)?;
         self.join(node, &group)
@@ -197,7 +230,11 @@ impl Execution {
     fn news(&mut self, node: u8, from: u8) -> Result<(), Broken> {
         let source = self.seats[usize::from(from)].now.clone();
         let now = &self.seats[usize::from(node)].now;
-        let Some(news) = source.state.news_for(&now.state).filter(|_| self.connected(node, from)) else {
+        let Some(news) = source
+            .state
+            .news_for(&now.state)
+            .filter(|_| self.connected(node, from))
+        else {
             return Ok(());
         };
         let news = self.recoded_delta(&news)?;
@@ -216,11 +253,18 @@ impl Execution {
 
     fn recoded_delta(&self, delta: &Delta) -> Result<Delta, Broken> {
         let recoded = self.bottom.recoded_delta(delta);
-        recoded.map_err(|detail| Broken { law: self.law_of_encoding(), detail })
+        recoded.map_err(|detail| Broken {
+            law: self.law_of_encoding(),
+            detail,
+        })
     }
 
     fn law_of_encoding(&self) -> Law {
-        if self.shares_ids { Law::ReadBack } else { Law::Recode }
+        if self.shares_ids {
+            Law::ReadBack
+        } else {
+            Law::Recode
+        }
     }
 
     /// The state and knowledge of a node `back` states ago.
@@ -239,23 +283,38 @@ impl Execution {
     /// its incarnations.
     fn come_back(&mut self, node: u8, saved: Option<Known>) -> Result<(), Broken> {
         let seat = &mut self.seats[usize::from(node)];
-        let Some(replica) = seat.replica.next_life() else { return Ok(()) };
+        let Some(replica) = seat.replica.next_life() else {
+            return Ok(());
+        };
         seat.replica = replica;
         let fresh = (self.start)(replica.with_id(self.amnesia));
         seat.now = match saved {
-            Some(saved) => Known { state: fresh.with(&[&saved.state], &[]), visible: saved.visible },
-            None => Known { state: fresh, visible: Operations::NONE },
+            Some(saved) => Known {
+                state: fresh.with(&[&saved.state], &[]),
+                visible: saved.visible,
+            },
+            None => Known {
+                state: fresh,
+                visible: Operations::NONE,
+            },
         };
         self.arrive(node)
     }
 
     fn connected(&self, one: u8, other: u8) -> bool {
-        self.partition.is_none_or(|side| side >> one & 1 == side >> other & 1)
+        self.partition
+            .is_none_or(|side| side >> one & 1 == side >> other & 1)
     }
 
     fn may_receive(&self, visible: Operations, message: &Message) -> bool {
         let told = |id: &OperationId| self.history.record(*id).told;
-        let past: Operations = self.history.record(message.id).seen.iter().filter(told).collect();
+        let past: Operations = self
+            .history
+            .record(message.id)
+            .seen
+            .iter()
+            .filter(told)
+            .collect();
         match self.bottom.rules().delivery {
             Delivery::Any => true,
             Delivery::Causal => past.is_subset(visible),
@@ -270,9 +329,17 @@ impl Execution {
         if after.rules().pulls && !self.shares_ids {
             let both = self.bottom.with(&[after, &before.state], &[]);
             laws::equal(Law::Inflationary, &both, after)?;
-            demand(Law::Inflationary, after.includes(&before.state) != Some(false), || {
-                format!("{} does not include {}", after.picture(), before.state.picture())
-            })?;
+            demand(
+                Law::Inflationary,
+                after.includes(&before.state) != Some(false),
+                || {
+                    format!(
+                        "{} does not include {}",
+                        after.picture(),
+                        before.state.picture()
+                    )
+                },
+            )?;
         }
         self.arrive(node)
     }
@@ -289,13 +356,20 @@ impl Execution {
     fn check(&mut self, known: &Known) -> Result<(), Broken> {
         self.states += 1;
         if self.shares_ids {
-            known.state.as_the_oracle_says().map_err(|detail| Broken { law: Law::Oracle, detail })?;
+            known.state.as_the_oracle_says().map_err(|detail| Broken {
+                law: Law::Oracle,
+                detail,
+            })?;
             laws::recoded(Law::ReadBack, &known.state)?;
             self.reached.push(known.clone());
             return Ok(());
         }
         known.state.judged(self.history.past(known.visible))?;
-        if let Some(other) = self.reached.iter().find(|other| other.visible == known.visible) {
+        if let Some(other) = self
+            .reached
+            .iter()
+            .find(|other| other.visible == known.visible)
+        {
             return laws::equal(Law::EqualKnowledge, &known.state, &other.state);
         }
         self.reached.push(known.clone());
@@ -306,7 +380,11 @@ impl Execution {
     pub(crate) fn finish(&mut self, random: &mut Random) -> Result<(), Broken> {
         self.all_deltas(random)?;
         self.partition = None;
-        if self.bottom.rules().pulls { self.exchange_states() } else { self.exchange_deltas(random) }
+        if self.bottom.rules().pulls {
+            self.exchange_states()
+        } else {
+            self.exchange_deltas(random)
+        }
     }
 
     /// Checks the laws on all states reached.
@@ -317,7 +395,12 @@ impl Execution {
             // Strides instead of all triples, because forty steps would give half a million.
             let other = &states[(first * 7 + 3) % states.len()];
             let c = &states[(first * 5 + 1) % states.len()].state;
-            let three = Reached { a, b: &other.state, c, bottom: &self.bottom };
+            let three = Reached {
+                a,
+                b: &other.state,
+                c,
+                bottom: &self.bottom,
+            };
             if self.shares_ids {
                 three.are_read_back()?;
             } else {
@@ -340,18 +423,30 @@ impl Execution {
         if !rules.pulls || rules.delivery != Delivery::Any || self.shares_ids {
             return Ok(());
         }
-        let mut left: Vec<&Delta> = self.messages.values().map(|message| &message.delta).collect();
+        let mut left: Vec<&Delta> = self
+            .messages
+            .values()
+            .map(|message| &message.delta)
+            .collect();
         let (mut whole, mut group) = (self.bottom.clone(), Vec::new());
         while !left.is_empty() {
             let choice = random.below(left.len());
-            group.push(if random.one_in(5) { left[choice] } else { left.swap_remove(choice) });
+            group.push(if random.one_in(5) {
+                left[choice]
+            } else {
+                left.swap_remove(choice)
+            });
             if random.one_in(3) || left.is_empty() {
                 whole = whole.with(&[&self.bottom.with(&[], &group)], &[]);
                 group.clear();
             }
         }
         let reached: Vec<&State> = self.reached.iter().map(|known| &known.state).collect();
-        laws::equal(Law::DeltasMakeTheState, &whole, &self.bottom.with(&reached, &[]))
+        laws::equal(
+            Law::DeltasMakeTheState,
+            &whole,
+            &self.bottom.with(&reached, &[]),
+        )
     }
 
     /// Every replica pulls from every other, twice. Afterwards all are equal.

@@ -33,8 +33,17 @@ impl fmt::Display for Failure {
             writeln!(f, "  {}. {line}", number + 1)?;
         }
         match self.seed {
-            Some(seed) => write!(f, "found by execution {}; again: {}", self.found_after, self.again(seed)),
-            None => write!(f, "found by the exhaustive search, after {} states", self.found_after),
+            Some(seed) => write!(
+                f,
+                "found by execution {}; again: {}",
+                self.found_after,
+                self.again(seed)
+            ),
+            None => write!(
+                f,
+                "found by the exhaustive search, after {} states",
+                self.found_after
+            ),
         }
     }
 }
@@ -44,11 +53,17 @@ impl std::error::Error for Failure {}
 impl Failure {
     /// The command that repeats this execution.
     fn again(&self, seed: u64) -> String {
-        let package = std::env::var("CARGO_PKG_NAME").map(|name| format!("-p {name}")).unwrap_or_default();
+        let package = std::env::var("CARGO_PKG_NAME")
+            .map(|name| format!("-p {name}"))
+            .unwrap_or_default();
         let thread = std::thread::current();
-        let test = thread.name().filter(|name| *name != "main").unwrap_or_default();
-        let words =
-            ["cargo test", &package, self.arguments, test].into_iter().filter(|word| !word.is_empty());
+        let test = thread
+            .name()
+            .filter(|name| *name != "main")
+            .unwrap_or_default();
+        let words = ["cargo test", &package, self.arguments, test]
+            .into_iter()
+            .filter(|word| !word.is_empty());
         let command = words.collect::<Vec<_>>().join(" ");
         format!("QUIPU_LAWS_SEED={seed} QUIPU_LAWS_EXECUTIONS=1 {command}")
     }

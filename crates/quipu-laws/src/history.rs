@@ -76,7 +76,9 @@ impl Operations {
     pub fn iter(self) -> impl Iterator<Item = OperationId> {
         let mut left = self.0;
         std::iter::from_fn(move || {
-            let next = u8::try_from(left.trailing_zeros()).ok().filter(|bit| *bit < 128)?;
+            let next = u8::try_from(left.trailing_zeros())
+                .ok()
+                .filter(|bit| *bit < 128)?;
             left &= left - 1;
             Some(OperationId(next))
         })
@@ -118,7 +120,9 @@ pub struct History<O> {
 
 impl<O> History<O> {
     pub(crate) fn new() -> Self {
-        Self { records: Vec::new() }
+        Self {
+            records: Vec::new(),
+        }
     }
 
     pub(crate) fn is_full(&self) -> bool {
@@ -144,14 +148,20 @@ impl<O> History<O> {
 
     /// This history as seen by an observer who knows some of its operations.
     pub fn past(&self, visible: Operations) -> Past<'_, O> {
-        Past { history: self, visible }
+        Past {
+            history: self,
+            visible,
+        }
     }
 
     /// Operation `id` and all earlier operations of its replica. The delta of a counter stands for these.
     pub fn by_same_replica_up_to(&self, id: OperationId) -> Operations {
         let author = self.record(id).replica;
         let until = self.iter().take_while(|(earlier, _)| *earlier <= id);
-        until.filter(|(_, record)| record.replica == author).map(|(earlier, _)| earlier).collect()
+        until
+            .filter(|(_, record)| record.replica == author)
+            .map(|(earlier, _)| earlier)
+            .collect()
     }
 }
 
@@ -173,7 +183,9 @@ impl<O> Copy for Past<'_, O> {}
 impl<'a, O> Past<'a, O> {
     /// The operations that the observer knows, in the order of their numbers.
     pub fn iter(self) -> impl Iterator<Item = (OperationId, &'a Record<O>)> {
-        self.visible.iter().map(move |id| (id, self.history.record(id)))
+        self.visible
+            .iter()
+            .map(move |id| (id, self.history.record(id)))
     }
 
     /// All operations, known or not.
@@ -189,7 +201,8 @@ impl<'a, O> Past<'a, O> {
     /// All operations, known or not.
     #[must_use]
     pub fn whole(self) -> Self {
-        self.history.past(self.history.iter().map(|(id, _)| id).collect())
+        self.history
+            .past(self.history.iter().map(|(id, _)| id).collect())
     }
 
     /// The record of operation `id`, known or not.
@@ -206,16 +219,24 @@ impl<'a, O> Past<'a, O> {
     ///
     /// If `matches` selects removes, this means that the element of this add is gone.
     pub fn seen_by(self, id: OperationId, matches: impl Fn(&O) -> bool) -> bool {
-        self.iter().any(|(_, later)| later.seen.contains(id) && matches(&later.operation))
+        self.iter()
+            .any(|(_, later)| later.seen.contains(id) && matches(&later.operation))
     }
 
     /// True if the past is causally closed: everything that these operations had seen is known too, and was known
     /// where each of them was made. This holds if deltas arrive in causal order, or if whole states are joined.
     pub fn is_causal(self) -> bool {
-        let told: Operations =
-            self.history.iter().filter(|(_, record)| record.told).map(|(id, _)| id).collect();
-        let closed =
-            |known: Operations| known.iter().all(|id| told.and(self.record(id).seen).is_subset(known));
+        let told: Operations = self
+            .history
+            .iter()
+            .filter(|(_, record)| record.told)
+            .map(|(id, _)| id)
+            .collect();
+        let closed = |known: Operations| {
+            known
+                .iter()
+                .all(|id| told.and(self.record(id).seen).is_subset(known))
+        };
         closed(self.visible) && self.iter().all(|(_, record)| closed(record.seen))
     }
 
@@ -239,13 +260,20 @@ impl<'a, O> Past<'a, O> {
     /// The operations that operation `id` had seen.
     #[must_use]
     pub fn before(self, id: OperationId) -> Self {
-        Self { visible: self.record(id).seen, ..self }
+        Self {
+            visible: self.record(id).seen,
+            ..self
+        }
     }
 
     /// The part of this past whose operations pass a test.
     #[must_use]
     pub fn filter(self, passes: impl Fn(&Record<O>) -> bool) -> Self {
-        let visible = self.iter().filter(|(_, record)| passes(record)).map(|(id, _)| id).collect();
+        let visible = self
+            .iter()
+            .filter(|(_, record)| passes(record))
+            .map(|(id, _)| id)
+            .collect();
         Self { visible, ..self }
     }
 }

@@ -88,5 +88,12 @@ pub(crate) struct Broken {
 
 /// Fails with `law` unless `holds`.
 pub(crate) fn demand(law: Law, holds: bool, detail: impl FnOnce() -> String) -> Result<(), Broken> {
-    if holds { Ok(()) } else { Err(Broken { law, detail: detail() }) }
+    if holds {
+        Ok(())
+    } else {
+        Err(Broken {
+            law,
+            detail: detail(),
+        })
+    }
 }

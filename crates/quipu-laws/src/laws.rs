@@ -6,7 +6,9 @@ use crate::law::{Broken, Law, demand};
 
 /// Checks that two states are equal.
 pub(crate) fn equal(law: Law, a: &State, b: &State) -> Result<(), Broken> {
-    demand(law, a.same(b), || format!("{} is not {}", a.picture(), b.picture()))
+    demand(law, a.same(b), || {
+        format!("{} is not {}", a.picture(), b.picture())
+    })
 }
 
 /// Checks that the state is equal after encoding and decoding, and returns it.
@@ -18,7 +20,11 @@ pub(crate) fn recoded(law: Law, a: &State) -> Result<State, Broken> {
 
 /// The state of an observer after receiving a state and then a delta.
 pub(crate) fn received(bottom: &State, state: &State, delta: &Delta) -> State {
-    if bottom.rules().pulls { bottom.with(&[state], &[delta]) } else { state.with(&[], &[delta]) }
+    if bottom.rules().pulls {
+        bottom.with(&[state], &[delta])
+    } else {
+        state.with(&[], &[delta])
+    }
 }
 
 /// Three reached states, and the empty one.
@@ -62,7 +68,10 @@ impl Reached<'_> {
 
     /// Checks the type's own laws.
     pub(crate) fn keep_their_own(&self) -> Result<(), Broken> {
-        self.a.own_laws(self.b).map_err(|detail| Broken { law: Law::OfItsOwn, detail })
+        self.a.own_laws(self.b).map_err(|detail| Broken {
+            law: Law::OfItsOwn,
+            detail,
+        })
     }
 
     /// Checks the laws of `a` alone.
@@ -97,7 +106,9 @@ impl Reached<'_> {
                 format!("{} includes {}: {included}", a.picture(), b.picture())
             })?;
             let above = join.includes(a) != Some(false) && join.includes(b) != Some(false);
-            demand(Law::Includes, above, || format!("a join of {} and {}", a.picture(), b.picture()))?;
+            demand(Law::Includes, above, || {
+                format!("a join of {} and {}", a.picture(), b.picture())
+            })?;
         }
         if let Some(news) = b.news_for(a) {
             equal(Law::Difference, &bottom.with(&[a], &[&news]), &join)?;
@@ -116,10 +127,19 @@ impl Reached<'_> {
             return Ok(());
         }
         demand(Law::Difference, news.same(bottom) == nothing, || {
-            format!("of {}, {} lacks {}", b.picture(), a.picture(), news.picture())
+            format!(
+                "of {}, {} lacks {}",
+                b.picture(),
+                a.picture(),
+                news.picture()
+            )
         })?;
         demand(Law::Difference, b.includes(news) == Some(true), || {
-            format!("{} is more than there is in {}", news.picture(), b.picture())
+            format!(
+                "{} is more than there is in {}",
+                news.picture(),
+                b.picture()
+            )
         })
     }
 
@@ -129,6 +149,10 @@ impl Reached<'_> {
             return Ok(());
         }
         let right = self.joined(&[b, c]);
-        equal(Law::Associative, &self.joined(&[a, b, c]), &self.joined(&[a, &right]))
+        equal(
+            Law::Associative,
+            &self.joined(&[a, b, c]),
+            &self.joined(&[a, &right]),
+        )
     }
 }

@@ -17,7 +17,9 @@ use crate::erased::{Delta, Operation, Start, State, start};
 use crate::law::{Broken, Law};
 use crate::laws::{self, Reached, received};
 use crate::step::Step;
-use crate::{Bounds, Census, Delivery, Failure, History, Operations, Record, Replica, Settings, Subject};
+use crate::{
+    Bounds, Census, Delivery, Failure, History, Operations, Record, Replica, Settings, Subject,
+};
 
 /// Runs all executions within the bounds.
 ///
@@ -29,7 +31,9 @@ pub fn exhaust<S: Subject>(bounds: Bounds) -> Result<Census, Failure> {
 
 fn exhaust_type(start: Start, bounds: Bounds) -> Result<Census, Failure> {
     let mut search = Search::new(start, bounds);
-    search.run().map_err(|(path, broken)| search.failure(&path, broken))?;
+    search
+        .run()
+        .map_err(|(path, broken)| search.failure(&path, broken))?;
     Ok(Census {
         bounds,
         alphabet: search.alphabet.len(),
@@ -139,22 +143,30 @@ impl Search {
     }
 
     fn run(&mut self) -> Result<(), Stop> {
-        let mut first = Global { done: 0, locals: [0; REPLICAS_MAX] };
+        let mut first = Global {
+            done: 0,
+            locals: [0; REPLICAS_MAX],
+        };
         for node in 0..self.bounds.replicas {
             let replica = Replica::first(node);
             let local = self.local(replica, Vec::new(), (self.start)(replica));
             first.locals[usize::from(node)] = local.map_err(|broken| (Vec::new(), broken))?;
         }
-        let mut level = vec![Met { global: first, from: None }];
+        let mut level = vec![Met {
+            global: first,
+            from: None,
+        }];
         for deliveries in 0..=self.bounds.deliveries {
             let mut next = Vec::new();
             while let Some(met) = level.pop() {
                 if !self.seen.insert(met.global) {
                     continue;
                 }
-                let place = u32::try_from(self.met.len()).expect("fewer states than fit into memory");
+                let place =
+                    u32::try_from(self.met.len()).expect("fewer states than fit into memory");
                 self.met.push(met);
-                self.judge(met.global).map_err(|broken| (self.path(place), broken))?;
+                self.judge(met.global)
+                    .map_err(|broken| (self.path(place), broken))?;
                 self.edit_and_restart(place, &mut level)?;
                 if deliveries < self.bounds.deliveries {
                     self.deliver(place, &mut next)?;
@@ -203,10 +215,19 @@ impl Search {
                 }
             }
             let lives: u32 = (0..usize::from(self.bounds.replicas))
-                .map(|node| u32::from(self.locals[global.locals[node] as usize].replica.incarnation) - 1)
+                .map(|node| {
+                    u32::from(
+                        self.locals[global.locals[node] as usize]
+                            .replica
+                            .incarnation,
+                    ) - 1
+                })
                 .sum();
             if lives < u32::from(self.bounds.restarts) {
-                let replica = self.locals[local as usize].replica.next_life().expect("few restarts");
+                let replica = self.locals[local as usize]
+                    .replica
+                    .next_life()
+                    .expect("few restarts");
                 let fresh = (self.start)(replica);
                 let fresh = self
                     .local(replica, Vec::new(), fresh)
@@ -226,7 +247,10 @@ impl Search {
             let mut ways: Vec<(Action, Result<LocalId, Broken>)> = Vec::new();
             if self.bottom.rules().pulls {
                 for from in (0..usize::from(self.bounds.replicas)).filter(|from| *from != node) {
-                    ways.push((Action::Pull { node, from }, self.join(local, global.locals[from])));
+                    ways.push((
+                        Action::Pull { node, from },
+                        self.join(local, global.locals[from]),
+                    ));
                 }
             }
             for made in self.done[global.done as usize].clone() {
@@ -249,7 +273,10 @@ impl Search {
     fn go(&mut self, place: u32, action: Action, global: Global, level: &mut Vec<Met>) {
         self.transitions += 1;
         if !self.seen.contains(&global) {
-            level.push(Met { global, from: Some((place, action)) });
+            level.push(Met {
+                global,
+                from: Some((place, action)),
+            });
         }
     }
 
@@ -286,13 +313,21 @@ impl Search {
         });
         match &delta {
             Some(delta) if self.bottom.rules().delivery != Delivery::Never => {
-                laws::equal(Law::DeltaIsTheChange, &after, &received(&self.bottom, &before, delta))?;
+                laws::equal(
+                    Law::DeltaIsTheChange,
+                    &after,
+                    &received(&self.bottom, &before, delta),
+                )?;
             }
             Some(_) => {}
             None => laws::equal(Law::NoDeltaNoChange, &after, &before)?,
         }
         if self.bottom.rules().pulls {
-            laws::equal(Law::Inflationary, &self.bottom.with(&[&after, &before], &[]), &after)?;
+            laws::equal(
+                Law::Inflationary,
+                &self.bottom.with(&[&after, &before], &[]),
+                &after,
+            )?;
         }
         if let Some(delta) = &delta {
             self.operations[made as usize].stands_for = self.stands_for(&knowledge, delta);
@@ -305,17 +340,35 @@ impl Search {
     /// The operations that the delta of the last of these operations stands for.
     fn stands_for(&self, knowledge: &[MadeId], delta: &Delta) -> Knowledge {
         let (history, numbers) = self.history(knowledge);
-        let last = history.iter().last().map(|(id, _)| id).expect("this operation at least");
+        let last = history
+            .iter()
+            .last()
+            .map(|(id, _)| id)
+            .expect("this operation at least");
         let stands_for = self.bottom.stands_for(&history, last, delta);
         let named = history.iter().zip(numbers);
-        named.filter(|((id, _), _)| stands_for.contains(*id)).map(|(_, made)| made).collect()
+        named
+            .filter(|((id, _), _)| stands_for.contains(*id))
+            .map(|(_, made)| made)
+            .collect()
     }
 
     fn may_receive(&self, local: LocalId, made: MadeId) -> bool {
         let operation = &self.operations[made as usize];
-        let known = |id: &MadeId| self.locals[local as usize].knowledge.binary_search(id).is_ok();
+        let known = |id: &MadeId| {
+            self.locals[local as usize]
+                .knowledge
+                .binary_search(id)
+                .is_ok()
+        };
         let told = |id: &&MadeId| self.operations[**id as usize].delta.is_some();
-        let past = || self.locals[operation.author as usize].knowledge.iter().filter(told).all(known);
+        let past = || {
+            self.locals[operation.author as usize]
+                .knowledge
+                .iter()
+                .filter(told)
+                .all(known)
+        };
         operation.delta.is_some()
             && match self.bottom.rules().delivery {
                 Delivery::Any => true,
@@ -329,10 +382,19 @@ impl Search {
         if let Some(after) = self.deliveries.get(&(local, made)) {
             return Ok(*after);
         }
-        let (before, operation) = (&self.locals[local as usize], &self.operations[made as usize]);
-        let delta = operation.delta.as_ref().expect("only what has a delta is delivered");
+        let (before, operation) = (
+            &self.locals[local as usize],
+            &self.operations[made as usize],
+        );
+        let delta = operation
+            .delta
+            .as_ref()
+            .expect("only what has a delta is delivered");
         let state = before.state.with(&[], &[delta]);
-        let (replica, knowledge) = (before.replica, union(&before.knowledge, &operation.stands_for));
+        let (replica, knowledge) = (
+            before.replica,
+            union(&before.knowledge, &operation.stands_for),
+        );
         let after = self.local(replica, knowledge, state)?;
         self.deliveries.insert((local, made), after);
         Ok(after)
@@ -340,27 +402,54 @@ impl Search {
 
     /// The number of a replica's state. A new state is checked against the laws, and a known one against its first
     /// form.
-    fn local(&mut self, replica: Replica, knowledge: Knowledge, state: State) -> Result<LocalId, Broken> {
+    fn local(
+        &mut self,
+        replica: Replica,
+        knowledge: Knowledge,
+        state: State,
+    ) -> Result<LocalId, Broken> {
         let key = (knowledge, replica);
         if let Some(known) = self.local_ids.get(&key) {
-            laws::equal(Law::EqualKnowledge, &state, &self.locals[*known as usize].state)?;
+            laws::equal(
+                Law::EqualKnowledge,
+                &state,
+                &self.locals[*known as usize].state,
+            )?;
             return Ok(*known);
         }
         let (knowledge, _) = &key;
-        let lowest = (knowledge.clone(), Replica { node: 0, incarnation: 0 });
+        let lowest = (
+            knowledge.clone(),
+            Replica {
+                node: 0,
+                incarnation: 0,
+            },
+        );
         if let Some(((same, _), twin)) = self.local_ids.range(lowest..).next()
             && same == knowledge
         {
-            laws::equal(Law::EqualKnowledge, &state, &self.locals[*twin as usize].state)?;
+            laws::equal(
+                Law::EqualKnowledge,
+                &state,
+                &self.locals[*twin as usize].state,
+            )?;
         }
         let (history, numbers) = self.history(knowledge);
         let known = |made: &MadeId| knowledge.binary_search(made).is_ok();
-        let visible =
-            history.iter().zip(&numbers).filter(|(_, made)| known(made)).map(|((id, _), _)| id).collect();
+        let visible = history
+            .iter()
+            .zip(&numbers)
+            .filter(|(_, made)| known(made))
+            .map(|((id, _), _)| id)
+            .collect();
         state.judged(history.past(visible))?;
         self.reached(&state, &state).one()?;
         let id = LocalId::try_from(self.locals.len()).expect("fewer than fit into memory");
-        self.locals.push(Local { replica, knowledge: knowledge.clone(), state });
+        self.locals.push(Local {
+            replica,
+            knowledge: knowledge.clone(),
+            state,
+        });
         self.local_ids.insert(key, id);
         Ok(id)
     }
@@ -381,18 +470,31 @@ impl Search {
         for made in &all {
             let operation = &self.operations[*made as usize];
             let author = &self.locals[operation.author as usize];
-            let seen: Operations =
-                author.knowledge.iter().map(|made| ids[all.partition_point(|other| other < made)]).collect();
+            let seen: Operations = author
+                .knowledge
+                .iter()
+                .map(|made| ids[all.partition_point(|other| other < made)])
+                .collect();
             let told = operation.delta.is_some();
             let operation = self.alphabet[operation.choice].clone();
-            ids.push(history.push(Record { replica: author.replica, operation, seen, told }));
+            ids.push(history.push(Record {
+                replica: author.replica,
+                operation,
+                seen,
+                told,
+            }));
         }
         (history, all)
     }
 
     /// Two states, to check their laws.
     fn reached<'a>(&'a self, a: &'a State, b: &'a State) -> Reached<'a> {
-        Reached { a, b, c: &self.bottom, bottom: &self.bottom }
+        Reached {
+            a,
+            b,
+            c: &self.bottom,
+            bottom: &self.bottom,
+        }
     }
 
     fn done_and(&mut self, done: u32, made: MadeId) -> u32 {
@@ -425,8 +527,17 @@ impl Search {
     /// The failure of a path. The path is repeated as a script, because scripts can be shrunk.
     fn failure(&self, path: &[Action], broken: Broken) -> Failure {
         let steps: Vec<_> = path.iter().map(|action| self.step(*action)).collect();
-        let settings = Settings { replicas: self.bounds.replicas, ..Settings::default() };
-        let story = explain(self.start, steps.clone(), &settings, None, self.met.len() as u64);
+        let settings = Settings {
+            replicas: self.bounds.replicas,
+            ..Settings::default()
+        };
+        let story = explain(
+            self.start,
+            steps.clone(),
+            &settings,
+            None,
+            self.met.len() as u64,
+        );
         if story.law != Law::NoPanic || broken.law == Law::NoPanic {
             return story;
         }
@@ -443,10 +554,20 @@ impl Search {
         match action {
             Action::Edit { node: at, made } => {
                 let operation = self.alphabet[self.operations[made as usize].choice].clone();
-                Step::Edit { node: node(at), operation, tag: made }
+                Step::Edit {
+                    node: node(at),
+                    operation,
+                    tag: made,
+                }
             }
-            Action::Pull { node: at, from } => Step::Pull { node: node(at), from: node(from) },
-            Action::Deliver { node: at, made } => Step::Deliver { node: node(at), tag: made },
+            Action::Pull { node: at, from } => Step::Pull {
+                node: node(at),
+                from: node(from),
+            },
+            Action::Deliver { node: at, made } => Step::Deliver {
+                node: node(at),
+                tag: made,
+            },
             Action::Restart { node: at } => Step::Restart { node: node(at) },
         }
     }

@@ -43,10 +43,16 @@ fn with_simpler_operations(
     fails: &mut dyn FnMut(&[Step]) -> bool,
 ) -> Vec<Step> {
     for index in 0..steps.len() {
-        let Step::Edit { node, tag, .. } = steps[index] else { continue };
+        let Step::Edit { node, tag, .. } = steps[index] else {
+            continue;
+        };
         for operation in alphabet {
             let mut simpler = steps.clone();
-            simpler[index] = Step::Edit { node, operation: operation.clone(), tag };
+            simpler[index] = Step::Edit {
+                node,
+                operation: operation.clone(),
+                tag,
+            };
             if fails(&simpler) {
                 steps = simpler;
                 break;

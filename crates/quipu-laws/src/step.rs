@@ -9,7 +9,11 @@ use crate::erased::{Operation, State};
 #[derive(Clone, Debug)]
 pub(crate) enum Step {
     /// A node changes its own state; its delta is called `tag`.
-    Edit { node: u8, operation: Operation, tag: u32 },
+    Edit {
+        node: u8,
+        operation: Operation,
+        tag: u32,
+    },
     /// A node joins the whole state of another.
     Pull { node: u8, from: u8 },
     /// A node receives a delta of any age, perhaps again.
@@ -56,7 +60,11 @@ impl Step {
 impl fmt::Display for Step {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
-            Self::Edit { node, operation, tag } => write!(f, "r{node} does {operation:?} (delta d{tag})"),
+            Self::Edit {
+                node,
+                operation,
+                tag,
+            } => write!(f, "r{node} does {operation:?} (delta d{tag})"),
             Self::Pull { node, from } => write!(f, "r{node} pulls the state of r{from}"),
             Self::Deliver { node, tag } => write!(f, "r{node} receives d{tag}"),
             Self::Group { node, tags } => {
@@ -67,14 +75,24 @@ impl fmt::Display for Step {
             }
             Self::News { node, from } => write!(f, "r{node} receives what r{from} has news of"),
             Self::Recode { node } => write!(f, "r{node} is encoded and decoded"),
-            Self::Restart { node } => write!(f, "r{node} loses everything, comes back as a new replica"),
+            Self::Restart { node } => {
+                write!(f, "r{node} loses everything, comes back as a new replica")
+            }
             Self::Restore { node, back } => {
-                write!(f, "r{node} comes back as a new replica with its state {back} before")
+                write!(
+                    f,
+                    "r{node} comes back as a new replica with its state {back} before"
+                )
             }
             Self::Rewind { node, back } => {
-                write!(f, "r{node} goes back to its state {back} before and keeps its id")
+                write!(
+                    f,
+                    "r{node} goes back to its state {back} before and keeps its id"
+                )
             }
-            Self::Copy { node, from } => write!(f, "r{node} becomes a copy of r{from} with the same id"),
+            Self::Copy { node, from } => {
+                write!(f, "r{node} becomes a copy of r{from} with the same id")
+            }
             Self::Partition { side } => write!(f, "partition, on one side {}", nodes(*side)),
             Self::Heal => f.write_str("the partition ends"),
         }
@@ -83,7 +101,10 @@ impl fmt::Display for Step {
 
 fn nodes(side: u8) -> String {
     let inside = (0..8).filter(|node| side >> node & 1 == 1);
-    inside.map(|node| format!("r{node}")).collect::<Vec<_>>().join(", ")
+    inside
+        .map(|node| format!("r{node}"))
+        .collect::<Vec<_>>()
+        .join(", ")
 }
 
 /// The number of kinds of steps that are drawn.
@@ -141,7 +162,11 @@ impl Weights {
     /// If `rewind` or `copy` is above 0, executions are only checked against [`Law::ReadBack`](crate::Law::ReadBack)
     /// and [`Law::NoPanic`](crate::Law::NoPanic), because no type can keep the others.
     pub fn shared_ids() -> Self {
-        Self { rewind: 2, copy: 1, ..Self::default() }
+        Self {
+            rewind: 2,
+            copy: 1,
+            ..Self::default()
+        }
     }
 
     pub(crate) fn share_ids(&self) -> bool {
@@ -177,25 +202,49 @@ pub(crate) fn script(
     let kinds = weights.kinds(state.rules().pulls);
     let length = 1 + random.below(longest);
     let mut tags = 0;
-    (0..length).map(|_| draw(state, random, replicas, &kinds, &mut tags)).collect()
+    (0..length)
+        .map(|_| draw(state, random, replicas, &kinds, &mut tags))
+        .collect()
 }
 
-fn draw(state: &State, random: &mut Random, replicas: u8, kinds: &[usize; KINDS], tags: &mut u32) -> Step {
+fn draw(
+    state: &State,
+    random: &mut Random,
+    replicas: u8,
+    kinds: &[usize; KINDS],
+    tags: &mut u32,
+) -> Step {
     let node = below(random, replicas);
     let other = (node + 1 + below(random, replicas - 1)) % replicas;
     match kind(random, kinds) {
         0 => {
             *tags += 1;
-            Step::Edit { node, operation: state.draw(random), tag: *tags }
+            Step::Edit {
+                node,
+                operation: state.draw(random),
+                tag: *tags,
+            }
         }
         1 => Step::Pull { node, from: other },
-        2 => Step::Deliver { node, tag: some_tag(random, *tags) },
+        2 => Step::Deliver {
+            node,
+            tag: some_tag(random, *tags),
+        },
         3 => Step::News { node, from: other },
         4 => Step::Recode { node },
         5 => Step::Restart { node },
-        6 => Step::Restore { node, back: below(random, 4) },
-        8 => Step::Group { node, tags: [0; 3].map(|_| some_tag(random, *tags)) },
-        9 => Step::Rewind { node, back: 1 + below(random, 4) },
+        6 => Step::Restore {
+            node,
+            back: below(random, 4),
+        },
+        8 => Step::Group {
+            node,
+            tags: [0; 3].map(|_| some_tag(random, *tags)),
+        },
+        9 => Step::Rewind {
+            node,
+            back: 1 + below(random, 4),
+        },
         10 => Step::Copy { node, from: other },
         _ if random.one_in(2) => Step::Heal,
         _ => Step::Partition { side: 1 << node },

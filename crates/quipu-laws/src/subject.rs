@@ -20,7 +20,10 @@ impl Replica {
     }
 
     pub(crate) fn first(node: u8) -> Self {
-        Self { node, incarnation: 1 }
+        Self {
+            node,
+            incarnation: 1,
+        }
     }
 
     /// The replica as which a node continues: itself, or its first life if it keeps its id in spite of its losses.
@@ -29,7 +32,10 @@ impl Replica {
     }
 
     pub(crate) fn next_life(self) -> Option<Self> {
-        Some(Self { incarnation: self.incarnation.checked_add(1)?, ..self })
+        Some(Self {
+            incarnation: self.incarnation.checked_add(1)?,
+            ..self
+        })
     }
 }
 
@@ -127,7 +133,11 @@ pub trait Subject: Clone + 'static {
 
     /// The operations that a receiver of this delta, made by operation `id`, then knows. A counter's delta holds the
     /// whole slot of its replica; there it is [`History::by_same_replica_up_to`].
-    fn stands_for(history: &History<Self::Operation>, id: OperationId, delta: &Self::Delta) -> Operations {
+    fn stands_for(
+        history: &History<Self::Operation>,
+        id: OperationId,
+        delta: &Self::Delta,
+    ) -> Operations {
         let _ = (history, delta);
         Operations::one(id)
     }

@@ -14,17 +14,32 @@ use crate::specimen::Specimen;
 
 /// The challenge's test, with half its load: 3 nodes, 100 operations a second for 10 s, then 10 s without requests.
 pub(crate) fn challenge() -> Options {
-    Options { node_count: 3, concurrency: 3, rate: 100.0, time_limit: 10, ..Options::default() }
+    Options {
+        node_count: 3,
+        concurrency: 3,
+        rate: 100.0,
+        time_limit: 10,
+        ..Options::default()
+    }
 }
 
 /// The test in words, for the middle of a sentence.
 pub(crate) fn described(options: &Options) -> String {
-    format!("{}, then {} s without requests", load(options), options.quiet_time)
+    format!(
+        "{}, then {} s without requests",
+        load(options),
+        options.quiet_time
+    )
 }
 
 /// The load of a test without final reads, for the middle of a sentence.
 pub(crate) fn load(options: &Options) -> String {
-    let Options { node_count, rate, time_limit, .. } = options;
+    let Options {
+        node_count,
+        rate,
+        time_limit,
+        ..
+    } = options;
     format!("{node_count} nodes, {rate} operations a second for {time_limit} s")
 }
 
@@ -43,17 +58,31 @@ impl Measured {
         seeds: u64,
     ) -> Result<Self, LessonError> {
         let found = lab.explore(node, options, seeds)?;
-        let rate = Rate::new(format!("{}: failed tests", node.label), found.failures, found.seeds);
-        Ok(Self { rate, found, command: command(node, options, seeds) })
+        let rate = Rate::new(
+            format!("{}: failed tests", node.label),
+            found.failures,
+            found.seeds,
+        );
+        Ok(Self {
+            rate,
+            found,
+            command: command(node, options, seeds),
+        })
     }
 
     /// The rate, the kinds of failure, and the command that measures the same.
     pub(crate) fn blocks(&self) -> Vec<Block> {
         let mut blocks = vec![Block::Rate(self.rate.clone())];
         if !self.found.kinds.is_empty() {
-            let kinds =
-                self.found.kinds.iter().map(|(kind, count)| format!("{kind} ({})", counted(count, "test")));
-            blocks.push(Block::text(format!("Kinds of failure: {}.", kinds.collect::<Vec<_>>().join("; "))));
+            let kinds = self
+                .found
+                .kinds
+                .iter()
+                .map(|(kind, count)| format!("{kind} ({})", counted(count, "test")));
+            blocks.push(Block::text(format!(
+                "Kinds of failure: {}.",
+                kinds.collect::<Vec<_>>().join("; ")
+            )));
         }
         blocks.extend(self.command.clone().map(Block::Command));
         blocks
@@ -103,46 +132,76 @@ impl Contest {
             Some(seed) => lab.shortest(failing, options, seed)?,
             None => None,
         };
-        let shortest = schedule.map(|schedule| both(failing, remedy, schedule)).transpose()?;
-        Ok(Self { failing: measured, remedy: remedied, shortest })
+        let shortest = schedule
+            .map(|schedule| both(failing, remedy, schedule))
+            .transpose()?;
+        Ok(Self {
+            failing: measured,
+            remedy: remedied,
+            shortest,
+        })
     }
 
     /// The failure: its rate and the shortest story.
     pub(crate) fn failure_blocks(&self) -> Vec<Block> {
         let mut blocks = self.failing.blocks();
-        blocks.extend(self.shortest.as_ref().map(|shortest| Block::Story(shortest.failing.clone())));
+        blocks.extend(
+            self.shortest
+                .as_ref()
+                .map(|shortest| Block::Story(shortest.failing.clone())),
+        );
         blocks
     }
 
     /// The correct node: its rate on the same seeds, and its story on the same schedule.
     pub(crate) fn remedy_blocks(&self) -> Vec<Block> {
         let mut blocks = self.remedy.blocks();
-        blocks.extend(self.shortest.as_ref().map(|shortest| Block::Story(shortest.remedy.clone())));
+        blocks.extend(
+            self.shortest
+                .as_ref()
+                .map(|shortest| Block::Story(shortest.remedy.clone())),
+        );
         blocks
     }
 
     /// Claims that one node fails, that the other does not, and that the shortest schedule shows the difference.
     pub(crate) fn claims(&self) -> Vec<Claim> {
-        let differ = self.shortest.as_ref().is_some_and(|it| it.remedy_verdict != Validity::Invalid);
+        let differ = self
+            .shortest
+            .as_ref()
+            .is_some_and(|it| it.remedy_verdict != Validity::Invalid);
         vec![
             Claim::happens(&self.failing.rate),
             Claim::never(&self.remedy.rate),
-            Claim::new("the correct node passes on the shortest failing schedule", differ),
+            Claim::new(
+                "the correct node passes on the shortest failing schedule",
+                differ,
+            ),
         ]
     }
 
     /// The number of operations in the shortest failing run, for a sentence; "no" if none was found.
     pub(crate) fn operations(&self) -> String {
-        self.shortest.as_ref().map_or_else(|| "no".into(), |shortest| shortest.operations().to_string())
+        self.shortest
+            .as_ref()
+            .map_or_else(|| "no".into(), |shortest| shortest.operations().to_string())
     }
 }
 
 fn both(failing: &Specimen, remedy: &Specimen, schedule: Failing) -> Result<Shortest, LessonError> {
-    let title = format!("The shortest failing run found for `{}` ({})", failing.label, schedule.kind);
+    let title = format!(
+        "The shortest failing run found for `{}` ({})",
+        failing.label, schedule.kind
+    );
     let (told, _) = tell(failing, &schedule, &title)?;
     let title = format!("The same schedule with `{}`", remedy.label);
     let (told_remedy, checked) = tell(remedy, &schedule, &title)?;
-    Ok(Shortest { schedule, failing: told, remedy: told_remedy, remedy_verdict: checked.verdict })
+    Ok(Shortest {
+        schedule,
+        failing: told,
+        remedy: told_remedy,
+        remedy_verdict: checked.verdict,
+    })
 }
 
 /// The command that measures a built-in node in the same way.
@@ -163,19 +222,35 @@ fn command(node: &Specimen, options: &Options, seeds: u64) -> Option<String> {
     };
     let kinds: Vec<String> = options.nemesis.iter().map(ToString::to_string).collect();
     add(!kinds.is_empty(), format!("--nemesis {}", kinds.join(",")));
-    add(differ(options.nemesis_interval, Options::default().nemesis_interval), {
-        format!("--nemesis-interval {}", options.nemesis_interval)
-    });
+    add(
+        differ(
+            options.nemesis_interval,
+            Options::default().nemesis_interval,
+        ),
+        { format!("--nemesis-interval {}", options.nemesis_interval) },
+    );
     add(
         differ(options.quiet_time, Options::default().quiet_time),
         format!("--quiet-time {}", options.quiet_time),
     );
     let models = &options.consistency_models;
-    add(*models != Options::default().consistency_models, format!("--consistency-models {models}"));
-    add(options.latency > 0, format!("--latency {}", options.latency));
+    add(
+        *models != Options::default().consistency_models,
+        format!("--consistency-models {models}"),
+    );
+    add(
+        options.latency > 0,
+        format!("--latency {}", options.latency),
+    );
     add(options.loss > 0.0, format!("--loss {}", options.loss));
-    add(options.duplicate > 0.0, format!("--duplicate {}", options.duplicate));
-    add(options.seq_kv != SeqKv::Maelstrom, format!("--seq-kv {}", options.seq_kv));
+    add(
+        options.duplicate > 0.0,
+        format!("--duplicate {}", options.duplicate),
+    );
+    add(
+        options.seq_kv != SeqKv::Maelstrom,
+        format!("--seq-kv {}", options.seq_kv),
+    );
     add(options.strict, "--strict".into());
     add(
         options.concurrency != Concurrency::by_default(options.strict).workers(options.node_count),

@@ -18,12 +18,20 @@ pub struct Rate {
 impl Rate {
     /// A rate measured.
     pub fn new(what: impl Into<String>, hits: u64, trials: u64) -> Self {
-        Self { what: what.into(), hits, trials }
+        Self {
+            what: what.into(),
+            hits,
+            trials,
+        }
     }
 
     /// The share; 0 if nothing was tried.
     pub fn share(&self) -> f64 {
-        if self.trials == 0 { 0.0 } else { self.hits as f64 / self.trials as f64 }
+        if self.trials == 0 {
+            0.0
+        } else {
+            self.hits as f64 / self.trials as f64
+        }
     }
 
     /// Wilson's 95 % interval of the share.
@@ -64,7 +72,11 @@ impl fmt::Display for Rate {
 /// A share in percent, with decimals only where they matter.
 pub(crate) fn percent(share: f64) -> String {
     let percent = 100.0 * share;
-    if percent == 0.0 || percent >= 10.0 { format!("{percent:.0} %") } else { format!("{percent:.1} %") }
+    if percent == 0.0 || percent >= 10.0 {
+        format!("{percent:.0} %")
+    } else {
+        format!("{percent:.1} %")
+    }
 }
 
 /// Figures in rows and columns.
@@ -80,7 +92,10 @@ pub struct Table {
 impl Table {
     /// A table without rows.
     pub fn new<const N: usize>(head: [&str; N]) -> Self {
-        Self { head: head.map(str::to_owned).to_vec(), rows: Vec::new() }
+        Self {
+            head: head.map(str::to_owned).to_vec(),
+            rows: Vec::new(),
+        }
     }
 
     /// Appends a row.

@@ -86,10 +86,15 @@ pub fn grade(
     runs: u64,
     watch: &mut dyn FnMut(Progress) -> ControlFlow<()>,
 ) -> Grade {
-    let mut grade =
-        Grade { runs: 0, scenes: 0, verdict: Verdict::Interrupted, unmet: Vec::new(), table: None };
-    grade.verdict =
-        decide(subject, rules, runs, watch, &mut grade).unwrap_or_else(|error| Verdict::Broken(error.0));
+    let mut grade = Grade {
+        runs: 0,
+        scenes: 0,
+        verdict: Verdict::Interrupted,
+        unmet: Vec::new(),
+        table: None,
+    };
+    grade.verdict = decide(subject, rules, runs, watch, &mut grade)
+        .unwrap_or_else(|error| Verdict::Broken(error.0));
 
     // A broken law often explains a wrong result, or a crash on a number that has grown without limit.
     if matches!(grade.verdict, Verdict::Wrong(_) | Verdict::Broken(_)) {
@@ -110,11 +115,20 @@ fn decide(
 ) -> Result<Verdict, Broken> {
     let mut late = None;
     for done in 0..runs {
-        if watch(Progress { stage: "test runs", done, total: runs }).is_break() {
+        if watch(Progress {
+            stage: "test runs",
+            done,
+            total: runs,
+        })
+        .is_break()
+        {
             return Ok(Verdict::Interrupted);
         }
         grade.runs += 1;
-        let options = Options { seed: rules.options.seed.wrapping_add(done), ..rules.options.clone() };
+        let options = Options {
+            seed: rules.options.seed.wrapping_add(done),
+            ..rules.options.clone()
+        };
         if runs::seed_passes(subject, &options)? {
             continue;
         }
@@ -124,23 +138,52 @@ fn decide(
         }
 
         let failure = shortest(subject, &options, &mut |effort| {
-            watch(Progress { stage: SHRINKING, done: effort.runs, total: 0 })
+            watch(Progress {
+                stage: SHRINKING,
+                done: effort.runs,
+                total: 0,
+            })
         })?;
         return Ok(Verdict::Wrong(Box::new(failure.ok_or_else(unrepeatable)?)));
     }
 
-    if watch(Progress { stage: "requirements", done: 0, total: 0 }).is_break() {
+    if watch(Progress {
+        stage: "requirements",
+        done: 0,
+        total: 0,
+    })
+    .is_break()
+    {
         return Ok(Verdict::Interrupted);
     }
     let watch = RefCell::new(watch);
-    let on_scene = |done| _ = watch.borrow_mut()(Progress { stage: "requirements", done, total: 0 });
-    let Assessment { unmet, techniques, table, scenes } = on_stage(subject, rules, &on_scene, all_scenes);
+    let on_scene = |done| {
+        _ = watch.borrow_mut()(Progress {
+            stage: "requirements",
+            done,
+            total: 0,
+        })
+    };
+    let Assessment {
+        unmet,
+        techniques,
+        table,
+        scenes,
+    } = on_stage(subject, rules, &on_scene, all_scenes);
     (grade.scenes, grade.table) = (scenes, table);
     let Some(options) = late else {
-        return Ok(if unmet.is_empty() { Verdict::Solved { techniques } } else { Verdict::Unmet(unmet) });
+        return Ok(if unmet.is_empty() {
+            Verdict::Solved { techniques }
+        } else {
+            Verdict::Unmet(unmet)
+        });
     };
 
-    let late = Lateness::of(subject, &options, quipu_harness::run::world_seed(options.seed));
+    let late = Lateness::of(
+        subject,
+        &options,
+        quipu_harness::run::world_seed(options.seed),
+    );
     let late = late.ok_or_else(unrepeatable)?;
     // A node that misses a requirement is not called correct.
     Ok(if unmet.is_empty() {
@@ -180,7 +223,11 @@ fn all_scenes(stage: &Stage<'_>, rules: &Rules) -> Result<Assessment, Broken> {
 fn laws_and_trials(stage: &Stage<'_>, rules: &Rules) -> Result<Assessment, Broken> {
     let broken = merges::unmet(stage, &rules.merges)?;
     let (missed, table) = trials::run(stage, &rules.trials)?;
-    Ok(Assessment { unmet: [broken, missed].concat(), table, ..Assessment::default() })
+    Ok(Assessment {
+        unmet: [broken, missed].concat(),
+        table,
+        ..Assessment::default()
+    })
 }
 
 fn on_stage(
@@ -191,8 +238,13 @@ fn on_stage(
 ) -> Assessment {
     let stage = Stage::new(subject, &rules.options, on_scene);
     let assessment = check(&stage, rules).unwrap_or_else(|error| Assessment {
-        unmet: vec![format!("The code fails in a run that checks the task's requirements: {error}")],
+        unmet: vec![format!(
+            "The code fails in a run that checks the task's requirements: {error}"
+        )],
         ..Assessment::default()
     });
-    Assessment { scenes: stage.scenes(), ..assessment }
+    Assessment {
+        scenes: stage.scenes(),
+        ..assessment
+    }
 }

@@ -37,7 +37,10 @@ pub type Watch<'a> = dyn Fn(&str, u64, u64) -> ControlFlow<()> + Sync + 'a;
 
 impl fmt::Debug for Lab<'_> {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.debug_struct("Lab").field("seeds", &self.seeds).field("jobs", &self.jobs).finish_non_exhaustive()
+        f.debug_struct("Lab")
+            .field("seeds", &self.seeds)
+            .field("jobs", &self.jobs)
+            .finish_non_exhaustive()
     }
 }
 
@@ -79,13 +82,21 @@ impl<'a> Lab<'a> {
         seeds: u64,
     ) -> Result<Exploration, LessonError> {
         let judge = |seed| {
-            let options = Options { seed, ..options.clone() };
-            let (run, checked) = simulate(&options, &Plan::Random, world_seed(seed), &node.make, false)?;
+            let options = Options {
+                seed,
+                ..options.clone()
+            };
+            let (run, checked) =
+                simulate(&options, &Plan::Random, world_seed(seed), &node.make, false)?;
             Ok::<_, SetupError>(Judged::of(&run, checked))
         };
         let watch = |so_far: &Exploration| (self.watch)(&node.label, so_far.seeds, seeds);
         let found = explore(0, seeds, self.jobs, &judge, &watch)?;
-        if found.seeds < seeds { Err(LessonError("interrupted".into())) } else { Ok(found) }
+        if found.seeds < seeds {
+            Err(LessonError("interrupted".into()))
+        } else {
+            Ok(found)
+        }
     }
 
     /// Counts the seeds from 0 on for which `happens` returns true, for experiments that do not test a node. After an
@@ -114,10 +125,21 @@ impl<'a> Lab<'a> {
         options: &Options,
         seed: u64,
     ) -> Result<Option<Failing>, LessonError> {
-        let options = Options { seed, ..options.clone() };
-        let (run, checked) = simulate(&options, &Plan::Random, world_seed(seed), &node.make, false)?;
-        let Some(kind) = checked.kinds.first().copied() else { return Ok(None) };
-        let failing = Failing { options, script: run.script(), world_seed: world_seed(seed), kind };
+        let options = Options {
+            seed,
+            ..options.clone()
+        };
+        let (run, checked) =
+            simulate(&options, &Plan::Random, world_seed(seed), &node.make, false)?;
+        let Some(kind) = checked.kinds.first().copied() else {
+            return Ok(None);
+        };
+        let failing = Failing {
+            options,
+            script: run.script(),
+            world_seed: world_seed(seed),
+            kind,
+        };
         let what = format!("{}: shrinking", node.label);
         let (shortest, _) = shrink(failing, &node.make, SHRINK_RUNS, &mut |_, effort| {
             (self.watch)(&what, effort.runs, SHRINK_RUNS)
@@ -129,7 +151,11 @@ impl<'a> Lab<'a> {
 impl Lab<'static> {
     /// A lab on one thread that reports no progress.
     pub fn quiet(seeds: Option<u64>) -> Self {
-        Self { seeds, jobs: 1, watch: &|_, _, _| ControlFlow::Continue(()) }
+        Self {
+            seeds,
+            jobs: 1,
+            watch: &|_, _, _| ControlFlow::Continue(()),
+        }
     }
 }
 
@@ -140,14 +166,24 @@ pub(crate) fn tell(
     title: &str,
 ) -> Result<(Story, Checked), LessonError> {
     let plan = Plan::Script(schedule.script.clone());
-    let (mut run, checked) = simulate(&schedule.options, &plan, schedule.world_seed, &node.make, true)?;
+    let (mut run, checked) = simulate(
+        &schedule.options,
+        &plan,
+        schedule.world_seed,
+        &node.make,
+        true,
+    )?;
     let left_out = trim::trim(&mut run, node.repeats);
     let mut story = story_of(&node.label, &schedule.options, &run, &checked, title, None);
     if left_out > 0 {
-        let why = if node.repeats { ", or that repeat a message" } else { "" };
-        story
-            .lines
-            .push(format!("(Left out: {left_out} messages between nodes before the first request{why}.)"));
+        let why = if node.repeats {
+            ", or that repeat a message"
+        } else {
+            ""
+        };
+        story.lines.push(format!(
+            "(Left out: {left_out} messages between nodes before the first request{why}.)"
+        ));
     }
     Ok((story, checked))
 }
@@ -163,10 +199,18 @@ pub(crate) fn story_of(
     wrong: Option<(usize, String)>,
 ) -> Story {
     let sentences = story::tell(run, checked);
-    let labels = RunLabels { node: label, command: "", is_virtual: true, files: &[] };
+    let labels = RunLabels {
+        node: label,
+        command: "",
+        is_virtual: true,
+        files: &[],
+    };
     let mut data = PageData::from_run(options, labels, run, checked, &sentences);
     // Times in the picture start at the first request.
-    data.began = data.operations.first().map_or(data.began, |operation| operation.invoked);
+    data.began = data
+        .operations
+        .first()
+        .map_or(data.began, |operation| operation.invoked);
     let mut lines = story::lines(&sentences);
     if let Some((operation, why)) = wrong {
         // The last sentence says that the checks found nothing.
@@ -174,5 +218,9 @@ pub(crate) fn story_of(
         lines.push(format!("Result: {why}."));
         data.operations[operation].wrong = Some(why);
     }
-    Story { title: title.to_owned(), lines, picture: diagram_svg(&data) }
+    Story {
+        title: title.to_owned(),
+        lines,
+        picture: diagram_svg(&data),
+    }
 }

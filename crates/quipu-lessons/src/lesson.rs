@@ -39,8 +39,13 @@ pub enum Part {
 
 impl Part {
     /// All parts in their order.
-    pub const ALL: [Self; 5] =
-        [Self::Store, Self::Replicas, Self::Types, Self::Applications, Self::Consistency];
+    pub const ALL: [Self; 5] = [
+        Self::Store,
+        Self::Replicas,
+        Self::Types,
+        Self::Applications,
+        Self::Consistency,
+    ];
 
     /// The heading.
     pub const fn title(self) -> &'static str {
@@ -88,9 +93,13 @@ pub(crate) const ALIASES: &[(&str, &str)] = &[
 /// Finds a lesson by name, by number, or by the former name of its task.
 pub fn find(name_or_number: &str) -> Option<&'static Lesson> {
     let number = name_or_number.parse::<usize>().ok();
-    let name =
-        ALIASES.iter().find(|(alias, _)| *alias == name_or_number).map_or(name_or_number, |(_, name)| name);
-    LESSONS.iter().find(|lesson| lesson.name == name || Some(lesson.number) == number)
+    let name = ALIASES
+        .iter()
+        .find(|(alias, _)| *alias == name_or_number)
+        .map_or(name_or_number, |(_, name)| name);
+    LESSONS
+        .iter()
+        .find(|lesson| lesson.name == name || Some(lesson.number) == number)
 }
 
 macro_rules! path {
@@ -140,10 +149,20 @@ mod tests {
     fn the_path_is_numbered_and_every_name_leads_to_its_lesson() {
         for (index, lesson) in LESSONS.iter().enumerate() {
             assert_eq!(lesson.number, index + 1);
-            assert_eq!(find(lesson.name).map(|found| found.number), Some(lesson.number));
-            assert_eq!(find(&lesson.number.to_string()).map(|found| found.name), Some(lesson.name));
+            assert_eq!(
+                find(lesson.name).map(|found| found.number),
+                Some(lesson.number)
+            );
+            assert_eq!(
+                find(&lesson.number.to_string()).map(|found| found.name),
+                Some(lesson.name)
+            );
         }
-        assert!(ALIASES.iter().all(|(alias, name)| find(alias).is_some_and(|lesson| lesson.name == *name)));
+        assert!(
+            ALIASES
+                .iter()
+                .all(|(alias, name)| find(alias).is_some_and(|lesson| lesson.name == *name))
+        );
         assert!(find("0").is_none() && find("no-such-lesson").is_none());
     }
 

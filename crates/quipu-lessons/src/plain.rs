@@ -7,14 +7,21 @@ use crate::task::Exercise;
 
 /// The list of lessons, at most `width` columns wide. `is_done` returns true for lessons that the user has completed.
 pub fn index(width: usize, is_done: &dyn Fn(&str) -> bool) -> Vec<String> {
-    let longest = LESSONS.iter().map(|lesson| lesson.name.len()).max().unwrap_or(0);
+    let longest = LESSONS
+        .iter()
+        .map(|lesson| lesson.name.len())
+        .max()
+        .unwrap_or(0);
     let mut lines = Vec::new();
     for part in Part::ALL {
         lines.push(String::new());
         lines.push(part.title().to_owned());
         for lesson in LESSONS.iter().filter(|lesson| lesson.part == part) {
             let mark = if is_done(lesson.name) { "done" } else { "" };
-            let first = format!("{:>4} {:>2}  {:<longest$}  ", mark, lesson.number, lesson.name);
+            let first = format!(
+                "{:>4} {:>2}  {:<longest$}  ",
+                mark, lesson.number, lesson.name
+            );
             lines.extend(wrapped(&first, lesson.summary, width, ""));
         }
     }
@@ -30,7 +37,12 @@ pub fn report(
     bold: &dyn Fn(&str) -> String,
     quipu: &str,
 ) -> Vec<String> {
-    let mut page = Page { lines: Vec::new(), width, bold, quipu };
+    let mut page = Page {
+        lines: Vec::new(),
+        width,
+        bold,
+        quipu,
+    };
     page.heading(&format!("{}. {}", lesson.number, lesson.title));
     report.problem.iter().for_each(|text| page.paragraph(text));
     page.heading("The failure");
@@ -50,7 +62,10 @@ pub fn report(
         page.paragraph(&format!("A: {}", question.answer));
     }
     page.heading("Checked claims");
-    report.claims.iter().for_each(|one| page.put(if one.holds { SHOWN } else { NOT_SHOWN }, &one.says));
+    report
+        .claims
+        .iter()
+        .for_each(|one| page.put(if one.holds { SHOWN } else { NOT_SHOWN }, &one.says));
     page.lines
 }
 
@@ -63,7 +78,11 @@ pub fn markdown(text: &str, width: usize, bold: &dyn Fn(&str) -> String) -> Vec<
             lines.push(String::new());
             continue;
         }
-        for block in part.split("\n\n").map(str::trim).filter(|block| !block.is_empty()) {
+        for block in part
+            .split("\n\n")
+            .map(str::trim)
+            .filter(|block| !block.is_empty())
+        {
             if block.starts_with('#') {
                 lines.push(bold(block.trim_start_matches(['#', ' '])));
             } else if block.starts_with('|') {
@@ -94,7 +113,13 @@ fn without_emphasis(text: &str) -> String {
 
 /// A claim, and whether the run confirms it.
 pub fn claim(claim: &Claim) -> String {
-    format!("{}{}", if claim.holds { SHOWN } else { NOT_SHOWN }, claim.says).trim_start().to_owned()
+    format!(
+        "{}{}",
+        if claim.holds { SHOWN } else { NOT_SHOWN },
+        claim.says
+    )
+    .trim_start()
+    .to_owned()
 }
 
 const SHOWN: &str = "  shown      ";
@@ -127,7 +152,10 @@ fn wrapped(first: &str, text: &str, width: usize, joint: &str) -> Vec<String> {
 fn numbered(line: &str) -> usize {
     let digits = |text: &str| {
         let text = text.trim_start();
-        text.len() - text.trim_start_matches(|letter: char| letter.is_ascii_digit() || letter == '.').len()
+        text.len()
+            - text
+                .trim_start_matches(|letter: char| letter.is_ascii_digit() || letter == '.')
+                .len()
     };
     let blanks = |text: &str| text.len() - text.trim_start().len();
     let mut end = blanks(line) + digits(line);
@@ -171,21 +199,31 @@ impl Page<'_> {
 
     /// Appends a command that can be copied as a whole, even if it needs several lines.
     fn command(&mut self, arguments: &str) {
-        let lines = wrapped("    ", &format!("{} {arguments}", self.quipu), self.width, " \\");
+        let lines = wrapped(
+            "    ",
+            &format!("{} {arguments}", self.quipu),
+            self.width,
+            " \\",
+        );
         self.lines.extend(lines);
     }
 
     fn exercise(&mut self, lesson: &Lesson, report: &Report) {
         if let Some(exercise) = Exercise::find(lesson.exercise()) {
             let (label, title) = (exercise.label(), exercise.title());
-            self.paragraph(&format!("Solve {label} ({title}), with `--lang go`, `rust`, `python` or `js`:"));
+            self.paragraph(&format!(
+                "Solve {label} ({title}), with `--lang go`, `rust`, `python` or `js`:"
+            ));
             self.command(&format!("new {} --lang python DIR", exercise.id()));
             self.command("check DIR");
             self.line("");
         }
         if let Some(extension) = &report.extension {
             self.paragraph(&format!("Then go further. {}", extension.task));
-            self.command(&format!("test --bin DIR/runtime/main.py {}", extension.judge));
+            self.command(&format!(
+                "test --bin DIR/runtime/main.py {}",
+                extension.judge
+            ));
             self.line("");
         }
     }
@@ -211,7 +249,8 @@ impl Page<'_> {
                     self.line("");
                 }
                 Block::Code(code) => {
-                    code.lines().for_each(|line| self.line(&format!("    {line}")));
+                    code.lines()
+                        .for_each(|line| self.line(&format!("    {line}")));
                     self.line("");
                 }
             }
@@ -222,18 +261,29 @@ impl Page<'_> {
     fn table(&mut self, table: &Table) {
         let widths: Vec<usize> = (0..table.head.len())
             .map(|column| {
-                let cells = table.rows.iter().chain([&table.head]).map(|row| row[column].chars().count());
+                let cells = table
+                    .rows
+                    .iter()
+                    .chain([&table.head])
+                    .map(|row| row[column].chars().count());
                 cells.max().unwrap_or(0)
             })
             .collect();
         if widths.iter().map(|width| width + 2).sum::<usize>() <= self.width {
             for row in std::iter::once(&table.head).chain(&table.rows) {
-                let cells = row.iter().zip(&widths).map(|(cell, width)| format!("{cell:<width$}"));
+                let cells = row
+                    .iter()
+                    .zip(&widths)
+                    .map(|(cell, width)| format!("{cell:<width$}"));
                 let line = cells.collect::<Vec<_>>().join("  ");
                 self.line(&format!("  {}", line.trim_end()));
             }
         } else {
-            let longest = table.head[1..].iter().map(|name| name.chars().count()).max().unwrap_or(0);
+            let longest = table.head[1..]
+                .iter()
+                .map(|name| name.chars().count())
+                .max()
+                .unwrap_or(0);
             for row in &table.rows {
                 self.line(&format!("  {}", row[0]));
                 for (name, cell) in table.head.iter().zip(row).skip(1) {
@@ -274,9 +324,15 @@ mod tests {
         let wrapped = wrapped(first, text, 50, "");
         assert_eq!(
             wrapped,
-            ["  3.     12.345 ms  n0 asks seq-kv: read total;", "                    the answer is 5"]
+            [
+                "  3.     12.345 ms  n0 asks seq-kv: read total;",
+                "                    the answer is 5"
+            ]
         );
-        assert_eq!(["Result: it is wrong.", "  1. c0 asks n0"].map(numbered), [0, 5]);
+        assert_eq!(
+            ["Result: it is wrong.", "  1. c0 asks n0"].map(numbered),
+            [0, 5]
+        );
     }
 
     #[test]

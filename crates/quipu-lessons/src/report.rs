@@ -79,7 +79,10 @@ pub struct Claim {
 impl Claim {
     /// A claim and whether it holds.
     pub fn new(says: impl Into<String>, holds: bool) -> Self {
-        Self { says: says.into(), holds }
+        Self {
+            says: says.into(),
+            holds,
+        }
     }
 
     /// Claims that an event happened at least once.
@@ -89,14 +92,20 @@ impl Claim {
 
     /// Claims that an event never happened although it could have.
     pub fn never(rate: &Rate) -> Self {
-        Self::new(format!("{}: none", rate.what), rate.hits == 0 && rate.trials > 0)
+        Self::new(
+            format!("{}: none", rate.what),
+            rate.hits == 0 && rate.trials > 0,
+        )
     }
 }
 
 impl Question {
     /// A question and its answer.
     pub fn new(ask: impl Into<String>, answer: impl Into<String>) -> Self {
-        Self { ask: ask.into(), answer: answer.into() }
+        Self {
+            ask: ask.into(),
+            answer: answer.into(),
+        }
     }
 }
 

@@ -27,8 +27,10 @@ impl Site {
         site.files.extend(starters());
         let given: Vec<&Lesson> = reports.iter().map(|(lesson, _)| *lesson).collect();
         for (index, (lesson, report)) in reports.iter().enumerate() {
-            let neighbours =
-                (index.checked_sub(1).map(|before| given[before]), given.get(index + 1).copied());
+            let neighbours = (
+                index.checked_sub(1).map(|before| given[before]),
+                given.get(index + 1).copied(),
+            );
             let page = Page::of(lesson, report, neighbours);
             site.file(&address(lesson), page.html);
             site.files.extend(page.pictures);
@@ -56,14 +58,22 @@ fn starters() -> BTreeMap<String, String> {
     let by_id = Exercise::all().map(|exercise| (exercise.id(), exercise, &Language::ALL[..]));
     let by_stem = LESSONS.iter().filter_map(|lesson| {
         let languages = &[Language::Rust, Language::Python][..];
-        Some((lesson.file_stem.to_owned(), Exercise::find(lesson.exercise())?, languages))
+        Some((
+            lesson.file_stem.to_owned(),
+            Exercise::find(lesson.exercise())?,
+            languages,
+        ))
     });
 
     let mut starters = BTreeMap::new();
     for (name, exercise, languages) in by_id.chain(by_stem) {
         for &language in languages {
-            let Some(start) = exercise.start(language) else { continue };
-            starters.entry(starter_address(&name, language)).or_insert_with(|| start.to_owned());
+            let Some(start) = exercise.start(language) else {
+                continue;
+            };
+            starters
+                .entry(starter_address(&name, language))
+                .or_insert_with(|| start.to_owned());
         }
     }
     starters
@@ -79,7 +89,10 @@ fn index(given: &[&Lesson]) -> String {
          shows a fix. All results were measured when the pages were written.</p></header>\n",
     );
     for part in Part::ALL {
-        put(&mut body, format_args!("<section><h2>{}</h2>\n<ol class='path'>\n", part.title()));
+        put(
+            &mut body,
+            format_args!("<section><h2>{}</h2>\n<ol class='path'>\n", part.title()),
+        );
         for lesson in LESSONS.iter().filter(|lesson| lesson.part == part) {
             let title = escape(lesson.title);
             let name = if given.iter().any(|given| given.number == lesson.number) {
@@ -113,7 +126,12 @@ fn document(title: &str, body: &str) -> String {
 
 /// The sections of a lesson as HTML with its pictures, to be put into another page.
 pub fn sections(lesson: &Lesson, report: &Report) -> String {
-    let mut page = Page { lesson, html: String::new(), pictures: Vec::new(), is_part: true };
+    let mut page = Page {
+        lesson,
+        html: String::new(),
+        pictures: Vec::new(),
+        is_part: true,
+    };
     page.sections(report);
     page.html
 }
@@ -128,8 +146,17 @@ struct Page<'a> {
 }
 
 impl<'a> Page<'a> {
-    fn of(lesson: &'a Lesson, report: &Report, neighbours: (Option<&Lesson>, Option<&Lesson>)) -> Self {
-        let mut page = Self { lesson, html: String::new(), pictures: Vec::new(), is_part: false };
+    fn of(
+        lesson: &'a Lesson,
+        report: &Report,
+        neighbours: (Option<&Lesson>, Option<&Lesson>),
+    ) -> Self {
+        let mut page = Self {
+            lesson,
+            html: String::new(),
+            pictures: Vec::new(),
+            is_part: false,
+        };
         let kicker = format!("{} · lesson {}", lesson.part.title(), lesson.number);
         page.put(format_args!(
             "<nav><a href='index.html'>All lessons</a></nav>\n<header><p class='kicker'>{}</p><h1>{}</h1></header>\n",
@@ -162,8 +189,15 @@ impl<'a> Page<'a> {
         self.section("Checked claims", |page| {
             page.html.push_str("<ul class='claims'>\n");
             for claim in &report.claims {
-                let (class, word) = if claim.holds { ("shown", "shown") } else { ("not", "not shown") };
-                page.put(format_args!("<li class='{class}'><b>{word}</b> {}</li>\n", inline(&claim.says)));
+                let (class, word) = if claim.holds {
+                    ("shown", "shown")
+                } else {
+                    ("not", "not shown")
+                };
+                page.put(format_args!(
+                    "<li class='{class}'><b>{word}</b> {}</li>\n",
+                    inline(&claim.says)
+                ));
             }
             page.html.push_str("</ul>\n");
         });
@@ -227,11 +261,18 @@ impl<'a> Page<'a> {
     }
 
     fn story(&mut self, story: &Story) {
-        self.put(format_args!("<figure>\n<figcaption>{}</figcaption>\n", inline(&story.title)));
+        self.put(format_args!(
+            "<figure>\n<figcaption>{}</figcaption>\n",
+            inline(&story.title)
+        ));
         if let Some(picture) = story.picture.as_ref().filter(|_| self.is_part) {
             self.put(format_args!("<div class='wide'>{picture}</div>\n"));
         } else if let Some(picture) = &story.picture {
-            let path = format!("pictures/{}-{}.svg", self.lesson.name, self.pictures.len() + 1);
+            let path = format!(
+                "pictures/{}-{}.svg",
+                self.lesson.name,
+                self.pictures.len() + 1
+            );
             self.put(format_args!(
                 "<div class='wide'><a href='{path}'><img src='{path}' alt='Space-time diagram: {}'></a></div>\n",
                 escape(&story.title)
@@ -241,7 +282,11 @@ impl<'a> Page<'a> {
         self.html.push_str("<div class='story'>\n");
         for line in &story.lines {
             // The conclusion is the purpose of a story.
-            let class = if line.starts_with("Result") { "so" } else { "line" };
+            let class = if line.starts_with("Result") {
+                "so"
+            } else {
+                "line"
+            };
             self.put(format_args!("<p class='{class}'>{}</p>\n", escape(line)));
         }
         self.html.push_str("</div>\n</figure>\n");
@@ -255,8 +300,9 @@ impl<'a> Page<'a> {
              <pre><code>quipu new {id} --lang python DIR\nquipu check DIR</code></pre>\n"
         ));
         if !self.is_part {
-            let links = Language::ALL
-                .map(|language| format!("<a href='{}'>{language}</a>", starter_address(id, language)));
+            let links = Language::ALL.map(|language| {
+                format!("<a href='{}'>{language}</a>", starter_address(id, language))
+            });
             self.put(format_args!("<p>The starter: {}.</p>\n", links.join(", ")));
         }
         if let Some(extension) = &report.extension {
@@ -285,11 +331,15 @@ impl<'a> Page<'a> {
 }
 
 fn put(html: &mut String, text: std::fmt::Arguments<'_>) {
-    html.write_fmt(text).expect("writing to a string cannot fail");
+    html.write_fmt(text)
+        .expect("writing to a string cannot fail");
 }
 
 fn escape(text: &str) -> String {
-    text.replace('&', "&amp;").replace('<', "&lt;").replace('>', "&gt;").replace('\'', "&#39;")
+    text.replace('&', "&amp;")
+        .replace('<', "&lt;")
+        .replace('>', "&gt;")
+        .replace('\'', "&#39;")
 }
 
 /// Escaped, with `code` between backticks and *words* between stars.
@@ -311,7 +361,11 @@ fn emphasised(text: &str) -> String {
         return text.to_owned();
     }
     let part = |(index, part): (usize, &&str)| {
-        if index % 2 == 1 { format!("<em>{part}</em>") } else { (*part).to_owned() }
+        if index % 2 == 1 {
+            format!("<em>{part}</em>")
+        } else {
+            (*part).to_owned()
+        }
     };
     parts.iter().enumerate().map(part).collect()
 }
@@ -322,7 +376,10 @@ mod tests {
 
     #[test]
     fn text_is_escaped_and_marked_up() {
-        assert_eq!(inline("a < b, `x & y`, *so*"), "a &lt; b, <code>x &amp; y</code>, <em>so</em>");
+        assert_eq!(
+            inline("a < b, `x & y`, *so*"),
+            "a &lt; b, <code>x &amp; y</code>, <em>so</em>"
+        );
         assert_eq!(inline("2 * 3"), "2 * 3");
     }
 
@@ -333,7 +390,11 @@ mod tests {
         let site = Site::new(&[(lesson, lesson.give(&lab).expect("it makes its runs"))]);
         let exists = |path: &str| site.files().iter().any(|(name, _)| name == path);
         let mut links = 0;
-        for (_, text) in site.files().iter().filter(|(_, text)| text.starts_with("<!doctype html>")) {
+        for (_, text) in site
+            .files()
+            .iter()
+            .filter(|(_, text)| text.starts_with("<!doctype html>"))
+        {
             for attribute in ["href='", "src='"] {
                 for rest in text.split(attribute).skip(1) {
                     let target = rest.split('\'').next().unwrap_or_default();

@@ -23,13 +23,19 @@ pub struct Specimen {
 
 impl fmt::Debug for Specimen {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.debug_struct("Specimen").field("label", &self.label).finish_non_exhaustive()
+        f.debug_struct("Specimen")
+            .field("label", &self.label)
+            .finish_non_exhaustive()
     }
 }
 
 impl Specimen {
     /// A built-in node with changed settings. `flags` are the command-line options for them.
-    pub(crate) fn built_in(kind: NodeKind, flags: &str, change: impl FnOnce(&mut Settings)) -> Self {
+    pub(crate) fn built_in(
+        kind: NodeKind,
+        flags: &str,
+        change: impl FnOnce(&mut Settings),
+    ) -> Self {
         let mut settings = Settings::default();
         change(&mut settings);
         Self::with_settings(kind, flags, settings)
@@ -39,7 +45,12 @@ impl Specimen {
     fn with_settings(kind: NodeKind, flags: &str, settings: Settings) -> Self {
         let label = format!("{kind} {flags}").trim_end().to_owned();
         let words = Some(format!("--node {label}"));
-        Self { label, words, repeats: false, make: Arc::new(move || kind.build(&settings)) }
+        Self {
+            label,
+            words,
+            repeats: false,
+            make: Arc::new(move || kind.build(&settings)),
+        }
     }
 
     /// A built-in node with default settings.
@@ -52,11 +63,17 @@ impl Specimen {
         label: &str,
         make: impl Fn() -> Told<R> + Send + Sync + 'static,
     ) -> Self {
-        Self { repeats: true, ..Self::own(label, make) }
+        Self {
+            repeats: true,
+            ..Self::own(label, make)
+        }
     }
 
     /// A node that exists only in a lesson.
-    pub(crate) fn own<N: Node + 'static>(label: &str, make: impl Fn() -> N + Send + Sync + 'static) -> Self {
+    pub(crate) fn own<N: Node + 'static>(
+        label: &str,
+        make: impl Fn() -> N + Send + Sync + 'static,
+    ) -> Self {
         Self {
             label: label.to_owned(),
             words: None,

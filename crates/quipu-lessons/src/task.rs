@@ -63,20 +63,28 @@ pub fn all() -> &'static [Task] {
             let definition = files::definition(&format!("tasks/{directory}/task.json"))?;
             Some(Task::parse(directory, definition).expect("the embedded tasks are valid"))
         };
-        parts().iter().flat_map(|part| &part.items).filter_map(load).collect()
+        parts()
+            .iter()
+            .flat_map(|part| &part.items)
+            .filter_map(load)
+            .collect()
     });
     &TASKS
 }
 
 /// Finds a task by its id or its directory.
 pub fn find(name: &str) -> Option<&'static Task> {
-    all().iter().find(|task| task.id == name || task.directory == name)
+    all()
+        .iter()
+        .find(|task| task.id == name || task.directory == name)
 }
 
 impl Part {
     /// Returns its tasks, in order.
     pub fn tasks(&self) -> impl Iterator<Item = &'static Task> {
-        self.items.iter().filter_map(|item| all().iter().find(|task| task.directory == item))
+        self.items
+            .iter()
+            .filter_map(|item| all().iter().find(|task| task.directory == item))
     }
 }
 
@@ -88,8 +96,16 @@ impl Task {
         }
 
         let Fields { lessons } = serde_json::from_str(json)?;
-        let id = ALIASES.iter().find(|(alias, _)| *alias == directory).map_or(directory, |(_, id)| id);
-        Ok(Self { id, directory, lessons, json })
+        let id = ALIASES
+            .iter()
+            .find(|(alias, _)| *alias == directory)
+            .map_or(directory, |(_, id)| id);
+        Ok(Self {
+            id,
+            directory,
+            lessons,
+            json,
+        })
     }
 
     /// Returns the title, the problem, the hints and the explanation.
@@ -108,7 +124,11 @@ impl Task {
     }
 
     fn source(&self, stem: &str, language: Language) -> Option<&'static str> {
-        files::source(&format!("tasks/{}/{stem}.{}", self.directory, language.extension()))
+        files::source(&format!(
+            "tasks/{}/{stem}.{}",
+            self.directory,
+            language.extension()
+        ))
     }
 }
 
@@ -127,7 +147,10 @@ mod tests {
 
     #[test]
     fn a_task_is_found_by_its_id_and_by_its_directory() {
-        assert_eq!(find("maximum").map(|task| task.directory), Some("one-per-node"));
+        assert_eq!(
+            find("maximum").map(|task| task.directory),
+            Some("one-per-node")
+        );
         assert_eq!(find("one-per-node").map(|task| task.id), Some("maximum"));
         assert!(find("fences").is_none());
     }
@@ -136,9 +159,23 @@ mod tests {
     fn every_task_has_a_text_and_hints_in_every_language() {
         for task in all() {
             let text = task.text();
-            assert!(!text.title().is_empty() && !text.problem().is_empty(), "{}", task.id);
-            assert!(text.section("Task").is_some() && text.section("Solution").is_some(), "{}", task.id);
-            assert!(Language::ALL.iter().all(|language| !text.hints(*language).is_empty()), "{}", task.id);
+            assert!(
+                !text.title().is_empty() && !text.problem().is_empty(),
+                "{}",
+                task.id
+            );
+            assert!(
+                text.section("Task").is_some() && text.section("Solution").is_some(),
+                "{}",
+                task.id
+            );
+            assert!(
+                Language::ALL
+                    .iter()
+                    .all(|language| !text.hints(*language).is_empty()),
+                "{}",
+                task.id
+            );
         }
     }
 }

@@ -12,15 +12,22 @@ fn text(lesson: &Lesson, report: &Report) -> String {
 #[test]
 fn a_lesson_says_the_same_on_every_run_and_on_any_number_of_threads() {
     let lesson = quipu_lessons::find("maximum").unwrap();
-    let once = lesson.give(&Lab::new(Some(6), 1, &|_, _, _| ControlFlow::Continue(()))).unwrap();
-    let again = lesson.give(&Lab::new(Some(6), 3, &|_, _, _| ControlFlow::Continue(()))).unwrap();
+    let once = lesson
+        .give(&Lab::new(Some(6), 1, &|_, _, _| ControlFlow::Continue(())))
+        .unwrap();
+    let again = lesson
+        .give(&Lab::new(Some(6), 3, &|_, _, _| ControlFlow::Continue(())))
+        .unwrap();
     assert_eq!(text(lesson, &once), text(lesson, &again));
 }
 
 #[test]
 fn stories_have_pictures_that_stand_alone() {
     for name in ["maximum", "laws", "amnesia"] {
-        let report = quipu_lessons::find(name).unwrap().give(&Lab::quiet(Some(6))).unwrap();
+        let report = quipu_lessons::find(name)
+            .unwrap()
+            .give(&Lab::quiet(Some(6)))
+            .unwrap();
         let stories: Vec<_> = report
             .failure
             .iter()
@@ -30,10 +37,23 @@ fn stories_have_pictures_that_stand_alone() {
                 _ => None,
             })
             .collect();
-        assert!(stories.iter().filter(|story| story.picture.is_some()).count() >= 2, "{name}");
+        assert!(
+            stories
+                .iter()
+                .filter(|story| story.picture.is_some())
+                .count()
+                >= 2,
+            "{name}"
+        );
         for picture in stories.iter().filter_map(|story| story.picture.as_ref()) {
-            assert!(picture.starts_with("<svg ") && picture.contains("xmlns="), "{name}: {picture}");
+            assert!(
+                picture.starts_with("<svg ") && picture.contains("xmlns="),
+                "{name}: {picture}"
+            );
         }
-        assert!(stories.iter().all(|story| !story.lines.is_empty()), "{name}");
+        assert!(
+            stories.iter().all(|story| !story.lines.is_empty()),
+            "{name}"
+        );
     }
 }

@@ -79,7 +79,12 @@ pub(crate) struct Local {
 impl Local {
     pub(crate) fn new(name: &Rc<str>) -> Rc<Self> {
         let (is_captured, is_assigned) = (Cell::new(false), Cell::new(false));
-        Rc::new(Self { name: Rc::clone(name), is_captured, is_assigned, register: Cell::new(0) })
+        Rc::new(Self {
+            name: Rc::clone(name),
+            is_captured,
+            is_assigned,
+            register: Cell::new(0),
+        })
     }
 
     /// Returns true if the variable lives in a cell that functions share. They copy any other variable.

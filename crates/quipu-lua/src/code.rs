@@ -264,8 +264,12 @@ impl Proto {
     /// Returns the words with which errors describe an operand, with a space after them.
     pub(crate) fn name(&self, pc: usize, operand: u8) -> String {
         let first = self.names.partition_point(|(at, ..)| (*at as usize) < pc);
-        let mut names = self.names[first..].iter().take_while(|(at, ..)| *at as usize == pc);
+        let mut names = self.names[first..]
+            .iter()
+            .take_while(|(at, ..)| *at as usize == pc);
         let found = names.find(|(_, number, _)| *number == operand);
-        found.map(|(.., name)| format!("{name} ")).unwrap_or_default()
+        found
+            .map(|(.., name)| format!("{name} "))
+            .unwrap_or_default()
     }
 }

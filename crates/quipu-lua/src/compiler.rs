@@ -53,7 +53,16 @@ pub(crate) fn compile(
 ) -> Result<Rc<Proto>, String> {
     let show = |problem: Problem| format!("{source}:{}: {}", problem.line, problem.text);
     let function = parse(program).map_err(show)?;
-    compile_function(&function, &Unit { meter, source, names, texts: Table::new(0, 0, meter) }).map_err(show)
+    compile_function(
+        &function,
+        &Unit {
+            meter,
+            source,
+            names,
+            texts: Table::new(0, 0, meter),
+        },
+    )
+    .map_err(show)
 }
 
 fn compile_function(function: &Function, unit: &Unit<'_>) -> Result<Rc<Proto>, Problem> {
@@ -75,7 +84,11 @@ fn compile_function(function: &Function, unit: &Unit<'_>) -> Result<Rc<Proto>, P
     }
     if let Some((local, is_table)) = &function.rest {
         let at = compiler.take(1)?;
-        compiler.emit(if *is_table { Op::Rest { to: at } } else { Op::Nil { to: at, count: 1 } });
+        compiler.emit(if *is_table {
+            Op::Rest { to: at }
+        } else {
+            Op::Nil { to: at, count: 1 }
+        });
         compiler.begin(local, at);
     }
     compiler.block(&function.body)?;
@@ -89,7 +102,11 @@ fn compile_function(function: &Function, unit: &Unit<'_>) -> Result<Rc<Proto>, P
         + size_of_val(&*compiler.code)
         + size_of_val(&*compiler.lines)
         + size_of_val(&*compiler.constants)
-        + compiler.names.iter().map(|name| size_of_val(name) + name.2.len()).sum::<usize>();
+        + compiler
+            .names
+            .iter()
+            .map(|name| size_of_val(name) + name.2.len())
+            .sum::<usize>();
     Ok(Rc::new(Proto {
         size: Charge::new(size, unit.meter),
         code: compiler.code.into(),
@@ -116,7 +133,10 @@ impl Compiler<'_> {
 
     #[cold]
     fn problem(&self, text: &str) -> Problem {
-        Problem { text: text.to_owned(), line: self.line }
+        Problem {
+            text: text.to_owned(),
+            line: self.line,
+        }
     }
 
     /// Takes the next free registers, and returns the first.
@@ -189,13 +209,16 @@ impl Compiler<'_> {
         let free = self.free;
         match statement {
             Statement::Local(locals, values) => return self.locals(locals, values),
-            Statement::LocalFunction(local, function) => return self.local_function(local, function),
+            Statement::LocalFunction(local, function) => {
+                return self.local_function(local, function);
+            }
             Statement::Assign(targets, values) => self.assign(targets, values)?,
             Statement::Call(call) => _ = self.call(call, 0)?,
             Statement::Do(body) => self.block(body)?,
             Statement::While(condition, body) => {
                 // The condition follows the body, so that a round needs only one jump.
-                let (entry, line, mut again) = (self.emit(Op::Jump { to: 0 }), self.line, Vec::new());
+                let (entry, line, mut again) =
+                    (self.emit(Op::Jump { to: 0 }), self.line, Vec::new());
                 self.breaks.push(Vec::new());
                 self.block(body)?;
                 self.lead_here(&[entry]);
@@ -260,11 +283,18 @@ impl Compiler<'_> {
         if local.needs_cell() {
             self.emit(Op::SetCaptured { cell: register, x });
         } else {
-            self.emit(Op::Move { to: register, from: x as u8 });
+            self.emit(Op::Move {
+                to: register,
+                from: x as u8,
+            });
         }
     }
 
-    fn branches(&mut self, branches: &[(Expr, Block)], other: Option<&Block>) -> Result<(), Problem> {
+    fn branches(
+        &mut self,
+        branches: &[(Expr, Block)],
+        other: Option<&Block>,
+    ) -> Result<(), Problem> {
         let mut ends = Vec::new();
         for (number, (condition, body)) in branches.iter().enumerate() {
             let mut next = Vec::new();
@@ -282,9 +312,16 @@ impl Compiler<'_> {
         Ok(())
     }
 
-    fn count(&mut self, local: &Rc<Local>, bounds: &[Expr; 3], body: &Block) -> Result<(), Problem> {
+    fn count(
+        &mut self,
+        local: &Rc<Local>,
+        bounds: &[Expr; 3],
+        body: &Block,
+    ) -> Result<(), Problem> {
         let at = self.free;
-        bounds.iter().try_for_each(|bound| self.push(bound).map(|_| ()))?;
+        bounds
+            .iter()
+            .try_for_each(|bound| self.push(bound).map(|_| ()))?;
         let visible = self.take(1)?;
         let begin = self.emit(Op::ForBegin { at, to: 0 });
         self.breaks.push(Vec::new());
@@ -295,12 +332,20 @@ impl Compiler<'_> {
         self.line = line;
         let next = self.here();
         self.lead(begin, next);
-        self.emit(Op::ForNext { at, to: first as u32 });
+        self.emit(Op::ForNext {
+            at,
+            to: first as u32,
+        });
         self.end_loop();
         Ok(())
     }
 
-    fn iterate(&mut self, locals: &[Rc<Local>], values: &[Expr], body: &Block) -> Result<(), Problem> {
+    fn iterate(
+        &mut self,
+        locals: &[Rc<Local>],
+        values: &[Expr],
+        body: &Block,
+    ) -> Result<(), Problem> {
         let at = self.free;
         self.push_exactly(values, 3)?;
         let first = self.take(locals.len().max(3))?;
@@ -314,7 +359,10 @@ impl Compiler<'_> {
         self.block(body)?;
         self.line = line;
         self.lead_here(&[begin]);
-        self.emit(Op::ForCall { at, results: locals.len() as u8 });
+        self.emit(Op::ForCall {
+            at,
+            results: locals.len() as u8,
+        });
         self.emit(Op::ForTest { at, to: top as u32 });
         self.end_loop();
         Ok(())
@@ -333,7 +381,10 @@ impl Compiler<'_> {
         if let [Expr::Local(local)] = values
             && !local.needs_cell()
         {
-            self.emit(Op::Return { at: local.register.get(), count: 1 });
+            self.emit(Op::Return {
+                at: local.register.get(),
+                count: 1,
+            });
             return Ok(());
         }
         let first = self.free;
@@ -351,6 +402,10 @@ impl Compiler<'_> {
 impl Unit<'_> {
     fn text(&self, bytes: &[u8]) -> Value {
         let name = self.names.get_text(bytes);
-        if name.is_nil() { self.texts.intern(bytes).into() } else { name }
+        if name.is_nil() {
+            self.texts.intern(bytes).into()
+        } else {
+            name
+        }
     }
 }

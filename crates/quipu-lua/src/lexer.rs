@@ -16,14 +16,14 @@ pub(crate) enum Token {
 }
 
 const KEYWORDS: [&str; 21] = [
-    "and", "break", "do", "else", "elseif", "end", "false", "for", "function", "if", "in", "local", "nil",
-    "not", "or", "repeat", "return", "then", "true", "until", "while",
+    "and", "break", "do", "else", "elseif", "end", "false", "for", "function", "if", "in", "local",
+    "nil", "not", "or", "repeat", "return", "then", "true", "until", "while",
 ];
 
 /// Signs, longer ones first.
 const SIGNS: [&str; 26] = [
-    "...", "..", "==", "~=", "<=", ">=", "+", "-", "*", "/", "%", "^", "#", "<", ">", "=", "(", ")", "{",
-    "}", "[", "]", ";", ":", ",", ".",
+    "...", "..", "==", "~=", "<=", ">=", "+", "-", "*", "/", "%", "^", "#", "<", ">", "=", "(",
+    ")", "{", "}", "[", "]", ";", ":", ",", ".",
 ];
 
 /// A program that does not compile: the reason, and its line.
@@ -43,7 +43,12 @@ pub(crate) struct Lexer<'a> {
 
 impl<'a> Lexer<'a> {
     pub(crate) fn new(source: &'a [u8]) -> Self {
-        let mut lexer = Self { source, at: 0, begin: 0, line: 1 };
+        let mut lexer = Self {
+            source,
+            at: 0,
+            begin: 0,
+            line: 1,
+        };
         if source.starts_with(b"#") {
             lexer.skip_line();
         }
@@ -76,7 +81,10 @@ impl<'a> Lexer<'a> {
     pub(crate) fn problem(&self, text: &str) -> Problem {
         let near = String::from_utf8_lossy(&self.source[self.begin..self.at]);
         let near = if near.is_empty() { "<eof>" } else { &near };
-        Problem { text: format!("{text} near '{near}'"), line: self.line }
+        Problem {
+            text: format!("{text} near '{near}'"),
+            line: self.line,
+        }
     }
 
     fn peek(&self) -> Option<u8> {
@@ -117,7 +125,10 @@ impl<'a> Lexer<'a> {
 
     fn word(&mut self) -> Token {
         let rest = &self.source[self.at..];
-        let length = rest.iter().take_while(|byte| byte.is_ascii_alphanumeric() || **byte == b'_').count();
+        let length = rest
+            .iter()
+            .take_while(|byte| byte.is_ascii_alphanumeric() || **byte == b'_')
+            .count();
         self.at += length;
         let word = String::from_utf8_lossy(&rest[..length]);
         match KEYWORDS.iter().find(|keyword| **keyword == word) {
@@ -146,7 +157,10 @@ impl<'a> Lexer<'a> {
 
     /// Returns the number of `=` in the bracket that begins here, if it is one of a long text.
     fn level(&self) -> Option<usize> {
-        let signs = self.source[self.at + 1..].iter().take_while(|byte| **byte == b'=').count();
+        let signs = self.source[self.at + 1..]
+            .iter()
+            .take_while(|byte| **byte == b'=')
+            .count();
         (self.source.get(self.at + 1 + signs) == Some(&b'[')).then_some(signs)
     }
 
@@ -200,11 +214,17 @@ impl<'a> Lexer<'a> {
     }
 
     fn escape(&mut self, text: &mut Vec<u8>) -> Result<(), Problem> {
-        let Some(byte) = self.peek() else { return Ok(()) };
+        let Some(byte) = self.peek() else {
+            return Ok(());
+        };
         if byte.is_ascii_digit() {
-            let digits = self.source[self.at..].iter().take(3).take_while(|byte| byte.is_ascii_digit());
-            let (count, value) = digits
-                .fold((0, 0), |(count, value), digit| (count + 1, 10 * value + u32::from(digit - b'0')));
+            let digits = self.source[self.at..]
+                .iter()
+                .take(3)
+                .take_while(|byte| byte.is_ascii_digit());
+            let (count, value) = digits.fold((0, 0), |(count, value), digit| {
+                (count + 1, 10 * value + u32::from(digit - b'0'))
+            });
             self.at += count;
             text.push(u8::try_from(value).map_err(|_| self.problem("escape sequence too large"))?);
             return Ok(());

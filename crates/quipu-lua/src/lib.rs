@@ -59,7 +59,10 @@
     clippy::inline_always,
     reason = "a call in the inner loop moves its state from registers into memory"
 )]
-#![allow(clippy::unnecessary_wraps, reason = "all functions of a library have one type")]
+#![allow(
+    clippy::unnecessary_wraps,
+    reason = "all functions of a library have one type"
+)]
 
 mod ast;
 mod code;

@@ -68,15 +68,32 @@ pub(crate) fn install(machine: &mut Machine) {
         add(machine, &library, functions);
         set(&globals, name, Value::Table(library));
     }
-    let library =
-        |name: &str| globals.get_text(name.as_bytes()).table().cloned().unwrap_or_else(|| globals.clone());
+    let library = |name: &str| {
+        globals
+            .get_text(name.as_bytes())
+            .table()
+            .cloned()
+            .unwrap_or_else(|| globals.clone())
+    };
     set(&library("math"), "pi", Value::from(std::f64::consts::PI));
     set(&library("math"), "huge", Value::from(f64::INFINITY));
     set(&library("cjson"), "null", Value::Null);
     set(&library("cjson"), "_NAME", machine.maker().text(b"cjson"));
-    set(&library("cjson"), "_VERSION", machine.maker().text(b"2.1.0"));
-    set(&library("string"), "gfind", library("string").get_text(b"gmatch"));
-    set(&machine.shared.strings, "__index", Value::Table(library("string")));
+    set(
+        &library("cjson"),
+        "_VERSION",
+        machine.maker().text(b"2.1.0"),
+    );
+    set(
+        &library("string"),
+        "gfind",
+        library("string").get_text(b"gmatch"),
+    );
+    set(
+        &machine.shared.strings,
+        "__index",
+        Value::Table(library("string")),
+    );
     let program = machine.compile(PRELUDE, "").expect("the prelude is valid");
     let hidden: Vec<_> = HIDDEN.iter().map(Value::Native).collect();
     machine.begin_with(&program, &hidden, usize::MAX, 0);

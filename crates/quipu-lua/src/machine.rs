@@ -29,7 +29,10 @@ use names::Names;
 const ROUND: i64 = 1024;
 
 /// A machine that runs one program after the other. They share the global variables.
-#[expect(clippy::struct_excessive_bools, reason = "they do not depend on each other")]
+#[expect(
+    clippy::struct_excessive_bools,
+    reason = "they do not depend on each other"
+)]
 pub struct Machine {
     pub(crate) shared: Shared,
     pub(crate) thread: Thread,
@@ -117,7 +120,12 @@ impl Machine {
         let idle = Closure::new(Rc::new(Proto::empty(&meter)), Box::default());
         let mut machine = Self {
             thread: Thread::new(&idle, &meter),
-            shared: Shared { globals, strings, names: Names::new(&meter), meter },
+            shared: Shared {
+                globals,
+                strings,
+                names: Names::new(&meter),
+                meter,
+            },
             paused: None,
             idle,
             kept: Vec::new(),
@@ -175,7 +183,12 @@ impl Machine {
 
     /// Compiles a program. Errors show `name` and a line.
     pub fn compile(&self, program: &[u8], name: &str) -> Result<Program, String> {
-        let proto = compile(program, &name.into(), self.shared.names.all(), &self.shared.meter)?;
+        let proto = compile(
+            program,
+            &name.into(),
+            self.shared.names.all(),
+            &self.shared.meter,
+        )?;
         Ok(Program(Closure::new(proto, Box::default())))
     }
 
@@ -254,7 +267,10 @@ impl Machine {
 
     /// Returns the name of the program and the line that runs, as errors show them.
     pub fn place(&self) -> String {
-        self.thread.place(0).map(|(source, line)| format!(", on @{source}:{line}.")).unwrap_or_default()
+        self.thread
+            .place(0)
+            .map(|(source, line)| format!(", on @{source}:{line}."))
+            .unwrap_or_default()
     }
 
     /// Returns the number of steps since the program began.
@@ -271,9 +287,19 @@ impl Machine {
     fn collect(&mut self) -> bool {
         // Values above the registers are left from earlier calls.
         let end = self.thread.frame().end().max(self.top);
-        self.thread.stack.iter_mut().skip(end).for_each(|value| *value = Value::Nil);
-        let Shared { globals, strings, names, .. } = &self.shared;
-        let mut roots = Vec::from([globals, strings, names.all()].map(|table| Value::Table(table.clone())));
+        self.thread
+            .stack
+            .iter_mut()
+            .skip(end)
+            .for_each(|value| *value = Value::Nil);
+        let Shared {
+            globals,
+            strings,
+            names,
+            ..
+        } = &self.shared;
+        let mut roots =
+            Vec::from([globals, strings, names.all()].map(|table| Value::Table(table.clone())));
         self.thread.add_roots(&mut roots);
         for parent in &self.parents {
             parent.thread.add_roots(&mut roots);
@@ -294,7 +320,11 @@ impl Machine {
             }
             result = match fast::run(&mut self.thread, &self.shared, &mut fuel) {
                 None => break,
-                Some(Op::Call { at, arguments, results }) => self.call_at(host, at, arguments, results),
+                Some(Op::Call {
+                    at,
+                    arguments,
+                    results,
+                }) => self.call_at(host, at, arguments, results),
                 Some(Op::ForCall { at, results }) => self.for_call(host, at, results),
                 Some(Op::Return { at, count }) => self.give_back(host, at, count),
                 Some(other) => self.step(host, other),
@@ -315,13 +345,25 @@ impl Machine {
             Op::Set { x, y, z } => self.set(host, x, y, z)?,
             Op::Method { to, x, y } => self.method(host, to, x, y)?,
             Op::Add { to, x, y } => self.arithmetic(host, to, (x, y), |x, y| x + y, Event::Add)?,
-            Op::Subtract { to, x, y } => self.arithmetic(host, to, (x, y), |x, y| x - y, Event::Sub)?,
-            Op::Multiply { to, x, y } => self.arithmetic(host, to, (x, y), |x, y| x * y, Event::Mul)?,
-            Op::Divide { to, x, y } => self.arithmetic(host, to, (x, y), |x, y| x / y, Event::Div)?,
-            Op::Modulo { to, x, y } => self.arithmetic(host, to, (x, y), operators::modulo, Event::Mod)?,
-            Op::Power { to, x, y } => self.arithmetic(host, to, (x, y), operators::power, Event::Pow)?,
+            Op::Subtract { to, x, y } => {
+                self.arithmetic(host, to, (x, y), |x, y| x - y, Event::Sub)?
+            }
+            Op::Multiply { to, x, y } => {
+                self.arithmetic(host, to, (x, y), |x, y| x * y, Event::Mul)?
+            }
+            Op::Divide { to, x, y } => {
+                self.arithmetic(host, to, (x, y), |x, y| x / y, Event::Div)?
+            }
+            Op::Modulo { to, x, y } => {
+                self.arithmetic(host, to, (x, y), operators::modulo, Event::Mod)?
+            }
+            Op::Power { to, x, y } => {
+                self.arithmetic(host, to, (x, y), operators::power, Event::Pow)?
+            }
             Op::Negate { to, x } => self.arithmetic(host, to, (x, x), |x, _| -x, Event::Unm)?,
-            Op::Length { x, .. } => return Err(self.wrong_operand("get length of", 0, self.operand(x))),
+            Op::Length { x, .. } => {
+                return Err(self.wrong_operand("get length of", 0, self.operand(x)));
+            }
             Op::Concat { to, from, count } => self.concat(host, to, from, count)?,
             Op::Equal { x, y, is } => self.equal(host, x, y, is)?,
             Op::Less { x, y, is } => self.compare(host, x, y, Event::Lt, is)?,
@@ -330,7 +372,12 @@ impl Machine {
             Op::Varargs { to, count } => self.varargs(to, count),
             Op::Rest { to } => self.rest(to),
             Op::ForBegin { at, to } => self.for_begin(at, to)?,
-            Op::Table { to, list, entries, is_open } => self.new_table(to, list, entries, is_open),
+            Op::Table {
+                to,
+                list,
+                entries,
+                is_open,
+            } => self.new_table(to, list, entries, is_open),
             Op::Extend { at, count, first } => self.extend(at, count, first),
             Op::Function { to, index } => self.new_function(to, index),
             other => debug_assert!(false, "the inner loop executes {other:?}"),
@@ -363,7 +410,11 @@ impl Machine {
     /// Returns the value of a register or constant.
     #[inline]
     fn operand(&self, x: u16) -> &Value {
-        if x < CONSTANTS { self.register(x as u8) } else { self.constant((x - CONSTANTS).into()) }
+        if x < CONSTANTS {
+            self.register(x as u8)
+        } else {
+            self.constant((x - CONSTANTS).into())
+        }
     }
 }
 

@@ -79,7 +79,10 @@ impl Charge {
     /// Counts bytes whose time was counted when they were written.
     pub(crate) fn without_work(bytes: usize, meter: &Rc<Meter>) -> Self {
         meter.occupy(bytes);
-        Self { bytes, meter: Rc::clone(meter) }
+        Self {
+            bytes,
+            meter: Rc::clone(meter),
+        }
     }
 
     #[inline]
@@ -114,7 +117,10 @@ struct Listed<T> {
 
 impl<T> Default for Listed<T> {
     fn default() -> Self {
-        Self { all: Vec::new(), most: FEWEST }
+        Self {
+            all: Vec::new(),
+            most: FEWEST,
+        }
     }
 }
 
@@ -139,14 +145,20 @@ impl<T> Listed<T> {
 
     /// Calls a function for each object, which may empty it. Returns the number of objects.
     fn sweep(&self, visit: impl Fn(&T)) -> usize {
-        self.all.iter().filter_map(Weak::upgrade).for_each(|object| visit(&object));
+        self.all
+            .iter()
+            .filter_map(Weak::upgrade)
+            .for_each(|object| visit(&object));
         self.all.len()
     }
 }
 
 impl Meter {
     pub(crate) fn new(seed: u64) -> Rc<Self> {
-        Rc::new(Self { hasher: FixedState::with_seed(seed), ..Self::default() })
+        Rc::new(Self {
+            hasher: FixedState::with_seed(seed),
+            ..Self::default()
+        })
     }
 
     pub(crate) fn used(&self) -> usize {
@@ -156,7 +168,8 @@ impl Meter {
     /// Allows this many bytes beyond those in use.
     pub(crate) fn allow(&self, bytes: usize) {
         self.limit.set(self.used.get().saturating_add(bytes));
-        self.alarm.set(self.limit.get().min(self.used.get() + GROWTH));
+        self.alarm
+            .set(self.limit.get().min(self.used.get() + GROWTH));
     }
 
     /// Returns the most bytes that may be in use.
@@ -249,7 +262,13 @@ impl Meter {
 
     pub(crate) fn take_work(&self) -> u64 {
         // An interruption is no work.
-        self.work.take().saturating_sub(if self.is_interrupted.take() { TIRING } else { 0 })
+        self.work
+            .take()
+            .saturating_sub(if self.is_interrupted.take() {
+                TIRING
+            } else {
+                0
+            })
     }
 
     /// Returns true if this many more bytes are allowed.
@@ -299,14 +318,22 @@ impl Meter {
         self.tables.borrow_mut().prune();
         self.variables.borrow_mut().prune();
         self.coroutines.borrow_mut().prune();
-        self.alarm.set(self.limit.get().min(self.used.get() + self.used.get().max(GROWTH)));
+        self.alarm.set(
+            self.limit
+                .get()
+                .min(self.used.get() + self.used.get().max(GROWTH)),
+        );
         self.used.get() <= self.limit.get()
     }
 
     /// Drops a value that another one has held, without a deep recursion.
     #[inline]
     pub(crate) fn release(&self, value: Value) {
-        if value.is_nested() { self.release_nested(value) } else { value.discard() }
+        if value.is_nested() {
+            self.release_nested(value)
+        } else {
+            value.discard()
+        }
     }
 
     fn release_nested(&self, value: Value) {
@@ -327,7 +354,11 @@ impl Meter {
 impl Variable {
     pub(crate) fn new(value: Value, meter: &Rc<Meter>) -> Rc<Self> {
         let round = Cell::new(0);
-        let variable = Rc::new(Self { value: RefCell::new(value), round, meter: Rc::clone(meter) });
+        let variable = Rc::new(Self {
+            value: RefCell::new(value),
+            round,
+            meter: Rc::clone(meter),
+        });
         meter.grow(size_of::<Self>());
         meter.variables.borrow_mut().push(&variable);
         variable
@@ -353,7 +384,13 @@ impl Value {
         match self {
             Self::Table(table) => table.mark(round, open),
             Self::Function(closure) if closure.round.replace(round) != round => {
-                open.extend(closure.captures.iter().filter(|value| value.is_nested()).cloned());
+                open.extend(
+                    closure
+                        .captures
+                        .iter()
+                        .filter(|value| value.is_nested())
+                        .cloned(),
+                );
             }
             Self::Variable(variable) => variable.mark(round, open),
             Self::Thread(thread) => thread.mark(round, open),

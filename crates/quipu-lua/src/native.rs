@@ -46,12 +46,18 @@ pub(crate) enum Kind {
 impl Native {
     /// Creates a function.
     pub const fn new(name: &'static str, run: Run) -> Self {
-        Self { name, kind: Kind::Plain(run) }
+        Self {
+            name,
+            kind: Kind::Plain(run),
+        }
     }
 
     /// Creates a function that the [host](crate::Host) implements under a number.
     pub const fn of_host(name: &'static str, number: u8) -> Self {
-        Self { name, kind: Kind::Host(number) }
+        Self {
+            name,
+            kind: Kind::Host(number),
+        }
     }
 
     pub(crate) const fn special(name: &'static str, kind: Kind) -> Self {
@@ -120,13 +126,22 @@ impl Call<'_> {
     /// Returns an argument, counted from 0, or `nil`.
     #[inline]
     pub fn get(&self, index: usize) -> &Value {
-        if index < self.count { &self.machine.thread.stack[self.first + index] } else { &Value::Nil }
+        if index < self.count {
+            &self.machine.thread.stack[self.first + index]
+        } else {
+            &Value::Nil
+        }
     }
 
     /// Returns an argument that must be a text or a number.
     pub fn bytes(&self, index: usize) -> Result<Cow<'_, [u8]>, Error> {
-        self.machine.shared.meter.count(steps_to_show(self.get(index)));
-        self.get(index).to_bytes().ok_or_else(|| self.wrong_type(index, "string"))
+        self.machine
+            .shared
+            .meter
+            .count(steps_to_show(self.get(index)));
+        self.get(index)
+            .to_bytes()
+            .ok_or_else(|| self.wrong_type(index, "string"))
     }
 
     /// Returns an argument that must be a text or a number, as a text.
@@ -141,13 +156,17 @@ impl Call<'_> {
     /// Returns an argument that must be a number.
     #[inline(never)]
     pub fn number(&self, index: usize) -> Result<f64, Error> {
-        self.get(index).number().map_or_else(|| self.converted(index), Ok)
+        self.get(index)
+            .number()
+            .map_or_else(|| self.converted(index), Ok)
     }
 
     #[cold]
     fn converted(&self, index: usize) -> Result<f64, Error> {
         self.check_time()?;
-        self.get(index).to_number().ok_or_else(|| self.wrong_type(index, "number"))
+        self.get(index)
+            .to_number()
+            .ok_or_else(|| self.wrong_type(index, "number"))
     }
 
     /// Returns an argument that must be a number, without its fraction.
@@ -159,13 +178,20 @@ impl Call<'_> {
     /// Returns an argument that is an integer or missing.
     #[inline]
     pub fn integer_or(&self, index: usize, default: i64) -> Result<i64, Error> {
-        if self.get(index).is_nil() { Ok(default) } else { self.integer(index) }
+        if self.get(index).is_nil() {
+            Ok(default)
+        } else {
+            self.integer(index)
+        }
     }
 
     /// Returns an argument that must be a table.
     #[inline(never)]
     pub fn table(&self, index: usize) -> Result<Table, Error> {
-        self.get(index).table().cloned().ok_or_else(|| self.wrong_type(index, "table"))
+        self.get(index)
+            .table()
+            .cloned()
+            .ok_or_else(|| self.wrong_type(index, "table"))
     }
 
     /// Adds a result.
@@ -176,7 +202,9 @@ impl Call<'_> {
 
     #[inline(never)]
     fn push(&mut self, value: Value) {
-        self.machine.thread.write(self.first + self.count + self.results, value);
+        self.machine
+            .thread
+            .write(self.first + self.count + self.results, value);
         self.results += 1;
     }
 
@@ -215,7 +243,11 @@ impl Call<'_> {
 
     /// Fails if this many more bytes are not allowed.
     pub fn reserve(&self, bytes: usize) -> Result<(), Error> {
-        if self.machine.shared.meter.has_room(bytes) { Ok(()) } else { Err(Error::out_of_memory()) }
+        if self.machine.shared.meter.has_room(bytes) {
+            Ok(())
+        } else {
+            Err(Error::out_of_memory())
+        }
     }
 
     /// Counts the time for reading or writing bytes, or for other work that takes as long.
@@ -242,7 +274,11 @@ impl Call<'_> {
     pub fn bad_argument(&self, index: usize, text: &str) -> Error {
         let name = self.name;
         // The object of a method is not counted.
-        let number = if self.machine.is_method() { index } else { index + 1 };
+        let number = if self.machine.is_method() {
+            index
+        } else {
+            index + 1
+        };
         self.error(&if number == 0 && index == 0 {
             format!("calling '{name}' on bad self ({text})")
         } else {
@@ -252,7 +288,11 @@ impl Call<'_> {
 
     #[cold]
     fn wrong_type(&self, index: usize, wanted: &str) -> Error {
-        let found = if index < self.count { self.get(index).type_name() } else { "no value" };
+        let found = if index < self.count {
+            self.get(index).type_name()
+        } else {
+            "no value"
+        };
         self.bad_argument(index, &format!("{wanted} expected, got {found}"))
     }
 }

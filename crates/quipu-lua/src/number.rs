@@ -18,7 +18,12 @@ pub(crate) const ROUNDER: f64 = 6_755_399_441_055_744.0;
 pub(crate) fn floor(number: f64) -> f64 {
     if number.abs() < ROUNDER / 4.0 {
         let nearest = number + ROUNDER - ROUNDER;
-        (if nearest > number { nearest - 1.0 } else { nearest }).copysign(number)
+        (if nearest > number {
+            nearest - 1.0
+        } else {
+            nearest
+        })
+        .copysign(number)
     } else {
         number.floor()
     }
@@ -45,7 +50,10 @@ fn is_short_integer(number: f64) -> bool {
 pub(crate) fn parse_number(text: &[u8]) -> Option<f64> {
     // Most texts are short integers, such as the arguments of a script. These are exact.
     if (1..=15).contains(&text.len()) && text.iter().all(u8::is_ascii_digit) {
-        return Some(text.iter().fold(0, |sum, digit| 10 * sum + i64::from(digit - b'0')) as f64);
+        return Some(
+            text.iter()
+                .fold(0, |sum, digit| 10 * sum + i64::from(digit - b'0')) as f64,
+        );
     }
     let text = text.trim_ascii();
     let (sign, digits) = match text {
@@ -66,7 +74,13 @@ pub(crate) fn parse_number(text: &[u8]) -> Option<f64> {
 fn parse_hex(text: &[u8]) -> Option<f64> {
     let exponent = text.iter().position(|byte| matches!(byte, b'p' | b'P'));
     let (digits, exponent) = match exponent {
-        Some(at) => (&text[..at], std::str::from_utf8(&text[at + 1..]).ok()?.parse::<i32>().ok()?),
+        Some(at) => (
+            &text[..at],
+            std::str::from_utf8(&text[at + 1..])
+                .ok()?
+                .parse::<i32>()
+                .ok()?,
+        ),
         None => (text, 0),
     };
     let (mut bits, mut scale, mut has_point, mut count) = (0_u64, 0_i32, false, 0);
@@ -108,7 +122,10 @@ pub(crate) fn parse_in_base(text: &[u8], base: u32) -> Option<f64> {
         let digit = char::from(*byte).to_digit(base)?;
         sum = sum.and_then(|sum| sum.checked_mul(base.into())?.checked_add(digit.into()));
     }
-    let integer = sum.map_or(u64::MAX, |sum| if is_negative { sum.wrapping_neg() } else { sum });
+    let integer = sum.map_or(
+        u64::MAX,
+        |sum| if is_negative { sum.wrapping_neg() } else { sum },
+    );
     (!digits.is_empty()).then_some(integer as f64)
 }
 
@@ -116,7 +133,11 @@ pub(crate) fn parse_in_base(text: &[u8], base: u32) -> Option<f64> {
 pub fn to_integer(number: f64) -> i64 {
     // 2^63
     const END: f64 = 9_223_372_036_854_775_808.0;
-    if (-END..END).contains(&number) { number as i64 } else { i64::MIN }
+    if (-END..END).contains(&number) {
+        number as i64
+    } else {
+        i64::MIN
+    }
 }
 
 /// Returns the bits of a number without its fraction, as a cast to an unsigned type does on most processors in C.
@@ -169,11 +190,19 @@ pub fn general(number: f64, digits: usize, keeps_zeros: bool) -> String {
     let (mantissa, exponent) = text.split_once('e').unwrap_or((&text, "0"));
     let exponent: i32 = exponent.parse().unwrap_or(0);
     let is_scientific = exponent < -4 || exponent >= digits as i32;
-    let mut result = if is_scientific { mantissa.to_owned() } else { move_point(mantissa, exponent) };
+    let mut result = if is_scientific {
+        mantissa.to_owned()
+    } else {
+        move_point(mantissa, exponent)
+    };
     if !keeps_zeros && result.contains('.') {
         result.truncate(result.trim_end_matches('0').trim_end_matches('.').len());
     }
-    if is_scientific { result + &exponent_of(exponent) } else { result }
+    if is_scientific {
+        result + &exponent_of(exponent)
+    } else {
+        result
+    }
 }
 
 /// Writes a mantissa times a power of ten without an exponent. The mantissa has enough digits for that.
@@ -211,7 +240,11 @@ fn exponent_of(exponent: i32) -> String {
 }
 
 fn not_finite(number: f64) -> Option<&'static str> {
-    match (number.is_nan(), number.is_infinite(), number.is_sign_negative()) {
+    match (
+        number.is_nan(),
+        number.is_infinite(),
+        number.is_sign_negative(),
+    ) {
         (true, _, false) => Some("nan"),
         (true, _, true) => Some("-nan"),
         (_, true, false) => Some("inf"),
@@ -248,9 +281,14 @@ mod tests {
 
     #[test]
     fn numbers_are_read_as_c_reads_them() {
-        for (text, number) in
-            [(" 10 ", 10.0), ("0x1F", 31.0), ("-0x.8p1", -1.0), (".5", 0.5), ("5.", 5.0), ("1e2", 100.0)]
-        {
+        for (text, number) in [
+            (" 10 ", 10.0),
+            ("0x1F", 31.0),
+            ("-0x.8p1", -1.0),
+            (".5", 0.5),
+            ("5.", 5.0),
+            ("1e2", 100.0),
+        ] {
             assert_eq!(parse_number(text.as_bytes()), Some(number), "{text}");
         }
         for text in ["", " ", "x", "1 2", "--1", "0x", "1e", "1_000"] {

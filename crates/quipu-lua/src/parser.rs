@@ -46,7 +46,11 @@ pub(crate) struct Parser<'a> {
 
 /// Parses a whole program. It is a function with any number of arguments.
 pub(crate) fn parse(source: &[u8]) -> Result<Function, Problem> {
-    let scope = Scope { has_varargs: true, uses_varargs: true, ..Scope::default() };
+    let scope = Scope {
+        has_varargs: true,
+        uses_varargs: true,
+        ..Scope::default()
+    };
     let mut parser = Parser {
         lexer: Lexer::new(source),
         token: Token::End,
@@ -110,7 +114,11 @@ impl Parser<'_> {
     }
 
     fn expect(&mut self, sign: &str) -> Result<(), Problem> {
-        if self.accept(sign)? { Ok(()) } else { Err(self.expected(sign)) }
+        if self.accept(sign)? {
+            Ok(())
+        } else {
+            Err(self.expected(sign))
+        }
     }
 
     /// Expects the sign that closes what began with another one.
@@ -121,7 +129,9 @@ impl Parser<'_> {
         if line == self.lexer.line {
             return Err(self.expected(sign));
         }
-        Err(self.lexer.problem(&format!("'{sign}' expected (to close '{open}' at line {line})")))
+        Err(self.lexer.problem(&format!(
+            "'{sign}' expected (to close '{open}' at line {line})"
+        )))
     }
 
     fn expected(&self, sign: &str) -> Problem {
@@ -158,7 +168,9 @@ impl Parser<'_> {
         let locals = &mut self.scope().locals;
         locals.push(Rc::clone(local));
         if locals.len() > LOCALS {
-            return Err(self.lexer.problem(&format!("too many local variables (limit is {LOCALS})")));
+            return Err(self
+                .lexer
+                .problem(&format!("too many local variables (limit is {LOCALS})")));
         }
         Ok(())
     }
@@ -172,7 +184,9 @@ impl Parser<'_> {
                 Expr::Outer(index, Rc::clone(name))
             }
             Some(Source::Outer(_)) => {
-                return Err(self.lexer.problem(&format!("function has more than {CAPTURES} upvalues")));
+                return Err(self
+                    .lexer
+                    .problem(&format!("function has more than {CAPTURES} upvalues")));
             }
         })
     }
@@ -193,7 +207,9 @@ impl Parser<'_> {
         }
         let captures = &mut self.scopes[level].captures;
         captures.push((Rc::clone(name), source));
-        Some(Source::Outer((captures.len() - 1).min(usize::from(u8::MAX)) as u8))
+        Some(Source::Outer(
+            (captures.len() - 1).min(usize::from(u8::MAX)) as u8,
+        ))
     }
 
     /// Marks the local variable that an assignment changes, in whichever function it is declared.
@@ -224,7 +240,9 @@ impl Parser<'_> {
         self.enter()?;
         let mut block = Vec::new();
         loop {
-            let is_end = ["end", "else", "elseif", "until"].iter().any(|sign| self.is(sign));
+            let is_end = ["end", "else", "elseif", "until"]
+                .iter()
+                .any(|sign| self.is(sign));
             if is_end || self.token == Token::End {
                 break;
             }
@@ -241,7 +259,9 @@ impl Parser<'_> {
 
     fn statement(&mut self) -> Result<Statement, Problem> {
         let line = self.lexer.line;
-        let Token::Sign(sign) = self.token else { return self.expression_statement() };
+        let Token::Sign(sign) = self.token else {
+            return self.expression_statement();
+        };
         match sign {
             "if" => self.if_statement(line),
             "while" => {
@@ -263,9 +283,14 @@ impl Parser<'_> {
             "local" => self.local(line),
             "return" => {
                 self.advance()?;
-                let is_end = ["end", "else", "elseif", "until", ";"].iter().any(|sign| self.is(sign));
-                let values =
-                    if is_end || self.token == Token::End { Vec::new() } else { self.expressions()? };
+                let is_end = ["end", "else", "elseif", "until", ";"]
+                    .iter()
+                    .any(|sign| self.is(sign));
+                let values = if is_end || self.token == Token::End {
+                    Vec::new()
+                } else {
+                    self.expressions()?
+                };
                 Ok(Statement::Return(values))
             }
             "break" => {
@@ -314,7 +339,11 @@ impl Parser<'_> {
             let from = self.expression()?;
             self.expect(",")?;
             let to = self.expression()?;
-            let step = if self.accept(",")? { self.expression()? } else { Expr::Number(1.0) };
+            let step = if self.accept(",")? {
+                self.expression()?
+            } else {
+                Expr::Number(1.0)
+            };
             self.expect("do")?;
             let local = Local::new(&names[0]);
             self.declare(&local)?;
@@ -363,7 +392,10 @@ impl Parser<'_> {
         }
         self.note_assignment(&target);
         let function = self.function(has_self, line)?;
-        Ok(Statement::Assign(vec![target], vec![Expr::Function(Box::new(function))]))
+        Ok(Statement::Assign(
+            vec![target],
+            vec![Expr::Function(Box::new(function))],
+        ))
     }
 
     fn local(&mut self, line: u32) -> Result<Statement, Problem> {
@@ -374,14 +406,20 @@ impl Parser<'_> {
             self.declare(&local)?;
             let function = self.function(false, line)?;
             // A recursive function captures the variable before it has its value.
-            local.is_assigned.set(local.is_assigned.get() || local.is_captured.get());
+            local
+                .is_assigned
+                .set(local.is_assigned.get() || local.is_captured.get());
             return Ok(Statement::LocalFunction(local, Box::new(function)));
         }
         let mut locals = vec![Local::new(&self.name()?)];
         while self.accept(",")? {
             locals.push(Local::new(&self.name()?));
         }
-        let values = if self.accept("=")? { self.expressions()? } else { Vec::new() };
+        let values = if self.accept("=")? {
+            self.expressions()?
+        } else {
+            Vec::new()
+        };
         locals.iter().try_for_each(|local| self.declare(local))?;
         Ok(Statement::Local(locals, values))
     }
@@ -401,7 +439,10 @@ impl Parser<'_> {
         while self.accept(",")? {
             targets.push(self.suffixed()?);
         }
-        if targets.iter().any(|target| matches!(target, Expr::Call(_) | Expr::Single(_))) {
+        if targets
+            .iter()
+            .any(|target| matches!(target, Expr::Call(_) | Expr::Single(_)))
+        {
             return Err(self.lexer.problem("syntax error"));
         }
         for target in &targets {

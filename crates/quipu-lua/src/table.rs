@@ -47,8 +47,18 @@ impl Table {
 
     /// Creates the table for a constructor with these numbers of listed values and of other fields. If it
     /// `is_open`, the results of a call follow.
-    pub(crate) fn for_constructor(items: usize, is_open: bool, fields: usize, meter: &Rc<Meter>) -> Self {
-        Self::with_sizes(items + usize::from(is_open), fields, (rounded(items), size_for(fields)), meter)
+    pub(crate) fn for_constructor(
+        items: usize,
+        is_open: bool,
+        fields: usize,
+        meter: &Rc<Meter>,
+    ) -> Self {
+        Self::with_sizes(
+            items + usize::from(is_open),
+            fields,
+            (rounded(items), size_for(fields)),
+            meter,
+        )
     }
 
     /// Creates an empty table whose array and hash part have the given sizes.
@@ -76,7 +86,9 @@ impl Table {
     pub(crate) fn get_directly(&self, key: &Value) -> Value {
         let parts = self.0.parts.borrow();
         match key {
-            Value::Text(text) if let Some(at) = parts.hinted(text) => parts.entries[at].1.clone_inline(),
+            Value::Text(text) if let Some(at) = parts.hinted(text) => {
+                parts.entries[at].1.clone_inline()
+            }
             Value::Number(number) if let Some(value) = parts.list.get(position(number.get())) => {
                 value.clone_inline()
             }
@@ -96,8 +108,18 @@ impl Table {
 
     /// Returns a field that values with this metatable [inherit](Self::inherited).
     #[inline(always)]
-    pub(crate) fn inherited_through(&self, key: &Text, index: &Text, depth: usize) -> Option<Value> {
-        self.0.parts.borrow().field(index).table()?.inherited(key, index, depth.checked_sub(1)?)
+    pub(crate) fn inherited_through(
+        &self,
+        key: &Text,
+        index: &Text,
+        depth: usize,
+    ) -> Option<Value> {
+        self.0
+            .parts
+            .borrow()
+            .field(index)
+            .table()?
+            .inherited(key, index, depth.checked_sub(1)?)
     }
 
     /// Returns the value of a text, or `nil`.
@@ -168,7 +190,11 @@ impl Table {
     #[inline]
     pub fn len(&self) -> usize {
         let parts = self.0.parts.borrow();
-        if parts.has_holes || parts.nodes.is_some() { parts.border(&self.0.meter) } else { parts.list.len() }
+        if parts.has_holes || parts.nodes.is_some() {
+            parts.border(&self.0.meter)
+        } else {
+            parts.list.len()
+        }
     }
 
     /// Returns true if the table has no elements. It can have other entries.
@@ -194,7 +220,11 @@ impl Table {
     pub(crate) fn next_index(&self, index: f64) -> (Value, Value) {
         let key = Value::from(index + 1.0);
         let value = self.get(&key);
-        if value.is_nil() { (Value::Nil, value) } else { (key, value) }
+        if value.is_nil() {
+            (Value::Nil, value)
+        } else {
+            (key, value)
+        }
     }
 
     /// Lends the first elements to a function, which must not use the table or leave holes.
@@ -211,7 +241,10 @@ impl Table {
     /// is a move within the array.
     pub(crate) fn insert_at(&self, index: usize, last: usize, value: &Value) -> bool {
         let (mut parts, meter) = (self.0.parts.borrow_mut(), &*self.0.meter);
-        if !(1..=last).contains(&index) || last != parts.list.len() || last >= parts.array_size as usize {
+        if !(1..=last).contains(&index)
+            || last != parts.list.len()
+            || last >= parts.array_size as usize
+        {
             return false;
         }
         meter.spend_on_copy((last - index) * size_of::<Value>());
@@ -228,7 +261,9 @@ impl Table {
         if !(1..=last).contains(&index) || last != parts.list.len() {
             return None;
         }
-        self.0.meter.spend_on_copy((last - index) * size_of::<Value>());
+        self.0
+            .meter
+            .spend_on_copy((last - index) * size_of::<Value>());
         Some(parts.list.remove(index - 1))
     }
 
@@ -255,7 +290,11 @@ impl Table {
         let mut slot = 0;
         std::iter::from_fn(move || {
             let (key, value) = self.0.parts.borrow().next_from(&mut slot, &self.0.meter);
-            if key.is_nil() { None } else { Some((key, value)) }
+            if key.is_nil() {
+                None
+            } else {
+                Some((key, value))
+            }
         })
     }
 

@@ -49,7 +49,11 @@ impl Future for Pause {
 
     #[inline]
     fn poll(mut self: Pin<&mut Self>, _: &mut Context<'_>) -> Poll<()> {
-        if std::mem::take(&mut self.0) { Poll::Pending } else { Poll::Ready(()) }
+        if std::mem::take(&mut self.0) {
+            Poll::Pending
+        } else {
+            Poll::Ready(())
+        }
     }
 }
 
@@ -65,9 +69,17 @@ impl Maker {
     ///
     /// A collection can run during the call. The tables that the task holds must be arguments of its own
     /// call.
-    pub(crate) async fn call(&self, function: &Value, arguments: &mut [Value], held: usize) -> Value {
+    pub(crate) async fn call(
+        &self,
+        function: &Value,
+        arguments: &mut [Value],
+        held: usize,
+    ) -> Value {
         self.0.mailbox.borrow_mut().push(function.clone());
-        self.0.mailbox.borrow_mut().extend(arguments.iter_mut().map(Value::take));
+        self.0
+            .mailbox
+            .borrow_mut()
+            .extend(arguments.iter_mut().map(Value::take));
         let _held = Charge::without_work(TASK_BYTES + held, &self.0);
         Pause(true).await;
         self.0.mailbox.borrow_mut().pop().unwrap_or_default()
@@ -76,7 +88,11 @@ impl Maker {
     /// Fails if this many more bytes are not allowed.
     #[inline]
     pub(crate) fn reserve(&self, bytes: usize) -> Result<(), Problem> {
-        if self.has_room(bytes) { Ok(()) } else { Err(Problem::Memory) }
+        if self.has_room(bytes) {
+            Ok(())
+        } else {
+            Err(Problem::Memory)
+        }
     }
 
     /// Adds bytes to a buffer, unless it would need too much memory.
@@ -97,7 +113,10 @@ impl Maker {
 
 impl Call<'_> {
     /// Runs a task, whose results are those of the call.
-    pub(crate) fn start(&mut self, task: impl Future<Output = Outcome> + 'static) -> Result<(), Error> {
+    pub(crate) fn start(
+        &mut self,
+        task: impl Future<Output = Outcome> + 'static,
+    ) -> Result<(), Error> {
         self.start_boxed(Box::pin(task))
     }
 
@@ -113,7 +132,9 @@ impl Call<'_> {
     pub(crate) fn poll(&mut self, task: &mut Task) -> Result<bool, Error> {
         match task.as_mut().poll(&mut Context::from_waker(Waker::noop())) {
             Poll::Pending => return Ok(false),
-            Poll::Ready(Ok(ref mut values)) => values.iter_mut().for_each(|value| self.give(value.take())),
+            Poll::Ready(Ok(ref mut values)) => {
+                values.iter_mut().for_each(|value| self.give(value.take()))
+            }
             Poll::Ready(Err(problem)) => return Err(self.failure(problem)),
         }
         Ok(true)

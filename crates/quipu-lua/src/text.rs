@@ -62,7 +62,12 @@ impl Text {
 
     #[inline]
     fn wrap(bytes: SmallVec<[u8; SHORT]>, meter: &Rc<Meter>) -> Self {
-        let body = TextBody { bytes, hash: Cell::new(0), hint: Cell::new(0), meter: Rc::clone(meter) };
+        let body = TextBody {
+            bytes,
+            hash: Cell::new(0),
+            hint: Cell::new(0),
+            meter: Rc::clone(meter),
+        };
         meter.occupy(body.size());
         Self(Rc::new(body))
     }
@@ -98,7 +103,9 @@ impl Text {
 
     /// Compares the bytes.
     pub(crate) fn compare(&self, other: &Self) -> Ordering {
-        self.0.meter.spend(self.bytes().len().min(other.bytes().len()));
+        self.0
+            .meter
+            .spend(self.bytes().len().min(other.bytes().len()));
         self.bytes().cmp(other.bytes())
     }
 
@@ -130,7 +137,12 @@ impl Text {
 
 impl TextBody {
     fn size(&self) -> usize {
-        size_of::<Self>() + if self.bytes.spilled() { self.bytes.capacity() } else { 0 }
+        size_of::<Self>()
+            + if self.bytes.spilled() {
+                self.bytes.capacity()
+            } else {
+                0
+            }
     }
 }
 

@@ -126,7 +126,9 @@ impl Thread {
     pub(crate) fn measure(&mut self) {
         let values = self.stack.capacity() * size_of::<Value>();
         self.size.set(
-            values + self.uses.capacity() * size_of::<Then>() + self.frames.capacity() * size_of::<Frame>(),
+            values
+                + self.uses.capacity() * size_of::<Then>()
+                + self.frames.capacity() * size_of::<Frame>(),
         );
     }
 
@@ -136,7 +138,11 @@ impl Thread {
         for frame in &self.frames {
             roots.push(Value::Function(Rc::clone(&frame.closure)));
         }
-        for then in self.uses.iter().chain(self.waiting.iter().map(|(_, then)| then)) {
+        for then in self
+            .uses
+            .iter()
+            .chain(self.waiting.iter().map(|(_, then)| then))
+        {
             then.add_roots(roots);
         }
     }
@@ -165,9 +171,15 @@ impl Thread {
     pub(crate) fn take_callee(&mut self, at: usize, arguments: u8) -> Option<Rc<Closure>> {
         let room = self.stack.len().min(STACK);
         let slot = self.stack.get_mut(at)?;
-        let Value::Function(closure) = slot else { return None };
+        let Value::Function(closure) = slot else {
+            return None;
+        };
         let fits = at + usize::from(closure.proto.registers) < room && self.frames.len() <= CALLS;
-        if fits && closure.proto.parameters == arguments { slot.take_function() } else { None }
+        if fits && closure.proto.parameters == arguments {
+            slot.take_function()
+        } else {
+            None
+        }
     }
 
     /// Begins a call.
@@ -184,10 +196,24 @@ impl Thread {
         // With known room, the frame is written in its place. Otherwise it is copied there, which stalls the
         // processor.
         if self.frames.len() < self.frames.capacity() {
-            self.frames.push(Frame { closure, pc: 0, base, rest, to, wanted });
+            self.frames.push(Frame {
+                closure,
+                pc: 0,
+                base,
+                rest,
+                to,
+                wanted,
+            });
         } else {
             std::hint::cold_path();
-            self.frames.push(Frame { closure, pc: 0, base, rest, to, wanted });
+            self.frames.push(Frame {
+                closure,
+                pc: 0,
+                base,
+                rest,
+                to,
+                wanted,
+            });
         }
     }
 
@@ -202,8 +228,14 @@ impl Thread {
     /// Ends the innermost call, and returns the use of its results.
     pub(crate) fn leave(&mut self) -> Option<Then> {
         let Frame { to, wanted, .. } = *self.frame();
-        let then =
-            if wanted == OTHER_USE { self.uses.pop()? } else { Then::Store { to, count: wanted as u8 } };
+        let then = if wanted == OTHER_USE {
+            self.uses.pop()?
+        } else {
+            Then::Store {
+                to,
+                count: wanted as u8,
+            }
+        };
         self.pop();
         Some(then)
     }
@@ -244,17 +276,32 @@ impl Thread {
 
     /// Returns the source and the line of the innermost function that is not one of this crate.
     pub(crate) fn place(&self, level: usize) -> Option<(&Rc<str>, u32)> {
-        let mut visible = self.frames.iter().rev().filter(|frame| !frame.closure.proto.source.is_empty());
+        let mut visible = self
+            .frames
+            .iter()
+            .rev()
+            .filter(|frame| !frame.closure.proto.source.is_empty());
         let frame = visible.nth(level)?;
         let proto = &frame.closure.proto;
-        Some((&proto.source, proto.lines.get(frame.pc.saturating_sub(1)).copied().unwrap_or(0)))
+        Some((
+            &proto.source,
+            proto
+                .lines
+                .get(frame.pc.saturating_sub(1))
+                .copied()
+                .unwrap_or(0),
+        ))
     }
 }
 
 impl Frame {
     /// Returns the position of the function.
     pub(crate) fn begin(&self) -> usize {
-        let moved = if self.rest > 0 { usize::from(self.closure.proto.parameters) } else { 0 };
+        let moved = if self.rest > 0 {
+            usize::from(self.closure.proto.parameters)
+        } else {
+            0
+        };
         self.base - self.rest - moved - 1
     }
 

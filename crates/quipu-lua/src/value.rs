@@ -94,7 +94,11 @@ impl From<f64> for Float {
 
 impl Closure {
     pub(crate) fn new(proto: Rc<Proto>, captures: Box<[Value]>) -> Rc<Self> {
-        let closure = Self { proto, captures, round: Cell::new(0) };
+        let closure = Self {
+            proto,
+            captures,
+            round: Cell::new(0),
+        };
         closure.proto.size.meter.grow(closure.size());
         Rc::new(closure)
     }
@@ -108,7 +112,9 @@ impl Drop for Closure {
     fn drop(&mut self) {
         let meter = &self.proto.size.meter;
         meter.shrink(self.size());
-        self.captures.iter_mut().for_each(|value| meter.release(value.take()));
+        self.captures
+            .iter_mut()
+            .for_each(|value| meter.release(value.take()));
     }
 }
 
@@ -134,8 +140,9 @@ impl Coroutine {
 
 impl Value {
     /// The names of the types.
-    pub(crate) const TYPES: [&str; 8] =
-        ["nil", "userdata", "boolean", "number", "string", "table", "function", "thread"];
+    pub(crate) const TYPES: [&str; 8] = [
+        "nil", "userdata", "boolean", "number", "string", "table", "function", "thread",
+    ];
 
     /// Returns a length or a position as a number.
     #[inline]
@@ -190,7 +197,11 @@ impl Value {
             }
         }
 
-        if self.is_counted() { drop_counted(self) } else { std::mem::forget(self) }
+        if self.is_counted() {
+            drop_counted(self)
+        } else {
+            std::mem::forget(self)
+        }
     }
 
     #[inline]
@@ -218,7 +229,10 @@ impl Value {
     /// Returns true if the value can hold others.
     #[inline]
     pub(crate) const fn is_nested(&self) -> bool {
-        matches!(self, Self::Table(_) | Self::Function(_) | Self::Thread(_) | Self::Variable(_))
+        matches!(
+            self,
+            Self::Table(_) | Self::Function(_) | Self::Thread(_) | Self::Variable(_)
+        )
     }
 
     /// Returns the value of a captured variable.

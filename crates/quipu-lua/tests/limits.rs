@@ -67,25 +67,67 @@ fn programs_that_need_too_much_are_stopped() {
     let mut machine = Machine::new(7);
     let before = machine.memory();
     for (program, end) in [
-        ("local s = 'x' while true do s = s .. s end", "not enough memory"),
-        ("while true do pcall(string.rep, 'x', 1e9) end", "not enough memory"),
-        ("local t = {} for i = 1, 1e9 do t[i] = i end", "not enough memory"),
-        ("local t = {} for i = 1, 1e9 do t['k' .. i] = i end", "not enough memory"),
-        ("local t = {} while true do t = {t} end", "not enough memory"),
-        ("local s = ('x'):rep(3e6) return table.concat({s, s, s})", "not enough memory"),
-        ("local s = ('x'):rep(3e6) return s .. s .. s", "not enough memory"),
-        ("local s = ('x'):rep(3e6) return (s:gsub('x', 'xxx'))", "not enough memory"),
+        (
+            "local s = 'x' while true do s = s .. s end",
+            "not enough memory",
+        ),
+        (
+            "while true do pcall(string.rep, 'x', 1e9) end",
+            "not enough memory",
+        ),
+        (
+            "local t = {} for i = 1, 1e9 do t[i] = i end",
+            "not enough memory",
+        ),
+        (
+            "local t = {} for i = 1, 1e9 do t['k' .. i] = i end",
+            "not enough memory",
+        ),
+        (
+            "local t = {} while true do t = {t} end",
+            "not enough memory",
+        ),
+        (
+            "local s = ('x'):rep(3e6) return table.concat({s, s, s})",
+            "not enough memory",
+        ),
+        (
+            "local s = ('x'):rep(3e6) return s .. s .. s",
+            "not enough memory",
+        ),
+        (
+            "local s = ('x'):rep(3e6) return (s:gsub('x', 'xxx'))",
+            "not enough memory",
+        ),
         (
             "local t = {('x'):rep(99)} for i = 1, 40 do t = {t, t} end return cjson.encode(t)",
             "not enough memory",
         ),
-        ("local function f() return 1 + f() end return f()", "test:1: stack overflow"),
-        ("return ('a'):rep(1e5):find(('a?'):rep(1e5))", "test:1: pattern too complex"),
-        ("return ('x'):rep(3e6):match('(((((.*)))))')", "not enough memory"),
-        ("return ('x'):rep(1e6):gsub('.+', ('%0'):rep(1e5))", "not enough memory"),
-        ("return ('%q'):format(('\\0'):rep(3e6))", "not enough memory"),
+        (
+            "local function f() return 1 + f() end return f()",
+            "test:1: stack overflow",
+        ),
+        (
+            "return ('a'):rep(1e5):find(('a?'):rep(1e5))",
+            "test:1: pattern too complex",
+        ),
+        (
+            "return ('x'):rep(3e6):match('(((((.*)))))')",
+            "not enough memory",
+        ),
+        (
+            "return ('x'):rep(1e6):gsub('.+', ('%0'):rep(1e5))",
+            "not enough memory",
+        ),
+        (
+            "return ('%q'):format(('\\0'):rep(3e6))",
+            "not enough memory",
+        ),
         ("return cjson.encode(('\\1'):rep(3e6))", "not enough memory"),
-        ("return cjson.decode('[' .. ('1,'):rep(1e6) .. '1]')", "not enough memory"),
+        (
+            "return cjson.decode('[' .. ('1,'):rep(1e6) .. '1]')",
+            "not enough memory",
+        ),
         (
             "local t = {('x'):rep(99)} for i = 1, 15 do t = {t, t, t, t} end return cmsgpack.pack(t)",
             "not enough memory",
@@ -107,10 +149,22 @@ fn programs_that_need_too_much_are_stopped() {
             "local s = ('x'):rep(1e6) .. 'y' local function f() return s:gsub('y', f) end return f()",
             "not enough memory",
         ),
-        ("local function f() return ('x'):gsub('.', f) end return (pcall(f))", "not enough memory"),
-        ("return (pcall(cmsgpack.unpack, ('\\1'):rep(1e6)))", "[false]"),
-        ("return (pcall(struct.unpack, ('b'):rep(1e6), ('x'):rep(1e6)))", "[false]"),
-        ("return tostring(setmetatable({}, {__tostring = tostring}))", "C stack overflow"),
+        (
+            "local function f() return ('x'):gsub('.', f) end return (pcall(f))",
+            "not enough memory",
+        ),
+        (
+            "return (pcall(cmsgpack.unpack, ('\\1'):rep(1e6)))",
+            "[false]",
+        ),
+        (
+            "return (pcall(struct.unpack, ('b'):rep(1e6), ('x'):rep(1e6)))",
+            "[false]",
+        ),
+        (
+            "return tostring(setmetatable({}, {__tostring = tostring}))",
+            "C stack overflow",
+        ),
         (
             "local s, t = ('0'):rep(3e6), {} for i = 1, 5000 do t[i] = s end return math.max(unpack(t))",
             "a library call takes too long",
@@ -120,7 +174,10 @@ fn programs_that_need_too_much_are_stopped() {
              return function() n = n + 1 return n end end)(-1)) .. '}')() table.remove(t, 1)",
             "a library call takes too long",
         ),
-        ("table.insert({}, -1e15, 1)", "a library call takes too long"),
+        (
+            "table.insert({}, -1e15, 1)",
+            "a library call takes too long",
+        ),
         ("return ", "[]"),
     ] {
         assert_eq!(run(&mut machine, program, MANY), end, "{program}");
@@ -138,22 +195,53 @@ fn long_library_calls_pause() {
     let mut machine = Machine::new(7);
     let tree = "local t = {1} for i = 1, 8 do t = {t, t, t, t} end";
     for (program, end) in [
-        (format!("{tree} return #cjson.decode(cjson.encode(t))"), "[4]"),
-        (format!("{tree} return #cmsgpack.unpack(cmsgpack.pack(t))"), "[4]"),
+        (
+            format!("{tree} return #cjson.decode(cjson.encode(t))"),
+            "[4]",
+        ),
+        (
+            format!("{tree} return #cmsgpack.unpack(cmsgpack.pack(t))"),
+            "[4]",
+        ),
         ("return #cjson.encode(('\\1'):rep(1e6))".into(), "[6000002]"),
-        ("local t = {} for i = 1, 2e4 do t[i] = 0.5 end return #table.concat(t)".into(), "[60000]"),
-        ("return #('ab'):rep(1e5):gsub('(a)(b)', '%2%1%0')".into(), "[400000]"),
-        ("return #('ab'):rep(1e5):gsub('a', string.upper)".into(), "[200000]"),
-        ("return ('a'):rep(3e5):find('^[%d_a]+$')".into(), "[1, 300000]"),
-        ("local t = {} for i = 1, 2e4 do t[i] = -i end table.sort(t) return t[2]".into(), "[-19999]"),
-        ("return (('a'):rep(1500) .. 'b'):find('a.-c')".into(), "[nil]"),
-        ("return (('a'):rep(9000) .. 'b'):find(('a'):rep(1000) .. 'b', 1, true)".into(), "[8001, 9001]"),
+        (
+            "local t = {} for i = 1, 2e4 do t[i] = 0.5 end return #table.concat(t)".into(),
+            "[60000]",
+        ),
+        (
+            "return #('ab'):rep(1e5):gsub('(a)(b)', '%2%1%0')".into(),
+            "[400000]",
+        ),
+        (
+            "return #('ab'):rep(1e5):gsub('a', string.upper)".into(),
+            "[200000]",
+        ),
+        (
+            "return ('a'):rep(3e5):find('^[%d_a]+$')".into(),
+            "[1, 300000]",
+        ),
+        (
+            "local t = {} for i = 1, 2e4 do t[i] = -i end table.sort(t) return t[2]".into(),
+            "[-19999]",
+        ),
+        (
+            "return (('a'):rep(1500) .. 'b'):find('a.-c')".into(),
+            "[nil]",
+        ),
+        (
+            "return (('a'):rep(9000) .. 'b'):find(('a'):rep(1000) .. 'b', 1, true)".into(),
+            "[8001, 9001]",
+        ),
         (
             "return pcall(string.find, ('a'):rep(1e6) .. 'b', 'b%')".into(),
             r#"[false, "malformed pattern (ends with \'%\')"]"#,
         ),
     ] {
-        machine.begin(&machine.compile(program.as_bytes(), "test").unwrap(), 8 * BYTES, 7);
+        machine.begin(
+            &machine.compile(program.as_bytes(), "test").unwrap(),
+            8 * BYTES,
+            7,
+        );
         let mut longest = 0;
         loop {
             let before = machine.steps();
@@ -195,7 +283,11 @@ fn large_operands_cost_steps() {
              for i = 1, 2e4 do holes[i] = i end for i = 1, 2e4 do holes[i] = nil end \
              for i = 1, 1000 do local x = {operation} end"
         );
-        assert_eq!(run(&mut machine, &program, 2_000_000), "paused", "{operation}");
+        assert_eq!(
+            run(&mut machine, &program, 2_000_000),
+            "paused",
+            "{operation}"
+        );
     }
 }
 
@@ -205,7 +297,10 @@ fn colliding_keys_cost_steps() {
     let program = "local t = {} for i = 1, 5000 do t[struct.unpack('d', struct.pack('II', 2^31 - i, 2^30 + i))] = i end";
     let mut machine = Machine::new(7);
     assert_eq!(run(&mut machine, program, 2_000_000), "paused");
-    assert_eq!(run(&mut machine, &program.replace("- i", "+ i"), 2_000_000), "[]");
+    assert_eq!(
+        run(&mut machine, &program.replace("- i", "+ i"), 2_000_000),
+        "[]"
+    );
 }
 
 #[test]
@@ -215,7 +310,10 @@ fn a_pattern_that_begins_with_a_repetition_takes_linear_time() {
         let program = format!("return ('x'):rep(1e5):match('{pattern}')");
         assert_eq!(run(&mut machine, &program, 2_000_000), "[nil]", "{pattern}");
     }
-    assert_eq!(run(&mut machine, "return ('aaab aab'):find('(a*)b %1b')", SOME), r#"[2, 8, "aa"]"#);
+    assert_eq!(
+        run(&mut machine, "return ('aaab aab'):find('(a*)b %1b')", SOME),
+        r#"[2, 8, "aa"]"#
+    );
 }
 
 #[test]
@@ -241,7 +339,9 @@ fn programs_leave_no_cycles() {
         ] {
             // The first run grows the stack.
             let sizes = [0; 3].map(|_| {
-                let program = machine.compile(format!("{cycle} {end}").as_bytes(), "test").unwrap();
+                let program = machine
+                    .compile(format!("{cycle} {end}").as_bytes(), "test")
+                    .unwrap();
                 machine.begin(&program, BYTES, 7);
                 let ended = machine.run(&mut NoHost, 5000).is_ok();
                 assert_eq!(ended, !end.contains("error"));
@@ -267,13 +367,20 @@ fn deep_values_are_dropped_without_a_deep_stack() {
     ] {
         assert_eq!(run(&mut machine, program, MANY), "[1]", "{program}");
     }
-    let nested =
-        |open: &str, close: &str, count| format!("return {}1{}", open.repeat(count), close.repeat(count));
+    let nested = |open: &str, close: &str, count| {
+        format!("return {}1{}", open.repeat(count), close.repeat(count))
+    };
     assert_eq!(run(&mut machine, &nested("(", ")", 100), SOME), "[1]");
-    for program in
-        [nested("(", ")", 9999), nested("{", "}", 9999), nested("- ", "", 9999), nested("1 + ", "", 9999)]
-    {
-        assert!(run(&mut machine, &program, SOME).contains("too many syntax levels"), "{program:.20}");
+    for program in [
+        nested("(", ")", 9999),
+        nested("{", "}", 9999),
+        nested("- ", "", 9999),
+        nested("1 + ", "", 9999),
+    ] {
+        assert!(
+            run(&mut machine, &program, SOME).contains("too many syntax levels"),
+            "{program:.20}"
+        );
     }
 }
 
@@ -281,11 +388,19 @@ fn deep_values_are_dropped_without_a_deep_stack() {
 #[test]
 fn damaged_programs_end_with_an_error() {
     let recorded = include_str!("../../quipu-store/tests/scripts/recorded.txt");
-    let programs: Vec<&str> = recorded.lines().filter(|line| !line.starts_with([' ', '#'])).collect();
-    let parts: Vec<&str> = programs.iter().flat_map(|program| program.split(' ')).collect();
+    let programs: Vec<&str> = recorded
+        .lines()
+        .filter(|line| !line.starts_with([' ', '#']))
+        .collect();
+    let parts: Vec<&str> = programs
+        .iter()
+        .flat_map(|program| program.split(' '))
+        .collect();
     let (mut machine, mut state) = (Machine::new(7), 1_usize);
     let mut next = |most: usize| {
-        state = state.wrapping_mul(6_364_136_223_846_793_005).wrapping_add(1_442_695_040_888_963_407);
+        state = state
+            .wrapping_mul(6_364_136_223_846_793_005)
+            .wrapping_add(1_442_695_040_888_963_407);
         (state >> 33) % most
     };
     for _ in 0..3000 {

@@ -48,7 +48,9 @@ fn main() -> ExitCode {
     if argument.as_deref() == Some("node") {
         return serve(|_| Box::new(LocalCounter { sum: 0 }));
     }
-    let requests = argument.and_then(|count| count.parse().ok()).unwrap_or(1_000_000);
+    let requests = argument
+        .and_then(|count| count.parse().ok())
+        .unwrap_or(1_000_000);
     let input = input(requests);
     let runs: Vec<Measured> = (0..RUNS).map(|_| measure(&input, requests)).collect();
     report(requests, &runs);
@@ -60,11 +62,18 @@ fn report(requests: usize, runs: &[Measured]) {
     let init = median(runs.iter().map(|run| run.init));
     let wall = median(runs.iter().map(|run| run.wall));
     println!("start to init_ok  {:.2} ms", init.as_secs_f64() * 1e3);
-    println!("{requests} requests  {:.2} s, {:.0} a second", wall.as_secs_f64(), rate(requests, wall));
+    println!(
+        "{requests} requests  {:.2} s, {:.0} a second",
+        wall.as_secs_f64(),
+        rate(requests, wall)
+    );
     if runs.iter().all(|run| run.processor.is_some()) {
         let processor = median(runs.iter().filter_map(|run| run.processor));
         let per_core = rate(requests, processor);
-        println!("processor time    {:.2} s, {per_core:.0} a second and core", processor.as_secs_f64());
+        println!(
+            "processor time    {:.2} s, {per_core:.0} a second and core",
+            processor.as_secs_f64()
+        );
     }
 }
 
@@ -96,7 +105,10 @@ fn input(requests: usize) -> Vec<u8> {
 }
 
 #[expect(clippy::disallowed_methods, reason = "a measurement reads the clock")]
-#[expect(clippy::naive_bytecount, reason = "fast enough by far, and no further dependency")]
+#[expect(
+    clippy::naive_bytecount,
+    reason = "fast enough by far, and no further dependency"
+)]
 fn measure(input: &[u8], requests: usize) -> Measured {
     let started = Instant::now();
     let (mut child, mut answers) = start();
@@ -105,19 +117,34 @@ fn measure(input: &[u8], requests: usize) -> Measured {
     let before = processor_time(&child);
     let started = Instant::now();
     let processor = thread::scope(|scope| {
-        scope.spawn(move || stdin.write_all(input).and_then(|()| stdin.flush()).map(|()| stdin).ok());
+        scope.spawn(move || {
+            stdin
+                .write_all(input)
+                .and_then(|()| stdin.flush())
+                .map(|()| stdin)
+                .ok()
+        });
         let mut buffer = vec![0; 1 << 16];
         let mut lines = 0;
         while lines < requests {
             let count = answers.read(&mut buffer).expect("the node answers");
             assert!(count > 0, "the node ended after {lines} answers");
-            lines += buffer[..count].iter().filter(|byte| **byte == b'\n').count();
+            lines += buffer[..count]
+                .iter()
+                .filter(|byte| **byte == b'\n')
+                .count();
         }
-        processor_time(&child).zip(before).map(|(after, before)| after.saturating_sub(before))
+        processor_time(&child)
+            .zip(before)
+            .map(|(after, before)| after.saturating_sub(before))
     });
     let wall = started.elapsed();
     child.wait().expect("the node ends with its input");
-    Measured { init, wall, processor }
+    Measured {
+        init,
+        wall,
+        processor,
+    }
 }
 
 fn start() -> (Child, BufReader<ChildStdout>) {
@@ -131,7 +158,10 @@ fn start() -> (Child, BufReader<ChildStdout>) {
     let init =
         br#"{"src":"c0","dest":"n0","body":{"type":"init","msg_id":1,"node_id":"n0","node_ids":["n0"]}}"#;
     let stdin = child.stdin.as_mut().expect("stdin is a pipe");
-    stdin.write_all(init).and_then(|()| stdin.write_all(b"\n")).expect("the node reads");
+    stdin
+        .write_all(init)
+        .and_then(|()| stdin.write_all(b"\n"))
+        .expect("the node reads");
     let mut answers = BufReader::new(child.stdout.take().expect("stdout is a pipe"));
     let mut line = String::new();
     answers.read_line(&mut line).expect("the node answers");

@@ -11,7 +11,11 @@ pub const ERROR_CODES: [(ErrorKind, i64, &str); 11] = [
     (ErrorKind::Timeout, 0, "timeout"),
     (ErrorKind::NodeNotFound, 1, "node-not-found"),
     (ErrorKind::NotSupported, 10, "not-supported"),
-    (ErrorKind::TemporarilyUnavailable, 11, "temporarily-unavailable"),
+    (
+        ErrorKind::TemporarilyUnavailable,
+        11,
+        "temporarily-unavailable",
+    ),
     (ErrorKind::Malformed, 12, "malformed-request"),
     (ErrorKind::Crash, 13, "crash"),
     (ErrorKind::Abort, 14, "abort"),
@@ -33,7 +37,10 @@ pub const fn name_of(kind: ErrorKind) -> &'static str {
 
 /// The kind of a code, or none if the code is a program's own: such an error is indefinite.
 pub fn kind_of_code(code: i64) -> Option<ErrorKind> {
-    ERROR_CODES.iter().find(|row| row.1 == code).map(|row| row.0)
+    ERROR_CODES
+        .iter()
+        .find(|row| row.1 == code)
+        .map(|row| row.0)
 }
 
 const fn row(kind: ErrorKind) -> (ErrorKind, i64, &'static str) {
@@ -60,7 +67,10 @@ mod tests {
     #[test]
     fn the_table_is_its_own_inverse() {
         for (kind, code, name) in ERROR_CODES {
-            assert_eq!((code_of(kind), name_of(kind), kind_of_code(code)), (code, name, Some(kind)));
+            assert_eq!(
+                (code_of(kind), name_of(kind), kind_of_code(code)),
+                (code, name, Some(kind))
+            );
         }
         for code in [-1, 2, 15, 23, 1000, i64::MAX] {
             assert_eq!(kind_of_code(code), None);
@@ -69,8 +79,11 @@ mod tests {
 
     #[test]
     fn only_timeout_and_crash_leave_it_open_whether_the_request_happened() {
-        let indefinite: Vec<i64> =
-            ERROR_CODES.iter().filter(|row| !row.0.is_definite()).map(|row| row.1).collect();
+        let indefinite: Vec<i64> = ERROR_CODES
+            .iter()
+            .filter(|row| !row.0.is_definite())
+            .map(|row| row.1)
+            .collect();
         assert_eq!(indefinite, [0, 13]);
     }
 }

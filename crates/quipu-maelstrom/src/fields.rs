@@ -63,7 +63,10 @@ impl<'a> Fields<'a> {
 
     /// The last integer under `key` of a body that [`Fields::parse`] refused.
     pub(crate) fn salvage(body: &str, key: &'static str) -> Option<i64> {
-        serde_json::Deserializer::from_str(body).deserialize_map(SalvageVisitor { key }).ok().flatten()
+        serde_json::Deserializer::from_str(body)
+            .deserialize_map(SalvageVisitor { key })
+            .ok()
+            .flatten()
     }
 
     /// The message's type, or nothing if it has none.
@@ -109,10 +112,16 @@ impl<'de> Visitor<'de> for FieldsVisitor {
         let mut body = Fields::default();
         while let Some(key) = map.next_key::<Text<'de>>()? {
             match &*key.0 {
-                "type" => body.kind = Some(map.next_value().map_err(|error| field("type", &error))?),
-                "msg_id" => body.msg_id = map.next_value().map_err(|error| field("msg_id", &error))?,
+                "type" => {
+                    body.kind = Some(map.next_value().map_err(|error| field("type", &error))?)
+                }
+                "msg_id" => {
+                    body.msg_id = map.next_value().map_err(|error| field("msg_id", &error))?
+                }
                 "in_reply_to" => {
-                    body.in_reply_to = map.next_value().map_err(|error| field("in_reply_to", &error))?;
+                    body.in_reply_to = map
+                        .next_value()
+                        .map_err(|error| field("in_reply_to", &error))?;
                 }
                 _ => body.others.push((key, map.next_value()?)),
             }

@@ -86,13 +86,15 @@ mod value;
 
 pub use codes::{ERROR_CODES, code_of, kind_of_code, name_of};
 pub use message::{
-    Body, LineError, Message, RawMessage, body_text, parse_body, parse_line, parse_raw_line, write_raw_line,
+    Body, LineError, Message, RawMessage, body_text, parse_body, parse_line, parse_raw_line,
+    write_raw_line,
 };
 pub use quipu_node::nodes::{Call, PerRequest};
 pub use quipu_node::{
-    Answer, Change, ChangeKind, Cx, ErrorKind, Event, Identity, Kv, KvClient, KvError, KvRequest, Line,
-    LogMessages, LogOffsets, LogReply, LogRequest, MicroKind, MicroOperation, Node, NodeId, PeerMessage,
-    REPLY_WITHIN, Record, Reply, ReplyTo, Request, Rng, Service, Talks, Time, Timer, Value,
+    Answer, Change, ChangeKind, Cx, ErrorKind, Event, Identity, Kv, KvClient, KvError, KvRequest,
+    Line, LogMessages, LogOffsets, LogReply, LogRequest, MicroKind, MicroOperation, Node, NodeId,
+    PeerMessage, REPLY_WITHIN, Record, Reply, ReplyTo, Request, Rng, Service, Talks, Time, Timer,
+    Value,
 };
 pub use reply::{MalformedReply, check_reply, encode_reply, in_reply_to};
 pub use reply_shape::{ReplyShape, reply_fields};

@@ -12,13 +12,19 @@ use crate::request::{MalformedRequest, not_a, required, text};
 pub(crate) fn request_fields(request: &LogRequest) -> Vec<(&'static str, Value)> {
     match request {
         LogRequest::Send { key, message } => {
-            vec![("key", Value::Text(Arc::clone(key))), ("msg", message.clone())]
+            vec![
+                ("key", Value::Text(Arc::clone(key))),
+                ("msg", message.clone()),
+            ]
         }
         LogRequest::Poll(offsets) | LogRequest::CommitOffsets(offsets) => {
             vec![("offsets", offsets_value(offsets))]
         }
         LogRequest::ListCommittedOffsets(keys) => {
-            vec![("keys", Value::List(keys.iter().cloned().map(Value::Text).collect()))]
+            vec![(
+                "keys",
+                Value::List(keys.iter().cloned().map(Value::Text).collect()),
+            )]
         }
     }
 }
@@ -29,7 +35,10 @@ pub(crate) fn request_of(body: &mut Fields<'_>) -> Result<LogRequest, MalformedR
     Ok(match &*kind {
         "send" => {
             let key = text(body, &kind, "key")?;
-            LogRequest::Send { key, message: required(body, &kind, "msg")? }
+            LogRequest::Send {
+                key,
+                message: required(body, &kind, "msg")?,
+            }
         }
         "list_committed_offsets" => {
             let keys = required(body, &kind, "keys")?;
@@ -45,7 +54,11 @@ pub(crate) fn request_of(body: &mut Fields<'_>) -> Result<LogRequest, MalformedR
             let value = required(body, &kind, "offsets")?;
             let wanted = "an object from keys to offsets";
             let offsets = offsets(&value).ok_or_else(|| not_a(&kind, "offsets", wanted, &value))?;
-            if kind == "poll" { LogRequest::Poll(offsets) } else { LogRequest::CommitOffsets(offsets) }
+            if kind == "poll" {
+                LogRequest::Poll(offsets)
+            } else {
+                LogRequest::CommitOffsets(offsets)
+            }
         }
     })
 }
@@ -55,23 +68,30 @@ pub(crate) fn reply_parts(reply: &LogReply) -> (ReplyShape, Vec<Value>) {
     match reply {
         LogReply::Sent(offset) => (ReplyShape::Send, vec![(*offset).into()]),
         LogReply::Polled(logs) => {
-            let pair =
-                |(offset, message): &(u64, Value)| Value::List([(*offset).into(), message.clone()].into());
-            let logs = logs
-                .iter()
-                .map(|(key, messages)| (Arc::clone(key), Value::List(messages.iter().map(pair).collect())));
+            let pair = |(offset, message): &(u64, Value)| {
+                Value::List([(*offset).into(), message.clone()].into())
+            };
+            let logs = logs.iter().map(|(key, messages)| {
+                (
+                    Arc::clone(key),
+                    Value::List(messages.iter().map(pair).collect()),
+                )
+            });
             (ReplyShape::Poll, vec![Value::map(logs)])
         }
         LogReply::OffsetsCommitted => (ReplyShape::CommitOffsets, vec![]),
-        LogReply::CommittedOffsets(offsets) => {
-            (ReplyShape::ListCommittedOffsets, vec![offsets_value(offsets)])
-        }
+        LogReply::CommittedOffsets(offsets) => (
+            ReplyShape::ListCommittedOffsets,
+            vec![offsets_value(offsets)],
+        ),
     }
 }
 
 /// Reads an object from keys to offsets. A negative offset means that there is none.
 pub(crate) fn offsets(value: &Value) -> Option<LogOffsets> {
-    let Value::Map(offsets) = value else { return None };
+    let Value::Map(offsets) = value else {
+        return None;
+    };
     let mut read = LogOffsets::new();
     for (key, offset) in offsets.iter() {
         if let Ok(offset) = u64::try_from(offset.as_int()?) {
@@ -83,16 +103,22 @@ pub(crate) fn offsets(value: &Value) -> Option<LogOffsets> {
 
 /// True for an object from keys to offsets that [`LogOffsets`] can hold, or -1 for none.
 pub(crate) fn are_small(offsets: &Value) -> bool {
-    let Value::Map(offsets) = offsets else { return false };
+    let Value::Map(offsets) = offsets else {
+        return false;
+    };
     let mut offsets = offsets.values().filter_map(Value::as_int);
     offsets.all(|offset| offset == -1 || u64::try_from(offset).is_ok())
 }
 
 /// True for an object from keys to lists of pairs: offset and message. Offsets may be any integers.
 pub(crate) fn are_messages(value: &Value) -> bool {
-    let Value::Map(logs) = value else { return false };
-    let is_pair = |pair: &Value| matches!(pair.as_list(), Some([offset, _]) if offset.as_int().is_some());
-    logs.values().all(|log| list(log).is_some_and(|log| log.iter().all(is_pair)))
+    let Value::Map(logs) = value else {
+        return false;
+    };
+    let is_pair =
+        |pair: &Value| matches!(pair.as_list(), Some([offset, _]) if offset.as_int().is_some());
+    logs.values()
+        .all(|log| list(log).is_some_and(|log| log.iter().all(is_pair)))
 }
 
 /// Reads an object from keys to lists of pairs: offset and message.
@@ -107,13 +133,20 @@ pub(crate) fn messages(value: &Value) -> Option<LogMessages> {
     };
     let mut polled = LogMessages::new();
     for (key, messages) in logs.iter() {
-        polled.insert(Arc::clone(key), list(messages)?.iter().map(pair).collect::<Option<_>>()?);
+        polled.insert(
+            Arc::clone(key),
+            list(messages)?.iter().map(pair).collect::<Option<_>>()?,
+        );
     }
     Some(polled)
 }
 
 fn offsets_value(offsets: &LogOffsets) -> Value {
-    Value::map(offsets.iter().map(|(key, offset)| (Arc::clone(key), (*offset).into())))
+    Value::map(
+        offsets
+            .iter()
+            .map(|(key, offset)| (Arc::clone(key), (*offset).into())),
+    )
 }
 
 #[cfg(test)]
@@ -131,10 +164,16 @@ mod tests {
     fn requests_are_those_of_maelstrom() {
         for (request, written) in [
             (
-                LogRequest::Send { key: "a".into(), message: 7_i64.into() },
+                LogRequest::Send {
+                    key: "a".into(),
+                    message: 7_i64.into(),
+                },
                 r#"{"key":"a","msg":7,"msg_id":1,"type":"send"}"#,
             ),
-            (LogRequest::Poll(up_to(2)), r#"{"msg_id":1,"offsets":{"a":2},"type":"poll"}"#),
+            (
+                LogRequest::Poll(up_to(2)),
+                r#"{"msg_id":1,"offsets":{"a":2},"type":"poll"}"#,
+            ),
             (
                 LogRequest::CommitOffsets(up_to(2)),
                 r#"{"msg_id":1,"offsets":{"a":2},"type":"commit_offsets"}"#,
@@ -153,8 +192,14 @@ mod tests {
     #[test]
     fn malformed_requests_are_refused_with_the_name_of_the_field() {
         for (written, why) in [
-            (r#"{"type":"send","key":"a"}"#, "`send` needs the field `msg`"),
-            (r#"{"type":"send","key":3,"msg":1}"#, "`key` of `send` must be a string, but it holds 3"),
+            (
+                r#"{"type":"send","key":"a"}"#,
+                "`send` needs the field `msg`",
+            ),
+            (
+                r#"{"type":"send","key":3,"msg":1}"#,
+                "`key` of `send` must be a string, but it holds 3",
+            ),
             (
                 r#"{"type":"poll","offsets":{"a":"1"}}"#,
                 "`offsets` of `poll` must be an object from keys to offsets, but it holds {\"a\":\"1\"}",
@@ -164,7 +209,10 @@ mod tests {
                 "`keys` of `list_committed_offsets` must be a list of strings, but it holds [1]",
             ),
         ] {
-            assert_eq!(decode_request(written).request, Err(MalformedRequest(why.into())));
+            assert_eq!(
+                decode_request(written).request,
+                Err(MalformedRequest(why.into()))
+            );
         }
     }
 
@@ -172,7 +220,11 @@ mod tests {
     fn replies_are_those_of_maelstrom() {
         let messages = LogMessages::from([("a".into(), vec![(2, 7_i64.into()), (5, Value::Null)])]);
         for (shape, reply, written) in [
-            (ReplyShape::Send, LogReply::Sent(5), r#"{"type":"send_ok","in_reply_to":3,"offset":5}"#),
+            (
+                ReplyShape::Send,
+                LogReply::Sent(5),
+                r#"{"type":"send_ok","in_reply_to":3,"offset":5}"#,
+            ),
             (
                 ReplyShape::Poll,
                 LogReply::Polled(messages),
@@ -193,21 +245,31 @@ mod tests {
             let mut bytes = Vec::new();
             encode_reply(&reply, 3, &mut bytes).expect("JSON can hold it");
             assert_eq!(String::from_utf8_lossy(&bytes), written);
-            assert_eq!(check_reply(shape, &parse_body(written).expect("an object")), Ok(reply));
+            assert_eq!(
+                check_reply(shape, &parse_body(written).expect("an object")),
+                Ok(reply)
+            );
         }
     }
 
     #[test]
     fn a_negative_committed_offset_means_that_there_is_none() {
-        let body = r#"{"type":"list_committed_offsets_ok","in_reply_to":3,"offsets":{"a":2,"b":-1}}"#;
-        let reply = check_reply(ReplyShape::ListCommittedOffsets, &parse_body(body).expect("an object"));
+        let body =
+            r#"{"type":"list_committed_offsets_ok","in_reply_to":3,"offsets":{"a":2,"b":-1}}"#;
+        let reply = check_reply(
+            ReplyShape::ListCommittedOffsets,
+            &parse_body(body).expect("an object"),
+        );
         assert_eq!(reply, Ok(Reply::Log(LogReply::CommittedOffsets(up_to(2)))));
     }
 
     #[test]
     fn offsets_are_any_integers() {
         for (shape, body) in [
-            (ReplyShape::Send, r#"{"type":"send_ok","in_reply_to":3,"offset":-7}"#),
+            (
+                ReplyShape::Send,
+                r#"{"type":"send_ok","in_reply_to":3,"offset":-7}"#,
+            ),
             (
                 ReplyShape::Poll,
                 r#"{"type":"poll_ok","in_reply_to":3,"msgs":{"a":[[18446744073709551616,1],[2,1]]}}"#,
@@ -217,8 +279,8 @@ mod tests {
                 r#"{"type":"list_committed_offsets_ok","in_reply_to":3,"offsets":{"a":-2}}"#,
             ),
         ] {
-            let reply =
-                check_reply(shape, &parse_body(body).expect("an object")).expect("of the documented form");
+            let reply = check_reply(shape, &parse_body(body).expect("an object"))
+                .expect("of the documented form");
             let mut bytes = Vec::new();
             encode_reply(&reply, 3, &mut bytes).expect("JSON can hold it");
             assert_eq!(String::from_utf8_lossy(&bytes), body);

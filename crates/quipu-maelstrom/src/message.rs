@@ -92,9 +92,16 @@ impl fmt::Display for LineError {
             Self::NotAnObject { got } => write!(f, "{got} instead of a message object"),
             Self::Missing { field } => write!(f, "`{field}` is missing"),
             Self::ExtraKey { key } => {
-                write!(f, "extra top-level key `{key}` (a message has `src`, `dest` and `body` only)")
+                write!(
+                    f,
+                    "extra top-level key `{key}` (a message has `src`, `dest` and `body` only)"
+                )
             }
-            Self::WrongType { field, expected, got } => {
+            Self::WrongType {
+                field,
+                expected,
+                got,
+            } => {
                 write!(f, "`{field}` must be {expected}, but it is {got}")
             }
         }
@@ -111,10 +118,17 @@ pub fn parse_line(line: &str) -> Result<Message, LineError> {
     if line.trim().is_empty() {
         return Err(LineError::Empty);
     }
-    let not_json = |error: serde_json::Error| LineError::NotJson { column: error.column(), why: why(&error) };
+    let not_json = |error: serde_json::Error| LineError::NotJson {
+        column: error.column(),
+        why: why(&error),
+    };
     let mut fields = match from_json(line).map_err(not_json)? {
         Value::Map(fields) => Arc::unwrap_or_clone(fields),
-        other => return Err(LineError::NotAnObject { got: type_name(&other) }),
+        other => {
+            return Err(LineError::NotAnObject {
+                got: type_name(&other),
+            });
+        }
     };
     let src = text(&mut fields, "src")?;
     let dest = text(&mut fields, "dest")?;
@@ -128,8 +142,15 @@ pub fn parse_line(line: &str) -> Result<Message, LineError> {
         Some(other) => return Err(wrong("id", "an integer", Some(&other))),
     };
     match fields.into_iter().next() {
-        Some((key, _)) => Err(LineError::ExtraKey { key: key.to_string() }),
-        None => Ok(Message { id, src, dest, body }),
+        Some((key, _)) => Err(LineError::ExtraKey {
+            key: key.to_string(),
+        }),
+        None => Ok(Message {
+            id,
+            src,
+            dest,
+            body,
+        }),
     }
 }
 
@@ -147,15 +168,21 @@ pub struct RawMessage<'a> {
 /// Reads one line as strictly as [`parse_line`], but keeps the body as text. Several times as fast.
 pub fn parse_raw_line(line: &str) -> Result<RawMessage<'_>, LineError> {
     match serde_json::from_str::<StrictFrame<'_>>(line) {
-        Ok(frame) if frame.body.get().starts_with('{') => {
-            Ok(RawMessage { src: frame.src.0, dest: frame.dest.0, body: frame.body.get().into() })
-        }
-        // The slow path finds the exact fault, or accepts the line after all (for keys given twice).
-        _ => parse_line(line).map(|Message { src, dest, body, .. }| RawMessage {
-            src: src.to_string().into(),
-            dest: dest.to_string().into(),
-            body: body_text(body).into(),
+        Ok(frame) if frame.body.get().starts_with('{') => Ok(RawMessage {
+            src: frame.src.0,
+            dest: frame.dest.0,
+            body: frame.body.get().into(),
         }),
+        // The slow path finds the exact fault, or accepts the line after all (for keys given twice).
+        _ => parse_line(line).map(
+            |Message {
+                 src, dest, body, ..
+             }| RawMessage {
+                src: src.to_string().into(),
+                dest: dest.to_string().into(),
+                body: body_text(body).into(),
+            },
+        ),
     }
 }
 
@@ -209,8 +236,11 @@ pub(crate) fn why(error: &serde_json::Error) -> String {
     let text = error.to_string();
     let why = text.split(" at line ").next().unwrap_or(&text);
     // Lines are checked before their strings are decoded, so the escape itself is complete.
-    let hint =
-        if why.contains("hex escape") { " (half a character: a surrogate without its pair)" } else { "" };
+    let hint = if why.contains("hex escape") {
+        " (half a character: a surrogate without its pair)"
+    } else {
+        ""
+    };
     format!("{why}{hint}")
 }
 
@@ -224,7 +254,11 @@ fn text(fields: &mut Body, field: &'static str) -> Result<Arc<str>, LineError> {
 fn wrong(field: &'static str, expected: &'static str, got: Option<&Value>) -> LineError {
     match got {
         None => LineError::Missing { field },
-        Some(value) => LineError::WrongType { field, expected, got: type_name(value) },
+        Some(value) => LineError::WrongType {
+            field,
+            expected,
+            got: type_name(value),
+        },
     }
 }
 
@@ -236,9 +270,20 @@ mod tests {
     fn a_message_is_taken_apart() {
         let line = r#"{"id":7,"src":"n1","dest":"c2","body":{"in_reply_to":1,"type":"add_ok"}}"#;
         let message = parse_line(line).unwrap();
-        assert_eq!((message.id, &*message.src, &*message.dest), (Some(7), "n1", "c2"));
-        assert_eq!(body_text(message.body), r#"{"in_reply_to":1,"type":"add_ok"}"#);
-        assert_eq!(parse_line(r#"{"src":"n1","dest":"c2","body":{}}"#).unwrap().id, None);
+        assert_eq!(
+            (message.id, &*message.src, &*message.dest),
+            (Some(7), "n1", "c2")
+        );
+        assert_eq!(
+            body_text(message.body),
+            r#"{"in_reply_to":1,"type":"add_ok"}"#
+        );
+        assert_eq!(
+            parse_line(r#"{"src":"n1","dest":"c2","body":{}}"#)
+                .unwrap()
+                .id,
+            None
+        );
     }
 
     #[test]
@@ -246,7 +291,10 @@ mod tests {
         let body = r#"{"b":1.0,"a":123456789012345678901234567890, "a":"\u00e9"}"#;
         let line = format!(r#"{{"dest":"n\u0032","body":{body},"src":"n1","id":-3}}"#);
         let message = parse_raw_line(&line).unwrap();
-        assert_eq!((&*message.src, &*message.dest, &*message.body), ("n1", "n2", body));
+        assert_eq!(
+            (&*message.src, &*message.dest, &*message.body),
+            ("n1", "n2", body)
+        );
         let mut written = Vec::new();
         write_raw_line(&mut written, 9, &message.src, &message.dest, &message.body);
         let expected = format!("{{\"id\":9,\"src\":\"n1\",\"dest\":\"n2\",\"body\":{body}}}\n");
@@ -259,25 +307,51 @@ mod tests {
             ("", "an empty line"),
             (" \r", "an empty line"),
             ("hello", "not JSON at column 1: expected value"),
-            (r#"{"src":"n1""#, "not JSON at column 11: EOF while parsing an object"),
-            (r#"{"src":"n1"} x"#, "not JSON at column 14: trailing characters"),
+            (
+                r#"{"src":"n1""#,
+                "not JSON at column 11: EOF while parsing an object",
+            ),
+            (
+                r#"{"src":"n1"} x"#,
+                "not JSON at column 14: trailing characters",
+            ),
             ("[1]", "an array instead of a message object"),
             ("1", "an integer instead of a message object"),
             (r#"{"dest":"c1","body":{}}"#, "`src` is missing"),
             (r#"{"src":"n1","body":{}}"#, "`dest` is missing"),
             (r#"{"src":"n1","dest":"c1"}"#, "`body` is missing"),
-            (r#"{"src":1,"dest":"c1","body":{}}"#, "`src` must be a string, but it is an integer"),
-            (r#"{"src":"n1","dest":null,"body":{}}"#, "`dest` must be a string, but it is null"),
-            (r#"{"src":"n1","dest":"c1","body":[]}"#, "`body` must be an object, but it is an array"),
-            (r#"{"src":"n1","dest":"c1","body":{},"id":"7"}"#, "`id` must be an integer, but it is a string"),
+            (
+                r#"{"src":1,"dest":"c1","body":{}}"#,
+                "`src` must be a string, but it is an integer",
+            ),
+            (
+                r#"{"src":"n1","dest":null,"body":{}}"#,
+                "`dest` must be a string, but it is null",
+            ),
+            (
+                r#"{"src":"n1","dest":"c1","body":[]}"#,
+                "`body` must be an object, but it is an array",
+            ),
+            (
+                r#"{"src":"n1","dest":"c1","body":{},"id":"7"}"#,
+                "`id` must be an integer, but it is a string",
+            ),
             (
                 r#"{"src":"n1","dest":"c1","body":{},"time":3}"#,
                 "extra top-level key `time` (a message has `src`, `dest` and `body` only)",
             ),
         ];
         for (line, expected) in cases {
-            assert_eq!(parse_line(line).unwrap_err().to_string(), expected, "{line}");
-            assert_eq!(parse_raw_line(line).unwrap_err().to_string(), expected, "{line}");
+            assert_eq!(
+                parse_line(line).unwrap_err().to_string(),
+                expected,
+                "{line}"
+            );
+            assert_eq!(
+                parse_raw_line(line).unwrap_err().to_string(),
+                expected,
+                "{line}"
+            );
         }
     }
 }

@@ -19,7 +19,11 @@ use crate::value::{Plain, to_json};
 ///
 /// # Errors
 /// The reply contains a value that JSON cannot represent. The caller must then remove the partial output.
-pub fn encode_reply(reply: &Reply, in_reply_to: i64, out: &mut Vec<u8>) -> Result<(), serde_json::Error> {
+pub fn encode_reply(
+    reply: &Reply,
+    in_reply_to: i64,
+    out: &mut Vec<u8>,
+) -> Result<(), serde_json::Error> {
     let (kind, fields) = parts(reply);
     write_body(kind, ("in_reply_to", in_reply_to), fields, out)
 }
@@ -65,7 +69,11 @@ pub struct MalformedReply {
 
 impl fmt::Display for MalformedReply {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(f, "{}: expected {}, got {}", self.why, self.expected, self.got)
+        write!(
+            f,
+            "{}: expected {}, got {}",
+            self.why, self.expected, self.got
+        )
     }
 }
 
@@ -77,19 +85,28 @@ impl std::error::Error for MalformedReply {}
 /// [`ErrorKind::Crash`], which is also indefinite, with the code in its text. `init_ok` comes back as
 /// [`Reply::Custom`], and so does a reply of logs with offsets that [`quipu_node::LogReply`] cannot hold, such as negative ones.
 pub fn check_reply(shape: ReplyShape, body: &Body) -> Result<Reply, MalformedReply> {
-    let complain =
-        |why: String| MalformedReply { expected: shape.to_string(), got: body_text(body.clone()), why };
+    let complain = |why: String| MalformedReply {
+        expected: shape.to_string(),
+        got: body_text(body.clone()),
+        why,
+    };
     match body.get("type") {
         Some(Value::Text(got)) if &**got == "error" => return error_reply(body).map_err(complain),
         Some(Value::Text(got)) if &**got == shape.kind() => {}
         Some(other) => {
             let got = to_json(other);
-            return Err(complain(format!("the type is {got} instead of \"{}\"", shape.kind())));
+            return Err(complain(format!(
+                "the type is {got} instead of \"{}\"",
+                shape.kind()
+            )));
         }
         None => return Err(complain("`type` is missing".into())),
     }
     if shape == ReplyShape::Init {
-        return Ok(Reply::Custom { kind: shape.kind().into(), fields: Value::Map(Arc::new(body.clone())) });
+        return Ok(Reply::Custom {
+            kind: shape.kind().into(),
+            fields: Value::Map(Arc::new(body.clone())),
+        });
     }
     let fields = shape.fields();
     for (key, value) in body {
@@ -105,12 +122,16 @@ pub fn check_reply(shape: ReplyShape, body: &Body) -> Result<Reply, MalformedRep
         match body.get(*name) {
             None => return Err(complain(format!("`{name}` is missing"))),
             Some(value) if !content.fits(value) => {
-                return Err(complain(format!("`{name}` is not of the right type ({content})")));
+                return Err(complain(format!(
+                    "`{name}` is not of the right type ({content})"
+                )));
             }
             Some(value) => values.push(value),
         }
     }
-    shape.reply(&values).ok_or_else(|| complain("not of the documented form".into()))
+    shape
+        .reply(&values)
+        .ok_or_else(|| complain("not of the documented form".into()))
 }
 
 fn is_integer(value: &Value) -> bool {
@@ -123,8 +144,13 @@ fn error_reply(body: &Body) -> Result<Reply, String> {
         Some(_) => return Err("`code` of the error is not an integer".into()),
         None => return Err("`code` of the error is missing".into()),
     };
-    let text = body.get("text").and_then(Value::as_text).unwrap_or_default();
-    let known = code.as_int().and_then(|code| kind_of_code(i64::try_from(code).ok()?));
+    let text = body
+        .get("text")
+        .and_then(Value::as_text)
+        .unwrap_or_default();
+    let known = code
+        .as_int()
+        .and_then(|code| kind_of_code(i64::try_from(code).ok()?));
     Ok(match known {
         Some(kind) => Reply::error(kind, text),
         None => Reply::error(ErrorKind::Crash, format!("code {code}: {text}")),

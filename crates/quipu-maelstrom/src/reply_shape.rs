@@ -81,15 +81,25 @@ impl ReplyShape {
             Self::Topology => ("topology_ok", &[]),
             Self::Broadcast => ("broadcast_ok", &[]),
             Self::Add => ("add_ok", &[]),
-            Self::Changed(change) => {
-                (change.reply(), &[("added", Content::Names), ("removed", Content::Names)])
-            }
-            Self::Insert => ("insert_ok", &[("after", Content::Character), ("before", Content::Character)]),
+            Self::Changed(change) => (
+                change.reply(),
+                &[("added", Content::Names), ("removed", Content::Names)],
+            ),
+            Self::Insert => (
+                "insert_ok",
+                &[
+                    ("after", Content::Character),
+                    ("before", Content::Character),
+                ],
+            ),
             Self::Delete => ("delete_ok", &[("text", Content::Text)]),
             Self::ReadCounter => ("read_ok", &[("value", Content::Integer)]),
             Self::ReadMessages => ("read_ok", &[("messages", Content::List)]),
             Self::ReadElements => ("read_ok", &[("value", Content::List)]),
-            Self::ReadSiblings => ("read_ok", &[("values", Content::List), ("context", Content::Anything)]),
+            Self::ReadSiblings => (
+                "read_ok",
+                &[("values", Content::List), ("context", Content::Anything)],
+            ),
             Self::ReadText => ("read_ok", &[("text", Content::Text)]),
             Self::ReadLines => ("read_ok", &[("lines", Content::Quantities)]),
             Self::ReadKey => ("read_ok", &[("value", Content::Anything)]),
@@ -101,7 +111,10 @@ impl ReplyShape {
             Self::Send => ("send_ok", &[("offset", Content::Integer)]),
             Self::Poll => ("poll_ok", &[("msgs", Content::Messages)]),
             Self::CommitOffsets => ("commit_offsets_ok", &[]),
-            Self::ListCommittedOffsets => ("list_committed_offsets_ok", &[("offsets", Content::Offsets)]),
+            Self::ListCommittedOffsets => (
+                "list_committed_offsets_ok",
+                &[("offsets", Content::Offsets)],
+            ),
         }
     }
 
@@ -121,7 +134,8 @@ impl ReplyShape {
             [] => self.reply(&[]),
             [(_, allowed)] => allowed.fits(content).then(|| self.reply(&[content]))?,
             fields => {
-                let values: Option<Vec<_>> = fields.iter().map(|(name, _)| content.get(name)).collect();
+                let values: Option<Vec<_>> =
+                    fields.iter().map(|(name, _)| content.get(name)).collect();
                 self.reply(&values?)
             }
         }
@@ -135,19 +149,23 @@ impl ReplyShape {
             (Self::Topology, []) => Reply::TopologyOk,
             (Self::Broadcast, []) => Reply::BroadcastOk,
             (Self::Add, []) => Reply::AddOk,
-            (Self::Changed(kind), [added, removed]) => {
-                Reply::Changed(Change { kind, added: names(added)?, removed: names(removed)? })
-            }
-            (Self::Insert, [after, before]) => {
-                Reply::Inserted { after: character(after)?, before: character(before)? }
-            }
+            (Self::Changed(kind), [added, removed]) => Reply::Changed(Change {
+                kind,
+                added: names(added)?,
+                removed: names(removed)?,
+            }),
+            (Self::Insert, [after, before]) => Reply::Inserted {
+                after: character(after)?,
+                before: character(before)?,
+            },
             (Self::Delete, [text]) => Reply::Deleted(shared_text(text)?),
             (Self::ReadCounter, [value]) => Reply::Counter(value.as_int()?),
             (Self::ReadMessages, [messages]) => Reply::Messages(list(messages)?),
             (Self::ReadElements, [elements]) => Reply::Elements(list(elements)?),
-            (Self::ReadSiblings, [values, context]) => {
-                Reply::Siblings { values: list(values)?, context: (*context).clone() }
-            }
+            (Self::ReadSiblings, [values, context]) => Reply::Siblings {
+                values: list(values)?,
+                context: (*context).clone(),
+            },
             (Self::ReadText, [text]) => Reply::Text(shared_text(text)?),
             (Self::ReadLines, [lines]) => Reply::Lines(Arc::new(quantities(lines)?)),
             (Self::ReadKey, [value]) => Reply::Kv(Answer::Value((*value).clone())),
@@ -166,7 +184,9 @@ impl ReplyShape {
                 None => self.custom(values),
             },
             (Self::CommitOffsets, []) => Reply::Log(LogReply::OffsetsCommitted),
-            (Self::ListCommittedOffsets, [offsets]) if !logs::are_small(offsets) => self.custom(values),
+            (Self::ListCommittedOffsets, [offsets]) if !logs::are_small(offsets) => {
+                self.custom(values)
+            }
             (Self::ListCommittedOffsets, [offsets]) => {
                 Reply::Log(LogReply::CommittedOffsets(logs::offsets(offsets)?))
             }
@@ -176,35 +196,60 @@ impl ReplyShape {
 
     /// The reply in its general form, for offsets that [`LogReply`] cannot hold.
     fn custom(self, values: &[&Value]) -> Reply {
-        let fields = self.fields().iter().zip(values).map(|((name, _), value)| (*name, (*value).clone()));
-        Reply::Custom { kind: self.kind().into(), fields: Value::map(fields) }
+        let fields = self
+            .fields()
+            .iter()
+            .zip(values)
+            .map(|((name, _), value)| (*name, (*value).clone()));
+        Reply::Custom {
+            kind: self.kind().into(),
+            fields: Value::map(fields),
+        }
     }
 }
 
 /// The type of a reply, and its fields with their values.
 pub(crate) fn parts(reply: &Reply) -> (&str, Vec<(&str, Value)>) {
     let texts = |texts: &[Arc<str>]| Value::List(texts.iter().cloned().map(Value::Text).collect());
-    let character = |one: &Option<char>| one.map_or(Value::Null, |one| Value::text(one.to_string()));
+    let character =
+        |one: &Option<char>| one.map_or(Value::Null, |one| Value::text(one.to_string()));
     let (shape, values) = match reply {
         Reply::Echo(payload) => (ReplyShape::Echo, vec![payload.clone()]),
         Reply::Id(id) => (ReplyShape::Generate, vec![id.clone()]),
         Reply::TopologyOk => (ReplyShape::Topology, vec![]),
         Reply::BroadcastOk => (ReplyShape::Broadcast, vec![]),
         Reply::AddOk => (ReplyShape::Add, vec![]),
-        Reply::Changed(Change { kind, added, removed }) => {
-            (ReplyShape::Changed(*kind), vec![texts(added), texts(removed)])
-        }
-        Reply::Inserted { after, before } => (ReplyShape::Insert, vec![character(after), character(before)]),
+        Reply::Changed(Change {
+            kind,
+            added,
+            removed,
+        }) => (
+            ReplyShape::Changed(*kind),
+            vec![texts(added), texts(removed)],
+        ),
+        Reply::Inserted { after, before } => (
+            ReplyShape::Insert,
+            vec![character(after), character(before)],
+        ),
         Reply::Deleted(text) => (ReplyShape::Delete, vec![Value::Text(Arc::clone(text))]),
         Reply::Counter(value) => (ReplyShape::ReadCounter, vec![Value::Int(*value)]),
-        Reply::Messages(items) => (ReplyShape::ReadMessages, vec![Value::List(Arc::clone(items))]),
-        Reply::Elements(items) => (ReplyShape::ReadElements, vec![Value::List(Arc::clone(items))]),
-        Reply::Siblings { values, context } => {
-            (ReplyShape::ReadSiblings, vec![Value::List(Arc::clone(values)), context.clone()])
-        }
+        Reply::Messages(items) => (
+            ReplyShape::ReadMessages,
+            vec![Value::List(Arc::clone(items))],
+        ),
+        Reply::Elements(items) => (
+            ReplyShape::ReadElements,
+            vec![Value::List(Arc::clone(items))],
+        ),
+        Reply::Siblings { values, context } => (
+            ReplyShape::ReadSiblings,
+            vec![Value::List(Arc::clone(values)), context.clone()],
+        ),
         Reply::Text(text) => (ReplyShape::ReadText, vec![Value::Text(Arc::clone(text))]),
         Reply::Lines(lines) => {
-            let lines = lines.iter().map(|(product, quantity)| (Arc::clone(product), (*quantity).into()));
+            let lines = lines
+                .iter()
+                .map(|(product, quantity)| (Arc::clone(product), (*quantity).into()));
             (ReplyShape::ReadLines, vec![Value::map(lines)])
         }
         Reply::Kv(Answer::Value(value)) => (ReplyShape::ReadKey, vec![value.clone()]),
@@ -212,20 +257,35 @@ pub(crate) fn parts(reply: &Reply) -> (&str, Vec<(&str, Value)>) {
         Reply::Kv(Answer::Swapped) => (ReplyShape::SwapKey, vec![]),
         Reply::Kv(Answer::Timestamp(ts)) => (ReplyShape::Timestamp, vec![(*ts).into()]),
         Reply::Log(reply) => logs::reply_parts(reply),
-        Reply::Transacted(results) => {
-            (ReplyShape::TransactRegisters, vec![MicroOperation::to_value(results)])
-        }
+        Reply::Transacted(results) => (
+            ReplyShape::TransactRegisters,
+            vec![MicroOperation::to_value(results)],
+        ),
         Reply::Custom { kind, fields } => {
-            let Value::Map(fields) = fields else { return (kind, vec![]) };
+            let Value::Map(fields) = fields else {
+                return (kind, vec![]);
+            };
             let own = fields.iter().filter(|(key, _)| !is_reserved(key));
-            return (kind, own.map(|(key, value)| (&**key, value.clone())).collect());
+            return (
+                kind,
+                own.map(|(key, value)| (&**key, value.clone())).collect(),
+            );
         }
         Reply::Error { kind, text } => {
-            return ("error", vec![("code", code_of(*kind).into()), ("text", Value::Text(Arc::clone(text)))]);
+            return (
+                "error",
+                vec![
+                    ("code", code_of(*kind).into()),
+                    ("text", Value::Text(Arc::clone(text))),
+                ],
+            );
         }
     };
     let (kind, fields) = shape.form();
-    (kind, fields.iter().map(|(name, _)| *name).zip(values).collect())
+    (
+        kind,
+        fields.iter().map(|(name, _)| *name).zip(values).collect(),
+    )
 }
 
 /// The fields of a reply without the reserved ones.
@@ -298,7 +358,10 @@ impl fmt::Display for Content {
 }
 
 /// One character, or null for none.
-#[expect(clippy::option_option, reason = "a field may hold null, or be of the wrong type")]
+#[expect(
+    clippy::option_option,
+    reason = "a field may hold null, or be of the wrong type"
+)]
 fn character(value: &Value) -> Option<Option<char>> {
     if *value == Value::Null {
         return Some(None);
@@ -340,7 +403,9 @@ fn has_operations(value: &Value, change: MicroKind) -> bool {
 }
 
 fn quantities(value: &Value) -> Option<BTreeMap<Arc<str>, u64>> {
-    let Value::Map(lines) = value else { return None };
+    let Value::Map(lines) = value else {
+        return None;
+    };
     let mut quantities = BTreeMap::new();
     for (product, quantity) in lines.iter() {
         quantities.insert(Arc::clone(product), u64::try_from(quantity.as_int()?).ok()?);

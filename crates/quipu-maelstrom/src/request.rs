@@ -56,24 +56,39 @@ pub struct Init {
 /// [`Request::Custom`]. Unknown fields of known requests are ignored.
 pub fn decode_request(body: &str) -> Incoming {
     match Fields::parse(body) {
-        Ok(fields) => Incoming { msg_id: fields.msg_id, request: request_of(fields) },
-        Err(why) => Incoming { msg_id: Fields::salvage_msg_id(body), request: Err(MalformedRequest(why)) },
+        Ok(fields) => Incoming {
+            msg_id: fields.msg_id,
+            request: request_of(fields),
+        },
+        Err(why) => Incoming {
+            msg_id: Fields::salvage_msg_id(body),
+            request: Err(MalformedRequest(why)),
+        },
     }
 }
 
 /// Reads the body of an `init`, and its message number.
 pub fn decode_init(body: &str) -> Result<(i64, Init), MalformedRequest> {
     let mut fields = Fields::parse(body).map_err(MalformedRequest)?;
-    let msg_id = fields.msg_id.ok_or_else(|| malformed("`init` needs an integer `msg_id`"))?;
+    let msg_id = fields
+        .msg_id
+        .ok_or_else(|| malformed("`init` needs an integer `msg_id`"))?;
     let node = match required(&mut fields, "init", "node_id")? {
         Value::Text(name) => NodeId::new(name),
         other => return Err(not_a("init", "node_id", "a string", &other)),
     };
-    let nodes: Arc<[NodeId]> = names("init", "node_ids", &required(&mut fields, "init", "node_ids")?)?.into();
+    let nodes: Arc<[NodeId]> = names(
+        "init",
+        "node_ids",
+        &required(&mut fields, "init", "node_ids")?,
+    )?
+    .into();
     if nodes.contains(&node) {
         Ok((msg_id, Init { node, nodes }))
     } else {
-        Err(malformed(format!("`node_ids` of `init` does not name `{node}` itself")))
+        Err(malformed(format!(
+            "`node_ids` of `init` does not name `{node}` itself"
+        )))
     }
 }
 
@@ -85,7 +100,9 @@ pub fn encode_request(request: &Request, msg_id: i64) -> Body {
         Request::Echo(payload) => put("echo", payload.clone()),
         Request::Broadcast(message) => put("message", message.clone()),
         Request::Add(delta) => put("delta", (*delta).into()),
-        Request::AddElement(element) | Request::RemoveElement(element) => put("element", element.clone()),
+        Request::AddElement(element) | Request::RemoveElement(element) => {
+            put("element", element.clone())
+        }
         Request::Write { value, context } => {
             put("value", value.clone());
             if let Some(context) = context {
@@ -106,17 +123,24 @@ pub fn encode_request(request: &Request, msg_id: i64) -> Body {
         }
         Request::RemoveItem(product) => put("product", Value::Text(Arc::clone(product))),
         Request::Topology(topology) => {
-            let neighbours = topology.iter().map(|(node, list)| (node.to_text(), name_list(list)));
+            let neighbours = topology
+                .iter()
+                .map(|(node, list)| (node.to_text(), name_list(list)));
             put("topology", Value::map(neighbours));
         }
-        Request::Kv(request) => kv_fields(request).into_iter().for_each(|(key, value)| put(key, value)),
+        Request::Kv(request) => kv_fields(request)
+            .into_iter()
+            .for_each(|(key, value)| put(key, value)),
         Request::Log(request) => {
             for (key, value) in logs::request_fields(request) {
                 put(key, value);
             }
         }
         Request::Transact(operations) => put("txn", MicroOperation::to_value(operations)),
-        Request::Custom { fields: Value::Map(fields), .. } => {
+        Request::Custom {
+            fields: Value::Map(fields),
+            ..
+        } => {
             for (key, value) in fields.iter() {
                 put(key, value.clone());
             }
@@ -139,7 +163,12 @@ pub fn encode_init(init: &Init, msg_id: i64) -> Body {
 }
 
 fn name_list(nodes: &[NodeId]) -> Value {
-    Value::List(nodes.iter().map(|node| Value::Text(node.to_text())).collect())
+    Value::List(
+        nodes
+            .iter()
+            .map(|node| Value::Text(node.to_text()))
+            .collect(),
+    )
 }
 
 fn request_of(mut body: Fields<'_>) -> Result<Request, MalformedRequest> {
@@ -147,22 +176,39 @@ fn request_of(mut body: Fields<'_>) -> Result<Request, MalformedRequest> {
         "" => Err(malformed("`type` is missing")),
         "echo" => Ok(Request::Echo(required(&mut body, "echo", "echo")?)),
         "generate" => Ok(Request::Generate),
-        "topology" => topology(&required(&mut body, "topology", "topology")?).map(Request::Topology),
-        "broadcast" => Ok(Request::Broadcast(required(&mut body, "broadcast", "message")?)),
+        "topology" => {
+            topology(&required(&mut body, "topology", "topology")?).map(Request::Topology)
+        }
+        "broadcast" => Ok(Request::Broadcast(required(
+            &mut body,
+            "broadcast",
+            "message",
+        )?)),
         "add" => add(&mut body),
-        "remove" => Ok(Request::RemoveElement(required(&mut body, "remove", "element")?)),
+        "remove" => Ok(Request::RemoveElement(required(
+            &mut body, "remove", "element",
+        )?)),
         "read" | "write" | "cas" if body.has("key") => key_value(&mut body).map(Request::Kv),
         "write" => {
             let value = required(&mut body, "write", "value")?;
-            Ok(Request::Write { value, context: body.take("context") })
+            Ok(Request::Write {
+                value,
+                context: body.take("context"),
+            })
         }
         "insert" => {
             let position = count(&mut body, "insert", "position")?;
-            Ok(Request::Insert { position, text: text(&mut body, "insert", "text")? })
+            Ok(Request::Insert {
+                position,
+                text: text(&mut body, "insert", "text")?,
+            })
         }
         "delete" => {
             let position = count(&mut body, "delete", "position")?;
-            Ok(Request::Delete { position, length: count(&mut body, "delete", "length")? })
+            Ok(Request::Delete {
+                position,
+                length: count(&mut body, "delete", "length")?,
+            })
         }
         "add_item" => {
             let (product, quantity) = item(&mut body, "add_item")?;
@@ -172,7 +218,11 @@ fn request_of(mut body: Fields<'_>) -> Result<Request, MalformedRequest> {
             let (product, quantity) = item(&mut body, "set_quantity")?;
             Ok(Request::SetQuantity { product, quantity })
         }
-        "remove_item" => Ok(Request::RemoveItem(text(&mut body, "remove_item", "product")?)),
+        "remove_item" => Ok(Request::RemoveItem(text(
+            &mut body,
+            "remove_item",
+            "product",
+        )?)),
         "checkout" => Ok(Request::Checkout),
         "read" => Ok(Request::Read),
         "send" | "poll" | "commit_offsets" | "list_committed_offsets" => {
@@ -180,12 +230,24 @@ fn request_of(mut body: Fields<'_>) -> Result<Request, MalformedRequest> {
         }
         "txn" => {
             let operations = required(&mut body, "txn", "txn")?;
-            let wrong = || not_a("txn", "txn", "a list of operations like [\"r\", 1, null]", &operations);
-            MicroOperation::from_value(&operations).map(Request::Transact).ok_or_else(wrong)
+            let wrong = || {
+                not_a(
+                    "txn",
+                    "txn",
+                    "a list of operations like [\"r\", 1, null]",
+                    &operations,
+                )
+            };
+            MicroOperation::from_value(&operations)
+                .map(Request::Transact)
+                .ok_or_else(wrong)
         }
         kind => {
             let kind = kind.into();
-            Ok(Request::Custom { kind, fields: body.into_fields() })
+            Ok(Request::Custom {
+                kind,
+                fields: body.into_fields(),
+            })
         }
     }
 }
@@ -194,16 +256,23 @@ fn add(body: &mut Fields<'_>) -> Result<Request, MalformedRequest> {
     if let Some(element) = body.take("element") {
         return Ok(Request::AddElement(element));
     }
-    let delta = body.take("delta").ok_or_else(|| malformed("`add` needs a `delta` or an `element`"))?;
+    let delta = body
+        .take("delta")
+        .ok_or_else(|| malformed("`add` needs a `delta` or an `element`"))?;
     let small = delta.as_int().and_then(|delta| i64::try_from(delta).ok());
-    small.map(Request::Add).ok_or_else(|| not_a("add", "delta", "an integer of 64 bits", &delta))
+    small
+        .map(Request::Add)
+        .ok_or_else(|| not_a("add", "delta", "an integer of 64 bits", &delta))
 }
 
 fn key_value(body: &mut Fields<'_>) -> Result<KvRequest, MalformedRequest> {
     let key = body.take("key").unwrap_or(Value::Null);
     Ok(match body.kind() {
         "read" => KvRequest::Read { key },
-        "write" => KvRequest::Write { key, value: required(body, "write", "value")? },
+        "write" => KvRequest::Write {
+            key,
+            value: required(body, "write", "value")?,
+        },
         _ => KvRequest::CompareAndSwap {
             key,
             from: required(body, "cas", "from")?,
@@ -217,7 +286,11 @@ fn item(body: &mut Fields<'_>, kind: &str) -> Result<(Arc<str>, u64), MalformedR
     Ok((text(body, kind, "product")?, count(body, kind, "quantity")?))
 }
 
-pub(crate) fn text(body: &mut Fields<'_>, kind: &str, field: &str) -> Result<Arc<str>, MalformedRequest> {
+pub(crate) fn text(
+    body: &mut Fields<'_>,
+    kind: &str,
+    field: &str,
+) -> Result<Arc<str>, MalformedRequest> {
     match required(body, kind, field)? {
         Value::Text(text) => Ok(text),
         other => Err(not_a(kind, field, "a string", &other)),
@@ -236,7 +309,10 @@ fn topology(value: &Value) -> Result<BTreeMap<NodeId, Vec<NodeId>>, MalformedReq
     };
     let mut neighbours = BTreeMap::new();
     for (node, list) in entries.iter() {
-        neighbours.insert(NodeId::new(Arc::clone(node)), names("topology", "topology", list)?);
+        neighbours.insert(
+            NodeId::new(Arc::clone(node)),
+            names("topology", "topology", list)?,
+        );
     }
     Ok(neighbours)
 }
@@ -252,14 +328,22 @@ fn names(kind: &str, field: &str, list: &Value) -> Result<Vec<NodeId>, Malformed
     items.iter().map(name).collect()
 }
 
-pub(crate) fn required(body: &mut Fields<'_>, kind: &str, field: &str) -> Result<Value, MalformedRequest> {
-    body.take(field).ok_or_else(|| malformed(format!("`{kind}` needs the field `{field}`")))
+pub(crate) fn required(
+    body: &mut Fields<'_>,
+    kind: &str,
+    field: &str,
+) -> Result<Value, MalformedRequest> {
+    body.take(field)
+        .ok_or_else(|| malformed(format!("`{kind}` needs the field `{field}`")))
 }
 
 pub(crate) fn not_a(kind: &str, field: &str, expected: &str, got: &Value) -> MalformedRequest {
     // As JSON: `1.0` and "1" must not look like 1.
     let got = to_json(got);
-    malformed(format!("`{field}` of `{kind}` must be {expected}, but it holds {}", shortened(&got)))
+    malformed(format!(
+        "`{field}` of `{kind}` must be {expected}, but it holds {}",
+        shortened(&got)
+    ))
 }
 
 /// The beginning of a text that may be long.

@@ -27,9 +27,20 @@ pub(crate) fn kv_fields(request: &KvRequest) -> Vec<(&'static str, Value)> {
     match request {
         KvRequest::Read { key } => vec![("key", key.clone())],
         KvRequest::Write { key, value } => vec![("key", key.clone()), ("value", value.clone())],
-        KvRequest::CompareAndSwap { key, from, to, create_if_not_exists } => {
-            let mut fields = vec![("key", key.clone()), ("from", from.clone()), ("to", to.clone())];
-            fields.extend(create_if_not_exists.then_some(("create_if_not_exists", Value::Bool(true))));
+        KvRequest::CompareAndSwap {
+            key,
+            from,
+            to,
+            create_if_not_exists,
+        } => {
+            let mut fields = vec![
+                ("key", key.clone()),
+                ("from", from.clone()),
+                ("to", to.clone()),
+            ];
+            fields.extend(
+                create_if_not_exists.then_some(("create_if_not_exists", Value::Bool(true))),
+            );
             fields
         }
         KvRequest::Timestamp => vec![],
@@ -60,17 +71,25 @@ fn answer_of(fields: &mut Fields<'_>) -> Result<Answer, KvError> {
         "write_ok" => Ok(Answer::Written),
         "cas_ok" => Ok(Answer::Swapped),
         "ts_ok" => {
-            let timestamp = fields.take("ts").and_then(|ts| u64::try_from(ts.as_int()?).ok());
-            timestamp.map(Answer::Timestamp).ok_or_else(|| malformed("`ts_ok` without an integer `ts`"))
+            let timestamp = fields
+                .take("ts")
+                .and_then(|ts| u64::try_from(ts.as_int()?).ok());
+            timestamp
+                .map(Answer::Timestamp)
+                .ok_or_else(|| malformed("`ts_ok` without an integer `ts`"))
         }
         "error" => Err(error_of(fields)),
         "" => Err(malformed("an answer without a `type`")),
-        other => Err(malformed(format!("an answer of the unknown type `{other}`"))),
+        other => Err(malformed(format!(
+            "an answer of the unknown type `{other}`"
+        ))),
     }
 }
 
 fn error_of(fields: &mut Fields<'_>) -> KvError {
-    let code = fields.take("code").and_then(|code| i64::try_from(code.as_int()?).ok());
+    let code = fields
+        .take("code")
+        .and_then(|code| i64::try_from(code.as_int()?).ok());
     let Some(code) = code else {
         return malformed("an error without an integer `code`");
     };
@@ -99,7 +118,10 @@ pub fn decode_kv_request(service: Service, body: &Body) -> Option<KvRequest> {
         (Service::LinTso, "ts") => Some(KvRequest::Timestamp),
         (Service::LinTso, _) => None,
         (_, "read") => Some(KvRequest::Read { key: field("key") }),
-        (_, "write") => Some(KvRequest::Write { key: field("key"), value: field("value") }),
+        (_, "write") => Some(KvRequest::Write {
+            key: field("key"),
+            value: field("value"),
+        }),
         (_, "cas") => Some(KvRequest::CompareAndSwap {
             key: field("key"),
             from: field("from"),
@@ -121,5 +143,9 @@ pub fn encode_answer(answer: &Result<Answer, KvError>, in_reply_to: &Value) -> B
     };
     let (kind, fields) = parts(&reply);
     let reserved = [("type", kind.into()), ("in_reply_to", in_reply_to.clone())];
-    fields.into_iter().chain(reserved).map(|(key, value)| (key.into(), value)).collect()
+    fields
+        .into_iter()
+        .chain(reserved)
+        .map(|(key, value)| (key.into(), value))
+        .collect()
 }

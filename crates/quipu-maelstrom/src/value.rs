@@ -31,16 +31,26 @@ fn nested(text: &str, depth: u8) -> Result<Value, Error> {
     if !has_long_integer(text) {
         return serde_json::from_str(text);
     }
-    let deeper =
-        || depth.checked_sub(1).ok_or_else(|| <Error as de::Error>::custom("recursion limit exceeded"));
+    let deeper = || {
+        depth
+            .checked_sub(1)
+            .ok_or_else(|| <Error as de::Error>::custom("recursion limit exceeded"))
+    };
     let text = text.trim();
     match text.as_bytes().first() {
         Some(b'[') => {
             let (items, depth) = (serde_json::from_str::<Vec<&RawValue>>(text)?, deeper()?);
-            items.into_iter().map(|item| nested(item.get(), depth)).collect::<Result<_, _>>().map(Value::List)
+            items
+                .into_iter()
+                .map(|item| nested(item.get(), depth))
+                .collect::<Result<_, _>>()
+                .map(Value::List)
         }
         Some(b'{') => {
-            let (entries, depth) = (serde_json::from_str::<BTreeMap<Arc<str>, &RawValue>>(text)?, deeper()?);
+            let (entries, depth) = (
+                serde_json::from_str::<BTreeMap<Arc<str>, &RawValue>>(text)?,
+                deeper()?,
+            );
             let mut map = BTreeMap::new();
             for (key, value) in entries {
                 map.insert(key, nested(value.get(), depth)?);
@@ -75,9 +85,9 @@ impl Serialize for Plain<&Value> {
                 Ok(small) => serializer.serialize_i64(small),
                 Err(_) => serializer.serialize_i128(*int),
             },
-            Value::BigInt(digits) => {
-                RawValue::from_string(digits.to_string()).map_err(ser::Error::custom)?.serialize(serializer)
-            }
+            Value::BigInt(digits) => RawValue::from_string(digits.to_string())
+                .map_err(ser::Error::custom)?
+                .serialize(serializer),
             Value::List(items) => Plain(&**items).serialize(serializer),
             Value::Map(entries) => Plain(&**entries).serialize(serializer),
             other => other.serialize(serializer),
@@ -116,14 +126,25 @@ mod tests {
         ] {
             assert_eq!(to_json(&from_json(text).unwrap()), text);
         }
-        assert_eq!(from_json("18446744073709551616").unwrap(), Value::Int(1 << 64));
-        assert_eq!(from_json("0.10000000000000000000").unwrap(), Value::Float(0.1));
-        assert_eq!(from_json("100000000000000000000.0").unwrap(), Value::Float(1e20));
+        assert_eq!(
+            from_json("18446744073709551616").unwrap(),
+            Value::Int(1 << 64)
+        );
+        assert_eq!(
+            from_json("0.10000000000000000000").unwrap(),
+            Value::Float(0.1)
+        );
+        assert_eq!(
+            from_json("100000000000000000000.0").unwrap(),
+            Value::Float(1e20)
+        );
     }
 
     #[test]
     fn lists_around_a_long_integer_nest_as_deep_as_others() {
-        let nest = |depth: usize, inner: &str| format!("{}{inner}{}", "[".repeat(depth), "]".repeat(depth));
+        let nest = |depth: usize, inner: &str| {
+            format!("{}{inner}{}", "[".repeat(depth), "]".repeat(depth))
+        };
         for inner in ["7", "123456789012345678901"] {
             assert!(from_json(&nest(100, inner)).is_ok());
             assert!(from_json(&nest(1_000, inner)).is_err());

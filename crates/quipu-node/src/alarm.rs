@@ -39,10 +39,20 @@ mod tests {
     /// The timers that are set when the alarm is set for these milliseconds, one after the other.
     fn timers(alarm: &mut Alarm, dues: &[u64]) -> Vec<Effect> {
         let nodes: Arc<[NodeId]> = [NodeId::new("n0")].into();
-        let identity = Identity { me: nodes[0].clone(), nodes, boot: 1 };
+        let identity = Identity {
+            me: nodes[0].clone(),
+            nodes,
+            boot: 1,
+        };
         let (mut rng, mut questions, mut effects) = (Rng::new(1), 0, Vec::new());
         let (rng, questions) = (&mut rng, &mut questions);
-        let mut cx = Cx { now: Time::ZERO, identity: &identity, rng, questions, effects: &mut effects };
+        let mut cx = Cx {
+            now: Time::ZERO,
+            identity: &identity,
+            rng,
+            questions,
+            effects: &mut effects,
+        };
         for due in dues {
             alarm.set(&mut cx, Time::from_millis(*due), Timer::Flush);
         }
@@ -53,10 +63,16 @@ mod tests {
     fn only_an_earlier_moment_makes_a_new_timer_and_the_old_one_changes_nothing() {
         let timer = |millis, number| {
             let after = Time::from_millis(millis).since(Time::ZERO);
-            Effect::SetTimer { after, timer: Timer::Flush(number) }
+            Effect::SetTimer {
+                after,
+                timer: Timer::Flush(number),
+            }
         };
         let mut alarm = Alarm::default();
-        assert_eq!(timers(&mut alarm, &[9, 9, 20, 5, 5]), [timer(9, 1), timer(5, 2)]);
+        assert_eq!(
+            timers(&mut alarm, &[9, 9, 20, 5, 5]),
+            [timer(9, 1), timer(5, 2)]
+        );
         alarm.fired(1);
         assert_eq!(timers(&mut alarm, &[9, 5]), []);
         alarm.fired(2);

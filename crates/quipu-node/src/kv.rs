@@ -224,7 +224,11 @@ pub trait Kv: Sync {
     }
 
     /// Like [`Kv::read_int`], but returns `default` if there is no such key.
-    fn read_int_or(&self, key: &str, default: i64) -> impl Future<Output = Result<i64, KvError>> + Send {
+    fn read_int_or(
+        &self,
+        key: &str,
+        default: i64,
+    ) -> impl Future<Output = Result<i64, KvError>> + Send {
         async move {
             match self.read_int(key).await {
                 Err(KvError::KeyDoesNotExist) => Ok(default),
@@ -268,7 +272,10 @@ impl Clock for Line {
 
 /// Runs futures concurrently and returns their outputs in order. Use it to ask several questions in parallel.
 pub async fn all<F: Future>(futures: impl IntoIterator<Item = F>) -> Vec<F::Output> {
-    let mut running: Vec<_> = futures.into_iter().map(|future| (Box::pin(future), None)).collect();
+    let mut running: Vec<_> = futures
+        .into_iter()
+        .map(|future| (Box::pin(future), None))
+        .collect();
     poll_fn(|context| {
         let mut pending = false;
         for (future, output) in &mut running {
@@ -279,10 +286,17 @@ pub async fn all<F: Future>(futures: impl IntoIterator<Item = F>) -> Vec<F::Outp
                 }
             }
         }
-        if pending { Poll::Pending } else { Poll::Ready(()) }
+        if pending {
+            Poll::Pending
+        } else {
+            Poll::Ready(())
+        }
     })
     .await;
-    running.into_iter().filter_map(|(_, output)| output).collect()
+    running
+        .into_iter()
+        .filter_map(|(_, output)| output)
+        .collect()
 }
 
 /// The typed client of one service. It asks on a [`Line`] and waits at most `timeout` for each answer.
@@ -299,7 +313,13 @@ pub struct KvClient {
 impl KvClient {
     /// Creates a client of `service` that waits at most `timeout` for each answer.
     pub const fn new(line: Line, service: Service, timeout: Duration) -> Self {
-        Self { line, service, timeout, deadline: None, grace: Duration::ZERO }
+        Self {
+            line,
+            service,
+            timeout,
+            deadline: None,
+            grace: Duration::ZERO,
+        }
     }
 
     /// A client of the sequentially consistent store.
@@ -331,7 +351,9 @@ impl KvClient {
 
     /// Asks any question.
     pub async fn ask(&self, request: KvRequest) -> Result<Answer, KvError> {
-        let left = self.deadline.map_or(self.timeout, |deadline| deadline.since(self.line.now()));
+        let left = self
+            .deadline
+            .map_or(self.timeout, |deadline| deadline.since(self.line.now()));
         let patience = left.max(self.grace).min(self.timeout);
         if patience.is_zero() {
             return Err(KvError::Refused("no time left to ask".into()));
@@ -355,7 +377,13 @@ impl Kv for KvClient {
     }
 
     async fn write(&self, key: &str, value: Value) -> Result<(), KvError> {
-        match self.ask(KvRequest::Write { key: key.into(), value }).await? {
+        match self
+            .ask(KvRequest::Write {
+                key: key.into(),
+                value,
+            })
+            .await?
+        {
             Answer::Written => Ok(()),
             other => Err(unexpected("write_ok", &other)),
         }
@@ -368,7 +396,12 @@ impl Kv for KvClient {
         to: Value,
         create_if_not_exists: bool,
     ) -> Result<(), KvError> {
-        let request = KvRequest::CompareAndSwap { key: key.into(), from, to, create_if_not_exists };
+        let request = KvRequest::CompareAndSwap {
+            key: key.into(),
+            from,
+            to,
+            create_if_not_exists,
+        };
         match self.ask(request).await? {
             Answer::Swapped => Ok(()),
             other => Err(unexpected("cas_ok", &other)),

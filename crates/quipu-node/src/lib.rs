@@ -175,7 +175,9 @@ pub use gossip::{Gossip, GossipSettings, GossipState, Overlay, Receipt, Replicat
 pub use kv::{Answer, Clock, Kv, KvClient, KvError, KvRequest, Oracle, Service, all};
 pub use logs::{LogMessages, LogOffsets, LogReply, LogRequest};
 pub use message::{Change, ChangeKind, ErrorKind, PeerMessage, Reply, Request};
-pub use node::{Cx, Effect, Event, Identity, Node, NodeId, QuestionId, REPLY_WITHIN, Record, ReplyTo, Timer};
+pub use node::{
+    Cx, Effect, Event, Identity, Node, NodeId, QuestionId, REPLY_WITHIN, Record, ReplyTo, Timer,
+};
 pub use rng::Rng;
 pub use seat::{OpenQuestions, Seat};
 pub use talk::{Line, Talks};

@@ -76,7 +76,11 @@ impl fmt::Display for LogRequest {
             Self::Poll(offsets) => write!(f, "poll {}", shown(offsets, "from")),
             Self::CommitOffsets(offsets) => write!(f, "commit_offsets {}", shown(offsets, "at")),
             Self::ListCommittedOffsets(keys) => {
-                write!(f, "list_committed_offsets {}", few(keys.iter().map(|key| format!("log {key}"))))
+                write!(
+                    f,
+                    "list_committed_offsets {}",
+                    few(keys.iter().map(|key| format!("log {key}")))
+                )
             }
         }
     }
@@ -93,7 +97,8 @@ impl fmt::Display for LogReply {
             Self::Polled(logs) => match logs.values().map(Vec::len).sum() {
                 0 => f.write_str("nothing"),
                 1..=SHOWN_MAX => {
-                    let message = |(offset, message): &(u64, Value)| format!("{message} at {offset}");
+                    let message =
+                        |(offset, message): &(u64, Value)| format!("{message} at {offset}");
                     f.write_str(&few(logs.iter().map(|(key, messages)| {
                         let messages: Vec<_> = messages.iter().map(message).collect();
                         format!("log {key} has {}", messages.join(", "))
@@ -109,11 +114,17 @@ impl fmt::Display for LogReply {
 const SHOWN_MAX: usize = 4;
 
 fn shown(offsets: &LogOffsets, preposition: &str) -> String {
-    few(offsets.iter().map(|(key, offset)| format!("log {key} {preposition} {offset}")))
+    few(offsets
+        .iter()
+        .map(|(key, offset)| format!("log {key} {preposition} {offset}")))
 }
 
 /// Lists a few logs, and only counts many.
 fn few(logs: impl Iterator<Item = String>) -> String {
     let logs: Vec<_> = logs.collect();
-    if logs.len() > SHOWN_MAX { format!("{} logs", logs.len()) } else { logs.join(", ") }
+    if logs.len() > SHOWN_MAX {
+        format!("{} logs", logs.len())
+    } else {
+        logs.join(", ")
+    }
 }

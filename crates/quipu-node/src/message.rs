@@ -204,12 +204,18 @@ impl ChangeKind {
 impl Reply {
     /// Creates an error reply. `text` is for people.
     pub fn error(kind: ErrorKind, text: impl Into<Arc<str>>) -> Self {
-        Self::Error { kind, text: text.into() }
+        Self::Error {
+            kind,
+            text: text.into(),
+        }
     }
 
     /// Returns the reply to a request of a type that the node does not serve: [`ErrorKind::NotSupported`].
     pub fn not_served(request: &Request) -> Self {
-        Self::error(ErrorKind::NotSupported, format!("this node does not serve `{}`", request.kind()))
+        Self::error(
+            ErrorKind::NotSupported,
+            format!("this node does not serve `{}`", request.kind()),
+        )
     }
 
     /// Returns a counter's reply to a request that it does not serve. Adding an element has the right type, but a body

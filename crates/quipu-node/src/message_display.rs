@@ -11,21 +11,33 @@ impl fmt::Display for Request {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
             Self::Echo(value) => write!(f, "echo {value}"),
-            Self::Topology(_) | Self::Generate | Self::Read | Self::Checkout => f.write_str(self.kind()),
+            Self::Topology(_) | Self::Generate | Self::Read | Self::Checkout => {
+                f.write_str(self.kind())
+            }
             Self::Broadcast(value) => write!(f, "broadcast {value}"),
             Self::Add(delta) => write!(f, "add {delta}"),
             Self::AddElement(element) => write!(f, "add {element}"),
             Self::RemoveElement(element) => write!(f, "remove {element}"),
-            Self::Write { value, context: Some(_) } => write!(f, "write {value} over what was read"),
-            Self::Write { value, context: None } => write!(f, "write {value}"),
+            Self::Write {
+                value,
+                context: Some(_),
+            } => write!(f, "write {value} over what was read"),
+            Self::Write {
+                value,
+                context: None,
+            } => write!(f, "write {value}"),
             Self::Insert { position, text } => write!(f, "insert {text} at {position}"),
             Self::Delete { position, length } => write!(f, "delete {length} at {position}"),
             Self::AddItem { product, quantity } => write!(f, "add_item {quantity} {product}"),
-            Self::SetQuantity { product, quantity } => write!(f, "set_quantity {quantity} {product}"),
+            Self::SetQuantity { product, quantity } => {
+                write!(f, "set_quantity {quantity} {product}")
+            }
             Self::RemoveItem(product) => write!(f, "remove_item {product}"),
             Self::Kv(request) => request.fmt(f),
             Self::Log(request) => request.fmt(f),
-            Self::Transact(operations) => write!(f, "txn {}", MicroOperation::describe(operations, false)),
+            Self::Transact(operations) => {
+                write!(f, "txn {}", MicroOperation::describe(operations, false))
+            }
             Self::Custom { kind, fields } => write!(f, "{kind} {fields}"),
         }
     }
@@ -40,9 +52,18 @@ impl fmt::Display for Reply {
             Self::BroadcastOk => f.write_str("broadcast_ok"),
             Self::AddOk => f.write_str("add_ok"),
             Self::Counter(value) => write!(f, "read_ok {value}"),
-            Self::Elements(items) if items.len() <= LIST_MAX => write!(f, "read_ok {}", List(items.iter())),
-            Self::Messages(items) | Self::Elements(items) => write!(f, "read_ok ({} elements)", items.len()),
-            Self::Changed(change) => write!(f, "{}{}", change.kind.reply(), Removed(change.removed.len())),
+            Self::Elements(items) if items.len() <= LIST_MAX => {
+                write!(f, "read_ok {}", List(items.iter()))
+            }
+            Self::Messages(items) | Self::Elements(items) => {
+                write!(f, "read_ok ({} elements)", items.len())
+            }
+            Self::Changed(change) => write!(
+                f,
+                "{}{}",
+                change.kind.reply(),
+                Removed(change.removed.len())
+            ),
             Self::Siblings { values, .. } => write!(f, "read_ok {}", List(values.iter())),
             Self::Text(text) => write!(f, "read_ok {text:?}"),
             Self::Lines(lines) => {
@@ -53,7 +74,9 @@ impl fmt::Display for Reply {
             Self::Deleted(text) => write!(f, "delete_ok {text:?}"),
             Self::Kv(answer) => answer.fmt(f),
             Self::Log(reply) => write!(f, "{} {reply}", reply.kind()),
-            Self::Transacted(results) => write!(f, "txn_ok {}", MicroOperation::describe(results, true)),
+            Self::Transacted(results) => {
+                write!(f, "txn_ok {}", MicroOperation::describe(results, true))
+            }
             Self::Custom { kind, fields } => write!(f, "{kind} {fields}"),
             Self::Error { kind, text } => write!(f, "error {kind:?}: {text}"),
         }
@@ -63,13 +86,22 @@ impl fmt::Display for Reply {
 impl fmt::Display for PeerMessage {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
-            Self::GossipDelta { state, pull, receipt, .. } => {
-                let (pull, receipt) =
-                    (if *pull { " pull" } else { "" }, if receipt.is_some() { " +ok" } else { "" });
+            Self::GossipDelta {
+                state,
+                pull,
+                receipt,
+                ..
+            } => {
+                let (pull, receipt) = (
+                    if *pull { " pull" } else { "" },
+                    if receipt.is_some() { " +ok" } else { "" },
+                );
                 write!(f, "delta {state}{pull}{receipt}")
             }
             Self::GossipReceipt { .. } => f.write_str("delta_ok"),
-            Self::GossipDigest { fingerprint, .. } => write!(f, "digest {:04x}", fingerprint & 0xffff),
+            Self::GossipDigest { fingerprint, .. } => {
+                write!(f, "digest {:04x}", fingerprint & 0xffff)
+            }
             Self::RightsWanted { amount, .. } => write!(f, "rights wanted: {amount}"),
             Self::ChainProposal { count, sum, .. } => write!(f, "proposal {count}, sum {sum}"),
             Self::ChainLink { link } => write!(f, "link {link}"),

@@ -63,9 +63,10 @@ impl TryFrom<PeerFields> for PeerMessage {
                 pull,
                 receipt,
             },
-            Kind::GossipReceipt => {
-                Self::GossipReceipt { boot: there(fields.boot, "boot")?, receipt: there(receipt, "receipt")? }
-            }
+            Kind::GossipReceipt => Self::GossipReceipt {
+                boot: there(fields.boot, "boot")?,
+                receipt: there(receipt, "receipt")?,
+            },
             Kind::GossipDigest => Self::GossipDigest {
                 boot: there(fields.boot, "boot")?,
                 upto: there(fields.upto, "upto")?,
@@ -81,7 +82,9 @@ impl TryFrom<PeerFields> for PeerMessage {
                 sum: there(fields.sum, "sum")?,
                 replaces: fields.replaces,
             },
-            Kind::ChainLink => Self::ChainLink { link: there(fields.link, "link")? },
+            Kind::ChainLink => Self::ChainLink {
+                link: there(fields.link, "link")?,
+            },
             Kind::LogMessage => Self::LogMessage {
                 boot: there(fields.boot, "boot")?,
                 count: there(fields.count, "count")?,
@@ -89,7 +92,9 @@ impl TryFrom<PeerFields> for PeerMessage {
                 content: fields.content.unwrap_or(Value::Null),
             },
             // Null is a content, and reads as none.
-            Kind::Custom => Self::Custom { content: fields.content.unwrap_or(Value::Null) },
+            Kind::Custom => Self::Custom {
+                content: fields.content.unwrap_or(Value::Null),
+            },
         })
     }
 }

@@ -214,7 +214,10 @@ impl Cx<'_> {
 
     /// Sends a message to a peer. It may be lost.
     pub fn send(&mut self, to: &NodeId, message: PeerMessage) {
-        self.effects.push(Effect::Send { to: to.clone(), message });
+        self.effects.push(Effect::Send {
+            to: to.clone(),
+            message,
+        });
     }
 
     /// Answers a client.
@@ -225,7 +228,12 @@ impl Cx<'_> {
     /// Sends a question to a service. The answer comes as [`Event::Answer`] with the returned number.
     pub fn ask(&mut self, service: Service, request: KvRequest, timeout: Duration) -> QuestionId {
         let question = self.next_question();
-        self.effects.push(Effect::Ask { question, service, request, timeout });
+        self.effects.push(Effect::Ask {
+            question,
+            service,
+            request,
+            timeout,
+        });
         question
     }
 
@@ -256,7 +264,10 @@ impl Cx<'_> {
 
     /// All nodes except this one.
     pub fn peers(&self) -> impl Iterator<Item = &NodeId> {
-        self.identity.nodes.iter().filter(|node| **node != self.identity.me)
+        self.identity
+            .nodes
+            .iter()
+            .filter(|node| **node != self.identity.me)
     }
 
     /// A number that no other start of any node has had.

@@ -35,7 +35,10 @@ impl Rng {
 
     /// A uniformly distributed index in `0..len`; 0 if `len` is 0. The result is the same on 32-bit and 64-bit
     /// machines.
-    #[expect(clippy::cast_possible_truncation, reason = "below `len`, which is a usize")]
+    #[expect(
+        clippy::cast_possible_truncation,
+        reason = "below `len`, which is a usize"
+    )]
     pub fn index(&mut self, len: usize) -> usize {
         self.below(len as u64) as usize
     }

@@ -19,13 +19,32 @@ pub struct Seat {
 impl Seat {
     /// Creates a seat. The first [`Seat::step`] must be [`Event::Start`].
     pub fn new(node: Box<dyn Node>, identity: Identity, rng: Rng) -> Self {
-        Self { node, identity, rng, questions: 0 }
+        Self {
+            node,
+            identity,
+            rng,
+            questions: 0,
+        }
     }
 
     /// Passes one event to the node and appends its effects to `effects` in order.
     pub fn step(&mut self, now: Time, event: Event, effects: &mut Vec<Effect>) {
-        let Self { node, identity, rng, questions } = self;
-        node.step(&mut Cx { now, identity, rng, questions, effects }, event);
+        let Self {
+            node,
+            identity,
+            rng,
+            questions,
+        } = self;
+        node.step(
+            &mut Cx {
+                now,
+                identity,
+                rng,
+                questions,
+                effects,
+            },
+            event,
+        );
     }
 
     /// The node's identity.

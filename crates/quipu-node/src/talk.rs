@@ -54,14 +54,22 @@ struct Exchange {
 
 #[derive(Debug)]
 enum Outgoing {
-    Ask { service: Service, request: KvRequest, timeout: Duration },
+    Ask {
+        service: Service,
+        request: KvRequest,
+        timeout: Duration,
+    },
     Pause(Duration),
 }
 
 impl<T> Talks<T> {
     /// Creates an empty set of talks.
     pub const fn new() -> Self {
-        Self { open: BTreeMap::new(), asked: BTreeMap::new(), started: 0 }
+        Self {
+            open: BTreeMap::new(),
+            asked: BTreeMap::new(),
+            started: 0,
+        }
     }
 
     /// Starts a talk. Returns its result if it ended without asking anything.
@@ -109,7 +117,10 @@ impl<T> Talks<T> {
 
     fn poll(&mut self, cx: &mut Cx<'_>, id: u64, mut talk: Talk<T>) -> Option<T> {
         talk.line.lock().now = cx.now();
-        let polled = talk.future.as_mut().poll(&mut Context::from_waker(Waker::noop()));
+        let polled = talk
+            .future
+            .as_mut()
+            .poll(&mut Context::from_waker(Waker::noop()));
         match polled {
             Poll::Ready(result) => {
                 // The talk did not wait for these questions. Their answers will be ignored.
@@ -122,7 +133,10 @@ impl<T> Talks<T> {
                 talk.line.dispatch(cx, |question| {
                     self.asked.insert(question, id);
                 });
-                assert!(talk.line.is_waiting(), "a talk awaited something that is not its line");
+                assert!(
+                    talk.line.is_waiting(),
+                    "a talk awaited something that is not its line"
+                );
                 self.open.insert(id, talk);
                 None
             }
@@ -154,7 +168,11 @@ impl Line {
         request: KvRequest,
         timeout: Duration,
     ) -> impl Future<Output = Result<Answer, KvError>> + Send + use<> {
-        self.put(Outgoing::Ask { service, request, timeout })
+        self.put(Outgoing::Ask {
+            service,
+            request,
+            timeout,
+        })
     }
 
     /// Waits for a span.
@@ -182,7 +200,9 @@ impl Line {
             open: BTreeMap::new(),
             arrived: BTreeMap::new(),
         };
-        Self { shared: Arc::new(Mutex::new(exchange)) }
+        Self {
+            shared: Arc::new(Mutex::new(exchange)),
+        }
     }
 
     fn put(&self, outgoing: Outgoing) -> Asked {
@@ -191,7 +211,10 @@ impl Line {
         let ticket = exchange.asked;
         exchange.outgoing.push((ticket, outgoing));
         drop(exchange);
-        Asked { line: self.clone(), ticket }
+        Asked {
+            line: self.clone(),
+            ticket,
+        }
     }
 
     /// Turns the talk's questions into effects, and passes their numbers to `on_question`.
@@ -199,10 +222,17 @@ impl Line {
         let mut exchange = self.lock();
         for (ticket, outgoing) in std::mem::take(&mut exchange.outgoing) {
             let question = match outgoing {
-                Outgoing::Ask { service, request, timeout } => cx.ask(service, request, timeout),
+                Outgoing::Ask {
+                    service,
+                    request,
+                    timeout,
+                } => cx.ask(service, request, timeout),
                 Outgoing::Pause(after) => {
                     let question = cx.next_question();
-                    cx.effects.push(Effect::SetTimer { after, timer: Timer::Talk(question) });
+                    cx.effects.push(Effect::SetTimer {
+                        after,
+                        timer: Timer::Talk(question),
+                    });
                     question
                 }
             };

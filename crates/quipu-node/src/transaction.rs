@@ -49,7 +49,12 @@ impl MicroOperation {
 
     /// Converts a list of lists to the operations of a transaction. Returns `None` if one of them has another form.
     pub fn from_value(value: &Value) -> Option<Arc<[Self]>> {
-        value.as_list()?.iter().cloned().map(|operation| Self::try_from(operation).ok()).collect()
+        value
+            .as_list()?
+            .iter()
+            .cloned()
+            .map(|operation| Self::try_from(operation).ok())
+            .collect()
     }
 
     /// Describes operations for people: `read 1 = 5, write 2 = 7`. Without results, it is `read 1, write 2 = 7`.
@@ -76,12 +81,18 @@ impl TryFrom<Value> for MicroOperation {
     fn try_from(value: Value) -> Result<Self, String> {
         let kind_of = |name: &Value| {
             let kinds = [MicroKind::Read, MicroKind::Write, MicroKind::Append];
-            kinds.into_iter().find(|kind| name.as_text() == Some(kind.name()))
+            kinds
+                .into_iter()
+                .find(|kind| name.as_text() == Some(kind.name()))
         };
         if let Some([name, key, value]) = value.as_list()
             && let Some(kind) = kind_of(name)
         {
-            return Ok(Self { kind, key: key.clone(), value: value.clone() });
+            return Ok(Self {
+                kind,
+                key: key.clone(),
+                value: value.clone(),
+            });
         }
         Err(format!("{value} is not an operation like [\"r\", 1, null]"))
     }

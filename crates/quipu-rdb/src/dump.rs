@@ -16,7 +16,8 @@ pub fn seal_dump(mut content: Vec<u8>, version: u16) -> Vec<u8> {
 pub fn open_dump(dump: &[u8]) -> Option<(&[u8], u32)> {
     let (checked, sum) = dump.split_last_chunk()?;
     let (content, version) = checked.split_last_chunk()?;
-    (checksum(checked).to_le_bytes() == *sum).then_some((content, u16::from_le_bytes(*version).into()))
+    (checksum(checked).to_le_bytes() == *sum)
+        .then_some((content, u16::from_le_bytes(*version).into()))
 }
 
 /// Writes the codes of libraries.
@@ -51,9 +52,14 @@ mod tests {
     fn libraries_of_redis_are_read_and_damaged_ones_refused() {
         let codes = libraries(OF_REDIS).unwrap();
         assert!(
-            codes.len() == 1 && codes[0].starts_with(b"#!lua name=mylib\n") && codes[0].ends_with(b"end)")
+            codes.len() == 1
+                && codes[0].starts_with(b"#!lua name=mylib\n")
+                && codes[0].ends_with(b"end)")
         );
-        assert_eq!(libraries(&seal_libraries(codes.iter().map(Vec::as_slice))), Some(codes));
+        assert_eq!(
+            libraries(&seal_libraries(codes.iter().map(Vec::as_slice))),
+            Some(codes)
+        );
         for at in 0..OF_REDIS.len() {
             let mut damaged = OF_REDIS.to_vec();
             damaged[at] ^= 1;

@@ -31,10 +31,14 @@ fn murmur(text: &[u8]) -> u64 {
     };
     let (words, rest) = text.as_chunks();
     let seed = 0xadc8_3b19 ^ (text.len() as u64).wrapping_mul(FACTOR);
-    let mut hash =
-        words.iter().fold(seed, |hash, word| (hash ^ mix(u64::from_le_bytes(*word))).wrapping_mul(FACTOR));
+    let mut hash = words.iter().fold(seed, |hash, word| {
+        (hash ^ mix(u64::from_le_bytes(*word))).wrapping_mul(FACTOR)
+    });
     if !rest.is_empty() {
-        let rest = rest.iter().rev().fold(0, |rest, byte| rest << 8 | u64::from(*byte));
+        let rest = rest
+            .iter()
+            .rev()
+            .fold(0, |rest, byte| rest << 8 | u64::from(*byte));
         hash = (hash ^ rest).wrapping_mul(FACTOR);
     }
     hash = (hash ^ hash >> 47).wrapping_mul(FACTOR);
@@ -49,7 +53,10 @@ pub fn read_hll(string: &[u8]) -> Option<Vec<u8>> {
         ALL if registers.len() == REGISTERS * BITS / 8 => {
             let rank = |at: usize| {
                 let (byte, shift) = (at * BITS / 8, at * BITS % 8);
-                let pair = [registers[byte], registers.get(byte + 1).copied().unwrap_or(0)];
+                let pair = [
+                    registers[byte],
+                    registers.get(byte + 1).copied().unwrap_or(0),
+                ];
                 (u16::from_le_bytes(pair) >> shift).to_le_bytes()[0] & 0x3f
             };
             (0..REGISTERS).map(rank).collect()
@@ -110,7 +117,11 @@ fn write_runs(ranks: &[u8], string: &mut Vec<u8>) -> bool {
         }
         if run[0] == 0 {
             let [.., high, low] = (run.len() - 1).to_be_bytes();
-            if run.len() <= 64 { string.push(low) } else { string.extend([0x40 | high, low]) }
+            if run.len() <= 64 {
+                string.push(low)
+            } else {
+                string.extend([0x40 | high, low])
+            }
         } else {
             for part in run.chunks(4) {
                 string.push(0x80 | (run[0] - 1) << 2 | (part.len().to_le_bytes()[0] - 1));

@@ -30,10 +30,16 @@ impl fmt::Display for Error {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
             Self::Source(error) => write!(f, "{error}"),
-            Self::Incomplete(at) => write!(f, "the end is missing: what begins at byte {at} is incomplete"),
+            Self::Incomplete(at) => write!(
+                f,
+                "the end is missing: what begins at byte {at} is incomplete"
+            ),
             Self::Damaged(at, problem) => write!(f, "damaged at byte {at}: {problem}"),
             Self::Unknown(at, mark) => {
-                write!(f, "unknown content at byte {at} (number {mark}), from a newer version or a module")
+                write!(
+                    f,
+                    "unknown content at byte {at} (number {mark}), from a newer version or a module"
+                )
             }
         }
     }
@@ -64,7 +70,15 @@ pub struct Input<R> {
 impl<R: Read> Input<R> {
     /// Creates an input from its source.
     pub const fn new(source: R) -> Self {
-        Self { source, buffer: Vec::new(), offset: 0, begin: 0, at: 0, sum: Checksum(0), summed: 0 }
+        Self {
+            source,
+            buffer: Vec::new(),
+            offset: 0,
+            begin: 0,
+            at: 0,
+            sum: Checksum(0),
+            summed: 0,
+        }
     }
 
     /// Returns the number of bytes that were read as items.
@@ -105,7 +119,8 @@ impl<R: Read> Input<R> {
     /// Returns the checksum of everything that was read since its beginning.
     pub(crate) fn checksum(&mut self) -> u64 {
         // Commands have none, and can be read twice.
-        self.sum.add(self.buffer.get(self.summed..self.at).unwrap_or_default());
+        self.sum
+            .add(self.buffer.get(self.summed..self.at).unwrap_or_default());
         self.summed = self.at;
         self.sum.0
     }
@@ -118,14 +133,16 @@ impl<R: Read> Input<R> {
         (self.at, self.summed, self.begin) = (self.at - self.begin, self.summed - self.begin, 0);
         let length = self.buffer.len();
         // A wrong length in a damaged item takes no memory: the buffer grows with what has arrived.
-        self.buffer.resize(length + wanted.clamp(READ, length.max(READ)), 0);
+        self.buffer
+            .resize(length + wanted.clamp(READ, length.max(READ)), 0);
         let read = loop {
             match self.source.read(&mut self.buffer[length..]) {
                 Err(error) if error.kind() == io::ErrorKind::Interrupted => {}
                 other => break other,
             }
         };
-        self.buffer.truncate(length + read.as_ref().copied().unwrap_or(0));
+        self.buffer
+            .truncate(length + read.as_ref().copied().unwrap_or(0));
         Ok(read? > 0)
     }
 
@@ -188,7 +205,8 @@ impl<R: Read> Input<R> {
                 packed
             }
         };
-        self.take(usize::try_from(length).unwrap_or(usize::MAX / 2)).map(|_| ())
+        self.take(usize::try_from(length).unwrap_or(usize::MAX / 2))
+            .map(|_| ())
     }
 
     pub(crate) fn text(&mut self) -> Result<Vec<u8>, Error> {
@@ -253,7 +271,9 @@ impl<R: Read> Input<R> {
                 Some(_) => None,
                 None => return Err(Error::Incomplete(self.offset + self.begin as u64)),
             };
-            let Some(length) = length else { return self.damaged("an argument without its length") };
+            let Some(length) = length else {
+                return self.damaged("an argument without its length");
+            };
             let word = self.take(length.saturating_add(2))?;
             let Some(word) = word.strip_suffix(b"\r\n") else {
                 return self.damaged("an argument without its terminator");
@@ -265,7 +285,11 @@ impl<R: Read> Input<R> {
 }
 
 fn parse(number: &[u8]) -> Option<usize> {
-    std::str::from_utf8(number).ok()?.parse().ok().filter(|number| *number <= 1 << 30)
+    std::str::from_utf8(number)
+        .ok()?
+        .parse()
+        .ok()
+        .filter(|number| *number <= 1 << 30)
 }
 
 #[cfg(test)]
@@ -274,10 +298,22 @@ mod tests {
 
     #[test]
     fn a_damaged_command_is_an_error() {
-        for bytes in
-            ["*0\r\n", "*-1\r\n", "*\r\n", "*1\r\n$-1\r\n", "*1\r\n:1\r\n", "*1\r\n$1\r\nabc\r\n", "\0\n"]
-        {
-            assert!(matches!(Input::new(bytes.as_bytes()).command(), Err(Error::Damaged(..))), "{bytes:?}");
+        for bytes in [
+            "*0\r\n",
+            "*-1\r\n",
+            "*\r\n",
+            "*1\r\n$-1\r\n",
+            "*1\r\n:1\r\n",
+            "*1\r\n$1\r\nabc\r\n",
+            "\0\n",
+        ] {
+            assert!(
+                matches!(
+                    Input::new(bytes.as_bytes()).command(),
+                    Err(Error::Damaged(..))
+                ),
+                "{bytes:?}"
+            );
         }
     }
 
@@ -288,6 +324,10 @@ mod tests {
         while let Some(line) = input.line().unwrap() {
             assert_eq!(line, b"+OK");
         }
-        assert!(input.buffer.capacity() <= 4 * READ, "{}", input.buffer.capacity());
+        assert!(
+            input.buffer.capacity() <= 4 * READ,
+            "{}",
+            input.buffer.capacity()
+        );
     }
 }

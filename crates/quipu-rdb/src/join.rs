@@ -15,14 +15,24 @@ const END: u64 = 9;
 /// The error of a file, or [`ErrorKind::InvalidData`] if one is not from a [`Writer`].
 pub fn join<W: Write>(files: Vec<impl Read + Seek>, out: W) -> io::Result<W> {
     let mut files: Vec<_> = files.into_iter().map(BufReader::new).collect();
-    let heads = files.iter_mut().map(read_head).collect::<io::Result<Vec<_>>>()?;
-    let version = heads.iter().map(|(version, _)| *version).max().unwrap_or(REDIS_7_0);
+    let heads = files
+        .iter_mut()
+        .map(read_head)
+        .collect::<io::Result<Vec<_>>>()?;
+    let version = heads
+        .iter()
+        .map(|(version, _)| *version)
+        .max()
+        .unwrap_or(REDIS_7_0);
     let mut writer = Writer::with_version(out, version)?;
     writer.add(heads.first().map_or(&[], |(_, libraries)| libraries))?;
 
     for mut file in files {
         let begin = file.stream_position()?;
-        let length = file.seek(SeekFrom::End(0))?.checked_sub(begin + END).ok_or(ErrorKind::InvalidData)?;
+        let length = file
+            .seek(SeekFrom::End(0))?
+            .checked_sub(begin + END)
+            .ok_or(ErrorKind::InvalidData)?;
         file.seek(SeekFrom::Start(begin))?;
         let mut keys = file.take(length);
         while let bytes @ [_, ..] = keys.fill_buf()? {
@@ -38,7 +48,9 @@ pub fn join<W: Write>(files: Vec<impl Read + Seek>, out: W) -> io::Result<W> {
 fn read_head(file: &mut impl BufRead) -> io::Result<(u16, Vec<u8>)> {
     let mut magic = [0; 9];
     file.read_exact(&mut magic)?;
-    let version = magic.strip_prefix(b"REDIS").and_then(|digits| str::from_utf8(digits).ok()?.parse().ok());
+    let version = magic
+        .strip_prefix(b"REDIS")
+        .and_then(|digits| str::from_utf8(digits).ok()?.parse().ok());
     let version = version.ok_or(ErrorKind::InvalidData)?;
     let mut libraries = Vec::new();
     while let Some(&mark @ (code::NOTE | code::LIBRARY)) = file.fill_buf()?.first() {
@@ -57,7 +69,9 @@ fn read_head(file: &mut impl BufRead) -> io::Result<(u16, Vec<u8>)> {
 fn read_text(file: &mut impl Read) -> io::Result<Vec<u8>> {
     let mut bytes = vec![0];
     file.read_exact(&mut bytes)?;
-    file.by_ref().take(Length::size_after(bytes[0]) as u64).read_to_end(&mut bytes)?;
+    file.by_ref()
+        .take(Length::size_after(bytes[0]) as u64)
+        .read_to_end(&mut bytes)?;
     let length = Cursor(&bytes).number().ok_or(ErrorKind::InvalidData)?;
     let mut text = Vec::new();
     file.take(length).read_to_end(&mut text)?;
@@ -85,7 +99,11 @@ mod tests {
 
     #[test]
     fn the_result_has_all_keys_the_newest_version_and_each_library_once() {
-        let files = [file(REDIS_7_0, &["a"]), file(REDIS_7_0, &[]), file(REDIS_7_4, &["b", "c"])];
+        let files = [
+            file(REDIS_7_0, &["a"]),
+            file(REDIS_7_0, &[]),
+            file(REDIS_7_4, &["b", "c"]),
+        ];
         let joined = join(files.map(io::Cursor::new).into(), Vec::new()).unwrap();
         assert!(joined == file(REDIS_7_4, &["a", "b", "c"]));
         assert!(join(vec![io::Cursor::new(&joined[..100])], Vec::new()).is_err());

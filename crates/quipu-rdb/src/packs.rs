@@ -20,9 +20,11 @@ impl Element<'_> {
     pub(crate) fn score(self) -> Option<f64> {
         match self {
             Self::Integer(number) => Some(number as f64),
-            Self::Text(text) => {
-                std::str::from_utf8(text).ok()?.parse().ok().filter(|score: &f64| !score.is_nan())
-            }
+            Self::Text(text) => std::str::from_utf8(text)
+                .ok()?
+                .parse()
+                .ok()
+                .filter(|score: &f64| !score.is_nan()),
         }
     }
 }
@@ -44,7 +46,11 @@ pub(crate) fn listpack(bytes: &[u8]) -> Option<Vec<Element<'_>>> {
             head @ 0x80..0xc0 => Element::Text(rest.take(usize::from(head & 0x3f))?),
             head @ 0xc0..0xe0 => {
                 let number = i64::from(head & 0x1f) << 8 | i64::from(rest.byte()?);
-                Element::Integer(if number < 1 << 12 { number } else { number - (1 << 13) })
+                Element::Integer(if number < 1 << 12 {
+                    number
+                } else {
+                    number - (1 << 13)
+                })
             }
             head @ 0xe0..0xf0 => {
                 let length = usize::from(head & 0xf) << 8 | usize::from(rest.byte()?);
@@ -121,5 +127,8 @@ pub(crate) fn intset(bytes: &[u8]) -> Option<Vec<Element<'_>>> {
     if ![2, 4, 8].contains(&size) || count.checked_mul(size)? != rest.0.len() {
         return None;
     }
-    rest.0.chunks(size).map(|number| integer(number).map(Element::Integer)).collect()
+    rest.0
+        .chunks(size)
+        .map(|number| integer(number).map(Element::Integer))
+        .collect()
 }

@@ -96,9 +96,13 @@ impl<R: Read> Reader<R> {
         input.begin();
         input.begin_checksum();
         let head: [u8; 9] = input.array()?;
-        let version = head.strip_prefix(b"REDIS").or_else(|| head.strip_prefix(b"VALKEY"));
+        let version = head
+            .strip_prefix(b"REDIS")
+            .or_else(|| head.strip_prefix(b"VALKEY"));
         let version = version.and_then(|version| std::str::from_utf8(version).ok()?.parse().ok());
-        let Some(version) = version else { return Err(Error::Damaged(0, "this is not an RDB file")) };
+        let Some(version) = version else {
+            return Err(Error::Damaged(0, "this is not an RDB file"));
+        };
         Ok(Self {
             input,
             version,
@@ -147,7 +151,8 @@ impl<R: Read> Reader<R> {
                 [code::DATABASE] => self.next.database = self.input.number()?,
                 [code::EXPIRY] => self.next.expiry = Some(u64::from_le_bytes(self.input.array()?)),
                 [code::EXPIRY_IN_SECONDS] => {
-                    self.next.expiry = Some(u64::from(u32::from_le_bytes(self.input.array()?)) * 1000);
+                    self.next.expiry =
+                        Some(u64::from(u32::from_le_bytes(self.input.array()?)) * 1000);
                 }
                 [code::SIZES] => self.skip(&[Number, Number])?,
                 [code::SLOT] => self.skip(&[Number, Number, Number])?,
@@ -203,7 +208,12 @@ impl<R: Read> Reader<R> {
         };
         let head = self.input.take(head)?.to_vec();
         let left = self.input.number()?;
-        self.read_elements(Open { kind, head, element, left })
+        self.read_elements(Open {
+            kind,
+            head,
+            element,
+            left,
+        })
     }
 
     /// Reads elements until the piece is large enough.
@@ -251,7 +261,11 @@ impl<R: Read> Reader<R> {
     }
 
     fn piece(&mut self, content: Vec<u8>) -> Item {
-        let piece = Piece { content, has_more: self.open.is_some(), ..self.next.clone() };
+        let piece = Piece {
+            content,
+            has_more: self.open.is_some(),
+            ..self.next.clone()
+        };
         if !piece.has_more {
             self.next.expiry = None;
         }
@@ -260,7 +274,10 @@ impl<R: Read> Reader<R> {
 
     fn foreign(&mut self, kind: String) -> Item {
         self.next.expiry = None;
-        Item::Foreign { key: Some((self.next.database, std::mem::take(&mut self.next.key))), kind }
+        Item::Foreign {
+            key: Some((self.next.database, std::mem::take(&mut self.next.key))),
+            kind,
+        }
     }
 
     fn skip(&mut self, parts: &[Part]) -> Result<(), Error> {
@@ -337,5 +354,7 @@ impl<R: Read> Reader<R> {
 /// Returns the name of a module's type. It consists of nine characters of six bits.
 fn module(id: u64) -> String {
     let letters = b"ABCDEFGHIJKLMNOPQRSTUVWXYZabcdefghijklmnopqrstuvwxyz0123456789-_";
-    (0..9).map(|at| char::from(letters[(id >> (58 - 6 * at) & 63) as usize])).collect()
+    (0..9)
+        .map(|at| char::from(letters[(id >> (58 - 6 * at) & 63) as usize]))
+        .collect()
 }

@@ -99,10 +99,23 @@ impl Stream {
         while let Some(flags) = elements.next() {
             let flags = flags.integer()?;
             let (ms, number) = (elements.next()?.integer()?, elements.next()?.integer()?);
-            let id = (first.0.checked_add_signed(ms)?, first.1.checked_add_signed(number)?);
+            let id = (
+                first.0.checked_add_signed(ms)?,
+                first.1.checked_add_signed(number)?,
+            );
             let has_names = flags & SAME_NAMES == 0;
-            let count = if has_names { usize::try_from(elements.next()?.integer()?).ok()? } else { count };
-            let texts = elements.as_slice().get(..if has_names { count.checked_mul(2)? } else { count })?;
+            let count = if has_names {
+                usize::try_from(elements.next()?.integer()?).ok()?
+            } else {
+                count
+            };
+            let texts = elements.as_slice().get(
+                ..if has_names {
+                    count.checked_mul(2)?
+                } else {
+                    count
+                },
+            )?;
             if flags & REMOVED == 0 {
                 self.entries.push((id, count * 2));
                 if has_names {
@@ -123,7 +136,11 @@ impl Stream {
 
 impl Group {
     fn read(rest: &mut Cursor<'_>, kind: u8) -> Option<Self> {
-        let mut group = Self { name: rest.text()?.into_owned(), last: id(rest)?, ..Self::default() };
+        let mut group = Self {
+            name: rest.text()?.into_owned(),
+            last: id(rest)?,
+            ..Self::default()
+        };
         if kind >= mark::STREAM_2 {
             // The highest number stands for an unknown one.
             group.read = Some(rest.number()?).filter(|read| *read <= i64::MAX.cast_unsigned());
@@ -131,10 +148,20 @@ impl Group {
         let mut pending = BTreeMap::new();
         for _ in 0..rest.count()? {
             let (id, time) = (raw_id(rest)?, u64::from_le_bytes(rest.array()?));
-            pending.insert(id, Pending { id, consumer: None, time, count: rest.number()? });
+            pending.insert(
+                id,
+                Pending {
+                    id,
+                    consumer: None,
+                    time,
+                    count: rest.number()?,
+                },
+            );
         }
         for at in 0..rest.count()? {
-            group.consumers.push((rest.text()?.into_owned(), u64::from_le_bytes(rest.array()?)));
+            group
+                .consumers
+                .push((rest.text()?.into_owned(), u64::from_le_bytes(rest.array()?)));
             if kind >= mark::STREAM_3 {
                 // The time at which it received something last.
                 rest.take(8)?;
@@ -174,5 +201,8 @@ fn id(rest: &mut Cursor<'_>) -> Option<Id> {
 }
 
 fn raw_id(rest: &mut Cursor<'_>) -> Option<Id> {
-    Some((u64::from_be_bytes(rest.array()?), u64::from_be_bytes(rest.array()?)))
+    Some((
+        u64::from_be_bytes(rest.array()?),
+        u64::from_be_bytes(rest.array()?),
+    ))
 }

@@ -32,7 +32,9 @@ impl Length {
         let (first, rest) = bytes.split_first()?;
         Some(match (*first, rest) {
             (short @ 0..0x40, _) => Self::Plain(short.into()),
-            (high @ 0x40..0x80, [low]) => Self::Plain(u64::from(high & 0x3f) << 8 | u64::from(*low)),
+            (high @ 0x40..0x80, [low]) => {
+                Self::Plain(u64::from(high & 0x3f) << 8 | u64::from(*low))
+            }
             (0x80, _) => Self::Plain(u32::from_be_bytes(rest.try_into().ok()?).into()),
             (0x81, _) => Self::Plain(u64::from_be_bytes(rest.try_into().ok()?)),
             (0xc0..0xc3, _) => Self::Integer(1 << (first & 3)),
@@ -75,7 +77,9 @@ impl<'a> Cursor<'a> {
 
     /// Reads a number of parts. Each takes at least a byte, so a wrong number cannot cause a long loop.
     pub(crate) fn count(&mut self) -> Option<usize> {
-        usize::try_from(self.number()?).ok().filter(|count| *count <= self.0.len())
+        usize::try_from(self.number()?)
+            .ok()
+            .filter(|count| *count <= self.0.len())
     }
 
     pub(crate) fn text(&mut self) -> Option<Cow<'a, [u8]>> {
@@ -86,8 +90,11 @@ impl<'a> Cursor<'a> {
             }
             Length::Packed => {
                 let (packed, length) = (self.number()?, self.number()?);
-                unpack(self.take(usize::try_from(packed).ok()?)?, usize::try_from(length).ok()?)
-                    .map(Cow::Owned)
+                unpack(
+                    self.take(usize::try_from(packed).ok()?)?,
+                    usize::try_from(length).ok()?,
+                )
+                .map(Cow::Owned)
             }
         }
     }
@@ -111,7 +118,10 @@ fn unpack(packed: &[u8], length: usize) -> Option<Vec<u8>> {
         } else {
             let more = if control >> 5 == 7 { rest.byte()? } else { 0 };
             let distance = ((control & 0x1f) << 8) + usize::from(rest.byte()?) + 1;
-            let (from, size) = (text.len().checked_sub(distance)?, (control >> 5) + usize::from(more) + 2);
+            let (from, size) = (
+                text.len().checked_sub(distance)?,
+                (control >> 5) + usize::from(more) + 2,
+            );
             if size <= distance {
                 text.extend_from_within(from..from + size);
             } else {
@@ -154,7 +164,16 @@ mod tests {
 
     #[test]
     fn numbers_and_integers_are_read_back() {
-        for number in [0, 63, 64, 16_383, 16_384, u32::MAX.into(), 1 << 32, u64::MAX] {
+        for number in [
+            0,
+            63,
+            64,
+            16_383,
+            16_384,
+            u32::MAX.into(),
+            1 << 32,
+            u64::MAX,
+        ] {
             let mut bytes = Vec::new();
             put_number(&mut bytes, number);
             assert_eq!(Cursor(&bytes).number(), Some(number));
@@ -162,13 +181,19 @@ mod tests {
         }
         assert_eq!(Cursor(&[0xc0, 0xff]).text().unwrap(), &b"-1"[..]);
         assert_eq!(Cursor(&[0xc1, 0x00, 0x01]).text().unwrap(), &b"256"[..]);
-        assert_eq!(Cursor(&[0xc2, 0, 0, 0, 0x80]).text().unwrap(), &b"-2147483648"[..]);
+        assert_eq!(
+            Cursor(&[0xc2, 0, 0, 0, 0x80]).text().unwrap(),
+            &b"-2147483648"[..]
+        );
     }
 
     #[test]
     fn a_packed_text_can_repeat_itself() {
         // "ab", and then 8 bytes beginning 2 bytes earlier.
-        assert_eq!(unpack(&[1, b'a', b'b', 0xc0, 1], 10).unwrap(), b"ababababab");
+        assert_eq!(
+            unpack(&[1, b'a', b'b', 0xc0, 1], 10).unwrap(),
+            b"ababababab"
+        );
         assert_eq!(unpack(&[1, b'a', b'b', 0xc0, 2], 10), None);
         assert_eq!(unpack(&[1, b'a', b'b', 0xc0, 1], 11), None);
     }

@@ -156,7 +156,11 @@ impl Value {
                 let first = u64::from_le_bytes(rest.array()?);
                 fields_that_live(&mut rest, now, |rest| {
                     let after = rest.number()?;
-                    let expiry = if after == 0 { 0 } else { first.saturating_add(after - 1) };
+                    let expiry = if after == 0 {
+                        0
+                    } else {
+                        first.saturating_add(after - 1)
+                    };
                     Some((expiry, rest.text()?, rest.text()?))
                 })?
             }
@@ -188,7 +192,11 @@ fn nodes(rest: &mut Cursor<'_>, kind: u8) -> Option<Texts> {
             texts.push(&node);
             continue;
         }
-        let elements = if kind == mark::LIST_OF_LISTPACKS { listpack(&node)? } else { ziplist(&node)? };
+        let elements = if kind == mark::LIST_OF_LISTPACKS {
+            listpack(&node)?
+        } else {
+            ziplist(&node)?
+        };
         texts.push_all(&elements);
     }
     Some(texts)
@@ -226,7 +234,9 @@ fn packed(rest: &mut Cursor<'_>, kind: u8, now: u64) -> Option<Value> {
     };
     let mut texts = Texts::default();
     if kind == mark::HASH_WITH_EXPIRIES_AS_LISTPACK {
-        let (fields, []) = elements.as_chunks() else { return None };
+        let (fields, []) = elements.as_chunks() else {
+            return None;
+        };
         let mut expiries = Vec::new();
         for [name, value, expiry] in fields {
             let expiry = u64::try_from(expiry.integer()?).ok()?;
@@ -239,8 +249,13 @@ fn packed(rest: &mut Cursor<'_>, kind: u8, now: u64) -> Option<Value> {
         return Some(Value::Hash(texts, expiries));
     }
     if let mark::SCORES_AS_ZIPLIST | mark::SCORES_AS_LISTPACK = kind {
-        let (members, []) = elements.as_chunks() else { return None };
-        let scores = members.iter().map(|[_, score]| score.score()).collect::<Option<_>>()?;
+        let (members, []) = elements.as_chunks() else {
+            return None;
+        };
+        let scores = members
+            .iter()
+            .map(|[_, score]| score.score())
+            .collect::<Option<_>>()?;
         for [member, _] in members {
             texts.push_element(*member);
         }
@@ -250,7 +265,9 @@ fn packed(rest: &mut Cursor<'_>, kind: u8, now: u64) -> Option<Value> {
     texts.push_all(&elements);
     match kind {
         mark::SET_OF_INTEGERS | mark::SET_AS_LISTPACK => Some(Value::Set(texts)),
-        mark::HASH_AS_ZIPLIST | mark::HASH_AS_LISTPACK if is_whole => Some(Value::Hash(texts, Vec::new())),
+        mark::HASH_AS_ZIPLIST | mark::HASH_AS_LISTPACK if is_whole => {
+            Some(Value::Hash(texts, Vec::new()))
+        }
         _ => None,
     }
 }

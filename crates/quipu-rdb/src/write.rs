@@ -36,9 +36,16 @@ impl<W: Write> Writer<W> {
 
     /// Writes the beginning of a file with a version of the format.
     pub fn with_version(file: W, version: u16) -> io::Result<Self> {
-        let mut writer = Self { file, sum: Checksum::default() };
+        let mut writer = Self {
+            file,
+            sum: Checksum::default(),
+        };
         let mut head = format!("REDIS{version:04}").into_bytes();
-        let release = if version < REDIS_7_4 { "7.0.15" } else { "7.4.0" };
+        let release = if version < REDIS_7_4 {
+            "7.0.15"
+        } else {
+            "7.4.0"
+        };
         for (name, value) in [("redis-ver", release), ("redis-bits", "64")] {
             head.push(code::NOTE);
             put_text(&mut head, name.as_bytes());
@@ -93,7 +100,10 @@ impl Stream {
         let mut texts = self.texts.iter();
         for (id, count) in &self.entries {
             let texts: Vec<&[u8]> = texts.by_ref().take(*count).collect();
-            if nodes.last().is_none_or(|(_, pack)| pack.entries >= NODE || pack.bytes.len() >= LARGE) {
+            if nodes
+                .last()
+                .is_none_or(|(_, pack)| pack.entries >= NODE || pack.bytes.len() >= LARGE)
+            {
                 nodes.push((*id, Pack::default()));
             }
             if let Some((first, pack)) = nodes.last_mut() {
@@ -173,7 +183,11 @@ impl Pack {
         self.integer(ms.wrapping_sub(first.0).cast_signed());
         self.integer(count.wrapping_sub(first.1).cast_signed());
         if is_same {
-            texts.iter().skip(1).step_by(2).for_each(|value| self.text(value));
+            texts
+                .iter()
+                .skip(1)
+                .step_by(2)
+                .for_each(|value| self.text(value));
         } else {
             self.integer((texts.len() / 2).cast_signed() as i64);
             for text in texts {
@@ -218,7 +232,8 @@ impl Pack {
         let size = back_size(length);
         for at in (0..size).rev() {
             let group = (length >> (7 * at) & 0x7f).to_le_bytes()[0];
-            self.bytes.push(if at + 1 == size { group } else { 0x80 | group });
+            self.bytes
+                .push(if at + 1 == size { group } else { 0x80 | group });
         }
         self.elements += 1;
     }
@@ -235,6 +250,13 @@ impl Pack {
         let length = 6 + head.bytes.len() + self.bytes.len() + 1;
         let elements = u16::try_from(head.elements + self.elements).unwrap_or(u16::MAX);
         let length = u32::try_from(length).unwrap_or(u32::MAX);
-        [&length.to_le_bytes()[..], &elements.to_le_bytes(), &head.bytes, &self.bytes, &[0xff]].concat()
+        [
+            &length.to_le_bytes()[..],
+            &elements.to_le_bytes(),
+            &head.bytes,
+            &self.bytes,
+            &[0xff],
+        ]
+        .concat()
     }
 }

@@ -10,10 +10,17 @@ use quipu_rdb::{Error, Input, Item, Piece, Reader, Stream, Value, mark, open_dum
 
 fn samples() -> BTreeMap<String, Vec<u8>> {
     let folder = Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/samples");
-    let paths = fs::read_dir(folder).unwrap().map(|file| file.unwrap().path());
+    let paths = fs::read_dir(folder)
+        .unwrap()
+        .map(|file| file.unwrap().path());
     let files = paths.filter(|path| path.extension().is_some_and(|kind| kind == "rdb"));
     files
-        .map(|path| (path.file_stem().unwrap().to_str().unwrap().to_owned(), fs::read(path).unwrap()))
+        .map(|path| {
+            (
+                path.file_stem().unwrap().to_str().unwrap().to_owned(),
+                fs::read(path).unwrap(),
+            )
+        })
         .collect()
 }
 
@@ -33,20 +40,33 @@ fn read(file: &[u8]) -> Result<Vec<(Piece, Option<Value>)>, Error> {
 fn text(value: Value) -> String {
     match value {
         Value::Set(texts) => {
-            let mut texts: Vec<_> =
-                texts.iter().map(<[u8]>::escape_ascii).map(|text| text.to_string()).collect();
+            let mut texts: Vec<_> = texts
+                .iter()
+                .map(<[u8]>::escape_ascii)
+                .map(|text| text.to_string())
+                .collect();
             texts.sort_unstable();
             format!("{texts:?}")
         }
         Value::Hash(texts, _) => {
-            let texts: Vec<_> = texts.iter().map(|text| text.escape_ascii().to_string()).collect();
-            let pairs: BTreeMap<_, _> =
-                texts.as_chunks().0.iter().map(|[name, value]| (name, value)).collect();
+            let texts: Vec<_> = texts
+                .iter()
+                .map(|text| text.escape_ascii().to_string())
+                .collect();
+            let pairs: BTreeMap<_, _> = texts
+                .as_chunks()
+                .0
+                .iter()
+                .map(|[name, value]| (name, value))
+                .collect();
             format!("{pairs:?}")
         }
         Value::SortedSet(texts, scores) => {
-            let members: BTreeMap<_, _> =
-                texts.iter().map(|text| text.escape_ascii().to_string()).zip(scores).collect();
+            let members: BTreeMap<_, _> = texts
+                .iter()
+                .map(|text| text.escape_ascii().to_string())
+                .zip(scores)
+                .collect();
             format!("{members:?}")
         }
         Value::Stream(mut stream) => {
@@ -54,7 +74,10 @@ fn text(value: Value) -> String {
             (stream.added, stream.removed) = (0, (0, 0));
             for group in &mut stream.groups {
                 group.read = None;
-                group.pending.iter_mut().for_each(|pending| pending.time = 0);
+                group
+                    .pending
+                    .iter_mut()
+                    .for_each(|pending| pending.time = 0);
                 group.consumers.iter_mut().for_each(|(_, time)| *time = 0);
             }
             format!("{stream:?}")
@@ -68,15 +91,23 @@ fn the_files_of_all_versions_have_the_same_values() {
     let mut first: Option<BTreeMap<_, _>> = None;
     for (name, file) in samples() {
         let values = read(&file).unwrap().into_iter().map(|(piece, value)| {
-            let value = text(value.unwrap_or_else(|| panic!("{name}: {}", piece.key.escape_ascii())));
-            ((piece.database, String::from_utf8(piece.key).unwrap()), (piece.expiry, value))
+            let value =
+                text(value.unwrap_or_else(|| panic!("{name}: {}", piece.key.escape_ascii())));
+            (
+                (piece.database, String::from_utf8(piece.key).unwrap()),
+                (piece.expiry, value),
+            )
         });
         let mut values: BTreeMap<_, _> = values.collect();
         for key in ["fields", "fields:large"] {
             values.remove(&(0, key.to_owned()));
         }
         assert_eq!(values.len(), 17, "{name}: {:?}", values.keys());
-        assert_eq!(first.get_or_insert_with(|| values.clone()), &values, "{name}");
+        assert_eq!(
+            first.get_or_insert_with(|| values.clone()),
+            &values,
+            "{name}"
+        );
     }
 }
 
@@ -89,7 +120,10 @@ fn damage_is_found() {
             damaged[at] ^= 1 << rng.u8(..8);
             // The versions of the format at the beginning can differ.
             assert!(read(&damaged).is_err() || at < 9, "{name}: byte {at}");
-            assert!(matches!(read(&file[..at]), Err(Error::Incomplete(_))), "{name}: the first {at} bytes");
+            assert!(
+                matches!(read(&file[..at]), Err(Error::Incomplete(_))),
+                "{name}: the first {at} bytes"
+            );
         }
         // The content of a value can be anything.
         for (piece, _) in read(&file).unwrap() {
@@ -110,17 +144,30 @@ fn damage_is_found() {
 fn streams_are_written_as_they_were_read() {
     for (name, file) in samples() {
         for (piece, value) in read(&file).unwrap() {
-            let Some(Value::Stream(stream)) = value else { continue };
+            let Some(Value::Stream(stream)) = value else {
+                continue;
+            };
             let mut content = vec![mark::STREAM_2];
             stream.write_to(&mut content);
-            assert_eq!(Value::read(&content, 10, 0), Some(Value::Stream(stream)), "{name}: {:?}", piece.key);
+            assert_eq!(
+                Value::read(&content, 10, 0),
+                Some(Value::Stream(stream)),
+                "{name}: {:?}",
+                piece.key
+            );
         }
     }
     // Several packs.
-    let mut stream = Stream { last: (900, 0), added: 900, ..Stream::default() };
+    let mut stream = Stream {
+        last: (900, 0),
+        added: 900,
+        ..Stream::default()
+    };
     for ms in 1..=900 {
         stream.entries.push(((ms, 0), 2));
-        stream.texts.push(if ms % 7 == 0 { b"other" } else { b"name" });
+        stream
+            .texts
+            .push(if ms % 7 == 0 { b"other" } else { b"name" });
         stream.texts.push(&vec![b'x'; usize::try_from(ms).unwrap()]);
     }
     let mut content = vec![mark::STREAM_2];
@@ -141,8 +188,13 @@ fn a_large_collection_comes_in_pieces() {
     assert!(pieces.len() > 2);
     let mut fields = 0;
     for (at, (piece, value)) in pieces.iter().enumerate() {
-        assert_eq!((piece.continues, piece.has_more), (at > 0, at + 1 < pieces.len()));
-        let Some(Value::Hash(texts, _)) = value else { panic!("{value:?}") };
+        assert_eq!(
+            (piece.continues, piece.has_more),
+            (at > 0, at + 1 < pieces.len())
+        );
+        let Some(Value::Hash(texts, _)) = value else {
+            panic!("{value:?}")
+        };
         fields += texts.len() / 2;
     }
     assert_eq!(fields, 100_000);
@@ -152,14 +204,24 @@ fn a_large_collection_comes_in_pieces() {
 fn commands_are_read_between_notes() {
     let file = b"#TS:1700000000\r\n*2\r\n$6\r\nSELECT\r\n$1\r\n0\r\n\n*3\r\n$3\r\nSET\r\n$1\r\nk\r\n$4\r\n\r\n\r\n\r\n";
     let mut input = Input::new(&file[..]);
-    let mut next =
-        || input.command().unwrap().map(|words| words.iter().map(<[u8]>::to_vec).collect::<Vec<_>>());
+    let mut next = || {
+        input
+            .command()
+            .unwrap()
+            .map(|words| words.iter().map(<[u8]>::to_vec).collect::<Vec<_>>())
+    };
     assert_eq!(next().unwrap(), [b"SELECT".to_vec(), b"0".to_vec()]);
-    assert_eq!(next().unwrap(), [b"SET".to_vec(), b"k".to_vec(), b"\r\n\r\n".to_vec()]);
+    assert_eq!(
+        next().unwrap(),
+        [b"SET".to_vec(), b"k".to_vec(), b"\r\n\r\n".to_vec()]
+    );
     assert_eq!(next(), None);
     let mut cut = Input::new(&file[..file.len() - 3]);
     assert!(cut.command().is_ok() && matches!(cut.command(), Err(Error::Incomplete(40))));
-    assert!(matches!(Input::new(&b"GET / HTTP/1.1\r\n"[..]).command(), Err(Error::Damaged(..))));
+    assert!(matches!(
+        Input::new(&b"GET / HTTP/1.1\r\n"[..]).command(),
+        Err(Error::Damaged(..))
+    ));
 }
 
 #[test]

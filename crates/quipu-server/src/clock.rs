@@ -8,17 +8,25 @@ use quipu_site::{Now, SteadyTime, WallTime};
 /// The host's wall clock, in milliseconds since 1970. It can be wrong: the site's time is that of its store.
 #[expect(clippy::disallowed_methods, reason = "the server is the store's clock")]
 pub(crate) fn wall() -> u64 {
-    let since = SystemTime::now().duration_since(UNIX_EPOCH).unwrap_or_default();
+    let since = SystemTime::now()
+        .duration_since(UNIX_EPOCH)
+        .unwrap_or_default();
     u64::try_from(since.as_millis()).unwrap_or(u64::MAX)
 }
 
 /// Returns both clocks for the site's machine.
 pub(crate) fn now() -> Now {
-    Now { wall: WallTime(wall()), steady: SteadyTime(steady()) }
+    Now {
+        wall: WallTime(wall()),
+        steady: SteadyTime(steady()),
+    }
 }
 
 /// A clock that measures how long something takes.
-#[expect(clippy::disallowed_methods, reason = "disks and commands run in real time")]
+#[expect(
+    clippy::disallowed_methods,
+    reason = "disks and commands run in real time"
+)]
 pub(crate) fn instant() -> Instant {
     Instant::now()
 }
@@ -35,5 +43,8 @@ pub(crate) fn steady() -> u64 {
     let time = clock_gettime(ClockId::Monotonic);
     let millis = time.tv_sec * 1000 + time.tv_nsec / 1_000_000;
     // 0 stands for a time before everything.
-    (millis - BEGIN.get_or_init(|| millis)).max(0).unsigned_abs() + 1
+    (millis - BEGIN.get_or_init(|| millis))
+        .max(0)
+        .unsigned_abs()
+        + 1
 }

@@ -29,8 +29,12 @@ pub enum FuzzSource {
 
 impl FuzzSource {
     /// All sources, by the name of their fuzz target.
-    pub const ALL: [(&'static str, Self); 4] =
-        [("resp", Self::Client), ("log", Self::Wal), ("link", Self::Link), ("rdb", Self::File)];
+    pub const ALL: [(&'static str, Self); 4] = [
+        ("resp", Self::Client),
+        ("log", Self::Wal),
+        ("link", Self::Link),
+        ("rdb", Self::File),
+    ];
 }
 
 /// Decodes bytes as the server does. Panics if an invariant does not hold.
@@ -60,7 +64,9 @@ fn feed_file(bytes: &[u8]) {
     let mut input = Input::new(bytes);
     // Damaged files are expected to cause errors.
     while let Ok(Some(_)) = input.command() {}
-    let Ok(mut reader) = Reader::new(Input::new(bytes)) else { return };
+    let Ok(mut reader) = Reader::new(Input::new(bytes)) else {
+        return;
+    };
     while let Ok(Some(item)) = reader.next_item() {
         if let Item::Value(chunk) = item {
             let dump = seal_dump(chunk.content, u16::try_from(reader.version()).unwrap_or(0));
@@ -77,17 +83,25 @@ fn feed_requests(bytes: &[u8]) {
     while at < bytes.len() {
         let is_authorized = at % 2 == 0;
         let (args, length) = match parse(&bytes[at..], is_authorized) {
-            Request::Command(args, length) => (args.iter().map(|arg| arg.to_vec()).collect(), length),
+            Request::Command(args, length) => {
+                (args.iter().map(|arg| arg.to_vec()).collect(), length)
+            }
             Request::Line(args, length) => (args, length),
             Request::Partial(needed) => {
-                assert!(needed > bytes.len() - at, "a request that could have been read");
+                assert!(
+                    needed > bytes.len() - at,
+                    "a request that could have been read"
+                );
                 break;
             }
             Request::Invalid(_) => break,
         };
         assert!((1..=bytes.len() - at).contains(&length));
         let begin = parse(&bytes[at..at + length - 1], is_authorized);
-        assert!(matches!(begin, Request::Partial(needed) if needed <= length), "a request before its end");
+        assert!(
+            matches!(begin, Request::Partial(needed) if needed <= length),
+            "a request before its end"
+        );
         let args: Vec<&[u8]> = args.iter().map(Vec::as_slice).collect();
         check_encoding(&args);
         if !takes_memory(&args) {
@@ -98,9 +112,17 @@ fn feed_requests(bytes: &[u8]) {
     let mut again = FuzzSite::new();
     again.store = Store::new(id("rome"), 8);
     for frame in site.store.take_frames() {
-        assert_eq!(again.store.receive(&frame.bytes), Ok(Receipt::Applied), "a frame of one's own");
+        assert_eq!(
+            again.store.receive(&frame.bytes),
+            Ok(Receipt::Applied),
+            "a frame of one's own"
+        );
     }
-    assert_eq!(again.content(), site.content(), "the WAL shows something else");
+    assert_eq!(
+        again.content(),
+        site.content(),
+        "the WAL shows something else"
+    );
     site.check();
 }
 
@@ -110,7 +132,10 @@ fn check_encoding(args: &[&[u8]]) {
     for arg in args {
         command.bulk(arg);
     }
-    assert_eq!(parse(&command.bytes, true), Request::Command(args.into(), command.bytes.len()));
+    assert_eq!(
+        parse(&command.bytes, true),
+        Request::Command(args.into(), command.bytes.len())
+    );
 }
 
 /// Returns true for commands that may take much memory: long numbers are lengths or repetitions.
@@ -125,7 +150,10 @@ fn feed_wal(bytes: &[u8]) {
     let (frames, good) = records(bytes);
     assert_eq!(rest(&bytes[good..]) == Rest::Nothing, good == bytes.len());
     let contents = split(bytes);
-    let whole: Vec<u8> = contents.iter().flat_map(|content| record(content)).collect();
+    let whole: Vec<u8> = contents
+        .iter()
+        .flat_map(|content| record(content))
+        .collect();
     assert_eq!(records(&whole), (contents.clone(), whole.len()));
     for frames in [frames, contents] {
         let mut site = FuzzSite::new();
@@ -149,8 +177,15 @@ fn split(mut bytes: &[u8]) -> Vec<&[u8]> {
 
 /// Joins parts, each after two bytes with its length, as [`split`] reads them.
 fn joined(parts: &[Vec<u8>]) -> Vec<u8> {
-    let length = |part: &[u8]| u16::try_from(part.len()).expect("examples are short").to_le_bytes();
-    parts.iter().flat_map(|part| [&length(part)[..], part].concat()).collect()
+    let length = |part: &[u8]| {
+        u16::try_from(part.len())
+            .expect("examples are short")
+            .to_le_bytes()
+    };
+    parts
+        .iter()
+        .flat_map(|part| [&length(part)[..], part].concat())
+        .collect()
 }
 
 /// A site that accepts every message.
@@ -164,12 +199,18 @@ impl FuzzSite {
     fn new() -> Self {
         let mut store = Store::new(id("paris"), 7);
         store.write_format(FORMAT);
-        Self { store, causal_buffer: CausalBuffer::default(), has_snapshot: false }
+        Self {
+            store,
+            causal_buffer: CausalBuffer::default(),
+            has_snapshot: false,
+        }
     }
 
     fn take_frame(&mut self, frame: &[u8]) {
         // Damaged frames are expected to cause errors.
-        let _ = self.causal_buffer.receive(&mut self.store, with_format(frame).into());
+        let _ = self
+            .causal_buffer
+            .receive(&mut self.store, with_format(frame).into());
     }
 
     fn take(&mut self, message: &Message<'_>) {
@@ -218,19 +259,22 @@ impl FuzzSite {
     /// Checks that everything the site has accepted can be read, changed and copied.
     fn check(&mut self) {
         for key in self.keys() {
-            for command in "GET HGETALL SMEMBERS PFCOUNT TTL QUIPU.EXPLAIN INCR PERSIST".split(' ') {
+            for command in "GET HGETALL SMEMBERS PFCOUNT TTL QUIPU.EXPLAIN INCR PERSIST".split(' ')
+            {
                 self.call(&[command.as_bytes(), &key]);
             }
             self.call(&[b"HINCRBY", &key, b"field", b"1"]);
         }
         let frames: Vec<_> = self.store.take_frames().collect();
         let chunks = snapshot_chunks(&mut self.store, 1 << 20);
-        let mut snapshot =
-            Store::restore(id("tokyo"), 8, &self.store.snapshot_head()).expect("a snapshot of one's own");
+        let mut snapshot = Store::restore(id("tokyo"), 8, &self.store.snapshot_head())
+            .expect("a snapshot of one's own");
         for chunk in chunks {
             snapshot.add_chunk(&chunk).expect("a chunk of one's own");
         }
-        let known = frames.iter().all(|frame| snapshot.receive(&frame.bytes).is_ok());
+        let known = frames
+            .iter()
+            .all(|frame| snapshot.receive(&frame.bytes).is_ok());
         assert!(known, "a frame of one's own is damaged");
         self.call(&[b"FLUSHALL"]);
         // A snapshot chunk may hold changes whose frames have not arrived. Until then they cannot be removed.
@@ -250,31 +294,53 @@ impl FuzzSite {
             reply
         };
         let mut all = |key: &[u8]| commands.iter().map(|command| see(command, key)).collect();
-        keys.into_iter().map(|key| (key.clone(), all(&key))).collect()
+        keys.into_iter()
+            .map(|key| (key.clone(), all(&key)))
+            .collect()
     }
 
     fn keys(&mut self) -> Vec<Vec<u8>> {
-        let Some(Reply::Array(keys)) = self.call(&[b"KEYS", b"*"]) else { panic!("KEYS answers a list") };
-        let name = |key| if let Reply::Bulk(key) = key { key } else { panic!("keys are strings") };
+        let Some(Reply::Array(keys)) = self.call(&[b"KEYS", b"*"]) else {
+            panic!("KEYS answers a list")
+        };
+        let name = |key| {
+            if let Reply::Bulk(key) = key {
+                key
+            } else {
+                panic!("keys are strings")
+            }
+        };
         keys.into_iter().map(name).collect()
     }
 
     fn call(&mut self, args: &[&[u8]]) -> Option<Reply> {
         let mut replies = Replies::default();
-        quipu_store::execute(&mut self.store, quipu_store::Database::STORED, args, &mut replies);
+        quipu_store::execute(
+            &mut self.store,
+            quipu_store::Database::STORED,
+            args,
+            &mut replies,
+        );
         replies.take().pop()
     }
 }
 
 fn snapshot_chunks(store: &mut Store, size: usize) -> Vec<Vec<u8>> {
     let first = store.snapshot_chunk(Cursor::default(), size);
-    let chunks = successors(Some(first), |(_, next)| next.map(|cursor| store.snapshot_chunk(cursor, size)));
+    let chunks = successors(Some(first), |(_, next)| {
+        next.map(|cursor| store.snapshot_chunk(cursor, size))
+    });
     chunks.map(|(chunk, _)| chunk.into_vec()).collect()
 }
 
 /// Replaces the first byte by the current format, so that inputs of earlier versions remain useful.
 fn with_format(bytes: &[u8]) -> Vec<u8> {
-    bytes.iter().take(1).map(|_| FORMAT).chain(bytes.iter().skip(1).copied()).collect()
+    bytes
+        .iter()
+        .take(1)
+        .map(|_| FORMAT)
+        .chain(bytes.iter().skip(1).copied())
+        .collect()
 }
 
 fn id(site: &str) -> ReplicaId {
@@ -285,8 +351,16 @@ fn id(site: &str) -> ReplicaId {
 pub fn examples(source: FuzzSource) -> Vec<Vec<u8>> {
     if let FuzzSource::Client = source {
         let line = b"SET \"a b\" 'it\\'s' \"\\x00\\n\"\r\n*1\r\n$4\r\nPING\r\n".to_vec();
-        let long = [b"*3\r\n$3\r\nSET\r\n$1\r\nk\r\n$100\r\n".to_vec(), vec![b'v'; 100], b"\r\n".to_vec()];
-        return vec![line, long.concat(), COMMANDS.replace('|', "\n").into_bytes()];
+        let long = [
+            b"*3\r\n$3\r\nSET\r\n$1\r\nk\r\n$100\r\n".to_vec(),
+            vec![b'v'; 100],
+            b"\r\n".to_vec(),
+        ];
+        return vec![
+            line,
+            long.concat(),
+            COMMANDS.replace('|', "\n").into_bytes(),
+        ];
     }
     let (frames, mut store) = example_frames();
     if let FuzzSource::File = source {
@@ -315,8 +389,13 @@ pub fn examples(source: FuzzSource) -> Vec<Vec<u8>> {
         sent: SteadyTime(1),
         arrived: SteadyTime::ZERO,
     };
-    let frames = frames.iter().flat_map(|frame| Message::Frame(Bytes::new(frame)).encode());
-    vec![snapshot, heartbeat.encode().into_iter().chain(frames).collect()]
+    let frames = frames
+        .iter()
+        .flat_map(|frame| Message::Frame(Bytes::new(frame)).encode());
+    vec![
+        snapshot,
+        heartbeat.encode().into_iter().chain(frames).collect(),
+    ]
 }
 
 /// Commands whose changes have every form.
@@ -329,10 +408,17 @@ fn example_frames() -> (Vec<Vec<u8>>, Store) {
     let mut frames: Vec<Vec<u8>> = Vec::new();
     let mut site = FuzzSite::new();
     for (name, incarnation) in [("oslo", 1), ("oslo", 2), ("rome", 1), ("oslo", 3)] {
-        site.store = Store::new(ReplicaId::new(NodeName::new(name), incarnation), incarnation);
+        site.store = Store::new(
+            ReplicaId::new(NodeName::new(name), incarnation),
+            incarnation,
+        );
         site.store.write_format(FORMAT);
         for frame in &frames {
-            assert_eq!(site.store.receive(frame), Ok(Receipt::Applied), "a frame of one's own");
+            assert_eq!(
+                site.store.receive(frame),
+                Ok(Receipt::Applied),
+                "a frame of one's own"
+            );
         }
         let version = site.store.version();
         site.store.fold_earlier_incarnations(&version);

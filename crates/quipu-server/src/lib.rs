@@ -115,7 +115,9 @@ pub use config::failover::Failover;
 pub use config::holding::Holding;
 pub use config::network::{Http, SharedLog, Tls, TlsRule, UnixSocket};
 pub use config::url::{Location, ServerUrl};
-pub use config::{Config, Fsync, LegacyCredentials, PreviousSite, SettingsFile, WriteSettings, size};
+pub use config::{
+    Config, Fsync, LegacyCredentials, PreviousSite, SettingsFile, WriteSettings, size,
+};
 pub use error::StartError;
 pub use http::{Claims, MIN_TOKEN_SECRET, serve_router};
 pub use logging::Level;
@@ -191,7 +193,8 @@ async fn run(
     let memory = config.allocated.map_or(0, |allocated| allocated());
     let certificates = Certificates::load(&config.tls).map_err(StartError::Tls)?;
     let (listeners, port) = listen::listen(&config).await?;
-    let (http_listeners, http) = http::listen(&config.http, certificates.acceptor().is_some()).await?;
+    let (http_listeners, http) =
+        http::listen(&config.http, certificates.acceptor().is_some()).await?;
     let mut notes = Vec::new();
     let clients = limits::reserve_files(config.max_clients);
     if clients < config.max_clients {
@@ -202,15 +205,20 @@ async fn run(
     }
     let renames = Renames::new(catalog(), &config.renamed_commands, &mut notes)?;
     let settings = std::mem::take(&mut config.more);
-    let Some((shards, opened)) = start::open_all(&config, port, &logger, &mut notes)? else { return Ok(()) };
+    let Some((shards, opened)) = start::open_all(&config, port, &logger, &mut notes)? else {
+        return Ok(());
+    };
     if lacks_secret {
         if shards.first().site.members().len() > 1 {
             return Err(StartError::Open);
         }
         notes.push("other sites cannot join, because --secret is not set".to_owned());
     }
-    let startup =
-        Startup { port, memory, has_open_metrics: opened.iter().any(|opened| opened.has_open_metrics) };
+    let startup = Startup {
+        port,
+        memory,
+        has_open_metrics: opened.iter().any(|opened| opened.has_open_metrics),
+    };
     let (own_sender, own_connections) = tokio::sync::mpsc::channel(1);
     let server = Rc::new(RefCell::new(Server::new(
         Global::new(config, logger),
@@ -239,12 +247,21 @@ async fn run(
         .collect();
     let site = long_names.spell_out(site);
     let signal = stop::signal();
-    ready(&Ready { site, port, others, notes, http });
+    ready(&Ready {
+        site,
+        port,
+        others,
+        notes,
+        http,
+    });
 
     for listener in listeners {
         spawn(essential(listen::accept_all(Rc::clone(&server), listener)));
     }
-    spawn(essential(listen::accept_own(Rc::clone(&server), own_connections)));
+    spawn(essential(listen::accept_own(
+        Rc::clone(&server),
+        own_connections,
+    )));
     for listener in http_listeners {
         spawn(essential(listener.accept_all(Rc::clone(&server))));
     }

@@ -40,8 +40,10 @@ impl FromStr for Level {
     type Err = String;
 
     fn from_str(name: &str) -> Result<Self, String> {
-        let level =
-            LEVELS.iter().find(|(known, _)| name.eq_ignore_ascii_case(known)).map(|(_, level)| *level);
+        let level = LEVELS
+            .iter()
+            .find(|(known, _)| name.eq_ignore_ascii_case(known))
+            .map(|(_, level)| *level);
         level.ok_or_else(|| format!("`{name}` is not one of: debug, verbose, notice, warning"))
     }
 }
@@ -86,8 +88,14 @@ impl Logger {
 
     /// Returns the logger of a shard. Its messages begin with the range, if there is one.
     pub(crate) fn of_shard(&self, range: Option<u16>) -> Self {
-        let prefix = range.map(|range| format!("range {range}: ")).unwrap_or_default();
-        Self { prefix, latest: BTreeMap::new(), ..self.clone() }
+        let prefix = range
+            .map(|range| format!("range {range}: "))
+            .unwrap_or_default();
+        Self {
+            prefix,
+            latest: BTreeMap::new(),
+            ..self.clone()
+        }
     }
 
     pub(crate) fn level(&self) -> Level {
@@ -106,7 +114,14 @@ impl Logger {
     /// Writes a message, unless its level is too low.
     pub(crate) fn log(&self, level: Level, text: impl Into<String>) {
         if level >= self.level() {
-            (self.sink)(level, format!("{}{}", self.prefix, self.long_names.borrow().spell_out(text)));
+            (self.sink)(
+                level,
+                format!(
+                    "{}{}",
+                    self.prefix,
+                    self.long_names.borrow().spell_out(text)
+                ),
+            );
         }
     }
 
@@ -118,7 +133,9 @@ impl Logger {
         }
 
         // The collector stays after the level has risen: `tracing` disables an event for good if it first meets none.
-        let Some(events) = &self.events else { return work() };
+        let Some(events) = &self.events else {
+            return work();
+        };
         for line in events.collect(work) {
             self.log(Level::Debug, line);
         }
@@ -136,7 +153,11 @@ impl Logger {
     pub(crate) fn link_state(&mut self, place: &str, state: &str) {
         if !self.is(place, state) {
             self.latest.insert(place.to_owned(), state.to_owned());
-            let level = if state == IN_SYNC { Level::Notice } else { Level::Warning };
+            let level = if state == IN_SYNC {
+                Level::Notice
+            } else {
+                Level::Warning
+            };
             self.log(level, format!("link to {place}: {state}"));
         }
     }
@@ -165,7 +186,9 @@ impl Logger {
             Some(problem) => {
                 self.log(
                     Level::Warning,
-                    format!("the write-ahead log cannot be written, so writes are refused: {problem}"),
+                    format!(
+                        "the write-ahead log cannot be written, so writes are refused: {problem}"
+                    ),
                 );
             }
             None => self.log(Level::Notice, "the write-ahead log can be written again"),

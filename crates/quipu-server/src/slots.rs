@@ -23,7 +23,8 @@ impl Range {
     pub fn slots(self) -> RangeInclusive<u16> {
         let first = |number: u32| (number * u32::from(SLOTS)).div_ceil(u32::from(self.count));
         let number = u32::from(self.number);
-        let [first, end] = [number, number + 1].map(|number| u16::try_from(first(number)).unwrap_or(SLOTS));
+        let [first, end] =
+            [number, number + 1].map(|number| u16::try_from(first(number)).unwrap_or(SLOTS));
         first..=end - 1
     }
 
@@ -37,7 +38,10 @@ impl Range {
 
     pub(crate) fn of_slot(self, slot: u16) -> Self {
         let number = u32::from(slot) * u32::from(self.count) / u32::from(SLOTS);
-        Self { number: u16::try_from(number).unwrap_or(self.count), ..self }
+        Self {
+            number: u16::try_from(number).unwrap_or(self.count),
+            ..self
+        }
     }
 }
 
@@ -80,7 +84,9 @@ pub(crate) fn tag_for(slot: u16) -> u32 {
 
 /// Returns the CRC16 of the kind XMODEM.
 fn checksum(bytes: &[u8]) -> u16 {
-    bytes.iter().fold(0, |sum, byte| sum << 8 ^ TABLE[usize::from(sum.to_be_bytes()[0] ^ byte)])
+    bytes.iter().fold(0, |sum, byte| {
+        sum << 8 ^ TABLE[usize::from(sum.to_be_bytes()[0] ^ byte)]
+    })
 }
 
 static TABLE: [u16; 256] = table();
@@ -110,7 +116,12 @@ mod tests {
     #[test]
     fn slots_are_those_of_redis() {
         assert_eq!(checksum(b"123456789"), 0x31C3);
-        for (key, expected) in [("foo", 12182), ("bar", 5061), ("", 0), ("{user1000}.following", 3443)] {
+        for (key, expected) in [
+            ("foo", 12182),
+            ("bar", 5061),
+            ("", 0),
+            ("{user1000}.following", 3443),
+        ] {
             assert_eq!(slot(key.as_bytes()), expected, "{key}");
         }
         assert_eq!(slot(b"foo{}{bar}"), checksum(b"foo{}{bar}") % SLOTS);
@@ -121,7 +132,10 @@ mod tests {
 
     #[test]
     fn every_slot_has_a_tag_that_never_changes() {
-        assert!((0..SLOTS).all(|number| slot(format!("a:{{{}}}", tag_for(number)).as_bytes()) == number));
+        assert!(
+            (0..SLOTS)
+                .all(|number| slot(format!("a:{{{}}}", tag_for(number)).as_bytes()) == number)
+        );
         assert_eq!([0, 12182, SLOTS - 1].map(tag_for), [3560, 43681, 39296]);
     }
 
@@ -129,7 +143,11 @@ mod tests {
     fn ranges_are_named_as_people_write_them() {
         assert_eq!(numbers("0-3"), Some(vec![0, 1, 2, 3]));
         assert_eq!(numbers("5, 0-1,1"), Some(vec![0, 1, 5]));
-        assert!(["", "3-1", "a", "1-", "-1"].iter().all(|text| numbers(text).is_none()));
+        assert!(
+            ["", "3-1", "a", "1-", "-1"]
+                .iter()
+                .all(|text| numbers(text).is_none())
+        );
     }
 
     #[test]

@@ -32,8 +32,10 @@ pub(crate) type Boxed<'a, T> = Pin<Box<dyn Future<Output = T> + 'a>>;
 
 /// Runs an event loop on this thread until `main` ends.
 pub(crate) fn block_on(main: Boxed<'_, Result<(), StartError>>) -> Result<(), StartError> {
-    let runtime =
-        tokio::runtime::Builder::new_current_thread().enable_all().build().map_err(StartError::Runtime)?;
+    let runtime = tokio::runtime::Builder::new_current_thread()
+        .enable_all()
+        .build()
+        .map_err(StartError::Runtime)?;
     LocalSet::new().block_on(&runtime, main)
 }
 
@@ -76,10 +78,12 @@ impl Drop for ExitOnPanic {
 /// Runs the work of one client. Returns `None` after a panic, so that the caller can still remove the client.
 pub(crate) async fn isolate<T>(work: impl Future<Output = T>) -> Option<T> {
     let mut work = pin!(work);
-    poll_fn(|cx| match catch_unwind(AssertUnwindSafe(|| work.as_mut().poll(cx))) {
-        Ok(poll) => poll.map(Some),
-        Err(_) => Poll::Ready(None),
-    })
+    poll_fn(
+        |cx| match catch_unwind(AssertUnwindSafe(|| work.as_mut().poll(cx))) {
+            Ok(poll) => poll.map(Some),
+            Err(_) => Poll::Ready(None),
+        },
+    )
     .await
 }
 
@@ -119,7 +123,11 @@ mod tests {
             return block_on(Box::pin(main)).unwrap();
         }
         let mut child = Command::new(std::env::current_exe().unwrap());
-        let output = child.arg("a_panic_of_an_essential_task").env(CHILD, "1").output().unwrap();
+        let output = child
+            .arg("a_panic_of_an_essential_task")
+            .env(CHILD, "1")
+            .output()
+            .unwrap();
         assert_eq!(output.status.code(), Some(CRASH));
     }
 }

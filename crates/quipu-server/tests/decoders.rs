@@ -22,7 +22,11 @@ fn replay(source: FuzzSource, input: &[u8]) -> usize {
     feed(source, input);
     let taken = ALLOCATOR.peak_usage().saturating_sub(before);
     let allowed = ON_TOP + PER_BYTE * input.len();
-    assert!(taken <= allowed, "{source:?}: {taken} bytes for {} of input: {input:02x?}", input.len());
+    assert!(
+        taken <= allowed,
+        "{source:?}: {taken} bytes for {} of input: {input:02x?}",
+        input.len()
+    );
     taken
 }
 
@@ -41,7 +45,12 @@ fn damage(honest: &[u8], rng: &mut fastrand::Rng) -> Vec<u8> {
             3 => _ = bytes.remove(at),
             4 => bytes.insert(at, rng.u8(..)),
             // The largest number that a varint can encode.
-            _ => _ = bytes.splice(at..=at, [0xff, 0xff, 0xff, 0xff, 0xff, 0xff, 0xff, 0xff, 0xff, 0x01]),
+            _ => {
+                _ = bytes.splice(
+                    at..=at,
+                    [0xff, 0xff, 0xff, 0xff, 0xff, 0xff, 0xff, 0xff, 0xff, 0x01],
+                )
+            }
         }
     }
     bytes
@@ -58,6 +67,9 @@ fn no_bytes_make_the_server_panic_or_take_much_memory() {
             let input = damage(rng.choice(&inputs).expect("not empty"), &mut rng);
             max = max.max(Some(replay(source, &input)));
         }
-        println!("{name}: {} honest inputs, at most {max:?} bytes held", inputs.len());
+        println!(
+            "{name}: {} honest inputs, at most {max:?} bytes held",
+            inputs.len()
+        );
     }
 }

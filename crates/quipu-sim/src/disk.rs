@@ -42,7 +42,11 @@ impl Disk {
         self.durable.extend(self.unsynced.pop_front());
         self.synced += 1;
         let mut released = Vec::new();
-        while self.waiting.front().is_some_and(|(record, _)| *record <= self.synced) {
+        while self
+            .waiting
+            .front()
+            .is_some_and(|(record, _)| *record <= self.synced)
+        {
             released.extend(self.waiting.pop_front().map(|(_, effect)| effect));
         }
         (self.synced, released)
@@ -50,7 +54,10 @@ impl Disk {
 
     /// Crashes the node: unsynced records and waiting effects are lost. Durable records remain for the next start.
     pub(crate) fn crash(&mut self) {
-        *self = Self { durable: std::mem::take(&mut self.durable), ..Self::default() };
+        *self = Self {
+            durable: std::mem::take(&mut self.durable),
+            ..Self::default()
+        };
     }
 
     /// The durable records, as the next start finds them.

@@ -45,7 +45,11 @@ pub struct NoSuchEndpoint(pub String);
 
 impl fmt::Display for NoSuchEndpoint {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(f, "`{}` names neither a node (n0) nor a client (c0) nor a service (seq-kv)", self.0)
+        write!(
+            f,
+            "`{}` names neither a node (n0) nor a client (c0) nor a service (seq-kv)",
+            self.0
+        )
     }
 }
 
@@ -58,7 +62,10 @@ impl FromStr for Endpoint {
         let node = || number::<u16>(name.strip_prefix('n')?).map(Self::Node);
         let client = || number::<u32>(name.strip_prefix('c')?).map(Self::Client);
         let service = || Service::from_name(name).map(Self::Service);
-        node().or_else(client).or_else(service).ok_or_else(|| NoSuchEndpoint(name.to_owned()))
+        node()
+            .or_else(client)
+            .or_else(service)
+            .ok_or_else(|| NoSuchEndpoint(name.to_owned()))
     }
 }
 
@@ -66,7 +73,11 @@ impl FromStr for Endpoint {
 fn number<N: FromStr>(digits: &str) -> Option<N> {
     let plain = digits.bytes().all(|byte| byte.is_ascii_digit());
     let canonical = digits == "0" || !digits.starts_with('0');
-    if plain && canonical { digits.parse().ok() } else { None }
+    if plain && canonical {
+        digits.parse().ok()
+    } else {
+        None
+    }
 }
 
 #[cfg(test)]
@@ -76,8 +87,13 @@ mod tests {
     #[test]
     fn every_endpoint_is_found_by_the_name_it_displays() {
         let services = Service::ALL.map(Endpoint::Service);
-        for endpoint in
-            [Endpoint::Node(0), Endpoint::Node(12), Endpoint::Client(70_000)].into_iter().chain(services)
+        for endpoint in [
+            Endpoint::Node(0),
+            Endpoint::Node(12),
+            Endpoint::Client(70_000),
+        ]
+        .into_iter()
+        .chain(services)
         {
             assert_eq!(endpoint.to_string().parse(), Ok(endpoint));
         }

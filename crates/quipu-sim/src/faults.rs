@@ -68,7 +68,12 @@ pub enum PartitionKind {
 
 impl PartitionKind {
     /// The kinds that Maelstrom draws from, evenly.
-    pub const MAELSTROM: [Self; 4] = [Self::One, Self::Majority, Self::MinorityThird, Self::MajoritiesRing];
+    pub const MAELSTROM: [Self; 4] = [
+        Self::One,
+        Self::Majority,
+        Self::MinorityThird,
+        Self::MajoritiesRing,
+    ];
 
     /// The name of the kind.
     pub const fn name(self) -> &'static str {
@@ -114,45 +119,79 @@ impl Partition {
             PartitionKind::One => 1.min(nodes.len()),
             PartitionKind::Majority => nodes.len() / 2,
             PartitionKind::MinorityThird => nodes.len().saturating_sub(1) / 3,
-            PartitionKind::MajoritiesRing => return Self { kind, blocked: ring(&nodes) },
+            PartitionKind::MajoritiesRing => {
+                return Self {
+                    kind,
+                    blocked: ring(&nodes),
+                };
+            }
             PartitionKind::OneWay => {
                 return match nodes[..] {
                     [receiver, sender, ..] => Self::one_way(receiver, sender),
-                    _ => Self { kind, blocked: BTreeMap::new() },
+                    _ => Self {
+                        kind,
+                        blocked: BTreeMap::new(),
+                    },
                 };
             }
         };
         let (left, right) = nodes.split_at(cut);
-        Self { kind, blocked: between(left, right) }
+        Self {
+            kind,
+            blocked: between(left, right),
+        }
     }
 
     /// Cuts the given nodes off from all others, in both directions.
     pub fn isolating(nodes: &[u16], node_count: u16) -> Self {
-        let others: Vec<u16> = (0..node_count).filter(|node| !nodes.contains(node)).collect();
-        let kind = if nodes.len() == 1 { PartitionKind::One } else { PartitionKind::Majority };
-        Self { kind, blocked: between(nodes, &others) }
+        let others: Vec<u16> = (0..node_count)
+            .filter(|node| !nodes.contains(node))
+            .collect();
+        let kind = if nodes.len() == 1 {
+            PartitionKind::One
+        } else {
+            PartitionKind::Majority
+        };
+        Self {
+            kind,
+            blocked: between(nodes, &others),
+        }
     }
 
     /// Cuts one direction: `receiver` no longer hears `sender`.
     pub fn one_way(receiver: u16, sender: u16) -> Self {
         let mut blocked = BTreeMap::new();
         block(&mut blocked, receiver, &[sender]);
-        Self { kind: PartitionKind::OneWay, blocked }
+        Self {
+            kind: PartitionKind::OneWay,
+            blocked,
+        }
     }
 
     /// Every cut as (receiver, sender).
     pub fn cuts(&self) -> impl Iterator<Item = (u16, u16)> {
-        self.blocked.iter().flat_map(|(receiver, senders)| senders.iter().map(|sender| (*receiver, *sender)))
+        self.blocked
+            .iter()
+            .flat_map(|(receiver, senders)| senders.iter().map(|sender| (*receiver, *sender)))
     }
 
     /// The two sides, if it cuts all nodes it names into two sides that do not hear each other at all; the smaller
     /// side first.
     fn sides(&self) -> Option<(BTreeSet<u16>, BTreeSet<u16>)> {
-        let (_, right) = self.blocked.iter().find(|(_, senders)| !senders.is_empty())?;
+        let (_, right) = self
+            .blocked
+            .iter()
+            .find(|(_, senders)| !senders.is_empty())?;
         let left = self.blocked.get(right.first()?)?;
-        let faces =
-            |side: &BTreeSet<u16>, other| side.iter().all(|node| self.blocked.get(node) == Some(other));
-        let named = self.blocked.values().filter(|senders| !senders.is_empty()).count();
+        let faces = |side: &BTreeSet<u16>, other| {
+            side.iter()
+                .all(|node| self.blocked.get(node) == Some(other))
+        };
+        let named = self
+            .blocked
+            .values()
+            .filter(|senders| !senders.is_empty())
+            .count();
         if !faces(left, right) || !faces(right, left) || left.len() + right.len() != named {
             return None;
         }
@@ -189,7 +228,9 @@ fn ring(nodes: &[u16]) -> BTreeMap<u16, BTreeSet<u16>> {
     let mut blocked = BTreeMap::new();
     for start in 0..count {
         let receiver = nodes[(start + majority / 2) % count];
-        let beyond: Vec<u16> = (majority..count).map(|step| nodes[(start + step) % count]).collect();
+        let beyond: Vec<u16> = (majority..count)
+            .map(|step| nodes[(start + step) % count])
+            .collect();
         block(&mut blocked, receiver, &beyond);
     }
     blocked
@@ -201,13 +242,21 @@ impl fmt::Display for Partition {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         if let Some((left, right)) = self.sides() {
             if left.len() + right.len() == 2 {
-                return write!(f, "{} and {} cut off from each other", names(&left), names(&right));
+                return write!(
+                    f,
+                    "{} and {} cut off from each other",
+                    names(&left),
+                    names(&right)
+                );
             }
             return write!(f, "{} cut off from {}", names(&left), names(&right));
         }
         let mut links = Vec::new();
         for (receiver, sender) in self.cuts() {
-            let mutual = self.blocked.get(&sender).is_some_and(|senders| senders.contains(&receiver));
+            let mutual = self
+                .blocked
+                .get(&sender)
+                .is_some_and(|senders| senders.contains(&receiver));
             if !mutual {
                 links.push(format!("n{sender} -/-> n{receiver} one way"));
             } else if receiver < sender {
@@ -240,8 +289,15 @@ impl fmt::Display for Fault {
 }
 
 fn names<'a>(nodes: impl IntoIterator<Item = &'a u16>) -> String {
-    let names: Vec<String> = nodes.into_iter().map(|node| Endpoint::Node(*node).to_string()).collect();
-    if names.is_empty() { "no node".to_owned() } else { names.join(", ") }
+    let names: Vec<String> = nodes
+        .into_iter()
+        .map(|node| Endpoint::Node(*node).to_string())
+        .collect();
+    if names.is_empty() {
+        "no node".to_owned()
+    } else {
+        names.join(", ")
+    }
 }
 
 #[cfg(test)]

@@ -12,7 +12,9 @@ fn deaf_to(partition: &Partition, node: u16) -> usize {
 fn one_node_is_cut_off_both_ways_and_it_may_be_any() {
     let mut isolated = BTreeSet::new();
     for partition in each_kind(5, PartitionKind::One) {
-        let alone: Vec<u16> = (0..5).filter(|node| deaf_to(&partition, *node) == 4).collect();
+        let alone: Vec<u16> = (0..5)
+            .filter(|node| deaf_to(&partition, *node) == 4)
+            .collect();
         assert_eq!(alone.len(), 1);
         assert_eq!(partition.cuts().count(), 8);
         isolated.insert(alone[0]);
@@ -25,7 +27,10 @@ fn halves_differ_by_at_most_one_node() {
     for (node_count, smaller) in [(2, 1), (3, 1), (4, 2), (5, 2)] {
         for partition in each_kind(node_count, PartitionKind::Majority) {
             let (left, right) = partition.sides().unwrap();
-            assert_eq!((left.len(), right.len()), (smaller, usize::from(node_count) - smaller));
+            assert_eq!(
+                (left.len(), right.len()),
+                (smaller, usize::from(node_count) - smaller)
+            );
         }
     }
 }
@@ -34,7 +39,11 @@ fn halves_differ_by_at_most_one_node() {
 fn a_minority_third_is_fewer_than_a_third_and_of_three_nodes_none() {
     for (node_count, cut) in [(1, 0), (3, 0), (4, 1), (6, 1), (7, 2), (25, 8)] {
         for partition in each_kind(node_count, PartitionKind::MinorityThird) {
-            assert_eq!(partition.sides().map_or(0, |(left, _)| left.len()), cut, "{node_count} nodes");
+            assert_eq!(
+                partition.sides().map_or(0, |(left, _)| left.len()),
+                cut,
+                "{node_count} nodes"
+            );
         }
     }
 }
@@ -61,7 +70,10 @@ fn in_a_ring_of_three_every_cut_is_one_way() {
     for partition in each_kind(3, PartitionKind::MajoritiesRing) {
         let cuts: BTreeSet<(u16, u16)> = partition.cuts().collect();
         assert_eq!(cuts.len(), 3);
-        assert!(cuts.iter().all(|(receiver, sender)| !cuts.contains(&(*sender, *receiver))));
+        assert!(
+            cuts.iter()
+                .all(|(receiver, sender)| !cuts.contains(&(*sender, *receiver)))
+        );
     }
 }
 
@@ -80,10 +92,15 @@ fn kinds_are_drawn_evenly_and_one_way_only_by_name() {
     let mut rng = Rng::new(3);
     let mut counts = BTreeMap::<PartitionKind, u32>::new();
     for _ in 0..4000 {
-        *counts.entry(Partition::sample(5, &mut rng).kind).or_default() += 1;
+        *counts
+            .entry(Partition::sample(5, &mut rng).kind)
+            .or_default() += 1;
     }
     assert_eq!(counts.len(), 4);
-    assert!(counts.values().all(|count| (900..1100).contains(count)), "{counts:?}");
+    assert!(
+        counts.values().all(|count| (900..1100).contains(count)),
+        "{counts:?}"
+    );
     assert_eq!("one-way".parse(), Ok(PartitionKind::OneWay));
     for partition in each_kind(3, PartitionKind::OneWay) {
         assert_eq!(partition.cuts().count(), 1);
@@ -92,7 +109,10 @@ fn kinds_are_drawn_evenly_and_one_way_only_by_name() {
 
 #[test]
 fn faults_are_told_in_words() {
-    let ring = Partition { kind: PartitionKind::MajoritiesRing, blocked: ring(&[0, 1, 2]) };
+    let ring = Partition {
+        kind: PartitionKind::MajoritiesRing,
+        blocked: ring(&[0, 1, 2]),
+    };
     let lines = [
         Fault::Partition(Partition::isolating(&[0], 3)),
         Fault::Partition(Partition::isolating(&[1, 3], 5)),

@@ -44,7 +44,11 @@ impl<P> Inbox<P> {
     /// Takes the times at which the overdue messages should have arrived.
     pub(crate) fn take_overdue(&mut self) -> Vec<Time> {
         let overdue = std::mem::take(&mut self.overdue);
-        self.arriving.iter().take(overdue).map(|(at, _)| *at).collect()
+        self.arriving
+            .iter()
+            .take(overdue)
+            .map(|(at, _)| *at)
+            .collect()
     }
 
     /// Empties the inbox. Moves that were scheduled for it become void, because the life counter grows.

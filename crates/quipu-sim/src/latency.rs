@@ -79,7 +79,10 @@ mod tests {
     use super::*;
 
     fn draws(distribution: Distribution, mean_ms: u64) -> Vec<u64> {
-        let latency = Latency { mean: Duration::from_millis(mean_ms), distribution };
+        let latency = Latency {
+            mean: Duration::from_millis(mean_ms),
+            distribution,
+        };
         let mut rng = Rng::new(7);
         (0..20_000)
             .map(|_| {
@@ -101,8 +104,14 @@ mod tests {
 
     #[test]
     fn exact_latency_keeps_what_is_below_a_millisecond() {
-        let latency = Latency { mean: Duration::from_micros(500), distribution: Distribution::Exact };
-        assert_eq!(latency.draw(1, &mut Rng::new(1)), Duration::from_micros(500));
+        let latency = Latency {
+            mean: Duration::from_micros(500),
+            distribution: Distribution::Exact,
+        };
+        assert_eq!(
+            latency.draw(1, &mut Rng::new(1)),
+            Duration::from_micros(500)
+        );
         assert_eq!(latency.draw(10, &mut Rng::new(1)), Duration::from_millis(5));
     }
 
@@ -125,8 +134,14 @@ mod tests {
 
     #[test]
     fn a_slow_network_takes_ten_times_as_long() {
-        let latency = Latency { mean: Duration::from_millis(3), distribution: Distribution::Constant };
-        assert_eq!(latency.draw(10, &mut Rng::new(1)), Duration::from_millis(30));
+        let latency = Latency {
+            mean: Duration::from_millis(3),
+            distribution: Distribution::Constant,
+        };
+        assert_eq!(
+            latency.draw(10, &mut Rng::new(1)),
+            Duration::from_millis(30)
+        );
     }
 
     #[test]

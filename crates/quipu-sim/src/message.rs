@@ -50,8 +50,12 @@ impl fmt::Display for Message {
             Self::Reply { reply, .. } => reply.fmt(f),
             Self::Peer(message) => message.fmt(f),
             Self::Ask { request, .. } => request.fmt(f),
-            Self::Answer { result: Ok(answer), .. } => answer.fmt(f),
-            Self::Answer { result: Err(error), .. } => write!(f, "error: {error}"),
+            Self::Answer {
+                result: Ok(answer), ..
+            } => answer.fmt(f),
+            Self::Answer {
+                result: Err(error), ..
+            } => write!(f, "error: {error}"),
         }
     }
 }

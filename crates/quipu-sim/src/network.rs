@@ -48,7 +48,14 @@ impl Default for NetworkConfig {
     /// No latency, no losses, and hops of 1 ms: a local read takes about 2 ms, as it does in a real run.
     fn default() -> Self {
         let hop = Duration::from_millis(1);
-        Self { latency: Latency::default(), loss: 0.0, duplicate: 0.0, reorder: 0.0, hop, apart: false }
+        Self {
+            latency: Latency::default(),
+            loss: 0.0,
+            duplicate: 0.0,
+            reorder: 0.0,
+            hop,
+            apart: false,
+        }
     }
 }
 
@@ -171,14 +178,31 @@ impl<P: Clone> Network<P> {
     pub fn send(&mut self, now: Time, from: Endpoint, to: Endpoint, payload: P) -> u64 {
         self.sent += 1;
         self.stats.count_sent(from, to);
-        let envelope = Envelope { id: self.sent, from, to, sent_at: now, copy: false, payload };
+        let envelope = Envelope {
+            id: self.sent,
+            from,
+            to,
+            sent_at: now,
+            copy: false,
+            payload,
+        };
         if from.is_client() || to.is_client() {
             self.order += 1;
-            self.queue(now, Queued { deadline: now, order: self.order, envelope });
+            self.queue(
+                now,
+                Queued {
+                    deadline: now,
+                    order: self.order,
+                    envelope,
+                },
+            );
             return self.sent;
         }
         if self.rng.chance(self.config.duplicate) {
-            let copy = Envelope { copy: true, ..envelope.clone() };
+            let copy = Envelope {
+                copy: true,
+                ..envelope.clone()
+            };
             self.wander(now, copy);
         }
         if self.rng.chance(self.config.loss) {
@@ -252,7 +276,11 @@ impl<P: Clone> Network<P> {
         let inbox = self.inbox(to);
         inbox.held = hold;
         let life = inbox.life;
-        let overdue: Vec<Time> = if hold { Vec::new() } else { inbox.take_overdue() };
+        let overdue: Vec<Time> = if hold {
+            Vec::new()
+        } else {
+            inbox.take_overdue()
+        };
         for at in overdue {
             self.schedule(at, to, life, MoveKind::Arrive);
         }
@@ -261,7 +289,11 @@ impl<P: Clone> Network<P> {
     /// Drops everything queued for a node, because it crashed.
     pub fn drop_queue(&mut self, node: u16) {
         let dropped = self.inbox(Endpoint::Node(node)).drop_all();
-        self.lost.extend(dropped.into_iter().map(|envelope| (envelope.sent_at, envelope, LossCause::Down)));
+        self.lost.extend(
+            dropped
+                .into_iter()
+                .map(|envelope| (envelope.sent_at, envelope, LossCause::Down)),
+        );
     }
 
     /// Marks a node as dead or alive. A dead node loses its queue and receives nothing.
@@ -311,7 +343,11 @@ impl<P: Clone> Network<P> {
         let scale = if self.slow { SLOW_SCALE } else { 1 };
         let deadline = now + self.config.latency.draw(scale, &mut self.rng);
         self.order += 1;
-        Queued { deadline, order: self.order, envelope }
+        Queued {
+            deadline,
+            order: self.order,
+            envelope,
+        }
     }
 
     /// Delays a message before it queues. In the queue it would block the reader and all other messages.
@@ -346,7 +382,10 @@ impl<P: Clone> Network<P> {
             if inbox.picked.is_some() {
                 return;
             }
-            let Some(Queued { deadline, envelope, .. }) = inbox.queue.pop() else {
+            let Some(Queued {
+                deadline, envelope, ..
+            }) = inbox.queue.pop()
+            else {
                 return;
             };
             self.pick_up(now, deadline, envelope);
@@ -382,7 +421,13 @@ impl<P: Clone> Network<P> {
 
     fn schedule(&mut self, at: Time, to: Endpoint, life: u32, kind: MoveKind) {
         self.order += 1;
-        self.moves.push(Reverse(Move { at, order: self.order, to, life, kind }));
+        self.moves.push(Reverse(Move {
+            at,
+            order: self.order,
+            to,
+            life,
+            kind,
+        }));
     }
 
     fn is_blocked(&self, from: Endpoint, to: Endpoint) -> bool {
@@ -390,9 +435,8 @@ impl<P: Clone> Network<P> {
             (Endpoint::Node(sender), Endpoint::Node(receiver)) => {
                 !self.blocked.is_empty() && self.blocked.contains(&(receiver, sender))
             }
-            (Endpoint::Node(node), Endpoint::Service(_)) | (Endpoint::Service(_), Endpoint::Node(node)) => {
-                self.storeless.contains(&node)
-            }
+            (Endpoint::Node(node), Endpoint::Service(_))
+            | (Endpoint::Service(_), Endpoint::Node(node)) => self.storeless.contains(&node),
             _ => false,
         }
     }

@@ -40,6 +40,10 @@ impl NetworkStats {
     }
 
     const fn sort(&mut self, from: Endpoint, to: Endpoint) -> &mut MessageCounts {
-        if from.is_client() || to.is_client() { &mut self.clients } else { &mut self.servers }
+        if from.is_client() || to.is_client() {
+            &mut self.clients
+        } else {
+            &mut self.servers
+        }
     }
 }

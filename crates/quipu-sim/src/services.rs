@@ -59,7 +59,9 @@ impl FromStr for SeqKvModel {
         [Self::Maelstrom, Self::Strict, Self::Adversary]
             .into_iter()
             .find(|model| model.to_string() == name)
-            .ok_or_else(|| format!("`{name}` is not a model of seq-kv: maelstrom, strict or adversary"))
+            .ok_or_else(|| {
+                format!("`{name}` is not a model of seq-kv: maelstrom, strict or adversary")
+            })
     }
 }
 
@@ -125,7 +127,11 @@ impl fmt::Display for Observation {
         write!(f, "state {} of {}", self.picked, self.newest)?;
         if let Some(last) = self.missed.last() {
             let count = self.missed.len();
-            write!(f, "; missed {count} change{}, last: {last}", if count == 1 { "" } else { "s" })?;
+            write!(
+                f,
+                "; missed {count} change{}, last: {last}",
+                if count == 1 { "" } else { "s" }
+            )?;
         }
         Ok(())
     }
@@ -200,7 +206,10 @@ impl Services {
             Service::LwwKv => self.lww_kv.handle(request, &mut self.rng),
             Service::LinTso => self.timestamp(request),
         };
-        Served { answer, observation: None }
+        Served {
+            answer,
+            observation: None,
+        }
     }
 
     fn seq_kv(&mut self, caller: Endpoint, request: &KvRequest, intent: Intent) -> Served {
@@ -212,7 +221,10 @@ impl Services {
 
     fn lin_kv(&mut self, request: &KvRequest) -> Served {
         let Some(key) = key_of(request) else {
-            return Served { answer: None, observation: None };
+            return Served {
+                answer: None,
+                observation: None,
+            };
         };
         let held = self.lin_kv.get(key).cloned();
         let verdict = judge(held.as_ref(), request);
@@ -233,7 +245,10 @@ impl Services {
                 changed,
             })
         });
-        Served { answer: Some(verdict.answer), observation }
+        Served {
+            answer: Some(verdict.answer),
+            observation,
+        }
     }
 
     fn timestamp(&mut self, request: &KvRequest) -> Option<Result<Answer, KvError>> {

@@ -15,8 +15,8 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use quipu_node::{
-    Effect, Event, KvError, KvRequest, Node, NodeId, PeerMessage, QuestionId, Reply, ReplyTo, Request, Rng,
-    Service, Time,
+    Effect, Event, KvError, KvRequest, Node, NodeId, PeerMessage, QuestionId, Reply, ReplyTo,
+    Request, Rng, Service, Time,
 };
 
 use crate::disk::Disk;
@@ -113,7 +113,9 @@ impl Sim {
         let mut services = Services::new(config.seq_kv, rng.fork());
         services.set_observing(config.trace);
         let boots = rng.fork();
-        let names = (0..config.nodes).map(|node| NodeId::new(format!("n{node}"))).collect();
+        let names = (0..config.nodes)
+            .map(|node| NodeId::new(format!("n{node}")))
+            .collect();
         let places = (0..config.nodes).map(|_| Place::new(rng.fork())).collect();
         let mut sim = Self {
             config,
@@ -145,12 +147,20 @@ impl Sim {
     /// Sends a client's request to a node. The node must answer within [`quipu_node::REPLY_WITHIN`] of its arrival;
     /// otherwise the client gets no reply. A missing or dead node does not answer either.
     pub fn request(&mut self, client: u32, node: u16, msg_id: i64, request: Request) {
-        self.send(Endpoint::Client(client), Endpoint::Node(node), Message::Request { msg_id, request });
+        self.send(
+            Endpoint::Client(client),
+            Endpoint::Node(node),
+            Message::Request { msg_id, request },
+        );
     }
 
     /// Sends a message in the name of the node `from`, which does not learn of it.
     pub fn send_as(&mut self, from: u16, to: u16, message: PeerMessage) {
-        self.send(Endpoint::Node(from), Endpoint::Node(to), Message::Peer(message));
+        self.send(
+            Endpoint::Node(from),
+            Endpoint::Node(to),
+            Message::Peer(message),
+        );
     }
 
     /// Lets time pass until a reply reaches a client and returns it, or until `until` and returns none.
@@ -207,7 +217,11 @@ impl Sim {
 
     /// Deletes the durable records of a dead node. Does nothing to a node that is alive.
     pub fn erase_disk(&mut self, node: u16) {
-        if let Some(place) = self.places.get_mut(usize::from(node)).filter(|place| !place.is_alive()) {
+        if let Some(place) = self
+            .places
+            .get_mut(usize::from(node))
+            .filter(|place| !place.is_alive())
+        {
             place.disk = Disk::default();
         }
     }
@@ -302,7 +316,10 @@ impl Sim {
                 self.step(node, Event::Durable { records });
             }
             Task::Expire => {
-                while let Some(question) = self.places[usize::from(node)].questions.pop_expired(self.now) {
+                while let Some(question) = self.places[usize::from(node)]
+                    .questions
+                    .pop_expired(self.now)
+                {
                     let result = Err(KvError::Unknown("no answer in time".into()));
                     self.step(node, Event::Answer { question, result });
                 }
@@ -316,7 +333,14 @@ impl Sim {
         let place = &mut self.places[usize::from(node)];
         if let Some(at) = place.next_wake(woken) {
             let life = place.life();
-            self.agenda.push(at, Errand { node, life, task: Task::Expire });
+            self.agenda.push(
+                at,
+                Errand {
+                    node,
+                    life,
+                    task: Task::Expire,
+                },
+            );
         }
     }
 
@@ -328,7 +352,14 @@ impl Sim {
             if let Effect::Persist(record) = effect {
                 disk.write(record);
                 let life = self.places[usize::from(node)].life();
-                self.agenda.push(self.now + self.config.disk_sync, Errand { node, life, task: Task::Synced });
+                self.agenda.push(
+                    self.now + self.config.disk_sync,
+                    Errand {
+                        node,
+                        life,
+                        task: Task::Synced,
+                    },
+                );
             } else if let Some(effect) = disk.gate(effect) {
                 self.carry_out(node, effect);
             }
@@ -344,24 +375,54 @@ impl Sim {
             Effect::Send { to, message } => match to.as_str().parse() {
                 Ok(to) => self.send(from, to, Message::Peer(message)),
                 Err(_) => {
-                    self.note(0, from, from, TraceKind::Lost(LossCause::NoSuchNode), format!("to {to}"));
+                    self.note(
+                        0,
+                        from,
+                        from,
+                        TraceKind::Lost(LossCause::NoSuchNode),
+                        format!("to {to}"),
+                    );
                 }
             },
             Effect::Reply { to, reply } => self.reply(node, &to, reply),
-            Effect::Ask { question, service, request, timeout } => {
-                self.places[usize::from(node)].questions.insert(question, self.now + timeout);
+            Effect::Ask {
+                question,
+                service,
+                request,
+                timeout,
+            } => {
+                self.places[usize::from(node)]
+                    .questions
+                    .insert(question, self.now + timeout);
                 self.watch_questions(node, false);
-                self.send(from, Endpoint::Service(service), Message::Ask { question, life, request });
+                self.send(
+                    from,
+                    Endpoint::Service(service),
+                    Message::Ask {
+                        question,
+                        life,
+                        request,
+                    },
+                );
             }
             Effect::SetTimer { after, timer } => {
-                self.agenda.push(self.now + after, Errand { node, life, task: Task::Timer(timer) });
+                self.agenda.push(
+                    self.now + after,
+                    Errand {
+                        node,
+                        life,
+                        task: Task::Timer(timer),
+                    },
+                );
             }
         }
     }
 
     /// Sends a reply if it is in time and answers an open request.
     fn reply(&mut self, node: u16, to: &ReplyTo, reply: Reply) {
-        let ReplyTo { msg_id, deadline, .. } = *to;
+        let ReplyTo {
+            msg_id, deadline, ..
+        } = *to;
         let Ok(Endpoint::Client(client)) = to.client.parse() else {
             return;
         };
@@ -375,7 +436,12 @@ impl Sim {
             );
         }
         if !late_by.is_zero() {
-            self.late.push(LateReply { node, client, msg_id, late_by });
+            self.late.push(LateReply {
+                node,
+                client,
+                msg_id,
+                late_by,
+            });
         }
         if self.config.trace {
             let (from, to) = (Endpoint::Node(node), Endpoint::Client(client));
@@ -384,7 +450,11 @@ impl Sim {
     }
 
     fn send(&mut self, from: Endpoint, to: Endpoint, message: Message) {
-        let label = if self.config.trace { message.to_string() } else { String::new() };
+        let label = if self.config.trace {
+            message.to_string()
+        } else {
+            String::new()
+        };
         if matches!(to, Endpoint::Node(node) if node >= self.config.nodes) {
             return self.note(0, from, to, TraceKind::Lost(LossCause::NoSuchNode), label);
         }
@@ -403,31 +473,73 @@ impl Sim {
         };
         let lost = matches!(kind, TraceKind::Lost(_));
         if self.config.trace {
-            self.note(envelope.id, envelope.from, envelope.to, kind, envelope.payload.to_string());
+            self.note(
+                envelope.id,
+                envelope.from,
+                envelope.to,
+                kind,
+                envelope.payload.to_string(),
+            );
         }
         if lost { None } else { self.deliver(envelope) }
     }
 
     fn deliver(&mut self, envelope: Envelope<Message>) -> Option<ClientReply> {
-        let Envelope { id, from, to, payload, .. } = envelope;
+        let Envelope {
+            id,
+            from,
+            to,
+            payload,
+            ..
+        } = envelope;
         match (from, to, payload) {
             (Endpoint::Node(node), Endpoint::Client(client), Message::Reply { msg_id, reply }) => {
-                return Some(ClientReply { client, node, msg_id, reply });
+                return Some(ClientReply {
+                    client,
+                    node,
+                    msg_id,
+                    reply,
+                });
             }
-            (Endpoint::Client(client), Endpoint::Node(node), Message::Request { msg_id, request }) => {
-                let name = Arc::clone(self.clients.entry(client).or_insert_with(|| from.to_string().into()));
+            (
+                Endpoint::Client(client),
+                Endpoint::Node(node),
+                Message::Request { msg_id, request },
+            ) => {
+                let name = Arc::clone(
+                    self.clients
+                        .entry(client)
+                        .or_insert_with(|| from.to_string().into()),
+                );
                 let reads = request == Request::Read;
-                let to = self.places[usize::from(node)].open_request(self.now, name, client, msg_id, reads);
+                let to = self.places[usize::from(node)]
+                    .open_request(self.now, name, client, msg_id, reads);
                 self.step(node, Event::Request { from: to, request });
             }
             (Endpoint::Node(peer), Endpoint::Node(node), Message::Peer(message)) => {
                 let from = self.names[usize::from(peer)].clone();
                 self.step(node, Event::Peer { from, message });
             }
-            (Endpoint::Node(node), Endpoint::Service(service), Message::Ask { question, life, request }) => {
+            (
+                Endpoint::Node(node),
+                Endpoint::Service(service),
+                Message::Ask {
+                    question,
+                    life,
+                    request,
+                },
+            ) => {
                 self.serve(id, node, service, question, life, &request);
             }
-            (_, Endpoint::Node(node), Message::Answer { question, life, result }) => {
+            (
+                _,
+                Endpoint::Node(node),
+                Message::Answer {
+                    question,
+                    life,
+                    result,
+                },
+            ) => {
                 let place = &mut self.places[usize::from(node)];
                 if place.life() == life && place.questions.remove(question) {
                     self.step(node, Event::Answer { question, result });
@@ -458,7 +570,15 @@ impl Sim {
             self.note(id, server, caller, TraceKind::Observed(observation), label);
         }
         if let Some(result) = outcome.answer {
-            self.send(server, caller, Message::Answer { question, life, result });
+            self.send(
+                server,
+                caller,
+                Message::Answer {
+                    question,
+                    life,
+                    result,
+                },
+            );
         }
     }
 
@@ -469,13 +589,23 @@ impl Sim {
 
     fn note(&mut self, id: u64, from: Endpoint, to: Endpoint, kind: TraceKind, label: String) {
         if self.config.trace {
-            self.trace.push(TraceEvent { at: self.now, id, from, to, kind, label });
+            self.trace.push(TraceEvent {
+                at: self.now,
+                id,
+                from,
+                to,
+                kind,
+                label,
+            });
         }
     }
 }
 
 impl std::fmt::Debug for Sim {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
-        f.debug_struct("Sim").field("now", &self.now).field("config", &self.config).finish_non_exhaustive()
+        f.debug_struct("Sim")
+            .field("now", &self.now)
+            .field("config", &self.config)
+            .finish_non_exhaustive()
     }
 }

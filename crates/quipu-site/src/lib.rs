@@ -83,9 +83,9 @@ pub use home::routing::{Place, SEVERAL};
 pub use home::script_reads::UndeclaredRead;
 pub use protocol::{Append, Ballot, RaftHeartbeat, RaftMessage};
 pub use protocol::{
-    CLOCKS_DIFFER, Class, Divergence, Effect, EngineReply, EngineRequest, Envelope, Hello, IN_SYNC, Input,
-    Message, Now, Outcome, Publication, Reading, Reason, Role, SnapshotStep, SteadyTime, StoredMessage, Task,
-    TopicKind, WalOffset, WallTime, begins_batch,
+    CLOCKS_DIFFER, Class, Divergence, Effect, EngineReply, EngineRequest, Envelope, Hello, IN_SYNC,
+    Input, Message, Now, Outcome, Publication, Reading, Reason, Role, SnapshotStep, SteadyTime,
+    StoredMessage, Task, TopicKind, WalOffset, WallTime, begins_batch,
 };
 pub use replica::{CausalBuffer, Refusal};
 pub use replication::{Audience, Backlog, Peer, Syncs};

@@ -9,7 +9,9 @@ use serde_bytes::{ByteBuf, Bytes};
 
 use crate::protocol::{SteadyTime, WalOffset, WallTime};
 use crate::replica::Cx;
-use crate::{Effect, Entry, Hello, Input, MemoryWal, Message, Now, Settings, Site, SnapshotStep, Task, Wal};
+use crate::{
+    Effect, Entry, Hello, Input, MemoryWal, Message, Now, Settings, Site, SnapshotStep, Task, Wal,
+};
 
 thread_local! {
     /// The number of looks at a task or a blocked client.
@@ -46,7 +48,9 @@ impl Wal for TestWal {
 
     fn read(&mut self, position: WalOffset) -> Option<Entry<'_>> {
         self.reads += 1;
-        self.memory.read(position).filter(|_| self.damaged != Some(position.0))
+        self.memory
+            .read(position)
+            .filter(|_| self.damaged != Some(position.0))
     }
 
     fn append(&mut self, frame: Frame, now: SteadyTime) {
@@ -67,18 +71,39 @@ impl Host {
     /// Creates a site with 20 keys of its own.
     pub(crate) fn new(name: &str) -> Self {
         let mut store = store(name, 1);
-        (0..20).for_each(|key| _ = call(&mut store, Database::STORED, &format!("SET {name}{key} value")));
+        (0..20).for_each(|key| {
+            _ = call(
+                &mut store,
+                Database::STORED,
+                &format!("SET {name}{key} value"),
+            )
+        });
         Self::open(store, Settings::new(name), 7)
     }
 
     pub(crate) fn open(store: Store, settings: Settings, seed: u64) -> Self {
-        let site = Site::open(store.into(), Settings { chunk: 100, ..settings }, seed);
-        Self { site: Box::new(site), wal: TestWal::default(), now: Now::default(), out: Vec::new() }
+        let site = Site::open(
+            store.into(),
+            Settings {
+                chunk: 100,
+                ..settings
+            },
+            seed,
+        );
+        Self {
+            site: Box::new(site),
+            wal: TestWal::default(),
+            now: Now::default(),
+            out: Vec::new(),
+        }
     }
 
     /// Sets all clocks.
     pub(crate) fn at(&mut self, millis: u64) -> &mut Self {
-        self.now = Now { wall: WallTime(millis), steady: SteadyTime(millis) };
+        self.now = Now {
+            wall: WallTime(millis),
+            steady: SteadyTime(millis),
+        };
         self.store.set_time(millis);
         self
     }
@@ -88,10 +113,25 @@ impl Host {
     }
 
     /// Returns the context of a step, and the parts that a test may call with it.
-    pub(crate) fn parts(&mut self) -> (Cx<'_>, &mut crate::home::Homes, &crate::replication::Peers) {
-        let Site { store, replica, homes, peers, .. } = &mut *self.site;
+    pub(crate) fn parts(
+        &mut self,
+    ) -> (Cx<'_>, &mut crate::home::Homes, &crate::replication::Peers) {
+        let Site {
+            store,
+            replica,
+            homes,
+            peers,
+            ..
+        } = &mut *self.site;
         (
-            Cx { store, source: None, replica, wal: &mut self.wal, now: self.now, out: &mut self.out },
+            Cx {
+                store,
+                source: None,
+                replica,
+                wal: &mut self.wal,
+                now: self.now,
+                out: &mut self.out,
+            },
             homes,
             peers,
         )
@@ -111,7 +151,10 @@ impl Host {
 
     /// Begins a link to a site of this cluster that does not run, and returns its incarnation.
     pub(crate) fn link_to(&mut self, name: &str, cluster: u64) -> ReplicaId {
-        let hello = Hello { cluster, ..Self::new(name).hello(0, Vec::new()) };
+        let hello = Hello {
+            cluster,
+            ..Self::new(name).hello(0, Vec::new())
+        };
         assert_eq!(self.link(&hello), Ok(true));
         hello.incarnation
     }
@@ -119,7 +162,10 @@ impl Host {
     /// Links two sites at both ends, unless they are linked.
     pub(crate) fn connect(&mut self, other: &mut Self) {
         let hellos = [self.hello(0, Vec::new()), other.hello(0, Vec::new())];
-        assert_eq!(self.link(&hellos[1]).unwrap(), other.link(&hellos[0]).unwrap());
+        assert_eq!(
+            self.link(&hellos[1]).unwrap(),
+            other.link(&hellos[0]).unwrap()
+        );
     }
 
     pub(crate) fn step(&mut self, input: Input<'_>) -> Vec<Effect> {
@@ -145,7 +191,10 @@ impl Host {
             Effect::Unlink(_, reason) => panic!("{reason:?}"),
             _ => None,
         };
-        self.step(Input::Room(to.into(), room)).into_iter().filter_map(message).collect()
+        self.step(Input::Room(to.into(), room))
+            .into_iter()
+            .filter_map(message)
+            .collect()
     }
 
     pub(crate) fn receive(&mut self, from: &str, messages: &[Vec<u8>]) {
@@ -166,13 +215,20 @@ impl Host {
     pub(crate) fn hear(&mut self, incarnation: ReplicaId, version: &VersionVector, time: u64) {
         let version = wire::encode(version);
         let version = Bytes::new(&version);
-        let heartbeat =
-            Message::Heartbeat { incarnation, version, time, sent: self.now.steady, arrived: SteadyTime(0) };
+        let heartbeat = Message::Heartbeat {
+            incarnation,
+            version,
+            time,
+            sent: self.now.steady,
+            arrived: SteadyTime(0),
+        };
         self.receive(incarnation.node.as_str(), &[heartbeat.encode()]);
     }
 
     pub(crate) fn learn(&mut self, frames: impl IntoIterator<Item = Frame>) {
-        frames.into_iter().for_each(|frame| self.cx().learn(frame.bytes).unwrap());
+        frames
+            .into_iter()
+            .for_each(|frame| self.cx().learn(frame.bytes).unwrap());
     }
 }
 
@@ -196,7 +252,12 @@ pub(crate) fn store(name: &str, incarnation: u64) -> Store {
 
 pub(crate) fn call(store: &mut Store, database: Database, line: &str) -> Reply {
     let mut replies = Replies::default();
-    execute(store, database, &line.split(' ').map(str::as_bytes).collect::<Vec<_>>(), &mut replies);
+    execute(
+        store,
+        database,
+        &line.split(' ').map(str::as_bytes).collect::<Vec<_>>(),
+        &mut replies,
+    );
     replies.take().remove(0)
 }
 
@@ -208,5 +269,9 @@ pub(crate) fn write(store: &mut Store, line: &str) -> Vec<Frame> {
 
 pub(crate) fn task(line: &str) -> Task {
     let args: Vec<ByteBuf> = line.split(' ').map(ByteBuf::from).collect();
-    Task { key: args[1].clone(), commands: vec![args], ..Task::default() }
+    Task {
+        key: args[1].clone(),
+        commands: vec![args],
+        ..Task::default()
+    }
 }

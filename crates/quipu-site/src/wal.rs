@@ -85,7 +85,11 @@ impl Wal for MemoryWal {
     fn read(&mut self, position: WalOffset) -> Option<Entry<'_>> {
         let at = position.0.checked_sub(self.begin.0)?;
         let (frame, since) = self.frames.get(usize::try_from(at).ok()?)?;
-        Some(Entry { frame, since: *since, next: position + 1 })
+        Some(Entry {
+            frame,
+            since: *since,
+            next: position + 1,
+        })
     }
 
     fn append(&mut self, frame: Frame, now: SteadyTime) {

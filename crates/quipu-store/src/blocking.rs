@@ -38,18 +38,31 @@ impl Wanted {
     ) -> Vec<(Vec<u8>, Self)> {
         let what = match (command.units(args), command.reading(args)) {
             (Some(count), _) => What::Units(count),
-            (_, Some(ReadOptions { group: Some((group, _)), .. })) => What::Undelivered(group.to_vec()),
+            (
+                _,
+                Some(ReadOptions {
+                    group: Some((group, _)),
+                    ..
+                }),
+            ) => What::Undelivered(group.to_vec()),
             (_, Some(reading)) => {
-                let names = reading.keys.iter().map(|key| database.name_of(key).into_owned());
+                let names = reading
+                    .keys
+                    .iter()
+                    .map(|key| database.name_of(key).into_owned());
                 let places = names
                     .zip(reading.ids)
                     .filter_map(|(name, id)| Some((place_after(store, &name, id).ok()?, name)));
-                return places.map(|(place, name)| (name, Self(What::Entries(place)))).collect();
+                return places
+                    .map(|(place, name)| (name, Self(What::Entries(place))))
+                    .collect();
             }
             _ if command.blocking == Some(Blocking::SortedSet) => What::Element(Kind::SortedSet),
             _ => What::Element(Kind::List),
         };
-        let names = command.sources(args).map(|at| database.name_of(args[at]).into_owned());
+        let names = command
+            .sources(args)
+            .map(|at| database.name_of(args[at]).into_owned());
         names.map(|name| (name, Self(what.clone()))).collect()
     }
 
@@ -76,7 +89,9 @@ pub fn with_places(
     command: &CommandSpec,
     args: &[&[u8]],
 ) -> Option<Vec<Vec<u8>>> {
-    let reading = command.reading(args).filter(|reading| reading.group.is_none())?;
+    let reading = command
+        .reading(args)
+        .filter(|reading| reading.group.is_none())?;
     let mut pinned: Vec<Vec<u8>> = args.iter().map(|arg| arg.to_vec()).collect();
     let first = pinned.len() - reading.ids.len();
     for (at, (key, id)) in reading.keys.iter().zip(reading.ids).enumerate() {

@@ -30,7 +30,11 @@ impl Database {
     /// Returns the stored name of a key.
     #[inline]
     pub fn name_of(self, key: &[u8]) -> Cow<'_, [u8]> {
-        if self.place == 0 { Cow::Borrowed(key) } else { Cow::Owned([RESERVED, &[self.place], key].concat()) }
+        if self.place == 0 {
+            Cow::Borrowed(key)
+        } else {
+            Cow::Owned([RESERVED, &[self.place], key].concat())
+        }
     }
 
     /// Returns the key with a stored name, if it is in this database.
@@ -60,7 +64,10 @@ impl Databases {
     /// Reads the value of that field. Returns `None` if it is damaged.
     pub(crate) fn parse(value: &[u8]) -> Option<Self> {
         let places = <[u8; DATABASES]>::try_from(value).ok()?;
-        (0..).take(DATABASES).all(|place| places.contains(&place)).then_some(Self(places))
+        (0..)
+            .take(DATABASES)
+            .all(|place| places.contains(&place))
+            .then_some(Self(places))
     }
 
     /// Returns the value of the field that exchanges two databases.
@@ -93,5 +100,9 @@ pub(crate) fn place_of(name: &[u8]) -> u8 {
 /// Returns the key with a stored name.
 #[inline]
 pub(crate) fn key_at(name: &[u8]) -> &[u8] {
-    if place_of(name) == 0 { name } else { &name[RESERVED.len() + 1..] }
+    if place_of(name) == 0 {
+        name
+    } else {
+        &name[RESERVED.len() + 1..]
+    }
 }

@@ -37,7 +37,12 @@ pub fn digest(store: &mut Store, name: &[u8]) -> [u8; 20] {
     let mut digest = sha1_smol::Sha1::new();
     for (reader, options, width) in READERS {
         let mut replies = Replies::default();
-        execute(store, Database::STORED, &[&[reader, name], options].concat(), &mut replies);
+        execute(
+            store,
+            Database::STORED,
+            &[&[reader, name], options].concat(),
+            &mut replies,
+        );
         let parts = match replies.take().pop() {
             Some(Reply::Array(parts)) => parts,
             reply => reply.into_iter().collect(),
@@ -45,12 +50,18 @@ pub fn digest(store: &mut Store, name: &[u8]) -> [u8; 20] {
         // Sites can list the same entries in different orders.
         let mut entries: Vec<&[Reply]> = parts.chunks(width).collect();
         entries.sort();
-        let bytes = postcard::to_allocvec(&entries).expect("a reply has no part that cannot be encoded");
+        let bytes =
+            postcard::to_allocvec(&entries).expect("a reply has no part that cannot be encoded");
         digest.update(&bytes);
     }
     // Other keys have the same digest as in releases without states.
     let mut replies = Replies::default();
-    execute(store, Database::STORED, &[b"quipu.state", b"since", name, b""], &mut replies);
+    execute(
+        store,
+        Database::STORED,
+        &[b"quipu.state", b"since", name, b""],
+        &mut replies,
+    );
     if let Some(Reply::Bulk(state)) = replies.take().pop() {
         digest.update(&state);
     }
@@ -73,11 +84,18 @@ pub fn is_small(store: &mut Store, name: &[u8]) -> bool {
     for counter in COUNTERS {
         execute(store, Database::STORED, &[counter, name], &mut size);
     }
-    if size.count > MAX_SMALL_ENTRIES || usize::try_from(length.count).unwrap_or(0) > MAX_SMALL_BYTES {
+    if size.count > MAX_SMALL_ENTRIES
+        || usize::try_from(length.count).unwrap_or(0) > MAX_SMALL_BYTES
+    {
         return false;
     }
     for (reader, options, _) in READERS {
-        execute(store, Database::STORED, &[&[reader, name], options].concat(), &mut size);
+        execute(
+            store,
+            Database::STORED,
+            &[&[reader, name], options].concat(),
+            &mut size,
+        );
     }
     size.bytes <= MAX_SMALL_BYTES
 }

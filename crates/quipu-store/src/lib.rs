@@ -98,7 +98,8 @@ pub use blocking::{Wanted, with_places};
 pub use buffer::{Rope, SharedBytes};
 pub use collections::LazyFree;
 pub use command::{
-    Blocking, COMMANDS, ChannelArgs, CommandGroup, CommandSpec, CommandTable, Event, Routing, Section,
+    Blocking, COMMANDS, ChannelArgs, CommandGroup, CommandSpec, CommandTable, Event, Routing,
+    Section,
 };
 pub use command::{category, count_commands, flag, key_spec, write_help};
 pub use database::{DATABASES, Database, RESERVED};
@@ -124,9 +125,10 @@ pub use store::elections::AwaitedElection;
 pub use store::races::{Race, RaceKind, RaceTally, Races, announce_watched, can_race};
 pub use store::scripts::{Hash, Libraries, ScriptLog, ScriptSource, Scripts};
 pub use store::{
-    Answers, CommonProgress, Cursor, EventFilter, EvictionOrder, EvictionPool, Forced, HomeMap, KeyEvent,
-    KeyEvents, LoadedSnapshot, Lookups, Outbox, PeerStatus, Policy, ReadTracker, Receipt, Recent, Replay,
-    SLEW_INTERVAL, SiteNames, Stale, StaleKey, Store, Ttl, Watches, doubt_string, fold_edits, rewrite_string,
+    Answers, CommonProgress, Cursor, EventFilter, EvictionOrder, EvictionPool, Forced, HomeMap,
+    KeyEvent, KeyEvents, LoadedSnapshot, Lookups, Outbox, PeerStatus, Policy, ReadTracker, Receipt,
+    Recent, Replay, SLEW_INTERVAL, SiteNames, Stale, StaleKey, Store, Ttl, Watches, doubt_string,
+    fold_edits, rewrite_string,
 };
 pub use types::chain::{Chain, ELECTED, Position, Term, Voter};
 pub use types::change::Home;

@@ -41,7 +41,9 @@ impl FromStr for Mode {
 
     fn from_str(text: &str) -> Result<Self, Self::Err> {
         let mut modes = [Self::Local, Self::Decisions, Self::Strong].into_iter();
-        modes.find(|mode| text.eq_ignore_ascii_case(mode.name())).ok_or("expected local, decisions or strong")
+        modes
+            .find(|mode| text.eq_ignore_ascii_case(mode.name()))
+            .ok_or("expected local, decisions or strong")
     }
 }
 

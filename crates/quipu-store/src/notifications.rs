@@ -54,9 +54,17 @@ pub(crate) fn call_with_events(
 }
 
 /// Returns the state of the keys that a command may change, in the order of their events.
-fn observe(store: &mut Store, database: Database, command: &CommandSpec, args: Args<'_>) -> Vec<KeyState> {
+fn observe(
+    store: &mut Store,
+    database: Database,
+    command: &CommandSpec,
+    args: Args<'_>,
+) -> Vec<KeyState> {
     let mut known = BTreeSet::new();
-    let keys = command.keys_in(args).map(|at| args[at]).filter(|key| known.insert(*key));
+    let keys = command
+        .keys_in(args)
+        .map(|at| args[at])
+        .filter(|key| known.insert(*key));
     let state = |(position, key)| {
         let name = database.name_of(key).into_owned();
         KeyState {
@@ -77,7 +85,13 @@ fn observe(store: &mut Store, database: Database, command: &CommandSpec, args: A
 
 /// Raises the events of one key after a command. `keeps_expiry` is true for `SET` with `KEEPTTL`.
 fn report(store: &mut Store, before: &KeyState, keeps_expiry: bool) {
-    let KeyState { ref name, event, changes, was_there, counts } = *before;
+    let KeyState {
+        ref name,
+        event,
+        changes,
+        was_there,
+        counts,
+    } = *before;
     let is_changed = store.watches.changes_of(name) != changes;
     store.watches.unwatch(name);
     if !is_changed {
@@ -88,8 +102,9 @@ fn report(store: &mut Store, before: &KeyState, keeps_expiry: bool) {
         store.raise('n', "new", name);
     }
     // A stored result that is empty only removes the key.
-    let own =
-        event.filter(|(_, event)| expiry != Ttl::Missing || !event.ends_with("store") && *event != "set");
+    let own = event.filter(|(_, event)| {
+        expiry != Ttl::Missing || !event.ends_with("store") && *event != "set"
+    });
     if let Some((class, event)) = own {
         store.raise(class, event, name);
     }
@@ -123,7 +138,10 @@ mod tests {
             store.write_format(FORMAT);
             store.write_reserved(name.as_bytes(), b"there");
             let has_remote_writes = filter.contains('*');
-            store.events.set_filter(EventFilter { classes: filter.replace('*', ""), has_remote_writes });
+            store.events.set_filter(EventFilter {
+                classes: filter.replace('*', ""),
+                has_remote_writes,
+            });
             store.declare_event_filter();
         }
         stores[0].set_home(b"", "paris", false);
@@ -154,13 +172,19 @@ mod tests {
         assert_eq!(events(&mut stores), ["rpush jobs", "", ""]);
         stores[0].events.set_client(Some("tokyo".into()));
         say(&mut stores[0], "LPOP jobs");
-        assert_eq!(events(&mut stores), ["lpop jobs, del jobs", "lpop jobs, del jobs", ""]);
+        assert_eq!(
+            events(&mut stores),
+            ["lpop jobs, del jobs", "lpop jobs, del jobs", ""]
+        );
     }
 
     #[test]
     fn strong_keys_raise_events_everywhere_and_other_keys_where_remote_writes_are_included() {
         let mut stores = sites(["", "$", "$g*"]);
-        say_all(&mut stores[0], "SET strong:k v; INCR n; RENAME n m; SADD s x");
+        say_all(
+            &mut stores[0],
+            "SET strong:k v; INCR n; RENAME n m; SADD s x",
+        );
         let all = "set strong:k, incrby n, rename_from n, rename_to m";
         assert_eq!(events(&mut stores), ["", "set strong:k", all]);
     }
@@ -170,7 +194,10 @@ mod tests {
         let sizes = [["", "", ""], ["$", "$", "x*"], ["", "", "$*"]].map(|filters| {
             let mut stores = sites(filters);
             say(&mut stores[0], "SET k v");
-            stores[0].take_frames().map(|frame| frame.last + 1 - frame.first).sum::<u64>()
+            stores[0]
+                .take_frames()
+                .map(|frame| frame.last + 1 - frame.first)
+                .sum::<u64>()
         });
         assert_eq!(sizes, [1, 1, 2]);
     }

@@ -89,7 +89,11 @@ impl Number {
     fn of(units: i128) -> Self {
         let [small @ .., _] = units.to_le_bytes();
         let is_small = units << 8 >> 8 == units;
-        Self(if is_small { Units::Small(small) } else { Units::Large(Box::new(units.into())) })
+        Self(if is_small {
+            Units::Small(small)
+        } else {
+            Units::Large(Box::new(units.into()))
+        })
     }
 
     fn of_large(units: BigInt) -> Self {
@@ -117,13 +121,19 @@ impl Number {
     }
 
     pub(crate) fn is_whole(&self) -> bool {
-        self.units().map_or_else(|| self.to_big() % ONE == BigInt::ZERO, |units| units % ONE == 0)
+        self.units().map_or_else(
+            || self.to_big() % ONE == BigInt::ZERO,
+            |units| units % ONE == 0,
+        )
     }
 
     pub(crate) fn as_integer(&self) -> Option<i64> {
         let units = self.units()?;
         // An exact quotient follows from the lowest bits, because 10^17 is 2^17 times an odd number.
-        #[expect(clippy::cast_possible_truncation, reason = "only the lowest bits are needed")]
+        #[expect(
+            clippy::cast_possible_truncation,
+            reason = "only the lowest bits are needed"
+        )]
         let low = (units >> PLACES).cast_unsigned() as u64;
         let quotient = low.wrapping_mul(INVERSE).cast_signed();
         (i128::from(quotient) * ONE == units).then_some(quotient)
@@ -147,13 +157,19 @@ impl Number {
     #[expect(clippy::float_cmp, reason = "the same double must come back")]
     pub(crate) fn of_float(float: f64) -> Option<Self> {
         if float.fract() == 0.0 && float.abs() < 1e15 {
-            #[expect(clippy::cast_possible_truncation, reason = "the number is small enough")]
+            #[expect(
+                clippy::cast_possible_truncation,
+                reason = "the number is small enough"
+            )]
             return Some(Self::from(float as i64));
         }
         // A decimal with at most 15 digits is the shortest one for its double.
         let millionths = (float * 1e6).round();
         if millionths.abs() < 1e15 && millionths / 1e6 == float {
-            #[expect(clippy::cast_possible_truncation, reason = "the number is small enough")]
+            #[expect(
+                clippy::cast_possible_truncation,
+                reason = "the number is small enough"
+            )]
             return Some(Self::of(i128::from(millionths as i64) * MILLIONTH));
         }
         Self::parse(format!("{float:e}").as_bytes()).filter(|number| number.to_float() == float)
@@ -175,14 +191,20 @@ impl Number {
 
     /// Parses `-12.5`, `1.25e3` or `0x1p3`, rounded to 17 places. Returns `None` if Redis refuses the text.
     pub(crate) fn parse(text: &[u8]) -> Option<Self> {
-        let text = std::str::from_utf8(text).ok().filter(|text| text.len() <= LONGEST)?;
+        let text = std::str::from_utf8(text)
+            .ok()
+            .filter(|text| text.len() <= LONGEST)?;
         let (is_negative, text) = match text.strip_prefix('-') {
             Some(text) => (true, text),
             None => (false, text.strip_prefix('+').unwrap_or(text)),
         };
         let hexadecimal = text.strip_prefix("0x").or_else(|| text.strip_prefix("0X"));
         let size = hexadecimal.map_or_else(|| parse_decimal(text), parse_hexadecimal)?;
-        let number = if is_negative { Self::ZERO.minus(&size) } else { size };
+        let number = if is_negative {
+            Self::ZERO.minus(&size)
+        } else {
+            size
+        };
         Some(number).filter(Self::is_in_range)
     }
 
@@ -203,7 +225,9 @@ impl Number {
     }
 
     fn small(&self) -> Option<i128> {
-        let Units::Small(small) = &self.0 else { return None };
+        let Units::Small(small) = &self.0 else {
+            return None;
+        };
         let mut bytes = [0; 16];
         bytes[1..].copy_from_slice(small);
         Some(i128::from_le_bytes(bytes) >> 8)
@@ -229,7 +253,8 @@ impl Number {
 #[expect(clippy::cast_precision_loss, reason = "the number is small enough")]
 fn millionths(units: i128) -> Option<f64> {
     let count = i64::try_from(units / MILLIONTH).ok()?;
-    (i128::from(count) * MILLIONTH == units && count.unsigned_abs() < 1 << 53).then_some(count as f64)
+    (i128::from(count) * MILLIONTH == units && count.unsigned_abs() < 1 << 53)
+        .then_some(count as f64)
 }
 
 /// Splits a number into its integer and fractional digits, and the exponent, which follows one of `markers`.
@@ -248,7 +273,9 @@ fn parse_decimal(text: &str) -> Option<Number> {
     if !digits().all(|digit| digit.is_ascii_digit()) {
         return None;
     }
-    let Some(zeros) = digits().position(|digit| digit != b'0') else { return Some(Number::ZERO) };
+    let Some(zeros) = digits().position(|digit| digit != b'0') else {
+        return Some(Number::ZERO);
+    };
     let first = count(whole.len()) - count(zeros) + i64::from(exponent);
     if !FIRST.contains(&first) {
         return None;
@@ -257,13 +284,19 @@ fn parse_decimal(text: &str) -> Option<Number> {
     let shift = i64::from(exponent) + i64::from(PLACES) - count(fraction.len());
     let is_short = first + i64::from(PLACES) <= 38 && whole.len() + fraction.len() - zeros <= 38;
     if is_short {
-        let digits = digits().fold(0, |number: u128, digit| 10 * number + u128::from(digit - b'0'));
+        let digits = digits().fold(0, |number: u128, digit| {
+            10 * number + u128::from(digit - b'0')
+        });
         return Some(Number::of(i128::try_from(moved(digits, shift)).ok()?));
     }
     let digits: Vec<u8> = digits().skip(zeros).collect();
     let digits = BigUint::parse_bytes(&digits, 10)?;
     let power = BigUint::from(10_u8).pow(u32::try_from(shift.unsigned_abs()).ok()?);
-    let units = if shift < 0 { (digits + &power / 2_u8) / power } else { digits * power };
+    let units = if shift < 0 {
+        (digits + &power / 2_u8) / power
+    } else {
+        digits * power
+    };
     Some(Number::of_large(units.into()))
 }
 
@@ -284,7 +317,11 @@ fn count(digits: usize) -> i64 {
 
 /// Moves up to 38 digits to the left by some places, or right, and rounds. The result has at most 38 digits.
 fn moved(digits: u128, places: i64) -> u128 {
-    let power = |places: i64| u32::try_from(places).ok().and_then(|places| 10_u128.checked_pow(places));
+    let power = |places: i64| {
+        u32::try_from(places)
+            .ok()
+            .and_then(|places| 10_u128.checked_pow(places))
+    };
     match power(places.abs()) {
         Some(power) if places >= 0 => digits * power,
         Some(power) => digits / power + u128::from(digits % power >= power / 2),
@@ -321,9 +358,17 @@ pub fn parse_integer(text: &[u8]) -> Option<i64> {
     if !matches!(digits, [b'1'..=b'9', ..]) || digits.len() > 19 {
         return (text == b"0").then_some(0);
     }
-    let add = |sum: u64, digit: &u8| digit.is_ascii_digit().then(|| 10 * sum + u64::from(digit - b'0'));
+    let add = |sum: u64, digit: &u8| {
+        digit
+            .is_ascii_digit()
+            .then(|| 10 * sum + u64::from(digit - b'0'))
+    };
     let size = digits.iter().try_fold(0, add)?;
-    if digits.len() < text.len() { 0_i64.checked_sub_unsigned(size) } else { size.try_into().ok() }
+    if digits.len() < text.len() {
+        0_i64.checked_sub_unsigned(size)
+    } else {
+        size.try_into().ok()
+    }
 }
 
 impl PartialOrd for Number {
@@ -370,8 +415,16 @@ mod tests {
         for _ in 0..5000 {
             let text = format!("{}e-{}", rng.i64(..) >> rng.u32(..64), rng.u8(..9));
             let float: f64 = text.parse().unwrap();
-            assert_eq!(number(&text).to_float().to_bits(), float.to_bits(), "{text}");
-            assert_eq!(Number::of_float(float), Some(number(&format!("{float:e}"))), "{text}");
+            assert_eq!(
+                number(&text).to_float().to_bits(),
+                float.to_bits(),
+                "{text}"
+            );
+            assert_eq!(
+                Number::of_float(float),
+                Some(number(&format!("{float:e}"))),
+                "{text}"
+            );
         }
     }
 
@@ -384,7 +437,10 @@ mod tests {
                 assert_eq!(number.plus(&Number::of(units)).as_integer(), None);
             }
         }
-        assert_eq!(Number::from(i64::MAX).plus(&Number::from(1)).as_integer(), None);
+        assert_eq!(
+            Number::from(i64::MAX).plus(&Number::from(1)).as_integer(),
+            None
+        );
     }
 
     #[test]
@@ -417,7 +473,10 @@ mod tests {
         ] {
             assert_eq!(number(text).to_string(), shown);
         }
-        assert_eq!(number("1e4932").to_string(), format!("1{}", "0".repeat(4932)));
+        assert_eq!(
+            number("1e4932").to_string(),
+            format!("1{}", "0".repeat(4932))
+        );
         assert_eq!(number(&("0".repeat(5118) + "1")), 1.into());
     }
 
@@ -425,7 +484,14 @@ mod tests {
     fn redis_refuses_the_same_texts() {
         let incomplete = ["", ".", "-", "1e", "1e-", "0x", "0x."];
         let malformed = ["abc", "1 ", " 1", "1.2.3", "1_0", "--1", "0xg", "1\0"];
-        let out_of_range = ["nan", "inf", "1e2147483648", "2e4932", "1e-5000", "0x1p16384"];
+        let out_of_range = [
+            "nan",
+            "inf",
+            "1e2147483648",
+            "2e4932",
+            "1e-5000",
+            "0x1p16384",
+        ];
         for text in incomplete.iter().chain(&malformed).chain(&out_of_range) {
             assert_eq!(Number::parse(text.as_bytes()), None, "{text}");
         }
@@ -465,9 +531,18 @@ mod tests {
     fn integers_have_one_spelling() {
         assert_eq!(parse_integer(b"-9223372036854775808"), Some(i64::MIN));
         assert_eq!(parse_integer(b"0"), Some(0));
-        for text in
-            ["", "-", "-0", "+1", "01", " 1", "1 ", "9223372036854775808", "1.0", "99999999999999999999"]
-        {
+        for text in [
+            "",
+            "-",
+            "-0",
+            "+1",
+            "01",
+            " 1",
+            "1 ",
+            "9223372036854775808",
+            "1.0",
+            "99999999999999999999",
+        ] {
             assert_eq!(parse_integer(text.as_bytes()), None, "{text}");
         }
     }

@@ -24,7 +24,11 @@ pub struct Preset {
 impl Preset {
     /// Returns true if a key is very likely one of this package.
     pub fn owns(&self, key: &str) -> bool {
-        if self.is_generic { key == self.prefix } else { key.starts_with(self.prefix) }
+        if self.is_generic {
+            key == self.prefix
+        } else {
+            key.starts_with(self.prefix)
+        }
     }
 }
 
@@ -42,8 +46,11 @@ fn lines() -> impl Iterator<Item = &'static str> {
 
 fn parse(line: &'static str) -> Option<Preset> {
     let (entry, reason) = line.split_once(" #").unwrap_or((line, ""));
-    let [package, prefix, mode, kind]: [&str; 4] =
-        entry.split_whitespace().collect::<Vec<_>>().try_into().ok()?;
+    let [package, prefix, mode, kind]: [&str; 4] = entry
+        .split_whitespace()
+        .collect::<Vec<_>>()
+        .try_into()
+        .ok()?;
     let (is_default, is_generic) = (kind == "default", kind == "generic");
     (is_default || is_generic || kind == "optional").then_some(Preset {
         package,
@@ -66,7 +73,12 @@ mod tests {
             assert_eq!(preset.package, preset.package.to_lowercase());
             assert!(!preset.is_default || preset.mode == Mode::Strong, "{line}");
             let is_same = |other: &Preset| other.prefix == preset.prefix;
-            assert!(presets().filter(is_same).all(|other| other.mode == preset.mode), "{line}");
+            assert!(
+                presets()
+                    .filter(is_same)
+                    .all(|other| other.mode == preset.mode),
+                "{line}"
+            );
         }
     }
 
@@ -92,8 +104,14 @@ mod tests {
             ("symfony-messenger", "messages"),
             ("yii2-queue", "queue.waiting"),
         ] {
-            let covers = |preset: Preset| preset.mode == Mode::Strong && key.starts_with(preset.prefix);
-            assert!(presets().filter(|preset| preset.package == package).any(covers), "{package}");
+            let covers =
+                |preset: Preset| preset.mode == Mode::Strong && key.starts_with(preset.prefix);
+            assert!(
+                presets()
+                    .filter(|preset| preset.package == package)
+                    .any(covers),
+                "{package}"
+            );
         }
     }
 }

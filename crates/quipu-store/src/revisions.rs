@@ -47,10 +47,17 @@ impl Revisions {
 
     /// Returns the time before which deletions are forgotten.
     fn horizon(&self) -> u64 {
-        let mut times: Vec<u64> =
-            self.0.values().filter(|one| one.value.is_none()).map(|one| one.time).collect();
+        let mut times: Vec<u64> = self
+            .0
+            .values()
+            .filter(|one| one.value.is_none())
+            .map(|one| one.time)
+            .collect();
         times.sort_unstable();
-        times.len().checked_sub(MAX_DELETIONS).map_or(0, |oldest| times[oldest])
+        times
+            .len()
+            .checked_sub(MAX_DELETIONS)
+            .map_or(0, |oldest| times[oldest])
     }
 }
 
@@ -62,9 +69,20 @@ fn revision_name(field: &[u8], time: u64) -> Vec<u8> {
 pub fn set_shared(store: &mut Store, field: &[u8], value: Option<&[u8]>) {
     set_reserved(store, field, value);
     if store.is_range() && store.format() >= FORMAT {
-        let earlier = revisions(store).into_iter().filter(|(name, _)| name == field);
-        let time = earlier.map(|(_, revision)| revision.time + 1).fold(store.now(), u64::max);
-        write_revision(store, field, &Revision { time, value: value.map(<[u8]>::to_vec) });
+        let earlier = revisions(store)
+            .into_iter()
+            .filter(|(name, _)| name == field);
+        let time = earlier
+            .map(|(_, revision)| revision.time + 1)
+            .fold(store.now(), u64::max);
+        write_revision(
+            store,
+            field,
+            &Revision {
+                time,
+                value: value.map(<[u8]>::to_vec),
+            },
+        );
     }
 }
 
@@ -99,7 +117,11 @@ fn set_reserved(store: &mut Store, field: &[u8], value: Option<&[u8]>) {
 }
 
 fn write_revision(store: &mut Store, field: &[u8], Revision { time, value }: &Revision) {
-    let value = [&[u8::from(value.is_some())], value.as_deref().unwrap_or_default()].concat();
+    let value = [
+        &[u8::from(value.is_some())],
+        value.as_deref().unwrap_or_default(),
+    ]
+    .concat();
     store.write_reserved(&revision_name(field, *time), &value);
 }
 
@@ -107,9 +129,19 @@ fn revisions(store: &Store) -> Vec<(Vec<u8>, Revision)> {
     let parse = |(name, value): (Vec<u8>, Vec<u8>)| {
         let (time, field) = name.strip_prefix(REVISION)?.split_first_chunk()?;
         let value = value.strip_prefix(&[1]).map(<[u8]>::to_vec);
-        Some((field.to_vec(), Revision { time: u64::from_be_bytes(*time), value }))
+        Some((
+            field.to_vec(),
+            Revision {
+                time: u64::from_be_bytes(*time),
+                value,
+            },
+        ))
     };
-    store.reserved_fields(REVISION).into_iter().filter_map(parse).collect()
+    store
+        .reserved_fields(REVISION)
+        .into_iter()
+        .filter_map(parse)
+        .collect()
 }
 
 #[cfg(test)]
@@ -137,9 +169,11 @@ mod tests {
 
     #[test]
     fn the_latest_change_wins_in_every_range_and_then_nothing_is_written() {
-        for (earlier, later) in
-            [(Some(&b"on"[..]), None), (None, Some(&b"on"[..])), (Some(b"on"), Some(b"off"))]
-        {
+        for (earlier, later) in [
+            (Some(&b"on"[..]), None),
+            (None, Some(&b"on"[..])),
+            (Some(b"on"), Some(b"off")),
+        ] {
             let [mut one, mut other] = [range("ann", 1000), range("bob", 2000)];
             set_shared(&mut one, USER, earlier);
             set_shared(&mut other, USER, later);
@@ -169,9 +203,19 @@ mod tests {
     fn the_oldest_deletions_are_forgotten() {
         let mut store = range("ann", 1);
         for time in 0..=MAX_DELETIONS as u64 {
-            write_revision(&mut store, &time.to_be_bytes(), &Revision { time, value: None });
+            write_revision(
+                &mut store,
+                &time.to_be_bytes(),
+                &Revision { time, value: None },
+            );
         }
         merge(&mut [&mut store]);
-        assert_eq!(revisions(&store).iter().map(|(_, revision)| revision.time).min(), Some(1));
+        assert_eq!(
+            revisions(&store)
+                .iter()
+                .map(|(_, revision)| revision.time)
+                .min(),
+            Some(1)
+        );
     }
 }

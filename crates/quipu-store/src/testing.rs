@@ -34,7 +34,10 @@ pub(crate) fn call_in(store: &mut Store, database: Database, args: &[&[u8]]) -> 
 
 /// Returns the reply to a command whose arguments contain no space.
 pub(crate) fn say(store: &mut Store, line: &str) -> Reply {
-    call(store, &line.split(' ').map(str::as_bytes).collect::<Vec<_>>())
+    call(
+        store,
+        &line.split(' ').map(str::as_bytes).collect::<Vec<_>>(),
+    )
 }
 
 /// Executes commands that are separated by semicolons.
@@ -63,7 +66,12 @@ pub(crate) fn apply(store: &mut Store, frames: &[Frame]) {
 
 /// Applies all frames that a store lacks and can apply, whatever their order.
 pub(crate) fn receive_all(store: &mut Store, frames: &[Frame]) {
-    while frames.iter().filter(|frame| store.receive(&frame.bytes) == Ok(Receipt::Applied)).count() > 0 {}
+    while frames
+        .iter()
+        .filter(|frame| store.receive(&frame.bytes) == Ok(Receipt::Applied))
+        .count()
+        > 0
+    {}
 }
 
 pub(crate) fn old_store(name: &str) -> Store {
@@ -72,7 +80,9 @@ pub(crate) fn old_store(name: &str) -> Store {
 
 /// Passes the new frames of one store to another, and returns the receipts.
 pub(crate) fn pass(from: &mut Store, to: &mut Store) -> Vec<Receipt> {
-    from.take_frames().map(|frame| to.receive(&frame.bytes).unwrap()).collect()
+    from.take_frames()
+        .map(|frame| to.receive(&frame.bytes).unwrap())
+        .collect()
 }
 
 pub(crate) fn restored(store: &Store, name: &str, incarnation: u64) -> Store {

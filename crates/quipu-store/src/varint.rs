@@ -34,7 +34,10 @@ fn read_long(bytes: &[u8]) -> (u64, usize) {
         let groups = word & (ends ^ (ends - 1));
         let groups = groups & 0x007f_007f_007f_007f | (groups & 0x7f00_7f00_7f00_7f00) >> 1;
         let groups = groups & 0x0000_3fff_0000_3fff | (groups & 0x3fff_0000_3fff_0000) >> 2;
-        return (groups & 0x0fff_ffff | groups >> 32 << 28, ends.trailing_zeros() as usize / 8 + 1);
+        return (
+            groups & 0x0fff_ffff | groups >> 32 << 28,
+            ends.trailing_zeros() as usize / 8 + 1,
+        );
     }
     let mut number = 0;
     for (at, byte) in bytes.iter().enumerate().take(size(u64::MAX)) {

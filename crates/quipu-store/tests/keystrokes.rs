@@ -42,7 +42,12 @@ fn id(name: &str) -> ReplicaId {
 
 fn call(store: &mut Store, subcommand: &[u8], args: &[&[u8]]) -> Reply {
     let mut replies = Replies::default();
-    execute(store, Database::STORED, &[&[b"QUIPU.STATE", subcommand, b"k"], args].concat(), &mut replies);
+    execute(
+        store,
+        Database::STORED,
+        &[&[b"QUIPU.STATE", subcommand, b"k"], args].concat(),
+        &mut replies,
+    );
     replies.take().remove(0)
 }
 
@@ -60,7 +65,14 @@ impl Book {
             store
         });
         let rng = Rng::with_seed(1);
-        Self { text: Text::default(), sites, limit: 1 << 30, cursor: Vec::new(), rng, cost: 0 }
+        Self {
+            text: Text::default(),
+            sites,
+            limit: 1 << 30,
+            cursor: Vec::new(),
+            rng,
+            cost: 0,
+        }
     }
 
     fn with(characters: usize) -> Self {
@@ -82,19 +94,35 @@ impl Book {
 
     fn insert_at(&mut self, at: usize, characters: usize) -> Vec<u8> {
         let letters: String = (0..characters).map(|_| self.rng.alphanumeric()).collect();
-        wire::encode(&self.text.insert(id("ada"), Offset::Chars(at), &letters).unwrap())
+        wire::encode(
+            &self
+                .text
+                .insert(id("ada"), Offset::Chars(at), &letters)
+                .unwrap(),
+        )
     }
 
     fn delete(&mut self, Range { start, end }: Range<usize>) -> Vec<u8> {
-        wire::encode(&self.text.delete(id("ada"), Offset::Chars(start)..Offset::Chars(end)).unwrap())
+        wire::encode(
+            &self
+                .text
+                .delete(id("ada"), Offset::Chars(start)..Offset::Chars(end))
+                .unwrap(),
+        )
     }
 
     /// Joins a delta at the first site, replicates it, and lets a reader follow.
     fn join(&mut self, delta: &[u8]) -> Reply {
         let before = ALLOCATOR.total_allocated();
         let [paris, tokyo] = &mut self.sites;
-        let reply = call(paris, b"JOIN", &[delta, b"MAXSIZE", self.limit.to_string().as_bytes()]);
-        paris.take_frames().for_each(|frame| _ = tokyo.receive(&frame.bytes).unwrap());
+        let reply = call(
+            paris,
+            b"JOIN",
+            &[delta, b"MAXSIZE", self.limit.to_string().as_bytes()],
+        );
+        paris
+            .take_frames()
+            .for_each(|frame| _ = tokyo.receive(&frame.bytes).unwrap());
 
         if let Reply::Array(items) = call(tokyo, b"CHANGES", &[&self.cursor])
             && let Reply::Bulk(cursor) = &items[0]
@@ -110,14 +138,20 @@ impl Book {
         self.cost = 0;
         let mut refused = 0;
         for number in 0..count {
-            let delta = if number % 4 == 3 { self.delete(0..1) } else { self.insert(1) };
+            let delta = if number % 4 == 3 {
+                self.delete(0..1)
+            } else {
+                self.insert(1)
+            };
             refused += usize::from(is_too_large(&self.join(&delta)));
         }
         (self.cost / count, refused)
     }
 
     fn size(&mut self) -> usize {
-        let Reply::Bulk(state) = call(&mut self.sites[0], b"SINCE", &[b""]) else { panic!("no state") };
+        let Reply::Bulk(state) = call(&mut self.sites[0], b"SINCE", &[b""]) else {
+            panic!("no state")
+        };
         state.len()
     }
 }
@@ -141,7 +175,10 @@ fn pastes_and_deletions_leave_keystrokes_cheap() {
         assert_eq!(book.join(&first), NEWS);
 
         let (cost, refused) = book.type_keys(40);
-        assert!(cost <= usual && refused == 0, "{cost} bytes instead of {usual}, {refused} refusals");
+        assert!(
+            cost <= usual && refused == 0,
+            "{cost} bytes instead of {usual}, {refused} refusals"
+        );
     }
 }
 
@@ -154,7 +191,10 @@ fn keystrokes_at_the_limit_are_cheap_and_do_not_exceed_it() {
         book.limit = book.size() + room;
 
         let (cost, refused) = book.type_keys(100);
-        assert!(cost <= usual && refused > 0, "room {room}: {cost} bytes instead of {usual}");
+        assert!(
+            cost <= usual && refused > 0,
+            "room {room}: {cost} bytes instead of {usual}"
+        );
         assert!(book.size() <= book.limit, "room {room}");
     }
 }
@@ -174,7 +214,10 @@ fn typing_fills_a_text_up_to_the_last_64th_of_the_limit_with_few_measurements() 
         typed += 1;
         measured += usize::from(cost > 100 * usual);
     }
-    assert!(measured * 150 <= typed, "{measured} measurements for {typed} keystrokes");
+    assert!(
+        measured * 150 <= typed,
+        "{measured} measurements for {typed} keystrokes"
+    );
     assert!((book.limit - book.limit / 64..=book.limit).contains(&book.size()));
 }
 
@@ -228,7 +271,10 @@ fn a_full_state_of_another_type_can_shrink_and_grow_again() {
 
     let addition = wire::encode(&set.add(id("ada"), other).unwrap());
     assert!(is_too_large(&book.join(&addition)));
-    assert_eq!(book.join(&wire::encode(&set.remove(id("ada"), &large))), NEWS);
+    assert_eq!(
+        book.join(&wire::encode(&set.remove(id("ada"), &large))),
+        NEWS
+    );
     assert_eq!(book.join(&addition), NEWS);
 }
 
@@ -240,7 +286,17 @@ fn a_keystroke_that_arrives_at_two_sites_is_cheap() {
     book.cost = 0;
     for _ in 0..40 {
         let delta = book.insert(1);
-        assert_eq!([call(&mut book.sites[1], b"JOIN", &[&delta]), book.join(&delta)], [NEWS; 2]);
+        assert_eq!(
+            [
+                call(&mut book.sites[1], b"JOIN", &[&delta]),
+                book.join(&delta)
+            ],
+            [NEWS; 2]
+        );
     }
-    assert!(book.cost / 40 <= 2 * usual, "{} bytes instead of {usual}", book.cost / 40);
+    assert!(
+        book.cost / 40 <= 2 * usual,
+        "{} bytes instead of {usual}",
+        book.cost / 40
+    );
 }

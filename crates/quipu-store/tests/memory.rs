@@ -23,7 +23,12 @@ fn empty_store() -> Store {
     store.write_format(FORMAT);
     store.recent.limit(0);
     for command in [b"SADD", b"SREM"] {
-        execute(&mut store, Database::STORED, &[command, b"s", b"m"], &mut Replies::default());
+        execute(
+            &mut store,
+            Database::STORED,
+            &[command, b"s", b"m"],
+            &mut Replies::default(),
+        );
     }
     store
 }
@@ -58,8 +63,7 @@ fn small_keys_take_no_more_memory_than_in_redis() {
     let set = "SADD KEY member-1 member-2 member-3 member-4";
     let scores = "ZADD KEY 1 member-1 20 member-2 300 member-3 4000 member-4";
     let increments = "ZINCRBY KEY 1 member-1";
-    let list =
-        "RPUSH KEY element-of-20-bytes1 element-of-20-bytes2 element-of-20-bytes3 element-of-20-bytes4";
+    let list = "RPUSH KEY element-of-20-bytes1 element-of-20-bytes2 element-of-20-bytes3 element-of-20-bytes4";
     let element = "RPUSH KEY element-of-20-bytes1";
     for (what, commands, max) in [
         ("a hash of 4 fields", &[hash][..], 171),
@@ -89,8 +93,14 @@ fn a_small_hash_with_a_ttl_on_a_field_takes_at_most_twice_the_memory_of_redis() 
     let brief = "HPEXPIRE KEY 1 FIELDS 1 field--3";
     for (what, commands) in [
         ("a TTL", &[hash, ttl][..]),
-        ("a TTL and an increment", &[hash, ttl, "HINCRBY KEY field--2 1"]),
-        ("a TTL, after another field has expired", &[hash, ttl, brief]),
+        (
+            "a TTL and an increment",
+            &[hash, ttl, "HINCRBY KEY field--2 1"],
+        ),
+        (
+            "a TTL, after another field has expired",
+            &[hash, ttl, brief],
+        ),
     ] {
         let size = size_of_key(commands);
         println!("{what}: {size} bytes");
@@ -128,9 +138,11 @@ fn an_element_of_a_long_list_takes_few_bytes_beside_its_value() {
 #[test]
 fn an_entry_of_a_long_stream_takes_few_bytes_beside_its_content() {
     let _guard = ALONE.lock().unwrap_or_else(PoisonError::into_inner);
-    for (texts, other) in
-        [("f 19-bytes-", "GET x"), ("f 19-bytes-", "INCR n"), ("a 1 b 2 c 3 d 4 e 10-b", "GET x")]
-    {
+    for (texts, other) in [
+        ("f 19-bytes-", "GET x"),
+        ("f 19-bytes-", "INCR n"),
+        ("a 1 b 2 c 3 d 4 e 10-b", "GET x"),
+    ] {
         let size = size_of_element(&format!("XADD x * {texts}"), other);
         println!("{texts} and {other}: {size:.1} bytes");
         assert!(size < 28.0, "{texts} and {other}: {size} bytes for 20");
@@ -146,7 +158,11 @@ fn size_of_member(members: usize, grows: bool) -> usize {
         if number % 100 == 0 {
             store.take_frames().for_each(drop);
         }
-        let points = if grows { number } else { rng.usize(..1_000_000_000) };
+        let points = if grows {
+            number
+        } else {
+            rng.usize(..1_000_000_000)
+        };
         let points = points.to_string();
         let member = format!("{number:010}");
         execute(
@@ -167,7 +183,10 @@ fn large_sorted_sets_take_half_the_memory_of_redis() {
     for members in [10_000, 30_000, 100_000] {
         let sizes = [false, true].map(|grows| size_of_member(members, grows));
         println!("{members} members: {sizes:?}");
-        assert!(sizes.into_iter().all(|size| size <= 60), "{members} members take {sizes:?} bytes");
+        assert!(
+            sizes.into_iter().all(|size| size <= 60),
+            "{members} members take {sizes:?} bytes"
+        );
     }
 }
 
@@ -196,7 +215,10 @@ fn a_chunk_of_a_snapshot_takes_memory_for_itself_alone() {
             let before = ALLOCATOR.total_allocated();
             from = store.snapshot_chunk(at, 1000).1;
             let taken = ALLOCATOR.total_allocated() - before;
-            assert!(taken < 50_000, "{command}: chunk {chunks} took {taken} bytes");
+            assert!(
+                taken < 50_000,
+                "{command}: chunk {chunks} took {taken} bytes"
+            );
             chunks += 1;
         }
         assert!(chunks > MEMBERS / 200, "{command}: {chunks} chunks");
@@ -222,17 +244,39 @@ fn a_draft_copies_only_the_touched_blocks_of_a_large_key_and_drops_them_when_idl
         for number in 0..elements {
             let line = fill.replace('#', &number.to_string());
             let args: Vec<&[u8]> = line.split(' ').map(str::as_bytes).collect();
-            execute(&mut source, Database::STORED, &args, &mut Replies::default());
+            execute(
+                &mut source,
+                Database::STORED,
+                &args,
+                &mut Replies::default(),
+            );
             source.take_frames().for_each(drop);
         }
         let original = ALLOCATOR.allocated() - empty;
-        let mut draft = draft::new(&mut source, ReplicaId::new(NodeName::new(ELECTED), 1), &[], 7).unwrap();
+        let mut draft = draft::new(
+            &mut source,
+            ReplicaId::new(NodeName::new(ELECTED), 1),
+            &[],
+            7,
+        )
+        .unwrap();
         let args: Vec<&[u8]> = decision.split(' ').map(str::as_bytes).collect();
         let command = CommandSpec::find(&args).unwrap();
         let (before, begin) = (ALLOCATOR.allocated(), Instant::now());
-        draft::run(&mut draft, &mut source, Database::STORED, command, &args[1..], &mut Replies::default());
+        draft::run(
+            &mut draft,
+            &mut source,
+            Database::STORED,
+            command,
+            &args[1..],
+            &mut Replies::default(),
+        );
         let (time, copy) = (begin.elapsed(), ALLOCATOR.allocated() - before);
-        println!("{decision}: {time:.1?} and {} KB for a key of {} KB", copy >> 10, original >> 10);
+        println!(
+            "{decision}: {time:.1?} and {} KB for a key of {} KB",
+            copy >> 10,
+            original >> 10
+        );
         for frame in draft.take_frames() {
             source.receive(&frame.bytes).unwrap();
         }
@@ -241,10 +285,17 @@ fn a_draft_copies_only_the_touched_blocks_of_a_large_key_and_drops_them_when_idl
         }
         drop(source.keys.take_lazy_free());
         // The race detector's cache and the first cells have a fixed size.
-        let [copy, left] =
-            [copy, ALLOCATOR.allocated().saturating_sub(before)].map(|bytes| bytes.saturating_sub(80 << 10));
+        let [copy, left] = [copy, ALLOCATOR.allocated().saturating_sub(before)]
+            .map(|bytes| bytes.saturating_sub(80 << 10));
         // A string is one block.
-        let max = if fill.starts_with("APPEND") { original + original / 10 } else { original / 10 };
-        assert!(copy < max && left < original / 10, "{decision}: {copy} and {left} of {original} bytes");
+        let max = if fill.starts_with("APPEND") {
+            original + original / 10
+        } else {
+            original / 10
+        };
+        assert!(
+            copy < max && left < original / 10,
+            "{decision}: {copy} and {left} of {original} bytes"
+        );
     }
 }

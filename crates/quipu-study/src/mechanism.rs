@@ -5,7 +5,8 @@ use std::str::FromStr;
 
 use quipu_node::Node;
 use quipu_node::nodes::{
-    BoundedCounterNode, Conversation, FullState, GossipCounter, GossipCounterSettings, Leader, Quorum,
+    BoundedCounterNode, Conversation, FullState, GossipCounter, GossipCounterSettings, Leader,
+    Quorum,
 };
 
 use crate::setup::Setup;
@@ -48,8 +49,14 @@ impl Mechanism {
     ];
 
     /// The mechanisms drawn in pictures. The others differ only in what they send or omit.
-    pub const DRAWN: [Self; 6] =
-        [Self::CrdtDelta, Self::Escrow, Self::Optimistic, Self::LockFenced, Self::Leader, Self::Quorum];
+    pub const DRAWN: [Self; 6] = [
+        Self::CrdtDelta,
+        Self::Escrow,
+        Self::Optimistic,
+        Self::LockFenced,
+        Self::Leader,
+        Self::Quorum,
+    ];
 
     /// The name in files and on the command line.
     pub const fn name(self) -> &'static str {
@@ -88,11 +95,15 @@ impl Mechanism {
 
     /// Builds a node of this mechanism.
     pub(crate) fn node(self, setup: &Setup) -> Box<dyn Node> {
-        let at_home = |conversation, fencing| Box::new(Leader::new(setup.leader(conversation, fencing)));
+        let at_home =
+            |conversation, fencing| Box::new(Leader::new(setup.leader(conversation, fencing)));
         match self {
             Self::CrdtFull => Box::new(FullState::new(setup.gossip_interval, setup.fanout)),
             Self::CrdtDelta => {
-                let settings = GossipCounterSettings { gossip: setup.gossip(), durable: false };
+                let settings = GossipCounterSettings {
+                    gossip: setup.gossip(),
+                    durable: false,
+                };
                 Box::new(GossipCounter::new(settings))
             }
             Self::Escrow => Box::new(BoundedCounterNode::new(&setup.settings())),
@@ -116,9 +127,12 @@ impl FromStr for Mechanism {
     type Err = String;
 
     fn from_str(name: &str) -> Result<Self, String> {
-        Self::ALL.into_iter().find(|mechanism| mechanism.name() == name).ok_or_else(|| {
-            let names = Self::ALL.map(Self::name).join(", ");
-            format!("there is no mechanism `{name}`; there are: {names}")
-        })
+        Self::ALL
+            .into_iter()
+            .find(|mechanism| mechanism.name() == name)
+            .ok_or_else(|| {
+                let names = Self::ALL.map(Self::name).join(", ");
+                format!("there is no mechanism `{name}`; there are: {names}")
+            })
     }
 }

@@ -37,7 +37,12 @@ pub struct Line {
 impl Line {
     /// A measured line.
     pub fn new(name: impl Into<String>, colour: usize, points: Vec<(f64, f64)>) -> Self {
-        Self { name: name.into(), colour, predicted: false, points }
+        Self {
+            name: name.into(),
+            colour,
+            predicted: false,
+            points,
+        }
     }
 
     /// Marks the line as a prediction.
@@ -77,34 +82,58 @@ const BOTTOM: f64 = 290.0;
 const LEGEND_ROW: f64 = 21.0;
 
 /// Draws a line chart. The caption describes it.
-pub fn lines(name: &'static str, caption: impl Into<String>, axes: &Axes, lines: &[Line]) -> Picture {
-    let (xs, ys): (Vec<f64>, Vec<f64>) = lines.iter().flat_map(|line| line.points.iter().copied()).unzip();
+pub fn lines(
+    name: &'static str,
+    caption: impl Into<String>,
+    axes: &Axes,
+    lines: &[Line],
+) -> Picture {
+    let (xs, ys): (Vec<f64>, Vec<f64>) = lines
+        .iter()
+        .flat_map(|line| line.points.iter().copied())
+        .unzip();
     let x = Scale::over(&xs, axes.log_x, (LEFT, RIGHT));
     let y = Scale::over(&ys, axes.log_y, (BOTTOM, TOP)).with_margin();
     let mut svg = Svg::default();
     svg.frame(axes, &x, &y);
     let place = |&(at, value): &(f64, f64)| (x.pixel(at), y.pixel(value));
-    let measured = lines.iter().filter(|line| !line.predicted).map(|line| Curve {
-        name: line.name.clone(),
-        colour: line.colour % COLOURS,
-        points: line.points.iter().map(place).collect(),
-    });
+    let measured = lines
+        .iter()
+        .filter(|line| !line.predicted)
+        .map(|line| Curve {
+            name: line.name.clone(),
+            colour: line.colour % COLOURS,
+            points: line.points.iter().map(place).collect(),
+        });
     let mut curves = curves::merged(measured.collect());
     let is_moved = curves::separate(&mut curves);
     let mut row = BOTTOM + 46.0;
     for curve in &curves {
         row += LEGEND_ROW;
         svg.curve(curve, row);
-        let predictions = lines.iter().filter(|line| line.predicted && line.colour % COLOURS == curve.colour);
+        let predictions = lines
+            .iter()
+            .filter(|line| line.predicted && line.colour % COLOURS == curve.colour);
         for (x, y) in predictions.flat_map(|line| &line.points).map(place) {
-            svg.put(format_args!("<circle class='ring c{}' cx='{x:.1}' cy='{y:.1}' r='5.5'/>", curve.colour));
+            svg.put(format_args!(
+                "<circle class='ring c{}' cx='{x:.1}' cy='{y:.1}' r='5.5'/>",
+                curve.colour
+            ));
         }
     }
     if is_moved {
         row += LEGEND_ROW;
-        svg.text("soft", (14.0, row), "Curves that would overlap are drawn side by side.");
+        svg.text(
+            "soft",
+            (14.0, row),
+            "Curves that would overlap are drawn side by side.",
+        );
     }
-    Picture { name, caption: caption.into(), svg: svg.finish(axes.title, WIDTH, row + 16.0) }
+    Picture {
+        name,
+        caption: caption.into(),
+        svg: svg.finish(axes.title, WIDTH, row + 16.0),
+    }
 }
 
 /// Draws a map: for each pair of values on the two axes, a short text on a colour.
@@ -142,7 +171,11 @@ pub fn map(
     }
     let right = left + wide * columns.len() as f64;
     svg.text("soft middle", (f64::midpoint(left, right), top + 38.0), x);
-    Picture { name, caption: caption.into(), svg: svg.finish(title, WIDTH.max(right + 14.0), top + 52.0) }
+    Picture {
+        name,
+        caption: caption.into(),
+        svg: svg.finish(title, WIDTH.max(right + 14.0), top + 52.0),
+    }
 }
 
 /// The elements of a picture that is being drawn.
@@ -155,7 +188,10 @@ impl Svg {
     }
 
     fn text(&mut self, class: &str, (x, y): (f64, f64), text: &str) {
-        self.put(format_args!("<text class='{class}' x='{x:.1}' y='{y:.1}'>{}</text>", escaped(text)));
+        self.put(format_args!(
+            "<text class='{class}' x='{x:.1}' y='{y:.1}'>{}</text>",
+            escaped(text)
+        ));
     }
 
     /// Draws the marked range, the grid, and the labels of both axes.
@@ -169,23 +205,49 @@ impl Svg {
             self.text("soft middle", (f64::midpoint(from, to), TOP - 5.0), label);
         }
         for (at, label) in x.ticks() {
-            self.put(format_args!("<path class='grid' d='M{at:.1} {TOP}V{BOTTOM}'/>"));
+            self.put(format_args!(
+                "<path class='grid' d='M{at:.1} {TOP}V{BOTTOM}'/>"
+            ));
             self.text("soft middle", (at, BOTTOM + 20.0), &label);
         }
         for (at, label) in y.ticks() {
-            self.put(format_args!("<path class='grid' d='M{LEFT} {at:.1}H{RIGHT}'/>"));
+            self.put(format_args!(
+                "<path class='grid' d='M{LEFT} {at:.1}H{RIGHT}'/>"
+            ));
             self.text("soft end", (LEFT - 8.0, at + 4.5), &label);
         }
-        self.text("soft middle", (f64::midpoint(LEFT, RIGHT), BOTTOM + 40.0), axes.x);
+        self.text(
+            "soft middle",
+            (f64::midpoint(LEFT, RIGHT), BOTTOM + 40.0),
+            axes.x,
+        );
         self.text("soft", (14.0, TOP - 14.0), axes.y);
     }
 
     /// Draws a curve, and its entry in the legend with the baseline at `row`.
-    fn curve(&mut self, Curve { name, colour, points }: &Curve, row: f64) {
-        let path: Vec<String> = points.iter().map(|(x, y)| format!("{x:.1} {y:.1}")).collect();
-        self.put(format_args!("<path class='line c{colour}' d='M{}M14 {}h22'/>", path.join("L"), row - 4.5));
+    fn curve(
+        &mut self,
+        Curve {
+            name,
+            colour,
+            points,
+        }: &Curve,
+        row: f64,
+    ) {
+        let path: Vec<String> = points
+            .iter()
+            .map(|(x, y)| format!("{x:.1} {y:.1}"))
+            .collect();
+        self.put(format_args!(
+            "<path class='line c{colour}' d='M{}M14 {}h22'/>",
+            path.join("L"),
+            row - 4.5
+        ));
         if points.len() <= 12 {
-            self.put(format_args!("<path class='dots c{colour}' d='M{}h0'/>", path.join("h0M")));
+            self.put(format_args!(
+                "<path class='dots c{colour}' d='M{}h0'/>",
+                path.join("h0M")
+            ));
         }
         self.text("", (44.0, row), name);
     }

@@ -5,8 +5,8 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use quipu_harness::history::{
-    self, Action, CLIENT_TIMEOUT, Operation, Options, Phase, Progress, Script, ScriptedOperation, TimedFault,
-    Workload,
+    self, Action, CLIENT_TIMEOUT, Operation, Options, Phase, Progress, Script, ScriptedOperation,
+    TimedFault, Workload,
 };
 use quipu_harness::run::{run, world_seed};
 use quipu_harness::statistics::quantile;
@@ -57,34 +57,63 @@ pub struct History {
 impl Plan {
     /// Carries the run out.
     pub fn run(&self) -> History {
-        let Self { mechanism, setup, load, seed, .. } = self;
+        let Self {
+            mechanism,
+            setup,
+            load,
+            seed,
+            ..
+        } = self;
         let shared = Shared::default();
         let users = Users::new(setup, load);
-        let mut world = VirtualWorld::with_config(setup.world(), world_seed(*seed), &self.make(&shared));
+        let mut world =
+            VirtualWorld::with_config(setup.world(), world_seed(*seed), &self.make(&shared));
         let (mut span, mut messages, mut bytes) = (Duration::ZERO, 0, 0);
         let mut watch = |progress: Progress<'_>| {
             if progress.phase == Phase::Load {
                 let tally = shared.tally();
                 (span, messages, bytes) = (progress.elapsed, tally.messages, tally.bytes);
             }
-            let is_over = load.quiet.is_zero() && matches!(progress.phase, Phase::Quiet | Phase::FinalReads);
-            if is_over { ControlFlow::Break(()) } else { ControlFlow::Continue(()) }
+            let is_over =
+                load.quiet.is_zero() && matches!(progress.phase, Phase::Quiet | Phase::FinalReads);
+            if is_over {
+                ControlFlow::Break(())
+            } else {
+                ControlFlow::Continue(())
+            }
         };
-        let run = run(&users.options(*seed), &users.plan(*seed), &mut world, &mut watch);
-        let run = run.unwrap_or_else(|error| panic!("{mechanism} needs no set-up request: {error}"));
+        let run = run(
+            &users.options(*seed),
+            &users.plan(*seed),
+            &mut world,
+            &mut watch,
+        );
+        let run =
+            run.unwrap_or_else(|error| panic!("{mechanism} needs no set-up request: {error}"));
         let began = run.began + users.filling();
         let mut operations = run.history;
         operations.retain(|op| op.invoked >= began && !op.is_interrupted());
         let counted = Counted::of(&operations, load.stock, |op| users.user_of(op.worker));
         operations.retain(|op| !op.is_final);
         let (stopped, tally) = (run.began + span, shared.tally().clone());
-        History { operations, began, stopped, counted, tally, messages, bytes }
+        History {
+            operations,
+            began,
+            stopped,
+            counted,
+            tally,
+            messages,
+            bytes,
+        }
     }
 
     fn make(&self, shared: &Shared) -> MakeNode {
         let (mechanism, setup, shared) = (self.mechanism, self.setup.clone(), shared.clone());
         let spreads = matches!(mechanism, Mechanism::CrdtFull | Mechanism::CrdtDelta);
-        let wanted = Wanted { bytes: self.weigh, sightings: spreads && self.load.keys == 1 };
+        let wanted = Wanted {
+            bytes: self.weigh,
+            sightings: spreads && self.load.keys == 1,
+        };
         Arc::new(move || Box::new(Watched::new(mechanism.node(&setup), shared.clone(), wanted)))
     }
 }
@@ -111,27 +140,50 @@ impl<'a> Users<'a> {
             Pace::Closed => 1,
             // A worker is free again after the time-out of its client at the latest.
             Pace::Open(every) => {
-                let longest =
-                    CLIENT_TIMEOUT.min(setup.patience + setup.round_trip + Duration::from_millis(100));
+                let longest = CLIENT_TIMEOUT
+                    .min(setup.patience + setup.round_trip + Duration::from_millis(100));
                 u32::try_from(longest.as_nanos() / every.as_nanos().max(1)).unwrap_or(u32::MAX) + 2
             }
         };
         let nodes = setup.user_nodes().len();
-        Self { load, replicas: setup.replicas, nodes: u32::try_from(nodes).unwrap_or(1), each }
+        Self {
+            load,
+            replicas: setup.replicas,
+            nodes: u32::try_from(nodes).unwrap_or(1),
+            each,
+        }
     }
 
     fn user_of(&self, worker: u32) -> u32 {
-        if self.load.pace == Pace::Closed { worker } else { worker / self.nodes / self.each }
+        if self.load.pace == Pace::Closed {
+            worker
+        } else {
+            worker / self.nodes / self.each
+        }
     }
 
     fn options(&self, seed: u64) -> Options {
-        let Load { clients, keys, zipf, reads, pace, duration, operations, quiet, .. } = self.load;
+        let Load {
+            clients,
+            keys,
+            zipf,
+            reads,
+            pace,
+            duration,
+            operations,
+            quiet,
+            ..
+        } = self.load;
         let is_closed = *pace == Pace::Closed;
         Options {
             workload: Workload::Counters,
             node_count: self.replicas,
             idle_nodes: u16::from(self.replicas > 1),
-            concurrency: if is_closed { *clients } else { clients * self.each * self.nodes },
+            concurrency: if is_closed {
+                *clients
+            } else {
+                clients * self.each * self.nodes
+            },
             // Every free worker gets the next operation at once.
             rate: 1e6,
             time_limit: duration.as_secs(),
@@ -154,7 +206,11 @@ impl<'a> Users<'a> {
 
     /// The time until the stock is in place.
     fn filling(&self) -> Duration {
-        if self.load.stock == 0 { Duration::ZERO } else { FILLING * (self.nodes + 1) }
+        if self.load.stock == 0 {
+            Duration::ZERO
+        } else {
+            FILLING * (self.nodes + 1)
+        }
     }
 
     /// The operations of users who do not wait for answers.
@@ -164,9 +220,20 @@ impl<'a> Users<'a> {
         let mut operations = Vec::new();
         let share = load.stock / i64::from(self.nodes);
         for worker in (0..self.nodes).filter(|_| load.stock > 0) {
-            let rest = if worker == 0 { load.stock % i64::from(self.nodes) } else { 0 };
-            let action = Action::Count { key: 0, delta: share + rest };
-            operations.push(ScriptedOperation { at: FILLING * worker, worker, action });
+            let rest = if worker == 0 {
+                load.stock % i64::from(self.nodes)
+            } else {
+                0
+            };
+            let action = Action::Count {
+                key: 0,
+                delta: share + rest,
+            };
+            operations.push(ScriptedOperation {
+                at: FILLING * worker,
+                worker,
+                action,
+            });
         }
         let zipf = Zipf::new(load.keys, load.zipf);
         let offsets: Vec<_> = (0..load.clients).map(|_| rng.uniform(every / 2)).collect();
@@ -175,17 +242,36 @@ impl<'a> Users<'a> {
         let rounds = (0_u32..).take_while(|round| every * *round < load.duration);
         let all = rounds.flat_map(|round| order.iter().map(move |user| (round, *user)));
         for (round, user) in all.take(load.operations) {
-            let node = if load.roaming { rng.below(self.nodes.into()) } else { (user % self.nodes).into() };
+            let node = if load.roaming {
+                rng.below(self.nodes.into())
+            } else {
+                (user % self.nodes).into()
+            };
             let key = zipf.draw(rng);
-            let delta = if rng.chance(load.reads) { 0 } else { load.change };
-            let worker =
-                (user * self.each + round % self.each) * self.nodes + u32::try_from(node).unwrap_or(0);
+            let delta = if rng.chance(load.reads) {
+                0
+            } else {
+                load.change
+            };
+            let worker = (user * self.each + round % self.each) * self.nodes
+                + u32::try_from(node).unwrap_or(0);
             let at = begin + offsets[user as usize] + every * round;
-            operations.push(ScriptedOperation { at, worker, action: Action::Count { key, delta } });
+            operations.push(ScriptedOperation {
+                at,
+                worker,
+                action: Action::Count { key, delta },
+            });
         }
-        let later = |timed: &TimedFault| TimedFault { at: begin + timed.at, fault: timed.fault.clone() };
+        let later = |timed: &TimedFault| TimedFault {
+            at: begin + timed.at,
+            fault: timed.fault.clone(),
+        };
         let faults = load.faults.iter().map(later).collect();
-        Script { operations, faults, final_reads: (0..self.nodes).collect() }
+        Script {
+            operations,
+            faults,
+            final_reads: (0..self.nodes).collect(),
+        }
     }
 }
 
@@ -203,12 +289,17 @@ impl Speed {
     pub fn of(history: &History) -> Self {
         let span = history.stopped.since(history.began);
         let from = history.began + span / 10;
-        let counted = |op: &&Operation| op.is_ok() && op.completed >= from && op.completed <= history.stopped;
+        let counted =
+            |op: &&Operation| op.is_ok() && op.completed >= from && op.completed <= history.stopped;
         let done = history.operations.iter().filter(counted);
         let mut latencies: Vec<Duration> = done.map(|op| op.completed.since(op.invoked)).collect();
         latencies.sort_unstable();
         let seconds = history.stopped.since(from).as_secs_f64();
-        let goodput = if seconds > 0.0 { latencies.len() as f64 / seconds } else { 0.0 };
+        let goodput = if seconds > 0.0 {
+            latencies.len() as f64 / seconds
+        } else {
+            0.0
+        };
         Self { goodput, latencies }
     }
 
@@ -219,7 +310,8 @@ impl Speed {
 
     /// The mean latency in milliseconds.
     pub fn mean_ms(&self) -> f64 {
-        1e3 * self.latencies.iter().sum::<Duration>().as_secs_f64() / self.latencies.len().max(1) as f64
+        1e3 * self.latencies.iter().sum::<Duration>().as_secs_f64()
+            / self.latencies.len().max(1) as f64
     }
 }
 

@@ -69,7 +69,11 @@ impl Setup {
 
     /// The nodes that have users.
     pub fn user_nodes(&self) -> Vec<u16> {
-        if self.replicas <= 1 { vec![0] } else { (1..self.replicas).collect() }
+        if self.replicas <= 1 {
+            vec![0]
+        } else {
+            (1..self.replicas).collect()
+        }
     }
 
     /// The settings of gossip: collection time before a push, retry time, and interval of comparisons.
@@ -106,7 +110,10 @@ impl Setup {
 
     /// The simulated world of this setup.
     pub(crate) fn world(&self) -> SimConfig {
-        let latency = Latency { mean: self.round_trip / 2, distribution: Distribution::Exact };
+        let latency = Latency {
+            mean: self.round_trip / 2,
+            distribution: Distribution::Exact,
+        };
         SimConfig {
             nodes: self.replicas,
             network: NetworkConfig {

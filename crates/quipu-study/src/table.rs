@@ -24,7 +24,11 @@ impl Cell {
             Self::Number(number, decimals) => {
                 let text = format!("{number:.decimals$}");
                 // A small negative number rounds to zero, which has no sign.
-                if text.contains(|digit| ('1'..='9').contains(&digit)) { text } else { text.replace('-', "") }
+                if text.contains(|digit| ('1'..='9').contains(&digit)) {
+                    text
+                } else {
+                    text.replace('-', "")
+                }
             }
             Self::None => String::new(),
         }
@@ -81,7 +85,13 @@ pub struct Table {
 impl Table {
     /// A table that the report shows.
     pub fn new(name: &'static str, caption: impl Into<String>, columns: &[&'static str]) -> Self {
-        Self { name, caption: caption.into(), columns: columns.to_vec(), rows: Vec::new(), shown: true }
+        Self {
+            name,
+            caption: caption.into(),
+            columns: columns.to_vec(),
+            rows: Vec::new(),
+            shown: true,
+        }
     }
 
     /// Marks the table as too long for the report.
@@ -119,7 +129,9 @@ impl Table {
         let mut text = format!("| {} |\n", self.columns.join(" | "));
         let first = self.rows.first();
         let rule = (0..self.columns.len()).map(|column| {
-            let right = first.and_then(|row| row.get(column)).is_some_and(Cell::is_number);
+            let right = first
+                .and_then(|row| row.get(column))
+                .is_some_and(Cell::is_number);
             if right { "---:" } else { "---" }
         });
         let _ = writeln!(text, "| {} |", rule.collect::<Vec<_>>().join(" | "));
@@ -135,8 +147,17 @@ impl Table {
         let class = |cell: &Cell| if cell.is_number() { " class=\"n\"" } else { "" };
         let mut html = String::from("<div class=\"wide\" tabindex=\"0\"><table><thead><tr>");
         for (place, column) in self.columns.iter().enumerate() {
-            let number = self.rows.iter().filter_map(|row| row.get(place)).find(|cell| cell.is_number());
-            let _ = write!(html, "<th{}>{}</th>", number.map_or("", class), escaped(column));
+            let number = self
+                .rows
+                .iter()
+                .filter_map(|row| row.get(place))
+                .find(|cell| cell.is_number());
+            let _ = write!(
+                html,
+                "<th{}>{}</th>",
+                number.map_or("", class),
+                escaped(column)
+            );
         }
         html.push_str("</tr></thead><tbody>\n");
         for row in &self.rows {
@@ -156,11 +177,13 @@ pub(crate) fn inline(text: &str) -> String {
     let wrapped = |text: &str, mark: &str, tag: &str| -> String {
         let parts = text.split(mark).enumerate();
         parts
-            .map(
-                |(number, part)| {
-                    if number % 2 == 0 { part.to_owned() } else { format!("<{tag}>{part}</{tag}>") }
-                },
-            )
+            .map(|(number, part)| {
+                if number % 2 == 0 {
+                    part.to_owned()
+                } else {
+                    format!("<{tag}>{part}</{tag}>")
+                }
+            })
             .collect()
     };
     wrapped(&wrapped(&escaped(text), "`", "code"), "**", "b")
@@ -168,5 +191,8 @@ pub(crate) fn inline(text: &str) -> String {
 
 /// Escapes text for HTML.
 pub(crate) fn escaped(text: &str) -> String {
-    text.replace('&', "&amp;").replace('<', "&lt;").replace('>', "&gt;").replace('"', "&quot;")
+    text.replace('&', "&amp;")
+        .replace('<', "&lt;")
+        .replace('>', "&gt;")
+        .replace('"', "&quot;")
 }

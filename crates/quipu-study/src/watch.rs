@@ -78,13 +78,26 @@ pub(crate) struct Watched {
 impl Watched {
     pub(crate) fn new(node: Box<dyn Node>, shared: Shared, wanted: Wanted) -> Self {
         let (refusals, asked, valid) = (BTreeMap::new(), BTreeMap::new(), BTreeMap::new());
-        Self { node: Some(node), seat: None, shared, wanted, refusals, asked, valid, seen: 0 }
+        Self {
+            node: Some(node),
+            seat: None,
+            shared,
+            wanted,
+            refusals,
+            asked,
+            valid,
+            seen: 0,
+        }
     }
 
     /// Lets the node process an event, and returns its effects.
     fn run(&mut self, cx: &mut Cx<'_>, event: Event) -> Vec<Effect> {
         if let Some(node) = self.node.take() {
-            let identity = Identity { me: cx.me().clone(), nodes: cx.nodes().clone(), boot: cx.boot() };
+            let identity = Identity {
+                me: cx.me().clone(),
+                nodes: cx.nodes().clone(),
+                boot: cx.boot(),
+            };
             self.seat = Some(Seat::new(node, identity, Rng::new(cx.rng().next_u64())));
         }
         let mut effects = Vec::new();
@@ -118,9 +131,12 @@ impl Watched {
                         self.asked.insert((from.clone(), op), now);
                     }
                     Some(Message::Leave { op, .. }) => {
-                        self.valid.retain(|_, (holder, held)| (&*holder, *held) != (from, op));
+                        self.valid
+                            .retain(|_, (holder, held)| (&*holder, *held) != (from, op));
                     }
-                    Some(Message::Commit { token, .. }) => return self.valid.remove(&token).is_none(),
+                    Some(Message::Commit { token, .. }) => {
+                        return self.valid.remove(&token).is_none();
+                    }
                     _ => {}
                 }
             }
@@ -136,10 +152,14 @@ impl Watched {
             tally.rights_wanted += 1;
         }
         match Message::of_message(message) {
-            Some(Message::Swap { .. } | Message::Lock { .. } | Message::Apply { .. }) => tally.attempts += 1,
+            Some(Message::Swap { .. } | Message::Lock { .. } | Message::Apply { .. }) => {
+                tally.attempts += 1
+            }
             Some(Message::Granted { op, token, .. }) => {
                 let holder = (to.clone(), op);
-                tally.waits.extend(self.asked.remove(&holder).map(|since| now.since(since)));
+                tally
+                    .waits
+                    .extend(self.asked.remove(&holder).map(|since| now.since(since)));
                 self.valid.insert(token, holder);
             }
             _ => {}
@@ -148,15 +168,25 @@ impl Watched {
 
     /// Reads the first counter of the node, without the network, and notes a change.
     fn look(&mut self, cx: &mut Cx<'_>) {
-        let from = ReplyTo { client: "watch".into(), msg_id: 0, deadline: cx.now() + Duration::from_secs(1) };
+        let from = ReplyTo {
+            client: "watch".into(),
+            msg_id: 0,
+            deadline: cx.now() + Duration::from_secs(1),
+        };
         let request = Count { key: 0, delta: 0 }.to_request();
         for effect in self.run(cx, Event::Request { from, request }) {
             match effect {
-                Effect::Reply { reply: Reply::Counter(value), .. } => {
+                Effect::Reply {
+                    reply: Reply::Counter(value),
+                    ..
+                } => {
                     let value = i64::try_from(value).unwrap_or(i64::MAX);
                     if value != self.seen {
                         self.seen = value;
-                        self.shared.tally().sightings.push((cx.now(), cx.me().clone(), value));
+                        self.shared
+                            .tally()
+                            .sightings
+                            .push((cx.now(), cx.me().clone(), value));
                     }
                 }
                 other => self.carry_out(cx, other),
@@ -173,7 +203,12 @@ impl Watched {
             }
             Effect::Reply { to, reply } => cx.reply(to, reply),
             // Both contexts count questions from the start, so the numbers agree.
-            Effect::Ask { service, request, timeout, .. } => {
+            Effect::Ask {
+                service,
+                request,
+                timeout,
+                ..
+            } => {
                 cx.ask(service, request, timeout);
             }
             Effect::SetTimer { after, timer } => cx.set_timer(after, timer),
@@ -194,7 +229,11 @@ impl Node for Watched {
                 _ => false,
             };
             let mut tally = self.shared.tally();
-            if effects.iter().any(refuses) { tally.fenced += 1 } else { tally.overwrites += 1 }
+            if effects.iter().any(refuses) {
+                tally.fenced += 1
+            } else {
+                tally.overwrites += 1
+            }
         }
         for effect in effects {
             self.carry_out(cx, effect);

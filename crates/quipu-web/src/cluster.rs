@@ -132,16 +132,23 @@ pub struct Answered {
 /// # Errors
 /// Names the action that is impossible.
 pub fn play(subject: &Subject, setup: &Setup) -> Result<Trace, String> {
-    let times = setup.actions.iter().map(|timed| timed.at).chain([setup.latency, setup.until]);
+    let times = setup
+        .actions
+        .iter()
+        .map(|timed| timed.at)
+        .chain([setup.latency, setup.until]);
     if let Some(time) = times.into_iter().find(|time| *time < 0.0) {
         return Err(format!("{time} ms: a time cannot be negative"));
     }
-    let script =
-        (0..).zip(&setup.actions).map(|(index, timed)| Ok((timed.at, setup.resolve(index, &timed.action)?)));
+    let script = (0..)
+        .zip(&setup.actions)
+        .map(|(index, timed)| Ok((timed.at, setup.resolve(index, &timed.action)?)));
     let script: Vec<_> = script.collect::<Result<_, String>>()?;
 
-    let cluster =
-        Cluster { seq_kv: setup.seq_kv, ..scene::cluster(setup.node_count, setup.latency, setup.seed) };
+    let cluster = Cluster {
+        seq_kv: setup.seq_kv,
+        ..scene::cluster(setup.node_count, setup.latency, setup.seed)
+    };
     let played = scene::play(subject, cluster, |player| {
         for (at, action) in script {
             player.schedule(at, action);
@@ -149,7 +156,11 @@ pub fn play(subject: &Subject, setup: &Setup) -> Result<Trace, String> {
         player.run_until(setup.until);
     });
     let ((), recording) = played.map_err(|error| error.to_string())?;
-    Ok(Trace { messages: messages(&recording), states: states(&recording), replies: replies(&recording) })
+    Ok(Trace {
+        messages: messages(&recording),
+        states: states(&recording),
+        replies: replies(&recording),
+    })
 }
 
 impl Setup {
@@ -157,8 +168,14 @@ impl Setup {
     fn resolve(&self, index: u32, action: &Action) -> Result<scene::Action, String> {
         Ok(match action {
             Action::Request { request, node } => {
-                decode_request(&request.to_string()).request.map_err(|error| error.to_string())?;
-                scene::Action::Request { client: index, node: self.node(node)?, body: request.clone() }
+                decode_request(&request.to_string())
+                    .request
+                    .map_err(|error| error.to_string())?;
+                scene::Action::Request {
+                    client: index,
+                    node: self.node(node)?,
+                    body: request.clone(),
+                }
             }
             Action::Cut { cut } => scene::Action::Cut(self.link(cut)?),
             Action::Heal { heal } => scene::Action::Heal(self.link(heal)?),
@@ -188,7 +205,10 @@ impl Setup {
 }
 
 fn messages(recording: &Recording) -> Vec<Message> {
-    let sendings = recording.trace.iter().filter(|event| event.kind == TraceKind::Sent);
+    let sendings = recording
+        .trace
+        .iter()
+        .filter(|event| event.kind == TraceKind::Sent);
     let convert = |(message, event): (&scene::Message, &quipu_sim::TraceEvent)| {
         let (kind, is_described) = match (message.from, message.to) {
             (Endpoint::Node(_), Endpoint::Node(_)) => ("peer", !message.is_verbatim),
@@ -201,11 +221,20 @@ fn messages(recording: &Recording) -> Vec<Message> {
             to: message.to.to_string(),
             sent: message.sent,
             arrived: message.arrived,
-            body: if is_described { described(&event.label) } else { message.body.clone() },
+            body: if is_described {
+                described(&event.label)
+            } else {
+                message.body.clone()
+            },
             kind,
         }
     };
-    recording.messages.iter().zip(sendings).map(convert).collect()
+    recording
+        .messages
+        .iter()
+        .zip(sendings)
+        .map(convert)
+        .collect()
 }
 
 /// A description of a message as a body with its type.
@@ -221,8 +250,8 @@ fn states(recording: &Recording) -> Vec<State> {
         let state = match &event.kind {
             TraceKind::Crashed => Json::Null,
             TraceKind::Observed(seen) if seen.changed => {
-                let (KvRequest::Write { key, value } | KvRequest::CompareAndSwap { key, to: value, .. }) =
-                    &seen.request
+                let (KvRequest::Write { key, value }
+                | KvRequest::CompareAndSwap { key, to: value, .. }) = &seen.request
                 else {
                     return None;
                 };
@@ -232,15 +261,25 @@ fn states(recording: &Recording) -> Vec<State> {
             }
             _ => return None,
         };
-        Some(State { node: event.from.to_string(), at: 1000.0 * event.at.as_secs_f64(), state })
+        Some(State {
+            node: event.from.to_string(),
+            at: 1000.0 * event.at.as_secs_f64(),
+            state,
+        })
     });
     states.collect()
 }
 
 fn replies(recording: &Recording) -> Vec<Answered> {
     let replies = recording.messages.iter().filter_map(|message| {
-        let Endpoint::Client(request) = message.to else { return None };
-        Some(Answered { request, at: message.arrived?, body: message.body.clone() })
+        let Endpoint::Client(request) = message.to else {
+            return None;
+        };
+        Some(Answered {
+            request,
+            at: message.arrived?,
+            body: message.body.clone(),
+        })
     });
     let mut replies: Vec<_> = replies.collect();
     replies.sort_by(|one, other| one.at.total_cmp(&other.at));

@@ -21,8 +21,10 @@ fn error(text: String) -> JsError {
 /// The built-in node of that name, or the learner's if there is none, and the options of its test.
 fn prepare(built_in: Option<String>, given: &str) -> Result<(Subject, Options), JsError> {
     let options = parse_options(given)?;
-    let subject = built_in
-        .map_or_else(|| Ok(learner::subject(Some(options.workload))), |name| subject::built_in(&name));
+    let subject = built_in.map_or_else(
+        || Ok(learner::subject(Some(options.workload))),
+        |name| subject::built_in(&name),
+    );
     Ok((subject.map_err(error)?, options))
 }
 
@@ -58,26 +60,36 @@ pub fn explore(
 #[wasm_bindgen]
 pub fn shrink(built_in: Option<String>, given: &str) -> Result<String, JsError> {
     let (subject, options) = prepare(built_in, given)?;
-    answer(&grade::shortest(&subject, &options, &mut |_| ControlFlow::Continue(()))?)
+    answer(&grade::shortest(&subject, &options, &mut |_| {
+        ControlFlow::Continue(())
+    })?)
 }
 
 /// Checks the requirements of a task on the learner's node.
 #[wasm_bindgen]
 pub fn assess(task: &str) -> Result<String, JsError> {
-    answer(&grade::assess(&learner::subject(None), &Rules::parse(task)?))
+    answer(&grade::assess(
+        &learner::subject(None),
+        &Rules::parse(task)?,
+    ))
 }
 
 /// Checks only the laws and trials of a task.
 #[wasm_bindgen]
 pub fn examine(task: &str) -> Result<String, JsError> {
-    answer(&grade::examine(&learner::subject(None), &Rules::parse(task)?))
+    answer(&grade::examine(
+        &learner::subject(None),
+        &Rules::parse(task)?,
+    ))
 }
 
 /// Runs a script on a cluster. An error of the learner's node does not discard what happened before it.
 #[wasm_bindgen]
 pub fn cluster(built_in: Option<String>, setup: &str) -> Result<String, JsError> {
     let learner = || Ok(Subject::simulated(learner::LABEL, learner::make(None)));
-    let subject = built_in.map_or_else(learner, |name| subject::built_in(&name)).map_err(error)?;
+    let subject = built_in
+        .map_or_else(learner, |name| subject::built_in(&name))
+        .map_err(error)?;
     answer(&cluster::play(&subject, &serde_json::from_str(setup)?).map_err(error)?)
 }
 

@@ -18,8 +18,8 @@ use quipu_maelstrom::{
     Body, ReplyShape, check_reply, decode_kv_request, encode_request, name_of, parse_body, to_json,
 };
 use quipu_node::{
-    Answer, Cx, Event, KvError, KvRequest, Node, NodeId, PeerMessage, Record, Reply, ReplyTo, Request,
-    Service, Timer, Value,
+    Answer, Cx, Event, KvError, KvRequest, Node, NodeId, PeerMessage, Record, Reply, ReplyTo,
+    Request, Service, Timer, Value,
 };
 use wasm_bindgen::prelude::*;
 
@@ -85,7 +85,13 @@ pub(crate) fn subject(workload: Option<Workload>) -> Subject {
 
 /// The constructor of the learner's node.
 pub(crate) fn make(workload: Option<Workload>) -> MakeNode {
-    Arc::new(move || Box::new(Learner { number: create(), workload, requests: 0 }))
+    Arc::new(move || {
+        Box::new(Learner {
+            number: create(),
+            workload,
+            requests: 0,
+        })
+    })
 }
 
 /// A learner's node. Its memory is in JavaScript.
@@ -98,11 +104,25 @@ struct Learner {
 
 /// An effect of the current step.
 enum Output {
-    Send { to: u32, body: Arc<str> },
-    Reply { to: ReplyTo, reply: Reply },
-    Ask { service: Service, request: KvRequest },
-    Timer { after: Duration, number: u32 },
-    Persist { value: Vec<u8> },
+    Send {
+        to: u32,
+        body: Arc<str>,
+    },
+    Reply {
+        to: ReplyTo,
+        reply: Reply,
+    },
+    Ask {
+        service: Service,
+        request: KvRequest,
+    },
+    Timer {
+        after: Duration,
+        number: u32,
+    },
+    Persist {
+        value: Vec<u8>,
+    },
 }
 
 /// The effects of the current step, and the open requests of its node.
@@ -122,7 +142,13 @@ impl Node for Learner {
         match event {
             Event::Start { recovered } => self.start(cx, now, &recovered),
             Event::Request { from, request } => self.request(now, from, &request),
-            Event::Peer { from, message: PeerMessage::Custom { content: Value::Text(body) } } => {
+            Event::Peer {
+                from,
+                message:
+                    PeerMessage::Custom {
+                        content: Value::Text(body),
+                    },
+            } => {
                 peer(self.number, now, place(&from), &body);
             }
             Event::Timer(Timer::Retry(number)) => timer(self.number, now, small(number)),
@@ -137,10 +163,19 @@ impl Node for Learner {
 
 impl Learner {
     fn start(&self, cx: &mut Cx<'_>, now: f64, recovered: &[Record]) {
-        let last = recovered.last().map(|Record(bytes)| String::from_utf8_lossy(bytes).into_owned());
+        let last = recovered
+            .last()
+            .map(|Record(bytes)| String::from_utf8_lossy(bytes).into_owned());
         let (place, nodes) = (place(cx.me()), cx.nodes().len());
         let seed = small(cx.rng().next_u64() >> 32);
-        start(self.number, now, place, small(nodes as u64), seed, &last.unwrap_or_default());
+        start(
+            self.number,
+            now,
+            place,
+            small(nodes as u64),
+            seed,
+            &last.unwrap_or_default(),
+        );
     }
 
     fn request(&mut self, now: f64, from: ReplyTo, asked: &Request) {
@@ -154,7 +189,12 @@ impl Learner {
             other => {
                 let mut body = encode_request(other, 0);
                 body.remove("msg_id");
-                request(self.number, now, self.requests, &to_json(&Value::Map(Arc::new(body))));
+                request(
+                    self.number,
+                    now,
+                    self.requests,
+                    &to_json(&Value::Map(Arc::new(body))),
+                );
             }
         }
     }
@@ -188,7 +228,12 @@ fn carry_out(cx: &mut Cx<'_>, output: Output) {
     match output {
         Output::Send { to, body } => {
             if let Some(to) = cx.nodes().get(to as usize).cloned() {
-                cx.send(&to, PeerMessage::Custom { content: Value::Text(body) });
+                cx.send(
+                    &to,
+                    PeerMessage::Custom {
+                        content: Value::Text(body),
+                    },
+                );
             }
         }
         Output::Reply { to, reply } => cx.reply(to, reply),
@@ -200,7 +245,10 @@ fn carry_out(cx: &mut Cx<'_>, output: Output) {
 
 /// The number in a node's name.
 fn place(node: &NodeId) -> u32 {
-    node.as_str().trim_start_matches('n').parse().unwrap_or_default()
+    node.as_str()
+        .trim_start_matches('n')
+        .parse()
+        .unwrap_or_default()
 }
 
 fn small(number: u64) -> u32 {
@@ -214,7 +262,10 @@ fn push(output: Output) {
 /// Sends a message, as JSON, to the node with that number.
 #[wasm_bindgen]
 pub fn send(to: u32, body: &str) {
-    push(Output::Send { to, body: body.into() });
+    push(Output::Send {
+        to,
+        body: body.into(),
+    });
 }
 
 /// Answers a request of a node. The error describes the difference from the documented form.
@@ -222,9 +273,13 @@ pub fn send(to: u32, body: &str) {
 pub fn reply(node: u32, request: u32, body: &str) -> Result<(), JsError> {
     let body = parse_body(body).map_err(|error| JsError::new(&error))?;
     STEP.with_borrow_mut(|step| {
-        let Some((_, shape)) = step.open.get(&(node, request)) else { return Ok(()) };
+        let Some((_, shape)) = step.open.get(&(node, request)) else {
+            return Ok(());
+        };
         let reply = match shape {
-            Some(shape) => check_reply(*shape, &body).map_err(|error| JsError::new(&error.to_string()))?,
+            Some(shape) => {
+                check_reply(*shape, &body).map_err(|error| JsError::new(&error.to_string()))?
+            }
             None => free_reply(body),
         };
         if let Some((to, _)) = step.open.remove(&(node, request)) {
@@ -240,7 +295,9 @@ pub fn reply_number(node: u32, request: u32, value: Option<f64>) -> bool {
     STEP.with_borrow_mut(|step| {
         let reply = match (step.open.get(&(node, request)), value) {
             (Some((_, Some(ReplyShape::Add))), None) => Reply::AddOk,
-            (Some((_, Some(ReplyShape::ReadCounter))), Some(value)) => Reply::Counter(integer(value)),
+            (Some((_, Some(ReplyShape::ReadCounter))), Some(value)) => {
+                Reply::Counter(integer(value))
+            }
             _ => return false,
         };
         if let Some((to, _)) = step.open.remove(&(node, request)) {
@@ -250,15 +307,26 @@ pub fn reply_number(node: u32, request: u32, value: Option<f64>) -> bool {
     })
 }
 
-#[expect(clippy::cast_possible_truncation, reason = "callers pass integers that are exact")]
+#[expect(
+    clippy::cast_possible_truncation,
+    reason = "callers pass integers that are exact"
+)]
 fn integer(value: f64) -> i128 {
     value as i128
 }
 
 /// A reply whose form nobody checks.
 fn free_reply(mut body: Body) -> Reply {
-    let kind = body.remove("type").as_ref().and_then(Value::as_text).unwrap_or_default().into();
-    Reply::Custom { kind, fields: Value::Map(Arc::new(body)) }
+    let kind = body
+        .remove("type")
+        .as_ref()
+        .and_then(Value::as_text)
+        .unwrap_or_default()
+        .into();
+    Reply::Custom {
+        kind,
+        fields: Value::Map(Arc::new(body)),
+    }
 }
 
 /// Asks a service. The answers of a node's questions carry the numbers 1, 2, ... in the order of asking.
@@ -268,8 +336,8 @@ pub fn ask(service: &str, body: &str) -> Result<(), JsError> {
         .ok_or_else(|| JsError::new(&format!("There is no service `{service}`.")))?;
     let body = parse_body(body).map_err(|error| JsError::new(&error))?;
     let request = decode_kv_request(service, &body);
-    let request =
-        request.ok_or_else(|| JsError::new(&format!("`{service}` does not serve this request.")))?;
+    let request = request
+        .ok_or_else(|| JsError::new(&format!("`{service}` does not serve this request.")))?;
     push(Output::Ask { service, request });
     Ok(())
 }
@@ -282,23 +350,37 @@ pub fn ask_number(service: usize, key: &str, from: Option<f64>, value: Option<f6
     let int = |value: f64| Value::Int(integer(value));
     let request = match (from, value) {
         (_, None) => KvRequest::Read { key },
-        (None, Some(value)) => KvRequest::Write { key, value: int(value) },
-        (Some(from), Some(to)) => {
-            KvRequest::CompareAndSwap { key, from: int(from), to: int(to), create_if_not_exists: create }
-        }
+        (None, Some(value)) => KvRequest::Write {
+            key,
+            value: int(value),
+        },
+        (Some(from), Some(to)) => KvRequest::CompareAndSwap {
+            key,
+            from: int(from),
+            to: int(to),
+            create_if_not_exists: create,
+        },
     };
-    push(Output::Ask { service: Service::ALL[service], request });
+    push(Output::Ask {
+        service: Service::ALL[service],
+        request,
+    });
 }
 
 /// Sets a timer with a number of the caller's choice.
 #[wasm_bindgen]
 pub fn wake(after: f64, number: u32) {
     let after = Duration::try_from_secs_f64(after / 1000.0).unwrap_or(Duration::MAX);
-    push(Output::Timer { after: after.min(Duration::from_secs(1_000_000)), number });
+    push(Output::Timer {
+        after: after.min(Duration::from_secs(1_000_000)),
+        number,
+    });
 }
 
 /// Writes a value, as JSON, to the disk of the node.
 #[wasm_bindgen]
 pub fn persist(value: &str) {
-    push(Output::Persist { value: value.into() });
+    push(Output::Persist {
+        value: value.into(),
+    });
 }

@@ -20,7 +20,9 @@ pub struct Measured {
 /// There is no such lesson, or its runs failed.
 pub fn measure(name: &str, seeds: Option<u64>) -> Result<Measured, String> {
     let lesson = find(name).ok_or_else(|| format!("there is no lesson `{name}`"))?;
-    let report = lesson.give(&Lab::quiet(seeds)).map_err(|error| error.to_string())?;
+    let report = lesson
+        .give(&Lab::quiet(seeds))
+        .map_err(|error| error.to_string())?;
     Ok(Measured {
         title: lesson.title,
         html: site::sections(lesson, &report),

@@ -11,7 +11,9 @@ pub fn shape_of(workload: Workload, request: &Request) -> ReplyShape {
         Request::Generate => ReplyShape::Generate,
         Request::Topology(_) => ReplyShape::Topology,
         Request::Broadcast(_) => ReplyShape::Broadcast,
-        Request::AddElement(_) if workload == Workload::OrSet => ReplyShape::Changed(ChangeKind::Add),
+        Request::AddElement(_) if workload == Workload::OrSet => {
+            ReplyShape::Changed(ChangeKind::Add)
+        }
         Request::Add(_) | Request::AddElement(_) | Request::Custom { .. } => ReplyShape::Add,
         Request::RemoveElement(_) => ReplyShape::Changed(ChangeKind::Remove),
         Request::Write { .. } => ReplyShape::Changed(ChangeKind::Write),

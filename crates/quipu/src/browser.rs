@@ -19,12 +19,20 @@ pub(crate) fn open(page: impl AsRef<OsStr>) -> Result<(), String> {
         "windows" => &["cmd", "/c", "start", ""],
         _ => &["xdg-open"],
     };
-    let why = match Command::new(words[0]).args(&words[1..]).arg(page).spawn().map(refusal) {
+    let why = match Command::new(words[0])
+        .args(&words[1..])
+        .arg(page)
+        .spawn()
+        .map(refusal)
+    {
         Ok(None) => return Ok(()),
         Ok(Some(status)) => format!("`{}` failed ({status})", words[0]),
         Err(error) => format!("`{}` cannot be run ({error})", words[0]),
     };
-    Err(format!("no browser was opened: {why}; open {} yourself", page.display()))
+    Err(format!(
+        "no browser was opened: {why}; open {} yourself",
+        page.display()
+    ))
 }
 
 /// The status of a program that fails soon. None if it succeeds or still runs.

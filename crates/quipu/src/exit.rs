@@ -63,7 +63,10 @@ pub fn main_with<P: Parser>(run: fn(P) -> Result<ExitCode, Exit>) -> ExitCode {
 }
 
 /// Does the same as [`main_with`] with these arguments. The first is the name of the program.
-pub fn main_from<P: Parser>(arguments: Vec<OsString>, run: fn(P) -> Result<ExitCode, Exit>) -> ExitCode {
+pub fn main_from<P: Parser>(
+    arguments: Vec<OsString>,
+    run: fn(P) -> Result<ExitCode, Exit>,
+) -> ExitCode {
     let parsed = match P::try_parse_from(arguments) {
         Ok(parsed) => parsed,
         Err(error) => return parse_failure(error),
@@ -72,7 +75,9 @@ pub fn main_from<P: Parser>(arguments: Vec<OsString>, run: fn(P) -> Result<ExitC
         Ok(Ok(code)) => code,
         Ok(Err(exit)) => exit.report(),
         // `say` unwinds with an exit. Anything else is a panic, whose message has already been printed.
-        Err(unwound) => unwound.downcast().map_or(ExitCode::from(255), |exit: Box<Exit>| exit.report()),
+        Err(unwound) => unwound
+            .downcast()
+            .map_or(ExitCode::from(255), |exit: Box<Exit>| exit.report()),
     }
 }
 
@@ -82,7 +87,10 @@ fn parse_failure(mut error: clap::Error) -> ExitCode {
     if let Some(ContextValue::String(argument)) = error.get(ContextKind::InvalidArg)
         && let Some((scheme, _)) = argument.split_once("://")
     {
-        error.insert(ContextKind::InvalidArg, ContextValue::String(format!("{scheme}://…")));
+        error.insert(
+            ContextKind::InvalidArg,
+            ContextValue::String(format!("{scheme}://…")),
+        );
         error.remove(ContextKind::Suggested);
     }
     match (error.print(), error.kind()) {

@@ -36,7 +36,9 @@ pub(crate) fn listen_with_sigterm() {
 
 fn listen_to(signals: &[i32]) {
     // Without a handler, Ctrl-C ends the program.
-    let Ok(mut signals) = Signals::new(signals) else { return };
+    let Ok(mut signals) = Signals::new(signals) else {
+        return;
+    };
     std::thread::spawn(move || {
         let mut first: Option<Instant> = None;
         for signal in signals.forever() {
@@ -72,10 +74,18 @@ pub(crate) fn is_asked() -> bool {
 
 /// Tells a long computation to continue, or to stop with its results so far.
 pub(crate) fn flow() -> ControlFlow<()> {
-    if is_asked() { ControlFlow::Break(()) } else { ControlFlow::Continue(()) }
+    if is_asked() {
+        ControlFlow::Break(())
+    } else {
+        ControlFlow::Continue(())
+    }
 }
 
 /// The exit code of a command that may have been interrupted.
 pub(crate) fn code(otherwise: u8) -> u8 {
-    if is_asked() { ASKED.load(Ordering::Relaxed) } else { otherwise }
+    if is_asked() {
+        ASKED.load(Ordering::Relaxed)
+    } else {
+        otherwise
+    }
 }

@@ -18,8 +18,10 @@ use crate::server;
 /// A parser for the names of nodes. The help shows a summary of each.
 pub(crate) fn node_parser() -> impl TypedValueParser<Value = BuiltIn> {
     let values = BuiltIn::all().map(|kind| PossibleValue::new(kind.name()).help(kind.summary()));
-    PossibleValuesParser::new(values)
-        .map(|name| name.parse().expect("clap has checked the name against the same list"))
+    PossibleValuesParser::new(values).map(|name| {
+        name.parse()
+            .expect("clap has checked the name against the same list")
+    })
 }
 
 /// The node of a test.
@@ -112,14 +114,25 @@ impl SettingFlags {
 
     /// Checks that the node is in this build, and has the part that `--without` names.
     pub(crate) fn check(&self, kind: BuiltIn) -> Result<(), Exit> {
-        if [NodeKind::Store, NodeKind::StoreSet].map(BuiltIn::from).contains(&kind) {
+        if [NodeKind::Store, NodeKind::StoreSet]
+            .map(BuiltIn::from)
+            .contains(&kind)
+        {
             server::require(&format!("--node {kind}"))?;
         }
 
-        let Some(part) = self.without.filter(|part| !kind.remedies().contains(part)) else { return Ok(()) };
+        let Some(part) = self.without.filter(|part| !kind.remedies().contains(part)) else {
+            return Ok(());
+        };
         let parts: Vec<_> = kind.remedies().iter().map(|part| part.name()).collect();
-        let parts = if parts.is_empty() { "none".to_owned() } else { parts.join(", ") };
-        Err(Exit::usage(format!("--without: {kind} has no part `{part}`; its parts: {parts}")))
+        let parts = if parts.is_empty() {
+            "none".to_owned()
+        } else {
+            parts.join(", ")
+        };
+        Err(Exit::usage(format!(
+            "--without: {kind} has no part `{part}`; its parts: {parts}"
+        )))
     }
 
     /// A short name for a node with these settings: `cas --fence identity`.
@@ -138,10 +151,16 @@ impl SettingFlags {
         option("fence", self.fence.map(|fence| fence.to_string()));
         option("lease", self.lease.map(|millis| millis.to_string()));
         option("without", self.without.map(|remedy| remedy.to_string()));
-        option("question-timeout", self.question_timeout.map(|millis| millis.to_string()));
+        option(
+            "question-timeout",
+            self.question_timeout.map(|millis| millis.to_string()),
+        );
         option("overlay", self.overlay.map(|overlay| overlay.to_string()));
         option("flush", self.flush.map(|millis| millis.to_string()));
-        option("gossip-interval", self.gossip_interval.map(|millis| millis.to_string()));
+        option(
+            "gossip-interval",
+            self.gossip_interval.map(|millis| millis.to_string()),
+        );
         option("fanout", self.fanout.map(|peers| peers.to_string()));
         for (on, name) in [
             (self.blind_retry, "--blind-retry"),
@@ -170,8 +189,15 @@ impl NodeFlags {
         let parsed = NodeWords::try_parse_from(words);
         parsed.map(|words| words.flags).map_err(|error| {
             let text = error.to_string();
-            let problem = text.lines().next().unwrap_or_default().trim_start_matches("error: ");
-            format!("the saved run has an invalid node (`{}`): {problem}", words.join(" "))
+            let problem = text
+                .lines()
+                .next()
+                .unwrap_or_default()
+                .trim_start_matches("error: ");
+            format!(
+                "the saved run has an invalid node (`{}`): {problem}",
+                words.join(" ")
+            )
         })
     }
 
@@ -208,20 +234,27 @@ impl NodeFlags {
             return self.settings.check(kind);
         }
         let able: Vec<_> = able.into_iter().map(BuiltIn::name).collect();
-        Err(Exit::usage(format!("--node: {kind} does not serve {workload}; these do: {}", able.join(", "))))
+        Err(Exit::usage(format!(
+            "--node: {kind} does not serve {workload}; these do: {}",
+            able.join(", ")
+        )))
     }
 
     /// Refuses flags of built-in nodes beside `flag`.
     pub(crate) fn refuse_with(&self, flag: &str) -> Result<(), Exit> {
         if self.node.is_some() || self.settings != SettingFlags::default() {
-            return Err(Exit::usage(format!("{flag} cannot be used with flags of built-in nodes")));
+            return Err(Exit::usage(format!(
+                "{flag} cannot be used with flags of built-in nodes"
+            )));
         }
         Ok(())
     }
 
     fn kind(&self, workload: Workload) -> BuiltIn {
         let by_default = || BuiltIn::by_default(&workload.to_string());
-        self.node.or_else(by_default).expect("a built-in node serves each workload")
+        self.node
+            .or_else(by_default)
+            .expect("a built-in node serves each workload")
     }
 }
 
@@ -247,7 +280,13 @@ impl ServeFlags {
     /// Serves on stdin and stdout until stdin ends.
     pub(crate) fn run(&self, kind: BuiltIn, settings: &Settings) -> ExitCode {
         let records_in = settings.durable.then(|| ".".into());
-        serve_with(&Serving { seed: self.seed, records_in }, |_| kind.build(settings))
+        serve_with(
+            &Serving {
+                seed: self.seed,
+                records_in,
+            },
+            |_| kind.build(settings),
+        )
     }
 }
 

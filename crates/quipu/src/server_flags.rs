@@ -17,7 +17,12 @@ pub(crate) struct ServerFlags {
     /// Test running servers, separated by commas: HOST:PORT, or redis://:PASSWORD@HOST:PORT
     ///
     /// The keys of the test begin with `quipu-test:WORKLOAD:NUMBER`, and are not deleted afterwards.
-    #[arg(long, value_name = "SERVER", value_delimiter = ',', conflicts_with = "bin")]
+    #[arg(
+        long,
+        value_name = "SERVER",
+        value_delimiter = ',',
+        conflicts_with = "bin"
+    )]
     redis: Vec<Address>,
     /// Start servers with this shell command, once per node, and test them; allows --nemesis and --latency
     ///
@@ -30,14 +35,23 @@ pub(crate) struct ServerFlags {
     ///
     /// The kinds are kill, restart, pause, resume, isolate, block-inbound and block-outbound. A fault lasts until a later
     /// one ends it, also beyond the load. The results give the longest outage at the other servers.
-    #[arg(long, value_name = "FAULT", value_delimiter = ',', conflicts_with = "nemesis")]
+    #[arg(
+        long,
+        value_name = "FAULT",
+        value_delimiter = ',',
+        conflicts_with = "nemesis"
+    )]
     faults: Vec<ScriptedFault>,
 }
 
 impl ServerFlags {
     /// The flag that selects servers, if one was given.
     pub(crate) fn given(&self) -> Option<&'static str> {
-        if self.start.is_some() { Some("--start") } else { (!self.redis.is_empty()).then_some("--redis") }
+        if self.start.is_some() {
+            Some("--start")
+        } else {
+            (!self.redis.is_empty()).then_some("--redis")
+        }
     }
 
     /// The defaults of a test, adapted to the number of servers.
@@ -47,7 +61,10 @@ impl ServerFlags {
             Some(_) => 3,
             None => return Stock::MAELSTROM,
         };
-        Stock { node_count, ..Stock::MAELSTROM }
+        Stock {
+            node_count,
+            ..Stock::MAELSTROM
+        }
     }
 
     /// Refuses options that do not work with servers.
@@ -58,17 +75,24 @@ impl ServerFlags {
         if options.loss > 0.0 || options.duplicate > 0.0 {
             return refuse("--loss and --duplicate do not work with servers, which use TCP".into());
         }
-        let supported = [NemesisKind::Partition, NemesisKind::Kill, NemesisKind::Pause];
+        let supported = [
+            NemesisKind::Partition,
+            NemesisKind::Kill,
+            NemesisKind::Pause,
+        ];
         if options.nemesis.iter().any(|kind| !supported.contains(kind)) {
             return refuse("--nemesis: servers support partition, kill and pause".into());
         }
         if options.concurrency > CLIENTS_MAX {
-            return refuse(format!("--concurrency: servers support at most {CLIENTS_MAX} clients"));
+            return refuse(format!(
+                "--concurrency: servers support at most {CLIENTS_MAX} clients"
+            ));
         }
         if self.start.is_none() {
             if !options.nemesis.is_empty() {
                 return refuse(
-                    "--nemesis requires --start: the test controls only servers that it starts".into(),
+                    "--nemesis requires --start: the test controls only servers that it starts"
+                        .into(),
                 );
             }
             if options.latency > 0 {
@@ -78,7 +102,10 @@ impl ServerFlags {
                 );
             }
             if usize::from(options.node_count) != self.redis.len() {
-                return refuse(format!("--node-count: --redis names {} servers", self.redis.len()));
+                return refuse(format!(
+                    "--node-count: --redis names {} servers",
+                    self.redis.len()
+                ));
             }
         }
         Ok(())
@@ -98,7 +125,9 @@ impl ServerFlags {
     /// A short name for the servers.
     pub(crate) fn label(&self) -> Option<String> {
         let addresses: Vec<String> = self.redis.iter().map(ToString::to_string).collect();
-        self.start.clone().or_else(|| (!addresses.is_empty()).then(|| addresses.join(",")))
+        self.start
+            .clone()
+            .or_else(|| (!addresses.is_empty()).then(|| addresses.join(",")))
     }
 
     /// The command-line arguments that select the same servers and faults, without passwords.
@@ -112,7 +141,11 @@ impl ServerFlags {
     }
 
     /// Runs a test of servers.
-    pub(crate) fn run(&self, options: &Options, folder: &RunFolder) -> Result<(Run, Checked), Exit> {
+    pub(crate) fn run(
+        &self,
+        options: &Options,
+        folder: &RunFolder,
+    ) -> Result<(Run, Checked), Exit> {
         let mut run = run_test(self.start.as_deref(), &self.redis, options, folder)?;
 
         // Causes are derived from messages between nodes, which this trace does not have.

@@ -17,7 +17,9 @@ pub(crate) struct Paint {
 
 impl Paint {
     pub(crate) fn of_stdout() -> Self {
-        Self { on: stdout().is_terminal() && std::env::var_os("NO_COLOR").is_none() }
+        Self {
+            on: stdout().is_terminal() && std::env::var_os("NO_COLOR").is_none(),
+        }
     }
 
     pub(crate) fn bold(self, text: &str) -> String {
@@ -39,7 +41,11 @@ impl Paint {
     }
 
     fn wrap(self, code: &str, text: &str) -> String {
-        if self.on { format!("\u{1b}[{code}m{text}\u{1b}[0m") } else { text.into() }
+        if self.on {
+            format!("\u{1b}[{code}m{text}\u{1b}[0m")
+        } else {
+            text.into()
+        }
     }
 }
 
@@ -54,10 +60,16 @@ pub(crate) struct Steps {
 impl Steps {
     pub(crate) fn new(total: u64) -> Self {
         let bar = ProgressBar::with_draw_target(Some(total), ProgressDrawTarget::stderr());
-        let style =
-            ProgressStyle::with_template("{elapsed_precise} {wide_bar} {pos}/{len}, {eta} left  {msg}");
+        let style = ProgressStyle::with_template(
+            "{elapsed_precise} {wide_bar} {pos}/{len}, {eta} left  {msg}",
+        );
         let bar = bar.with_style(style.expect("the template is a constant that was tried"));
-        Self { bar, line: Mutex::new(LiveLine::new()), is_terminal: stderr().is_terminal(), total }
+        Self {
+            bar,
+            line: Mutex::new(LiveLine::new()),
+            is_terminal: stderr().is_terminal(),
+            total,
+        }
     }
 
     pub(crate) fn tell(&self, done: u64, message: impl Fn() -> String) {
@@ -113,12 +125,20 @@ impl LiveLine {
         let bar = ProgressBar::with_draw_target(None, ProgressDrawTarget::stderr());
         let style = ProgressStyle::with_template("{spinner} {msg}")
             .expect("the template is a constant that was tried");
-        Self { bar: bar.with_style(style), is_terminal: stderr().is_terminal(), told: present() }
+        Self {
+            bar: bar.with_style(style),
+            is_terminal: stderr().is_terminal(),
+            told: present(),
+        }
     }
 
     #[expect(clippy::print_stderr, reason = "progress goes to stderr")]
     pub(crate) fn tell(&mut self, message: impl FnOnce() -> String) {
-        let every = if self.is_terminal { Duration::from_millis(100) } else { TELL_EVERY };
+        let every = if self.is_terminal {
+            Duration::from_millis(100)
+        } else {
+            TELL_EVERY
+        };
         if self.told.elapsed() < every {
             return;
         }

@@ -5,8 +5,8 @@ use std::hash::{BuildHasher, RandomState};
 use clap::builder::PossibleValuesParser;
 use clap::{Args, builder::TypedValueParser};
 use quipu_harness::history::{
-    Concurrency, ConsistencyModels, Delivery, LatencyDistribution, Named, NemesisKind, Options, SeqKv,
-    Topology, Workload,
+    Concurrency, ConsistencyModels, Delivery, LatencyDistribution, Named, NemesisKind, Options,
+    SeqKv, Topology, Workload,
 };
 
 use crate::exit::Exit;
@@ -40,10 +40,20 @@ pub(crate) struct TestFlags {
     #[arg(long, value_name = "SECONDS", allow_negative_numbers = true)]
     pub time_limit: Option<u64>,
     /// Fraction from 0 to 1 by which each seed may shorten or lengthen --time-limit
-    #[arg(long, default_value_t = 0.0, value_name = "SHARE", allow_negative_numbers = true)]
+    #[arg(
+        long,
+        default_value_t = 0.0,
+        value_name = "SHARE",
+        allow_negative_numbers = true
+    )]
     pub time_spread: f64,
     /// Mean latency in milliseconds, between nodes and between nodes and services
-    #[arg(long, default_value_t = 0, value_name = "MS", allow_negative_numbers = true)]
+    #[arg(
+        long,
+        default_value_t = 0,
+        value_name = "MS",
+        allow_negative_numbers = true
+    )]
     pub latency: u64,
     /// Distribution of the latency
     #[arg(long, default_value = "constant", value_parser = named::<LatencyDistribution>())]
@@ -52,7 +62,12 @@ pub(crate) struct TestFlags {
     #[arg(long, value_delimiter = ',', value_parser = named::<NemesisKind>())]
     pub nemesis: Vec<NemesisKind>,
     /// Mean time between two fault events, in seconds
-    #[arg(long, default_value_t = 10.0, value_name = "SECONDS", allow_negative_numbers = true)]
+    #[arg(
+        long,
+        default_value_t = 10.0,
+        value_name = "SECONDS",
+        allow_negative_numbers = true
+    )]
     pub nemesis_interval: f64,
     /// Topology that broadcast nodes receive
     #[arg(long, default_value = "grid", value_parser = named::<Topology>())]
@@ -70,28 +85,63 @@ pub(crate) struct TestFlags {
     #[arg(long, default_value_t, value_name = "MODELS")]
     pub consistency_models: ConsistencyModels,
     /// Number of counters, or of keys that transactions or logs use at the same time
-    #[arg(long, default_value_t = 10, value_name = "N", allow_negative_numbers = true)]
+    #[arg(
+        long,
+        default_value_t = 10,
+        value_name = "N",
+        allow_negative_numbers = true
+    )]
     pub key_count: u64,
     /// Maximum number of operations in a transaction
-    #[arg(long, default_value_t = 4, value_name = "N", allow_negative_numbers = true)]
+    #[arg(
+        long,
+        default_value_t = 4,
+        value_name = "N",
+        allow_negative_numbers = true
+    )]
     pub max_txn_length: u64,
     /// Maximum number of writes to a key before a new key replaces it
-    #[arg(long, default_value_t = 16, value_name = "N", allow_negative_numbers = true)]
+    #[arg(
+        long,
+        default_value_t = 16,
+        value_name = "N",
+        allow_negative_numbers = true
+    )]
     pub max_writes_per_key: u64,
     /// Counters: clients add numbers below N, and subtract up to N
-    #[arg(long, default_value_t = 5, value_name = "N", allow_negative_numbers = true)]
+    #[arg(
+        long,
+        default_value_t = 5,
+        value_name = "N",
+        allow_negative_numbers = true
+    )]
     pub max_delta: u64,
     /// Seed of all random choices [default: random; explore: 0]
     #[arg(long, allow_negative_numbers = true)]
     pub seed: Option<u64>,
     /// Probability from 0 to 1 that a message between nodes, or between a node and a service, is lost
-    #[arg(long, default_value_t = 0.0, value_name = "P", allow_negative_numbers = true)]
+    #[arg(
+        long,
+        default_value_t = 0.0,
+        value_name = "P",
+        allow_negative_numbers = true
+    )]
     pub loss: f64,
     /// Probability from 0 to 1 that such a message arrives twice
-    #[arg(long, default_value_t = 0.0, value_name = "P", allow_negative_numbers = true)]
+    #[arg(
+        long,
+        default_value_t = 0.0,
+        value_name = "P",
+        allow_negative_numbers = true
+    )]
     pub duplicate: f64,
     /// Time without load between the last fault and the final reads, in seconds
-    #[arg(long, default_value_t = 10.0, value_name = "SECONDS", allow_negative_numbers = true)]
+    #[arg(
+        long,
+        default_value_t = 10.0,
+        value_name = "SECONDS",
+        allow_negative_numbers = true
+    )]
     pub quiet_time: f64,
     /// Behaviour of the store seq-kv
     ///
@@ -103,19 +153,39 @@ pub(crate) struct TestFlags {
     #[arg(long)]
     pub strict: bool,
     /// Mean time to handle one message, in milliseconds of virtual time
-    #[arg(long, default_value_t = 1.0, value_name = "MS", allow_negative_numbers = true)]
+    #[arg(
+        long,
+        default_value_t = 1.0,
+        value_name = "MS",
+        allow_negative_numbers = true
+    )]
     pub hop: f64,
     /// counters: Zipf exponent for choosing a counter; 0 is uniform, and higher values mean more contention
-    #[arg(long, default_value_t = 1.0, value_name = "EXPONENT", allow_negative_numbers = true)]
+    #[arg(
+        long,
+        default_value_t = 1.0,
+        value_name = "EXPONENT",
+        allow_negative_numbers = true
+    )]
     pub skew: f64,
     /// counters: fraction of reads, from 0 to 1
-    #[arg(long, default_value_t = 0.5, value_name = "SHARE", allow_negative_numbers = true)]
+    #[arg(
+        long,
+        default_value_t = 0.5,
+        value_name = "SHARE",
+        allow_negative_numbers = true
+    )]
     pub read_share: f64,
     /// queue: delivery guarantee; determines how clients take jobs, and which anomalies are errors
     #[arg(long, default_value = "exactly-once", value_parser = named::<Delivery>())]
     pub delivery: Delivery,
     /// Number of nodes without clients, starting at n0
-    #[arg(long, default_value_t = 0, value_name = "N", allow_negative_numbers = true)]
+    #[arg(
+        long,
+        default_value_t = 0,
+        value_name = "N",
+        allow_negative_numbers = true
+    )]
     pub idle_nodes: u16,
     /// End the load early after this many operations
     #[arg(long, value_name = "N")]
@@ -132,9 +202,17 @@ pub(crate) struct Stock {
 
 impl Stock {
     /// Maelstrom's defaults.
-    pub(crate) const MAELSTROM: Self = Self { node_count: 5, rate: 5.0, time_limit: 60 };
+    pub(crate) const MAELSTROM: Self = Self {
+        node_count: 5,
+        rate: 5.0,
+        time_limit: 60,
+    };
     /// The defaults of the official test of the challenge.
-    pub(crate) const CHALLENGE: Self = Self { node_count: 3, rate: 100.0, time_limit: 20 };
+    pub(crate) const CHALLENGE: Self = Self {
+        node_count: 3,
+        rate: 100.0,
+        time_limit: 20,
+    };
 }
 
 impl TestFlags {
@@ -144,7 +222,10 @@ impl TestFlags {
         let options = Options {
             workload: self.workload,
             node_count,
-            concurrency: self.concurrency.unwrap_or(Concurrency::by_default(self.strict)).workers(node_count),
+            concurrency: self
+                .concurrency
+                .unwrap_or(Concurrency::by_default(self.strict))
+                .workers(node_count),
             rate: self.rate.unwrap_or(stock.rate),
             time_limit: self.time_limit.unwrap_or(stock.time_limit),
             time_spread: self.time_spread,
@@ -188,9 +269,9 @@ pub(crate) fn drawn_seed() -> u64 {
 pub(crate) fn availability(text: &str) -> Result<f64, String> {
     match text {
         "total" => Ok(1.0),
-        number => {
-            number.parse().map_err(|_| format!("`{number}` is neither `total` nor a number from 0 to 1"))
-        }
+        number => number
+            .parse()
+            .map_err(|_| format!("`{number}` is neither `total` nor a number from 0 to 1")),
     }
 }
 
@@ -227,51 +308,132 @@ pub(crate) fn command_words(options: &Options, stock: Stock) -> Vec<String> {
             words.extend([format!("--{name}"), value]);
         }
     };
-    add(options.node_count != stock.node_count, "node-count", options.node_count.to_string());
+    add(
+        options.node_count != stock.node_count,
+        "node-count",
+        options.node_count.to_string(),
+    );
     let concurrency = Concurrency::by_default(options.strict).workers(options.node_count);
-    add(options.concurrency != concurrency, "concurrency", options.concurrency.to_string());
-    add(options.rate.to_bits() != stock.rate.to_bits(), "rate", options.rate.to_string());
-    add(options.time_limit != stock.time_limit, "time-limit", options.time_limit.to_string());
-    add(options.time_spread > 0.0, "time-spread", options.time_spread.to_string());
+    add(
+        options.concurrency != concurrency,
+        "concurrency",
+        options.concurrency.to_string(),
+    );
+    add(
+        options.rate.to_bits() != stock.rate.to_bits(),
+        "rate",
+        options.rate.to_string(),
+    );
+    add(
+        options.time_limit != stock.time_limit,
+        "time-limit",
+        options.time_limit.to_string(),
+    );
+    add(
+        options.time_spread > 0.0,
+        "time-spread",
+        options.time_spread.to_string(),
+    );
     add(options.latency != 0, "latency", options.latency.to_string());
-    add(options.latency_dist != default.latency_dist, "latency-dist", options.latency_dist.to_string());
+    add(
+        options.latency_dist != default.latency_dist,
+        "latency-dist",
+        options.latency_dist.to_string(),
+    );
     let kinds: Vec<_> = options.nemesis.iter().map(ToString::to_string).collect();
     add(!kinds.is_empty(), "nemesis", kinds.join(","));
     let interval = options.nemesis_interval;
-    add(interval.to_bits() != default.nemesis_interval.to_bits(), "nemesis-interval", interval.to_string());
-    add(options.topology != default.topology, "topology", options.topology.to_string());
-    for (name, share) in
-        [("availability", options.availability), ("node-availability", options.node_availability)]
-    {
+    add(
+        interval.to_bits() != default.nemesis_interval.to_bits(),
+        "nemesis-interval",
+        interval.to_string(),
+    );
+    add(
+        options.topology != default.topology,
+        "topology",
+        options.topology.to_string(),
+    );
+    for (name, share) in [
+        ("availability", options.availability),
+        ("node-availability", options.node_availability),
+    ] {
         add(share.is_some(), name, share.unwrap_or_default().to_string());
     }
     let models = &options.consistency_models;
-    add(*models != default.consistency_models, "consistency-models", models.to_string());
-    add(options.key_count != default.key_count, "key-count", options.key_count.to_string());
+    add(
+        *models != default.consistency_models,
+        "consistency-models",
+        models.to_string(),
+    );
+    add(
+        options.key_count != default.key_count,
+        "key-count",
+        options.key_count.to_string(),
+    );
     add(
         options.max_txn_length != default.max_txn_length,
         "max-txn-length",
         options.max_txn_length.to_string(),
     );
     let writes = options.max_writes_per_key;
-    add(writes != default.max_writes_per_key, "max-writes-per-key", writes.to_string());
-    add(options.max_delta != default.max_delta, "max-delta", options.max_delta.to_string());
+    add(
+        writes != default.max_writes_per_key,
+        "max-writes-per-key",
+        writes.to_string(),
+    );
+    add(
+        options.max_delta != default.max_delta,
+        "max-delta",
+        options.max_delta.to_string(),
+    );
     add(options.loss > 0.0, "loss", options.loss.to_string());
-    add(options.duplicate > 0.0, "duplicate", options.duplicate.to_string());
+    add(
+        options.duplicate > 0.0,
+        "duplicate",
+        options.duplicate.to_string(),
+    );
     add(
         options.quiet_time.to_bits() != default.quiet_time.to_bits(),
         "quiet-time",
         options.quiet_time.to_string(),
     );
-    add(options.seq_kv != default.seq_kv, "seq-kv", options.seq_kv.to_string());
-    add(options.hop.to_bits() != default.hop.to_bits(), "hop", options.hop.to_string());
-    add(options.skew.to_bits() != default.skew.to_bits(), "skew", options.skew.to_string());
+    add(
+        options.seq_kv != default.seq_kv,
+        "seq-kv",
+        options.seq_kv.to_string(),
+    );
+    add(
+        options.hop.to_bits() != default.hop.to_bits(),
+        "hop",
+        options.hop.to_string(),
+    );
+    add(
+        options.skew.to_bits() != default.skew.to_bits(),
+        "skew",
+        options.skew.to_string(),
+    );
     let share = options.read_share;
-    add(share.to_bits() != default.read_share.to_bits(), "read-share", share.to_string());
-    add(options.delivery != default.delivery, "delivery", options.delivery.to_string());
-    add(options.idle_nodes != 0, "idle-nodes", options.idle_nodes.to_string());
+    add(
+        share.to_bits() != default.read_share.to_bits(),
+        "read-share",
+        share.to_string(),
+    );
+    add(
+        options.delivery != default.delivery,
+        "delivery",
+        options.delivery.to_string(),
+    );
+    add(
+        options.idle_nodes != 0,
+        "idle-nodes",
+        options.idle_nodes.to_string(),
+    );
     let most = options.max_operations;
-    add(most.is_some(), "max-operations", most.unwrap_or_default().to_string());
+    add(
+        most.is_some(),
+        "max-operations",
+        most.unwrap_or_default().to_string(),
+    );
     add(true, "seed", options.seed.to_string());
     if options.strict {
         words.push("--strict".into());

@@ -67,7 +67,12 @@ pub(crate) fn check_workload(_workload: Workload) -> Result<(), Exit> {
     Err(missing("quipu test --redis/--start"))
 }
 
-pub(crate) fn run_test(_: Option<&str>, _: &[Address], _: &Options, _: &RunFolder) -> Result<Run, Exit> {
+pub(crate) fn run_test(
+    _: Option<&str>,
+    _: &[Address],
+    _: &Options,
+    _: &RunFolder,
+) -> Result<Run, Exit> {
     Err(missing("quipu test --redis/--start"))
 }
 

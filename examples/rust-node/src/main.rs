@@ -25,7 +25,9 @@ impl Node for Counter {
     fn step(&mut self, cx: &mut Cx<'_>, event: Event) {
         match event {
             Event::Start { recovered } => {
-                let last = recovered.last().and_then(|record| record.0[..].try_into().ok());
+                let last = recovered
+                    .last()
+                    .and_then(|record| record.0[..].try_into().ok());
                 self.own = last.map_or(0, i128::from_le_bytes);
                 self.gossip(cx);
             }
@@ -33,7 +35,13 @@ impl Node for Counter {
                 let reply = self.serve(cx, &request);
                 cx.reply(from, reply);
             }
-            Event::Peer { from, message: PeerMessage::Custom { content: Value::Int(count) } } => {
+            Event::Peer {
+                from,
+                message:
+                    PeerMessage::Custom {
+                        content: Value::Int(count),
+                    },
+            } => {
                 let known = self.peers.entry(from).or_default();
                 *known = count.max(*known);
             }
@@ -62,7 +70,12 @@ impl Counter {
     fn gossip(&self, cx: &mut Cx<'_>) {
         let peers: Vec<NodeId> = cx.peers().cloned().collect();
         for peer in &peers {
-            cx.send(peer, PeerMessage::Custom { content: Value::Int(self.own) });
+            cx.send(
+                peer,
+                PeerMessage::Custom {
+                    content: Value::Int(self.own),
+                },
+            );
         }
         cx.set_timer(GOSSIP_INTERVAL, Timer::Round(0));
     }
@@ -71,6 +84,14 @@ impl Counter {
 fn main() -> ExitCode {
     let is_volatile = std::env::args().any(|argument| argument == "--volatile");
     // Each node starts in its own directory, which survives a crash.
-    let serving = Serving { records_in: Some(".".into()), ..Serving::default() };
-    serve_with(&serving, |_| Box::new(Counter { is_volatile, ..Counter::default() }))
+    let serving = Serving {
+        records_in: Some(".".into()),
+        ..Serving::default()
+    };
+    serve_with(&serving, |_| {
+        Box::new(Counter {
+            is_volatile,
+            ..Counter::default()
+        })
+    })
 }

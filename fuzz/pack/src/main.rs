@@ -15,7 +15,11 @@ fn main() -> io::Result<()> {
     let change = match arguments.next().as_deref() {
         Some("pack") => pack,
         Some("unpack") => unpack,
-        _ => return Err(io::Error::other("usage: quipu-fuzz-pack pack|unpack TARGET...")),
+        _ => {
+            return Err(io::Error::other(
+                "usage: quipu-fuzz-pack pack|unpack TARGET...",
+            ));
+        }
     };
     let corpus = Path::new(env!("CARGO_MANIFEST_DIR")).join("../corpus");
     arguments.try_for_each(|target| change(&corpus.join(&target), &corpus.join(target + ".tar.gz")))

@@ -16,10 +16,18 @@ fn main() -> ExitCode {
     };
     let mut bindgen = Bindgen::new();
     // Its users pass the module. Bundlers would look for the file, even where the module is inside the page.
-    bindgen.input_path(module).omit_default_module_path(true).typescript(true);
+    bindgen
+        .input_path(module)
+        .omit_default_module_path(true)
+        .typescript(true);
     // Names of functions are for debuggers, and a tenth of a module.
-    bindgen.remove_producers_section(true).remove_name_section(true);
-    match bindgen.web(true).and_then(|bindgen| bindgen.generate(folder)) {
+    bindgen
+        .remove_producers_section(true)
+        .remove_name_section(true);
+    match bindgen
+        .web(true)
+        .and_then(|bindgen| bindgen.generate(folder))
+    {
         Ok(()) => ExitCode::SUCCESS,
         Err(error) => {
             eprintln!("{}: {error:#}", module.display());

@@ -26,15 +26,26 @@ impl Client {
             socket.set_read_timeout(Some(TIMEOUT))?;
             socket.set_write_timeout(Some(TIMEOUT))?;
             let writer = BufWriter::with_capacity(1 << 20, socket.try_clone()?);
-            io::Result::Ok(Self { reader: BufReader::new(socket), writer })
+            io::Result::Ok(Self {
+                reader: BufReader::new(socket),
+                writer,
+            })
         };
         connect().map_err(|error| format!("cannot connect to port {port}: {error}"))
     }
 
     /// Sends one command, and returns its reply.
     pub(crate) fn call(&mut self, words: &[impl AsRef<[u8]>]) -> Result<Reply, String> {
-        let reply = self.write(words).and_then(|()| self.writer.flush()).and_then(|()| self.read());
-        reply.map_err(|error| format!("{} failed: {error}", String::from_utf8_lossy(words[0].as_ref())))
+        let reply = self
+            .write(words)
+            .and_then(|()| self.writer.flush())
+            .and_then(|()| self.read());
+        reply.map_err(|error| {
+            format!(
+                "{} failed: {error}",
+                String::from_utf8_lossy(words[0].as_ref())
+            )
+        })
     }
 
     /// Sends commands in batches, and passes each reply to `take`.
@@ -60,7 +71,10 @@ impl Client {
     }
 
     /// Sends commands in batches, and waits for all replies.
-    pub(crate) fn send(&mut self, commands: impl IntoIterator<Item = Vec<String>>) -> Result<(), String> {
+    pub(crate) fn send(
+        &mut self,
+        commands: impl IntoIterator<Item = Vec<String>>,
+    ) -> Result<(), String> {
         self.pipeline(commands, drop)
     }
 
@@ -80,7 +94,10 @@ impl Client {
             missing -= 1;
             let mut line = String::new();
             self.reader.read_line(&mut line)?;
-            let (mark, text) = line.trim_end().split_at_checked(1).ok_or(io::ErrorKind::UnexpectedEof)?;
+            let (mark, text) = line
+                .trim_end()
+                .split_at_checked(1)
+                .ok_or(io::ErrorKind::UnexpectedEof)?;
             match (mark, text.parse::<usize>()) {
                 ("+" | ":", _) => reply.push(text.into()),
                 ("*", Ok(length)) => missing += length,

@@ -43,19 +43,32 @@ impl Sites {
         let program = options.program().display().to_string();
         let (mut servers, mut first) = (Vec::new(), String::new());
         for name in ["paris", "tokyo", "oslo"] {
-            let data = folder.join(if is_elected { "elected" } else { "fixed" }).join(name);
+            let data = folder
+                .join(if is_elected { "elected" } else { "fixed" })
+                .join(name);
             let data = data.display().to_string();
             let is_first = servers.is_empty();
             let mut words = [if is_first { wrapper } else { &[] }, &[&program, "serve"]].concat();
             words.extend(["--site", name, "--data", &data]);
             words.extend((is_first && is_elected).then_some("--failover"));
-            words.extend((!is_first).then_some(["--peer", &first]).into_iter().flatten());
+            words.extend(
+                (!is_first)
+                    .then_some(["--peer", &first])
+                    .into_iter()
+                    .flatten(),
+            );
             // A home that runs under the wrapper is slow, and must not be deposed for it.
-            words
-                .extend((!wrapper.is_empty()).then_some(["--failover-after", "10000"]).into_iter().flatten());
+            words.extend(
+                (!wrapper.is_empty())
+                    .then_some(["--failover-after", "10000"])
+                    .into_iter()
+                    .flatten(),
+            );
             // The threads of a proxy end with this process.
             let proxy = (round_trip_ms > 0).then(Proxy::start);
-            let announced = proxy.as_ref().map(|proxy| format!("127.0.0.1:{}", proxy.port));
+            let announced = proxy
+                .as_ref()
+                .map(|proxy| format!("127.0.0.1:{}", proxy.port));
             words.extend(announced.iter().flat_map(|address| ["--announce", address]));
             let server = Server::start(if is_first { "0" } else { "1" }, &words)?;
             if let Some(proxy) = proxy {
@@ -90,7 +103,11 @@ impl Sites {
 
     /// Returns the CPU time of the home, and of all sites.
     fn cpu_seconds(&self) -> Result<[f64; 2], String> {
-        let each = self.servers.iter().map(Server::cpu_seconds).collect::<Result<Vec<_>, _>>()?;
+        let each = self
+            .servers
+            .iter()
+            .map(Server::cpu_seconds)
+            .collect::<Result<Vec<_>, _>>()?;
         Ok([each[0], each.iter().sum()])
     }
 }
@@ -109,15 +126,23 @@ pub(super) fn measure_decisions(options: &Options) -> Result<Vec<String>, String
     let mut has_rows = false;
     for (round_trip_ms, is_elected) in [(0, false), (0, true), (80, false), (80, true)] {
         let home = if is_elected { "elected" } else { "fixed" };
-        let names = ["at the home", "elsewhere"].map(|place| format!("{home}, {round_trip_ms} ms, {place}"));
+        let names = ["at the home", "elsewhere"]
+            .map(|place| format!("{home}, {round_trip_ms} ms, {place}"));
         if !names.iter().any(|name| options.has_row(name)) {
             continue;
         }
         has_rows = true;
         let sites = Sites::start(options, &options.folder()?, is_elected, round_trip_ms, &[])?;
-        for (name, site) in names.iter().zip(&sites.servers).filter(|(name, _)| options.has_row(name)) {
-            let round = |_| decide(&sites, site).and_then(|cells| sites.settle(is_elected).map(|()| cells));
-            let rounds = (0..options.rounds(3)).map(round).collect::<Result<Vec<_>, _>>()?;
+        for (name, site) in names
+            .iter()
+            .zip(&sites.servers)
+            .filter(|(name, _)| options.has_row(name))
+        {
+            let round =
+                |_| decide(&sites, site).and_then(|cells| sites.settle(is_elected).map(|()| cells));
+            let rounds = (0..options.rounds(3))
+                .map(round)
+                .collect::<Result<Vec<_>, _>>()?;
             let [one, pipeline, syncs, rate, pipelined] =
                 [0, 1, 2, 3, 4].map(|column| median(rounds.iter().map(|round| round[column])));
             let cells = [
@@ -130,7 +155,11 @@ pub(super) fn measure_decisions(options: &Options) -> Result<Vec<String>, String
             table.add(name, &cells);
         }
     }
-    if has_rows { Ok(table.finish()) } else { Err(NO_ROW.into()) }
+    if has_rows {
+        Ok(table.finish())
+    } else {
+        Err(NO_ROW.into())
+    }
 }
 
 /// Measures one round of a row of decisions, with the client at `site`.
@@ -142,10 +171,24 @@ fn decide(sites: &Sites, site: &Server) -> Result<[f64; 5], String> {
     let syncs_each = (syncs()? - before) / pipelines.len() as f64;
     let pipeline = median(pipelines.into_iter());
     let rate = |depth: u32, latency: f64, most: u32| {
-        let turns = (1..most).find(|turns| f64::from(*turns) * latency > SPAN.as_secs_f64()).unwrap_or(most);
-        site.benchmark(Load { names: 100_000_000, ..Load::new(depth, 50 * depth * turns) }, &LOCK)
+        let turns = (1..most)
+            .find(|turns| f64::from(*turns) * latency > SPAN.as_secs_f64())
+            .unwrap_or(most);
+        site.benchmark(
+            Load {
+                names: 100_000_000,
+                ..Load::new(depth, 50 * depth * turns)
+            },
+            &LOCK,
+        )
     };
-    Ok([one, pipeline, syncs_each, rate(1, one, 1000)?, rate(DEPTH, pipeline, 40)?])
+    Ok([
+        one,
+        pipeline,
+        syncs_each,
+        rate(1, one, 1000)?,
+        rate(DEPTH, pipeline, 40)?,
+    ])
 }
 
 /// Sends pipelines of locks one after the other, and returns their latencies in seconds. Fails unless all are granted.
@@ -156,7 +199,11 @@ fn latencies(site: &Server, depth: u32) -> Result<Vec<f64>, String> {
     while latencies.len() < 5 || begin.elapsed() < SPAN {
         let lock = |index| {
             let key = format!("lock:{}:{prefix}:{}:{index}", site.port, latencies.len());
-            [LOCK[0], &key].into_iter().chain(LOCK[2..].iter().copied()).map(str::to_owned).collect()
+            [LOCK[0], &key]
+                .into_iter()
+                .chain(LOCK[2..].iter().copied())
+                .map(str::to_owned)
+                .collect()
         };
         let (locks, mut granted): (Vec<Vec<String>>, _) = ((0..depth).map(lock).collect(), 0);
         let sent = Instant::now();
@@ -171,7 +218,10 @@ fn latencies(site: &Server, depth: u32) -> Result<Vec<f64>, String> {
 
 fn duration(seconds: f64) -> String {
     let milliseconds = seconds * 1000.0;
-    format!("{milliseconds:.*} ms", if milliseconds < 10.0 { 2 } else { 0 })
+    format!(
+        "{milliseconds:.*} ms",
+        if milliseconds < 10.0 { 2 } else { 0 }
+    )
 }
 
 fn per_second(rate: f64) -> String {
@@ -191,27 +241,53 @@ struct PlainWrites {
 }
 
 const PLAIN_WRITES: [PlainWrites; 3] = [
-    PlainWrites { name: "`SET`", words: &["set", "k:__rand_int__", "value"], has_decisions: false },
-    PlainWrites { name: "`INCR`", words: &["incr", "n:__rand_int__"], has_decisions: false },
-    PlainWrites { name: "`INCR` beside locks", words: &["incr", "n:__rand_int__"], has_decisions: true },
+    PlainWrites {
+        name: "`SET`",
+        words: &["set", "k:__rand_int__", "value"],
+        has_decisions: false,
+    },
+    PlainWrites {
+        name: "`INCR`",
+        words: &["incr", "n:__rand_int__"],
+        has_decisions: false,
+    },
+    PlainWrites {
+        name: "`INCR` beside locks",
+        words: &["incr", "n:__rand_int__"],
+        has_decisions: true,
+    },
 ];
 
 /// Measures plain writes at the home.
 pub(super) fn measure_plain_writes(options: &Options) -> Result<Vec<String>, String> {
     ensure_programs(&[("valgrind", "valgrind")])?;
-    let rows: Vec<_> = PLAIN_WRITES.iter().filter(|row| options.has_row(row.name)).collect();
+    let rows: Vec<_> = PLAIN_WRITES
+        .iter()
+        .filter(|row| options.has_row(row.name))
+        .collect();
     if rows.is_empty() {
         return Err(NO_ROW.into());
     }
     let mut table = Table::new(
         "Plain writes at pipeline 16 with an elected home, as multiples of a fixed home.",
-        &["command", "CPU time of the home", "CPU time of all sites", "instructions of the home"],
+        &[
+            "command",
+            "CPU time of the home",
+            "CPU time of all sites",
+            "instructions of the home",
+        ],
     );
     for row in rows {
         let rounds = row.cpu_ratios(options)?;
-        eprintln!("  {}: CPU times of the home and of all sites {rounds:.3?}", row.name);
+        eprintln!(
+            "  {}: CPU times of the home and of all sites {rounds:.3?}",
+            row.name
+        );
         let [home, all] = [0, 1].map(|at| median(rounds.iter().map(|round| round[at])));
-        let [fixed, elected] = [row.instructions(options, false)?, row.instructions(options, true)?];
+        let [fixed, elected] = [
+            row.instructions(options, false)?,
+            row.instructions(options, true)?,
+        ];
         eprintln!(
             "  instructions per command: {fixed:.0} with a fixed home, {elected:.0} with an elected one"
         );
@@ -232,7 +308,11 @@ impl PlainWrites {
     fn cpu_ratios(&self, options: &Options) -> Result<Vec<[f64; 2]>, String> {
         let measure = |sites: &Sites, is_elected| {
             let before = sites.cpu_seconds()?;
-            self.run(sites, options.requests(1_000_000), Duration::from_millis(10))?;
+            self.run(
+                sites,
+                options.requests(1_000_000),
+                Duration::from_millis(10),
+            )?;
             sites.settle(is_elected)?;
             let after = sites.cpu_seconds()?;
             Ok::<_, String>([0, 1].map(|at| after[at] - before[at]))
@@ -266,8 +346,12 @@ impl PlainWrites {
         sites.settle(is_elected)?;
         sites.servers[0].shut_down()?;
         let counts = fs::read_to_string(&file).unwrap_or_default();
-        let total = counts.lines().find_map(|line| line.strip_prefix("summary: ")?.parse::<f64>().ok());
-        total.map(|total| total / f64::from(requests)).ok_or_else(|| "Valgrind has written no count".into())
+        let total = counts
+            .lines()
+            .find_map(|line| line.strip_prefix("summary: ")?.parse::<f64>().ok());
+        total
+            .map(|total| total / f64::from(requests))
+            .ok_or_else(|| "Valgrind has written no count".into())
     }
 
     /// Sends the writes to the home. If the row has locks, `pause` lies between two.
@@ -284,7 +368,9 @@ impl PlainWrites {
             });
             let rate = sites.home().benchmark(Load::new(16, requests), self.words);
             is_over.store(true, Ordering::Relaxed);
-            locks.join().unwrap_or_else(|_| Err("the client of the locks has panicked".to_owned()))?;
+            locks
+                .join()
+                .unwrap_or_else(|_| Err("the client of the locks has panicked".to_owned()))?;
             rate.map(drop)
         })
     }

@@ -13,22 +13,41 @@ const SCRIPT: &str = "return redis.call('incr', KEYS[1])";
 pub(super) fn measure(options: &Options) -> Result<Vec<String>, String> {
     let (program, folder) = (options.program(), options.folder()?);
     let home = start_quipu(&program, &folder, "home", "0,1", &[])?;
-    let other =
-        start_quipu(&program, &folder, "other", "0,1", &["--peer", &format!("127.0.0.1:{}", home.port)])?;
+    let other = start_quipu(
+        &program,
+        &folder,
+        "other",
+        "0,1",
+        &["--peer", &format!("127.0.0.1:{}", home.port)],
+    )?;
     let hash = home.ask(&["SCRIPT", "LOAD", SCRIPT])?;
     other.ask(&["SCRIPT", "LOAD", SCRIPT])?;
     let commands: [(&str, &[&str]); 3] = [
-        ("`SET k:__rand_int__ v NX PX 100`", &["set", "k:__rand_int__", "v", "nx", "px", "100"]),
-        ("`EVALSHA` of a script with one `INCR`", &["evalsha", hash.trim(), "1", "counter"]),
+        (
+            "`SET k:__rand_int__ v NX PX 100`",
+            &["set", "k:__rand_int__", "v", "nx", "px", "100"],
+        ),
+        (
+            "`EVALSHA` of a script with one `INCR`",
+            &["evalsha", hash.trim(), "1", "counter"],
+        ),
         ("`LPOP`", &["lpop", "list"]),
     ];
-    let commands: Vec<_> = commands.into_iter().filter(|(name, _)| options.has_row(name)).collect();
+    let commands: Vec<_> = commands
+        .into_iter()
+        .filter(|(name, _)| options.has_row(name))
+        .collect();
     if commands.is_empty() {
         return Err(NO_ROW.into());
     }
     let mut table = Table::new(
         "Pipelines to the home: the other site's rate as a share of the home's.",
-        &["command", "depth 16", "depth 1,000", "the home at depth 1,000"],
+        &[
+            "command",
+            "depth 16",
+            "depth 1,000",
+            "the home at depth 1,000",
+        ],
     );
     for (name, words) in commands {
         eprintln!("home: {name}");
@@ -36,10 +55,24 @@ pub(super) fn measure(options: &Options) -> Result<Vec<String>, String> {
         let mut at_home = 0.0;
         for (pipeline, requests) in DEPTHS {
             let requests = options.requests(requests);
-            let load = Load { cores: "0,1", connections: 1, pipeline, requests, names: 1_000_000 };
-            let round = |_| Ok([run(&home, &home, load, words)?, run(&home, &other, load, words)?]);
-            let rounds = (0..options.rounds(9)).map(round).collect::<Result<Vec<_>, String>>()?;
-            let [direct, forwarded] = [0, 1].map(|site| median(rounds.iter().map(|round| round[site])));
+            let load = Load {
+                cores: "0,1",
+                connections: 1,
+                pipeline,
+                requests,
+                names: 1_000_000,
+            };
+            let round = |_| {
+                Ok([
+                    run(&home, &home, load, words)?,
+                    run(&home, &other, load, words)?,
+                ])
+            };
+            let rounds = (0..options.rounds(9))
+                .map(round)
+                .collect::<Result<Vec<_>, String>>()?;
+            let [direct, forwarded] =
+                [0, 1].map(|site| median(rounds.iter().map(|round| round[site])));
             cells.push(format!("{:.2}", forwarded / direct));
             at_home = direct;
         }
@@ -58,15 +91,22 @@ fn run(home: &Server, site: &Server, load: Load, words: &[&str]) -> Result<f64, 
         _ => Ok(None),
     };
     if words[0] == "lpop" {
-        home.benchmark(Load { pipeline: 1000, ..load }, &["rpush", "list", "job"])?;
+        home.benchmark(
+            Load {
+                pipeline: 1000,
+                ..load
+            },
+            &["rpush", "list", "job"],
+        )?;
     }
     home.wait_for_replica()?;
     let before = effects()?;
     let per_second = site.benchmark(load, words)?;
     match effects()?.zip(before).map(|(after, before)| after - before) {
-        Some(count) if count < load.requests.into() => {
-            Err(format!("only {count} of {} times {} had an effect", load.requests, words[0]))
-        }
+        Some(count) if count < load.requests.into() => Err(format!(
+            "only {count} of {} times {} had an effect",
+            load.requests, words[0]
+        )),
         _ => Ok(per_second),
     }
 }
@@ -75,5 +115,9 @@ fn run(home: &Server, site: &Server, load: Load, words: &[&str]) -> Result<f64, 
 pub(super) fn thousands(number: f64) -> String {
     let digits = format!("{:.0}", number / 1000.0);
     let (millions, rest) = digits.split_at(digits.len().saturating_sub(3));
-    if millions.is_empty() { format!("{rest},000") } else { format!("{millions},{rest},000") }
+    if millions.is_empty() {
+        format!("{rest},000")
+    } else {
+        format!("{millions},{rest},000")
+    }
 }

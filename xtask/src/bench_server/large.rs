@@ -18,24 +18,43 @@ const BUFFERS: f64 = 32e6;
 const CASES: [(&str, [&str; 3]); 4] = [
     ("`SET`", ["SET k #", "SET k #", "GET k"]),
     ("`SET EX`", ["SET k # EX 3600", "SET k # EX 3600", "GET k"]),
-    ("`HSET`", ["HSET k field #", "HSET k field #", "HGET k field"]),
+    (
+        "`HSET`",
+        ["HSET k field #", "HSET k field #", "HGET k field"],
+    ),
     ("`RPUSH`, `LSET`", ["RPUSH k #", "LSET k 0 #", "LINDEX k 0"]),
 ];
 
-const STEPS: [&str; 6] = ["write", "its replica", "read", "overwrite", "its replica", "restart"];
+const STEPS: [&str; 6] = [
+    "write",
+    "its replica",
+    "read",
+    "overwrite",
+    "its replica",
+    "restart",
+];
 
 pub(super) fn measure(options: &Options) -> Result<Vec<String>, String> {
-    let cases: Vec<_> = CASES.iter().filter(|(name, _)| options.has_row(name)).collect();
+    let cases: Vec<_> = CASES
+        .iter()
+        .filter(|(name, _)| options.has_row(name))
+        .collect();
     if cases.is_empty() {
         return Err(NO_ROW.into());
     }
-    let megabytes = options.megabytes.unwrap_or(if options.is_quick { 64 } else { 512 });
+    let megabytes = options
+        .megabytes
+        .unwrap_or(if options.is_quick { 64 } else { 512 });
     let size = (megabytes << 20) as f64;
     let title = format!("Peak memory as a multiple of one value of {megabytes} MB:");
     let mut table = Table::new(&title, &[&["command", "server"], &STEPS[..]].concat());
     for (name, commands) in cases {
         eprintln!("large: {name}");
-        let ours = peaks(quipu_pair(options, &options.folder()?, "everysec")?, commands, megabytes << 20)?;
+        let ours = peaks(
+            quipu_pair(options, &options.folder()?, "everysec")?,
+            commands,
+            megabytes << 20,
+        )?;
         let mut cells = vec!["quipu serve".to_owned()];
         for (step, peak) in STEPS.iter().zip(ours) {
             cells.push(table.judged(
@@ -46,16 +65,24 @@ pub(super) fn measure(options: &Options) -> Result<Vec<String>, String> {
         }
         table.add(name, &cells);
         // The default limit would disconnect the replica.
-        let valkey =
-            valkey_pair(options, &options.folder()?, &["--client-output-buffer-limit", "replica 0 0 0"])?;
-        let theirs = peaks(valkey, commands, megabytes << 20)?.map(|peak| format!("{:.2}", peak / size));
+        let valkey = valkey_pair(
+            options,
+            &options.folder()?,
+            &["--client-output-buffer-limit", "replica 0 0 0"],
+        )?;
+        let theirs =
+            peaks(valkey, commands, megabytes << 20)?.map(|peak| format!("{:.2}", peak / size));
         table.add("", &[&["Valkey".to_owned()], &theirs[..]].concat());
     }
     Ok(table.finish())
 }
 
 /// Returns the bytes that each of the [`STEPS`] takes.
-fn peaks(pair: [Server; 2], [write, overwrite, read]: &[&str; 3], size: usize) -> Result<[f64; 6], String> {
+fn peaks(
+    pair: [Server; 2],
+    [write, overwrite, read]: &[&str; 3],
+    size: usize,
+) -> Result<[f64; 6], String> {
     let [mut server, replica] = pair;
     let idle = settle(&server, &replica)?;
     let added = |[peak, replicas]: [f64; 2]| [peak - idle[0], replicas - idle[1]];
@@ -73,7 +100,14 @@ fn peaks(pair: [Server; 2], [write, overwrite, read]: &[&str; 3], size: usize) -
     wait_until_idle(&server)?;
     let restarted = server.take_peak()? - idle[0];
     expect(&server, read, &value)?;
-    Ok([written[0], written[1], reading, overwritten[0], overwritten[1], restarted])
+    Ok([
+        written[0],
+        written[1],
+        reading,
+        overwritten[0],
+        overwritten[1],
+        restarted,
+    ])
 }
 
 /// Waits until both servers are idle, and returns their peaks since the previous call.
@@ -94,20 +128,33 @@ fn wait_until_idle(server: &Server) -> Result<(), String> {
 }
 
 fn call(server: &Server, line: &str, value: &[u8]) -> Result<Vec<Vec<u8>>, String> {
-    let words: Vec<_> =
-        line.split(' ').map(|word| if word == "#" { value } else { word.as_bytes() }).collect();
+    let words: Vec<_> = line
+        .split(' ')
+        .map(|word| if word == "#" { value } else { word.as_bytes() })
+        .collect();
     Client::new(server.port)?.call(&words)
 }
 
 fn expect(server: &Server, line: &str, value: &[u8]) -> Result<(), String> {
-    if call(server, line, &[])? == [value] { Ok(()) } else { Err(format!("`{line}` returned another value")) }
+    if call(server, line, &[])? == [value] {
+        Ok(())
+    } else {
+        Err(format!("`{line}` returned another value"))
+    }
 }
 
 /// Returns bytes that no server can compress: a repeated block that is longer than the window of LZF.
 fn random_bytes(size: usize) -> Vec<u8> {
     let states = std::iter::successors(Some(1_u64), |state| {
-        Some(state.wrapping_mul(6_364_136_223_846_793_005).wrapping_add(1))
+        Some(
+            state
+                .wrapping_mul(6_364_136_223_846_793_005)
+                .wrapping_add(1),
+        )
     });
-    let block: Vec<u8> = states.take(1 << 20).map(|state| state.to_be_bytes()[0]).collect();
+    let block: Vec<u8> = states
+        .take(1 << 20)
+        .map(|state| state.to_be_bytes()[0])
+        .collect();
     block.repeat(size / block.len())
 }

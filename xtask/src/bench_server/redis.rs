@@ -20,7 +20,11 @@ pub(super) fn measure(options: &Options) -> Result<Vec<String>, String> {
     let mut rows = throughput(options)?;
     rows.extend(sizes(options)?);
     print!("\nBeside Redis without persistence:\n\n{}", table(&rows));
-    Ok(rows.into_iter().filter(|row| !row.is_met()).map(|row| row.what).collect())
+    Ok(rows
+        .into_iter()
+        .filter(|row| !row.is_met())
+        .map(|row| row.what)
+        .collect())
 }
 
 /// Increments of 100,000 random keys per second, as multiples of what Redis without persistence does.
@@ -31,7 +35,11 @@ fn throughput(options: &Options) -> Result<Vec<Row>, String> {
     let everysec = quipu_pair(options, &folder.join("everysec"), "everysec")?;
     let always = quipu_pair(options, &folder.join("always"), "always")?;
     let measured: [(&str, &Server, Option<[f64; 3]>); 3] = [
-        ("quipu serve with a peer, everysec", &everysec[0], Some(EVERYSEC)),
+        (
+            "quipu serve with a peer, everysec",
+            &everysec[0],
+            Some(EVERYSEC),
+        ),
         ("quipu serve with a peer, always", &always[0], Some(ALWAYS)),
         ("Redis with appendfsync always", &durable, None),
     ];
@@ -53,15 +61,31 @@ fn throughput(options: &Options) -> Result<Vec<Row>, String> {
         rows.push(Row::new(what, &base, "a second", Target::None));
         for ((name, _, targets), ratios) in measured.iter().zip(&samples) {
             let target = targets.map_or(Target::None, |targets| Target::AtLeast(targets[column]));
-            rows.push(Row::new(format!("INCR, pipeline {pipeline}: {name}"), ratios, "× Redis", target));
+            rows.push(Row::new(
+                format!("INCR, pipeline {pipeline}: {name}"),
+                ratios,
+                "× Redis",
+                target,
+            ));
         }
     }
     for (name, server) in [("Redis", &redis), ("quipu serve", &everysec[0])] {
         eprintln!("redis: CPU time of {name}");
-        let (all, kernel): (Vec<_>, Vec<_>) =
-            (0..rounds).map(|_| cpu_time(server, options.requests(2_000_000))).collect::<Result<_, _>>()?;
-        rows.push(Row::new(format!("CPU time per INCR, pipeline 16: {name}"), &all, "µs", Target::None));
-        rows.push(Row::new("the same, in the kernel".into(), &kernel, "µs", Target::None));
+        let (all, kernel): (Vec<_>, Vec<_>) = (0..rounds)
+            .map(|_| cpu_time(server, options.requests(2_000_000)))
+            .collect::<Result<_, _>>()?;
+        rows.push(Row::new(
+            format!("CPU time per INCR, pipeline 16: {name}"),
+            &all,
+            "µs",
+            Target::None,
+        ));
+        rows.push(Row::new(
+            "the same, in the kernel".into(),
+            &kernel,
+            "µs",
+            Target::None,
+        ));
     }
     Ok(rows)
 }
@@ -71,7 +95,8 @@ fn cpu_time(server: &Server, requests: u32) -> Result<(f64, f64), String> {
     let before = server.processor_seconds()?;
     server.benchmark(Load::new(16, requests), &INCR)?;
     let after = server.processor_seconds()?;
-    let [program, kernel] = [0, 1].map(|part| (after[part] - before[part]) * 1e6 / f64::from(requests));
+    let [program, kernel] =
+        [0, 1].map(|part| (after[part] - before[part]) * 1e6 / f64::from(requests));
     Ok((program + kernel, kernel))
 }
 
@@ -82,7 +107,11 @@ const SMALL: [(&str, &str, f64); 2] = [
         "hset hash:__rand_int__ field--1 value--1 field--2 value--2 field--3 value--3 field--4 value--4",
         171.0,
     ),
-    ("a set of 4 members", "sadd set:__rand_int__ member-1 member-2 member-3 member-4", 180.0),
+    (
+        "a set of 4 members",
+        "sadd set:__rand_int__ member-1 member-2 member-3 member-4",
+        180.0,
+    ),
 ];
 
 /// Memory for each counter, small hash, small set and set member, and bytes between sites for each increment.
@@ -92,13 +121,20 @@ fn sizes(options: &Options) -> Result<Vec<Row>, String> {
     let folder = options.folder()?;
     let redis = start_redis(&folder, "redis", "no")?;
     let [one, other] = quipu_pair(options, &folder, "everysec")?;
-    let fill = Load { names: options.requests(1_000_000), ..Load::new(64, options.requests(3_000_000)) };
+    let fill = Load {
+        names: options.requests(1_000_000),
+        ..Load::new(64, options.requests(3_000_000))
+    };
     let mut rows = Vec::new();
     let mut row = |what: &str, value: f64, target| {
         eprintln!("redis: {what}");
         rows.push(Row::new(what.into(), &[value], "bytes", target));
     };
-    row("memory of a counter key: Redis", growth(&redis, fill, &COUNTERS)?, Target::None);
+    row(
+        "memory of a counter key: Redis",
+        growth(&redis, fill, &COUNTERS)?,
+        Target::None,
+    );
     row(
         "memory of a counter key: quipu serve, one writer",
         growth(&one, fill, &COUNTERS)?,
@@ -107,17 +143,45 @@ fn sizes(options: &Options) -> Result<Vec<Row>, String> {
     let (first, keys) = (memory(&one)?, one.number(&["DBSIZE"])?);
     other.benchmark(fill, &COUNTERS)?;
     other.wait_for_replica()?;
-    row("the same: added by a second writer", (memory(&one)? - first) / keys, Target::AtMost(16.0));
+    row(
+        "the same: added by a second writer",
+        (memory(&one)? - first) / keys,
+        Target::AtMost(16.0),
+    );
     for (what, line, most) in SMALL {
         let words: Vec<_> = line.split(' ').collect();
-        row(&format!("memory of {what}: Redis"), growth(&redis, fill, &words)?, Target::None);
-        row(&format!("memory of {what}: quipu serve"), growth(&one, fill, &words)?, Target::AtMost(most));
+        row(
+            &format!("memory of {what}: Redis"),
+            growth(&redis, fill, &words)?,
+            Target::None,
+        );
+        row(
+            &format!("memory of {what}: quipu serve"),
+            growth(&one, fill, &words)?,
+            Target::AtMost(most),
+        );
     }
-    row("memory of a set member: Redis", growth(&redis, fill, &MEMBERS)?, Target::None);
-    row("memory of a set member: quipu serve", growth(&one, fill, &MEMBERS)?, Target::AtMost(40.0));
+    row(
+        "memory of a set member: Redis",
+        growth(&redis, fill, &MEMBERS)?,
+        Target::None,
+    );
+    row(
+        "memory of a set member: quipu serve",
+        growth(&one, fill, &MEMBERS)?,
+        Target::AtMost(40.0),
+    );
     let load = Load::new(16, options.requests(1_000_000));
-    row("sent to a peer per INCR of random keys", sent(&one, load, &COUNTERS)?, Target::AtMost(21.0));
-    row("sent to a peer per INCR of one key", sent(&one, load, &["incr", "hot"])?, Target::AtMost(1.0));
+    row(
+        "sent to a peer per INCR of random keys",
+        sent(&one, load, &COUNTERS)?,
+        Target::AtMost(21.0),
+    );
+    row(
+        "sent to a peer per INCR of one key",
+        sent(&one, load, &["incr", "hot"])?,
+        Target::AtMost(1.0),
+    );
     Ok(rows)
 }
 
@@ -143,7 +207,10 @@ fn growth(server: &Server, load: Load, words: &[&str]) -> Result<f64, String> {
 
 /// The bytes that a site sends to its peer for each request.
 fn sent(site: &Server, load: Load, words: &[&str]) -> Result<f64, String> {
-    let total = || site.wait_for_replica().and_then(|()| site.info("total_net_repl_output_bytes"));
+    let total = || {
+        site.wait_for_replica()
+            .and_then(|()| site.info("total_net_repl_output_bytes"))
+    };
     let before = total()?;
     site.benchmark(load, words)?;
     Ok((total()? - before) / f64::from(load.requests))

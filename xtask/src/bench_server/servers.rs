@@ -32,7 +32,13 @@ pub(super) struct Load {
 
 impl Load {
     pub(super) const fn new(pipeline: u32, requests: u32) -> Self {
-        Self { cores: "1", connections: 50, pipeline, requests, names: 100_000 }
+        Self {
+            cores: "1",
+            connections: 50,
+            pipeline,
+            requests,
+            names: 100_000,
+        }
     }
 }
 
@@ -41,10 +47,22 @@ impl Server {
     pub(super) fn start(cores: &str, words: &[&str]) -> Result<Self, String> {
         let port = free_port()?;
         let mut command = Command::new("taskset");
-        command.args(["--cpu-list", cores]).args(words).args(["--port", &port.to_string()]);
-        command.stdin(Stdio::null()).stdout(Stdio::null()).stderr(Stdio::null());
-        let process = command.spawn().map_err(|error| format!("cannot start {}: {error}", words[0]))?;
-        let server = Self { command, process, port };
+        command
+            .args(["--cpu-list", cores])
+            .args(words)
+            .args(["--port", &port.to_string()]);
+        command
+            .stdin(Stdio::null())
+            .stdout(Stdio::null())
+            .stderr(Stdio::null());
+        let process = command
+            .spawn()
+            .map_err(|error| format!("cannot start {}: {error}", words[0]))?;
+        let server = Self {
+            command,
+            process,
+            port,
+        };
         server.wait_until("answers", || Ok(server.number(&["DBSIZE"]).is_ok()))?;
         Ok(server)
     }
@@ -52,7 +70,10 @@ impl Server {
     /// Kills the server, starts it again, and waits until it has loaded its data.
     pub(super) fn restart(&mut self) -> Result<(), String> {
         self.kill();
-        self.process = self.command.spawn().map_err(|error| format!("cannot restart a server: {error}"))?;
+        self.process = self
+            .command
+            .spawn()
+            .map_err(|error| format!("cannot restart a server: {error}"))?;
         self.wait_until("answers again", || Ok(self.number(&["DBSIZE"]).is_ok()))
     }
 
@@ -65,7 +86,10 @@ impl Server {
             }
             thread::sleep(Duration::from_millis(100));
         }
-        Err(format!("the server on port {} does not shut down", self.port))
+        Err(format!(
+            "the server on port {} does not shut down",
+            self.port
+        ))
     }
 
     fn kill(&mut self) {
@@ -77,7 +101,11 @@ impl Server {
     /// Returns the reply to a command, which may be an error, as `redis-cli` prints it.
     pub(crate) fn ask(&self, words: &[&str]) -> Result<String, String> {
         let mut command = Command::new("redis-cli");
-        run_quietly(command.args(["-p", &self.port.to_string()]).args(words), &[0]).map(|ended| ended.printed)
+        run_quietly(
+            command.args(["-p", &self.port.to_string()]).args(words),
+            &[0],
+        )
+        .map(|ended| ended.printed)
     }
 
     pub(crate) fn number(&self, words: &[&str]) -> Result<f64, String> {
@@ -88,7 +116,10 @@ impl Server {
     /// Returns the value of a line of `INFO`.
     pub(super) fn info(&self, name: &str) -> Result<f64, String> {
         let all = self.ask(&["INFO"])?;
-        let value = all.lines().find_map(|line| line.strip_prefix(name)?.strip_prefix(':')).and_then(number);
+        let value = all
+            .lines()
+            .find_map(|line| line.strip_prefix(name)?.strip_prefix(':'))
+            .and_then(number);
         value.ok_or_else(|| format!("INFO has no number {name}"))
     }
 
@@ -98,31 +129,49 @@ impl Server {
     }
 
     pub(super) fn cpu_seconds(&self) -> Result<f64, String> {
-        self.processor_seconds().map(|[program, kernel]| program + kernel)
+        self.processor_seconds()
+            .map(|[program, kernel]| program + kernel)
     }
 
     /// Returns the peak resident size since the start or the previous call, in bytes.
     pub(super) fn take_peak(&self) -> Result<f64, String> {
         let folder = PathBuf::from(format!("/proc/{}", self.process.id()));
         let status = fs::read_to_string(folder.join("status")).unwrap_or_default();
-        let peak = status.lines().find_map(|line| number(line.strip_prefix("VmHWM:")?.strip_suffix("kB")?));
+        let peak = status
+            .lines()
+            .find_map(|line| number(line.strip_prefix("VmHWM:")?.strip_suffix("kB")?));
         fs::write(folder.join("clear_refs"), "5")
             .map_err(|error| format!("cannot reset the peak: {error}"))?;
-        peak.map(|kilobytes| kilobytes * 1024.0).ok_or_else(|| "the server has ended".to_owned())
+        peak.map(|kilobytes| kilobytes * 1024.0)
+            .ok_or_else(|| "the server has ended".to_owned())
     }
 
     /// Repeats a command, and returns the requests per second. Fails unless the server has run all without an error.
     pub(super) fn benchmark(&self, load: Load, words: &[&str]) -> Result<f64, String> {
-        let counts =
-            || Ok::<_, String>((self.info("total_commands_processed")?, self.info("total_error_replies")?));
+        let counts = || {
+            Ok::<_, String>((
+                self.info("total_commands_processed")?,
+                self.info("total_error_replies")?,
+            ))
+        };
         let before = counts()?;
         let mut command = Command::new("taskset");
         command.args(["--cpu-list", load.cores, "redis-benchmark", "--csv"]);
-        let Load { connections, pipeline, requests, names, .. } = load;
+        let Load {
+            connections,
+            pipeline,
+            requests,
+            names,
+            ..
+        } = load;
         let port = self.port.into();
-        for (flag, value) in
-            [("-p", port), ("-c", connections), ("-P", pipeline), ("-n", requests), ("-r", names)]
-        {
+        for (flag, value) in [
+            ("-p", port),
+            ("-c", connections),
+            ("-P", pipeline),
+            ("-n", requests),
+            ("-r", names),
+        ] {
             command.args([flag, &value.to_string()]);
         }
         let printed = run_quietly(command.args(words), &[0])?.printed;
@@ -135,7 +184,10 @@ impl Server {
             ));
         }
         // The rate is followed by six latencies. The command before it can contain anything.
-        let rate = printed.lines().filter_map(|row| number(row.rsplit("\",\"").nth(6)?)).next_back();
+        let rate = printed
+            .lines()
+            .filter_map(|row| number(row.rsplit("\",\"").nth(6)?))
+            .next_back();
         let rate = rate.filter(|rate| rate.is_finite());
         rate.ok_or_else(|| format!("redis-benchmark printed no result: {printed}"))
     }
@@ -145,7 +197,9 @@ impl Server {
         // `WAIT` covers only what precedes the last write of its own connection.
         let mut client = Client::new(self.port)?;
         client.call(&["SET", "replicated", "1"])?;
-        self.wait_until("reaches its replica", || Ok(client.call(&["WAIT", "1", "10000"])? == [b"1"]))
+        self.wait_until("reaches its replica", || {
+            Ok(client.call(&["WAIT", "1", "10000"])? == [b"1"])
+        })
     }
 
     pub(crate) fn wait_until(
@@ -171,11 +225,21 @@ impl Drop for Server {
 }
 
 /// Starts two sites that replicate to each other. The second one shares its core with the benchmark.
-pub(super) fn quipu_pair(options: &Options, folder: &Path, fsync: &str) -> Result<[Server; 2], String> {
+pub(super) fn quipu_pair(
+    options: &Options,
+    folder: &Path,
+    fsync: &str,
+) -> Result<[Server; 2], String> {
     let program = options.program();
     let one = start_quipu(&program, folder, "one", "0", &["--fsync", fsync])?;
     let peer = format!("127.0.0.1:{}", one.port);
-    let other = start_quipu(&program, folder, "other", "1", &["--fsync", fsync, "--peer", &peer])?;
+    let other = start_quipu(
+        &program,
+        folder,
+        "other",
+        "1",
+        &["--fsync", fsync, "--peer", &peer],
+    )?;
     Ok([one, other])
 }
 
@@ -188,7 +252,14 @@ pub(crate) fn start_quipu(
     more: &[&str],
 ) -> Result<Server, String> {
     let data = folder.join(site);
-    let words = [&*program.to_string_lossy(), "serve", "--site", site, "--data", &*data.to_string_lossy()];
+    let words = [
+        &*program.to_string_lossy(),
+        "serve",
+        "--site",
+        site,
+        "--data",
+        &*data.to_string_lossy(),
+    ];
     Server::start(cores, &[&words[..], more].concat())
 }
 
@@ -197,22 +268,51 @@ pub(crate) fn start_redis(folder: &Path, name: &str, append: &str) -> Result<Ser
     let data = created(folder, name)?;
     Server::start(
         "0",
-        &["redis-server", "--dir", &data, "--save", "", "--appendonly", append, "--appendfsync", "always"],
+        &[
+            "redis-server",
+            "--dir",
+            &data,
+            "--save",
+            "",
+            "--appendonly",
+            append,
+            "--appendfsync",
+            "always",
+        ],
     )
 }
 
 /// Starts Valkey and a replica, which shares its core with the benchmark. Both sync their log every second.
-pub(super) fn valkey_pair(options: &Options, folder: &Path, more: &[&str]) -> Result<[Server; 2], String> {
+pub(super) fn valkey_pair(
+    options: &Options,
+    folder: &Path,
+    more: &[&str],
+) -> Result<[Server; 2], String> {
     let program = valkey_program(&options.root, options.valkey.clone())?;
     let start = |name: &str, core: &str, role: &[&str]| {
         let (program, data) = (program.to_string_lossy(), created(folder, name)?);
-        let log = ["--save", "", "--appendonly", "yes", "--appendfsync", "everysec", "--dir", &data];
+        let log = [
+            "--save",
+            "",
+            "--appendonly",
+            "yes",
+            "--appendfsync",
+            "everysec",
+            "--dir",
+            &data,
+        ];
         Server::start(core, &[&[&*program], &log[..], more, role].concat())
     };
     let valkey = start("valkey", "0", &["--repl-diskless-sync-delay", "0"])?;
-    let replica = start("valkey-replica", "1", &["--replicaof", &format!("127.0.0.1 {}", valkey.port)])?;
+    let replica = start(
+        "valkey-replica",
+        "1",
+        &["--replicaof", &format!("127.0.0.1 {}", valkey.port)],
+    )?;
     replica.wait_until("follows Valkey", || {
-        Ok(replica.ask(&["INFO", "replication"])?.contains("master_link_status:up"))
+        Ok(replica
+            .ask(&["INFO", "replication"])?
+            .contains("master_link_status:up"))
     })?;
     Ok([valkey, replica])
 }
@@ -228,11 +328,16 @@ pub(crate) fn valkey_program(root: &Path, given: Option<PathBuf>) -> Result<Path
     let program = folder.join("bin").join(NAME);
     if !program.exists() {
         let installers = ["micromamba", "mamba", "conda"];
-        let installer = installers.into_iter().find(|installer| answers_version(installer, &[]));
+        let installer = installers
+            .into_iter()
+            .find(|installer| answers_version(installer, &[]));
         let installer = installer.ok_or("install valkey-server 9, or micromamba, and try again")?;
         eprintln!("{NAME}: missing; installing it from conda-forge with {installer}");
         let mut command = Command::new(installer);
-        command.args(["create", "--yes", "--channel", "conda-forge", "--prefix"]).arg(&folder).arg(NAME);
+        command
+            .args(["create", "--yes", "--channel", "conda-forge", "--prefix"])
+            .arg(&folder)
+            .arg(NAME);
         run_quietly(&mut command, &[0])?;
     }
     Ok(program)
@@ -242,14 +347,16 @@ pub(crate) fn valkey_program(root: &Path, given: Option<PathBuf>) -> Result<Path
 pub(crate) fn emptied(root: &Path, name: &str) -> Result<PathBuf, String> {
     let folder = root.join("target/xtask").join(name);
     if folder.exists() {
-        fs::remove_dir_all(&folder).map_err(|error| format!("cannot empty {}: {error}", folder.display()))?;
+        fs::remove_dir_all(&folder)
+            .map_err(|error| format!("cannot empty {}: {error}", folder.display()))?;
     }
     Ok(folder)
 }
 
 fn created(folder: &Path, name: &str) -> Result<String, String> {
     let data = folder.join(name);
-    fs::create_dir_all(&data).map_err(|error| format!("cannot make {}: {error}", data.display()))?;
+    fs::create_dir_all(&data)
+        .map_err(|error| format!("cannot make {}: {error}", data.display()))?;
     Ok(data.to_string_lossy().into_owned())
 }
 
@@ -259,5 +366,7 @@ fn number(text: &str) -> Option<f64> {
 
 fn free_port() -> Result<u16, String> {
     let listener = TcpListener::bind("127.0.0.1:0").and_then(|listener| listener.local_addr());
-    listener.map(|address| address.port()).map_err(|error| format!("no free port: {error}"))
+    listener
+        .map(|address| address.port())
+        .map_err(|error| format!("no free port: {error}"))
 }

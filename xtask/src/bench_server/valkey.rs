@@ -43,8 +43,19 @@ struct Workload {
     requests: u32,
 }
 
-const fn workload(name: &'static str, command: &'static str, check: &'static str, requests: u32) -> Workload {
-    Workload { name, prepare: &[], command, check, requests }
+const fn workload(
+    name: &'static str,
+    command: &'static str,
+    check: &'static str,
+    requests: u32,
+) -> Workload {
+    Workload {
+        name,
+        prepare: &[],
+        command,
+        check,
+        requests,
+    }
 }
 
 impl Workload {
@@ -57,22 +68,48 @@ const WORKLOADS: [Workload; 18] = [
     workload("`INCR`", "incr c:#", "get c:#", 800_000),
     workload("`SET`", "set k:# value", "get k:#", 800_000),
     workload("`GET`", "get k:#", "get k:#", 800_000).after(&["set k:# value"]),
-    workload("`SET EX` of 1 kB", "set e:# KILOBYTE ex 600", "strlen e:#", 200_000),
+    workload(
+        "`SET EX` of 1 kB",
+        "set e:# KILOBYTE ex 600",
+        "strlen e:#",
+        200_000,
+    ),
     workload("`SET NX PX`", "set l:# me nx px 50", "get l:#", 400_000),
     workload("`HSET`", "hset h:# a 1 b 2", "hmget h:# a b", 400_000),
     workload("`HGETALL`", "hgetall h:#", "hgetall h:#", 400_000).after(&["hset h:# a 1 b 2"]),
     workload("`SADD`", "sadd s m:#", "sismember s m:#", 800_000),
     workload("`ZADD`", "zadd z # m:#", "zcard z", 300_000),
     workload("`ZINCRBY`", "zincrby zi 1 m:#", "zscore zi m:#", 300_000),
-    workload("`ZRANGE` of 10", "zrange z 500 509 withscores", "zrange z 500 509", 300_000)
-        .after(&["zadd z # m:#"]),
+    workload(
+        "`ZRANGE` of 10",
+        "zrange z 500 509 withscores",
+        "zrange z 500 509",
+        300_000,
+    )
+    .after(&["zadd z # m:#"]),
     workload("`LPUSH`", "lpush q job", "llen q", 600_000),
     workload("`RPOP`", "rpop q2", "llen q2", 400_000).after(&["lpush q2 job", "lpush q2 job"]),
-    workload("`LRANGE` of 100", "lrange q3 0 99", "lrange q3 0 99", 60_000).after(&["lpush q3 job"]),
+    workload(
+        "`LRANGE` of 100",
+        "lrange q3 0 99",
+        "lrange q3 0 99",
+        60_000,
+    )
+    .after(&["lpush q3 job"]),
     workload("`XADD`", "xadd x maxlen ~ 10000 * a 1", "xlen x", 400_000),
     workload("`PFADD`", "pfadd p #", "pfcount p", 600_000),
-    workload("script: rate limit", "eval RATE_LIMIT 1 r:#", "get r:#", 150_000),
-    workload("script: job", r#"eval JOB 3 id wait events {"name":"mail","to":[1,2,3]} 1"#, "get id", 40_000),
+    workload(
+        "script: rate limit",
+        "eval RATE_LIMIT 1 r:#",
+        "get r:#",
+        150_000,
+    ),
+    workload(
+        "script: job",
+        r#"eval JOB 3 id wait events {"name":"mail","to":[1,2,3]} 1"#,
+        "get id",
+        40_000,
+    ),
 ];
 
 /// The result of one run.
@@ -83,13 +120,18 @@ struct Run {
 }
 
 pub(super) fn measure(options: &Options) -> Result<Vec<String>, String> {
-    let workloads: Vec<_> =
-        WORKLOADS.iter().filter(|it| options.has_row(&it.name.replace('`', ""))).collect();
+    let workloads: Vec<_> = WORKLOADS
+        .iter()
+        .filter(|it| options.has_row(&it.name.replace('`', "")))
+        .collect();
     if workloads.is_empty() {
         return Err(NO_ROW.into());
     }
     let folder = options.folder()?;
-    let pairs = [quipu_pair(options, &folder, "everysec")?, valkey_pair(options, &folder, &[])?];
+    let pairs = [
+        quipu_pair(options, &folder, "everysec")?,
+        valkey_pair(options, &folder, &[])?,
+    ];
     let mut table = Table::new(
         "As multiples of Valkey, both with a replica and a sync each second. CPU time is at pipeline 16.",
         &[
@@ -102,18 +144,39 @@ pub(super) fn measure(options: &Options) -> Result<Vec<String>, String> {
     );
     let mut times = Table::new(
         "Wall time and CPU times of one command, in microseconds:",
-        &["workload", "pipeline", "server", "wall time", "server's CPU time", "replica's", "benchmark's"],
+        &[
+            "workload",
+            "pipeline",
+            "server",
+            "wall time",
+            "server's CPU time",
+            "replica's",
+            "benchmark's",
+        ],
     );
     let mut rows = Vec::new();
     for (index, workload) in workloads.iter().enumerate() {
-        eprintln!("valkey {}/{}: {}", index + 1, workloads.len(), workload.name);
+        eprintln!(
+            "valkey {}/{}: {}",
+            index + 1,
+            workloads.len(),
+            workload.name
+        );
         let mut ratios = |load| ratios(options, &pairs, workload, load, &mut times);
         let [single, ..] = ratios(Load::new(1, workload.requests.min(SINGLE_REQUESTS)))?;
         let [speed, own, both] = ratios(Load::new(16, workload.requests))?;
         verify(&pairs, workload)?;
         let cells = [
-            table.judged(&format!("{}, pipeline 1", workload.name), single, single >= SPEEDS[0]),
-            table.judged(&format!("{}, pipeline 16", workload.name), speed, speed >= SPEEDS[1]),
+            table.judged(
+                &format!("{}, pipeline 1", workload.name),
+                single,
+                single >= SPEEDS[0],
+            ),
+            table.judged(
+                &format!("{}, pipeline 16", workload.name),
+                speed,
+                speed >= SPEEDS[1],
+            ),
             format!("{own:.2}"),
             format!("{both:.2}"),
         ];
@@ -142,21 +205,41 @@ fn ratios(
     load: Load,
     times: &mut Table,
 ) -> Result<[f64; 3], String> {
-    let load = Load { requests: options.requests(load.requests), ..load };
+    let load = Load {
+        requests: options.requests(load.requests),
+        ..load
+    };
     let mut rounds = Vec::new();
     for _ in 0..options.rounds(3) {
-        rounds.push([run(&pairs[0], workload, load)?, run(&pairs[1], workload, load)?]);
+        rounds.push([
+            run(&pairs[0], workload, load)?,
+            run(&pairs[1], workload, load)?,
+        ]);
     }
     for (index, server) in ["Quipu", "Valkey"].into_iter().enumerate() {
         let micros = |seconds: &dyn Fn(&Run) -> f64| {
-            format!("{:.2}", 1e6 * median(rounds.iter().map(|round| seconds(&round[index]))))
+            format!(
+                "{:.2}",
+                1e6 * median(rounds.iter().map(|round| seconds(&round[index])))
+            )
         };
-        let mut cells = vec![load.pipeline.to_string(), server.into(), micros(&|run| run.per_second.recip())];
-        cells.extend([0, 1, 2].map(|process| micros(&|run| run.cpu[process] / f64::from(load.requests))));
+        let mut cells = vec![
+            load.pipeline.to_string(),
+            server.into(),
+            micros(&|run| run.per_second.recip()),
+        ];
+        cells.extend(
+            [0, 1, 2].map(|process| micros(&|run| run.cpu[process] / f64::from(load.requests))),
+        );
         times.add(workload.name, &cells);
     }
-    let ratio = |of: fn(&Run) -> f64| median(rounds.iter().map(|[ours, theirs]| of(ours) / of(theirs)));
-    Ok([ratio(|run| run.per_second), ratio(|run| run.cpu[0]), ratio(|run| run.cpu[0] + run.cpu[1])])
+    let ratio =
+        |of: fn(&Run) -> f64| median(rounds.iter().map(|[ours, theirs]| of(ours) / of(theirs)));
+    Ok([
+        ratio(|run| run.per_second),
+        ratio(|run| run.cpu[0]),
+        ratio(|run| run.cpu[0] + run.cpu[1]),
+    ])
 }
 
 fn run([server, replica]: &[Server; 2], workload: &Workload, load: Load) -> Result<Run, String> {
@@ -165,10 +248,20 @@ fn run([server, replica]: &[Server; 2], workload: &Workload, load: Load) -> Resu
         server.benchmark(load, &words.iter().map(String::as_str).collect::<Vec<_>>())
     };
     for line in workload.prepare {
-        benchmark(Load { pipeline: 64, ..load }, line)?;
+        benchmark(
+            Load {
+                pipeline: 64,
+                ..load
+            },
+            line,
+        )?;
     }
     server.wait_for_replica()?;
-    let before = [server.cpu_seconds()?, replica.cpu_seconds()?, children_cpu_seconds()?];
+    let before = [
+        server.cpu_seconds()?,
+        replica.cpu_seconds()?,
+        children_cpu_seconds()?,
+    ];
     let per_second = benchmark(load, workload.command)?;
     let client = children_cpu_seconds()? - before[2];
     // Work that a server leaves for later counts as well.
@@ -176,7 +269,10 @@ fn run([server, replica]: &[Server; 2], workload: &Workload, load: Load) -> Resu
     sleep(Duration::from_millis(300));
     // The kernel counts in hundredths of a second.
     let own = (server.cpu_seconds()? - before[0]).max(0.01);
-    Ok(Run { per_second, cpu: [own, replica.cpu_seconds()? - before[1], client] })
+    Ok(Run {
+        per_second,
+        cpu: [own, replica.cpu_seconds()? - before[1], client],
+    })
 }
 
 /// Fails unless the replicas have the data of their servers, and Quipu about as much as Valkey.
@@ -185,7 +281,10 @@ fn verify([quipu, valkey]: &[[Server; 2]; 2], workload: &Workload) -> Result<(),
     // Keys can expire between two readings, so a difference must last.
     let verified = quipu[0].wait_until("has the data of its replica and of Valkey", || {
         for (amount, [server, replica]) in amounts.iter_mut().zip([quipu, valkey]) {
-            let (data, copy) = (read(server, workload.check)?, read(replica, workload.check)?);
+            let (data, copy) = (
+                read(server, workload.check)?,
+                read(replica, workload.check)?,
+            );
             *amount = data.1;
             if data.0 != copy.0 {
                 return Ok(false);
@@ -195,18 +294,29 @@ fn verify([quipu, valkey]: &[[Server; 2]; 2], workload: &Workload) -> Result<(),
     });
     let [ours, theirs] = amounts;
     verified.map_err(|error| {
-        format!("{}: {error} (`{}`: {ours} in Quipu, {theirs} in Valkey)", workload.name, workload.check)
+        format!(
+            "{}: {error} (`{}`: {ours} in Quipu, {theirs} in Valkey)",
+            workload.name, workload.check
+        )
     })
 }
 
 /// Returns a hash of the replies to a command, and their amount: the sum of all numbers and of the lengths of all texts.
 fn read(server: &Server, line: &str) -> Result<(u64, f64), String> {
-    let names = if line.contains('#') { Load::new(1, 1).names } else { 1 };
+    let names = if line.contains('#') {
+        Load::new(1, 1).names
+    } else {
+        1
+    };
     let (mut hasher, mut amount) = (DefaultHasher::new(), 0.0);
     let commands = (0..names).map(|name| words(line, &format!("{name:012}")));
     Client::new(server.port)?.pipeline(commands, |reply| {
         reply.hash(&mut hasher);
-        let number = |part: &Vec<u8>| String::from_utf8_lossy(part).parse().unwrap_or(part.len() as f64);
+        let number = |part: &Vec<u8>| {
+            String::from_utf8_lossy(part)
+                .parse()
+                .unwrap_or(part.len() as f64)
+        };
         amount += reply.iter().map(number).sum::<f64>();
     })?;
     Ok((hasher.finish(), amount))

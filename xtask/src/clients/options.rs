@@ -30,7 +30,12 @@ impl Run {
 
     fn parse(name: &str) -> Result<Self, String> {
         let run = Self::ALL.into_iter().find(|run| run.name() == name);
-        run.ok_or_else(|| format!("unknown run `{name}`; use {}", Self::ALL.map(Self::name).join(",")))
+        run.ok_or_else(|| {
+            format!(
+                "unknown run `{name}`; use {}",
+                Self::ALL.map(Self::name).join(",")
+            )
+        })
     }
 }
 
@@ -69,15 +74,23 @@ impl Options {
             let no_number = |error| format!("{word} needs a whole number: {error}");
             match word {
                 "--program" => {
-                    options.program = path::absolute(value()?).map_err(|error| format!("{word}: {error}"))?;
+                    options.program =
+                        path::absolute(value()?).map_err(|error| format!("{word}: {error}"))?;
                     options.must_build = false;
                 }
                 "--round-trip" => options.round_trip_ms = value()?.parse().map_err(no_number)?,
                 "--parallel" => options.parallel = value()?.parse().map_err(no_number)?,
                 "--consistency" => options.consistency = Some(value()?.to_owned()),
-                "--runs" => options.runs = value()?.split(',').map(Run::parse).collect::<Result<_, _>>()?,
+                "--runs" => {
+                    options.runs = value()?
+                        .split(',')
+                        .map(Run::parse)
+                        .collect::<Result<_, _>>()?
+                }
                 _ if word.starts_with('-') => {
-                    return Err(format!("unknown option `{word}`; `cargo xtask --help` lists the options"));
+                    return Err(format!(
+                        "unknown option `{word}`; `cargo xtask --help` lists the options"
+                    ));
                 }
                 name => options.names.push(name.to_owned()),
             }
@@ -89,7 +102,10 @@ impl Options {
     pub(crate) fn select(&self, mut scripts: Vec<Script>) -> Result<Vec<Script>, String> {
         let is_unknown = |name: &&String| !scripts.iter().any(|script| script.path.contains(*name));
         if let Some(name) = self.names.iter().find(is_unknown) {
-            return Err(format!("no script in {} has `{name}` in its path", scripts::SOURCES));
+            return Err(format!(
+                "no script in {} has `{name}` in its path",
+                scripts::SOURCES
+            ));
         }
         if !self.names.is_empty() {
             scripts.retain(|script| self.names.iter().any(|name| script.path.contains(name)));
@@ -99,18 +115,37 @@ impl Options {
 
     /// Installs what the scripts need, and builds the server unless the user named a program.
     pub(crate) fn prepare(&self, root: &Path, scripts: &[Script]) -> Result<(), String> {
-        scripts::install(root, &scripts.iter().map(|script| script.language).collect::<Vec<_>>())?;
-        if self.must_build { build_quipu(root) } else { Ok(()) }
+        scripts::install(
+            root,
+            &scripts
+                .iter()
+                .map(|script| script.language)
+                .collect::<Vec<_>>(),
+        )?;
+        if self.must_build {
+            build_quipu(root)
+        } else {
+            Ok(())
+        }
     }
 
     /// Returns the options of the site that creates a cluster.
     pub(crate) fn of_first_site(&self) -> Vec<String> {
-        let modes = self.consistency.iter().flat_map(|modes| ["--consistency".to_owned(), modes.clone()]);
-        modes.chain(self.has_failover.then(|| "--failover".to_owned())).collect()
+        let modes = self
+            .consistency
+            .iter()
+            .flat_map(|modes| ["--consistency".to_owned(), modes.clone()]);
+        modes
+            .chain(self.has_failover.then(|| "--failover".to_owned()))
+            .collect()
     }
 
     /// Calls `run` for several scripts at a time, and returns the results in the order of the scripts.
-    pub(crate) fn run_each<T: Send>(&self, scripts: &[Script], run: impl Fn(&Script) -> T + Sync) -> Vec<T> {
+    pub(crate) fn run_each<T: Send>(
+        &self,
+        scripts: &[Script],
+        run: impl Fn(&Script) -> T + Sync,
+    ) -> Vec<T> {
         in_parallel(scripts, self.parallel, run)
     }
 }
@@ -120,18 +155,27 @@ mod tests {
     use super::*;
 
     fn selected(words: &[&str]) -> Result<Vec<String>, String> {
-        let scripts = Options::parse(&crate::root(), words)?.select(scripts::packages(&crate::root())?)?;
+        let scripts =
+            Options::parse(&crate::root(), words)?.select(scripts::packages(&crate::root())?)?;
         Ok(scripts.into_iter().map(|script| script.package).collect())
     }
 
     #[test]
     fn names_select_scripts() {
-        assert_eq!(selected(&["--runs", "distant", "bull"]).unwrap(), ["bull", "bullmq"]);
+        assert_eq!(
+            selected(&["--runs", "distant", "bull"]).unwrap(),
+            ["bull", "bullmq"]
+        );
     }
 
     #[test]
     fn a_mistake_never_passes_as_an_empty_run() {
-        for words in [&["no-such-package"][..], &["--runs", "far"], &["--round-trip"], &["--delay", "1"]] {
+        for words in [
+            &["no-such-package"][..],
+            &["--runs", "far"],
+            &["--round-trip"],
+            &["--delay", "1"],
+        ] {
             assert!(selected(words).is_err(), "{words:?}");
         }
     }

@@ -51,12 +51,17 @@ impl Language {
         let mut command = Command::new("timeout");
         command.args(["--kill-after=5", &seconds.to_string()]);
         match self {
-            Self::Python => command.arg(uv(root)).args(["run", "--quiet"]).env_remove("VIRTUAL_ENV"),
+            Self::Python => command
+                .arg(uv(root))
+                .args(["run", "--quiet"])
+                .env_remove("VIRTUAL_ENV"),
             Self::JavaScript => command.arg("node"),
             Self::Ruby => command.arg("ruby"),
             Self::Php => command.arg("php"),
         };
-        command.arg(root.join(TARGET).join(path)).current_dir(root.join(TARGET).join(self.directory()));
+        command
+            .arg(root.join(TARGET).join(path))
+            .current_dir(root.join(TARGET).join(self.directory()));
         command
     }
 }
@@ -78,7 +83,9 @@ impl Need {
     fn parse(text: &str) -> Option<Self> {
         let after = |start| text.strip_prefix(start).map(str::to_owned);
         let entry = after("the default entry ").map(Self::DefaultEntry);
-        entry.or(after("quipu home ").map(Self::Setting)).or((text == "the home").then_some(Self::Home))
+        entry
+            .or(after("quipu home ").map(Self::Setting))
+            .or((text == "the home").then_some(Self::Home))
     }
 
     /// Returns the entry in the manual's column of settings.
@@ -124,12 +131,22 @@ impl Script {
     ) -> Result<Child, String> {
         let output = OpenOptions::new().create(true).append(true).open(log);
         let output = output.and_then(|file| Ok((file.try_clone()?, file)));
-        let (out, err) = output.map_err(|error| format!("cannot write {}: {error}", log.display()))?;
+        let (out, err) =
+            output.map_err(|error| format!("cannot write {}: {error}", log.display()))?;
         let [first, second] = ports.map(|port| format!("redis://127.0.0.1:{port}"));
         let mut command = self.language.command(root, &self.path, seconds);
-        command.env("REDIS_URL", first).env("REDIS_URL2", second).env("DONE", log.with_file_name("done"));
-        command.args(arguments).stdin(Stdio::null()).stdout(out).stderr(err);
-        command.spawn().map_err(|error| format!("cannot start {}: {error}", self.path))
+        command
+            .env("REDIS_URL", first)
+            .env("REDIS_URL2", second)
+            .env("DONE", log.with_file_name("done"));
+        command
+            .args(arguments)
+            .stdin(Stdio::null())
+            .stdout(out)
+            .stderr(err);
+        command
+            .spawn()
+            .map_err(|error| format!("cannot start {}: {error}", self.path))
     }
 }
 
@@ -139,9 +156,14 @@ pub(crate) fn packages(root: &Path) -> Result<Vec<Script>, String> {
     for (language, path) in files(root)? {
         let text = fs::read_to_string(root.join(SOURCES).join(&path));
         let text = text.map_err(|error| format!("cannot read {path}: {error}"))?;
-        let comments = text.lines().take_while(|line| line.starts_with(['#', '/', '"', '<']));
-        let mut fields = comments.filter_map(|line| line.trim_matches(['#', '/', '"', ' ']).split_once(": "));
-        let Some((package, purpose)) = fields.next() else { continue };
+        let comments = text
+            .lines()
+            .take_while(|line| line.starts_with(['#', '/', '"', '<']));
+        let mut fields =
+            comments.filter_map(|line| line.trim_matches(['#', '/', '"', ' ']).split_once(": "));
+        let Some((package, purpose)) = fields.next() else {
+            continue;
+        };
         let need = match fields.find(|(name, _)| *name == "Needs") {
             Some((_, need)) => Need::parse(need).ok_or(format!("{path}: unknown need `{need}`"))?,
             None => Need::Nothing,
@@ -161,8 +183,19 @@ pub(crate) fn packages(root: &Path) -> Result<Vec<Script>, String> {
 /// Returns the scripts of `cargo xtask jobs` or `cargo xtask sentinel`, by package. `task` begins their names.
 pub(crate) fn with_prefix(root: &Path, task: &str) -> Result<Vec<Script>, String> {
     let scripts = files(root)?.into_iter().filter_map(|(language, path)| {
-        let package = path.split_once(&format!("/{task}_"))?.1.split_once('.')?.0.to_owned();
-        Some(Script { language, path, package, purpose: "jobs".to_owned(), need: Need::Home })
+        let package = path
+            .split_once(&format!("/{task}_"))?
+            .1
+            .split_once('.')?
+            .0
+            .to_owned();
+        Some(Script {
+            language,
+            path,
+            package,
+            purpose: "jobs".to_owned(),
+            need: Need::Home,
+        })
     });
     let mut scripts: Vec<_> = scripts.collect();
     scripts.sort_by(|one, other| one.package.cmp(&other.package));
@@ -179,7 +212,10 @@ fn files(root: &Path) -> Result<Vec<(Language, String)>, String> {
             let entry = entry.map_err(failed)?;
             // Linters leave directories.
             if entry.path().is_file() {
-                files.push((language, format!("{directory}/{}", entry.file_name().display())));
+                files.push((
+                    language,
+                    format!("{directory}/{}", entry.file_name().display()),
+                ));
             }
         }
     }
@@ -202,11 +238,21 @@ pub(crate) fn install(root: &Path, languages: &[Language]) -> Result<(), String>
     });
     tools::ensure(root, &needed.collect::<Vec<_>>())?;
     if languages.contains(&Language::JavaScript) {
-        let npm = ["install", "--no-audit", "--no-fund", "--no-package-lock", "--loglevel=error"];
-        run(Command::new("npm").current_dir(target.join("javascript")).args(npm))?;
+        let npm = [
+            "install",
+            "--no-audit",
+            "--no-fund",
+            "--no-package-lock",
+            "--loglevel=error",
+        ];
+        run(Command::new("npm")
+            .current_dir(target.join("javascript"))
+            .args(npm))?;
     }
     if languages.contains(&Language::Python) && !uv(root).exists() {
-        run(Command::new("python3").current_dir(&target).args(["-m", "venv", "tools"]))?;
+        run(Command::new("python3")
+            .current_dir(&target)
+            .args(["-m", "venv", "tools"]))?;
         run(Command::new(target.join("tools/bin/pip")).args(["install", "--quiet", "uv"]))?;
     }
     Ok(())

@@ -39,7 +39,10 @@ impl Cluster {
         round_trip_ms: u64,
         configure: impl Fn(&Site) -> Result<(), String>,
     ) -> Result<Self, String> {
-        let mut cluster = Self { sites: Vec::new(), proxies: Vec::new() };
+        let mut cluster = Self {
+            sites: Vec::new(),
+            proxies: Vec::new(),
+        };
         let address = |proxy: &Proxy| format!("127.0.0.1:{}", proxy.port);
         for name in &NAMES[..if options.has_failover { 3 } else { 2 }] {
             let proxy = {
@@ -93,21 +96,50 @@ impl Drop for Site {
 
 impl Site {
     /// Starts a server on a free port, and waits until it serves. Its log is `NAME.log` in `data`.
-    pub(crate) fn start(program: &Path, data: &Path, name: &str, options: &[String]) -> Result<Self, String> {
+    pub(crate) fn start(
+        program: &Path,
+        data: &Path,
+        name: &str,
+        options: &[String],
+    ) -> Result<Self, String> {
         let log = std::fs::create_dir_all(data)
             .and_then(|()| {
-                OpenOptions::new().create(true).append(true).open(data.join(format!("{name}.log")))
+                OpenOptions::new()
+                    .create(true)
+                    .append(true)
+                    .open(data.join(format!("{name}.log")))
             })
             .map_err(|error| format!("cannot write into {}: {error}", data.display()))?;
         let ports = PORTS.lock().unwrap_or_else(PoisonError::into_inner);
         let free = TcpListener::bind("127.0.0.1:0").and_then(|listener| listener.local_addr());
-        let port = free.map_err(|error| format!("no free port: {error}"))?.port();
+        let port = free
+            .map_err(|error| format!("no free port: {error}"))?
+            .port();
         let mut command = Command::new(program);
-        command.args(["serve", "--site", name, "--port", &port.to_string(), "--data"]).arg(data.join(name));
-        command.args(options).stdin(Stdio::null()).stdout(Stdio::null()).stderr(log);
-        let child =
-            command.spawn().map_err(|error| format!("cannot start {}: {error}", program.display()))?;
-        let site = Self { name: name.to_owned(), command, child, port };
+        command
+            .args([
+                "serve",
+                "--site",
+                name,
+                "--port",
+                &port.to_string(),
+                "--data",
+            ])
+            .arg(data.join(name));
+        command
+            .args(options)
+            .stdin(Stdio::null())
+            .stdout(Stdio::null())
+            .stderr(log);
+        let child = command
+            .spawn()
+            .map_err(|error| format!("cannot start {}: {error}", program.display()))?;
+        let site = Self {
+            name: name.to_owned(),
+            command,
+            child,
+            port,
+        };
         let failed = |error| format!("{error}; see {name}.log in {}", data.display());
         site.wait_for("PING", "").map_err(failed)?;
         drop(ports);
@@ -123,14 +155,18 @@ impl Site {
 
     /// Starts the server again after it was killed.
     pub(crate) fn restart(&mut self) -> Result<(), String> {
-        self.child = self.command.spawn().map_err(|error| format!("cannot restart a site: {error}"))?;
+        self.child = self
+            .command
+            .spawn()
+            .map_err(|error| format!("cannot restart a site: {error}"))?;
         self.wait_for("PING", "+PONG")
     }
 
     /// Runs `quipu home` with these arguments.
     pub(crate) fn configure(&self, arguments: &[&str]) -> Result<(), String> {
         let mut home = Command::new(self.command.get_program());
-        home.args(["home", "--server", &format!("127.0.0.1:{}", self.port)]).args(arguments);
+        home.args(["home", "--server", &format!("127.0.0.1:{}", self.port)])
+            .args(arguments);
         run_quietly(&mut home, &[0]).map(drop)
     }
 
@@ -141,7 +177,11 @@ impl Site {
         let field = |name| info.lines().find_map(|line| line.strip_prefix(name));
         match field("home_leader:") {
             Some(leader) if leader == self.name => Ok(()),
-            leader => Err(format!("the elected home is {}, not {}", leader.unwrap_or("missing"), self.name)),
+            leader => Err(format!(
+                "the elected home is {}, not {}",
+                leader.unwrap_or("missing"),
+                self.name
+            )),
         }
     }
 
@@ -171,18 +211,27 @@ impl Site {
     /// Repeats a command for 30 seconds, until its reply starts with `expected`.
     pub(crate) fn wait_for(&self, command: &str, expected: &str) -> Result<(), String> {
         for _ in 0..600 {
-            if self.ask(command).is_some_and(|reply| reply.starts_with(expected)) {
+            if self
+                .ask(command)
+                .is_some_and(|reply| reply.starts_with(expected))
+            {
                 return Ok(());
             }
             thread::sleep(Duration::from_millis(50));
         }
-        Err(format!("the server at port {} answers `{command}` with {:?}", self.port, self.ask(command)))
+        Err(format!(
+            "the server at port {} answers `{command}` with {:?}",
+            self.port,
+            self.ask(command)
+        ))
     }
 
     /// Returns the first line of a command's reply.
     fn ask(&self, command: &str) -> Option<String> {
         let mut stream = TcpStream::connect(("127.0.0.1", self.port)).ok()?;
-        stream.set_read_timeout(Some(Duration::from_secs(30))).ok()?;
+        stream
+            .set_read_timeout(Some(Duration::from_secs(30)))
+            .ok()?;
         stream.write_all(format!("{command}\r\n").as_bytes()).ok()?;
         BufReader::new(stream).lines().next()?.ok()
     }

@@ -56,10 +56,29 @@ impl Drop for Trial<'_> {
 }
 
 impl<'a> Trial<'a> {
-    pub(super) fn new(root: &'a Path, options: &Options, script: &'a Script) -> Result<Self, String> {
-        let data = script.new_directory(root, if options.has_failover { "failover" } else { "faults" })?;
+    pub(super) fn new(
+        root: &'a Path,
+        options: &Options,
+        script: &'a Script,
+    ) -> Result<Self, String> {
+        let data = script.new_directory(
+            root,
+            if options.has_failover {
+                "failover"
+            } else {
+                "faults"
+            },
+        )?;
         let cluster = Cluster::start(options, &data, options.round_trip_ms, |_| Ok(()))?;
-        Ok(Self { root, script, data, cluster, workers: Vec::new(), restarts_workers: false, added: 0 })
+        Ok(Self {
+            root,
+            script,
+            data,
+            cluster,
+            workers: Vec::new(),
+            restarts_workers: false,
+            added: 0,
+        })
     }
 
     /// Partitions two sites, and kills and restarts each.
@@ -84,7 +103,11 @@ impl<'a> Trial<'a> {
 
     /// Kills the elected home of three sites while jobs are added and run. Neither it nor any worker is restarted.
     pub(super) fn run_with_failover(mut self, has_worker_at_home: bool) -> Result<Count, String> {
-        self.start_workers(if has_worker_at_home { &[1, 2, 0] } else { &[1, 2] })?;
+        self.start_workers(if has_worker_at_home {
+            &[1, 2, 0]
+        } else {
+            &[1, 2]
+        })?;
         self.add(&[1, 2])?;
         self.add(&[0, 0])?;
         let first = self.added;
@@ -113,7 +136,13 @@ impl<'a> Trial<'a> {
     /// Starts the script at a site.
     fn start(&self, site: usize, words: &[&str]) -> Result<Child, String> {
         let log = self.data.join(format!("{}{site}.log", words[0]));
-        self.script.start(self.root, words, [self.cluster.sites[site].port; 2], &log, PATIENCE)
+        self.script.start(
+            self.root,
+            words,
+            [self.cluster.sites[site].port; 2],
+            &log,
+            PATIENCE,
+        )
     }
 
     fn start_worker(&self, site: usize, number: usize) -> Result<Child, String> {
@@ -132,11 +161,20 @@ impl<'a> Trial<'a> {
 
     /// Waits until the producers have added their jobs.
     fn finish(&self, producers: Vec<Child>) -> Result<(), String> {
-        let statuses: Vec<_> = producers.into_iter().map(|mut producer| producer.wait()).collect();
-        if statuses.into_iter().all(|status| status.is_ok_and(|status| status.success())) {
+        let statuses: Vec<_> = producers
+            .into_iter()
+            .map(|mut producer| producer.wait())
+            .collect();
+        if statuses
+            .into_iter()
+            .all(|status| status.is_ok_and(|status| status.success()))
+        {
             Ok(())
         } else {
-            Err(format!("cannot add jobs: see the logs in {}", self.data.display()))
+            Err(format!(
+                "cannot add jobs: see the logs in {}",
+                self.data.display()
+            ))
         }
     }
 
@@ -173,7 +211,10 @@ impl<'a> Trial<'a> {
     }
 
     /// Waits until the finished jobs meet a condition, or no other one runs.
-    fn wait_until(&mut self, is_enough: impl Fn(&BTreeMap<usize, usize>) -> bool) -> Result<(), String> {
+    fn wait_until(
+        &mut self,
+        is_enough: impl Fn(&BTreeMap<usize, usize>) -> bool,
+    ) -> Result<(), String> {
         let (mut last, mut since) = (0, Instant::now());
         loop {
             if self.restarts_workers {
@@ -192,7 +233,8 @@ impl<'a> Trial<'a> {
 
     /// Returns the longest time between the next finished jobs.
     fn measure_outage(&self) -> Duration {
-        let (mut last, mut since, mut longest) = (self.done().len(), Instant::now(), Duration::ZERO);
+        let (mut last, mut since, mut longest) =
+            (self.done().len(), Instant::now(), Duration::ZERO);
         let enough = self.added.min(last + JOBS_AFTER_OUTAGE);
         while last < enough && longest < PAUSE {
             thread::sleep(Duration::from_millis(20));
@@ -211,8 +253,19 @@ impl<'a> Trial<'a> {
         // A job that runs again does so soon.
         thread::sleep(Duration::from_secs(5));
         let times = self.done();
-        let missing = (0..self.added).filter(|job| !times.contains_key(job)).collect();
-        let again = times.into_iter().filter(|(_, times)| *times > 1).map(|(job, _)| job).collect();
-        Ok(Count { all: self.added, missing, again, outage })
+        let missing = (0..self.added)
+            .filter(|job| !times.contains_key(job))
+            .collect();
+        let again = times
+            .into_iter()
+            .filter(|(_, times)| *times > 1)
+            .map(|(job, _)| job)
+            .collect();
+        Ok(Count {
+            all: self.added,
+            missing,
+            again,
+            outage,
+        })
     }
 }

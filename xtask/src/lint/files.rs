@@ -24,7 +24,13 @@ pub(super) struct Selection<'a> {
 }
 
 impl Check {
-    pub(super) const ALL: [Self; 5] = [Self::Eslint, Self::Tsc, Self::Ruff, Self::RuffFormat, Self::Mypy];
+    pub(super) const ALL: [Self; 5] = [
+        Self::Eslint,
+        Self::Tsc,
+        Self::Ruff,
+        Self::RuffFormat,
+        Self::Mypy,
+    ];
 
     pub(super) fn name(self) -> &'static str {
         match self {
@@ -42,12 +48,20 @@ impl Check {
     }
 
     /// Selects from `all` the files that this check covers, except those in the text of its exempt list.
-    pub(super) fn select<'a>(self, all: &'a BTreeSet<String>, exempt_list: &'a str) -> Selection<'a> {
-        let covered: BTreeSet<&str> =
-            all.iter().map(String::as_str).filter(|file| self.covers(file)).collect();
+    pub(super) fn select<'a>(
+        self,
+        all: &'a BTreeSet<String>,
+        exempt_list: &'a str,
+    ) -> Selection<'a> {
+        let covered: BTreeSet<&str> = all
+            .iter()
+            .map(String::as_str)
+            .filter(|file| self.covers(file))
+            .collect();
         let lines = exempt_list.lines().map(str::trim);
-        let listed: BTreeSet<&str> =
-            lines.filter(|line| !line.is_empty() && !line.starts_with('#')).collect();
+        let listed: BTreeSet<&str> = lines
+            .filter(|line| !line.is_empty() && !line.starts_with('#'))
+            .collect();
         Selection {
             checked: covered.difference(&listed).copied().collect(),
             exempt: covered.intersection(&listed).count(),
@@ -57,7 +71,10 @@ impl Check {
 
     fn covers(self, file: &str) -> bool {
         let extension = file.rsplit_once('.').unwrap_or_default().1;
-        let is_script = matches!(extension, "js" | "mjs" | "cjs" | "jsx" | "ts" | "mts" | "cts" | "tsx");
+        let is_script = matches!(
+            extension,
+            "js" | "mjs" | "cjs" | "jsx" | "ts" | "mts" | "cts" | "tsx"
+        );
         let is_python = matches!(extension, "py" | "pyi");
         match self {
             Self::Eslint => is_script,
@@ -71,14 +88,29 @@ impl Check {
 /// Returns the files that Git tracks or does not ignore, relative to `root`.
 pub(super) fn list(root: &Path) -> Result<BTreeSet<String>, String> {
     let mut git = Command::new("git");
-    git.current_dir(root).args(["ls-files", "-z", "--cached", "--others", "--exclude-standard"]);
-    let output = git.output().map_err(|error| format!("cannot run git: {error}"))?;
+    git.current_dir(root).args([
+        "ls-files",
+        "-z",
+        "--cached",
+        "--others",
+        "--exclude-standard",
+    ]);
+    let output = git
+        .output()
+        .map_err(|error| format!("cannot run git: {error}"))?;
     if !output.status.success() {
-        return Err(format!("`git ls-files` failed: {}", String::from_utf8_lossy(&output.stderr).trim()));
+        return Err(format!(
+            "`git ls-files` failed: {}",
+            String::from_utf8_lossy(&output.stderr).trim()
+        ));
     }
     // Git lists a deleted file until the deletion is staged.
     let names = String::from_utf8_lossy(&output.stdout);
-    Ok(names.split('\0').filter(|name| root.join(name).is_file()).map(str::to_owned).collect())
+    Ok(names
+        .split('\0')
+        .filter(|name| root.join(name).is_file())
+        .map(str::to_owned)
+        .collect())
 }
 
 fn is_test(file: &str) -> bool {
@@ -101,17 +133,37 @@ mod tests {
 
     #[test]
     fn linters_cover_their_language_in_every_directory() {
-        let all =
-            set(&["a.js", "a.py", "a.json", "js", "new/b.mts", "new/b.pyi", "tests/c.cjs", "tests/c.py"]);
-        assert_eq!(Check::Eslint.select(&all, "").checked, ["a.js", "new/b.mts", "tests/c.cjs"]);
-        assert_eq!(Check::Ruff.select(&all, "").checked, ["a.py", "new/b.pyi", "tests/c.py"]);
-        assert_eq!(Check::RuffFormat.select(&all, "").checked, ["a.py", "new/b.pyi", "tests/c.py"]);
+        let all = set(&[
+            "a.js",
+            "a.py",
+            "a.json",
+            "js",
+            "new/b.mts",
+            "new/b.pyi",
+            "tests/c.cjs",
+            "tests/c.py",
+        ]);
+        assert_eq!(
+            Check::Eslint.select(&all, "").checked,
+            ["a.js", "new/b.mts", "tests/c.cjs"]
+        );
+        assert_eq!(
+            Check::Ruff.select(&all, "").checked,
+            ["a.py", "new/b.pyi", "tests/c.py"]
+        );
+        assert_eq!(
+            Check::RuffFormat.select(&all, "").checked,
+            ["a.py", "new/b.pyi", "tests/c.py"]
+        );
     }
 
     #[test]
     fn type_checkers_skip_only_tests() {
         let all = set(&["a.test.js", "a/tests/b/c.js", "contests/a.js", "tests.js"]);
-        assert_eq!(Check::Tsc.select(&all, "").checked, ["contests/a.js", "tests.js"]);
+        assert_eq!(
+            Check::Tsc.select(&all, "").checked,
+            ["contests/a.js", "tests.js"]
+        );
         let all = set(&["a/test_b.py", "latest_a.py", "tests/a.py"]);
         assert_eq!(Check::Mypy.select(&all, "").checked, ["latest_a.py"]);
     }
@@ -146,6 +198,9 @@ mod tests {
             run_quietly(Command::new("git").current_dir(root).args(arguments), &[0]).unwrap();
         }
         fs::remove_file(root.join("deleted.js")).unwrap();
-        assert_eq!(list(root).unwrap(), set(&[".gitignore", "né w.py", "tracked.js"]));
+        assert_eq!(
+            list(root).unwrap(),
+            set(&[".gitignore", "né w.py", "tracked.js"])
+        );
     }
 }

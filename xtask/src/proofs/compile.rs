@@ -24,7 +24,10 @@ pub(super) fn all(folder: &Path, sources: &[Source], workers: usize) -> Result<(
     queue.outcome()
 }
 
-#[expect(clippy::disallowed_methods, reason = "chores run in real time, and say how long they took")]
+#[expect(
+    clippy::disallowed_methods,
+    reason = "chores run in real time, and say how long they took"
+)]
 fn one(folder: &Path, name: &str) -> Result<(), String> {
     let begin = Instant::now();
     let mut coqc = coq("coqc", folder);
@@ -39,9 +42,18 @@ fn one(folder: &Path, name: &str) -> Result<(), String> {
 fn needs(printed: &str) -> BTreeMap<String, BTreeSet<String>> {
     let mut needs: BTreeMap<String, BTreeSet<String>> = BTreeMap::new();
     for (targets, sources) in printed.lines().filter_map(|line| line.split_once(':')) {
-        let Some(name) = targets.split(' ').find_map(|target| target.strip_suffix(".vo")) else { continue };
-        let found = sources.split(' ').filter_map(|source| source.strip_suffix(".vo"));
-        let ours = found.filter(|source| !source.contains('/')).map(str::to_owned);
+        let Some(name) = targets
+            .split(' ')
+            .find_map(|target| target.strip_suffix(".vo"))
+        else {
+            continue;
+        };
+        let found = sources
+            .split(' ')
+            .filter_map(|source| source.strip_suffix(".vo"));
+        let ours = found
+            .filter(|source| !source.contains('/'))
+            .map(str::to_owned);
         needs.entry(name.to_owned()).or_default().extend(ours);
     }
     needs
@@ -64,8 +76,17 @@ struct State {
 impl Queue {
     fn new(names: impl Iterator<Item = String>, needs: BTreeMap<String, BTreeSet<String>>) -> Self {
         let (waiting, done) = (names.collect(), BTreeSet::new());
-        let state = State { waiting, running: 0, done, needs, error: None };
-        Self { state: Mutex::new(state), changed: Condvar::new() }
+        let state = State {
+            waiting,
+            running: 0,
+            done,
+            needs,
+            error: None,
+        };
+        Self {
+            state: Mutex::new(state),
+            changed: Condvar::new(),
+        }
     }
 
     /// Compiles the next file, waiting for its dependencies if necessary. Returns false if none is left.
@@ -79,10 +100,16 @@ impl Queue {
                 break name;
             }
             if state.running == 0 {
-                state.error = Some(format!("these files depend on each other: {:?}", state.waiting));
+                state.error = Some(format!(
+                    "these files depend on each other: {:?}",
+                    state.waiting
+                ));
                 return false;
             }
-            state = self.changed.wait(state).unwrap_or_else(PoisonError::into_inner);
+            state = self
+                .changed
+                .wait(state)
+                .unwrap_or_else(PoisonError::into_inner);
         };
         state.waiting.remove(&name);
         state.running += 1;
@@ -99,14 +126,22 @@ impl Queue {
     }
 
     fn outcome(self) -> Result<(), String> {
-        self.state.into_inner().unwrap_or_else(PoisonError::into_inner).error.map_or(Ok(()), Err)
+        self.state
+            .into_inner()
+            .unwrap_or_else(PoisonError::into_inner)
+            .error
+            .map_or(Ok(()), Err)
     }
 }
 
 impl State {
     /// A waiting file whose dependencies are all compiled.
     fn ready(&self) -> Option<String> {
-        let is_ready = |name: &&String| self.needs.get(*name).is_none_or(|needs| needs.is_subset(&self.done));
+        let is_ready = |name: &&String| {
+            self.needs
+                .get(*name)
+                .is_none_or(|needs| needs.is_subset(&self.done))
+        };
         self.waiting.iter().find(is_ready).cloned()
     }
 }
@@ -134,7 +169,10 @@ mod tests {
             order.push(name.to_owned());
             Ok(())
         }) {}
-        assert_eq!((order, queue.outcome()), (["B", "A", "C"].map(str::to_owned).to_vec(), Ok(())));
+        assert_eq!(
+            (order, queue.outcome()),
+            (["B", "A", "C"].map(str::to_owned).to_vec(), Ok(()))
+        );
 
         let queue = Queue::new(names(), needs);
         while queue.work(|name| Err(format!("no {name}"))) {}

@@ -31,7 +31,10 @@ pub(super) fn questions(declared: &[Declared<'_>]) -> String {
         let _ = writeln!(questions, "Require Quipu.{file}.");
     }
     for Declared { file, name, .. } in declared {
-        let _ = writeln!(questions, "Goal True. idtac \"{MARK}{file}.{name}\". Abort.");
+        let _ = writeln!(
+            questions,
+            "Goal True. idtac \"{MARK}{file}.{name}\". Abort."
+        );
         let _ = writeln!(questions, "Print Assumptions Quipu.{file}.{name}.");
     }
     questions
@@ -41,21 +44,38 @@ pub(super) fn questions(declared: &[Declared<'_>]) -> String {
 pub(super) fn answers(declared: &[Declared<'_>], printed: &str) -> Result<Vec<Listed>, String> {
     let mut parts = printed.split(MARK).skip(1);
     let listed = declared.iter().map(|&Declared { file, name, says }| {
-        let part = parts.next().and_then(|part| part.strip_prefix(&format!("{file}.{name}")));
-        let part = part.ok_or_else(|| format!("Coq did not report on {file}.{name}"))?.trim();
-        let axioms = if part.starts_with(CLOSED) { Vec::new() } else { axioms(part) };
+        let part = parts
+            .next()
+            .and_then(|part| part.strip_prefix(&format!("{file}.{name}")));
+        let part = part
+            .ok_or_else(|| format!("Coq did not report on {file}.{name}"))?
+            .trim();
+        let axioms = if part.starts_with(CLOSED) {
+            Vec::new()
+        } else {
+            axioms(part)
+        };
         if axioms.is_empty() && !part.starts_with(CLOSED) {
-            return Err(format!("unexpected answer of Coq for {file}.{name}: {part}"));
+            return Err(format!(
+                "unexpected answer of Coq for {file}.{name}: {part}"
+            ));
         }
         let says = says.split_whitespace().collect::<Vec<_>>().join(" ");
-        Ok(Listed { file: file.to_owned(), name: name.to_owned(), says, axioms })
+        Ok(Listed {
+            file: file.to_owned(),
+            name: name.to_owned(),
+            says,
+            axioms,
+        })
     });
     listed.collect()
 }
 
 /// The names in a list of axioms. Each starts a line; the lines of its type are indented.
 fn axioms(part: &str) -> Vec<String> {
-    let lines = part.lines().filter(|line| !line.starts_with(char::is_whitespace) && *line != "Axioms:");
+    let lines = part
+        .lines()
+        .filter(|line| !line.starts_with(char::is_whitespace) && *line != "Axioms:");
     let name = |line: &str| line.split([' ', ':']).next().unwrap_or_default().to_owned();
     lines.map(name).filter(|name| !name.is_empty()).collect()
 }
@@ -69,9 +89,16 @@ pub(super) fn shown(listed: &[Listed]) -> String {
             file = &theorem.file;
             let _ = writeln!(text, "\n{file}.v");
         }
-        let rests_on =
-            if theorem.axioms.is_empty() { "no axioms".to_owned() } else { theorem.axioms.join(", ") };
-        let _ = writeln!(text, "  {} [{rests_on}]\n      {}", theorem.name, theorem.says);
+        let rests_on = if theorem.axioms.is_empty() {
+            "no axioms".to_owned()
+        } else {
+            theorem.axioms.join(", ")
+        };
+        let _ = writeln!(
+            text,
+            "  {} [{rests_on}]\n      {}",
+            theorem.name, theorem.says
+        );
     }
     text.push('\n');
     text
@@ -81,8 +108,18 @@ pub(super) fn shown(listed: &[Listed]) -> String {
 pub(super) fn refusals(listed: &[Listed]) -> Vec<String> {
     let is_foreign = |axiom: &&String| axiom.rsplit('.').next() != Some(ALLOWED);
     let refusal = |theorem: &Listed| {
-        let foreign: Vec<&str> = theorem.axioms.iter().filter(is_foreign).map(String::as_str).collect();
-        let text = format!("proofs/{}.v: {} depends on {}", theorem.file, theorem.name, foreign.join(", "));
+        let foreign: Vec<&str> = theorem
+            .axioms
+            .iter()
+            .filter(is_foreign)
+            .map(String::as_str)
+            .collect();
+        let text = format!(
+            "proofs/{}.v: {} depends on {}",
+            theorem.file,
+            theorem.name,
+            foreign.join(", ")
+        );
         (!foreign.is_empty()).then_some(text)
     };
     listed.iter().filter_map(refusal).collect()
@@ -90,7 +127,10 @@ pub(super) fn refusals(listed: &[Listed]) -> Vec<String> {
 
 /// The number of theorems, with and without axioms.
 pub(super) fn summary(listed: &[Listed]) -> String {
-    let with = listed.iter().filter(|theorem| !theorem.axioms.is_empty()).count();
+    let with = listed
+        .iter()
+        .filter(|theorem| !theorem.axioms.is_empty())
+        .count();
     format!(
         "{} theorems: {} without any axiom, {with} with functional extensionality",
         listed.len(),
@@ -103,15 +143,29 @@ mod tests {
     use super::*;
 
     const DECLARED: [Declared<'_>; 2] = [
-        Declared { file: "A", name: "one", says: "It\n   holds." },
-        Declared { file: "B", name: "two", says: "It too." },
+        Declared {
+            file: "A",
+            name: "one",
+            says: "It\n   holds.",
+        },
+        Declared {
+            file: "B",
+            name: "two",
+            says: "It too.",
+        },
     ];
 
     #[test]
     fn each_theorem_is_asked_about_by_its_full_name() {
         let questions = questions(&DECLARED);
-        assert!(questions.starts_with("Require Quipu.A.\nRequire Quipu.B.\n"), "{questions}");
-        assert!(questions.contains("Print Assumptions Quipu.B.two."), "{questions}");
+        assert!(
+            questions.starts_with("Require Quipu.A.\nRequire Quipu.B.\n"),
+            "{questions}"
+        );
+        assert!(
+            questions.contains("Print Assumptions Quipu.B.two."),
+            "{questions}"
+        );
     }
 
     #[test]
@@ -122,9 +176,15 @@ mod tests {
         let listed = answers(&DECLARED, &printed).unwrap();
         assert_eq!(listed[0].axioms, [""; 0]);
         assert_eq!(listed[0].says, "It holds.");
-        assert_eq!(listed[1].axioms, ["functional_extensionality_dep", "classic"]);
+        assert_eq!(
+            listed[1].axioms,
+            ["functional_extensionality_dep", "classic"]
+        );
         assert_eq!(refusals(&listed), ["proofs/B.v: two depends on classic"]);
-        assert_eq!(summary(&listed), "2 theorems: 1 without any axiom, 1 with functional extensionality");
+        assert_eq!(
+            summary(&listed),
+            "2 theorems: 1 without any axiom, 1 with functional extensionality"
+        );
     }
 
     #[test]

@@ -59,7 +59,10 @@ impl Source {
     pub(super) fn flaws(&self) -> Vec<String> {
         let mut flaws = Vec::new();
         if !self.text.starts_with("(**") {
-            flaws.push(format!("proofs/{}:1: must begin with an introduction, `(** ... *)`", self.file()));
+            flaws.push(format!(
+                "proofs/{}:1: must begin with an introduction, `(** ... *)`",
+                self.file()
+            ));
         }
         for (index, line) in self.code.lines().enumerate() {
             for word in words(line).filter(|word| FORBIDDEN.contains(word)) {
@@ -70,7 +73,11 @@ impl Source {
             }
         }
         for theorem in self.theorems().filter(|theorem| theorem.says.is_empty()) {
-            flaws.push(format!("proofs/{}: theorem {} has no comment above it", self.file(), theorem.name));
+            flaws.push(format!(
+                "proofs/{}: theorem {} has no comment above it",
+                self.file(),
+                theorem.name
+            ));
         }
         flaws
     }
@@ -78,12 +85,17 @@ impl Source {
     /// The theorems in the order of the file.
     pub(super) fn theorems(&self) -> impl Iterator<Item = Declared<'_>> {
         let starts = self.code.match_indices("Theorem ");
-        let declared = starts.filter(|(at, _)| self.code[..*at].ends_with(['\n', ' ', '}']) || *at == 0);
+        let declared =
+            starts.filter(|(at, _)| self.code[..*at].ends_with(['\n', ' ', '}']) || *at == 0);
         declared.filter_map(|(at, keyword)| {
             let from = at + keyword.len();
             let length = self.text[from..].find(|letter: char| !is_part_of_name(letter))?;
             let name = &self.text[from..from + length];
-            Some(Declared { file: &self.name, name, says: comment_before(&self.text[..at]) })
+            Some(Declared {
+                file: &self.name,
+                name,
+                says: comment_before(&self.text[..at]),
+            })
         })
     }
 }
@@ -99,7 +111,9 @@ fn words(line: &str) -> impl Iterator<Item = &str> {
 /// The comment that ends right before a declaration, without its delimiters; empty if there is none.
 fn comment_before(text: &str) -> &str {
     let text = text.trim_end();
-    let Some(text) = text.strip_suffix("*)") else { return "" };
+    let Some(text) = text.strip_suffix("*)") else {
+        return "";
+    };
     text.rfind("(**").map_or("", |at| text[at + 3..].trim())
 }
 
@@ -145,17 +159,29 @@ mod tests {
                     Lemma helper : True.\n(* Theorem not_one : False. *)\n";
         let text = source(text);
         let theorems: Vec<_> = text.theorems().collect();
-        let expected = Declared { file: "File", name: "add_comm'", says: "Adds (* always *) commute." };
+        let expected = Declared {
+            file: "File",
+            name: "add_comm'",
+            says: "Adds (* always *) commute.",
+        };
         assert_eq!(theorems, [expected]);
         assert_eq!(text.flaws(), [""; 0]);
     }
 
     #[test]
     fn what_is_assumed_or_left_open_is_named_with_its_line() {
-        let flaws = source("(** Page. *)\n\nAxiom a : False.\n(* Axiom in a comment *)\nAdmitted.\n").flaws();
+        let flaws =
+            source("(** Page. *)\n\nAxiom a : False.\n(* Axiom in a comment *)\nAdmitted.\n")
+                .flaws();
         assert_eq!(flaws.len(), 2);
-        assert!(flaws[0].starts_with("proofs/File.v:3: `Axiom`"), "{flaws:?}");
-        assert!(flaws[1].starts_with("proofs/File.v:5: `Admitted`"), "{flaws:?}");
+        assert!(
+            flaws[0].starts_with("proofs/File.v:3: `Axiom`"),
+            "{flaws:?}"
+        );
+        assert!(
+            flaws[1].starts_with("proofs/File.v:5: `Admitted`"),
+            "{flaws:?}"
+        );
     }
 
     #[test]
@@ -167,7 +193,10 @@ mod tests {
     #[test]
     fn places_stay_the_same_without_comments() {
         // A character of two bytes becomes two spaces, because positions are counted in bytes.
-        assert_eq!(without_comments("a (* ü (* b *)\n c *) d"), "a              \n      d");
+        assert_eq!(
+            without_comments("a (* ü (* b *)\n c *) d"),
+            "a              \n      d"
+        );
         assert_eq!(without_comments("\"(*\" x"), "\"(*\" x");
     }
 }

@@ -26,8 +26,14 @@ const NEEDS: [(&str, &[Tool]); 15] = [
     ("redis-cli", &[Tool::Debian("redis-cli", "redis-tools")]),
     ("redis-py", &[PYTHON, PYTHON_CLIENTS]),
     // Redis is one program with several names. This package has it, and starts no service.
-    ("redis-server", &[Tool::Debian("redis-check-rdb", "redis-tools")]),
-    ("redis-server-7.4", &[Tool::CondaVersion("redis-server", "7.4")]),
+    (
+        "redis-server",
+        &[Tool::Debian("redis-check-rdb", "redis-tools")],
+    ),
+    (
+        "redis-server-7.4",
+        &[Tool::CondaVersion("redis-server", "7.4")],
+    ),
     ("valgrind", &[Tool::Debian("valgrind", "valgrind")]),
 ];
 
@@ -69,15 +75,27 @@ fn parse(source: &str) -> Result<Vec<Ignored>, String> {
     let mut lines = source.lines().map(str::trim);
     while let Some(attribute) = lines.find_map(|line| line.strip_prefix("#[ignore")) {
         let reason = attribute.split('"').nth(1).unwrap_or_default();
-        let signature = lines.find_map(|line| line.strip_prefix("fn ")).unwrap_or_default();
+        let signature = lines
+            .find_map(|line| line.strip_prefix("fn "))
+            .unwrap_or_default();
         let name = signature.split('(').next().unwrap_or_default().to_owned();
 
         if let Some(step) = reason.strip_prefix("run by the step ") {
-            tests.push(Ignored { name, tools: Vec::new(), step: Some(step.to_owned()) });
+            tests.push(Ignored {
+                name,
+                tools: Vec::new(),
+                step: Some(step.to_owned()),
+            });
         } else if let Some(needs) = reason.strip_prefix("needs ") {
-            tests.push(Ignored { name, tools: tools_of(needs)?, step: None });
+            tests.push(Ignored {
+                name,
+                tools: tools_of(needs)?,
+                step: None,
+            });
         } else {
-            return Err(format!("`{name}` must be ignored with \"needs TOOL\" or \"run by the step NAME\""));
+            return Err(format!(
+                "`{name}` must be ignored with \"needs TOOL\" or \"run by the step NAME\""
+            ));
         }
     }
     Ok(tests)
@@ -87,7 +105,10 @@ fn tools_of(needs: &str) -> Result<Vec<Tool>, String> {
     let mut tools = Vec::new();
     for need in needs.split(", ").flat_map(|part| part.split(" and ")) {
         let Some((_, known)) = NEEDS.iter().find(|(name, _)| *name == need) else {
-            return Err(format!("a test needs `{need}`, which {} does not list", file!()));
+            return Err(format!(
+                "a test needs `{need}`, which {} does not list",
+                file!()
+            ));
         };
         if cfg!(target_os = "linux") || !LINUX_ONLY.contains(&need) {
             tools.extend_from_slice(known);
@@ -104,15 +125,30 @@ mod tests {
     fn reasons_name_tools_or_a_step() {
         let source = "#[test]\n#[ignore = \"needs git, cc and node\"]\n#[expect(x)]\nfn one() {}\nfn helper() {}\n\
                       mod a {\n    #[ignore = \"run by the step upgrade\"]\n    fn two() {}\n}\n";
-        let one = Ignored { name: "one".to_owned(), tools: vec![GIT, CC, NODE], step: None };
-        let two = Ignored { name: "two".to_owned(), tools: Vec::new(), step: Some("upgrade".to_owned()) };
+        let one = Ignored {
+            name: "one".to_owned(),
+            tools: vec![GIT, CC, NODE],
+            step: None,
+        };
+        let two = Ignored {
+            name: "two".to_owned(),
+            tools: Vec::new(),
+            step: Some("upgrade".to_owned()),
+        };
         assert_eq!(parse(source).unwrap(), [one, two]);
     }
 
     #[test]
     fn a_test_cannot_be_ignored_for_another_reason() {
-        for attribute in ["#[ignore]", "#[ignore = \"flaky\"]", "#[ignore = \"needs luck\"]"] {
-            assert!(parse(&format!("{attribute}\nfn one() {{}}\n")).is_err(), "{attribute}");
+        for attribute in [
+            "#[ignore]",
+            "#[ignore = \"flaky\"]",
+            "#[ignore = \"needs luck\"]",
+        ] {
+            assert!(
+                parse(&format!("{attribute}\nfn one() {{}}\n")).is_err(),
+                "{attribute}"
+            );
         }
     }
 }

@@ -9,14 +9,24 @@ use super::rules::Breach;
 pub(super) fn of_page(directory: &Path, text: &str) -> Vec<Breach> {
     let mut breaches = Vec::new();
     for (number, line) in prose(text) {
-        for target in targets(line).into_iter().filter(|target| !target.contains(':')) {
+        for target in targets(line)
+            .into_iter()
+            .filter(|target| !target.contains(':'))
+        {
             let (file, anchor) = target.split_once('#').unwrap_or((target, ""));
             let path = directory.join(file);
-            let other = if file.is_empty() { Ok(text.to_owned()) } else { fs::read_to_string(&path) };
-            let lacks_anchor =
-                !anchor.is_empty() && !other.is_ok_and(|page| anchors(&page).any(|one| one == anchor));
+            let other = if file.is_empty() {
+                Ok(text.to_owned())
+            } else {
+                fs::read_to_string(&path)
+            };
+            let lacks_anchor = !anchor.is_empty()
+                && !other.is_ok_and(|page| anchors(&page).any(|one| one == anchor));
             if !path.exists() || lacks_anchor {
-                breaches.push(Breach::new(number, format!("the link to `{target}` is broken")));
+                breaches.push(Breach::new(
+                    number,
+                    format!("the link to `{target}` is broken"),
+                ));
             }
         }
     }
@@ -37,8 +47,17 @@ fn prose(text: &str) -> impl Iterator<Item = (usize, &str)> {
 fn targets(line: &str) -> Vec<&str> {
     let mut targets = Vec::new();
     for text in line.split('`').step_by(2) {
-        for (open, close) in [("](", ')'), ("src=\"", '"'), ("srcset=\"", '"'), ("href=\"", '"')] {
-            targets.extend(text.split(open).skip(1).filter_map(|rest| rest.split(close).next()));
+        for (open, close) in [
+            ("](", ')'),
+            ("src=\"", '"'),
+            ("srcset=\"", '"'),
+            ("href=\"", '"'),
+        ] {
+            targets.extend(
+                text.split(open)
+                    .skip(1)
+                    .filter_map(|rest| rest.split(close).next()),
+            );
         }
     }
     targets
@@ -48,8 +67,15 @@ fn targets(line: &str) -> Vec<&str> {
 fn anchors(text: &str) -> impl Iterator<Item = String> {
     let headings = prose(text).filter_map(|(_, line)| line.strip_prefix('#'));
     headings.map(|heading| {
-        let heading = heading.trim_start_matches('#').trim().to_lowercase().replace(' ', "-");
-        heading.replace(|letter: char| !letter.is_alphanumeric() && !"-_".contains(letter), "")
+        let heading = heading
+            .trim_start_matches('#')
+            .trim()
+            .to_lowercase()
+            .replace(' ', "-");
+        heading.replace(
+            |letter: char| !letter.is_alphanumeric() && !"-_".contains(letter),
+            "",
+        )
     })
 }
 
@@ -63,9 +89,12 @@ mod tests {
 
     #[test]
     fn missing_files_and_headings_are_found() {
-        for link in
-            ["[a](nowhere.md)", "[a](README.md#nowhere)", "[a](#nowhere)", "<img src=\"nowhere.png\">"]
-        {
+        for link in [
+            "[a](nowhere.md)",
+            "[a](README.md#nowhere)",
+            "[a](#nowhere)",
+            "<img src=\"nowhere.png\">",
+        ] {
             assert_eq!(broken(link), 1, "{link}");
         }
     }

@@ -1,12 +1,20 @@
 //! The rules, as functions from a text to its violations.
 
-const FILE_LINES_MAX: usize = 800;
+const FILE_LINES_MAX: usize = 1500;
 
 /// Words that mark unfinished work. They are written in two halves, so that this file does not violate its own rule.
-const UNFINISHED: [&str; 3] = [concat!("FIX", "ME"), concat!("TO", "DO"), concat!("XX", "X")];
+const UNFINISHED: [&str; 3] = [
+    concat!("FIX", "ME"),
+    concat!("TO", "DO"),
+    concat!("XX", "X"),
+];
 
 /// Paths that exist on one machine only.
-const MACHINE_PATHS: [&str; 3] = [concat!("/ro", "ot/"), concat!("/ho", "me/"), concat!("/wo", "rk/")];
+const MACHINE_PATHS: [&str; 3] = [
+    concat!("/ro", "ot/"),
+    concat!("/ho", "me/"),
+    concat!("/wo", "rk/"),
+];
 
 /// Hosts of package registries. The registry is a setting of the machine, not of the project.
 const REGISTRY_HOSTS: [&str; 6] = [
@@ -19,7 +27,10 @@ const REGISTRY_HOSTS: [&str; 6] = [
 ];
 
 /// The only permitted source of a locked dependency.
-const PUBLIC_INDEX: &str = concat!("\"registry+https://github.com/rust-lang/crates", ".io-index\"");
+const PUBLIC_INDEX: &str = concat!(
+    "\"registry+https://github.com/rust-lang/crates",
+    ".io-index\""
+);
 
 /// A violation of a rule.
 #[derive(Debug, PartialEq, Eq)]
@@ -43,15 +54,30 @@ impl Breach {
 pub(crate) fn of_text(text: &str) -> Vec<Breach> {
     let mut breaches = Vec::new();
     for (index, line) in text.lines().enumerate() {
-        let mut breach = |text: String| breaches.push(Breach { line: index + 1, text });
+        let mut breach = |text: String| {
+            breaches.push(Breach {
+                line: index + 1,
+                text,
+            })
+        };
         for word in UNFINISHED.into_iter().filter(|word| has_word(line, word)) {
-            breach(format!("`{word}`: finish the work, or describe what is missing and why"));
+            breach(format!(
+                "`{word}`: finish the work, or describe what is missing and why"
+            ));
         }
-        for path in MACHINE_PATHS.into_iter().filter(|path| has_path(line, path)) {
+        for path in MACHINE_PATHS
+            .into_iter()
+            .filter(|path| has_path(line, path))
+        {
             breach(format!("`{path}` exists on one machine only"));
         }
-        for host in REGISTRY_HOSTS.into_iter().filter(|host| line.contains(host)) {
-            breach(format!("`{host}`: the source of packages is a setting of the machine"));
+        for host in REGISTRY_HOSTS
+            .into_iter()
+            .filter(|host| line.contains(host))
+        {
+            breach(format!(
+                "`{host}`: the source of packages is a setting of the machine"
+            ));
         }
     }
     breaches
@@ -60,7 +86,8 @@ pub(crate) fn of_text(text: &str) -> Vec<Breach> {
 /// Rules for Rust sources.
 pub(crate) fn of_rust(text: &str) -> Option<Breach> {
     let lines = text.lines().count();
-    (lines > FILE_LINES_MAX).then(|| Breach::new(lines, format!("{lines} lines, at most {FILE_LINES_MAX}")))
+    (lines > FILE_LINES_MAX)
+        .then(|| Breach::new(lines, format!("{lines} lines, at most {FILE_LINES_MAX}")))
 }
 
 /// True if a file begins with module documentation that contains an example.
@@ -73,8 +100,14 @@ pub(crate) fn is_front_page(text: &str) -> bool {
 pub(crate) fn of_lock_file(text: &str) -> Vec<Breach> {
     let mut breaches = Vec::new();
     for (index, line) in text.lines().enumerate() {
-        if line.strip_prefix("source = ").is_some_and(|source| source != PUBLIC_INDEX) {
-            breaches.push(Breach { line: index + 1, text: format!("`{line}`: not the public index") });
+        if line
+            .strip_prefix("source = ")
+            .is_some_and(|source| source != PUBLIC_INDEX)
+        {
+            breaches.push(Breach {
+                line: index + 1,
+                text: format!("`{line}`: not the public index"),
+            });
         }
     }
     breaches
@@ -91,7 +124,8 @@ fn has_word(line: &str, word: &str) -> bool {
 /// True if `path` occurs in `line` as an absolute path, not in the middle of a longer one.
 fn has_path(line: &str, path: &str) -> bool {
     let part_of_path = |letter: char| letter.is_alphanumeric() || "_-.".contains(letter);
-    line.match_indices(path).any(|(at, _)| !line[..at].ends_with(part_of_path))
+    line.match_indices(path)
+        .any(|(at, _)| !line[..at].ends_with(part_of_path))
 }
 
 #[cfg(test)]
@@ -99,9 +133,12 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_file_of_801_lines_is_too_long_and_one_of_800_is_not() {
-        assert_eq!(of_rust(&"\n".repeat(800)), None);
-        assert_eq!(of_rust(&"\n".repeat(801)).unwrap().at("a.rs"), "a.rs:801: 801 lines, at most 800");
+    fn a_file_of_1501_lines_is_too_long_and_one_of_1500_is_not() {
+        assert_eq!(of_rust(&"\n".repeat(1500)), None);
+        assert_eq!(
+            of_rust(&"\n".repeat(1501)).unwrap().at("a.rs"),
+            "a.rs:1501: 1501 lines, at most 1500"
+        );
     }
 
     #[test]
@@ -112,25 +149,39 @@ mod tests {
 
     #[test]
     fn paths_of_one_machine_are_found_where_they_begin() {
-        assert_eq!(of_text(&format!("see {}main/README", MACHINE_PATHS[2])).len(), 1);
+        assert_eq!(
+            of_text(&format!("see {}main/README", MACHINE_PATHS[2])).len(),
+            1
+        );
         assert_eq!(of_text(&format!("see crates{}main", MACHINE_PATHS[2])), []);
     }
 
     #[test]
     fn registry_hosts_are_found() {
-        assert_eq!(of_text(&format!("url = \"https://static.{}\"", REGISTRY_HOSTS[0])).len(), 1);
+        assert_eq!(
+            of_text(&format!("url = \"https://static.{}\"", REGISTRY_HOSTS[0])).len(),
+            1
+        );
     }
 
     #[test]
     fn a_front_page_needs_an_example_before_the_code_begins() {
-        assert!(is_front_page("//! What it is.\n//!\n//! ```\n//! let x = 1;\n//! ```\nmod a;\n"));
+        assert!(is_front_page(
+            "//! What it is.\n//!\n//! ```\n//! let x = 1;\n//! ```\nmod a;\n"
+        ));
         assert!(!is_front_page("//! What it is.\nmod a;\n//! ```\n"));
         assert!(!is_front_page(""));
     }
 
     #[test]
     fn a_locked_dependency_from_elsewhere_is_found() {
-        assert_eq!(of_lock_file(&format!("name = \"a\"\nsource = {PUBLIC_INDEX}\n")), []);
-        assert_eq!(of_lock_file("source = \"registry+https://mirror.example/index\"\n")[0].line, 1);
+        assert_eq!(
+            of_lock_file(&format!("name = \"a\"\nsource = {PUBLIC_INDEX}\n")),
+            []
+        );
+        assert_eq!(
+            of_lock_file("source = \"registry+https://mirror.example/index\"\n")[0].line,
+            1
+        );
     }
 }

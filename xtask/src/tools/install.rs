@@ -11,7 +11,12 @@ use super::{TOOLS, Tool, cache, python_program, requirements};
 use crate::command::{answers_version, run, run_quietly};
 use crate::{releases, toolchain};
 
-const NPM_OPTIONS: [&str; 4] = ["--ignore-scripts", "--no-audit", "--no-fund", "--loglevel=error"];
+const NPM_OPTIONS: [&str; 4] = [
+    "--ignore-scripts",
+    "--no-audit",
+    "--no-fund",
+    "--loglevel=error",
+];
 
 /// True after `--yes`.
 static AGREED: AtomicBool = AtomicBool::new(false);
@@ -31,7 +36,11 @@ pub(crate) fn ensure(root: &Path, tools: &[Tool]) -> Result<(), String> {
 
     let lines: Vec<String> = missing.iter().map(|tool| describe(root, *tool)).collect();
     let must_ask = io::stdin().is_terminal() && !AGREED.load(Ordering::Relaxed);
-    confirm(&lines, must_ask.then(|| io::stdin().lock()), &mut io::stdout())?;
+    confirm(
+        &lines,
+        must_ask.then(|| io::stdin().lock()),
+        &mut io::stdout(),
+    )?;
 
     // The other installations need Debian's programs.
     install_debian_packages(&missing)?;
@@ -65,10 +74,15 @@ fn describe(root: &Path, tool: Tool) -> String {
             format!("system-wide, with `sudo apt-get install {packages}`")
         }
         Tool::Unpacked(_, package) => {
-            format!("Debian's package {package}, unpacked into {TOOLS} (may run `sudo apt-get update`)")
+            format!(
+                "Debian's package {package}, unpacked into {TOOLS} (may run `sudo apt-get update`)"
+            )
         }
         Tool::Conda(_) | Tool::CondaVersion(..) => {
-            format!("from conda-forge, into {}", cache(root).join("conda").display())
+            format!(
+                "from conda-forge, into {}",
+                cache(root).join("conda").display()
+            )
         }
         Tool::Python(_) | Tool::NpmPackage(_) => format!("into {TOOLS}"),
         Tool::NodeModules(project) => format!("into {project}/node_modules"),
@@ -84,21 +98,35 @@ fn describe(root: &Path, tool: Tool) -> String {
 }
 
 /// Prints the lines, and reads the user's answer from `terminal` if there is one.
-fn confirm(lines: &[String], terminal: Option<impl BufRead>, out: &mut impl Write) -> Result<(), String> {
+fn confirm(
+    lines: &[String],
+    terminal: Option<impl BufRead>,
+    out: &mut impl Write,
+) -> Result<(), String> {
     if lines.is_empty() {
         return Ok(());
     }
     let failed = |error: io::Error| format!("cannot ask: {error}");
-    writeln!(out, "The following is missing and will be installed:\n  {}", lines.join("\n  "))
-        .map_err(failed)?;
+    writeln!(
+        out,
+        "The following is missing and will be installed:\n  {}",
+        lines.join("\n  ")
+    )
+    .map_err(failed)?;
 
-    let Some(mut terminal) = terminal else { return Ok(()) };
-    write!(out, "Continue? [y/N] ").and_then(|()| out.flush()).map_err(failed)?;
+    let Some(mut terminal) = terminal else {
+        return Ok(());
+    };
+    write!(out, "Continue? [y/N] ")
+        .and_then(|()| out.flush())
+        .map_err(failed)?;
     let mut answer = String::new();
     terminal.read_line(&mut answer).map_err(failed)?;
     match answer.trim().to_lowercase().as_str() {
         "y" | "yes" => Ok(()),
-        _ => Err("Nothing was installed. Install the above yourself, and repeat the command.".to_owned()),
+        _ => Err(
+            "Nothing was installed. Install the above yourself, and repeat the command.".to_owned(),
+        ),
     }
 }
 
@@ -113,13 +141,19 @@ fn install_debian_packages(tools: &[Tool]) -> Result<(), String> {
         return Ok(());
     }
 
-    let install = [&["install", "--yes", "--no-install-recommends"], &packages[..]].concat();
-    apt(&["update"]).and_then(|()| apt(&install)).map_err(|error| {
-        format!(
-            "{error}\ninstall these packages, or their equivalents on your system: {}",
-            packages.join(" ")
-        )
-    })
+    let install = [
+        &["install", "--yes", "--no-install-recommends"],
+        &packages[..],
+    ]
+    .concat();
+    apt(&["update"])
+        .and_then(|()| apt(&install))
+        .map_err(|error| {
+            format!(
+                "{error}\ninstall these packages, or their equivalents on your system: {}",
+                packages.join(" ")
+            )
+        })
 }
 
 fn install(root: &Path, tool: Tool) -> Result<(), String> {
@@ -134,9 +168,18 @@ fn install(root: &Path, tool: Tool) -> Result<(), String> {
             install_from_conda(root, &format!("{program}={version}"), program, &tool.name())?;
         }
         Tool::Python(name) => {
-            run(Command::new("python3").args(["-m", "venv", "--clear"]).arg(tools.join(name)))?;
+            run(Command::new("python3")
+                .args(["-m", "venv", "--clear"])
+                .arg(tools.join(name)))?;
             let mut pip = Command::new(python_program(root, name, "python"));
-            pip.args(["-m", "pip", "install", "--quiet", "--disable-pip-version-check", "--no-compile"]);
+            pip.args([
+                "-m",
+                "pip",
+                "install",
+                "--quiet",
+                "--disable-pip-version-check",
+                "--no-compile",
+            ]);
             run(pip.arg("--requirement").arg(root.join(requirements(name))))?;
         }
         Tool::NpmPackage(package) => {
@@ -150,14 +193,17 @@ fn install(root: &Path, tool: Tool) -> Result<(), String> {
         }
         Tool::NodeModules(project) => {
             let mut npm = Command::new("npm");
-            npm.current_dir(root.join(project)).args(["ci", "--include=dev", "--prefer-offline"]);
+            npm.current_dir(root.join(project))
+                .args(["ci", "--include=dev", "--prefer-offline"]);
             run(npm.args(NPM_OPTIONS))?;
         }
         Tool::RustTarget(target) => toolchain::install(root, target)?,
         Tool::Release(commit) => releases::provide(root, commit)?,
     }
 
-    let Some((path, versions)) = tool.stamp(root) else { return Ok(()) };
+    let Some((path, versions)) = tool.stamp(root) else {
+        return Ok(());
+    };
     fs::write(&path, versions).map_err(|error| format!("cannot write {}: {error}", path.display()))
 }
 
@@ -168,35 +214,58 @@ fn install_from_conda(root: &Path, package: &str, program: &str, name: &str) -> 
     let installed = prefix.join("bin").join(program);
     if !installed.exists() {
         if !answers_version("micromamba", &[]) {
-            return Err(format!("install `{name}` yourself, or install micromamba, which then provides it"));
+            return Err(format!(
+                "install `{name}` yourself, or install micromamba, which then provides it"
+            ));
         }
         let mut create = Command::new("micromamba");
-        create.args(["create", "--yes", "--quiet", "--channel", "conda-forge", "--prefix"]);
+        create.args([
+            "create",
+            "--yes",
+            "--quiet",
+            "--channel",
+            "conda-forge",
+            "--prefix",
+        ]);
         run(create.arg(&prefix).arg(package))?;
     }
-    run(Command::new("ln").arg("-sf").arg(installed).arg(root.join(TOOLS).join("bin").join(name)))
+    run(Command::new("ln")
+        .arg("-sf")
+        .arg(installed)
+        .arg(root.join(TOOLS).join("bin").join(name)))
 }
 
 /// Runs apt-get as root. On a terminal, sudo may ask for a password.
 fn apt(arguments: &[&str]) -> Result<(), String> {
-    let is_root = run_quietly(Command::new("id").arg("-u"), &[0]).is_ok_and(|id| id.printed.trim() == "0");
+    let is_root =
+        run_quietly(Command::new("id").arg("-u"), &[0]).is_ok_and(|id| id.printed.trim() == "0");
     let mut command = Command::new(if is_root { "env" } else { "sudo" });
     if !is_root {
-        command.args((!io::stdin().is_terminal()).then_some("--non-interactive")).arg("env");
+        command
+            .args((!io::stdin().is_terminal()).then_some("--non-interactive"))
+            .arg("env");
     }
-    run(command.args(["DEBIAN_FRONTEND=noninteractive", "apt-get"]).args(arguments))
+    run(command
+        .args(["DEBIAN_FRONTEND=noninteractive", "apt-get"])
+        .args(arguments))
 }
 
 /// Downloads a Debian package and extracts its files into `tools`.
 fn unpack(tools: &Path, package: &str) -> Result<(), String> {
-    let download = || run(Command::new("apt-get").args(["download", package]).current_dir(tools));
+    let download = || {
+        run(Command::new("apt-get")
+            .args(["download", package])
+            .current_dir(tools))
+    };
     download().or_else(|_| apt(&["update"]).and_then(|()| download()))?;
-    let extract = r#"for package in *.deb; do dpkg --extract "$package" . && rm "$package" || exit; done"#;
+    let extract =
+        r#"for package in *.deb; do dpkg --extract "$package" . && rm "$package" || exit; done"#;
     run(Command::new("sh").args(["-c", extract]).current_dir(tools))
 }
 
 fn create(directory: &Path) -> Result<(), String> {
-    fs::create_dir_all(directory).map_err(|error| format!("cannot create {}: {error}", directory.display()))
+    fs::create_dir_all(directory)
+        .map_err(|error| format!("cannot create {}: {error}", directory.display()))
 }
 
 #[cfg(test)]
@@ -208,7 +277,10 @@ mod tests {
     /// Returns whether the installation may begin, and what was printed.
     fn asked(tools: &[Tool], answer: Option<&str>) -> (bool, String) {
         let root = crate::root();
-        let lines: Vec<String> = missing(&root, tools).iter().map(|tool| describe(&root, *tool)).collect();
+        let lines: Vec<String> = missing(&root, tools)
+            .iter()
+            .map(|tool| describe(&root, *tool))
+            .collect();
         let mut out = Vec::new();
         let agreed = confirm(&lines, answer.map(str::as_bytes), &mut out).is_ok();
         (agreed, String::from_utf8(out).unwrap())
@@ -217,17 +289,25 @@ mod tests {
     #[test]
     fn a_missing_tool_is_listed_once_with_the_command_that_installs_it() {
         let (agreed, printed) = asked(&[ABSENT, Tool::Debian("sh", "dash"), ABSENT], None);
-        let expected = "installed:\n  no-such-program: system-wide, with `sudo apt-get install one two`\n";
+        let expected =
+            "installed:\n  no-such-program: system-wide, with `sudo apt-get install one two`\n";
         assert!(agreed && printed.ends_with(expected), "{printed}");
     }
 
     #[test]
     fn a_terminal_must_say_yes() {
-        for (answer, expected) in
-            [("y\n", true), (" Yes\r\n", true), ("\n", false), ("no\n", false), ("", false)]
-        {
+        for (answer, expected) in [
+            ("y\n", true),
+            (" Yes\r\n", true),
+            ("\n", false),
+            ("no\n", false),
+            ("", false),
+        ] {
             let (agreed, printed) = asked(&[ABSENT], Some(answer));
-            assert!(agreed == expected && printed.ends_with("Continue? [y/N] "), "{answer:?}: {printed}");
+            assert!(
+                agreed == expected && printed.ends_with("Continue? [y/N] "),
+                "{answer:?}: {printed}"
+            );
         }
     }
 

@@ -53,14 +53,16 @@ impl Source {
                 ("crate" | "super" | "self", _) if is_separator(after) => {
                     self.add_imports(rest, module, Vec::new())
                 }
-                (keyword @ ("struct" | "enum" | "trait" | "type"), [TokenTree::Ident(name), ..])
-                    if is_module || keyword != "type" =>
-                {
+                (
+                    keyword @ ("struct" | "enum" | "trait" | "type"),
+                    [TokenTree::Ident(name), ..],
+                ) if is_module || keyword != "type" => {
                     self.types.push((name.to_string(), line));
                     after
                 }
                 ("impl", _) if before.is_none_or(ends_item) => {
-                    self.impls.extend(inherent_type(after).map(|name| (name, line)));
+                    self.impls
+                        .extend(inherent_type(after).map(|name| (name, line)));
                     after
                 }
                 _ => {
@@ -75,7 +77,9 @@ impl Source {
 
     /// Returns the tokens after an item or a statement for tests.
     fn skip_test<'a>(&mut self, tokens: &'a [TokenTree], module: &[String]) -> &'a [TokenTree] {
-        let end = tokens.iter().position(|token| text(token) == ";" || is_block(token));
+        let end = tokens
+            .iter()
+            .position(|token| text(token) == ";" || is_block(token));
         let (item, rest) = tokens.split_at(end.map_or(tokens.len(), |end| end + 1));
         if let [.., keyword, name, _] = item
             && text(keyword) == "mod"
@@ -92,7 +96,9 @@ impl Source {
         module: &[String],
         mut path: Vec<String>,
     ) -> &'a [TokenTree] {
-        let [token, rest @ ..] = tokens else { return tokens };
+        let [token, rest @ ..] = tokens else {
+            return tokens;
+        };
         if let TokenTree::Group(tree) = token {
             let branches: Vec<TokenTree> = tree.stream().into_iter().collect();
             for branch in branches.split(|token| text(token) == ",") {
@@ -104,11 +110,18 @@ impl Source {
             path.push(text(token));
         }
         let name = match rest {
-            [_, _, rest @ ..] if is_separator(&tokens[1..]) => return self.add_imports(rest, module, path),
+            [_, _, rest @ ..] if is_separator(&tokens[1..]) => {
+                return self.add_imports(rest, module, path);
+            }
             [keyword, alias, ..] if text(keyword) == "as" => text(alias),
             _ => path[path.len() - 1].clone(),
         };
-        self.imports.push(Import { module: module.to_vec(), path, name, line: token.span().start().line });
+        self.imports.push(Import {
+            module: module.to_vec(),
+            path,
+            name,
+            line: token.span().start().line,
+        });
         rest
     }
 }
@@ -124,7 +137,9 @@ fn inherent_type(tokens: &[TokenTree]) -> Option<String> {
             ">" if at > 0 && text(&header[at - 1]) != "-" => depth -= 1,
             "for" | "$" if depth == 0 => return None,
             "where" => break,
-            word if depth == 0 && matches!(token, TokenTree::Ident(_)) => name = Some(word.to_owned()),
+            word if depth == 0 && matches!(token, TokenTree::Ident(_)) => {
+                name = Some(word.to_owned())
+            }
             _ => {}
         }
     }

@@ -7,7 +7,11 @@ pub(crate) fn behind_where(line: &str, more: &BTreeSet<String>) -> String {
     let (item, mut bounds) = split(line);
     bounds.extend(more.iter().cloned());
     let bounds: Vec<_> = bounds.into_iter().collect();
-    if bounds.is_empty() { item } else { format!("{item} where {}", bounds.join(", ")) }
+    if bounds.is_empty() {
+        item
+    } else {
+        format!("{item} where {}", bounds.join(", "))
+    }
 }
 
 /// Splits the line of an item into the item and its bounds.
@@ -20,8 +24,9 @@ pub(crate) fn split(line: &str) -> (String, BTreeSet<String>) {
         let length = parts(inside, '>').next().map_or(inside.len(), str::len);
         let parameters = parts(&inside[..length], ',').map(|parameter| {
             // `?Sized` is the only bound whose absence demands more.
-            let is_bounded =
-                parameter.contains(": ") && !parameter.contains('?') && !parameter.starts_with("const ");
+            let is_bounded = parameter.contains(": ")
+                && !parameter.contains('?')
+                && !parameter.starts_with("const ");
             if !is_bounded {
                 return parameter;
             }
@@ -37,8 +42,12 @@ pub(crate) fn split(line: &str) -> (String, BTreeSet<String>) {
 
 /// The bounds in `S: Eq + Ord`, one by one.
 fn of_parameter(parameter: &str) -> Vec<String> {
-    let Some((name, bounds)) = parameter.split_once(": ") else { return Vec::new() };
-    parts(bounds, '+').map(|bound| format!("{name}: {bound}")).collect()
+    let Some((name, bounds)) = parameter.split_once(": ") else {
+        return Vec::new();
+    };
+    parts(bounds, '+')
+        .map(|bound| format!("{name}: {bound}"))
+        .collect()
 }
 
 /// The parts of a text between separators that are outside of all brackets.
@@ -69,7 +78,10 @@ mod tests {
     fn bounds_are_found_wherever_they_are_written() {
         let none = BTreeSet::new();
         for (line, shown) in [
-            ("pub struct a::T<S: Eq + Ord, U>", "pub struct a::T<S, U> where S: Eq, S: Ord"),
+            (
+                "pub struct a::T<S: Eq + Ord, U>",
+                "pub struct a::T<S, U> where S: Eq, S: Ord",
+            ),
             (
                 "impl<S: Eq> Fn<(S, S)> for a::T<S> where S: Ord",
                 "impl<S> Fn<(S, S)> for a::T<S> where S: Eq, S: Ord",
@@ -78,12 +90,21 @@ mod tests {
                 "pub fn a::f<F: Fn(u8, u8) -> u8>(F) -> a::R<F>",
                 "pub fn a::f<F>(F) -> a::R<F> where F: Fn(u8, u8) -> u8",
             ),
-            ("pub fn a::f<const N: usize, T: ?Sized>(&T)", "pub fn a::f<const N: usize, T: ?Sized>(&T)"),
-            ("pub fn a::f(a::R<Item = a::S<u8>>)", "pub fn a::f(a::R<Item = a::S<u8>>)"),
+            (
+                "pub fn a::f<const N: usize, T: ?Sized>(&T)",
+                "pub fn a::f<const N: usize, T: ?Sized>(&T)",
+            ),
+            (
+                "pub fn a::f(a::R<Item = a::S<u8>>)",
+                "pub fn a::f(a::R<Item = a::S<u8>>)",
+            ),
         ] {
             assert_eq!(behind_where(line, &none), shown);
         }
         let more = BTreeSet::from(["S: Eq".to_owned()]);
-        assert_eq!(behind_where("pub fn a::T<S>::f(&self)", &more), "pub fn a::T<S>::f(&self) where S: Eq");
+        assert_eq!(
+            behind_where("pub fn a::T<S>::f(&self)", &more),
+            "pub fn a::T<S>::f(&self) where S: Eq"
+        );
     }
 }

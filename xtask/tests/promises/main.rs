@@ -32,7 +32,15 @@ use compare::{Offers, accepted, breaks};
 const PROGRAMS: &str = "target/debug/examples/offers";
 
 /// Builds it, and the server that it asks. `--workspace` selects the features of `cargo test`, so that nothing is compiled twice.
-const BUILD: [&str; 7] = ["build", "--quiet", "--workspace", "--bin", "quipu", "--example", "offers"];
+const BUILD: [&str; 7] = [
+    "build",
+    "--quiet",
+    "--workspace",
+    "--bin",
+    "quipu",
+    "--example",
+    "offers",
+];
 
 /// The folder with the lists of released commits.
 const RELEASED: &str = "xtask/tests/promises/released";
@@ -67,14 +75,26 @@ fn the_programs_still_have_their_commands_flags_and_settings() {
     build.current_dir(root()).args(BUILD);
     // These describe this package. The build script of ring watches them, and would run again.
     let own = std::env::vars_os().filter_map(|(name, _)| name.into_string().ok());
-    for name in own.filter(|name| name.starts_with("CARGO_PKG_") || name.starts_with("CARGO_MANIFEST_")) {
+    for name in
+        own.filter(|name| name.starts_with("CARGO_PKG_") || name.starts_with("CARGO_MANIFEST_"))
+    {
         build.env_remove(name);
     }
     assert!(build.status().unwrap().success());
     let earlier = releases.keys().filter(|file| file.ends_with(name));
-    let output = Command::new(root().join(PROGRAMS)).args(earlier).output().unwrap();
-    assert!(output.status.success(), "{PROGRAMS}: {}", String::from_utf8_lossy(&output.stderr));
-    check(&BTreeMap::from([(name.to_owned(), lines(&String::from_utf8_lossy(&output.stdout)))]));
+    let output = Command::new(root().join(PROGRAMS))
+        .args(earlier)
+        .output()
+        .unwrap();
+    assert!(
+        output.status.success(),
+        "{PROGRAMS}: {}",
+        String::from_utf8_lossy(&output.stderr)
+    );
+    check(&BTreeMap::from([(
+        name.to_owned(),
+        lines(&String::from_utf8_lossy(&output.stdout)),
+    )]));
 }
 
 fn root() -> &'static Path {
@@ -93,8 +113,12 @@ fn check(today: &BTreeMap<String, Offers>) {
     let is_released = |name: &String| releases.keys().any(|file| file.ends_with(name));
     assert!(today.keys().all(is_released), "{RELEASED} lacks a list");
     for (file, released) in releases {
-        let Some(today) = today.get(&*file.file_name().unwrap().to_string_lossy()) else { continue };
-        let broken = breaks(&released, today).into_iter().filter(|broken| !accepted.contains(broken));
+        let Some(today) = today.get(&*file.file_name().unwrap().to_string_lossy()) else {
+            continue;
+        };
+        let broken = breaks(&released, today)
+            .into_iter()
+            .filter(|broken| !accepted.contains(broken));
         let broken: String = broken.map(|broken| broken.to_string() + "\n").collect();
         if !broken.is_empty() {
             let _ = writeln!(
@@ -110,10 +134,18 @@ fn check(today: &BTreeMap<String, Offers>) {
 /// The lists of all released commits, by their files.
 fn releases(folder: &Path) -> BTreeMap<PathBuf, Offers> {
     let entries = |folder: &Path| -> BTreeSet<PathBuf> {
-        fs::read_dir(folder).into_iter().flatten().map(|entry| entry.unwrap().path()).collect()
+        fs::read_dir(folder)
+            .into_iter()
+            .flatten()
+            .map(|entry| entry.unwrap().path())
+            .collect()
     };
-    let files = entries(folder).into_iter().flat_map(|commit| entries(&commit));
-    files.map(|file| (file.clone(), lines(&fs::read_to_string(&file).unwrap()))).collect()
+    let files = entries(folder)
+        .into_iter()
+        .flat_map(|commit| entries(&commit));
+    files
+        .map(|file| (file.clone(), lines(&fs::read_to_string(&file).unwrap())))
+        .collect()
 }
 
 fn lines(text: &str) -> Offers {

@@ -18,12 +18,16 @@ use signature::{Aliases, Options};
 
 /// Lists what the package in this folder offers.
 pub(crate) fn offers(folder: &Path) -> Result<Offers, String> {
-    let read =
-        |name: &str| fs::read_to_string(folder.join(name)).map_err(|error| format!("npm/{name}: {error}"));
+    let read = |name: &str| {
+        fs::read_to_string(folder.join(name)).map_err(|error| format!("npm/{name}: {error}"))
+    };
     let mut offers = entries(&read("package.json")?)?;
     let listed = fs::read_dir(folder.join("src")).map_err(|error| format!("npm/src: {error}"))?;
     let mut sources = Vec::new();
-    for name in listed.filter_map(Result::ok).filter_map(|entry| entry.file_name().into_string().ok()) {
+    for name in listed
+        .filter_map(Result::ok)
+        .filter_map(|entry| entry.file_name().into_string().ok())
+    {
         let module = name.strip_suffix(".rs").unwrap_or(&name).to_owned();
         sources.push((module, read(&format!("src/{name}"))?));
     }
@@ -56,7 +60,9 @@ fn classes(sources: &[(String, String)], entries: &Offers) -> Result<Offers, Str
     for (module, text) in sources {
         files.push((
             module,
-            syn::parse_file(text).map_err(|error| format!("npm/src/{module}.rs: {error}"))?.items,
+            syn::parse_file(text)
+                .map_err(|error| format!("npm/src/{module}.rs: {error}"))?
+                .items,
         ));
     }
     let all = || files.iter().flat_map(|(_, items)| items);
@@ -85,8 +91,11 @@ fn of_item(item: &Item, aliases: &Aliases) -> Vec<String> {
                 ImplItem::Fn(method) if matches!(method.vis, Visibility::Public(_)) => Some(method),
                 _ => None,
             });
-            let methods = methods.filter(|method| !Options::of(&method.attrs).has("skip_typescript"));
-            methods.flat_map(|method| signature::of_method(&class, method, aliases)).collect()
+            let methods =
+                methods.filter(|method| !Options::of(&method.attrs).has("skip_typescript"));
+            methods
+                .flat_map(|method| signature::of_method(&class, method, aliases))
+                .collect()
         }
         Item::Fn(function) if is_marked(&function.attrs) => {
             signature::of_function("", &function.attrs, &function.sig, aliases)
@@ -105,19 +114,28 @@ fn of_item(item: &Item, aliases: &Aliases) -> Vec<String> {
 }
 
 fn is_marked(attributes: &[Attribute]) -> bool {
-    attributes.iter().any(|attribute| attribute.path().is_ident("wasm_bindgen"))
+    attributes
+        .iter()
+        .any(|attribute| attribute.path().is_ident("wasm_bindgen"))
 }
 
 /// The fields of the interfaces, and the other types, of a text in TypeScript.
 fn declarations(text: &str) -> Vec<String> {
     let mut lines = Vec::new();
     let mut interface = None;
-    for line in text.lines().map(str::trim).filter(|line| !line.starts_with(['/', '*'])) {
+    for line in text
+        .lines()
+        .map(str::trim)
+        .filter(|line| !line.starts_with(['/', '*']))
+    {
         if let Some(name) = line.strip_prefix("export interface ") {
             interface = name.split([' ', '{']).next();
             lines.extend(interface.map(|name| format!("type {name}")));
         } else if let (Some(interface), Some((field, kind))) = (interface, line.split_once(':')) {
-            lines.push(format!("{interface}.{field}: {}", kind.trim().trim_end_matches(';')));
+            lines.push(format!(
+                "{interface}.{field}: {}",
+                kind.trim().trim_end_matches(';')
+            ));
         } else if line == "}" {
             interface = None;
         } else if let Some(declared) = line.strip_prefix("export ") {
@@ -184,19 +202,33 @@ mod tests {
     fn a_changed_method_is_named() {
         for (from, to, line) in [
             ("addAll", "addMany", "- Cart.addAll, argument 1: Path"),
-            ("Option<f64>", "f64", "- must pass Cart.addAll: 1\n+ must pass Cart.addAll: 1 2"),
+            (
+                "Option<f64>",
+                "f64",
+                "- must pass Cart.addAll: 1\n+ must pass Cart.addAll: 1 2",
+            ),
             (
                 "Option<f64>",
                 "Option<String>",
                 "- Cart.addAll, argument 2: number\n+ Cart.addAll, argument 2: string",
             ),
-            ("Line[]", "Path", "- Cart.value, read: Line[]\n+ Cart.value, read: Path"),
+            (
+                "Line[]",
+                "Path",
+                "- Cart.value, read: Line[]\n+ Cart.value, read: Path",
+            ),
             ("text: string", "words: string", "- Line.text: string"),
         ] {
             let broken = breaks(&listed(SOURCE), &listed(&SOURCE.replace(from, to)));
-            assert!(broken.iter().any(|each| each.to_string() == line), "{line}: {broken:?}");
+            assert!(
+                broken.iter().any(|each| each.to_string() == line),
+                "{line}: {broken:?}"
+            );
         }
-        let more = SOURCE.replace("count: Option<f64>", "count: Option<f64>, note: Option<String>");
+        let more = SOURCE.replace(
+            "count: Option<f64>",
+            "count: Option<f64>, note: Option<String>",
+        );
         assert_eq!(breaks(&listed(SOURCE), &listed(&more)), []);
     }
 }

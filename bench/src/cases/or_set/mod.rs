@@ -30,17 +30,35 @@ const FLOOR: &str = "sorted vectors";
 pub(crate) fn rows() -> Vec<Row> {
     vec![
         add("add, building 10,000, 3 replicas in the context", TEN, 3),
-        add("add, building 100,000, 3 replicas in the context", HUNDRED, 3),
-        add("add, building 10,000, 100 replicas in the context", TEN, 100),
-        add("add, building 100,000, 100 replicas in the context", HUNDRED, 100),
+        add(
+            "add, building 100,000, 3 replicas in the context",
+            HUNDRED,
+            3,
+        ),
+        add(
+            "add, building 10,000, 100 replicas in the context",
+            TEN,
+            100,
+        ),
+        add(
+            "add, building 100,000, 100 replicas in the context",
+            HUNDRED,
+            100,
+        ),
         full_join("full join, 10,000 elements, 1 % new and 1 % removed", TEN),
-        full_join("full join, 100,000 elements, 1 % new and 1 % removed", HUNDRED)
-            .target(Target::AtMost(1e6))
-            .long(),
+        full_join(
+            "full join, 100,000 elements, 1 % new and 1 % removed",
+            HUNDRED,
+        )
+        .target(Target::AtMost(1e6))
+        .long(),
         identical("full join of equal sets, 10,000 elements", TEN),
-        identical("full join of equal sets, 100,000 elements", HUNDRED).target(Target::AtMost(1_000.0)),
+        identical("full join of equal sets, 100,000 elements", HUNDRED)
+            .target(Target::AtMost(1_000.0)),
         delta_join("join of just that delta, 10,000 elements", TEN),
-        delta_join("join of just that delta, 100,000 elements", HUNDRED).target(Target::AtMost(0.3e6)).long(),
+        delta_join("join of just that delta, 100,000 elements", HUNDRED)
+            .target(Target::AtMost(0.3e6))
+            .long(),
         contains(),
         bytes(),
         overhead(),
@@ -111,8 +129,13 @@ fn full_join(work: &str, count: usize) -> Row {
             let base = states::ours(count)?;
             let (changed, delta) = states::changed_ours(&base)?;
             ensure(base.clone().joined(&changed) == changed, "the full join")?;
-            ensure(base.clone().joined(&delta) == changed, "the join of the delta")?;
-            sampler(move |meter| Ok(meter.time(Batch::ONE, || base.clone(), |set| set.join(&changed))))
+            ensure(
+                base.clone().joined(&delta) == changed,
+                "the join of the delta",
+            )?;
+            sampler(move |meter| {
+                Ok(meter.time(Batch::ONE, || base.clone(), |set| set.join(&changed)))
+            })
         })
         .peer("crdts", move || {
             let base = states::crdts_set(count);
@@ -122,7 +145,9 @@ fn full_join(work: &str, count: usize) -> Row {
             ensure(both == changed, "the full join")?;
             sampler(move |meter| {
                 let make = || (base.clone(), Some(changed.clone()));
-                Ok(meter.time(Batch::ONE, make, |(set, other)| other.take().map(|other| set.merge(other))))
+                Ok(meter.time(Batch::ONE, make, |(set, other)| {
+                    other.take().map(|other| set.merge(other))
+                }))
             })
         })
         .peer("crdt-kit", move || {
@@ -148,12 +173,17 @@ fn full_join(work: &str, count: usize) -> Row {
             let mut both = base.clone();
             both.merge(&changed);
             ensure(both.len() == count, "the full join")?;
-            sampler(move |meter| Ok(meter.time(Batch::ONE, || base.clone(), |set| set.merge(&changed))))
+            sampler(move |meter| {
+                Ok(meter.time(Batch::ONE, || base.clone(), |set| set.merge(&changed)))
+            })
         })
         .floor(FLOOR, move || {
             let base = states::flat_set(count);
             let changed = states::changed_flat(&base, count);
-            ensure(joined(&base, &changed).elements == changed.elements, "the full join")?;
+            ensure(
+                joined(&base, &changed).elements == changed.elements,
+                "the full join",
+            )?;
             sampler(move |meter| Ok(meter.time(Batch::ONE, || (), |()| joined(&base, &changed))))
         })
         .target(Target::Fastest)
@@ -169,16 +199,22 @@ fn identical(work: &str, count: usize) -> Row {
             let (base, same) = (states::crdts_set(count), states::crdts_set(count));
             sampler(move |meter| {
                 let make = || (base.clone(), Some(same.clone()));
-                Ok(meter.time(Batch::ONE, make, |(set, other)| other.take().map(|other| set.merge(other))))
+                Ok(meter.time(Batch::ONE, make, |(set, other)| {
+                    other.take().map(|other| set.merge(other))
+                }))
             })
         })
         .peer("crdt-kit", move || {
             let (base, same) = (states::kit_set(count), states::kit_set(count));
-            sampler(move |meter| Ok(meter.time(Batch::ONE, || base.clone(), |set| set.merge(&same))))
+            sampler(move |meter| {
+                Ok(meter.time(Batch::ONE, || base.clone(), |set| set.merge(&same)))
+            })
         })
         .peer("abyo-crdt", move || {
             let (base, same) = (states::abyo_set(count), states::abyo_set(count));
-            sampler(move |meter| Ok(meter.time(Batch::ONE, || base.clone(), |set| set.merge(&same))))
+            sampler(move |meter| {
+                Ok(meter.time(Batch::ONE, || base.clone(), |set| set.merge(&same)))
+            })
         })
         .floor(FLOOR, move || {
             let (base, same) = (states::flat_set(count), states::flat_set(count));
@@ -192,26 +228,37 @@ fn delta_join(work: &str, count: usize) -> Row {
         .ours(move || {
             let base = states::ours(count)?;
             let (changed, delta) = states::changed_ours(&base)?;
-            ensure(base.clone().joined(&delta) == changed, "the join of the delta")?;
-            sampler(move |meter| Ok(meter.time(Batch::ONE, || base.clone(), |set| set.join(&delta))))
+            ensure(
+                base.clone().joined(&delta) == changed,
+                "the join of the delta",
+            )?;
+            sampler(move |meter| {
+                Ok(meter.time(Batch::ONE, || base.clone(), |set| set.join(&delta)))
+            })
         })
         .peer("crdts", move || {
             let base = states::crdts_set(count);
             let (changed, operations) = states::changed_crdts(&base, count);
             let mut both = base.clone();
-            operations.iter().for_each(|operation| both.apply(operation.clone()));
+            operations
+                .iter()
+                .for_each(|operation| both.apply(operation.clone()));
             ensure(both == changed, "the operations")?;
             sampler(move |meter| {
                 let make = || (base.clone(), operations.clone());
                 Ok(meter.time(Batch::ONE, make, |(set, operations)| {
-                    operations.drain(..).for_each(|operation| set.apply(operation));
+                    operations
+                        .drain(..)
+                        .for_each(|operation| set.apply(operation));
                 }))
             })
         })
         .peer("crdt-kit", move || {
             let base = states::kit_set(count);
             let delta = states::changed_kit(&base, count).delta(&base);
-            sampler(move |meter| Ok(meter.time(Batch::ONE, || base.clone(), |set| set.apply_delta(&delta))))
+            sampler(move |meter| {
+                Ok(meter.time(Batch::ONE, || base.clone(), |set| set.apply_delta(&delta)))
+            })
         })
         .peer("abyo-crdt", move || {
             let base = states::abyo_set(count);
@@ -220,7 +267,9 @@ fn delta_join(work: &str, count: usize) -> Row {
             sampler(move |meter| {
                 let make = || (base.clone(), operations.clone());
                 Ok(meter.time(Batch::ONE, make, |(set, operations)| {
-                    operations.drain(..).for_each(|operation| drop(set.apply(operation)));
+                    operations
+                        .drain(..)
+                        .for_each(|operation| drop(set.apply(operation)));
                 }))
             })
         })
@@ -243,13 +292,21 @@ macro_rules! asking {
         || {
             let (set, questions) = ($make, questions());
             let contains = $contains;
-            let found = questions.iter().filter(|question| contains(&set, **question)).count();
+            let found = questions
+                .iter()
+                .filter(|question| contains(&set, **question))
+                .count();
             ensure(found == QUESTIONS / 2, "contains")?;
             sampler(move |meter| {
                 Ok(meter.time(
                     Batch::of_calls(QUESTIONS),
                     || (),
-                    |()| questions.iter().filter(|question| contains(&set, **question)).count(),
+                    |()| {
+                        questions
+                            .iter()
+                            .filter(|question| contains(&set, **question))
+                            .count()
+                    },
                 ))
             })
         }
@@ -258,17 +315,26 @@ macro_rules! asking {
 
 fn contains() -> Row {
     Row::new(OR_SET, "contains, 100,000 elements", Unit::Time)
-        .ours(asking!(states::ours(HUNDRED)?, |set: &Ours, element: u64| set.contains(&element)))
+        .ours(asking!(
+            states::ours(HUNDRED)?,
+            |set: &Ours, element: u64| set.contains(&element)
+        ))
         .peer(
             "crdts",
-            asking!(states::crdts_set(HUNDRED), |set: &Orswot<u64, u64>, element: u64| set
-                .contains(&element)
-                .val),
+            asking!(
+                states::crdts_set(HUNDRED),
+                |set: &Orswot<u64, u64>, element: u64| set.contains(&element).val
+            ),
         )
-        .peer("crdt-kit", asking!(states::kit_set(HUNDRED), |set: &Kit, element: u64| set.contains(&element)))
+        .peer(
+            "crdt-kit",
+            asking!(states::kit_set(HUNDRED), |set: &Kit, element: u64| set
+                .contains(&element)),
+        )
         .peer(
             "abyo-crdt",
-            asking!(states::abyo_set(HUNDRED), |set: &Abyo, element: u64| set.contains(&element)),
+            asking!(states::abyo_set(HUNDRED), |set: &Abyo, element: u64| set
+                .contains(&element)),
         )
         .target(Target::Fastest)
 }
@@ -276,25 +342,44 @@ fn contains() -> Row {
 fn bytes() -> Row {
     Row::new(OR_SET, "bytes, 100,000 elements", Unit::Bytes)
         .ours(|| constant(super::encode_ours(&states::ours(HUNDRED)?).len()))
-        .peer("crdts", || constant(super::encode(&states::crdts_set(HUNDRED))?.len()))
-        .peer("crdt-kit", || constant(super::encode(&states::kit_set(HUNDRED))?.len()))
-        .peer("abyo-crdt", || constant(super::encode(&states::abyo_set(HUNDRED))?.len()))
+        .peer("crdts", || {
+            constant(super::encode(&states::crdts_set(HUNDRED))?.len())
+        })
+        .peer("crdt-kit", || {
+            constant(super::encode(&states::kit_set(HUNDRED))?.len())
+        })
+        .peer("abyo-crdt", || {
+            constant(super::encode(&states::abyo_set(HUNDRED))?.len())
+        })
         .target(Target::Fastest)
 }
 
 fn overhead() -> Row {
     let each = |bytes: Vec<u8>| -> Result<_, String> {
-        let payload = elements(HUNDRED).iter().map(super::encode).sum_of_lengths()?;
+        let payload = elements(HUNDRED)
+            .iter()
+            .map(super::encode)
+            .sum_of_lengths()?;
         let overhead = (bytes.len() as f64 - payload as f64) / HUNDRED as f64;
         sampler(move |_| Ok(overhead))
     };
-    Row::new(OR_SET, "bytes per element beside the payload, 100,000 elements", Unit::BytesEach)
-        .ours(move || each(super::encode_ours(&states::ours(HUNDRED)?)))
-        .peer("crdts", move || each(super::encode(&states::crdts_set(HUNDRED))?))
-        .peer("crdt-kit", move || each(super::encode(&states::kit_set(HUNDRED))?))
-        .peer("abyo-crdt", move || each(super::encode(&states::abyo_set(HUNDRED))?))
-        .target(Target::Fastest)
-        .target(Target::AtMost(4.0))
+    Row::new(
+        OR_SET,
+        "bytes per element beside the payload, 100,000 elements",
+        Unit::BytesEach,
+    )
+    .ours(move || each(super::encode_ours(&states::ours(HUNDRED)?)))
+    .peer("crdts", move || {
+        each(super::encode(&states::crdts_set(HUNDRED))?)
+    })
+    .peer("crdt-kit", move || {
+        each(super::encode(&states::kit_set(HUNDRED))?)
+    })
+    .peer("abyo-crdt", move || {
+        each(super::encode(&states::abyo_set(HUNDRED))?)
+    })
+    .target(Target::Fastest)
+    .target(Target::AtMost(4.0))
 }
 
 trait Lengths {
@@ -330,12 +415,22 @@ fn decode() -> Row {
             let bytes = super::encode_ours(&set);
             ensure(wire::decode(&bytes) == Ok(set), "decoded")?;
             sampler(move |meter| {
-                Ok(meter.time_of(1, || wire::decode::<Ours>(std::hint::black_box(&bytes)).is_ok()))
+                Ok(meter.time_of(1, || {
+                    wire::decode::<Ours>(std::hint::black_box(&bytes)).is_ok()
+                }))
             })
         })
-        .peer("crdts", || decoding(&states::crdts_set(HUNDRED), |set, other| set == other))
-        .peer("crdt-kit", || decoding(&states::kit_set(HUNDRED), |set, other| set == other))
-        .peer("abyo-crdt", || decoding(&states::abyo_set(HUNDRED), |set, other| set.len() == other.len()))
+        .peer("crdts", || {
+            decoding(&states::crdts_set(HUNDRED), |set, other| set == other)
+        })
+        .peer("crdt-kit", || {
+            decoding(&states::kit_set(HUNDRED), |set, other| set == other)
+        })
+        .peer("abyo-crdt", || {
+            decoding(&states::abyo_set(HUNDRED), |set, other| {
+                set.len() == other.len()
+            })
+        })
         .target(Target::Fastest)
 }
 
@@ -347,6 +442,8 @@ where
     let back: S = postcard::from_bytes(&bytes).map_err(|error| error.to_string())?;
     ensure(is_equal(set, &back), "decoded")?;
     sampler(move |meter| {
-        Ok(meter.time_of(1, || postcard::from_bytes::<S>(std::hint::black_box(&bytes)).is_ok()))
+        Ok(meter.time_of(1, || {
+            postcard::from_bytes::<S>(std::hint::black_box(&bytes)).is_ok()
+        }))
     })
 }

@@ -18,7 +18,8 @@ pub(super) type Abyo = abyo_crdt::Set<u64>;
 pub(super) fn started_ours(among: usize) -> Result<Ours, String> {
     let mut set = Ours::default();
     for index in 0..among {
-        set.add(replica(index), index as u64).map_err(|error| error.to_string())?;
+        set.add(replica(index), index as u64)
+            .map_err(|error| error.to_string())?;
     }
     Ok(set)
 }
@@ -32,11 +33,14 @@ pub(super) fn started_crdts(among: usize) -> Orswot<u64, u64> {
 }
 
 pub(super) fn started_kit(among: usize) -> Kit {
-    let sets = numbers(among).into_iter().enumerate().map(|(index, actor)| {
-        let mut set = Kit::new(actor);
-        set.insert(index as u64);
-        set
-    });
+    let sets = numbers(among)
+        .into_iter()
+        .enumerate()
+        .map(|(index, actor)| {
+            let mut set = Kit::new(actor);
+            set.insert(index as u64);
+            set
+        });
     sets.reduce(|mut all, set| {
         all.merge(&set);
         all
@@ -45,11 +49,14 @@ pub(super) fn started_kit(among: usize) -> Kit {
 }
 
 pub(super) fn started_abyo(among: usize) -> Abyo {
-    let sets = numbers(among).into_iter().enumerate().map(|(index, actor)| {
-        let mut set = Abyo::new(actor);
-        set.add(index as u64);
-        set
-    });
+    let sets = numbers(among)
+        .into_iter()
+        .enumerate()
+        .map(|(index, actor)| {
+            let mut set = Abyo::new(actor);
+            set.add(index as u64);
+            set
+        });
     sets.reduce(|mut all, set| {
         all.merge(&set);
         all
@@ -61,7 +68,8 @@ pub(super) fn started_abyo(among: usize) -> Abyo {
 pub(super) fn ours(count: usize) -> Result<Ours, String> {
     let mut set = Ours::default();
     for (index, element) in elements(count).into_iter().enumerate() {
-        set.add(replica(index % BUILDERS), element).map_err(|error| error.to_string())?;
+        set.add(replica(index % BUILDERS), element)
+            .map_err(|error| error.to_string())?;
     }
     Ok(set)
 }
@@ -77,7 +85,10 @@ pub(super) fn changed_ours(set: &Ours) -> Result<(Ours, Ours), String> {
     let (mut set, mut delta) = (set.clone(), Ours::default());
     let (new, gone) = changes(set.len());
     for element in new {
-        delta.join(&set.add(replica(0), element).map_err(|error| error.to_string())?);
+        delta.join(
+            &set.add(replica(0), element)
+                .map_err(|error| error.to_string())?,
+        );
     }
     for element in gone {
         delta.join(&set.remove(replica(0), &element));
@@ -96,16 +107,27 @@ pub(super) fn crdts_set(count: usize) -> Orswot<u64, u64> {
 
 pub(super) type CrdtsOp = <Orswot<u64, u64> as CmRDT>::Op;
 
-pub(super) fn changed_crdts(set: &Orswot<u64, u64>, count: usize) -> (Orswot<u64, u64>, Vec<CrdtsOp>) {
+pub(super) fn changed_crdts(
+    set: &Orswot<u64, u64>,
+    count: usize,
+) -> (Orswot<u64, u64>, Vec<CrdtsOp>) {
     let (mut set, mut operations, me) = (set.clone(), Vec::new(), numbers(BUILDERS)[0]);
     let (new, gone) = changes(count);
     for element in new {
         operations.push(set.add(element, set.read_ctx().derive_add_ctx(me)));
-        operations.iter().last().into_iter().for_each(|add| set.apply(add.clone()));
+        operations
+            .iter()
+            .last()
+            .into_iter()
+            .for_each(|add| set.apply(add.clone()));
     }
     for element in gone {
         operations.push(set.rm(element, set.contains(&element).derive_rm_ctx()));
-        operations.iter().last().into_iter().for_each(|remove| set.apply(remove.clone()));
+        operations
+            .iter()
+            .last()
+            .into_iter()
+            .for_each(|remove| set.apply(remove.clone()));
     }
     (set, operations)
 }
@@ -149,10 +171,21 @@ pub(super) fn changed_abyo(set: &Abyo, count: usize) -> Abyo {
 }
 
 pub(super) fn flat_set(count: usize) -> FlatSet {
-    let seen = (0..BUILDERS).map(|builder| count_of(count, builder)).collect();
-    let numbered =
-        |(index, element): (usize, u64)| (element, number(index % BUILDERS), number(index / BUILDERS + 1));
-    let mut elements: Vec<_> = elements(count).into_iter().enumerate().map(numbered).collect();
+    let seen = (0..BUILDERS)
+        .map(|builder| count_of(count, builder))
+        .collect();
+    let numbered = |(index, element): (usize, u64)| {
+        (
+            element,
+            number(index % BUILDERS),
+            number(index / BUILDERS + 1),
+        )
+    };
+    let mut elements: Vec<_> = elements(count)
+        .into_iter()
+        .enumerate()
+        .map(numbered)
+        .collect();
     elements.sort_unstable();
     FlatSet { elements, seen }
 }
@@ -160,7 +193,8 @@ pub(super) fn flat_set(count: usize) -> FlatSet {
 pub(super) fn changed_flat(set: &FlatSet, count: usize) -> FlatSet {
     let mut set = set.clone();
     let (new, gone) = changes(count);
-    set.elements.retain(|(element, _, _)| !gone.contains(element));
+    set.elements
+        .retain(|(element, _, _)| !gone.contains(element));
     for element in new {
         set.seen[0] += 1;
         set.elements.push((element, 0, set.seen[0]));

@@ -26,7 +26,10 @@ impl Document {
             None => doc.put_object(ROOT, "text", ObjType::Text).map_err(words)?,
         };
         doc.commit();
-        Ok(Self { doc: doc.into(), text })
+        Ok(Self {
+            doc: doc.into(),
+            text,
+        })
     }
 }
 
@@ -40,7 +43,10 @@ impl Library for Automerge {
     fn new(author: usize) -> Result<Document, String> {
         let document = Document::of(AutoCommit::new().with_actor(ActorId::from([255; 4])))?;
         let actor = [author, author + 1000].map(|half| ids::author(half, 64).to_le_bytes());
-        document.doc.borrow_mut().set_actor(ActorId::from(actor.as_flattened()));
+        document
+            .doc
+            .borrow_mut()
+            .set_actor(ActorId::from(actor.as_flattened()));
         Ok(document)
     }
 
@@ -48,7 +54,8 @@ impl Library for Automerge {
         let doc = document.doc.get_mut();
         for Patch(position, deleted, inserted) in patches {
             let deleted = isize::try_from(*deleted).map_err(words)?;
-            doc.splice_text(&document.text, *position, deleted, inserted).map_err(words)?;
+            doc.splice_text(&document.text, *position, deleted, inserted)
+                .map_err(words)?;
         }
         doc.commit();
         Ok(())
@@ -65,13 +72,19 @@ impl Library for Automerge {
     }
 
     fn receive_all(document: &mut Document, changes: &[&[u8]]) -> Result<(), String> {
-        let changes = changes.iter().map(|change| Change::from_bytes(change.to_vec()));
+        let changes = changes
+            .iter()
+            .map(|change| Change::from_bytes(change.to_vec()));
         let changes = changes.collect::<Result<Vec<_>, _>>().map_err(words)?;
         document.doc.get_mut().apply_changes(changes).map_err(words)
     }
 
     fn text(document: &Document) -> String {
-        document.doc.borrow().text(&document.text).unwrap_or_default()
+        document
+            .doc
+            .borrow()
+            .text(&document.text)
+            .unwrap_or_default()
     }
 
     fn save(document: &Document) -> Result<Vec<u8>, String> {

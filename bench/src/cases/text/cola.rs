@@ -46,7 +46,10 @@ impl Library for Cola {
 
     fn new(author: usize) -> Result<Document, String> {
         // All replicas are forks of one, because even the empty text belongs to a replica.
-        Ok(Document { replica: Replica::new(1, 0).fork(ids::author(author, 64)), rope: Rope::new() })
+        Ok(Document {
+            replica: Replica::new(1, 0).fork(ids::author(author, 64)),
+            rope: Rope::new(),
+        })
     }
 
     fn edit(document: &mut Document, patches: &[Patch]) -> Result<(), String> {
@@ -68,22 +71,33 @@ impl Library for Cola {
                 messages.push(Message::Delete(document.delete(*position, *deleted)));
             }
             if !inserted.is_empty() {
-                messages.push(Message::Insert(document.insert(*position, inserted), inserted.clone()));
+                messages.push(Message::Insert(
+                    document.insert(*position, inserted),
+                    inserted.clone(),
+                ));
             }
         }
         crate::cases::encode(&messages)
     }
 
     fn receive(document: &mut Document, change: &[u8]) -> Result<(), String> {
-        let messages: Vec<Message> = postcard::from_bytes(change).map_err(|error| error.to_string())?;
+        let messages: Vec<Message> =
+            postcard::from_bytes(change).map_err(|error| error.to_string())?;
         for message in messages {
             match message {
                 Message::Insert(insertion, text) => {
                     let offset = document.replica.integrate_insertion(&insertion);
-                    document.rope.insert(offset.ok_or("an insertion came too early")?, text);
+                    document
+                        .rope
+                        .insert(offset.ok_or("an insertion came too early")?, text);
                 }
                 Message::Delete(deletion) => {
-                    for range in document.replica.integrate_deletion(&deletion).into_iter().rev() {
+                    for range in document
+                        .replica
+                        .integrate_deletion(&deletion)
+                        .into_iter()
+                        .rev()
+                    {
                         document.rope.delete(range);
                     }
                 }
@@ -97,13 +111,19 @@ impl Library for Cola {
     }
 
     fn save(document: &Document) -> Result<Vec<u8>, String> {
-        crate::cases::encode(&Stored { replica: document.replica.encode(), text: Self::text(document) })
+        crate::cases::encode(&Stored {
+            replica: document.replica.encode(),
+            text: Self::text(document),
+        })
     }
 
     fn load(bytes: &[u8]) -> Result<Document, String> {
         let stored: Stored = postcard::from_bytes(bytes).map_err(|error| error.to_string())?;
         let replica = Replica::decode(99, &stored.replica).map_err(|error| error.to_string())?;
-        Ok(Document { replica, rope: Rope::from(stored.text) })
+        Ok(Document {
+            replica,
+            rope: Rope::from(stored.text),
+        })
     }
 
     fn compact(document: &Document) -> Result<Vec<u8>, String> {

@@ -27,7 +27,9 @@ impl Library for DiamondTypes {
     fn edit(document: &mut Document, patches: &[Patch]) -> Result<(), String> {
         for Patch(position, deleted, inserted) in patches {
             if *deleted > 0 {
-                document.list.delete_without_content(document.agent, *position..*position + *deleted);
+                document
+                    .list
+                    .delete_without_content(document.agent, *position..*position + *deleted);
             }
             if !inserted.is_empty() {
                 document.list.insert(document.agent, *position, inserted);
@@ -43,7 +45,11 @@ impl Library for DiamondTypes {
     }
 
     fn receive(document: &mut Document, change: &[u8]) -> Result<(), String> {
-        document.list.merge_data_and_ff(change).map(drop).map_err(|error| format!("{error:?}"))
+        document
+            .list
+            .merge_data_and_ff(change)
+            .map(drop)
+            .map_err(|error| format!("{error:?}"))
     }
 
     fn text(document: &Document) -> String {
@@ -62,9 +68,14 @@ impl Library for DiamondTypes {
 
     /// Encodes the graph without inserted text, and the final text, compressed as the library compresses text.
     fn compact(document: &Document) -> Result<Vec<u8>, String> {
-        let graph = EncodeOptions { store_inserted_content: false, ..ENCODE_FULL };
+        let graph = EncodeOptions {
+            store_inserted_content: false,
+            ..ENCODE_FULL
+        };
         let mut bytes = document.list.oplog.encode(graph);
-        bytes.extend(lz4_flex::compress_prepend_size(Self::text(document).as_bytes()));
+        bytes.extend(lz4_flex::compress_prepend_size(
+            Self::text(document).as_bytes(),
+        ));
         Ok(bytes)
     }
 }

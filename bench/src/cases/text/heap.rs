@@ -35,7 +35,10 @@ pub struct Counted {
 
 /// Does the work of the counting program, and returns both figures on one line.
 pub fn count(library: &str, session: &str, counter: Counter) -> Result<String, String> {
-    let Counted { live_after_edits, most_while_loading } = match library {
+    let Counted {
+        live_after_edits,
+        most_while_loading,
+    } = match library {
         Quipu::NAME => counted::<Quipu>(session, counter),
         DiamondTypes::NAME => counted::<DiamondTypes>(session, counter),
         Cola::NAME => counted::<Cola>(session, counter),
@@ -66,7 +69,10 @@ fn counted<L: Library>(session: &str, counter: Counter) -> Result<Counted, Strin
     let loaded = L::load(&stored)?;
     black_box(&loaded);
     let most_while_loading = (counter.most)().saturating_sub(before);
-    Ok(Counted { live_after_edits, most_while_loading })
+    Ok(Counted {
+        live_after_edits,
+        most_while_loading,
+    })
 }
 
 /// Runs the counting program, which is in the same folder as this one.
@@ -76,11 +82,18 @@ pub(crate) fn of_process(library: &str, session: &str) -> Result<Counted, String
     let output = Command::new(&program).args([library, session]).output();
     let output = output.map_err(|error| format!("cannot run {}: {error}", program.display()))?;
     let text = String::from_utf8_lossy(&output.stdout);
-    let figures: Vec<usize> = text.split_whitespace().filter_map(|word| word.parse().ok()).collect();
+    let figures: Vec<usize> = text
+        .split_whitespace()
+        .filter_map(|word| word.parse().ok())
+        .collect();
     match figures.as_slice() {
-        [live_after_edits, most_while_loading] if output.status.success() => {
-            Ok(Counted { live_after_edits: *live_after_edits, most_while_loading: *most_while_loading })
-        }
-        _ => Err(format!("the heap was not counted: {}", String::from_utf8_lossy(&output.stderr).trim())),
+        [live_after_edits, most_while_loading] if output.status.success() => Ok(Counted {
+            live_after_edits: *live_after_edits,
+            most_while_loading: *most_while_loading,
+        }),
+        _ => Err(format!(
+            "the heap was not counted: {}",
+            String::from_utf8_lossy(&output.stderr).trim()
+        )),
     }
 }

@@ -26,14 +26,17 @@ pub(crate) trait Library: 'static {
     fn edit(document: &mut Self::Document, patches: &[Patch]) -> Result<(), String>;
 
     /// Makes the changes of one transaction, and returns the message for other replicas.
-    fn edit_for_others(document: &mut Self::Document, patches: &[Patch]) -> Result<Vec<u8>, String>;
+    fn edit_for_others(document: &mut Self::Document, patches: &[Patch])
+    -> Result<Vec<u8>, String>;
 
     /// Applies a message of another author.
     fn receive(document: &mut Self::Document, change: &[u8]) -> Result<(), String>;
 
     /// Applies several messages in causal order, in the fastest way that the library has.
     fn receive_all(document: &mut Self::Document, changes: &[&[u8]]) -> Result<(), String> {
-        changes.iter().try_for_each(|change| Self::receive(document, change))
+        changes
+            .iter()
+            .try_for_each(|change| Self::receive(document, change))
     }
 
     /// Returns the text.
@@ -85,7 +88,10 @@ impl<L: Library> Recording<L> {
         for (index, transaction) in session.transactions.iter().enumerate() {
             let (document, known) = &mut replicas[transaction.agent];
             let unseen = unseen(session, &transaction.parents, known);
-            let unseen: Vec<&[u8]> = unseen.into_iter().map(|change| changes[change].as_slice()).collect();
+            let unseen: Vec<&[u8]> = unseen
+                .into_iter()
+                .map(|change| changes[change].as_slice())
+                .collect();
             if !unseen.is_empty() {
                 L::receive_all(document, &unseen)?;
             }
@@ -126,7 +132,11 @@ pub(crate) fn check<L: Library>(session: &Session, document: &L::Document) -> Re
     if same {
         Ok(())
     } else {
-        Err(format!("wrong result: {} bytes of text, not the {} recorded", text.len(), session.end.len()))
+        Err(format!(
+            "wrong result: {} bytes of text, not the {} recorded",
+            text.len(),
+            session.end.len()
+        ))
     }
 }
 
@@ -137,11 +147,21 @@ mod tests {
 
     #[test]
     fn an_author_receives_exactly_the_ancestors_not_seen_before() {
-        let transaction =
-            |agent, parents: &[usize]| Transaction { agent, parents: parents.to_vec(), patches: Vec::new() };
-        let transactions =
-            vec![transaction(0, &[]), transaction(1, &[0]), transaction(0, &[0]), transaction(1, &[1, 2])];
-        let session = Session { transactions, end: String::new() };
+        let transaction = |agent, parents: &[usize]| Transaction {
+            agent,
+            parents: parents.to_vec(),
+            patches: Vec::new(),
+        };
+        let transactions = vec![
+            transaction(0, &[]),
+            transaction(1, &[0]),
+            transaction(0, &[0]),
+            transaction(1, &[1, 2]),
+        ];
+        let session = Session {
+            transactions,
+            end: String::new(),
+        };
         let mut known = vec![true, true, false, false];
         assert_eq!(unseen(&session, &[1, 2], &mut known), [2]);
         assert!(unseen(&session, &[1, 2], &mut known).is_empty());

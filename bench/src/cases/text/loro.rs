@@ -70,7 +70,11 @@ impl Library for Loro {
 
     fn full(doc: &LoroDoc, _changes: &[Vec<u8>]) -> Result<Vec<u8>, String> {
         let (saved, history) = (Self::save(doc)?, Self::history(doc)?);
-        Ok(if saved.len() < history.len() { saved } else { history })
+        Ok(if saved.len() < history.len() {
+            saved
+        } else {
+            history
+        })
     }
 
     fn compact(doc: &LoroDoc) -> Result<Vec<u8>, String> {

@@ -60,8 +60,13 @@ pub(crate) const NOTES_HEAP: &str = "Counted at the allocator, in a process of i
 /// Returns the rows of all sessions, one session after the other, so that the data of each is dropped before the next
 /// begins.
 pub(crate) fn rows() -> Vec<Row> {
-    let short = SEQUENTIAL_SHORT.into_iter().flat_map(|name| rows_of(name, true));
-    let long = SEQUENTIAL_LONG.into_iter().flat_map(|name| rows_of(name, true)).map(Row::long);
+    let short = SEQUENTIAL_SHORT
+        .into_iter()
+        .flat_map(|name| rows_of(name, true));
+    let long = SEQUENTIAL_LONG
+        .into_iter()
+        .flat_map(|name| rows_of(name, true))
+        .map(Row::long);
     let concurrent = CONCURRENT.into_iter().flat_map(|name| rows_of(name, false));
     short.chain(long).chain(concurrent).collect()
 }
@@ -76,7 +81,10 @@ fn contestant<L: Library>(session: &SharedSession) -> Contestant {
     let recording = works::recording::<L>(session);
     let session = session.clone();
     let prepare = move |work| works::prepare(work, &session, &recording);
-    Contestant { library: L::NAME, prepare: Box::new(prepare) }
+    Contestant {
+        library: L::NAME,
+        prepare: Box::new(prepare),
+    }
 }
 
 fn rows_of(name: &'static str, is_sequential: bool) -> Vec<Row> {
@@ -90,8 +98,15 @@ fn rows_of(name: &'static str, is_sequential: bool) -> Vec<Row> {
         contestant::<automerge::Automerge>(&session),
     ];
     let mut rows = Vec::new();
-    for work in Work::ALL.into_iter().filter(|work| is_sequential || work.is_for_concurrent_sessions()) {
-        let described = if is_sequential { name.to_owned() } else { format!("{name} (concurrent)") };
+    for work in Work::ALL
+        .into_iter()
+        .filter(|work| is_sequential || work.is_for_concurrent_sessions())
+    {
+        let described = if is_sequential {
+            name.to_owned()
+        } else {
+            format!("{name} (concurrent)")
+        };
         let mut row = Row::new(work.group(), described, work.unit());
         for contestant in &contestants {
             if let Some((role, prepare)) = (contestant.prepare)(work) {
@@ -127,14 +142,20 @@ impl Work {
 
     fn unit(self) -> Unit {
         match self {
-            Self::Local | Self::Remote | Self::History | Self::Save | Self::Load | Self::Resume => Unit::Time,
+            Self::Local | Self::Remote | Self::History | Self::Save | Self::Load | Self::Resume => {
+                Unit::Time
+            }
             Self::Wire => Unit::BytesEach,
             Self::Full | Self::Compact | Self::HeapLive | Self::HeapPeak => Unit::Bytes,
         }
     }
 
     fn targets(self) -> Vec<Target> {
-        let below = |times| ["yrs", "automerge", "loro"].map(|peer| Target::TimesLess(times, peer)).to_vec();
+        let below = |times| {
+            ["yrs", "automerge", "loro"]
+                .map(|peer| Target::TimesLess(times, peer))
+                .to_vec()
+        };
         match self {
             Self::Local => below(10.0),
             Self::Remote => below(1.0),

@@ -26,10 +26,18 @@ impl Document {
             let at = Offset::Chars(*position);
             if *deleted > 0 {
                 let end = Offset::Chars(position + deleted);
-                delta(self.text.delete(self.me, at..end).map_err(|error| error.to_string())?);
+                delta(
+                    self.text
+                        .delete(self.me, at..end)
+                        .map_err(|error| error.to_string())?,
+                );
             }
             if !inserted.is_empty() {
-                delta(self.text.insert(self.me, at, inserted).map_err(|error| error.to_string())?);
+                delta(
+                    self.text
+                        .insert(self.me, at, inserted)
+                        .map_err(|error| error.to_string())?,
+                );
             }
         }
         Ok(())
@@ -41,7 +49,10 @@ impl Library for Quipu {
     type Document = Document;
 
     fn new(author: usize) -> Result<Document, String> {
-        Ok(Document { text: Text::default(), me: replica(author) })
+        Ok(Document {
+            text: Text::default(),
+            me: replica(author),
+        })
     }
 
     fn edit(document: &mut Document, patches: &[Patch]) -> Result<(), String> {
@@ -55,7 +66,9 @@ impl Library for Quipu {
     }
 
     fn receive(document: &mut Document, change: &[u8]) -> Result<(), String> {
-        document.text.join(&wire::decode(change).map_err(|error| error.to_string())?);
+        document
+            .text
+            .join(&wire::decode(change).map_err(|error| error.to_string())?);
         Ok(())
     }
 
@@ -69,7 +82,10 @@ impl Library for Quipu {
 
     fn load(bytes: &[u8]) -> Result<Document, String> {
         let text = Text::load(bytes).map_err(|error| error.to_string())?;
-        Ok(Document { text, me: replica(98) })
+        Ok(Document {
+            text,
+            me: replica(98),
+        })
     }
 
     fn history(document: &Document) -> Result<Vec<u8>, String> {
@@ -77,7 +93,10 @@ impl Library for Quipu {
     }
 
     fn replay(bytes: &[u8]) -> Result<Document, String> {
-        Ok(Document { text: decode(bytes)?, me: replica(98) })
+        Ok(Document {
+            text: decode(bytes)?,
+            me: replica(98),
+        })
     }
 
     fn full(document: &Document, _changes: &[Vec<u8>]) -> Result<Vec<u8>, String> {

@@ -50,25 +50,38 @@ impl Session {
     /// units have the same positions and each library can use its own.
     pub(crate) fn read(name: &str) -> Result<Self, String> {
         let file = find(name)?;
-        let cannot = |error: &dyn std::fmt::Display| format!("cannot read {}: {error}", file.display());
+        let cannot =
+            |error: &dyn std::fmt::Display| format!("cannot read {}: {error}", file.display());
         let reader = BufReader::new(File::open(&file).map_err(|error| cannot(&error))?);
         let recorded: Recorded = serde_json::from_reader(BufReader::new(GzDecoder::new(reader)))
             .map_err(|error| cannot(&error))?;
         let mut transactions = recorded.txns;
-        for Patch(_, _, text) in transactions.iter_mut().flat_map(|transaction| &mut transaction.patches) {
+        for Patch(_, _, text) in transactions
+            .iter_mut()
+            .flat_map(|transaction| &mut transaction.patches)
+        {
             *text = ascii(text);
         }
-        Ok(Self { transactions, end: ascii(&recorded.end_content) })
+        Ok(Self {
+            transactions,
+            end: ascii(&recorded.end_content),
+        })
     }
 
     /// Returns the number of authors, who are numbered from 0.
     pub(crate) fn authors(&self) -> usize {
-        self.transactions.iter().map(|transaction| transaction.agent + 1).max().unwrap_or(1)
+        self.transactions
+            .iter()
+            .map(|transaction| transaction.agent + 1)
+            .max()
+            .unwrap_or(1)
     }
 }
 
 fn ascii(text: &str) -> String {
-    text.chars().map(|letter| if letter.is_ascii() { letter } else { '_' }).collect()
+    text.chars()
+        .map(|letter| if letter.is_ascii() { letter } else { '_' })
+        .collect()
 }
 
 fn find(name: &str) -> Result<PathBuf, String> {
@@ -76,9 +89,15 @@ fn find(name: &str) -> Result<PathBuf, String> {
         || PathBuf::from(env!("CARGO_MANIFEST_DIR")).join("../crates/quipu-crdt/tests/traces"),
         PathBuf::from,
     );
-    let inside =
-        ["", "sequential", "concurrent"].map(|part| folder.join(part).join(format!("{name}.json.gz")));
-    inside.into_iter().find(|path| path.exists()).ok_or_else(|| {
-        format!("no recorded session {name} in {}; QUIPU_TRACES names the folder", folder.display())
-    })
+    let inside = ["", "sequential", "concurrent"]
+        .map(|part| folder.join(part).join(format!("{name}.json.gz")));
+    inside
+        .into_iter()
+        .find(|path| path.exists())
+        .ok_or_else(|| {
+            format!(
+                "no recorded session {name} in {}; QUIPU_TRACES names the folder",
+                folder.display()
+            )
+        })
 }

@@ -54,7 +54,12 @@ pub(crate) struct SharedSession {
 
 impl SharedSession {
     pub(crate) fn new(name: &'static str) -> Self {
-        Self { name, read: Rc::new(LazyCell::new(Box::new(move || Session::read(name).map(Rc::new)))) }
+        Self {
+            name,
+            read: Rc::new(LazyCell::new(Box::new(move || {
+                Session::read(name).map(Rc::new)
+            }))),
+        }
     }
 
     pub(crate) fn get(&self) -> Result<Rc<Session>, String> {
@@ -79,7 +84,9 @@ impl<L: Library> SharedRecording<L> {
 
 pub(crate) fn recording<L: Library>(session: &SharedSession) -> SharedRecording<L> {
     let session = session.clone();
-    SharedRecording(Rc::new(LazyCell::new(Box::new(move || Recording::of(&*session.get()?)))))
+    SharedRecording(Rc::new(LazyCell::new(Box::new(move || {
+        Recording::of(&*session.get()?)
+    }))))
 }
 
 /// Prepares a library for a task. Returns `None` if the library does not support it.
@@ -103,7 +110,9 @@ pub(crate) fn prepare<L: Library>(
             let bytes = L::save(&recording.get()?.document)?;
             reading::<L>(session.get()?, bytes, L::load)
         }),
-        Work::Resume => Box::new(move || resume::<L>(session.get()?, L::save(&recording.get()?.document)?)),
+        Work::Resume => {
+            Box::new(move || resume::<L>(session.get()?, L::save(&recording.get()?.document)?))
+        }
         Work::Full if L::HAS_HISTORY => Box::new(move || {
             let recording = recording.get()?;
             constant(L::full(&recording.document, &recording.changes)?.len())
@@ -111,12 +120,23 @@ pub(crate) fn prepare<L: Library>(
         Work::Compact if L::DROPS_DELETED => {
             Box::new(move || constant(L::compact(&recording.get()?.document)?.len()))
         }
-        Work::HeapLive => Box::new(move || constant(heap::of_process(L::NAME, name)?.live_after_edits)),
-        Work::HeapPeak => Box::new(move || constant(heap::of_process(L::NAME, name)?.most_while_loading)),
+        Work::HeapLive => {
+            Box::new(move || constant(heap::of_process(L::NAME, name)?.live_after_edits))
+        }
+        Work::HeapPeak => {
+            Box::new(move || constant(heap::of_process(L::NAME, name)?.most_while_loading))
+        }
         Work::History | Work::Full | Work::Compact => return None,
     };
     let is_part = work == Work::Remote && L::REMOTE_AT_MOST < usize::MAX;
-    Some((if is_part { Role::AtLeast } else { Role::Library }, prepare))
+    Some((
+        if is_part {
+            Role::AtLeast
+        } else {
+            Role::Library
+        },
+        prepare,
+    ))
 }
 
 fn local<L: Library>(session: Rc<Session>) -> Result<Sampler, String> {
@@ -137,7 +157,10 @@ fn local<L: Library>(session: Rc<Session>) -> Result<Sampler, String> {
     })
 }
 
-fn remote<L: Library>(session: Rc<Session>, recording: SharedRecording<L>) -> Result<Sampler, String> {
+fn remote<L: Library>(
+    session: Rc<Session>,
+    recording: SharedRecording<L>,
+) -> Result<Sampler, String> {
     let count = recording.get()?.changes.len();
     let received = count.min(L::REMOTE_AT_MOST);
     sampler(move |meter| {
@@ -147,11 +170,17 @@ fn remote<L: Library>(session: Rc<Session>, recording: SharedRecording<L>) -> Re
             || L::new(99),
             |document| {
                 let document = document.as_mut().map_err(|error| error.clone())?;
-                changes.iter().try_for_each(|change| L::receive(document, change))
+                changes
+                    .iter()
+                    .try_for_each(|change| L::receive(document, change))
             },
             |document| {
                 let document = document.as_ref().map_err(Clone::clone)?;
-                if received == count { check::<L>(&session, document) } else { Ok(()) }
+                if received == count {
+                    check::<L>(&session, document)
+                } else {
+                    Ok(())
+                }
             },
         )?;
         Ok(took * count as f64 / received as f64)
@@ -167,15 +196,21 @@ fn wire<L: Library>(recording: &Recording<L>) -> Result<Sampler, String> {
 /// Encodes a document that has not been encoded before.
 fn save<L: Library>(recording: &SharedRecording<L>) -> Result<Sampler, String> {
     let document = &recording.get()?.document;
-    let (bytes, read): (_, fn(&[u8]) -> _) =
-        if L::HAS_HISTORY { (L::history(document)?, L::replay) } else { (L::save(document)?, L::load) };
+    let (bytes, read): (_, fn(&[u8]) -> _) = if L::HAS_HISTORY {
+        (L::history(document)?, L::replay)
+    } else {
+        (L::save(document)?, L::load)
+    };
     sampler(move |meter| {
         meter.time_checked(
             Batch::ONE,
             || (read(&bytes), Vec::new()),
             |(document, saved)| {
-                *saved =
-                    document.as_ref().ok().and_then(|document| L::save(document).ok()).unwrap_or_default();
+                *saved = document
+                    .as_ref()
+                    .ok()
+                    .and_then(|document| L::save(document).ok())
+                    .unwrap_or_default();
             },
             |(_, saved)| ensure(!saved.is_empty(), "nothing was encoded"),
         )
@@ -196,7 +231,10 @@ fn resume<L: Library>(session: Rc<Session>, bytes: Vec<u8>) -> Result<Sampler, S
             |result: &mut Result<_, String>| *result = edited(),
             |result| {
                 let (text, _) = result.as_ref().map_err(Clone::clone)?;
-                ensure(text.strip_prefix('x') == Some(session.end.as_str()), "the text")
+                ensure(
+                    text.strip_prefix('x') == Some(session.end.as_str()),
+                    "the text",
+                )
             },
         )
     })
@@ -213,8 +251,19 @@ fn reading<L: Library>(
         meter.time_checked(
             Batch::ONE,
             || None,
-            |document| *document = read(&bytes).ok().map(|document| (L::text(&document), document)),
-            |document| ensure(document.as_ref().is_some_and(|(text, _)| *text == session.end), "the text"),
+            |document| {
+                *document = read(&bytes)
+                    .ok()
+                    .map(|document| (L::text(&document), document))
+            },
+            |document| {
+                ensure(
+                    document
+                        .as_ref()
+                        .is_some_and(|(text, _)| *text == session.end),
+                    "the text",
+                )
+            },
         )
     })
 }

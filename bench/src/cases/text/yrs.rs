@@ -2,7 +2,8 @@
 
 use yrs::updates::decoder::Decode;
 use yrs::{
-    ClientID, Doc, GetString, Options, ReadTxn, StateVector, Text, TextRef, Transact, TransactionMut, Update,
+    ClientID, Doc, GetString, Options, ReadTxn, StateVector, Text, TextRef, Transact,
+    TransactionMut, Update,
 };
 
 use super::super::ids;
@@ -27,7 +28,8 @@ impl Document {
         let number = |size: usize| u32::try_from(size).map_err(|error| error.to_string());
         for Patch(position, deleted, inserted) in patches {
             if *deleted > 0 {
-                self.text.remove_range(transaction, number(*position)?, number(*deleted)?);
+                self.text
+                    .remove_range(transaction, number(*position)?, number(*deleted)?);
             }
             if !inserted.is_empty() {
                 self.text.insert(transaction, number(*position)?, inserted);
@@ -42,7 +44,9 @@ impl Library for Yrs {
     type Document = Document;
 
     fn new(author: usize) -> Result<Document, String> {
-        Ok(Document::new(Options::with_client_id(ClientID::new(ids::author(author, 53)))))
+        Ok(Document::new(Options::with_client_id(ClientID::new(
+            ids::author(author, 53),
+        ))))
     }
 
     fn edit(document: &mut Document, patches: &[Patch]) -> Result<(), String> {
@@ -57,7 +61,11 @@ impl Library for Yrs {
 
     fn receive(document: &mut Document, change: &[u8]) -> Result<(), String> {
         let update = Update::decode_v1(change).map_err(|error| error.to_string())?;
-        document.doc.transact_mut().apply_update(update).map_err(|error| error.to_string())
+        document
+            .doc
+            .transact_mut()
+            .apply_update(update)
+            .map_err(|error| error.to_string())
     }
 
     fn text(document: &Document) -> String {
@@ -66,7 +74,10 @@ impl Library for Yrs {
 
     /// Uses the first version of the format, which is larger than the second, but faster.
     fn save(document: &Document) -> Result<Vec<u8>, String> {
-        Ok(document.doc.transact().encode_state_as_update_v1(&StateVector::default()))
+        Ok(document
+            .doc
+            .transact()
+            .encode_state_as_update_v1(&StateVector::default()))
     }
 
     fn load(bytes: &[u8]) -> Result<Document, String> {
@@ -77,13 +88,21 @@ impl Library for Yrs {
 
     /// Encodes a document that was configured to keep deleted text.
     fn full(_document: &Document, changes: &[Vec<u8>]) -> Result<Vec<u8>, String> {
-        let options = Options { skip_gc: true, ..Options::with_client_id(ClientID::new(99)) };
+        let options = Options {
+            skip_gc: true,
+            ..Options::with_client_id(ClientID::new(99))
+        };
         let mut document = Document::new(options);
-        changes.iter().try_for_each(|change| Self::receive(&mut document, change))?;
+        changes
+            .iter()
+            .try_for_each(|change| Self::receive(&mut document, change))?;
         Self::compact(&document)
     }
 
     fn compact(document: &Document) -> Result<Vec<u8>, String> {
-        Ok(document.doc.transact().encode_state_as_update_v2(&StateVector::default()))
+        Ok(document
+            .doc
+            .transact()
+            .encode_state_as_update_v2(&StateVector::default()))
     }
 }

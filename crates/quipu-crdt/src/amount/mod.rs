@@ -98,7 +98,10 @@ impl<U: Unit> Amount<U> {
 
     /// Creates an amount from its number of minor units.
     pub const fn from_minor(minor: i128) -> Self {
-        Self { minor, unit: PhantomData }
+        Self {
+            minor,
+            unit: PhantomData,
+        }
     }
 
     /// The amount in minor units.
@@ -111,7 +114,10 @@ impl<U: Unit> Amount<U> {
     /// # Errors
     /// [`AmountOverflow`] if it does not fit.
     pub fn checked_add(self, other: Self) -> Result<Self, AmountOverflow> {
-        self.minor.checked_add(other.minor).map(Self::from_minor).ok_or(AmountOverflow)
+        self.minor
+            .checked_add(other.minor)
+            .map(Self::from_minor)
+            .ok_or(AmountOverflow)
     }
 
     /// Subtracts an amount.
@@ -119,7 +125,10 @@ impl<U: Unit> Amount<U> {
     /// # Errors
     /// [`AmountOverflow`] if it does not fit.
     pub fn checked_sub(self, other: Self) -> Result<Self, AmountOverflow> {
-        self.minor.checked_sub(other.minor).map(Self::from_minor).ok_or(AmountOverflow)
+        self.minor
+            .checked_sub(other.minor)
+            .map(Self::from_minor)
+            .ok_or(AmountOverflow)
     }
 
     /// Multiplies the amount, such as a price by a quantity.
@@ -127,7 +136,10 @@ impl<U: Unit> Amount<U> {
     /// # Errors
     /// [`AmountOverflow`] if it does not fit.
     pub fn checked_mul(self, times: i128) -> Result<Self, AmountOverflow> {
-        self.minor.checked_mul(times).map(Self::from_minor).ok_or(AmountOverflow)
+        self.minor
+            .checked_mul(times)
+            .map(Self::from_minor)
+            .ok_or(AmountOverflow)
     }
 
     /// Adds up all amounts.
@@ -135,7 +147,9 @@ impl<U: Unit> Amount<U> {
     /// # Errors
     /// [`AmountOverflow`] if the sum or an intermediate sum does not fit.
     pub fn checked_sum(amounts: impl IntoIterator<Item = Self>) -> Result<Self, AmountOverflow> {
-        amounts.into_iter().try_fold(Self::default(), Self::checked_add)
+        amounts
+            .into_iter()
+            .try_fold(Self::default(), Self::checked_add)
     }
 }
 
@@ -163,7 +177,10 @@ impl<U> Copy for Amount<U> {}
 
 impl<U> Default for Amount<U> {
     fn default() -> Self {
-        Self { minor: 0, unit: PhantomData }
+        Self {
+            minor: 0,
+            unit: PhantomData,
+        }
     }
 }
 

@@ -24,8 +24,12 @@ impl<U: Unit> Amount<U> {
     /// one minor unit larger.
     pub fn split(self, parts: NonZeroU32) -> impl ExactSizeIterator<Item = Self> {
         let count = u128::from(parts.get());
-        let (share, left) = (self.minor.unsigned_abs() / count, self.minor.unsigned_abs() % count);
-        (0..parts.get()).map(move |part| self.with_sign_of(share + u128::from(u128::from(part) < left)))
+        let (share, left) = (
+            self.minor.unsigned_abs() / count,
+            self.minor.unsigned_abs() % count,
+        );
+        (0..parts.get())
+            .map(move |part| self.with_sign_of(share + u128::from(u128::from(part) < left)))
     }
 
     /// Splits the amount in proportion to the weights, by the method of the largest remainder. There is one
@@ -40,19 +44,29 @@ impl<U: Unit> Amount<U> {
         }
         // Whole rounds and the rest are computed separately, so that their products with a 32-bit weight fit
         // into 128 bits.
-        let (rounds, rest) = (self.minor.unsigned_abs() / total, self.minor.unsigned_abs() % total);
+        let (rounds, rest) = (
+            self.minor.unsigned_abs() / total,
+            self.minor.unsigned_abs() % total,
+        );
         let weights = weights.iter().map(|weight| u128::from(*weight));
-        let mut shares: Vec<u128> =
-            weights.clone().map(|weight| rounds * weight + rest * weight / total).collect();
-        let mut by_remainder: Vec<_> =
-            weights.map(|weight| Reverse(rest * weight % total)).enumerate().collect();
+        let mut shares: Vec<u128> = weights
+            .clone()
+            .map(|weight| rounds * weight + rest * weight / total)
+            .collect();
+        let mut by_remainder: Vec<_> = weights
+            .map(|weight| Reverse(rest * weight % total))
+            .enumerate()
+            .collect();
         by_remainder.sort_by_key(|(part, remainder)| (*remainder, *part));
         let left = self.minor.unsigned_abs() - shares.iter().sum::<u128>();
         // Each remainder is below one unit, so fewer units are left than there are remainders above zero.
         for (_, (part, _)) in (0..left).zip(by_remainder) {
             shares[part] += 1;
         }
-        Ok(shares.into_iter().map(|share| self.with_sign_of(share)).collect())
+        Ok(shares
+            .into_iter()
+            .map(|share| self.with_sign_of(share))
+            .collect())
     }
 
     /// The part of this amount with the given size.

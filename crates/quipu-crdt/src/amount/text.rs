@@ -29,9 +29,14 @@ pub enum ParseAmountError {
 impl fmt::Display for ParseAmountError {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
-            Self::NotANumber => f.pad("an amount is written in digits with a point, as in `-12.34`"),
+            Self::NotANumber => {
+                f.pad("an amount is written in digits with a point, as in `-12.34`")
+            }
             Self::TooManyDecimals { scale } => {
-                padded!(f, "more than {scale} decimals: round the amount by the rule that applies")
+                padded!(
+                    f,
+                    "more than {scale} decimals: round the amount by the rule that applies"
+                )
             }
             Self::OutOfRange => f.pad("the amount does not fit 128 bits of minor units"),
             Self::OtherUnit { expected } => padded!(
@@ -50,7 +55,9 @@ impl<U: Unit> FromStr for Amount<U> {
     /// Accepts what [`fmt::Display`] writes, also with fewer decimals, without the code, or with spaces around.
     fn from_str(text: &str) -> Result<Self, ParseAmountError> {
         let text = text.trim();
-        let (number, code) = text.split_once(char::is_whitespace).unwrap_or((text, U::CODE));
+        let (number, code) = text
+            .split_once(char::is_whitespace)
+            .unwrap_or((text, U::CODE));
         let (negative, digits) = match number.strip_prefix('-') {
             Some(digits) => (true, digits),
             None => (false, number),
@@ -71,12 +78,21 @@ impl<U: Unit> FromStr for Amount<U> {
             .checked_sub(decimals.len())
             .ok_or(ParseAmountError::TooManyDecimals { scale: U::SCALE })?;
         let zeros = core::iter::repeat_n(b'0', missing);
-        let minor = whole.bytes().chain(decimals.bytes()).chain(zeros).try_fold(0_i128, |minor, byte| {
-            let digit = i128::from(byte - b'0');
-            // Counts downwards if negative, since the smallest number has no positive counterpart.
-            minor.checked_mul(10)?.checked_add(if negative { -digit } else { digit })
-        });
-        minor.map(Self::from_minor).ok_or(ParseAmountError::OutOfRange)
+        let minor =
+            whole
+                .bytes()
+                .chain(decimals.bytes())
+                .chain(zeros)
+                .try_fold(0_i128, |minor, byte| {
+                    let digit = i128::from(byte - b'0');
+                    // Counts downwards if negative, since the smallest number has no positive counterpart.
+                    minor
+                        .checked_mul(10)?
+                        .checked_add(if negative { -digit } else { digit })
+                });
+        minor
+            .map(Self::from_minor)
+            .ok_or(ParseAmountError::OutOfRange)
     }
 }
 
@@ -84,7 +100,10 @@ impl<U: Unit> fmt::Display for Amount<U> {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let sign = if self.minor() < 0 { "-" } else { "" };
         let one = Self::ONE.unsigned_abs();
-        let (whole, decimals) = (self.minor().unsigned_abs() / one, self.minor().unsigned_abs() % one);
+        let (whole, decimals) = (
+            self.minor().unsigned_abs() / one,
+            self.minor().unsigned_abs() % one,
+        );
         let scale = usize::from(U::SCALE);
         if scale == 0 {
             return padded!(f, "{sign}{whole} {}", U::CODE);

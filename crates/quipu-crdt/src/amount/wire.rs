@@ -75,9 +75,11 @@ impl<U: Unit> Serialize for Amount<U> {
 impl<'de, U: Unit> Deserialize<'de> for Amount<U> {
     /// Accepts only the form that is written. In text, this includes all decimals and the code.
     fn deserialize<D: Deserializer<'de>>(deserializer: D) -> Result<Self, D::Error> {
-        forms::read(deserializer, AmountVisitor(PhantomData), |deserializer, visitor| {
-            deserializer.deserialize_tuple(2, visitor)
-        })
+        forms::read(
+            deserializer,
+            AmountVisitor(PhantomData),
+            |deserializer, visitor| deserializer.deserialize_tuple(2, visitor),
+        )
     }
 }
 
@@ -93,14 +95,20 @@ impl<'de, U: Unit> Visitor<'de> for AmountVisitor<U> {
     fn visit_str<E: Error>(self, text: &str) -> Result<Amount<U>, E> {
         let amount: Amount<U> = text.parse().map_err(E::custom)?;
         if amount.to_string() != text {
-            return Err(E::custom(format_args!("{text} must be written as {amount}")));
+            return Err(E::custom(format_args!(
+                "{text} must be written as {amount}"
+            )));
         }
         Ok(amount)
     }
 
     fn visit_seq<A: SeqAccess<'de>>(self, mut seq: A) -> Result<Amount<U>, A::Error> {
-        let _: Declared<U> = seq.next_element()?.ok_or_else(|| A::Error::invalid_length(0, &self))?;
-        let Number(minor) = seq.next_element()?.ok_or_else(|| A::Error::invalid_length(1, &self))?;
+        let _: Declared<U> = seq
+            .next_element()?
+            .ok_or_else(|| A::Error::invalid_length(0, &self))?;
+        let Number(minor) = seq
+            .next_element()?
+            .ok_or_else(|| A::Error::invalid_length(1, &self))?;
         Ok(Amount::from_minor(minor))
     }
 }

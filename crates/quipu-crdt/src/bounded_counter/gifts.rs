@@ -44,6 +44,7 @@ impl Gifts {
     /// The largest gift that `replica` got, or the next smaller one after `last`.
     pub(super) fn next_largest(&self, replica: ReplicaId, last: Option<Gift>) -> Option<Gift> {
         let from = &self.0.get(&replica)?.from;
-        last.map_or_else(|| from.last(), |last| from.range(..last).next_back()).copied()
+        last.map_or_else(|| from.last(), |last| from.range(..last).next_back())
+            .copied()
     }
 }

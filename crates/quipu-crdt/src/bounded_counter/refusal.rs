@@ -41,7 +41,12 @@ pub struct InsufficientRights {
 impl InsufficientRights {
     /// All rights known here: the value of the counter.
     pub fn known_total(&self) -> u128 {
-        self.here + self.elsewhere.iter().map(|(_, rights)| rights).sum::<u128>()
+        self.here
+            + self
+                .elsewhere
+                .iter()
+                .map(|(_, rights)| rights)
+                .sum::<u128>()
     }
 
     /// True if all known rights together are not enough. Asking others then helps only if somebody has
@@ -65,15 +70,27 @@ impl From<Overflow> for RightsError {
 
 impl fmt::Display for InsufficientRights {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let Self { asked, here, elsewhere } = self;
+        let Self {
+            asked,
+            here,
+            elsewhere,
+        } = self;
         if self.is_total_too_small() {
             let known = self.known_total();
-            return padded!(f, "{asked} asked, but only {known} known to exist, {here} of them here");
+            return padded!(
+                f,
+                "{asked} asked, but only {known} known to exist, {here} of them here"
+            );
         }
-        let holders: Vec<String> =
-            elsewhere.iter().map(|(holder, rights)| format!("{holder} ({rights})")).collect();
+        let holders: Vec<String> = elsewhere
+            .iter()
+            .map(|(holder, rights)| format!("{holder} ({rights})"))
+            .collect();
         let holders = holders.join(" or ");
-        padded!(f, "cannot decide here: {asked} asked, rights for {here} here; ask {holders}")
+        padded!(
+            f,
+            "cannot decide here: {asked} asked, rights for {here} here; ask {holders}"
+        )
     }
 }
 
@@ -81,9 +98,14 @@ impl fmt::Display for RightsError {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
             Self::Insufficient(answer) => answer.fmt(f),
-            Self::ToItself => f.pad("a replica cannot transfer rights to itself; name another replica"),
+            Self::ToItself => {
+                f.pad("a replica cannot transfer rights to itself; name another replica")
+            }
             Self::NotAnEarlierLife { old, new } => {
-                padded!(f, "{new} cannot inherit from {old}: they must be different incarnations of one node")
+                padded!(
+                    f,
+                    "{new} cannot inherit from {old}: they must be different incarnations of one node"
+                )
             }
             Self::Overflow => Overflow.fmt(f),
         }

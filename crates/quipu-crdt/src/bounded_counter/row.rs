@@ -38,19 +38,27 @@ impl Lattice for Row {
     }
 
     fn includes(&self, other: &Self) -> bool {
-        self.created >= other.created && self.consumed >= other.consumed && self.given.includes(&other.given)
+        self.created >= other.created
+            && self.consumed >= other.consumed
+            && self.given.includes(&other.given)
     }
 
     /// Returns the whole row or nothing. A row without its gifts to others would show rights that are gone.
     fn difference(&self, known: &Self) -> Self {
-        if known.includes(self) { Self::default() } else { self.clone() }
+        if known.includes(self) {
+            Self::default()
+        } else {
+            self.clone()
+        }
     }
 }
 
 impl fmt::Debug for Row {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         write!(f, "+{} -{}", self.created, self.consumed)?;
-        self.given.iter().try_for_each(|(to, Count(amount))| write!(f, " {to}:{amount}"))
+        self.given
+            .iter()
+            .try_for_each(|(to, Count(amount))| write!(f, " {to}:{amount}"))
     }
 }
 
@@ -81,12 +89,27 @@ mod tests {
     fn the_laws_hold_for_every_order_of_the_numbers() {
         let [n1, n2] = ["n1", "n2"].map(|name| ReplicaId::new(NodeName::new(name), 1));
         let shapes: [Shape; 4] = [
-            |created, consumed, _| Row { created, consumed, ..Row::default() },
-            |created, gift, [n1, _]| Row { created, given: Slots::of(n1, Count(gift)), ..Row::default() },
-            |consumed, gift, [n1, _]| Row { consumed, given: Slots::of(n1, Count(gift)), ..Row::default() },
+            |created, consumed, _| Row {
+                created,
+                consumed,
+                ..Row::default()
+            },
+            |created, gift, [n1, _]| Row {
+                created,
+                given: Slots::of(n1, Count(gift)),
+                ..Row::default()
+            },
+            |consumed, gift, [n1, _]| Row {
+                consumed,
+                given: Slots::of(n1, Count(gift)),
+                ..Row::default()
+            },
             |one, two, [n1, n2]| {
                 let given = Slots::of(n1, Count(one)).joined(&Slots::of(n2, Count(two)));
-                Row { given, ..Row::default() }
+                Row {
+                    given,
+                    ..Row::default()
+                }
             },
         ];
         let mut cases = 0;

@@ -16,7 +16,11 @@ impl Serialize for BoundedCounter {
     /// given to each replica.
     fn serialize<S: Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
         let form = Form::of(&serializer);
-        serializer.collect_map(self.rows.iter().map(|(replica, row)| (InForm(*replica, form), row)))
+        serializer.collect_map(
+            self.rows
+                .iter()
+                .map(|(replica, row)| (InForm(*replica, form), row)),
+        )
     }
 }
 
@@ -29,7 +33,11 @@ impl Serialize for Row {
 impl<'de> Deserialize<'de> for Row {
     fn deserialize<D: Deserializer<'de>>(deserializer: D) -> Result<Self, D::Error> {
         let (Number(created), Number(consumed), given) = Deserialize::deserialize(deserializer)?;
-        Ok(Self { created, consumed, given })
+        Ok(Self {
+            created,
+            consumed,
+            given,
+        })
     }
 }
 

@@ -43,9 +43,12 @@ impl Json {
         match self {
             Self::Conflict(values) => values.into_iter().next().map_or(Self::Null, Self::resolved),
             Self::List(items) => Self::List(items.into_iter().map(Self::resolved).collect()),
-            Self::Object(fields) => {
-                Self::Object(fields.into_iter().map(|(key, value)| (key, value.resolved())).collect())
-            }
+            Self::Object(fields) => Self::Object(
+                fields
+                    .into_iter()
+                    .map(|(key, value)| (key, value.resolved()))
+                    .collect(),
+            ),
             plain => plain,
         }
     }
@@ -101,7 +104,12 @@ impl<T: Into<Self>> FromIterator<T> for Json {
 impl<'a, T: Into<Self>> FromIterator<(&'a str, T)> for Json {
     /// Creates an object. If a key occurs several times, its last value counts.
     fn from_iter<I: IntoIterator<Item = (&'a str, T)>>(fields: I) -> Self {
-        Self::Object(fields.into_iter().map(|(key, value)| (key.into(), value.into())).collect())
+        Self::Object(
+            fields
+                .into_iter()
+                .map(|(key, value)| (key.into(), value.into()))
+                .collect(),
+        )
     }
 }
 
@@ -200,12 +208,17 @@ mod wire {
         }
 
         fn visit_str<E: Error>(self, text: &str) -> Result<Float, E> {
-            let value = text.parse().ok().and_then(Float::new).filter(|value| format!("{value}") == text);
+            let value = text
+                .parse()
+                .ok()
+                .and_then(Float::new)
+                .filter(|value| format!("{value}") == text);
             value.ok_or_else(|| E::invalid_value(serde::de::Unexpected::Str(text), &self))
         }
 
         fn visit_f64<E: Error>(self, value: f64) -> Result<Float, E> {
-            Float::new(value).ok_or_else(|| E::invalid_value(serde::de::Unexpected::Float(value), &self))
+            Float::new(value)
+                .ok_or_else(|| E::invalid_value(serde::de::Unexpected::Float(value), &self))
         }
     }
 }

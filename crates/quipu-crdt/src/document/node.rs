@@ -16,7 +16,11 @@ use super::{DocumentError, Float, Json, Position, Step};
 use crate::{CausalContext, Dot, DotFun, DotStore, Lattice, OrMap, ResettableCounter, Writer};
 
 /// Fields by key, items by position, and the steps of a counter.
-pub(super) type Inner = (OrMap<String, Node>, OrMap<Position, Node>, ResettableCounter);
+pub(super) type Inner = (
+    OrMap<String, Node>,
+    OrMap<Position, Node>,
+    ResettableCounter,
+);
 
 /// The depth up to which positions do not share memory, because it would not pay off.
 const DEEP: u32 = 4;
@@ -45,12 +49,17 @@ pub(crate) enum Mark {
 }
 
 /// A change of a node: it returns the delta's node.
-pub(super) type Change<'a> = dyn FnMut(&mut Node, &mut Writer<'_>) -> Result<Node, DocumentError> + 'a;
+pub(super) type Change<'a> =
+    dyn FnMut(&mut Node, &mut Writer<'_>) -> Result<Node, DocumentError> + 'a;
 
 impl Node {
     /// Replaces everything here by a value. The caller has checked that the writer has enough dots left.
     #[inline]
-    pub(super) fn assign(&mut self, writer: &mut Writer<'_>, value: &Json) -> Result<Self, DocumentError> {
+    pub(super) fn assign(
+        &mut self,
+        writer: &mut Writer<'_>,
+        value: &Json,
+    ) -> Result<Self, DocumentError> {
         let mut node = Self::default();
         node.build(writer, value)?;
         writer.forget_all(&self.dots());
@@ -102,12 +111,16 @@ impl Node {
         creates: bool,
         change: &mut Change<'_>,
     ) -> Result<Self, DocumentError> {
-        let Some((step, rest)) = path.split_first() else { return change(self, writer) };
+        let Some((step, rest)) = path.split_first() else {
+            return change(self, writer);
+        };
         let mut inner = self.take_inner();
         let delta = match step {
             Step::Key(key) if self.holds(&Mark::Object, !inner.0.is_empty()) => {
                 let fields = in_fields(&mut inner.0, writer, key, rest, creates, change);
-                fields.map(|fields| Self::of((fields, OrMap::default(), ResettableCounter::default())))
+                fields.map(|fields| {
+                    Self::of((fields, OrMap::default(), ResettableCounter::default()))
+                })
             }
             Step::At(index) if self.holds(&Mark::List, !inner.1.is_empty()) => {
                 let items = in_items(&mut inner.1, writer, *index, rest, creates, change);
@@ -142,7 +155,11 @@ impl Node {
 
     /// Removes the field or item at `step`.
     #[inline]
-    pub(super) fn remove(&mut self, writer: &mut Writer<'_>, step: Step<'_>) -> Result<Self, DocumentError> {
+    pub(super) fn remove(
+        &mut self,
+        writer: &mut Writer<'_>,
+        step: Step<'_>,
+    ) -> Result<Self, DocumentError> {
         let mut inner = self.take_inner();
         let found = match step {
             Step::Key(key) => inner.0.contains_key(key).then(|| {
@@ -156,12 +173,18 @@ impl Node {
             }
         };
         self.set_inner(inner);
-        found.map(|()| Self::default()).ok_or(DocumentError::NoSuchPlace)
+        found
+            .map(|()| Self::default())
+            .ok_or(DocumentError::NoSuchPlace)
     }
 
     /// Adds to the counter of this node.
     #[inline]
-    pub(super) fn increment(&mut self, writer: &mut Writer<'_>, step: i64) -> Result<Self, DocumentError> {
+    pub(super) fn increment(
+        &mut self,
+        writer: &mut Writer<'_>,
+        step: i64,
+    ) -> Result<Self, DocumentError> {
         let mut inner = self.take_inner();
         let delta = if self.holds(&Mark::Counter, !inner.2.is_empty()) {
             inner.2.add(writer, step).map_err(DocumentError::from)
@@ -175,7 +198,9 @@ impl Node {
     /// The node at the end of the path.
     #[inline]
     pub(super) fn find(&self, path: &[Step<'_>]) -> Option<&Self> {
-        let Some((step, rest)) = path.split_first() else { return Some(self) };
+        let Some((step, rest)) = path.split_first() else {
+            return Some(self);
+        };
         let (fields, items, _) = &**self.inner.as_ref()?;
         let node = match step {
             Step::Key(key) => fields.get(*key)?,
@@ -188,7 +213,10 @@ impl Node {
     #[inline]
     pub(super) fn items(&self) -> Option<impl DoubleEndedIterator<Item = &Self>> {
         let items = self.inner.as_deref().map(|(_, items, _)| items.iter());
-        let is_list = self.holds(&Mark::List, items.as_ref().is_some_and(|items| items.len() > 0));
+        let is_list = self.holds(
+            &Mark::List,
+            items.as_ref().is_some_and(|items| items.len() > 0),
+        );
         is_list.then(|| items.into_iter().flatten().map(|(_, item)| item))
     }
 
@@ -201,7 +229,10 @@ impl Node {
         if self.holds(&Mark::Object, !fields.is_empty()) {
             values.push(object(fields));
         }
-        values.extend(self.items().map(|items| Json::List(items.map(Self::value).collect())));
+        values.extend(
+            self.items()
+                .map(|items| Json::List(items.map(Self::value).collect())),
+        );
         if self.holds(&Mark::Counter, !steps.is_empty()) {
             values.push(Json::Counter(steps.value()));
         }
@@ -209,7 +240,11 @@ impl Node {
         scalars.sort_unstable();
         scalars.dedup();
         values.extend(scalars.into_iter().filter_map(Mark::scalar));
-        if values.len() == 1 { values.remove(0) } else { Json::Conflict(values) }
+        if values.len() == 1 {
+            values.remove(0)
+        } else {
+            Json::Conflict(values)
+        }
     }
 
     #[inline]
@@ -231,15 +266,21 @@ impl Node {
 
     #[inline]
     fn set_inner(&mut self, inner: Inner) {
-        self.inner = if DotStore::is_empty(&inner) { None } else { Some(Box::new(inner)) };
+        self.inner = if DotStore::is_empty(&inner) {
+            None
+        } else {
+            Some(Box::new(inner))
+        };
     }
 }
 
 /// The plain object with these fields.
 #[inline]
 pub(super) fn object(fields: &OrMap<String, Node>) -> Json {
-    let values: BTreeMap<String, Json> =
-        fields.iter().map(|(key, node)| (key.clone(), node.value())).collect();
+    let values: BTreeMap<String, Json> = fields
+        .iter()
+        .map(|(key, node)| (key.clone(), node.value()))
+        .collect();
     Json::Object(values)
 }
 
@@ -257,7 +298,9 @@ pub(super) fn in_fields(
     if !may_be_new && !fields.contains_key(key) {
         return Err(DocumentError::NoSuchPlace);
     }
-    fields.update(writer, key.into(), |node, writer| node.descend(writer, rest, creates, change))
+    fields.update(writer, key.into(), |node, writer| {
+        node.descend(writer, rest, creates, change)
+    })
 }
 
 #[inline]
@@ -269,8 +312,12 @@ fn in_items(
     creates: bool,
     change: &mut Change<'_>,
 ) -> Result<OrMap<Position, Node>, DocumentError> {
-    let position = around(items, index)[1].cloned().ok_or(DocumentError::NoSuchPlace)?;
-    items.update(writer, position, |node, writer| node.descend(writer, rest, creates, change))
+    let position = around(items, index)[1]
+        .cloned()
+        .ok_or(DocumentError::NoSuchPlace)?;
+    items.update(writer, position, |node, writer| {
+        node.descend(writer, rest, creates, change)
+    })
 }
 
 #[inline]
@@ -294,7 +341,10 @@ fn around(items: &OrMap<Position, Node>, index: usize) -> [Option<&Position>; 2]
         let left = index.checked_sub(1).and_then(|left| keys.nth(left));
         [left, keys.next()]
     } else {
-        let behind = items.len().checked_sub(index).and_then(|behind| behind.checked_sub(1));
+        let behind = items
+            .len()
+            .checked_sub(index)
+            .and_then(|behind| behind.checked_sub(1));
         let right = behind.and_then(|behind| keys.nth_back(behind));
         [keys.next_back(), right]
     }
@@ -306,7 +356,11 @@ fn around(items: &OrMap<Position, Node>, index: usize) -> [Option<&Position>; 2]
 fn sharing(items: &OrMap<Position, Node>, known: &OrMap<Position, Node>) -> OrMap<Position, Node> {
     let (mut shared, mut last) = (OrMap::default(), None);
     for (position, item) in items.iter() {
-        let near = known.neighbours(position).into_iter().chain([last.as_ref()]).flatten();
+        let near = known
+            .neighbours(position)
+            .into_iter()
+            .chain([last.as_ref()])
+            .flatten();
         let nearest = near.max_by_key(|near| position.common(near));
         let position = nearest.map_or(position.clone(), |near| position.sharing(near));
         last = Some(position.clone());
@@ -354,7 +408,11 @@ impl DotStore for Node {
             match &other.inner {
                 Some(other) if other.1.keys().any(|position| position.depth() > DEEP) => {
                     let (fields, items, steps) = &**other;
-                    inner.join(ours, &(fields.clone(), sharing(items, &inner.1), steps.clone()), theirs);
+                    inner.join(
+                        ours,
+                        &(fields.clone(), sharing(items, &inner.1), steps.clone()),
+                        theirs,
+                    );
                 }
                 Some(other) => inner.join(ours, other, theirs),
                 None => inner.join(ours, &Inner::default(), theirs),
@@ -379,18 +437,29 @@ impl DotStore for Node {
     #[inline]
     fn dots(&self) -> CausalContext {
         let dots = DotStore::dots(&self.marks);
-        self.inner.as_ref().map_or(dots.clone(), |inner| dots.joined(&inner.dots()))
+        self.inner
+            .as_ref()
+            .map_or(dots.clone(), |inner| dots.joined(&inner.dots()))
     }
 
     #[inline]
     fn dots_within(&self, context: &CausalContext) -> CausalContext {
         let dots = self.marks.dots_within(context);
-        self.inner.as_ref().map_or(dots.clone(), |inner| dots.joined(&inner.dots_within(context)))
+        self.inner.as_ref().map_or(dots.clone(), |inner| {
+            dots.joined(&inner.dots_within(context))
+        })
     }
 
     #[inline]
     fn unknown_to(&self, context: &CausalContext) -> Self {
-        let inner = self.inner.as_ref().map(|inner| inner.unknown_to(context)).unwrap_or_default();
-        Self { marks: self.marks.unknown_to(context), ..Self::of(inner) }
+        let inner = self
+            .inner
+            .as_ref()
+            .map(|inner| inner.unknown_to(context))
+            .unwrap_or_default();
+        Self {
+            marks: self.marks.unknown_to(context),
+            ..Self::of(inner)
+        }
     }
 }

@@ -104,7 +104,9 @@ impl Position {
     /// The position of the item that the change `dot` inserts between two neighbours. `None` if a rank would
     /// overflow, which takes 2^62 insertions at one end.
     pub(crate) fn between(left: Option<&Self>, right: Option<&Self>, dot: Dot) -> Option<Self> {
-        let fits = |new: &Self| left.is_none_or(|left| left < new) && right.is_none_or(|right| new < right);
+        let fits = |new: &Self| {
+            left.is_none_or(|left| left < new) && right.is_none_or(|right| new < right)
+        };
         let beside = |neighbour: Option<&Self>, other: Option<&Self>, side| {
             let neighbour = neighbour.filter(|neighbour| !neighbour.is_answered_by(other))?;
             neighbour.next_in_run(dot, side).filter(fits)
@@ -119,8 +121,11 @@ impl Position {
     /// would have to go a place deeper.
     fn is_answered_by(&self, other: Option<&Self>) -> bool {
         let (last, depth) = (self.0.last, self.0.depth - 1);
-        let is_newer = |other: &Place| other.run.replica != last.run.replica && room::is_newer(other, &last);
-        other.is_some_and(|other| other.place(depth).is_some_and(is_newer) && self.common(other) == depth)
+        let is_newer =
+            |other: &Place| other.run.replica != last.run.replica && room::is_newer(other, &last);
+        other.is_some_and(|other| {
+            other.place(depth).is_some_and(is_newer) && self.common(other) == depth
+        })
     }
 
     /// The position next to this one in its last run, if the run belongs to the same replica.
@@ -128,17 +133,29 @@ impl Position {
         let last = self.0.last;
         let distance = dot.counter.get().checked_sub(last.run.counter.get());
         let number = distance.filter(|number| *number > 0 && last.run.replica == dot.replica)?;
-        Some(Self::new(self.0.rest.clone(), Place { way: last.way.then(side)?, number, ..last }))
+        Some(Self::new(
+            self.0.rest.clone(),
+            Place {
+                way: last.way.then(side)?,
+                number,
+                ..last
+            },
+        ))
     }
 
     fn new_run(left: Option<&Self>, right: Option<&Self>, dot: Dot) -> Option<Self> {
-        let common = left.zip(right).map_or(0, |(left, right)| left.common(right));
+        let common = left
+            .zip(right)
+            .map_or(0, |(left, right)| left.common(right));
         let place_in = |path: Option<&Self>, depth| path?.place(depth).copied();
         // The first depth, from this one on, at which there is room after everything that hangs below `left`.
         let after = |depth: u32| {
             (depth..).find_map(|depth| {
                 let last = place_in(left, depth);
-                Some((depth, last.map_or(Some((0, 0)), |last| room::after(&last, depth))?))
+                Some((
+                    depth,
+                    last.map_or(Some((0, 0)), |last| room::after(&last, depth))?,
+                ))
             })
         };
         let (depth, (rank, number)) = match (place_in(left, common), place_in(right, common)) {
@@ -150,8 +167,18 @@ impl Position {
             (_, None) => after(common)?,
         };
         let around = left.filter(|left| left.0.depth >= depth).or(right);
-        let rest = around.filter(|_| depth > 0).map(|path| path.beginning(depth).clone());
-        Some(Self::new(rest, Place { rank, run: dot, way: Way::default(), number }))
+        let rest = around
+            .filter(|_| depth > 0)
+            .map(|path| path.beginning(depth).clone());
+        Some(Self::new(
+            rest,
+            Place {
+                rank,
+                run: dot,
+                way: Way::default(),
+                number,
+            },
+        ))
     }
 
     fn new(rest: Option<Self>, last: Place) -> Self {
@@ -164,7 +191,13 @@ impl Position {
         });
         let digest = last.digest(rest.as_ref().map_or(0, |rest| rest.0.digest));
         let depth = depth(rest.as_ref()) + 1;
-        Self(Arc::new(Path { last, rest, leap, depth, digest }))
+        Self(Arc::new(Path {
+            last,
+            rest,
+            leap,
+            depth,
+            digest,
+        }))
     }
 
     /// The first `depth` places. The path must have as many, and `depth` must be at least 1.
@@ -172,7 +205,9 @@ impl Position {
         let mut path = self;
         while path.0.depth > depth {
             let leap = path.0.leap.as_ref().filter(|leap| leap.0.depth >= depth);
-            let Some(shorter) = leap.or(path.0.rest.as_ref()) else { break };
+            let Some(shorter) = leap.or(path.0.rest.as_ref()) else {
+                break;
+            };
             path = shorter;
         }
         path
@@ -195,7 +230,9 @@ impl Position {
             let leaps = one.0.leap.as_ref().zip(other.0.leap.as_ref());
             let rests = one.0.rest.as_ref().zip(other.0.rest.as_ref());
             let differ = |pair: &(&Self, &Self)| pair.0 != pair.1;
-            let Some(shorter) = leaps.filter(differ).or(rests.filter(differ)) else { return one.0.depth - 1 };
+            let Some(shorter) = leaps.filter(differ).or(rests.filter(differ)) else {
+                return one.0.depth - 1;
+            };
             (one, other) = shorter;
         }
     }
@@ -213,7 +250,8 @@ impl Position {
         let common = self.common(other);
         let rest = (common > 0).then(|| other.beginning(common).clone());
         let more = self.places().into_iter().skip(common as usize);
-        more.fold(rest, |rest, place| Some(Self::new(rest, place))).unwrap_or_else(|| self.clone())
+        more.fold(rest, |rest, place| Some(Self::new(rest, place)))
+            .unwrap_or_else(|| self.clone())
     }
 
     pub(super) fn depth(&self) -> u32 {
@@ -224,7 +262,8 @@ impl Position {
 impl Place {
     /// The digest of a path that ends in this place. `rest` is the digest of the path before it.
     fn digest(&self, rest: u128) -> u128 {
-        let sides = u64::from(self.way.odd == Side::Right) << 1 | u64::from(self.way.even == Side::Right);
+        let sides =
+            u64::from(self.way.odd == Side::Right) << 1 | u64::from(self.way.even == Side::Right);
         let replica = self.run.replica;
         let words = [
             rest,
@@ -247,8 +286,16 @@ impl Way {
         let steps = self.steps + 1;
         match self.steps {
             STEPS_MAX => None,
-            0 => Some(Self { steps, odd: side, ..self }),
-            1 => Some(Self { steps, even: side, ..self }),
+            0 => Some(Self {
+                steps,
+                odd: side,
+                ..self
+            }),
+            1 => Some(Self {
+                steps,
+                even: side,
+                ..self
+            }),
             _ => (self.side(steps) == side).then_some(Self { steps, ..self }),
         }
     }
@@ -264,10 +311,12 @@ impl Ord for Way {
         let common = self.steps.min(other.steps);
         let beyond = |way: &Self| (way.steps > common).then(|| way.side(common + 1));
         let sides = (1..=common.min(2)).map(|step| self.side(step).cmp(&other.side(step)));
-        sides.fold(Ordering::Equal, Ordering::then).then_with(|| match (beyond(self), beyond(other)) {
-            (Some(Side::Right), _) | (_, Some(Side::Left)) => Ordering::Greater,
-            (Some(Side::Left), _) | (_, Some(Side::Right)) => Ordering::Less,
-            (None, None) => Ordering::Equal,
+        sides.fold(Ordering::Equal, Ordering::then).then_with(|| {
+            match (beyond(self), beyond(other)) {
+                (Some(Side::Right), _) | (_, Some(Side::Left)) => Ordering::Greater,
+                (Some(Side::Left), _) | (_, Some(Side::Right)) => Ordering::Less,
+                (None, None) => Ordering::Equal,
+            }
         })
     }
 }
@@ -347,7 +396,9 @@ pub(super) mod wire {
         /// Encodes this position relative to the one before it.
         pub(in super::super) fn written(&self, before: Option<&Self>) -> Written {
             let common = before.map_or(0, |before| before.common(self));
-            let mut beside = before.and_then(|before| before.place(common)).map(Place::of_run);
+            let mut beside = before
+                .and_then(|before| before.place(common))
+                .map(Place::of_run);
             let places = self.places().into_iter().skip(common as usize);
             let written = places.map(|place| {
                 let run = Some(place.of_run()).filter(|run| beside.take() != Some(*run));
@@ -357,13 +408,20 @@ pub(super) mod wire {
         }
 
         /// Decodes a position relative to the one before it, or returns the reason why it is invalid.
-        pub(in super::super) fn read(written: Written, before: Option<&Self>) -> Result<Self, &'static str> {
+        pub(in super::super) fn read(
+            written: Written,
+            before: Option<&Self>,
+        ) -> Result<Self, &'static str> {
             let Written(common, places) = written;
             let mut path = match before.filter(|before| before.depth() >= common) {
                 None if common > 0 => return Err("a position continues places that do not exist"),
-                before => before.filter(|_| common > 0).map(|before| before.beginning(common).clone()),
+                before => before
+                    .filter(|_| common > 0)
+                    .map(|before| before.beginning(common).clone()),
             };
-            let mut beside = before.and_then(|before| before.place(common)).map(Place::of_run);
+            let mut beside = before
+                .and_then(|before| before.place(common))
+                .map(Place::of_run);
             for (run, way, number) in places {
                 let (rank, run) = run.or(beside.take()).ok_or("a place has no run")?;
                 beside = None;
@@ -371,7 +429,15 @@ pub(super) mod wire {
                 if !(-RANK_MAX..=RANK_MAX).contains(&rank) {
                     return Err("a rank is out of range");
                 }
-                path = Some(Self::new(path, Place { rank, run, way, number }));
+                path = Some(Self::new(
+                    path,
+                    Place {
+                        rank,
+                        run,
+                        way,
+                        number,
+                    },
+                ));
             }
             path.ok_or("a position has no places")
         }
@@ -385,15 +451,30 @@ pub(super) mod wire {
 
     impl Way {
         fn written(self) -> u64 {
-            self.steps << 2 | u64::from(self.odd == Side::Right) << 1 | u64::from(self.even == Side::Right)
+            self.steps << 2
+                | u64::from(self.odd == Side::Right) << 1
+                | u64::from(self.even == Side::Right)
         }
 
         fn read(written: u64) -> Option<Self> {
-            let side = |bit: u64| if written & bit == 0 { Side::Left } else { Side::Right };
-            let way = Self { steps: written >> 2, odd: side(2), even: side(1) };
+            let side = |bit: u64| {
+                if written & bit == 0 {
+                    Side::Left
+                } else {
+                    Side::Right
+                }
+            };
+            let way = Self {
+                steps: written >> 2,
+                odd: side(2),
+                even: side(1),
+            };
             let said = way.steps.min(2);
-            let unsaid = [(1, way.odd), (2, way.even)].into_iter().filter(|(step, _)| *step > said);
-            (way.steps <= STEPS_MAX && unsaid.into_iter().all(|(_, side)| side == Side::Left)).then_some(way)
+            let unsaid = [(1, way.odd), (2, way.even)]
+                .into_iter()
+                .filter(|(step, _)| *step > said);
+            (way.steps <= STEPS_MAX && unsaid.into_iter().all(|(_, side)| side == Side::Left))
+                .then_some(way)
         }
     }
 }

@@ -37,7 +37,10 @@ impl Serialize for Document {
 impl<'de> Deserialize<'de> for Document {
     /// Rejects documents that no replica writes, and documents deeper than [`Document::DEPTH_MAX`].
     fn deserialize<D: Deserializer<'de>>(deserializer: D) -> Result<Self, D::Error> {
-        let seed = MapSeed { value: NodeSeed { depth: 1 }, key: PhantomData };
+        let seed = MapSeed {
+            value: NodeSeed { depth: 1 },
+            key: PhantomData,
+        };
         seed.deserialize(deserializer).map(|fields| Self { fields })
     }
 }
@@ -47,7 +50,10 @@ struct Items<'a>(&'a OrMap<Position, Node>);
 impl Serialize for Items<'_> {
     fn serialize<S: Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
         let mut before = None;
-        let items = self.0.iter().map(|(position, node)| (position.written(before.replace(position)), node));
+        let items = self
+            .0
+            .iter()
+            .map(|(position, node)| (position.written(before.replace(position)), node));
         serializer.collect_seq(items)
     }
 }
@@ -56,7 +62,12 @@ impl Serialize for Node {
     fn serialize<S: Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
         let none = Inner::default();
         let (fields, items, steps) = self.inner.as_deref().unwrap_or(&none);
-        let full = [!self.marks.is_empty(), !fields.is_empty(), !items.is_empty(), !steps.is_empty()];
+        let full = [
+            !self.marks.is_empty(),
+            !fields.is_empty(),
+            !items.is_empty(),
+            !steps.is_empty(),
+        ];
         let mut map = serializer.serialize_map(Some(full.iter().filter(|full| **full).count()))?;
         if full[0] {
             map.serialize_entry(&Part::Is, &self.marks)?;
@@ -104,7 +115,9 @@ impl<'de> Visitor<'de> for NodeSeed {
         let mut inner = Inner::default();
         let mut seen = Vec::new();
         let mut dots = CausalContext::default();
-        let deeper = NodeSeed { depth: self.depth + 1 };
+        let deeper = NodeSeed {
+            depth: self.depth + 1,
+        };
         while let Some(part) = map.next_key::<Part>()? {
             let new = match part {
                 Part::Is => {
@@ -112,7 +125,10 @@ impl<'de> Visitor<'de> for NodeSeed {
                     DotStore::dots(&node.marks)
                 }
                 Part::Fields => {
-                    inner.0 = map.next_value_seed(MapSeed { value: deeper, key: PhantomData })?;
+                    inner.0 = map.next_value_seed(MapSeed {
+                        value: deeper,
+                        key: PhantomData,
+                    })?;
                     inner.0.dots()
                 }
                 Part::Items => {
@@ -128,7 +144,9 @@ impl<'de> Visitor<'de> for NodeSeed {
                 return Err(A::Error::custom("a part of a node occurs twice"));
             }
             if new.is_empty() || !new.intersection(&dots).is_empty() {
-                return Err(A::Error::custom("a part of a node is empty, or has a change of another part"));
+                return Err(A::Error::custom(
+                    "a part of a node is empty, or has a change of another part",
+                ));
             }
             dots.join(&new);
             seen.push(part);
@@ -162,9 +180,10 @@ impl<'de> Visitor<'de> for ItemsSeed {
         let mut items = OrMap::default();
         let mut before: Option<Position> = None;
         let mut positions = Positions::default();
-        while let Some((written, node)) =
-            seq.next_element_seed(ItemSeed { positions: &mut positions, value: self.value })?
-        {
+        while let Some((written, node)) = seq.next_element_seed(ItemSeed {
+            positions: &mut positions,
+            value: self.value,
+        })? {
             let position = Position::read(written, before.as_ref()).map_err(A::Error::custom)?;
             before = Some(position.clone());
             items.admit(position, node).map_err(A::Error::custom)?;
@@ -197,6 +216,8 @@ impl<'de> Visitor<'de> for ItemSeed<'_> {
     fn visit_seq<A: SeqAccess<'de>>(self, mut seq: A) -> Result<Self::Value, A::Error> {
         let position = seq.next_element_seed(self.positions)?;
         let node = seq.next_element_seed(self.value)?;
-        position.zip(node).ok_or_else(|| A::Error::custom("an item is a position and a node"))
+        position
+            .zip(node)
+            .ok_or_else(|| A::Error::custom("an item is a position and a node"))
     }
 }

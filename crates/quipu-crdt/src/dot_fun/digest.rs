@@ -77,9 +77,13 @@ mod tests {
     fn a_digest_follows_insertions_and_removals_in_any_order() {
         let mut digest = Digest::default();
         (1..=100).for_each(|number| digest.insert(counter(number)));
-        (1..=100).filter(|number| number % 3 != 0).for_each(|number| digest.remove(counter(number)));
+        (1..=100)
+            .filter(|number| number % 3 != 0)
+            .for_each(|number| digest.remove(counter(number)));
         let mut rest = Digest::default();
-        (1..=33).rev().for_each(|third| rest.insert(counter(third * 3)));
+        (1..=33)
+            .rev()
+            .for_each(|third| rest.insert(counter(third * 3)));
         assert_eq!(digest, rest);
         assert_ne!(rest, Digest::default());
     }

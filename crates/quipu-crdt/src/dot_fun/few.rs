@@ -77,7 +77,12 @@ impl<V> Few<V> {
         for (row, (dot, _)) in (0..).zip(&self.0) {
             if is_wanted(*dot) {
                 let (page, bits) = (page_of(dot.counter), bit_of(dot.counter));
-                visit(Word { replica: dot.replica, row, page, bits });
+                visit(Word {
+                    replica: dot.replica,
+                    row,
+                    page,
+                    bits,
+                });
             }
         }
     }
@@ -85,7 +90,9 @@ impl<V> Few<V> {
     /// The live dots of a replica on a page, as bits.
     pub(super) fn live(&self, replica: ReplicaId, page: u64) -> u64 {
         let first = NonZeroU64::new(page * 64).unwrap_or(NonZeroU64::MIN);
-        let from = self.0.partition_point(|(dot, _)| *dot < Dot::new(replica, first));
+        let from = self
+            .0
+            .partition_point(|(dot, _)| *dot < Dot::new(replica, first));
         let is_there = |dot: &Dot| dot.replica == replica && page_of(dot.counter) == page;
         let there = self.0[from..].iter().take_while(|(dot, _)| is_there(dot));
         there.fold(0, |bits, (dot, _)| bits | bit_of(dot.counter))
@@ -97,7 +104,11 @@ impl<V> Few<V> {
             Some((last, _)) if *last >= dot => self.0.partition_point(|(other, _)| *other < dot),
             _ => self.0.len(),
         };
-        if self.0.get(after).is_some_and(|(other, _)| *other == dot) { Ok(after) } else { Err(after) }
+        if self.0.get(after).is_some_and(|(other, _)| *other == dot) {
+            Ok(after)
+        } else {
+            Err(after)
+        }
     }
 }
 

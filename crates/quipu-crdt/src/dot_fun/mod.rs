@@ -130,7 +130,9 @@ impl<V> DotFun<V> {
     /// The store with this one value.
     #[inline]
     pub fn of(dot: Dot, value: V) -> Self {
-        Self { form: Form::Few(Few::of(dot, value)) }
+        Self {
+            form: Form::Few(Few::of(dot, value)),
+        }
     }
 
     /// Inserts a value under a new dot.
@@ -206,7 +208,9 @@ impl<V> DotFun<V> {
     pub(crate) fn take(&mut self, dot: Dot) -> Option<V> {
         match &mut self.form {
             Form::Few(few) => few.remove(dot),
-            Form::Many(pages) => pages.row_of(dot.replica).and_then(|row| pages.remove(row, dot.counter)),
+            Form::Many(pages) => pages
+                .row_of(dot.replica)
+                .and_then(|row| pages.remove(row, dot.counter)),
         }
     }
 
@@ -221,7 +225,10 @@ impl<V> DotFun<V> {
                 .flat_map(|(row, values)| values.iter().map(move |(dot, _)| (row, dot)))
                 .collect();
             for (row, dot) in dots {
-                pages.remove(row, dot.counter).into_iter().for_each(|value| few.push(dot, value));
+                pages
+                    .remove(row, dot.counter)
+                    .into_iter()
+                    .for_each(|value| few.push(dot, value));
             }
             self.form = Form::Few(few);
         }
@@ -259,11 +266,17 @@ impl<V> DotFun<V> {
             Form::Few(few) => (few.entries(), None),
             Form::Many(pages) => (&[][..], Some(pages)),
         };
-        let few = few.iter().map(|(dot, value)| Entry { dot: *dot, row: 0, value });
+        let few = few.iter().map(|(dot, value)| Entry {
+            dot: *dot,
+            row: 0,
+            value,
+        });
         let rows = many.into_iter().flat_map(|pages| pages.rows());
-        few.chain(
-            rows.flat_map(|(row, values)| values.iter().map(move |(dot, value)| Entry { dot, row, value })),
-        )
+        few.chain(rows.flat_map(|(row, values)| {
+            values
+                .iter()
+                .map(move |(dot, value)| Entry { dot, row, value })
+        }))
     }
 
     /// The live dots.
@@ -330,7 +343,9 @@ impl<V: Clone> DotFun<V> {
     ) {
         self.join_watched(ours, other, theirs, |_, step| match step {
             Step::Leaving(leaving) => {
-                leaving.entries().for_each(|entry| report(Change::Removed(entry.dot, entry.value.clone())));
+                leaving
+                    .entries()
+                    .for_each(|entry| report(Change::Removed(entry.dot, entry.value.clone())));
             }
             Step::Arrived(entry) => report(Change::Added(entry.dot, entry.value)),
         });
@@ -349,11 +364,19 @@ impl<V: Clone> DotFun<V> {
         }
         let gone = self.words_gone(other, theirs);
         if !gone.is_empty() {
-            watch(self, Step::Leaving(Leaving { store: self, words: &gone }));
+            watch(
+                self,
+                Step::Leaving(Leaving {
+                    store: self,
+                    words: &gone,
+                }),
+            );
         }
         // Starts at the end, so that few entries are moved.
         for word in gone.into_iter().rev() {
-            word.dots().rev().for_each(|dot| drop(self.take_found(word, dot)));
+            word.dots()
+                .rev()
+                .for_each(|dot| drop(self.take_found(word, dot)));
         }
         other.words_outside(ours, &mut |word| {
             for dot in word.dots() {
@@ -390,7 +413,13 @@ impl<'a, V> Leaving<'a, V> {
     pub(crate) fn entries(&self) -> impl Iterator<Item = Entry<'a, V>> {
         let store = self.store;
         self.words.iter().flat_map(move |word| {
-            let found = move |dot| store.found(*word, dot).map(|value| Entry { dot, row: word.row, value });
+            let found = move |dot| {
+                store.found(*word, dot).map(|value| Entry {
+                    dot,
+                    row: word.row,
+                    value,
+                })
+            };
             word.dots().filter_map(found)
         })
     }
@@ -407,7 +436,9 @@ impl<'a, V> Rows<'a, V> {
 
     /// The dot at this row and counter.
     pub(crate) fn dot(&self, row: u32, counter: core::num::NonZeroU64) -> Option<Dot> {
-        self.0.replica(row).map(|replica| Dot::new(replica, counter))
+        self.0
+            .replica(row)
+            .map(|replica| Dot::new(replica, counter))
     }
 }
 
@@ -451,7 +482,9 @@ impl<V: Clone + PartialEq> DotStore for DotFun<V> {
         let mut unknown = Self::default();
         self.words_outside(context, &mut |word| {
             for dot in word.dots() {
-                self.found(word, dot).into_iter().for_each(|value| unknown.insert(dot, value.clone()));
+                self.found(word, dot)
+                    .into_iter()
+                    .for_each(|value| unknown.insert(dot, value.clone()));
             }
         });
         unknown
@@ -461,7 +494,9 @@ impl<V: Clone + PartialEq> DotStore for DotFun<V> {
 impl<V> Default for DotFun<V> {
     #[inline]
     fn default() -> Self {
-        Self { form: Form::Few(Few::default()) }
+        Self {
+            form: Form::Few(Few::default()),
+        }
     }
 }
 

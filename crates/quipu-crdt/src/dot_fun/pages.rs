@@ -42,7 +42,9 @@ impl<V> Pages<V> {
     /// True if the row that was written last is this replica's.
     #[inline]
     pub(super) fn is_at_hand(&self, replica: ReplicaId) -> bool {
-        self.rows.get(self.hint as usize).is_some_and(|row| row.replica == replica)
+        self.rows
+            .get(self.hint as usize)
+            .is_some_and(|row| row.replica == replica)
     }
 
     /// Like [`Pages::insert`], for the row that was written last.
@@ -76,14 +78,19 @@ impl<V> Pages<V> {
 
     /// The rows with live dots and their numbers, in the order of their replicas.
     pub(super) fn rows(&self) -> impl Iterator<Item = (u32, &Row<V>)> + Clone + '_ {
-        let rows = self.sorted.iter().map(|number| (*number, &self.rows[*number as usize]));
+        let rows = self
+            .sorted
+            .iter()
+            .map(|number| (*number, &self.rows[*number as usize]));
         rows.filter(|(_, row)| !row.is_empty())
     }
 
     /// Calls `visit` with the live dots that are in `context`, ascending.
     pub(super) fn words_within(&self, context: &CausalContext, visit: &mut dyn FnMut(Word)) {
         let mut visit_row = |(number, row): (u32, &Row<V>), seen| {
-            row.within(seen, |page, bits| show(row.replica, number, page, bits, visit));
+            row.within(seen, |page, bits| {
+                show(row.replica, number, page, bits, visit)
+            });
         };
         if self.sorted.len() <= context.rows().len() {
             for (number, row) in self.rows() {
@@ -105,22 +112,31 @@ impl<V> Pages<V> {
         let nothing = crate::ranges::Ranges::default();
         for (number, row) in self.rows() {
             let seen = context.seen_of(row.replica).unwrap_or(&nothing);
-            row.outside(seen, |page, bits| show(row.replica, number, page, bits, visit));
+            row.outside(seen, |page, bits| {
+                show(row.replica, number, page, bits, visit)
+            });
         }
     }
 
     /// The live dots of a replica on a page, as bits.
     pub(super) fn live(&self, replica: ReplicaId, page: u64) -> u64 {
-        self.row_of(replica).map_or(0, |row| self.rows[row as usize].live(page))
+        self.row_of(replica)
+            .map_or(0, |row| self.rows[row as usize].live(page))
     }
 
     /// True if the same dots are alive. It can be wrong with the probability that [`super::digest`] states.
     pub(super) fn has_dots_of(&self, other: &Self) -> bool {
-        self.len == other.len && self.pairs(other).is_some_and(|mut rows| rows.all(|(a, b)| a.has_dots_of(b)))
+        self.len == other.len
+            && self
+                .pairs(other)
+                .is_some_and(|mut rows| rows.all(|(a, b)| a.has_dots_of(b)))
     }
 
     /// The rows with live dots of both sides in pairs, or `None` if their numbers differ.
-    fn pairs<'a>(&'a self, other: &'a Self) -> Option<impl Iterator<Item = (&'a Row<V>, &'a Row<V>)>> {
+    fn pairs<'a>(
+        &'a self,
+        other: &'a Self,
+    ) -> Option<impl Iterator<Item = (&'a Row<V>, &'a Row<V>)>> {
         let rows = || self.rows().map(|(_, row)| row);
         let others = || other.rows().map(|(_, row)| row);
         (rows().count() == others().count()).then(|| rows().zip(others()))
@@ -135,7 +151,9 @@ impl<V> Pages<V> {
     }
 
     fn search(&self, replica: ReplicaId) -> Result<u32, usize> {
-        let found = self.sorted.binary_search_by_key(&replica, |number| self.rows[*number as usize].replica);
+        let found = self
+            .sorted
+            .binary_search_by_key(&replica, |number| self.rows[*number as usize].replica);
         found.map(|at| self.sorted[at])
     }
 
@@ -151,19 +169,32 @@ impl<V> Pages<V> {
 #[inline]
 fn show(replica: ReplicaId, row: u32, page: u64, bits: u64, visit: &mut dyn FnMut(Word)) {
     if bits != 0 {
-        visit(Word { replica, row, page, bits });
+        visit(Word {
+            replica,
+            row,
+            page,
+            bits,
+        });
     }
 }
 
 impl<V: PartialEq> PartialEq for Pages<V> {
     fn eq(&self, other: &Self) -> bool {
-        self.len == other.len && self.pairs(other).is_some_and(|mut rows| rows.all(|(a, b)| a == b))
+        self.len == other.len
+            && self
+                .pairs(other)
+                .is_some_and(|mut rows| rows.all(|(a, b)| a == b))
     }
 }
 
 impl<V> From<Few<V>> for Pages<V> {
     fn from(few: Few<V>) -> Self {
-        let mut pages = Self { rows: Vec::new(), sorted: Vec::new(), hint: 0, len: 0 };
+        let mut pages = Self {
+            rows: Vec::new(),
+            sorted: Vec::new(),
+            hint: 0,
+            len: 0,
+        };
         for (dot, value) in few.into_entries() {
             pages.insert(dot, value);
         }

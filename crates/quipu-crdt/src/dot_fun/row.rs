@@ -34,7 +34,12 @@ struct Page<V> {
 
 impl<V> Row<V> {
     pub(super) fn new(replica: ReplicaId) -> Self {
-        Self { replica, pages: SmallVec::new(), digest: Digest::default(), vacant: 0 }
+        Self {
+            replica,
+            pages: SmallVec::new(),
+            digest: Digest::default(),
+            vacant: 0,
+        }
     }
 
     /// Inserts or replaces a value. Returns true if the dot is new here.
@@ -43,7 +48,14 @@ impl<V> Row<V> {
         let at = match self.find(number) {
             Ok(at) => at,
             Err(at) => {
-                self.pages.insert(at, Page { number, live: 0, values: SmallVec::new() });
+                self.pages.insert(
+                    at,
+                    Page {
+                        number,
+                        live: 0,
+                        values: SmallVec::new(),
+                    },
+                );
                 self.vacant += 1;
                 at
             }
@@ -79,7 +91,11 @@ impl<V> Row<V> {
     pub(super) fn get(&self, counter: NonZeroU64) -> Option<&V> {
         let page = &self.pages[self.find(page_of(counter)).ok()?];
         let bit = bit_of(counter);
-        if page.live & bit == 0 { None } else { page.values.get(page.rank(bit)) }
+        if page.live & bit == 0 {
+            None
+        } else {
+            page.values.get(page.rank(bit))
+        }
     }
 
     /// The number of live dots.
@@ -102,7 +118,9 @@ impl<V> Row<V> {
     pub(super) fn iter(&self) -> impl Iterator<Item = (Dot, &V)> + Clone + '_ {
         self.pages.iter().flat_map(|page| {
             let counters = counters_of(page.number, page.live);
-            counters.zip(&page.values).map(|(counter, value)| (Dot::new(self.replica, counter), value))
+            counters
+                .zip(&page.values)
+                .map(|(counter, value)| (Dot::new(self.replica, counter), value))
         })
     }
 
@@ -114,9 +132,15 @@ impl<V> Row<V> {
         }
         for (first, last) in seen.ranges() {
             let (Ok(from) | Err(from)) = self.find(first / 64);
-            for page in self.pages[from..].iter().take_while(|page| page.number <= last / 64) {
+            for page in self.pages[from..]
+                .iter()
+                .take_while(|page| page.number <= last / 64)
+            {
                 let start = page.number * 64;
-                visit(page.number, page.live & bits_between(first.max(start), last.min(start + 63)));
+                visit(
+                    page.number,
+                    page.live & bits_between(first.max(start), last.min(start + 63)),
+                );
             }
         }
     }
@@ -128,7 +152,9 @@ impl<V> Row<V> {
     }
 
     fn masked(&self, seen: &Ranges, mut visit: impl FnMut(&Page<V>, u64)) {
-        self.pages.iter().for_each(|page| visit(page, seen.word(page.number)));
+        self.pages
+            .iter()
+            .for_each(|page| visit(page, seen.word(page.number)));
     }
 
     /// True if the same dots are alive. It can be wrong with the probability that [`Digest`] states.
@@ -139,7 +165,9 @@ impl<V> Row<V> {
     /// The index of a page, or the index at which to insert it.
     #[inline]
     fn find(&self, number: u64) -> Result<usize, usize> {
-        let Some(first) = self.pages.first() else { return Err(0) };
+        let Some(first) = self.pages.first() else {
+            return Err(0);
+        };
         // If no page is missing, the page is at this index. It is never behind it.
         let guess = usize::try_from(number.wrapping_sub(first.number)).unwrap_or(usize::MAX);
         match self.pages.get(guess) {
@@ -162,7 +190,8 @@ impl<V: PartialEq> PartialEq for Row<V> {
             let mine = self.pages.iter().filter(|page| page.live != 0);
             let theirs = other.pages.iter().filter(|page| page.live != 0);
             mine.zip(theirs).all(|(mine, theirs)| {
-                (mine.number, mine.live) == (theirs.number, theirs.live) && mine.values == theirs.values
+                (mine.number, mine.live) == (theirs.number, theirs.live)
+                    && mine.values == theirs.values
             })
         }
     }
@@ -175,7 +204,11 @@ impl<V> Page<V> {
         let before = bit - 1;
         let live = self.live & before;
         // Usually all are alive.
-        let rank = if live == before { bit.trailing_zeros() } else { live.count_ones() };
+        let rank = if live == before {
+            bit.trailing_zeros()
+        } else {
+            live.count_ones()
+        };
         rank as usize
     }
 

@@ -27,16 +27,31 @@ impl<V: Serialize> Serialize for DotFun<V> {
         }
         match &self.form {
             Form::Few(few) => {
-                let rows = few.entries().chunk_by(|(a, _), (b, _)| a.replica == b.replica).map(|row| {
-                    let entries = row.iter().map(|(dot, value)| (*dot, value));
-                    (row[0].0.replica, Entries { entries, len: row.len() })
-                });
+                let rows = few
+                    .entries()
+                    .chunk_by(|(a, _), (b, _)| a.replica == b.replica)
+                    .map(|row| {
+                        let entries = row.iter().map(|(dot, value)| (*dot, value));
+                        (
+                            row[0].0.replica,
+                            Entries {
+                                entries,
+                                len: row.len(),
+                            },
+                        )
+                    });
                 collect(serializer, rows)
             }
             Form::Many(pages) => {
                 let rows = pages.rows().map(|(_, row)| {
                     let entries = row.iter();
-                    (row.replica, Entries { entries, len: row.len() })
+                    (
+                        row.replica,
+                        Entries {
+                            entries,
+                            len: row.len(),
+                        },
+                    )
                 });
                 collect(serializer, rows)
             }
@@ -94,7 +109,10 @@ impl<'de, V: Deserialize<'de>> Visitor<'de> for ValuesVisitor<V> {
     fn visit_seq<A: SeqAccess<'de>>(self, mut seq: A) -> Result<DotFun<V>, A::Error> {
         let mut values = DotFun::default();
         let mut last = None;
-        while let Some(dot) = seq.next_element_seed(EntrySeed { values: &mut values, last })? {
+        while let Some(dot) = seq.next_element_seed(EntrySeed {
+            values: &mut values,
+            last,
+        })? {
             last = Some(dot);
         }
         Ok(values)
@@ -105,7 +123,10 @@ impl<'de, V: Deserialize<'de>> Visitor<'de> for ValuesVisitor<V> {
         let mut values = DotFun::default();
         let mut last = None;
         while let Some((replica, _)) = next_replica(&mut map, last)? {
-            map.next_value_seed(EntriesSeed { values: &mut values, replica })?;
+            map.next_value_seed(EntriesSeed {
+                values: &mut values,
+                replica,
+            })?;
             last = Some(replica);
         }
         Ok(values)
@@ -138,17 +159,23 @@ impl<'de, V: Deserialize<'de>> Visitor<'de> for EntrySeed<'_, V> {
         let missing = |at| A::Error::invalid_length(at, &"a dot and its value");
         let (first, dot) = match seq.next_element()?.ok_or_else(|| missing(0))? {
             DotOrRow::Dot(dot) => (dot, dot),
-            DotOrRow::Row(replica) => {
-                (Dot::new(replica, NonZeroU64::MIN), Dot::new(replica, NonZeroU64::MAX))
-            }
+            DotOrRow::Row(replica) => (
+                Dot::new(replica, NonZeroU64::MIN),
+                Dot::new(replica, NonZeroU64::MAX),
+            ),
         };
         if last.is_some_and(|last| last >= first) {
-            return Err(A::Error::custom(format_args!("{first} is out of order or duplicated")));
+            return Err(A::Error::custom(format_args!(
+                "{first} is out of order or duplicated"
+            )));
         }
         if first == dot {
             values.insert(dot, seq.next_element()?.ok_or_else(|| missing(1))?);
         } else {
-            let entries = EntriesSeed { values, replica: dot.replica };
+            let entries = EntriesSeed {
+                values,
+                replica: dot.replica,
+            };
             seq.next_element_seed(entries)?.ok_or_else(|| missing(1))?;
         }
         Ok(dot)
@@ -179,12 +206,18 @@ impl<'de, V: Deserialize<'de>> Visitor<'de> for EntriesSeed<'_, V> {
     fn visit_seq<A: SeqAccess<'de>>(self, mut seq: A) -> Result<(), A::Error> {
         let mut last = 0_u64;
         while let Some((Number(skipped), value)) = seq.next_element::<(Number<u64>, V)>()? {
-            let counter = last.checked_add(1).and_then(|next| next.checked_add(skipped));
+            let counter = last
+                .checked_add(1)
+                .and_then(|next| next.checked_add(skipped));
             let counter = counter.and_then(NonZeroU64::new);
             let counter = counter.ok_or_else(|| A::Error::custom("a counter beyond 2^64 - 1"))?;
             self.values.insert(Dot::new(self.replica, counter), value);
             last = counter.get();
         }
-        if last == 0 { Err(A::Error::invalid_length(0, &self)) } else { Ok(()) }
+        if last == 0 {
+            Err(A::Error::invalid_length(0, &self))
+        } else {
+            Ok(())
+        }
     }
 }

@@ -18,7 +18,10 @@ pub(super) const fn bit_of(counter: NonZeroU64) -> u64 {
 
 /// The counters whose bits are set on a page, ascending.
 #[inline]
-pub(super) fn counters_of(page: u64, bits: u64) -> impl DoubleEndedIterator<Item = NonZeroU64> + Clone {
+pub(super) fn counters_of(
+    page: u64,
+    bits: u64,
+) -> impl DoubleEndedIterator<Item = NonZeroU64> + Clone {
     Bits(bits).filter_map(move |bit| NonZeroU64::new(page * 64 + u64::from(bit)))
 }
 

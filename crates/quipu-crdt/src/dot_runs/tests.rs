@@ -18,8 +18,16 @@ fn replica(number: u64) -> ReplicaId {
 
 /// A span of up to five dots among the first twenty and the last twenty numbers.
 fn some_span(rng: &mut Rng) -> Span {
-    let first = if rng.bool() { rng.u64(1..20) } else { u64::MAX - rng.u64(..20) };
-    (replica(rng.u64(..REPLICAS)), first, first.saturating_add(rng.u64(..5)))
+    let first = if rng.bool() {
+        rng.u64(1..20)
+    } else {
+        u64::MAX - rng.u64(..20)
+    };
+    (
+        replica(rng.u64(..REPLICAS)),
+        first,
+        first.saturating_add(rng.u64(..5)),
+    )
 }
 
 fn dots_of((replica, first, last): Span) -> impl Iterator<Item = (ReplicaId, u64)> {
@@ -46,7 +54,8 @@ fn model_of<'a>(parts: impl IntoIterator<Item = (Span, &'a u8)>) -> Model {
     let mut model = Model::new();
     for (span, key) in parts {
         assert!(span.1 <= span.2, "{span:?} is no span");
-        dots_of(span).for_each(|dot| assert_eq!(model.insert(dot, *key), None, "{dot:?} occurs twice"));
+        dots_of(span)
+            .for_each(|dot| assert_eq!(model.insert(dot, *key), None, "{dot:?} occurs twice"));
     }
     model
 }
@@ -62,7 +71,9 @@ fn changed(rng: &mut Rng) -> (DotRuns<u8>, Model) {
                 model.retain(|dot, _| !dots_of(span).any(|gone| gone == *dot));
             }
             #[cfg(feature = "serde")]
-            1 if dots_of(span).any(|dot| model.contains_key(&dot)) => assert!(!index.insert_new(span, key)),
+            1 if dots_of(span).any(|dot| model.contains_key(&dot)) => {
+                assert!(!index.insert_new(span, key))
+            }
             #[cfg(feature = "serde")]
             1 => {
                 assert!(index.insert_new(span, key));
@@ -86,13 +97,23 @@ fn it_says_what_a_map_from_each_dot_says() {
         let ((index, model), (other, theirs)) = (changed(&mut rng), changed(&mut rng));
         let context = other.dots();
         assert!(dots(&context).eq(theirs.keys().copied()), "seed {seed}");
-        let (inside, outside): (Model, Model) =
-            model.iter().map(|(dot, key)| (*dot, *key)).partition(|(dot, _)| theirs.contains_key(dot));
+        let (inside, outside): (Model, Model) = model
+            .iter()
+            .map(|(dot, key)| (*dot, *key))
+            .partition(|(dot, _)| theirs.contains_key(dot));
         assert_eq!(model_of(index.within(&context)), inside, "seed {seed}");
         assert_eq!(model_of(index.outside(&context)), outside, "seed {seed}");
-        assert_eq!(model_of(index.within_but_not_in(&context, &other)), Model::new(), "seed {seed}");
+        assert_eq!(
+            model_of(index.within_but_not_in(&context, &other)),
+            Model::new(),
+            "seed {seed}"
+        );
         let all = index.dots();
-        assert_eq!(model_of(index.within_but_not_in(&all, &other)), outside, "seed {seed}");
+        assert_eq!(
+            model_of(index.within_but_not_in(&all, &other)),
+            outside,
+            "seed {seed}"
+        );
     }
 }
 

@@ -9,9 +9,9 @@ use super::AnyError;
 use super::erased::{Class, Codec, Currency, Erased, Typed};
 use crate::wire::{self, DecodeError, Encoded, Kind, VERSION};
 use crate::{
-    BoundedCounter, Cart, Causal, Document, Dot, DotStore, DwFlag, EwFlag, GCounter, GSet, HyperLogLog, Json,
-    LwwRegister, MvRegister, OrMap, OrSet, Order, PnCounter, ResettableCounter, RwSet, Text, VersionVector,
-    Versioned, WindowedCounter,
+    BoundedCounter, Cart, Causal, Document, Dot, DotStore, DwFlag, EwFlag, GCounter, GSet,
+    HyperLogLog, Json, LwwRegister, MvRegister, OrMap, OrSet, Order, PnCounter, ResettableCounter,
+    RwSet, Text, VersionVector, Versioned, WindowedCounter,
 };
 
 /// Returns `None` for bytes of another class.
@@ -58,7 +58,9 @@ const COMPARED_ORDERS_MAX: usize = 256;
 /// Decodes a state of the class that the bytes name.
 pub(super) fn decode(bytes: &[u8]) -> Result<Box<dyn Erased>, AnyError> {
     let decoded = DECODERS.iter().find_map(|decode| decode(bytes));
-    Ok(decoded.ok_or(AnyError::Unsupported { kind: bytes.get(1).copied().unwrap_or_default() })??)
+    Ok(decoded.ok_or(AnyError::Unsupported {
+        kind: bytes.get(1).copied().unwrap_or_default(),
+    })??)
 }
 
 /// A class that is one type of this crate.
@@ -81,7 +83,10 @@ impl<T: Versioned<Version: Encoded> + Encoded + Send + Sync + 'static> Codec for
     type State = T;
 
     fn class(&self) -> Class<'_> {
-        Class { name: self.name, unit: None }
+        Class {
+            name: self.name,
+            unit: None,
+        }
     }
 
     fn encode(&self, state: &T) -> Vec<u8> {
@@ -115,7 +120,9 @@ impl Sum {
     }
 
     fn read(bytes: &[u8]) -> Result<(Currency, PnCounter), DecodeError> {
-        let body = bytes.strip_prefix(&Self::HEAD).ok_or(DecodeError::Malformed { at: 0 })?;
+        let body = bytes
+            .strip_prefix(&Self::HEAD)
+            .ok_or(DecodeError::Malformed { at: 0 })?;
         match postcard::take_from_bytes(body) {
             Ok((sum, [])) => Ok(sum),
             Ok((_, rest)) => Err(DecodeError::Trailing { bytes: rest.len() }),
@@ -128,7 +135,10 @@ impl Codec for Sum {
     type State = PnCounter;
 
     fn class(&self) -> Class<'_> {
-        Class { name: "AmountCounter", unit: Some(&self.0) }
+        Class {
+            name: "AmountCounter",
+            unit: Some(&self.0),
+        }
     }
 
     fn encode(&self, minor: &PnCounter) -> Vec<u8> {
@@ -141,14 +151,21 @@ impl Codec for Sum {
 
     fn decode_version(&self, bytes: &[u8]) -> Result<PnCounter, DecodeError> {
         let (unit, version) = Self::read(bytes)?;
-        if unit == self.0 { Ok(version) } else { Err(DecodeError::Parameters) }
+        if unit == self.0 {
+            Ok(version)
+        } else {
+            Err(DecodeError::Parameters)
+        }
     }
 
     fn value(&self, minor: &PnCounter, _: u64) -> Json {
         let (sum, decimals) = (minor.value(), usize::from(self.0.1));
         let digits = format!("{:0>width$}", sum.unsigned_abs(), width = decimals + 1);
         let (whole, fraction) = digits.split_at(digits.len() - decimals);
-        let (sign, point) = (if sum < 0 { "-" } else { "" }, if decimals > 0 { "." } else { "" });
+        let (sign, point) = (
+            if sum < 0 { "-" } else { "" },
+            if decimals > 0 { "." } else { "" },
+        );
         record([
             ("amount", format!("{sign}{whole}{point}{fraction}").into()),
             ("unit", self.0.0.clone().into()),
@@ -158,34 +175,70 @@ impl Codec for Sum {
 
 fn cart(cart: &Cart<String>) -> Json {
     let line = |product: &str, quantity: u128, notes: Json| {
-        record([("product", product.into()), ("quantity", number(quantity)), ("notes", notes)])
+        record([
+            ("product", product.into()),
+            ("quantity", number(quantity)),
+            ("notes", notes),
+        ])
     };
     let orders: Vec<(Dot, &Order<String>)> = cart.orders().collect();
     let order = |&(id, order): &(Dot, &Order<String>)| {
         let lines = order.lines().iter();
-        let lines =
-            lines.map(|each| line(&each.product, each.quantity, strings(each.notes.iter().collect())));
-        let others = orders.iter().filter(|(other, theirs)| *other != id && order.overlaps(theirs));
+        let lines = lines.map(|each| {
+            line(
+                &each.product,
+                each.quantity,
+                strings(each.notes.iter().collect()),
+            )
+        });
+        let others = orders
+            .iter()
+            .filter(|(other, theirs)| *other != id && order.overlaps(theirs));
         let overlaps = others.map(|(other, _)| other.to_string());
-        let overlaps = if orders.len() <= COMPARED_ORDERS_MAX { overlaps.collect() } else { Json::Null };
-        record([("id", id.to_string().into()), ("lines", lines.collect()), ("overlaps", overlaps)])
+        let overlaps = if orders.len() <= COMPARED_ORDERS_MAX {
+            overlaps.collect()
+        } else {
+            Json::Null
+        };
+        record([
+            ("id", id.to_string().into()),
+            ("lines", lines.collect()),
+            ("overlaps", overlaps),
+        ])
     };
     let lines = cart.lines();
-    let lines =
-        lines.map(|(product, quantity)| line(product, quantity, Json::from_iter(cart.notes(product))));
-    record([("lines", lines.collect()), ("orders", orders.iter().map(order).collect())])
+    let lines = lines
+        .map(|(product, quantity)| line(product, quantity, Json::from_iter(cart.notes(product))));
+    record([
+        ("lines", lines.collect()),
+        ("orders", orders.iter().map(order).collect()),
+    ])
 }
 
 fn version_vector(versions: &VersionVector) -> Json {
-    Json::Object(versions.iter().map(|(id, changes)| (id.to_string(), number(changes))).collect())
+    Json::Object(
+        versions
+            .iter()
+            .map(|(id, changes)| (id.to_string(), number(changes)))
+            .collect(),
+    )
 }
 
 fn object<V: DotStore>(map: &Map<V>, value: fn(&V) -> Json) -> Json {
-    Json::Object(map.iter().map(|(key, each)| (key.clone(), value(each))).collect())
+    Json::Object(
+        map.iter()
+            .map(|(key, each)| (key.clone(), value(each)))
+            .collect(),
+    )
 }
 
 fn record<const N: usize>(fields: [(&str, Json); N]) -> Json {
-    Json::Object(fields.into_iter().map(|(name, value)| (name.into(), value)).collect())
+    Json::Object(
+        fields
+            .into_iter()
+            .map(|(name, value)| (name.into(), value))
+            .collect(),
+    )
 }
 
 fn strings(strings: Vec<&String>) -> Json {

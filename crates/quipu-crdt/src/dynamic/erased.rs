@@ -45,7 +45,10 @@ pub(super) trait Codec: Clone + Send + Sync + 'static {
     fn class(&self) -> Class<'_>;
     fn encode(&self, state: &Self::State) -> Vec<u8>;
     fn encode_version(&self, version: &<Self::State as Versioned>::Version) -> Vec<u8>;
-    fn decode_version(&self, bytes: &[u8]) -> Result<<Self::State as Versioned>::Version, DecodeError>;
+    fn decode_version(
+        &self,
+        bytes: &[u8],
+    ) -> Result<<Self::State as Versioned>::Version, DecodeError>;
     fn value(&self, state: &Self::State, now_ms: u64) -> Json;
 }
 
@@ -96,12 +99,17 @@ impl<C: Codec> Erased for Typed<C> {
     }
 
     fn join(&mut self, other: &dyn Erased) -> bool {
-        let news = self.state_of(other).filter(|other| !self.state.includes(other));
+        let news = self
+            .state_of(other)
+            .filter(|other| !self.state.includes(other));
         news.map(|other| self.state.join(other)).is_some()
     }
 
     fn difference(&self, other: &dyn Erased) -> Box<dyn Erased> {
-        self.state_of(other).map_or_else(|| self.boxed(), |known| self.with(self.state.difference(known)))
+        self.state_of(other).map_or_else(
+            || self.boxed(),
+            |known| self.with(self.state.difference(known)),
+        )
     }
 
     fn encode(&self) -> Vec<u8> {

@@ -112,7 +112,10 @@ impl AnyState {
             (Shape::Named(ours), Shape::Named(theirs)) => {
                 let mut changed = false;
                 for (name, part) in theirs {
-                    changed |= merge(ours.entry(name.clone()).or_insert_with(|| part.empty()), &**part);
+                    changed |= merge(
+                        ours.entry(name.clone()).or_insert_with(|| part.empty()),
+                        &**part,
+                    );
                 }
                 changed
             }
@@ -138,16 +141,27 @@ impl AnyState {
             if expected == found {
                 return Ok(());
             }
-            Err(AnyError::Mismatch { part: part.cloned(), expected: expected.label(), found: found.label() })
+            Err(AnyError::Mismatch {
+                part: part.cloned(),
+                expected: expected.label(),
+                found: found.label(),
+            })
         };
         match (&self.0, &other.0) {
             (Shape::Single(ours), Shape::Single(theirs)) => same(None, &**ours, &**theirs),
-            (Shape::Named(ours), Shape::Named(theirs)) => theirs.iter().try_for_each(|(name, part)| {
-                ours.get(name).map_or(Ok(()), |ours| same(Some(name), &**ours, &**part))
-            }),
+            (Shape::Named(ours), Shape::Named(theirs)) => {
+                theirs.iter().try_for_each(|(name, part)| {
+                    ours.get(name)
+                        .map_or(Ok(()), |ours| same(Some(name), &**ours, &**part))
+                })
+            }
             _ => {
                 let (expected, found) = (self.type_name().into(), other.type_name().into());
-                Err(AnyError::Mismatch { part: None, expected, found })
+                Err(AnyError::Mismatch {
+                    part: None,
+                    expected,
+                    found,
+                })
             }
         }
     }
@@ -159,7 +173,9 @@ impl AnyState {
     pub fn news(&self, other: &Self) -> Result<Option<Self>, AnyError> {
         self.check(other)?;
         let news = other.map(|name, theirs| {
-            Ok(self.part(name).map_or_else(|| theirs.boxed(), |ours| theirs.difference(ours)))
+            Ok(self
+                .part(name)
+                .map_or_else(|| theirs.boxed(), |ours| theirs.difference(ours)))
         })?;
         Ok((!news.is_bottom()).then_some(news))
     }
@@ -169,13 +185,17 @@ impl AnyState {
     pub fn characters_deleted_by(&self, delta: &Self) -> Option<usize> {
         let deleted = |name: &str, theirs: &dyn Erased| {
             let theirs = theirs.as_text()?;
-            self.part(name).map_or(Some(0), |ours| Some(ours.as_text()?.characters_deleted_by(theirs)))
+            self.part(name).map_or(Some(0), |ours| {
+                Some(ours.as_text()?.characters_deleted_by(theirs))
+            })
         };
         match (&self.0, &delta.0) {
             (Shape::Single(_), Shape::Single(theirs)) => deleted("", &**theirs),
-            (Shape::Named(_), Shape::Named(theirs)) => theirs
-                .iter()
-                .try_fold(0_usize, |sum, (name, part)| Some(sum.saturating_add(deleted(name, &**part)?))),
+            (Shape::Named(_), Shape::Named(theirs)) => {
+                theirs.iter().try_fold(0_usize, |sum, (name, part)| {
+                    Some(sum.saturating_add(deleted(name, &**part)?))
+                })
+            }
             _ => None,
         }
     }
@@ -191,7 +211,9 @@ impl AnyState {
             Shape::Named(_) => {
                 let versions = Named::decode(version)?;
                 self.map(|name, part| {
-                    versions.bytes(name).map_or_else(|| Ok(part.boxed()), |version| part.since(version))
+                    versions
+                        .bytes(name)
+                        .map_or_else(|| Ok(part.boxed()), |version| part.since(version))
                 })
             }
         }
@@ -221,9 +243,12 @@ impl AnyState {
     pub fn to_json(&self, now_ms: u64) -> String {
         json::to_string(&match &self.0 {
             Shape::Single(state) => state.value(now_ms),
-            Shape::Named(parts) => {
-                Json::Object(parts.iter().map(|(name, part)| (name.clone(), part.value(now_ms))).collect())
-            }
+            Shape::Named(parts) => Json::Object(
+                parts
+                    .iter()
+                    .map(|(name, part)| (name.clone(), part.value(now_ms)))
+                    .collect(),
+            ),
         })
     }
 
@@ -290,9 +315,11 @@ impl AnyState {
     fn write(&self, encode: fn(&dyn Erased) -> Vec<u8>) -> Vec<u8> {
         match &self.0 {
             Shape::Single(state) => encode(&**state),
-            Shape::Named(parts) => {
-                parts.iter().map(|(name, part)| (name.clone(), encode(&**part))).collect::<Named>().encode()
-            }
+            Shape::Named(parts) => parts
+                .iter()
+                .map(|(name, part)| (name.clone(), encode(&**part)))
+                .collect::<Named>()
+                .encode(),
         }
     }
 }
@@ -329,10 +356,18 @@ impl fmt::Display for AnyError {
                 "kind {kind} with these parameters is not supported; send the state or a delta of a class of \
                  the npm package, or named parts of such classes"
             ),
-            Self::Mismatch { part: None, expected, found } => {
+            Self::Mismatch {
+                part: None,
+                expected,
+                found,
+            } => {
                 padded!(f, "expected {expected}, found {found}")
             }
-            Self::Mismatch { part: Some(part), expected, found } => {
+            Self::Mismatch {
+                part: Some(part),
+                expected,
+                found,
+            } => {
                 padded!(f, "expected {expected} in the part {part:?}, found {found}")
             }
         }

@@ -40,7 +40,11 @@ pub(crate) enum Form {
 impl Form {
     /// The form to write.
     pub(crate) fn of<S: Serializer>(serializer: &S) -> Self {
-        if serializer.is_human_readable() { Self::Readable } else { Self::Compact }
+        if serializer.is_human_readable() {
+            Self::Readable
+        } else {
+            Self::Compact
+        }
     }
 }
 
@@ -72,7 +76,9 @@ impl Serialize for InForm {
 
 impl<'de> Deserialize<'de> for InForm {
     fn deserialize<D: Deserializer<'de>>(deserializer: D) -> Result<Self, D::Error> {
-        read(deserializer, ReplicaVisitor, |deserializer, visitor| deserializer.deserialize_tuple(2, visitor))
+        read(deserializer, ReplicaVisitor, |deserializer, visitor| {
+            deserializer.deserialize_tuple(2, visitor)
+        })
     }
 }
 
@@ -86,12 +92,18 @@ impl<'de> Visitor<'de> for ReplicaVisitor {
     }
 
     fn visit_str<E: Error>(self, text: &str) -> Result<InForm, E> {
-        text.parse().map(|replica| InForm(replica, Form::Readable)).map_err(E::custom)
+        text.parse()
+            .map(|replica| InForm(replica, Form::Readable))
+            .map_err(E::custom)
     }
 
     fn visit_seq<A: SeqAccess<'de>>(self, mut seq: A) -> Result<InForm, A::Error> {
-        let Name(node) = seq.next_element()?.ok_or_else(|| A::Error::invalid_length(0, &self))?;
-        let incarnation = seq.next_element()?.ok_or_else(|| A::Error::invalid_length(1, &self))?;
+        let Name(node) = seq
+            .next_element()?
+            .ok_or_else(|| A::Error::invalid_length(0, &self))?;
+        let incarnation = seq
+            .next_element()?
+            .ok_or_else(|| A::Error::invalid_length(1, &self))?;
         Ok(InForm(ReplicaId::new(node, incarnation), Form::Compact))
     }
 }
@@ -128,9 +140,13 @@ pub(crate) fn next_replica<'de, A: MapAccess<'de>>(
     map: &mut A,
     last: Option<ReplicaId>,
 ) -> Result<Option<(ReplicaId, Form)>, A::Error> {
-    let Some(InForm(replica, form)) = map.next_key()? else { return Ok(None) };
+    let Some(InForm(replica, form)) = map.next_key()? else {
+        return Ok(None);
+    };
     if form == Form::Compact && last.is_some_and(|last| last >= replica) {
-        return Err(A::Error::custom(format_args!("{replica} is out of order or duplicated")));
+        return Err(A::Error::custom(format_args!(
+            "{replica} is out of order or duplicated"
+        )));
     }
     Ok(Some((replica, form)))
 }

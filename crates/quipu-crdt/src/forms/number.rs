@@ -59,7 +59,10 @@ impl Whole for i128 {
 
 impl<T: Whole> Serialize for Number<T> {
     fn serialize<S: Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
-        let is_exact = self.0.try_into().is_ok_and(|number: i64| number.unsigned_abs() < ROUNDED);
+        let is_exact = self
+            .0
+            .try_into()
+            .is_ok_and(|number: i64| number.unsigned_abs() < ROUNDED);
         if is_exact || !serializer.is_human_readable() {
             self.0.write(serializer)
         } else {
@@ -70,9 +73,11 @@ impl<T: Whole> Serialize for Number<T> {
 
 impl<'de, T: Whole> Deserialize<'de> for Number<T> {
     fn deserialize<D: Deserializer<'de>>(deserializer: D) -> Result<Self, D::Error> {
-        super::read(deserializer, NumberVisitor(PhantomData), |deserializer, _| {
-            T::deserialize(deserializer).map(Self)
-        })
+        super::read(
+            deserializer,
+            NumberVisitor(PhantomData),
+            |deserializer, _| T::deserialize(deserializer).map(Self),
+        )
     }
 }
 
@@ -82,17 +87,25 @@ impl<T: Whole> Visitor<'_> for NumberVisitor<T> {
     type Value = Number<T>;
 
     fn expecting(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(f, "a whole number that fits {} bits, or one as text", 8 * size_of::<T>())
+        write!(
+            f,
+            "a whole number that fits {} bits, or one as text",
+            8 * size_of::<T>()
+        )
     }
 
     fn visit_u64<E: Error>(self, number: u64) -> Result<Number<T>, E> {
         let unexpected = Unexpected::Unsigned(number);
-        T::try_from(number).map(Number).map_err(|_| E::invalid_value(unexpected, &self))
+        T::try_from(number)
+            .map(Number)
+            .map_err(|_| E::invalid_value(unexpected, &self))
     }
 
     fn visit_i64<E: Error>(self, number: i64) -> Result<Number<T>, E> {
         let unexpected = Unexpected::Signed(number);
-        T::try_from(number).map(Number).map_err(|_| E::invalid_value(unexpected, &self))
+        T::try_from(number)
+            .map(Number)
+            .map_err(|_| E::invalid_value(unexpected, &self))
     }
 
     fn visit_u128<E: Error>(self, number: u128) -> Result<Number<T>, E> {
@@ -108,16 +121,23 @@ impl<T: Whole> Visitor<'_> for NumberVisitor<T> {
     }
 
     fn visit_str<E: Error>(self, text: &str) -> Result<Number<T>, E> {
-        text.parse().map(Number).map_err(|_| E::invalid_value(Unexpected::Str(text), &self))
+        text.parse()
+            .map(Number)
+            .map_err(|_| E::invalid_value(Unexpected::Str(text), &self))
     }
 }
 
 /// For `#[serde(with)]`.
-pub(crate) fn serialize<T: Whole, S: Serializer>(number: &T, serializer: S) -> Result<S::Ok, S::Error> {
+pub(crate) fn serialize<T: Whole, S: Serializer>(
+    number: &T,
+    serializer: S,
+) -> Result<S::Ok, S::Error> {
     Number(*number).serialize(serializer)
 }
 
 /// For `#[serde(with)]`.
-pub(crate) fn deserialize<'de, T: Whole, D: Deserializer<'de>>(deserializer: D) -> Result<T, D::Error> {
+pub(crate) fn deserialize<'de, T: Whole, D: Deserializer<'de>>(
+    deserializer: D,
+) -> Result<T, D::Error> {
     Number::deserialize(deserializer).map(|Number(number)| number)
 }

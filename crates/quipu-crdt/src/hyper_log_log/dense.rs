@@ -38,7 +38,10 @@ impl<const PRECISION: u8> Dense<PRECISION> {
     /// All registers at zero.
     pub(super) fn new() -> Self {
         let blocks = vec![[0; 3]; Registers::<PRECISION>::COUNT.div_ceil(LANES as usize)].into();
-        Self { blocks, harmonic: Harmonic::EMPTY }
+        Self {
+            blocks,
+            harmonic: Harmonic::EMPTY,
+        }
     }
 
     pub(super) fn of(list: &Sparse<PRECISION>) -> Self {
@@ -50,7 +53,10 @@ impl<const PRECISION: u8> Dense<PRECISION> {
     /// Raises one register. Returns true if it was lower.
     #[inline(never)]
     pub(super) fn raise(&mut self, entry: Entry) -> bool {
-        let (block, lane) = (&mut self.blocks[(entry.index() / LANES) as usize], entry.index() % LANES);
+        let (block, lane) = (
+            &mut self.blocks[(entry.index() / LANES) as usize],
+            entry.index() % LANES,
+        );
         let before = read(block, lane);
         if entry.rank() <= before {
             return false;
@@ -71,7 +77,10 @@ impl<const PRECISION: u8> Dense<PRECISION> {
     /// True only if this hash changes nothing: its first 1 after the bits that select the register is within
     /// as many bits as the register says. The lower four bits of the register are checked first. They are
     /// enough unless there are very many elements.
-    #[expect(clippy::cast_possible_truncation, reason = "a precision is at most 18 bits")]
+    #[expect(
+        clippy::cast_possible_truncation,
+        reason = "a precision is at most 18 bits"
+    )]
     #[inline]
     pub(super) fn has(&self, hash: u64) -> bool {
         let index = (hash >> (64 - PRECISION)) as u32;
@@ -101,7 +110,10 @@ impl<const PRECISION: u8> Dense<PRECISION> {
 
     pub(super) fn includes(&self, other: &Self) -> bool {
         let higher = |ours, theirs| higher(theirs, ours, 0) | higher(theirs, ours, 1);
-        self.blocks.iter().zip(&other.blocks).all(|(ours, theirs)| higher(ours, theirs) == 0)
+        self.blocks
+            .iter()
+            .zip(&other.blocks)
+            .all(|(ours, theirs)| higher(ours, theirs) == 0)
     }
 
     /// Calls `visit` with the registers above zero, in order.
@@ -129,8 +141,8 @@ impl<const PRECISION: u8> Dense<PRECISION> {
                     ones_above_zero(word ^ (EACH_BYTE * u64::from(Harmonic::<PRECISION>::FULL)));
             }
             above_zero += sum_of_bytes(above_zero_by_byte);
-            full +=
-                u32::try_from(blocks.len()).expect("at most 63") * LANES - sum_of_bytes(below_full_by_byte);
+            full += u32::try_from(blocks.len()).expect("at most 63") * LANES
+                - sum_of_bytes(below_full_by_byte);
         }
         Harmonic::of(sum, above_zero, full)
     }
@@ -156,7 +168,10 @@ const LOWEST_FOUR: u64 = 0x0f0f_0f0f_0f0f_0f0f;
 /// The registers of a block, each in a byte, in a different order.
 #[inline]
 fn bytes([first, second, upper]: &Block) -> [u64; 4] {
-    let halves = [(first, upper & LOWEST_TWO), (second, upper >> 2 & LOWEST_TWO)];
+    let halves = [
+        (first, upper & LOWEST_TWO),
+        (second, upper >> 2 & LOWEST_TWO),
+    ];
     let [(first, of_first), (second, of_second)] = halves;
     [
         first & LOWEST_FOUR | (of_first & LOWEST_FOUR) << 4,
@@ -168,7 +183,10 @@ fn bytes([first, second, upper]: &Block) -> [u64; 4] {
 
 #[inline]
 fn sum_of_terms<const PRECISION: u8>(word: u64) -> u64 {
-    word.to_le_bytes().into_iter().map(|rank| Harmonic::<PRECISION>::TERMS[usize::from(rank) % 64]).sum()
+    word.to_le_bytes()
+        .into_iter()
+        .map(|rank| Harmonic::<PRECISION>::TERMS[usize::from(rank) % 64])
+        .sum()
 }
 
 /// Returns a 1 in each byte that is above zero. Each byte must be below 128.

@@ -43,12 +43,20 @@ impl<const PRECISION: u8> Harmonic<PRECISION> {
     };
 
     /// The input for empty registers.
-    pub(super) const EMPTY: Self = Self { sum: 0, empty: Self::COUNT, full: 0 };
+    pub(super) const EMPTY: Self = Self {
+        sum: 0,
+        empty: Self::COUNT,
+        full: 0,
+    };
 
     /// The input for registers whose terms have this sum, and of which so many are above zero and so many
     /// full.
     pub(super) const fn of(sum: u64, above_zero: u32, full: u32) -> Self {
-        Self { sum, empty: Self::COUNT - above_zero, full }
+        Self {
+            sum,
+            empty: Self::COUNT - above_zero,
+            full,
+        }
     }
 
     /// Records that a register was raised.

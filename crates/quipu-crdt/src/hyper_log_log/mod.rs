@@ -98,7 +98,11 @@ impl<const PRECISION: u8, const KEY: u64> HyperLogLog<PRECISION, KEY> {
     /// The standard deviation of the relative error of an estimate: 1.04 / sqrt(registers).
     pub const STANDARD_ERROR: f64 = {
         let even = 1.04 / (1_u64 << (PRECISION / 2)) as f64;
-        if PRECISION.is_multiple_of(2) { even } else { even / core::f64::consts::SQRT_2 }
+        if PRECISION.is_multiple_of(2) {
+            even
+        } else {
+            even / core::f64::consts::SQRT_2
+        }
     };
 
     /// Adds an element and returns the delta: one register, or an empty sketch if nothing changed.
@@ -124,7 +128,9 @@ impl<const PRECISION: u8, const KEY: u64> HyperLogLog<PRECISION, KEY> {
             Registers::All(all) if all.has(hash) => None,
             registers => registers.raise_by(hash),
         };
-        Self { registers: Registers::Listed(raised.map_or_else(Sparse::default, Sparse::of)) }
+        Self {
+            registers: Registers::Listed(raised.map_or_else(Sparse::default, Sparse::of)),
+        }
     }
 
     /// Estimates the number of different elements. The result is exactly 0 if there are none.
@@ -133,7 +139,11 @@ impl<const PRECISION: u8, const KEY: u64> HyperLogLog<PRECISION, KEY> {
     }
 
     /// The estimate to the nearest whole number.
-    #[expect(clippy::cast_possible_truncation, clippy::cast_sign_loss, reason = "positive; a cast saturates")]
+    #[expect(
+        clippy::cast_possible_truncation,
+        clippy::cast_sign_loss,
+        reason = "positive; a cast saturates"
+    )]
     pub fn value(&self) -> u64 {
         libm::round(self.estimate()) as u64
     }
@@ -147,7 +157,10 @@ impl<const PRECISION: u8, const KEY: u64> HyperLogLog<PRECISION, KEY> {
 
 impl<const PRECISION: u8> Registers<PRECISION> {
     const COUNT: usize = {
-        assert!(PRECISION >= 4 && PRECISION <= 18, "the precision is between 4 and 18");
+        assert!(
+            PRECISION >= 4 && PRECISION <= 18,
+            "the precision is between 4 and 18"
+        );
         1 << PRECISION
     };
 
@@ -155,7 +168,11 @@ impl<const PRECISION: u8> Registers<PRECISION> {
     #[inline]
     fn raise_by(&mut self, hash: u64) -> Option<Entry> {
         let entry = Entry::of_hash(hash, PRECISION);
-        let is_added = if let Self::Listed(list) = self { list.add(entry) } else { false };
+        let is_added = if let Self::Listed(list) = self {
+            list.add(entry)
+        } else {
+            false
+        };
         (is_added || self.raise(entry)).then_some(entry)
     }
 
@@ -198,7 +215,8 @@ impl<const PRECISION: u8> Registers<PRECISION> {
             Self::All(all) => all.harmonic(),
             Self::Listed(list) => {
                 let mut harmonic = Harmonic::EMPTY;
-                list.iter().for_each(|entry| harmonic.raise(0, entry.rank()));
+                list.iter()
+                    .for_each(|entry| harmonic.raise(0, entry.rank()));
                 harmonic
             }
         }
@@ -207,7 +225,9 @@ impl<const PRECISION: u8> Registers<PRECISION> {
 
 impl<const PRECISION: u8, const KEY: u64> Default for HyperLogLog<PRECISION, KEY> {
     fn default() -> Self {
-        Self { registers: Registers::Listed(Sparse::default()) }
+        Self {
+            registers: Registers::Listed(Sparse::default()),
+        }
     }
 }
 
@@ -232,9 +252,9 @@ impl<const PRECISION: u8, const KEY: u64> Lattice for HyperLogLog<PRECISION, KEY
             (Registers::All(ours), Registers::All(theirs)) => ours.includes(theirs),
             // The other side has more registers above zero.
             (Registers::Listed(_), Registers::All(_)) => false,
-            (ours, Registers::Listed(theirs)) => {
-                theirs.iter().all(|entry| ours.register(entry.index()) >= entry.rank())
-            }
+            (ours, Registers::Listed(theirs)) => theirs
+                .iter()
+                .all(|entry| ours.register(entry.index()) >= entry.rank()),
         }
     }
 
@@ -273,7 +293,11 @@ impl<const PRECISION: u8, const KEY: u64> fmt::Debug for HyperLogLog<PRECISION, 
             Registers::Listed(list) => {
                 f.write_str(" ")?;
                 f.debug_map()
-                    .entries(list.sorted().iter().map(|entry| (entry.index(), entry.rank())))
+                    .entries(
+                        list.sorted()
+                            .iter()
+                            .map(|entry| (entry.index(), entry.rank())),
+                    )
                     .finish()
             }
             Registers::All(_) => Ok(()),

@@ -29,7 +29,10 @@ impl Entry {
 
     /// The entry for an element with this hash. The first `precision` bits select the register. The rank is
     /// the position of the first 1 in the other bits, or one more than their number if there is none.
-    #[expect(clippy::cast_possible_truncation, reason = "a precision is at most 18 bits")]
+    #[expect(
+        clippy::cast_possible_truncation,
+        reason = "a precision is at most 18 bits"
+    )]
     #[inline]
     pub(super) fn of_hash(hash: u64, precision: u8) -> Self {
         let index = (hash >> (64 - precision)) as u32;
@@ -95,7 +98,11 @@ impl<const PRECISION: u8> Sparse<PRECISION> {
     /// true if it was added.
     #[inline]
     pub(super) fn add(&mut self, entry: Entry) -> bool {
-        if let Self::Many(table) = self { table.add(entry) } else { false }
+        if let Self::Many(table) = self {
+            table.add(entry)
+        } else {
+            false
+        }
     }
 
     /// Raises one register. Returns true if it was lower.
@@ -129,9 +136,10 @@ impl<const PRECISION: u8> Sparse<PRECISION> {
     /// The rank of a register, or 0.
     pub(super) fn get(&self, register: u32) -> u8 {
         match self {
-            Self::Few(few) => {
-                few.iter().find(|own| own.index() == register && !own.is_none()).map_or(0, |own| own.rank())
-            }
+            Self::Few(few) => few
+                .iter()
+                .find(|own| own.index() == register && !own.is_none())
+                .map_or(0, |own| own.rank()),
             Self::Many(table) => table.get(register),
         }
     }

@@ -34,7 +34,10 @@ impl<const PRECISION: u8> Table<PRECISION> {
     }
 
     fn with_slots(count: usize, entries: &[Entry]) -> Self {
-        let mut table = Self { slots: vec![Entry::NONE; count].into(), len: 0 };
+        let mut table = Self {
+            slots: vec![Entry::NONE; count].into(),
+            len: 0,
+        };
         for entry in entries.iter().filter(|entry| !entry.is_none()) {
             let slot = table.slot(entry.index());
             table.put(slot, *entry);

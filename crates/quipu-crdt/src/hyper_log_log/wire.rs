@@ -53,7 +53,12 @@ struct All<const PRECISION: u8>(Dense<PRECISION>);
 impl<const PRECISION: u8, const KEY: u64> Serialize for HyperLogLog<PRECISION, KEY> {
     /// Serializes the parameters, then the registers: see the module `wire`.
     fn serialize<S: Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
-        Written { precision: PRECISION, key: Number(KEY), registers: &self.registers }.serialize(serializer)
+        Written {
+            precision: PRECISION,
+            key: Number(KEY),
+            registers: &self.registers,
+        }
+        .serialize(serializer)
     }
 }
 
@@ -74,7 +79,9 @@ impl<'de, const PRECISION: u8> Deserialize<'de> for Precision<PRECISION> {
     fn deserialize<D: Deserializer<'de>>(deserializer: D) -> Result<Self, D::Error> {
         match u8::deserialize(deserializer)? {
             found if found == PRECISION => Ok(Self),
-            other => Err(D::Error::custom(format_args!("a sketch of precision {other}, not {PRECISION}"))),
+            other => Err(D::Error::custom(format_args!(
+                "a sketch of precision {other}, not {PRECISION}"
+            ))),
         }
     }
 }
@@ -83,7 +90,9 @@ impl<'de, const KEY: u64> Deserialize<'de> for Key<KEY> {
     fn deserialize<D: Deserializer<'de>>(deserializer: D) -> Result<Self, D::Error> {
         match Number::<u64>::deserialize(deserializer)? {
             Number(found) if found == KEY => Ok(Self),
-            Number(other) => Err(D::Error::custom(format_args!("a sketch under the key {other}, not {KEY}"))),
+            Number(other) => Err(D::Error::custom(format_args!(
+                "a sketch under the key {other}, not {KEY}"
+            ))),
         }
     }
 }
@@ -91,8 +100,12 @@ impl<'de, const KEY: u64> Deserialize<'de> for Key<KEY> {
 impl<const PRECISION: u8> Serialize for Registers<PRECISION> {
     fn serialize<S: Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
         match self {
-            Self::Listed(list) => serializer.serialize_newtype_variant("Registers", 0, "listed", list),
-            Self::All(_) => serializer.serialize_newtype_variant("Registers", 1, "all", &EveryOne(self)),
+            Self::Listed(list) => {
+                serializer.serialize_newtype_variant("Registers", 0, "listed", list)
+            }
+            Self::All(_) => {
+                serializer.serialize_newtype_variant("Registers", 1, "all", &EveryOne(self))
+            }
         }
     }
 }
@@ -101,7 +114,8 @@ impl<const PRECISION: u8> Serialize for Sparse<PRECISION> {
     fn serialize<S: Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
         let entries = self.sorted();
         if serializer.is_human_readable() {
-            return serializer.collect_seq(entries.iter().map(|entry| (entry.index(), entry.rank())));
+            return serializer
+                .collect_seq(entries.iter().map(|entry| (entry.index(), entry.rank())));
         }
         let mut next = 0;
         serializer.collect_seq(entries.iter().map(|entry| {
@@ -149,16 +163,22 @@ struct Listing<const PRECISION: u8> {
 impl<const PRECISION: u8> Listing<PRECISION> {
     fn push<E: Error>(&mut self, index: u64, rank: u8) -> Result<(), E> {
         if rank == 0 || rank > Registers::<PRECISION>::MAX_RANK {
-            return Err(E::custom(format_args!("rank {rank} of register {index} is not one of any hash")));
+            return Err(E::custom(format_args!(
+                "rank {rank} of register {index} is not one of any hash"
+            )));
         }
         if index < self.next {
             return Err(E::custom(format_args!("register {index} is out of order")));
         }
         self.next = index + 1;
-        let index = u32::try_from(index).ok().filter(|index| index >> PRECISION == 0);
+        let index = u32::try_from(index)
+            .ok()
+            .filter(|index| index >> PRECISION == 0);
         let index = index.ok_or_else(|| E::custom("there is no such register"))?;
         let raised = self.list.raise(Entry::new(index, rank));
-        raised.map(|_| ()).map_err(|Full| E::custom("too many registers for a list"))
+        raised
+            .map(|_| ())
+            .map_err(|Full| E::custom("too many registers for a list"))
     }
 }
 
@@ -179,8 +199,10 @@ impl<'de, const PRECISION: u8> Deserialize<'de> for Listed<PRECISION> {
                     match register {
                         Register::Pair(index, rank) => listing.push(index.into(), rank)?,
                         Register::Packed(code) => {
-                            listing
-                                .push(listing.next + u64::from(code >> BITS), (code % (1 << BITS)) as u8)?;
+                            listing.push(
+                                listing.next + u64::from(code >> BITS),
+                                (code % (1 << BITS)) as u8,
+                            )?;
                         }
                     }
                 }
@@ -215,12 +237,18 @@ impl<'de> Visitor<'de> for RegisterVisitor {
 
     fn visit_u64<E: Error>(self, code: u64) -> Result<Register, E> {
         let unexpected = Unexpected::Unsigned(code);
-        u32::try_from(code).map(Register::Packed).map_err(|_| E::invalid_value(unexpected, &self))
+        u32::try_from(code)
+            .map(Register::Packed)
+            .map_err(|_| E::invalid_value(unexpected, &self))
     }
 
     fn visit_seq<A: SeqAccess<'de>>(self, mut seq: A) -> Result<Register, A::Error> {
-        let index = seq.next_element()?.ok_or_else(|| A::Error::invalid_length(0, &self))?;
-        let rank = seq.next_element()?.ok_or_else(|| A::Error::invalid_length(1, &self))?;
+        let index = seq
+            .next_element()?
+            .ok_or_else(|| A::Error::invalid_length(0, &self))?;
+        let rank = seq
+            .next_element()?
+            .ok_or_else(|| A::Error::invalid_length(1, &self))?;
         Ok(Register::Pair(index, rank))
     }
 }
@@ -266,17 +294,23 @@ impl<'de, const PRECISION: u8> Deserialize<'de> for All<PRECISION> {
     }
 }
 
-fn all_of<const PRECISION: u8, E: Error>(ranks: impl IntoIterator<Item = u8>) -> Result<All<PRECISION>, E> {
+fn all_of<const PRECISION: u8, E: Error>(
+    ranks: impl IntoIterator<Item = u8>,
+) -> Result<All<PRECISION>, E> {
     let mut all = Dense::new();
     let mut above_zero = 0;
     for (index, rank) in (0..).zip(ranks) {
         if rank > Registers::<PRECISION>::MAX_RANK {
-            return Err(E::custom(format_args!("rank {rank} of register {index} is not one of any hash")));
+            return Err(E::custom(format_args!(
+                "rank {rank} of register {index} is not one of any hash"
+            )));
         }
         above_zero += usize::from(all.raise(Entry::new(index, rank)));
     }
     if above_zero <= Sparse::<PRECISION>::MOST {
-        return Err(E::custom("so few registers above zero are written as a list"));
+        return Err(E::custom(
+            "so few registers above zero are written as a list",
+        ));
     }
     Ok(All(all))
 }

@@ -45,7 +45,10 @@ impl Index {
         len: usize,
         entries: impl Iterator<Item = Entry<'a, T>>,
     ) -> Self {
-        let mut index = Self { places: HashTable::with_capacity(len), elements: 0 };
+        let mut index = Self {
+            places: HashTable::with_capacity(len),
+            elements: 0,
+        };
         entries.for_each(|entry| index.insert(rows, &entry));
         index
     }
@@ -85,7 +88,8 @@ impl Index {
         hash: u32,
         element: &Q,
     ) -> impl Iterator<Item = Dot> {
-        self.places_of(rows, hash, element).filter_map(|place| rows.dot(place.row, place.counter))
+        self.places_of(rows, hash, element)
+            .filter_map(|place| rows.dot(place.row, place.counter))
     }
 
     /// Adds an entry.
@@ -103,11 +107,17 @@ impl Index {
     }
 
     /// Removes entries, which must still be in their rows.
-    pub(super) fn remove_all<T: Eq + Hash>(&mut self, rows: &Rows<'_, T>, leaving: &Leaving<'_, T>) {
+    pub(super) fn remove_all<T: Eq + Hash>(
+        &mut self,
+        rows: &Rows<'_, T>,
+        leaving: &Leaving<'_, T>,
+    ) {
         let each_has_one_place = self.elements == self.places.len();
         // All places are looked up before the first is removed, so that the processor can overlap the memory
         // accesses.
-        let found = leaving.entries().filter_map(|entry| self.find(Place::of(&entry)));
+        let found = leaving
+            .entries()
+            .filter_map(|entry| self.find(Place::of(&entry)));
         for bucket in found.collect::<SmallVec<[usize; 2]>>() {
             if let Ok(entry) = self.places.get_bucket_entry(bucket) {
                 let (place, _) = entry.remove();
@@ -128,7 +138,10 @@ impl Index {
         let places: SmallVec<[Place; 2]> = self.places_of(rows, hash, element).copied().collect();
         self.elements -= usize::from(!places.is_empty());
         places.iter().for_each(|place| self.remove_place(*place));
-        places.iter().filter_map(|place| rows.dot(place.row, place.counter)).collect()
+        places
+            .iter()
+            .filter_map(|place| rows.dot(place.row, place.counter))
+            .collect()
     }
 
     #[inline]
@@ -138,7 +151,9 @@ impl Index {
         hash: u32,
         element: &Q,
     ) -> impl Iterator<Item = &Place> {
-        self.places.iter_hash(spread(hash)).filter(move |place| place.holds(rows, hash, element))
+        self.places
+            .iter_hash(spread(hash))
+            .filter(move |place| place.holds(rows, hash, element))
     }
 
     #[inline]
@@ -146,7 +161,8 @@ impl Index {
         if self.places.len() == self.places.capacity() {
             self.grow();
         }
-        self.places.insert_unique(spread(place.hash), place, |place| spread(place.hash));
+        self.places
+            .insert_unique(spread(place.hash), place, |place| spread(place.hash));
     }
 
     /// Grows the table to four times its size, or to twice its size if it is already large. Each growth
@@ -159,7 +175,10 @@ impl Index {
     }
 
     fn remove_place(&mut self, place: Place) {
-        if let Ok(entry) = self.places.find_entry(spread(place.hash), |other| *other == place) {
+        if let Ok(entry) = self
+            .places
+            .find_entry(spread(place.hash), |other| *other == place)
+        {
             entry.remove();
         }
         self.shrink();
@@ -168,19 +187,22 @@ impl Index {
     /// The bucket that a place is in.
     #[inline]
     fn find(&self, place: Place) -> Option<usize> {
-        self.places.find_bucket_index(spread(place.hash), |other| *other == place)
+        self.places
+            .find_bucket_index(spread(place.hash), |other| *other == place)
     }
 
     /// True if the index has a place for the element at `place`, which must still be in its row.
     fn holds_element_of<T: Eq>(&self, rows: &Rows<'_, T>, place: Place) -> bool {
-        rows.get(place.row, place.counter).is_some_and(|element| self.contains(rows, place.hash, element))
+        rows.get(place.row, place.counter)
+            .is_some_and(|element| self.contains(rows, place.hash, element))
     }
 
     fn shrink(&mut self) {
         // Memory follows the number of elements, with enough spare room that alternating adds and removes do
         // not resize the table.
         if self.places.len() * 8 < self.places.capacity() {
-            self.places.shrink_to(self.places.len() * 2, |place| spread(place.hash));
+            self.places
+                .shrink_to(self.places.len() * 2, |place| spread(place.hash));
         }
     }
 }
@@ -188,13 +210,24 @@ impl Index {
 impl Place {
     #[inline]
     fn of<T: Hash>(entry: &Entry<'_, T>) -> Self {
-        Self { counter: entry.dot.counter, row: entry.row, hash: hash_of(entry.value) }
+        Self {
+            counter: entry.dot.counter,
+            row: entry.row,
+            hash: hash_of(entry.value),
+        }
     }
 
     #[inline]
-    fn holds<T: Borrow<Q>, Q: Eq + ?Sized>(&self, rows: &Rows<'_, T>, hash: u32, element: &Q) -> bool {
+    fn holds<T: Borrow<Q>, Q: Eq + ?Sized>(
+        &self,
+        rows: &Rows<'_, T>,
+        hash: u32,
+        element: &Q,
+    ) -> bool {
         self.hash == hash
-            && rows.get(self.row, self.counter).is_some_and(|other| Borrow::<Q>::borrow(other) == element)
+            && rows
+                .get(self.row, self.counter)
+                .is_some_and(|other| Borrow::<Q>::borrow(other) == element)
     }
 }
 

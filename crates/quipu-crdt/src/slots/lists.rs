@@ -69,7 +69,12 @@ impl<V: Slot> Lists<V> {
             *self = Self::Any(Many::default());
         } else if let Self::One(id, value) = self {
             let total = value.gain(V::default());
-            *self = Self::Any(Many { ids: vec![*id], values: vec![*value], hint: 0, total });
+            *self = Self::Any(Many {
+                ids: vec![*id],
+                values: vec![*value],
+                hint: 0,
+                total,
+            });
         }
         match self {
             Self::Any(lists) => lists,

@@ -25,19 +25,33 @@ fn in_either_form_it_is_what_a_tree_map_is() {
                     small.insert(key, value);
                     tree.insert(key, value);
                 }
-                2 => assert_eq!(small.or_default(key), tree.entry(key).or_default(), "seed {seed}"),
+                2 => assert_eq!(
+                    small.or_default(key),
+                    tree.entry(key).or_default(),
+                    "seed {seed}"
+                ),
                 _ => assert_eq!(small.remove(&key), tree.remove(&key), "seed {seed}"),
             }
             let to = rng.u8(key..=14);
-            assert!(small.range(key..=to).eq(tree.range(key..=to)), "seed {seed}");
+            assert!(
+                small.range(key..=to).eq(tree.range(key..=to)),
+                "seed {seed}"
+            );
             assert!(small.iter().eq(&tree), "seed {seed}");
-            assert_eq!((small.len(), small.get(&key)), (tree.len(), tree.get(&key)), "seed {seed}");
+            assert_eq!(
+                (small.len(), small.get(&key)),
+                (tree.len(), tree.get(&key)),
+                "seed {seed}"
+            );
             // The same entries, inserted into an empty map, may have the other form.
             let mut again = SmallMap::default();
             for (key, value) in &tree {
                 again.insert(*key, *value);
             }
-            assert!(again == small && hash_of(&again) == hash_of(&small), "seed {seed}");
+            assert!(
+                again == small && hash_of(&again) == hash_of(&small),
+                "seed {seed}"
+            );
         }
     }
 }
@@ -66,10 +80,19 @@ fn different_maps_are_neither_equal_nor_hash_alike() {
         }
         map
     };
-    let maps = [map(&[]), map(&[(1, 1)]), map(&[(1, 2)]), map(&[(2, 1)]), map(&[(1, 1), (2, 1)])];
+    let maps = [
+        map(&[]),
+        map(&[(1, 1)]),
+        map(&[(1, 2)]),
+        map(&[(2, 1)]),
+        map(&[(1, 1), (2, 1)]),
+    ];
     for (at, one) in maps.iter().enumerate() {
         for other in &maps[..at] {
-            assert!(one != other && hash_of(one) != hash_of(other), "{one:?} and {other:?}");
+            assert!(
+                one != other && hash_of(one) != hash_of(other),
+                "{one:?} and {other:?}"
+            );
         }
     }
 }

@@ -62,19 +62,30 @@ impl Sequence {
             Bias::Left => (self.visible(chars), self.visible(chars.saturating_sub(1))),
             Bias::Right => (self.visible(chars + 1), None),
         };
-        Ok(Anchor { character, bias, before })
+        Ok(Anchor {
+            character,
+            bias,
+            before,
+        })
     }
 
     /// The visible character with this number, counted from 1.
     fn visible(&self, number: usize) -> Option<Dot> {
-        let (gap, _) = self.gap_at(Offset::Chars(number)).ok().filter(|_| number > 0)?;
+        let (gap, _) = self
+            .gap_at(Offset::Chars(number))
+            .ok()
+            .filter(|_| number > 0)?;
         let id = self.replicas.global(self.before(gap))?;
         Some(Dot::new(id.replica, NonZeroU64::new(id.seq.into())?))
     }
 
     pub(super) fn resolve(&self, anchor: Anchor, unit: Unit) -> Option<usize> {
         let Some(character) = anchor.character else {
-            let end = if anchor.bias == Bias::Left { Measure::default() } else { self.tree.total() };
+            let end = if anchor.bias == Bias::Left {
+                Measure::default()
+            } else {
+                self.tree.total()
+            };
             return Some(end.in_unit(unit));
         };
         let (start, size) = self.around(character)?;
@@ -92,14 +103,24 @@ impl Sequence {
 
     /// The place right before a character, and its size if it is visible.
     fn around(&self, character: Dot) -> Option<(Measure, Option<Measure>)> {
-        let id = Id { replica: character.replica, seq: u32::try_from(character.counter.get()).ok()? };
+        let id = Id {
+            replica: character.replica,
+            seq: u32::try_from(character.counter.get()).ok()?,
+        };
         let (local, _) = self.replicas.locate(id)?;
-        let Gap { leaf, index, offset } = self.place_of(local)?;
+        let Gap {
+            leaf,
+            index,
+            offset,
+        } = self.place_of(local)?;
         let (span, start) = (self.tree.span(leaf, index), self.start_of(leaf, index));
         if span.deleted {
             return Some((start, None));
         }
         let before = self.measure(span, offset);
-        Some((start.plus(before), Some(self.measure(span, offset + 1).minus(before))))
+        Some((
+            start.plus(before),
+            Some(self.measure(span, offset + 1).minus(before)),
+        ))
     }
 }

@@ -16,7 +16,10 @@ pub(super) struct Id {
 
 impl Id {
     pub(super) fn plus(self, count: u32) -> Self {
-        Self { replica: self.replica, seq: self.seq + count }
+        Self {
+            replica: self.replica,
+            seq: self.seq + count,
+        }
     }
 }
 
@@ -93,7 +96,9 @@ impl Run {
         match (&mut self.text, &next.text) {
             _ if !follows => return false,
             (None, None) => {}
-            (Some(text), Some(more)) if text.as_str().len() + more.as_str().len() <= Span::MOST_BYTES => {
+            (Some(text), Some(more))
+                if text.as_str().len() + more.as_str().len() <= Span::MOST_BYTES =>
+            {
                 text.push_str(more.as_str());
             }
             _ => return false,
@@ -104,7 +109,13 @@ impl Run {
 
     pub(super) fn part(&self) -> Part<'_> {
         let text = self.text.as_ref().map(Snippet::as_str);
-        Part { id: self.id, left: self.left(), right: self.right(), chars: self.chars, text }
+        Part {
+            id: self.id,
+            left: self.left(),
+            right: self.right(),
+            chars: self.chars,
+            text,
+        }
     }
 
     /// The characters `from..to` alone.
@@ -131,17 +142,47 @@ impl Part<'_> {
     /// The first `chars` characters, or as many as there are, and the rest, which may be none.
     pub(super) fn split(self, chars: u32) -> (Self, Self) {
         let chars = chars.min(self.chars);
-        let texts = self.text.map(|text| text.split_at(byte_of_char(text, chars as usize)));
-        let head = Self { chars, text: texts.map(|(head, _)| head), ..self };
-        let left = if chars == 0 { self.left } else { Some(self.id.plus(chars - 1)) };
+        let texts = self
+            .text
+            .map(|text| text.split_at(byte_of_char(text, chars as usize)));
+        let head = Self {
+            chars,
+            text: texts.map(|(head, _)| head),
+            ..self
+        };
+        let left = if chars == 0 {
+            self.left
+        } else {
+            Some(self.id.plus(chars - 1))
+        };
         let text = texts.map(|(_, tail)| tail);
-        (head, Self { id: self.id.plus(chars), left, chars: self.chars - chars, text, ..self })
+        (
+            head,
+            Self {
+                id: self.id.plus(chars),
+                left,
+                chars: self.chars - chars,
+                text,
+                ..self
+            },
+        )
     }
 
     pub(super) fn to_run(self) -> Run {
-        let Self { id, left, right, chars, text } = self;
+        let Self {
+            id,
+            left,
+            right,
+            chars,
+            text,
+        } = self;
         let origins = [left, right].map(|origin| Origin::new(origin, id.replica));
-        Run { id, chars, origins, text: text.map(Snippet::new) }
+        Run {
+            id,
+            chars,
+            origins,
+            text: text.map(Snippet::new),
+        }
     }
 }
 
@@ -150,7 +191,9 @@ pub(super) fn byte_of_char(text: &str, chars: usize) -> usize {
     if text.as_bytes().get(..chars).is_some_and(<[u8]>::is_ascii) {
         return chars;
     }
-    text.char_indices().nth(chars).map_or(text.len(), |(byte, _)| byte)
+    text.char_indices()
+        .nth(chars)
+        .map_or(text.len(), |(byte, _)| byte)
 }
 
 /// Insertions of at most one run, and deletions. Most changes are one or the other. So a delta is small, which
@@ -217,8 +260,8 @@ impl Ranges {
     #[cfg(feature = "serde")]
     pub(super) fn cover(&self, run: &Run) -> bool {
         let ranges = self.as_slice();
-        let first =
-            ranges.partition_point(|range| (range.replica, range.end) <= (run.id.replica, run.id.seq));
+        let first = ranges
+            .partition_point(|range| (range.replica, range.end) <= (run.id.replica, run.id.seq));
         ranges.get(first).is_some_and(|range| {
             range.replica == run.id.replica && range.start <= run.id.seq && range.end >= run.end()
         })
@@ -260,7 +303,10 @@ pub(super) enum Snippet {
     Heap(String),
 }
 
-const _: () = assert!(size_of::<Change>() <= 128, "a larger delta is moved with a call");
+const _: () = assert!(
+    size_of::<Change>() <= 128,
+    "a larger delta is moved with a call"
+);
 
 /// The bytes of a text, and their number at the end. They are copied word by word.
 #[derive(Clone, Copy, Debug)]
@@ -293,9 +339,8 @@ impl Snippet {
     #[inline]
     pub(super) fn as_str(&self) -> &str {
         match self {
-            Self::Inline(Inline(bytes)) => {
-                core::str::from_utf8(&bytes[..bytes[INLINE] as usize]).expect("made of a whole `str`")
-            }
+            Self::Inline(Inline(bytes)) => core::str::from_utf8(&bytes[..bytes[INLINE] as usize])
+                .expect("made of a whole `str`"),
             Self::Heap(text) => text,
         }
     }

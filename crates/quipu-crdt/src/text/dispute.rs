@@ -54,14 +54,27 @@ impl Sequence {
     fn known(&self, id: Id, end: u32) -> Option<(Part<'_>, bool)> {
         let count = end - id.seq;
         let replica = self.replicas.find(id.replica)?;
-        if let Some(place) = self.place_of(Local { replica, seq: id.seq }) {
+        if let Some(place) = self.place_of(Local {
+            replica,
+            seq: id.seq,
+        }) {
             let span = self.tree.span(place.leaf, place.index);
             let part = self.part(span, place.offset);
-            return Some((if part.chars > count { part.split(count).0 } else { part }, span.deleted));
+            return Some((
+                if part.chars > count {
+                    part.split(count).0
+                } else {
+                    part
+                },
+                span.deleted,
+            ));
         }
         let run = self.pending.run_at(id)?.part();
         let (is_deleted, until) = self.pending.deleted_at(id, end);
-        Some((run.split(id.seq - run.id.seq).1.split(until - id.seq).0, is_deleted))
+        Some((
+            run.split(id.seq - run.id.seq).1.split(until - id.seq).0,
+            is_deleted,
+        ))
     }
 
     /// Replaces known contents by those of `stronger`.
@@ -89,7 +102,12 @@ impl Sequence {
 }
 
 /// Calls `show` with those characters of `one` that win over the same ones of `other`.
-fn show_winners(one: Part<'_>, other: Part<'_>, is_deleted: bool, show: &mut dyn FnMut(Part<'_>, bool)) {
+fn show_winners(
+    one: Part<'_>,
+    other: Part<'_>,
+    is_deleted: bool,
+    show: &mut dyn FnMut(Part<'_>, bool),
+) {
     let (mut one, mut other) = (one, other);
     while one.chars > 0 {
         let ((first, rest), (same, others)) = (one.split(1), other.split(1));

@@ -85,7 +85,12 @@ impl Sequence {
             return None;
         }
         let stored = span.text + span.bytes as usize;
-        if self.after(Gap { leaf, index, offset: span.chars }) != right {
+        if self.after(Gap {
+            leaf,
+            index,
+            offset: span.chars,
+        }) != right
+        {
             return None;
         }
         let author = self.replicas.get_mut(next.replica);
@@ -99,18 +104,39 @@ impl Sequence {
         author.leaves.set(next.seq, end, leaf);
         self.tree.spans_mut(leaf)[index].grow(size);
         self.tree.resize(leaf, size);
-        let left = Local { seq: next.seq - 1, ..next };
-        Some(Inserted { id: next, chars: narrow(size.chars), left, right })
+        let left = Local {
+            seq: next.seq - 1,
+            ..next
+        };
+        Some(Inserted {
+            id: next,
+            chars: narrow(size.chars),
+            left,
+            right,
+        })
     }
 
     /// The delta of an insertion.
     #[inline]
     pub(super) fn change(&self, inserted: &Inserted, replica: ReplicaId, text: &str) -> Change {
         // Reading the fields one by one is faster than copying them together right after they were written.
-        let Inserted { id, chars, left, right } = *inserted;
+        let Inserted {
+            id,
+            chars,
+            left,
+            right,
+        } = *inserted;
         let change = |text| {
             let origins = [left, right].map(|origin| self.replicas.origin(origin, id.replica));
-            let run = Run { id: Id { replica, seq: id.seq }, chars, origins, text: Some(text) };
+            let run = Run {
+                id: Id {
+                    replica,
+                    seq: id.seq,
+                },
+                chars,
+                origins,
+                text: Some(text),
+            };
             Change::Insert(run)
         };
         // With two calls, the text is written where the delta is returned, and not copied there.
@@ -135,15 +161,26 @@ impl Sequence {
             return Ok(None);
         }
         let size = Measure::of(text);
-        let next = self.replicas.number(replica).map_or(1, |number| self.replicas.get(number).next);
+        let next = self
+            .replicas
+            .number(replica)
+            .map_or(1, |number| self.replicas.get(number).next);
         if next.checked_add(narrow(size.chars)).is_none() {
             return Err(TextError::Exhausted { replica });
         }
-        let id = Local { replica: self.replicas.number_or_new(replica), seq: next };
+        let id = Local {
+            replica: self.replicas.number_or_new(replica),
+            seq: next,
+        };
         let (left, right) = (self.before(gap), self.after(gap));
         let span = self.write(id, left, right, text, size);
         self.put_at(gap, place.start, span);
-        Ok(Some(Inserted { id, chars: narrow(size.chars), left, right }))
+        Ok(Some(Inserted {
+            id,
+            chars: narrow(size.chars),
+            left,
+            right,
+        }))
     }
 
     /// Deletes the text between two places, and returns the first character and the length of each part.
@@ -159,7 +196,10 @@ impl Sequence {
         };
         let (start, end) = (chars(self, range.start)?, chars(self, range.end)?);
         if start > end {
-            return Err(TextError::Reversed { start: range.start, end: range.end });
+            return Err(TextError::Reversed {
+                start: range.start,
+                end: range.end,
+            });
         }
         let rest = self.tree.total().chars - (end - start);
         let mut deleted = Deleted::new();
@@ -192,7 +232,12 @@ impl Sequence {
     fn without_parts(&self, mut deleted: Deleted) -> Change {
         // Comparing global ids is slow, and usually all are of one replica.
         sort(&mut deleted);
-        let ranges = || deleted.iter().map(|(first, count)| self.range(*first, *count)).collect();
+        let ranges = || {
+            deleted
+                .iter()
+                .map(|(first, count)| self.range(*first, *count))
+                .collect()
+        };
         Change::Delete(match *deleted {
             [(first, count)] => Ranges::One(self.range(first, count)),
             [(first, _), .., (last, _)] if first.replica == last.replica => Ranges::Many(ranges()),
@@ -201,12 +246,23 @@ impl Sequence {
     }
 
     fn range(&self, first: Local, count: u32) -> IdRange {
-        IdRange { replica: self.replicas.get(first.replica).id, start: first.seq, end: first.seq + count }
+        IdRange {
+            replica: self.replicas.get(first.replica).id,
+            start: first.seq,
+            end: first.seq + count,
+        }
     }
 
     /// Appends a text to the buffer of its replica and returns a visible span for it.
     #[inline]
-    pub(super) fn write(&mut self, id: Local, left: Local, right: Local, text: &str, size: Measure) -> Span {
+    pub(super) fn write(
+        &mut self,
+        id: Local,
+        left: Local,
+        right: Local,
+        text: &str,
+        size: Measure,
+    ) -> Span {
         let replica = self.replicas.get_mut(id.replica);
         let start = replica.text.len();
         replica.write(text);
@@ -226,7 +282,11 @@ impl Sequence {
     /// Inserts a new span into a gap. `start` is that of the gap's span.
     #[inline]
     pub(super) fn put_at(&mut self, gap: Gap, start: Measure, span: Span) {
-        let Gap { leaf, index, offset } = gap;
+        let Gap {
+            leaf,
+            index,
+            offset,
+        } = gap;
         if offset == 0 {
             let (leaf, index) = self.put(leaf, index, span, NONE);
             self.cursor = Place { leaf, index, start };
@@ -235,7 +295,10 @@ impl Sequence {
         let here = &mut self.tree.spans_mut(leaf)[index];
         if offset == here.chars && here.can_take(&span) {
             here.take(&span);
-            self.replicas.get_mut(span.id.replica).leaves.set(span.id.seq, span.end(), leaf);
+            self.replicas
+                .get_mut(span.id.replica)
+                .leaves
+                .set(span.id.seq, span.end(), leaf);
             self.tree.resize(leaf, span.visible());
             self.cursor = Place { leaf, index, start };
             return;
@@ -243,7 +306,11 @@ impl Sequence {
         // Copying a span that has just changed is slow.
         let here = self.tree.span(leaf, index);
         let head = self.measure(here, offset);
-        let start = if here.deleted { start } else { start.plus(head) };
+        let start = if here.deleted {
+            start
+        } else {
+            start.plus(head)
+        };
         let (leaf, index) = if offset == here.chars {
             self.put(leaf, index + 1, span, NONE)
         } else {
@@ -262,14 +329,25 @@ impl Sequence {
         let span = self.tree.span(leaf, index);
         let (before, after) = (self.measure(span, from), self.measure(span, to));
         let at = match (from == 0, to == span.chars) {
-            (true, true) => (leaf, self.hide_all(leaf, index, to as usize, &mut Deleted::new())),
+            (true, true) => (
+                leaf,
+                self.hide_all(leaf, index, to as usize, &mut Deleted::new()),
+            ),
             (true, false) => self.hide_first(leaf, index, after),
             (false, true) => self.hide_last(leaf, index, before),
             (false, false) => self.hide_middle(leaf, index, before, after),
         };
         // The characters before `from` are in front of any other span.
-        let start = if at == (leaf, index) { start } else { start.plus(before) };
-        self.cursor = Place { leaf: at.0, index: at.1, start };
+        let start = if at == (leaf, index) {
+            start
+        } else {
+            start.plus(before)
+        };
+        self.cursor = Place {
+            leaf: at.0,
+            index: at.1,
+            start,
+        };
         after.minus(before)
     }
 
@@ -341,7 +419,13 @@ impl Sequence {
         self.put(leaf, index + 1, tail, leaf)
     }
 
-    fn hide_middle(&mut self, leaf: u32, index: usize, before: Measure, after: Measure) -> (u32, usize) {
+    fn hide_middle(
+        &mut self,
+        leaf: u32,
+        index: usize,
+        before: Measure,
+        after: Measure,
+    ) -> (u32, usize) {
         let here = &mut self.tree.spans_mut(leaf)[index];
         let mut middle = here.cut(before);
         let tail = middle.cut(after.minus(before));
@@ -368,7 +452,13 @@ impl Sequence {
 
     /// Inserts two spans, like [`Sequence::put`], and returns the location of the first. The second was in
     /// `leaf`.
-    fn put_two(&mut self, leaf: u32, index: usize, spans: [Span; 2], first_was_in: u32) -> (u32, usize) {
+    fn put_two(
+        &mut self,
+        leaf: u32,
+        index: usize,
+        spans: [Span; 2],
+        first_was_in: u32,
+    ) -> (u32, usize) {
         let (new_leaf, index) = self.make_room(leaf, index, 2);
         self.tree.insert_two(new_leaf, index, spans);
         for (span, was_in) in spans.iter().zip([first_was_in, leaf]) {
@@ -381,28 +471,50 @@ impl Sequence {
 
     #[inline]
     fn record(&mut self, span: &Span, leaf: u32) {
-        self.replicas.get_mut(span.id.replica).leaves.set(span.id.seq, span.end(), leaf);
+        self.replicas
+            .get_mut(span.id.replica)
+            .leaves
+            .set(span.id.seq, span.end(), leaf);
     }
 
     /// Splits a leaf that has no room for `more` spans, and returns the new location of `index`.
     #[inline]
     fn make_room(&mut self, leaf: u32, index: usize, more: usize) -> (u32, usize) {
         let count = self.tree.leaf(leaf).spans.len();
-        if count + more <= LEAF { (leaf, index) } else { self.split(leaf, index, count) }
+        if count + more <= LEAF {
+            (leaf, index)
+        } else {
+            self.split(leaf, index, count)
+        }
     }
 
     #[inline(never)]
     fn split(&mut self, leaf: u32, index: usize, count: usize) -> (u32, usize) {
         // Typing goes on behind the new span. So few spans move, and full leaves are left behind.
-        let at = if index == count { count } else { index.clamp(LEAF / 2, LEAF * 3 / 4) };
+        let at = if index == count {
+            count
+        } else {
+            index.clamp(LEAF / 2, LEAF * 3 / 4)
+        };
         let new = self.tree.split(leaf, at);
         // Text that was typed together usually moves together, though other text may be within it.
         let mut moved = SmallVec::<[Part; LEAF / 2]>::new();
-        self.tree.leaf(new).spans.iter().for_each(|span| add(&mut moved, (span.id, span.chars)));
+        self.tree
+            .leaf(new)
+            .spans
+            .iter()
+            .for_each(|span| add(&mut moved, (span.id, span.chars)));
         sort(&mut moved);
         for (first, count) in moved {
-            self.replicas.get_mut(first.replica).leaves.set(first.seq, first.seq + count, new);
+            self.replicas
+                .get_mut(first.replica)
+                .leaves
+                .set(first.seq, first.seq + count, new);
         }
-        if index > at || index == count { (new, index - at) } else { (leaf, index) }
+        if index > at || index == count {
+            (new, index - at)
+        } else {
+            (leaf, index)
+        }
     }
 }

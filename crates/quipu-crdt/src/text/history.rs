@@ -107,7 +107,12 @@ const STEPS_MAX: usize = 100;
 impl<K: Clone + PartialEq> History<K> {
     /// Creates an empty history for the edits of `replica`, which must be the caller's own id.
     pub fn new(replica: ReplicaId) -> Self {
-        Self { replica, unit: Unit::default(), stacks: Default::default(), last_edit_ms: None }
+        Self {
+            replica,
+            unit: Unit::default(),
+            stacks: Default::default(),
+            last_edit_ms: None,
+        }
     }
 
     /// Sets the unit of the places in [`Reverted`]. The default is characters.
@@ -120,14 +125,22 @@ impl<K: Clone + PartialEq> History<K> {
     /// the edit's delta.
     ///
     /// `selection` is the selection before the edit. `now_ms` is the time in milliseconds, from any origin.
-    pub fn record(&mut self, key: K, text: &Text, delta: &Text, selection: Option<Selection>, now_ms: u64) {
+    pub fn record(
+        &mut self,
+        key: K,
+        text: &Text,
+        delta: &Text,
+        selection: Option<Selection>,
+        now_ms: u64,
+    ) {
         if delta.is_bottom() {
             return;
         }
         let [undo, redo] = &mut self.stacks;
         redo.clear();
         let previous_ms = self.last_edit_ms.replace(now_ms);
-        let is_soon = previous_ms.is_some_and(|previous| previous.abs_diff(now_ms) <= STEP_PAUSE_MS);
+        let is_soon =
+            previous_ms.is_some_and(|previous| previous.abs_diff(now_ms) <= STEP_PAUSE_MS);
         match undo.back_mut() {
             Some((last, step)) if is_soon && *last == key => step.record(self.replica, text, delta),
             _ => {
@@ -175,7 +188,9 @@ impl<K: Clone + PartialEq> History<K> {
     ) -> Result<Option<Reverted<K>>, TextError> {
         self.end_step();
         let stack = &mut self.stacks[direction as usize];
-        let Some((key, step)) = stack.pop_back() else { return Ok(None) };
+        let Some((key, step)) = stack.pop_back() else {
+            return Ok(None);
+        };
         if !step.is_visible(self.replica, text) {
             // The step may have replaced characters by equal ones, which the step below it must revert too.
             if let Some((_, below)) = stack.iter_mut().rfind(|(other, _)| *other == key) {
@@ -191,11 +206,21 @@ impl<K: Clone + PartialEq> History<K> {
             }
         };
         let selection = reversal.selection(direction, text, self.unit);
-        for (_, other) in self.stacks.iter_mut().flatten().filter(|(other, _)| *other == key) {
+        for (_, other) in self
+            .stacks
+            .iter_mut()
+            .flatten()
+            .filter(|(other, _)| *other == key)
+        {
             other.follow(&reversal.renames);
         }
         self.stacks[direction.opposite() as usize].push_back((key.clone(), reversal.inverse));
-        Ok(Some(Reverted { key, delta: reversal.delta, edits: reversal.edits, selection }))
+        Ok(Some(Reverted {
+            key,
+            delta: reversal.delta,
+            edits: reversal.edits,
+            selection,
+        }))
     }
 
     /// The key of the text that the next undo or redo applies to, or `None` if that stack is empty.
@@ -239,9 +264,19 @@ impl Selection {
     /// [`TextError`] if there are no such places.
     pub fn new(text: &Text, anchor: Offset, head: Offset) -> Result<Self, TextError> {
         let end = |at: Offset, other: Offset| {
-            text.anchor(at, if at.count() < other.count() { Bias::Right } else { Bias::Left })
+            text.anchor(
+                at,
+                if at.count() < other.count() {
+                    Bias::Right
+                } else {
+                    Bias::Left
+                },
+            )
         };
-        Ok(Self { anchor: end(anchor, head)?, head: end(head, anchor)? })
+        Ok(Self {
+            anchor: end(anchor, head)?,
+            head: end(head, anchor)?,
+        })
     }
 }
 

@@ -10,16 +10,27 @@ use super::tree::Place;
 impl Sequence {
     /// Joins deleted characters, known or not.
     pub(super) fn take_deleted(&mut self, range: IdRange, log: &mut Log) {
-        let IdRange { replica, start, end } = range;
+        let IdRange {
+            replica,
+            start,
+            end,
+        } = range;
         let number = self.replicas.number_or_new(replica);
         let known = self.replicas.get_mut(number);
         known.next = known.next.max(end);
         let mut seq = start;
         while seq < end {
-            let Some(gap) = self.place_of(Local { replica: number, seq }) else {
+            let Some(gap) = self.place_of(Local {
+                replica: number,
+                seq,
+            }) else {
                 let placed = self.replicas.get(number).leaves.first_from(seq);
                 let until = placed.map_or(end, |placed| placed.min(end));
-                self.pending.keep_deleted(IdRange { replica, start: seq, end: until });
+                self.pending.keep_deleted(IdRange {
+                    replica,
+                    start: seq,
+                    end: until,
+                });
                 seq = until;
                 continue;
             };
@@ -28,7 +39,11 @@ impl Sequence {
             if !span.deleted {
                 let start = self.start_of(gap.leaf, gap.index);
                 let at = start.plus(self.measure(&span, gap.offset));
-                let place = Place { leaf: gap.leaf, index: gap.index, start };
+                let place = Place {
+                    leaf: gap.leaf,
+                    index: gap.index,
+                    start,
+                };
                 let gone = self.hide(place, gap.offset, until - span.id.seq);
                 log.deleted(at, gone);
             }
@@ -52,7 +67,12 @@ impl Sequence {
         }
         let mut unknown = Vec::new();
         self.news(run.part(), &mut |part, is_known| {
-            if is_known { &mut *stronger } else { &mut unknown }.push(part.to_run());
+            if is_known {
+                &mut *stronger
+            } else {
+                &mut unknown
+            }
+            .push(part.to_run());
         });
         for part in &unknown {
             self.take_unknown(part, log);
@@ -69,7 +89,10 @@ impl Sequence {
             Err(missing) => {
                 // A replica that has lost its own characters may learn of them here. It must not reuse their
                 // numbers.
-                for id in [run.left(), run.right(), Some(run.id.plus(run.chars - 1))].into_iter().flatten() {
+                for id in [run.left(), run.right(), Some(run.id.plus(run.chars - 1))]
+                    .into_iter()
+                    .flatten()
+                {
                     let known = self.replicas.number_or_new(id.replica);
                     let known = self.replicas.get_mut(known);
                     known.next = known.next.max(id.seq.saturating_add(1));
@@ -92,14 +115,24 @@ impl Sequence {
     #[inline]
     fn origins(&self, run: &Run) -> Result<Origins, Id> {
         let (mut left, mut right) = (Local::EDGE, Local::EDGE);
-        let mut gap = Gap { leaf: 0, index: 0, offset: 0 };
+        let mut gap = Gap {
+            leaf: 0,
+            index: 0,
+            offset: 0,
+        };
         if let Some(id) = run.left() {
-            left = Local { replica: self.replicas.find(id.replica).ok_or(id)?, seq: id.seq };
+            left = Local {
+                replica: self.replicas.find(id.replica).ok_or(id)?,
+                seq: id.seq,
+            };
             gap = self.place_of(left).ok_or(id)?;
             gap.offset += 1;
         }
         if let Some(id) = run.right() {
-            right = Local { replica: self.replicas.find(id.replica).ok_or(id)?, seq: id.seq };
+            right = Local {
+                replica: self.replicas.find(id.replica).ok_or(id)?,
+                seq: id.seq,
+            };
             if self.after(gap) != right && self.replicas.leaf_of(right).is_none() {
                 return Err(id);
             }
@@ -111,7 +144,9 @@ impl Sequence {
     fn place(&mut self, run: &Run, log: &mut Log) {
         let mut from = 0;
         while from < run.chars {
-            let most = run.end().min((run.id.seq + from).saturating_add(MOST_CHARS));
+            let most = run
+                .end()
+                .min((run.id.seq + from).saturating_add(MOST_CHARS));
             let (deleted, until) = if self.pending.is_empty() {
                 (false, most)
             } else {
@@ -124,15 +159,26 @@ impl Sequence {
             }
             if deleted {
                 let (replica, start) = (run.id.replica, run.id.seq + from);
-                self.pending.forget_deleted(IdRange { replica, start, end: until });
+                self.pending.forget_deleted(IdRange {
+                    replica,
+                    start,
+                    end: until,
+                });
             }
             from = to;
         }
     }
 
     fn place_piece(&mut self, run: &Run, origins: Origins, deleted: bool, log: &mut Log) {
-        let Origins { left, right, mut gap } = origins;
-        let id = Local { replica: self.replicas.number_or_new(run.id.replica), seq: run.id.seq };
+        let Origins {
+            left,
+            right,
+            mut gap,
+        } = origins;
+        let id = Local {
+            replica: self.replicas.number_or_new(run.id.replica),
+            seq: run.id.seq,
+        };
         if self.after(gap) != right {
             gap = self.among_others(left, right, run.id, gap);
         }
@@ -148,7 +194,11 @@ impl Sequence {
         let offset = gap.offset;
         if !span.deleted && log.unit.is_some() && self.tree.leaf(gap.leaf).spans.len() > gap.index {
             let here = *self.tree.span(gap.leaf, gap.index);
-            let within = if here.deleted { Measure::default() } else { self.measure(&here, offset) };
+            let within = if here.deleted {
+                Measure::default()
+            } else {
+                self.measure(&here, offset)
+            };
             log.inserted(start.plus(within), text.unwrap_or_default());
         } else if !span.deleted {
             log.inserted(start, text.unwrap_or_default());

@@ -24,19 +24,40 @@ impl Parts {
             self.runs.push(part.to_run());
             if part.text.is_none() {
                 // A character without text always comes with its deletion.
-                let Id { replica, seq: start } = part.id;
-                self.deleted.push(IdRange { replica, start, end: part.end() });
+                let Id {
+                    replica,
+                    seq: start,
+                } = part.id;
+                self.deleted.push(IdRange {
+                    replica,
+                    start,
+                    end: part.end(),
+                });
             }
         });
     }
 
     /// Adds the parts of a deletion that `known` lacks.
     pub(super) fn add_deleted(&mut self, range: IdRange, known: &Sequence) {
-        let IdRange { replica, mut start, end } = range;
+        let IdRange {
+            replica,
+            mut start,
+            end,
+        } = range;
         while start < end {
-            let (is_known, until) = known.deletes(Id { replica, seq: start }, end);
+            let (is_known, until) = known.deletes(
+                Id {
+                    replica,
+                    seq: start,
+                },
+                end,
+            );
             if !is_known {
-                self.deleted.push(IdRange { replica, start, end: until });
+                self.deleted.push(IdRange {
+                    replica,
+                    start,
+                    end: until,
+                });
             }
             start = until;
         }
@@ -85,9 +106,14 @@ impl Sequence {
     /// The parts that a document may lack if it knows as many first characters of each replica as `version`
     /// says.
     pub(super) fn since(&self, version: &VersionVector) -> Parts {
-        let mut parts = Parts { runs: Vec::new(), deleted: self.deleted().collect() };
+        let mut parts = Parts {
+            runs: Vec::new(),
+            deleted: self.deleted().collect(),
+        };
         let mut add = |run: Run| {
-            let known = version.of(run.id.replica).saturating_sub(u64::from(run.id.seq) - 1);
+            let known = version
+                .of(run.id.replica)
+                .saturating_sub(u64::from(run.id.seq) - 1);
             let known = u32::try_from(known).unwrap_or(u32::MAX);
             if known < run.chars {
                 parts.runs.push(run.slice(known, run.chars));
@@ -108,8 +134,13 @@ impl Sequence {
     }
 
     pub(super) fn includes_change(&self, change: &Change) -> bool {
-        change.insert().is_none_or(|run| self.includes_run(run.part()))
-            && change.deleted().iter().all(|range| self.deletes_all(*range))
+        change
+            .insert()
+            .is_none_or(|run| self.includes_run(run.part()))
+            && change
+                .deleted()
+                .iter()
+                .all(|range| self.deletes_all(*range))
     }
 
     fn includes_run(&self, run: Part<'_>) -> bool {
@@ -119,7 +150,10 @@ impl Sequence {
     }
 
     pub(super) fn deletes_all(&self, range: IdRange) -> bool {
-        let mut id = Id { replica: range.replica, seq: range.start };
+        let mut id = Id {
+            replica: range.replica,
+            seq: range.start,
+        };
         while let (true, until) = self.deletes(id, range.end) {
             if until == range.end {
                 return true;
@@ -132,11 +166,22 @@ impl Sequence {
     /// The number of visible characters in a range.
     #[cfg(feature = "dynamic")]
     pub(super) fn visible_in(&self, range: IdRange) -> usize {
-        let (mut id, mut count) = (Id { replica: range.replica, seq: range.start }, 0);
+        let (mut id, mut count) = (
+            Id {
+                replica: range.replica,
+                seq: range.start,
+            },
+            0,
+        );
         while id.seq < range.end {
             let (is_deleted, until) = self.deletes(id, range.end);
-            let local =
-                self.replicas.find(id.replica).map(|replica| super::span::Local { replica, seq: id.seq });
+            let local = self
+                .replicas
+                .find(id.replica)
+                .map(|replica| super::span::Local {
+                    replica,
+                    seq: id.seq,
+                });
             if !is_deleted && local.is_some_and(|local| self.place_of(local).is_some()) {
                 count += (until - id.seq) as usize;
             }
@@ -156,7 +201,10 @@ impl Sequence {
             }
             Some(whole) => whole.extend(&run),
         };
-        let one_run = self.tree.iter().all(|span| add(self.part(span, 0).to_run()))
+        let one_run = self
+            .tree
+            .iter()
+            .all(|span| add(self.part(span, 0).to_run()))
             && self.pending.runs().all(|run| add(run.clone()));
         one_run.then(|| Change::new(whole, Ranges::of(self.deleted().collect())))
     }
@@ -166,7 +214,13 @@ impl Sequence {
         let mut version = VersionVector::default();
         for (_, replica) in self.replicas.in_order() {
             let mut end = 1;
-            while let (true, until) = self.knows(Id { replica: replica.id, seq: end }, replica.next) {
+            while let (true, until) = self.knows(
+                Id {
+                    replica: replica.id,
+                    seq: end,
+                },
+                replica.next,
+            ) {
                 end = until;
                 if end == replica.next {
                     break;
@@ -183,7 +237,9 @@ impl Sequence {
     pub(super) fn has_gaps(&self) -> bool {
         !self.pending.is_empty() || {
             let version = self.version();
-            self.replicas.in_order().any(|(_, replica)| version.of(replica.id) + 1 < u64::from(replica.next))
+            self.replicas
+                .in_order()
+                .any(|(_, replica)| version.of(replica.id) + 1 < u64::from(replica.next))
         }
     }
 
@@ -195,7 +251,9 @@ impl Sequence {
                 let start = replica.leaves.first_from(seq)?;
                 let leaf = replica.leaves.get(start)?;
                 let holds = |span: &&Span| {
-                    span.id.replica == number && span.id.seq <= start && start - span.id.seq < span.chars
+                    span.id.replica == number
+                        && span.id.seq <= start
+                        && start - span.id.seq < span.chars
                 };
                 let span = self.tree.leaf(leaf).spans.iter().find(holds)?;
                 seq = span.end();
@@ -208,18 +266,27 @@ impl Sequence {
     pub(super) fn deleted(&self) -> impl Iterator<Item = IdRange> {
         let spans = self.tree.iter().filter(|span| span.deleted).map(|span| {
             let Id { replica, seq } = self.id_of(span);
-            IdRange { replica, start: seq, end: span.end() }
+            IdRange {
+                replica,
+                start: seq,
+                end: span.end(),
+            }
         });
         spans.chain(self.pending.deleted())
     }
 
     pub(super) fn id_of(&self, span: &Span) -> Id {
-        Id { replica: self.replicas.get(span.id.replica).id, seq: span.id.seq }
+        Id {
+            replica: self.replicas.get(span.id.replica).id,
+            seq: span.id.seq,
+        }
     }
 
     /// All characters with global ids: spans by id, then the waiting runs.
     pub(super) fn parts(&self) -> impl Iterator<Item = Part<'_>> {
-        self.by_id().map(|span| self.part(span, 0)).chain(self.pending.runs().map(Run::part))
+        self.by_id()
+            .map(|span| self.part(span, 0))
+            .chain(self.pending.runs().map(Run::part))
     }
 
     /// All characters in id order, in runs that are as long as possible.
@@ -232,10 +299,19 @@ impl Sequence {
 
     /// The characters of a span from `offset` on, with global ids.
     pub(super) fn part(&self, span: &Span, offset: u32) -> Part<'_> {
-        let (left, right) = (self.replicas.global(span.left_of(offset)), self.replicas.global(span.right));
+        let (left, right) = (
+            self.replicas.global(span.left_of(offset)),
+            self.replicas.global(span.right),
+        );
         let text = (span.text != Span::DROPPED)
             .then(|| &self.replicas.text(span)[self.measure(span, offset).bytes..]);
-        Part { id: self.id_of(span).plus(offset), left, right, chars: span.chars - offset, text }
+        Part {
+            id: self.id_of(span).plus(offset),
+            left,
+            right,
+            chars: span.chars - offset,
+            text,
+        }
     }
 
     /// True if both documents have the same characters in the same order, however their spans are cut.
@@ -244,9 +320,16 @@ impl Sequence {
         let (mut one, mut two) = (ours.next().copied(), theirs.next().copied());
         while let (Some(mut a), Some(mut b)) = (one, two) {
             let count = a.chars.min(b.chars);
-            let (rest_a, rest_b) = (cut_after(self, &mut a, count), cut_after(other, &mut b, count));
+            let (rest_a, rest_b) = (
+                cut_after(self, &mut a, count),
+                cut_after(other, &mut b, count),
+            );
             let names = |this: &Self, span: &Span| {
-                (this.id_of(span), this.replicas.global(span.left), this.replicas.global(span.right))
+                (
+                    this.id_of(span),
+                    this.replicas.global(span.left),
+                    this.replicas.global(span.right),
+                )
             };
             let same_text = a.deleted || self.replicas.text(&a) == other.replicas.text(&b);
             if a.deleted != b.deleted || !same_text || names(self, &a) != names(other, &b) {
@@ -267,6 +350,8 @@ fn cut_after(sequence: &Sequence, span: &mut Span, count: u32) -> Option<Span> {
 impl PartialEq for Sequence {
     fn eq(&self, other: &Self) -> bool {
         // The content of deleted text is not compared, because one side may have dropped it.
-        self.tree.total() == other.tree.total() && self.pending == other.pending && self.same_order(other)
+        self.tree.total() == other.tree.total()
+            && self.pending == other.pending
+            && self.same_order(other)
     }
 }

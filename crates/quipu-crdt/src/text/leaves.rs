@@ -29,7 +29,12 @@ pub(super) struct Leaves {
 
 impl Default for Leaves {
     fn default() -> Self {
-        Self { chunks: vec![Vec::new()], starts: Vec::new(), end: 1, last: NONE }
+        Self {
+            chunks: vec![Vec::new()],
+            starts: Vec::new(),
+            end: 1,
+            last: NONE,
+        }
     }
 }
 
@@ -49,14 +54,18 @@ impl Leaves {
         if self.get(seq).is_some() {
             return Some(seq);
         }
-        self.entries_after(seq).find(|entry| entry.leaf != NONE).map(|entry| entry.start)
+        self.entries_after(seq)
+            .find(|entry| entry.leaf != NONE)
+            .map(|entry| entry.start)
     }
 
     /// The number, at most `end`, up to which all characters from `seq` on have leaves. `seq` must have one.
     pub(super) fn placed_until(&self, seq: u32, end: u32) -> u32 {
         let end = end.min(self.end);
-        let gap =
-            self.entries_after(seq).take_while(|entry| entry.start < end).find(|entry| entry.leaf == NONE);
+        let gap = self
+            .entries_after(seq)
+            .take_while(|entry| entry.start < end)
+            .find(|entry| entry.leaf == NONE);
         gap.map_or(end, |entry| entry.start)
     }
 
@@ -74,7 +83,10 @@ impl Leaves {
 
     fn append(&mut self, start: u32, end: u32, leaf: u32) {
         if start > self.end && self.last != NONE {
-            self.push(Entry { start: self.end, leaf: NONE });
+            self.push(Entry {
+                start: self.end,
+                leaf: NONE,
+            });
         }
         if self.last != leaf {
             self.push(Entry { start, leaf });
@@ -101,7 +113,10 @@ impl Leaves {
         // The leaf from `end` on: that of the last overwritten entry, or of the one before.
         let mut after = before.unwrap_or(NONE);
         let is_gone = |entry: &&Entry| entry.start <= end;
-        let gone = self.chunks[chunk][index..].iter().take_while(is_gone).count();
+        let gone = self.chunks[chunk][index..]
+            .iter()
+            .take_while(is_gone)
+            .count();
         if gone > 0 {
             after = self.chunks[chunk][index + gone - 1].leaf;
         }
@@ -121,7 +136,10 @@ impl Leaves {
             self.starts.remove(chunk);
         }
         let first = (before != Some(leaf)).then_some(Entry { start, leaf });
-        let second = (end < self.end && after != leaf).then_some(Entry { start: end, leaf: after });
+        let second = (end < self.end && after != leaf).then_some(Entry {
+            start: end,
+            leaf: after,
+        });
         let (mut at, rest) = (index, index + gone);
         let entries = &mut self.chunks[chunk];
         for entry in [first, second].into_iter().flatten() {
@@ -142,7 +160,11 @@ impl Leaves {
             self.chunks.insert(chunk + 1, half);
         }
         self.end = self.end.max(end);
-        self.last = self.chunks.last().and_then(|chunk| chunk.last()).map_or(NONE, |entry| entry.leaf);
+        self.last = self
+            .chunks
+            .last()
+            .and_then(|chunk| chunk.last())
+            .map_or(NONE, |entry| entry.leaf);
     }
 
     /// The place of the first entry that starts after `seq`. It is at the beginning of a chunk only in the
@@ -150,12 +172,17 @@ impl Leaves {
     #[inline]
     fn after(&self, seq: u32) -> (usize, usize) {
         let chunk = self.starts.partition_point(|start| *start <= seq);
-        (chunk, self.chunks[chunk].partition_point(|entry| entry.start <= seq))
+        (
+            chunk,
+            self.chunks[chunk].partition_point(|entry| entry.start <= seq),
+        )
     }
 
     fn entries_after(&self, seq: u32) -> impl Iterator<Item = &Entry> {
         let (chunk, index) = self.after(seq);
-        self.chunks[chunk][index..].iter().chain(self.chunks[chunk + 1..].iter().flatten())
+        self.chunks[chunk][index..]
+            .iter()
+            .chain(self.chunks[chunk + 1..].iter().flatten())
     }
 }
 
@@ -183,11 +210,17 @@ mod tests {
                 plain[start as usize..end as usize].fill(leaf);
                 for seq in 1..600 {
                     let expected = plain[seq as usize];
-                    assert_eq!(leaves.get(seq), (expected != NONE).then_some(expected), "{seq}");
+                    assert_eq!(
+                        leaves.get(seq),
+                        (expected != NONE).then_some(expected),
+                        "{seq}"
+                    );
                 }
                 let first = (start..600).find(|seq| plain[*seq as usize] != NONE);
                 assert_eq!(leaves.first_from(start), first);
-                let until = (start..600).find(|seq| plain[*seq as usize] == NONE).unwrap_or(600);
+                let until = (start..600)
+                    .find(|seq| plain[*seq as usize] == NONE)
+                    .unwrap_or(600);
                 assert_eq!(leaves.placed_until(start, 600), until);
             }
             assert_short(&leaves);
@@ -206,10 +239,27 @@ mod tests {
     /// Panics if an entry repeats the one before it, or is beyond the last number.
     fn assert_short(leaves: &Leaves) {
         assert!(leaves.chunks.iter().all(|chunk| chunk.len() <= CHUNK));
-        assert!(leaves.chunks[1..].iter().map(|chunk| chunk[0].start).eq(leaves.starts.iter().copied()));
-        let entries: Vec<(u32, u32)> =
-            leaves.chunks.iter().flatten().map(|entry| (entry.start, entry.leaf)).collect();
-        assert!(entries.windows(2).all(|pair| pair[0].0 < pair[1].0 && pair[0].1 != pair[1].1));
-        assert!(entries.last().is_none_or(|last| last.0 < leaves.end && last.1 == leaves.last));
+        assert!(
+            leaves.chunks[1..]
+                .iter()
+                .map(|chunk| chunk[0].start)
+                .eq(leaves.starts.iter().copied())
+        );
+        let entries: Vec<(u32, u32)> = leaves
+            .chunks
+            .iter()
+            .flatten()
+            .map(|entry| (entry.start, entry.leaf))
+            .collect();
+        assert!(
+            entries
+                .windows(2)
+                .all(|pair| pair[0].0 < pair[1].0 && pair[0].1 != pair[1].1)
+        );
+        assert!(
+            entries
+                .last()
+                .is_none_or(|last| last.0 < leaves.end && last.1 == leaves.last)
+        );
     }
 }

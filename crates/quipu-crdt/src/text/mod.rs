@@ -125,9 +125,17 @@ impl Text {
     /// # Errors
     /// [`TextError`] if there is no such place, if `text` is longer than 2^28 bytes, or if the replica has no numbers
     /// left; then nothing is changed.
-    #[expect(clippy::inline_always, reason = "when inlined, a delta that the caller ignores is never built")]
+    #[expect(
+        clippy::inline_always,
+        reason = "when inlined, a delta that the caller ignores is never built"
+    )]
     #[inline(always)]
-    pub fn insert(&mut self, replica: ReplicaId, at: Offset, text: &str) -> Result<Self, TextError> {
+    pub fn insert(
+        &mut self,
+        replica: ReplicaId,
+        at: Offset,
+        text: &str,
+    ) -> Result<Self, TextError> {
         let sequence = self.sequence();
         match &sequence.insert(replica, at, text) {
             Ok(Some(inserted)) => Ok(Self::of(sequence.change(inserted, replica, text))),
@@ -143,7 +151,10 @@ impl Text {
     ///
     /// # Errors
     /// [`TextError`] if there are no such places or if they are in reverse order; then nothing is changed.
-    #[expect(clippy::inline_always, reason = "when inlined, a delta that the caller ignores is never built")]
+    #[expect(
+        clippy::inline_always,
+        reason = "when inlined, a delta that the caller ignores is never built"
+    )]
     #[inline(always)]
     pub fn delete(&mut self, replica: ReplicaId, range: Range<Offset>) -> Result<Self, TextError> {
         let _ = replica;
@@ -154,7 +165,10 @@ impl Text {
 
     /// Joins `delta` and returns the edits with which an editor turns the old text into the new one.
     pub fn apply(&mut self, delta: &Self, unit: Unit) -> Vec<Edit> {
-        let mut log = Log { unit: Some(unit), edits: Vec::new() };
+        let mut log = Log {
+            unit: Some(unit),
+            edits: Vec::new(),
+        };
         self.take(delta, &mut log);
         log.edits
     }
@@ -221,7 +235,9 @@ impl Text {
     pub fn without_deleted_text(&self) -> Self {
         let mut sequence = self.read().into_owned();
         sequence.drop_deleted_text();
-        Self { known: Known::Much(sequence.into()) }
+        Self {
+            known: Known::Much(sequence.into()),
+        }
     }
 
     /// The number of visible characters that a join of `delta` would delete.
@@ -236,7 +252,9 @@ impl Text {
     }
 
     fn of(change: Change) -> Self {
-        Self { known: Known::Little(change) }
+        Self {
+            known: Known::Little(change),
+        }
     }
 
     fn of_parts(mut parts: Parts) -> Self {
@@ -252,7 +270,9 @@ impl Text {
         for run in &parts.runs {
             sequence.take_run(run, &mut log);
         }
-        Self { known: Known::Much(sequence.into()) }
+        Self {
+            known: Known::Much(sequence.into()),
+        }
     }
 
     fn take(&mut self, delta: &Self, log: &mut Log) {

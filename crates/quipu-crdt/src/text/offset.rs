@@ -124,16 +124,25 @@ impl fmt::Display for TextError {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
             Self::OutOfRange { offset, len } => {
-                padded!(f, "{offset} is beyond the end at {len}; ask `len` before editing")
+                padded!(
+                    f,
+                    "{offset} is beyond the end at {len}; ask `len` before editing"
+                )
             }
             Self::InsideCharacter { offset } => {
-                padded!(f, "{offset} is inside a character; use the place before or after it")
+                padded!(
+                    f,
+                    "{offset} is inside a character; use the place before or after it"
+                )
             }
             Self::Reversed { start, end } => {
                 padded!(f, "the range ends at {end}, before its start at {start}")
             }
             Self::TooLong { bytes } => {
-                padded!(f, "{bytes} bytes at once; insert at most 2^28 bytes at a time")
+                padded!(
+                    f,
+                    "{bytes} bytes at once; insert at most 2^28 bytes at a time"
+                )
             }
             Self::Exhausted { replica } => {
                 padded!(

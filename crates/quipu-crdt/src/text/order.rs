@@ -58,13 +58,22 @@ impl Sequence {
             } else if self.compare(origin, left, Ordering::Less).is_lt() {
                 return best;
             }
-            here = Gap { offset: span.chars, ..at };
+            here = Gap {
+                offset: span.chars,
+                ..at
+            };
         }
     }
 
     /// The place for a run that is a left child of `right`. `left` is the left origin of both.
     fn in_front_of(&mut self, right: Local, left: Local, id: Id) -> Gap {
-        let Some(mut best) = self.place_of(right) else { return Gap { leaf: 0, index: 0, offset: 0 } };
+        let Some(mut best) = self.place_of(right) else {
+            return Gap {
+                leaf: 0,
+                index: 0,
+                offset: 0,
+            };
+        };
         let mut last = self.before(best);
         // The left subtree of a character ends with one that has it as right origin.
         if !self.is_odd && self.right_of(last) != Some(right) {
@@ -77,7 +86,9 @@ impl Sequence {
                 self.passed += 1;
                 top = origin;
             }
-            let (Some(beside), Some(place)) = (self.right_of(top), self.place_of(top)) else { return best };
+            let (Some(beside), Some(place)) = (self.right_of(top), self.place_of(top)) else {
+                return best;
+            };
             let hangs_left = self.left_of(beside) == Some(left);
             let goes_first = match self.compare(beside, right, Ordering::Greater) {
                 Ordering::Less => false,
@@ -102,14 +113,17 @@ impl Sequence {
             (true, true) => self.compare(other.0, one.0, Ordering::Greater),
             (one, other) => other.cmp(&one),
         };
-        order.then_with(|| Some(one.1).cmp(&self.replicas.global(other.1))).is_lt()
+        order
+            .then_with(|| Some(one.1).cmp(&self.replicas.global(other.1)))
+            .is_lt()
     }
 
     /// True if one author can have inserted a right child of `left` before `right`.
     fn fits(&self, left: Local, right: Local) -> bool {
         let farthest = self.right_of(left).unwrap_or(Local::EDGE);
         right == farthest
-            || (self.is_beyond(left, right) && self.compare(right, farthest, Ordering::Greater).is_lt())
+            || (self.is_beyond(left, right)
+                && self.compare(right, farthest, Ordering::Greater).is_lt())
     }
 
     /// True if a right origin is after the whole right subtree of `left`.
@@ -123,10 +137,15 @@ impl Sequence {
     /// The same gap as a place in the span after it, which must exist.
     fn forward(&self, gap: Gap) -> Gap {
         match self.tree.leaf(gap.leaf).spans.get(gap.index) {
-            Some(span) if gap.offset >= span.chars => self
-                .tree
-                .after(gap.leaf, gap.index)
-                .map_or(gap, |(leaf, index)| Gap { leaf, index, offset: 0 }),
+            Some(span) if gap.offset >= span.chars => {
+                self.tree
+                    .after(gap.leaf, gap.index)
+                    .map_or(gap, |(leaf, index)| Gap {
+                        leaf,
+                        index,
+                        offset: 0,
+                    })
+            }
             _ => gap,
         }
     }
@@ -134,7 +153,11 @@ impl Sequence {
     /// The left origin of a character that has a place.
     fn left_of(&self, id: Local) -> Option<Local> {
         let place = self.place_of(id)?;
-        Some(self.tree.span(place.leaf, place.index).left_of(place.offset))
+        Some(
+            self.tree
+                .span(place.leaf, place.index)
+                .left_of(place.offset),
+        )
     }
 
     /// The right origin of a character that has a place.

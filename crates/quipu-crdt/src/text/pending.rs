@@ -46,8 +46,10 @@ impl Pending {
                 return false;
             }
             let rest = |run: &Run| (count < run.chars).then(|| run.slice(count, run.chars));
-            (one, two) =
-                (rest(a).or_else(|| ours.next().cloned()), rest(b).or_else(|| theirs.next().cloned()));
+            (one, two) = (
+                rest(a).or_else(|| ours.next().cloned()),
+                rest(b).or_else(|| theirs.next().cloned()),
+            );
         }
         one.is_none() && two.is_none()
     }
@@ -77,7 +79,11 @@ impl Pending {
 
     /// The first run of this replica that begins at or after `id`.
     pub(super) fn run_from(&self, id: Id) -> Option<&Run> {
-        self.runs.range(id..).next().map(|(_, run)| run).filter(|run| run.id.replica == id.replica)
+        self.runs
+            .range(id..)
+            .next()
+            .map(|(_, run)| run)
+            .filter(|run| run.id.replica == id.replica)
     }
 
     /// Stores a run, none of whose characters is known, until `missing` arrives.
@@ -104,18 +110,32 @@ impl Pending {
 
     /// Removes and returns the runs that waited for one of these characters.
     pub(super) fn release(&mut self, replica: ReplicaId, start: u32, end: u32) -> Vec<Run> {
-        let least = Id { replica: ReplicaId::new(NodeName::new(""), 0), seq: 0 };
+        let least = Id {
+            replica: ReplicaId::new(NodeName::new(""), 0),
+            seq: 0,
+        };
         let bound = |seq| (Id { replica, seq }, least);
-        let waited: Vec<_> = self.waiting.range(bound(start)..bound(end)).copied().collect();
+        let waited: Vec<_> = self
+            .waiting
+            .range(bound(start)..bound(end))
+            .copied()
+            .collect();
         for entry in &waited {
             self.waiting.remove(entry);
         }
-        waited.iter().filter_map(|(_, run)| self.runs.remove(run)).collect()
+        waited
+            .iter()
+            .filter_map(|(_, run)| self.runs.remove(run))
+            .collect()
     }
 
     /// Stores a deletion of characters without a place.
     pub(super) fn keep_deleted(&mut self, range: IdRange) {
-        let IdRange { replica, mut start, mut end } = range;
+        let IdRange {
+            replica,
+            mut start,
+            mut end,
+        } = range;
         let replica_id = |seq| Id { replica, seq };
         while let Some((from, to)) = self.deleted.range(..=replica_id(end)).next_back() {
             let (from, to) = (*from, *to);
@@ -137,22 +157,37 @@ impl Pending {
         {
             return (true, (*to).min(end));
         }
-        let next = self.deleted.range(id..).next().filter(|(from, _)| from.replica == id.replica);
+        let next = self
+            .deleted
+            .range(id..)
+            .next()
+            .filter(|(from, _)| from.replica == id.replica);
         (false, next.map_or(end, |(from, _)| from.seq.min(end)))
     }
 
     /// Removes the deletion of characters that get a place now, as deleted ones. All of them must be stored
     /// here.
     pub(super) fn forget_deleted(&mut self, range: IdRange) {
-        let id = Id { replica: range.replica, seq: range.start };
-        let Some((from, to)) = self.deleted.range(..=id).next_back() else { return };
+        let id = Id {
+            replica: range.replica,
+            seq: range.start,
+        };
+        let Some((from, to)) = self.deleted.range(..=id).next_back() else {
+            return;
+        };
         let (from, to) = (*from, *to);
         self.deleted.remove(&from);
         if from.seq < range.start {
             self.deleted.insert(from, range.start);
         }
         if range.end < to {
-            self.deleted.insert(Id { replica: range.replica, seq: range.end }, to);
+            self.deleted.insert(
+                Id {
+                    replica: range.replica,
+                    seq: range.end,
+                },
+                to,
+            );
         }
     }
 }

@@ -65,11 +65,18 @@ impl Plain {
     /// # Errors
     /// [`Overflow`] if the replica has inserted 2^64 - 1 characters; then nothing is changed.
     #[inline]
-    pub fn insert(&mut self, replica: ReplicaId, index: usize, text: &str) -> Result<Self, Overflow> {
+    pub fn insert(
+        &mut self,
+        replica: ReplicaId,
+        index: usize,
+        text: &str,
+    ) -> Result<Self, Overflow> {
         let order = self.order();
         let visible = |dot: &&Dot| !self.deleted.contains(dot);
         let left = order.iter().filter(visible).take(index).last().copied();
-        let after = left.map_or(0, |left| order.iter().take_while(|dot| **dot != left).count() + 1);
+        let after = left.map_or(0, |left| {
+            order.iter().take_while(|dot| **dot != left).count() + 1
+        });
         let right = order.get(after).copied();
         let is_right_child = |dot: &Dot| {
             let node = &self.inserted[dot];
@@ -80,9 +87,13 @@ impl Plain {
             (parent, side) = (right, Side::Left);
         }
         let highest = |dots: &mut dyn Iterator<Item = &Dot>| {
-            dots.filter(|dot| dot.replica == replica).map(|dot| dot.counter.get()).max()
+            dots.filter(|dot| dot.replica == replica)
+                .map(|dot| dot.counter.get())
+                .max()
         };
-        let last = highest(&mut self.inserted.keys()).max(highest(&mut self.deleted.iter())).unwrap_or(0);
+        let last = highest(&mut self.inserted.keys())
+            .max(highest(&mut self.deleted.iter()))
+            .unwrap_or(0);
         let mut numbers = VersionVector::default();
         if let Some(counter) = core::num::NonZeroU64::new(last) {
             numbers = VersionVector::up_to(Dot::new(replica, counter));
@@ -100,9 +111,15 @@ impl Plain {
     /// Deletes the visible characters in the range, as far as there are any, and returns the delta.
     #[inline]
     pub fn delete(&mut self, range: Range<usize>) -> Self {
-        let visible = self.order().into_iter().filter(|dot| !self.deleted.contains(dot));
+        let visible = self
+            .order()
+            .into_iter()
+            .filter(|dot| !self.deleted.contains(dot));
         let deleted = visible.skip(range.start).take(range.len()).collect();
-        let delta = Self { inserted: BTreeMap::new(), deleted };
+        let delta = Self {
+            inserted: BTreeMap::new(),
+            deleted,
+        };
         self.join(&delta);
         delta
     }
@@ -110,7 +127,10 @@ impl Plain {
     /// The visible text.
     #[inline]
     pub fn to_text(&self) -> String {
-        let visible = self.order().into_iter().filter(|dot| !self.deleted.contains(dot));
+        let visible = self
+            .order()
+            .into_iter()
+            .filter(|dot| !self.deleted.contains(dot));
         visible.map(|dot| self.inserted[&dot].char).collect()
     }
 
@@ -122,7 +142,10 @@ impl Plain {
     fn order(&self) -> Vec<Dot> {
         let mut children: BTreeMap<Option<Dot>, Vec<Dot>> = BTreeMap::new();
         for dot in self.placed() {
-            children.entry(self.inserted[&dot].parent).or_default().push(dot);
+            children
+                .entry(self.inserted[&dot].parent)
+                .or_default()
+                .push(dot);
         }
         let mut backwards: Vec<Dot> = Vec::new();
         let mut passed: BTreeMap<Dot, usize> = BTreeMap::new();
@@ -165,7 +188,11 @@ impl Plain {
                 .inserted
                 .iter()
                 .filter(|(dot, node)| {
-                    let right = if let Side::Right(origin) = node.side { origin } else { None };
+                    let right = if let Side::Right(origin) = node.side {
+                        origin
+                    } else {
+                        None
+                    };
                     !placed.contains(*dot) && is_there(&node.parent) && is_there(&right)
                 })
                 .map(|(dot, _)| *dot)
@@ -188,13 +215,19 @@ impl Lattice for Plain {
 
     #[inline]
     fn includes(&self, other: &Self) -> bool {
-        other.inserted.keys().all(|dot| self.inserted.contains_key(dot))
+        other
+            .inserted
+            .keys()
+            .all(|dot| self.inserted.contains_key(dot))
             && self.deleted.is_superset(&other.deleted)
     }
 
     #[inline]
     fn difference(&self, known: &Self) -> Self {
-        let unknown = self.inserted.iter().filter(|(dot, _)| !known.inserted.contains_key(dot));
+        let unknown = self
+            .inserted
+            .iter()
+            .filter(|(dot, _)| !known.inserted.contains_key(dot));
         Self {
             inserted: unknown.map(|(dot, node)| (*dot, node.clone())).collect(),
             deleted: self.deleted.difference(&known.deleted).copied().collect(),

@@ -66,7 +66,12 @@ impl Replicas {
             return number;
         }
         let number = u32::try_from(self.all.len()).expect("2^32 replicas do not fit in memory");
-        self.all.push(Replica { id, next: 1, text: String::new(), leaves: Leaves::default() });
+        self.all.push(Replica {
+            id,
+            next: 1,
+            text: String::new(),
+            leaves: Leaves::default(),
+        });
         self.numbers.insert(id, number);
         number
     }
@@ -83,7 +88,9 @@ impl Replicas {
 
     /// All replicas in the order of their ids, each with its number.
     pub(super) fn in_order(&self) -> impl Iterator<Item = (u32, &Replica)> {
-        self.numbers.values().map(|number| (*number, self.get(*number)))
+        self.numbers
+            .values()
+            .map(|number| (*number, self.get(*number)))
     }
 
     #[inline]
@@ -102,7 +109,11 @@ impl Replicas {
             text: String::new(),
             leaves: Leaves::default(),
         };
-        Self { all: self.all.iter().map(empty).collect(), numbers: self.numbers.clone(), recent: self.recent }
+        Self {
+            all: self.all.iter().map(empty).collect(),
+            numbers: self.numbers.clone(),
+            recent: self.recent,
+        }
     }
 
     /// Creates these replicas, numbered in this order, without any text.
@@ -119,9 +130,14 @@ impl Replicas {
     #[cfg(feature = "serde")]
     pub(super) fn places_in(&self, ids: &[ReplicaId]) -> Vec<u32> {
         let place = |replica: &Replica| {
-            ids.binary_search(&replica.id).ok().and_then(|place| u32::try_from(place).ok())
+            ids.binary_search(&replica.id)
+                .ok()
+                .and_then(|place| u32::try_from(place).ok())
         };
-        self.all.iter().map(|replica| place(replica).expect("the list has all replicas")).collect()
+        self.all
+            .iter()
+            .map(|replica| place(replica).expect("the list has all replicas"))
+            .collect()
     }
 
     /// Appends a text to the buffer of a replica and returns its start.
@@ -135,14 +151,19 @@ impl Replicas {
     pub(super) fn note_leaves(&mut self, tree: &Tree) {
         for leaf in tree.leaves_in_order() {
             for span in &tree.leaf(leaf).spans {
-                self.get_mut(span.id.replica).leaves.set(span.id.seq, span.end(), leaf);
+                self.get_mut(span.id.replica)
+                    .leaves
+                    .set(span.id.seq, span.end(), leaf);
             }
         }
     }
 
     #[inline]
     pub(super) fn global(&self, id: Local) -> Option<Id> {
-        (!id.is_edge()).then(|| Id { replica: self.get(id.replica).id, seq: id.seq })
+        (!id.is_edge()).then(|| Id {
+            replica: self.get(id.replica).id,
+            seq: id.seq,
+        })
     }
 
     /// The origin of a run by the replica with the number `own`.
@@ -164,7 +185,10 @@ impl Replicas {
 
     /// The local id and leaf of a character, if it has a place in the document.
     pub(super) fn locate(&self, id: Id) -> Option<(Local, u32)> {
-        let local = Local { replica: self.find(id.replica)?, seq: id.seq };
+        let local = Local {
+            replica: self.find(id.replica)?,
+            seq: id.seq,
+        };
         Some((local, self.leaf_of(local)?))
     }
 }

@@ -47,14 +47,20 @@ impl Log {
     pub(super) fn inserted(&mut self, at: Measure, text: &str) {
         let Some(unit) = self.unit else { return };
         let at = at.in_unit(unit);
-        self.edits.push(Edit::Insert { at, text: text.into() });
+        self.edits.push(Edit::Insert {
+            at,
+            text: text.into(),
+        });
     }
 
     pub(super) fn deleted(&mut self, at: Measure, gone: Measure) {
         let Some(unit) = self.unit else { return };
         let (at, len) = (at.in_unit(unit), gone.in_unit(unit));
         match self.edits.last_mut() {
-            Some(Edit::Delete { at: before, len: more }) if *before == at => *more += len,
+            Some(Edit::Delete {
+                at: before,
+                len: more,
+            }) if *before == at => *more += len,
             _ => self.edits.push(Edit::Delete { at, len }),
         }
     }
@@ -62,7 +68,10 @@ impl Log {
     /// Records that one text was replaced by another. Leaves out their common beginning and end.
     pub(super) fn rewritten(&mut self, old: &str, new: &str) {
         let common = |pairs: &mut dyn Iterator<Item = (char, char)>| -> usize {
-            pairs.take_while(|(old, new)| old == new).map(|(old, _)| old.len_utf8()).sum()
+            pairs
+                .take_while(|(old, new)| old == new)
+                .map(|(old, _)| old.len_utf8())
+                .sum()
         };
         let (head, old) = old.split_at(common(&mut old.chars().zip(new.chars())));
         let new = &new[head.len()..];
@@ -87,8 +96,19 @@ impl Default for Sequence {
 impl Sequence {
     /// Creates a document from a finished tree, whose leaves are recorded.
     pub(super) fn with(tree: Tree, replicas: Replicas) -> Self {
-        let cursor = Place { leaf: 0, index: 0, start: Measure::default() };
-        Self { tree, replicas, pending: Pending::default(), cursor, is_odd: false, passed: 0 }
+        let cursor = Place {
+            leaf: 0,
+            index: 0,
+            start: Measure::default(),
+        };
+        Self {
+            tree,
+            replicas,
+            pending: Pending::default(),
+            cursor,
+            is_odd: false,
+            passed: 0,
+        }
     }
 
     pub(super) fn is_bottom(&self) -> bool {
@@ -100,8 +120,19 @@ impl Sequence {
     pub(super) fn gap_at(&self, at: Offset) -> Result<(Gap, Place), TextError> {
         let (unit, count) = (at.unit(), at.count());
         if count == 0 {
-            let place = Place { leaf: 0, index: 0, start: Measure::default() };
-            return Ok((Gap { leaf: 0, index: 0, offset: 0 }, place));
+            let place = Place {
+                leaf: 0,
+                index: 0,
+                start: Measure::default(),
+            };
+            return Ok((
+                Gap {
+                    leaf: 0,
+                    index: 0,
+                    offset: 0,
+                },
+                place,
+            ));
         }
         let len = self.tree.total().in_unit(unit);
         if count > len {
@@ -113,9 +144,17 @@ impl Sequence {
         let offset = if span.is_ascii() || unit == Unit::Chars {
             super::span::narrow(within)
         } else {
-            self.chars_before(span, unit, within).ok_or(TextError::InsideCharacter { offset: at })?
+            self.chars_before(span, unit, within)
+                .ok_or(TextError::InsideCharacter { offset: at })?
         };
-        Ok((Gap { leaf: place.leaf, index: place.index, offset }, place))
+        Ok((
+            Gap {
+                leaf: place.leaf,
+                index: place.index,
+                offset,
+            },
+            place,
+        ))
     }
 
     /// The span with the visible character before `offset`, which must be neither 0 nor beyond the end.
@@ -133,7 +172,11 @@ impl Sequence {
     /// takes the unit of the offset from a size.
     #[inline]
     fn near(&self, offset: usize, count: impl Fn(Measure) -> usize) -> Option<Place> {
-        let Place { leaf, mut index, start } = self.cursor;
+        let Place {
+            leaf,
+            mut index,
+            start,
+        } = self.cursor;
         let spans = &self.tree.leaf(leaf).spans;
         let mut start = count(start);
         let end = start + count(spans.get(index)?.visible());
@@ -153,7 +196,11 @@ impl Sequence {
             index += 1;
         }
         // In a text of ASCII, the other units need no sums.
-        let start = if self.tree.is_ascii() { Measure::of_ascii(start) } else { self.start_of(leaf, index) };
+        let start = if self.tree.is_ascii() {
+            Measure::of_ascii(start)
+        } else {
+            self.start_of(leaf, index)
+        };
         Some(Place { leaf, index, start })
     }
 
@@ -164,7 +211,11 @@ impl Sequence {
             if units >= within {
                 break;
             }
-            units += if unit == Unit::Utf16 { char.len_utf16() } else { char.len_utf8() };
+            units += if unit == Unit::Utf16 {
+                char.len_utf16()
+            } else {
+                char.len_utf8()
+            };
             chars += 1;
         }
         (units == within).then_some(chars)
@@ -174,8 +225,16 @@ impl Sequence {
     #[inline]
     pub(super) fn measure(&self, span: &Span, chars: u32) -> Measure {
         let chars = chars as usize;
-        let (utf16, bytes) = if span.is_ascii() { (chars, chars) } else { self.encoded(span, chars) };
-        Measure { chars, utf16, bytes }
+        let (utf16, bytes) = if span.is_ascii() {
+            (chars, chars)
+        } else {
+            self.encoded(span, chars)
+        };
+        Measure {
+            chars,
+            utf16,
+            bytes,
+        }
     }
 
     /// The numbers of UTF-16 units and bytes of the first `chars` characters of a span.
@@ -189,7 +248,12 @@ impl Sequence {
         // A pasted span can be long. Counting from its nearer end keeps a backspace there cheap.
         let rest = (span.chars as usize).saturating_sub(chars);
         let size = if rest < chars {
-            let start = text.char_indices().rev().take(rest).last().map_or(text.len(), |(byte, _)| byte);
+            let start = text
+                .char_indices()
+                .rev()
+                .take(rest)
+                .last()
+                .map_or(text.len(), |(byte, _)| byte);
             span.measure().minus(Measure::of(&text[start..]))
         } else {
             Measure::of(&text[..byte_of_char(text, chars)])
@@ -203,7 +267,11 @@ impl Sequence {
         if let Some(span) = self.tree.leaf(cursor.leaf).spans.get(cursor.index)
             && span.contains(id)
         {
-            return Some(Gap { leaf: cursor.leaf, index: cursor.index, offset: id.seq - span.id.seq });
+            return Some(Gap {
+                leaf: cursor.leaf,
+                index: cursor.index,
+                offset: id.seq - span.id.seq,
+            });
         }
         if id.is_edge() {
             return None;
@@ -211,7 +279,11 @@ impl Sequence {
         let leaf = self.replicas.leaf_of(id)?;
         let spans = &self.tree.leaf(leaf).spans;
         let index = spans.iter().position(|span| span.contains(id))?;
-        Some(Gap { leaf, index, offset: id.seq - spans[index].id.seq })
+        Some(Gap {
+            leaf,
+            index,
+            offset: id.seq - spans[index].id.seq,
+        })
     }
 
     /// The visible size of the text before a span.
@@ -221,8 +293,11 @@ impl Sequence {
             return self.tree.start_of(leaf, index);
         }
         let spans = &self.tree.leaf(leaf).spans;
-        let sum =
-            |spans: &[Span]| spans.iter().fold(Measure::default(), |sum, span| sum.plus(span.visible()));
+        let sum = |spans: &[Span]| {
+            spans
+                .iter()
+                .fold(Measure::default(), |sum, span| sum.plus(span.visible()))
+        };
         if index < cursor.index {
             cursor.start.minus(sum(&spans[index..cursor.index]))
         } else {
@@ -250,12 +325,17 @@ impl Sequence {
             return self.tree.span(gap.leaf, gap.index).at(gap.offset - 1);
         }
         let before = self.tree.before(gap.leaf, gap.index);
-        before.map_or(Local::EDGE, |(leaf, index)| self.tree.span(leaf, index).last())
+        before.map_or(Local::EDGE, |(leaf, index)| {
+            self.tree.span(leaf, index).last()
+        })
     }
 
     /// The visible text, slice by slice.
     pub(super) fn slices(&self) -> impl Iterator<Item = &str> {
-        self.tree.iter().filter(|span| !span.deleted).map(|span| self.replicas.text(span))
+        self.tree
+            .iter()
+            .filter(|span| !span.deleted)
+            .map(|span| self.replicas.text(span))
     }
 
     /// Rebuilds the document without the content of deleted text.
@@ -280,14 +360,23 @@ impl Sequence {
         let tree = tree.finish();
         replicas.note_leaves(&tree);
         let (waiting, is_odd) = (core::mem::take(&mut self.pending), self.is_odd);
-        *self = Self { is_odd, ..Self::with(tree, replicas) };
+        *self = Self {
+            is_odd,
+            ..Self::with(tree, replicas)
+        };
         // A delta consists mostly of runs that wait for the receiver's text.
-        waiting.deleted().for_each(|range| self.pending.keep_deleted(range));
+        waiting
+            .deleted()
+            .for_each(|range| self.pending.keep_deleted(range));
         for mut rest in waiting.runs().map(Run::part) {
             while rest.chars > 0 {
                 let (deleted, until) = waiting.deleted_at(rest.id, rest.end());
                 let (part, tail) = rest.split(until - rest.id.seq);
-                let run = Part { text: part.text.filter(|_| !deleted), ..part }.to_run();
+                let run = Part {
+                    text: part.text.filter(|_| !deleted),
+                    ..part
+                }
+                .to_run();
                 self.take_unknown(&run, &mut Log::default());
                 rest = tail;
             }
@@ -297,7 +386,9 @@ impl Sequence {
     /// Returns whether a character is here or waiting, and the number up to which this answer holds, at most
     /// `end`.
     pub(super) fn knows(&self, id: Id, end: u32) -> (bool, u32) {
-        let Some(number) = self.replicas.find(id.replica) else { return (false, end) };
+        let Some(number) = self.replicas.find(id.replica) else {
+            return (false, end);
+        };
         let replica = self.replicas.get(number);
         if id.seq >= replica.next {
             return (false, end);
@@ -317,13 +408,23 @@ impl Sequence {
 
     /// Returns whether a character is deleted, and the number up to which this answer holds, at most `end`.
     pub(super) fn deletes(&self, id: Id, end: u32) -> (bool, u32) {
-        let Some(number) = self.replicas.find(id.replica) else { return (false, end) };
-        let local = Local { replica: number, seq: id.seq };
+        let Some(number) = self.replicas.find(id.replica) else {
+            return (false, end);
+        };
+        let local = Local {
+            replica: number,
+            seq: id.seq,
+        };
         if let Some(gap) = self.place_of(local) {
             let span = self.tree.span(gap.leaf, gap.index);
             return (span.deleted, span.end().min(end));
         }
-        let end = self.replicas.get(number).leaves.first_from(id.seq).map_or(end, |start| start.min(end));
+        let end = self
+            .replicas
+            .get(number)
+            .leaves
+            .first_from(id.seq)
+            .map_or(end, |start| start.min(end));
         self.pending.deleted_at(id, end)
     }
 }

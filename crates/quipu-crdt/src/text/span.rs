@@ -20,7 +20,10 @@ pub(super) struct Local {
 
 impl Local {
     /// The edge of the document, left of the first and right of the last character.
-    pub(super) const EDGE: Self = Self { replica: u32::MAX, seq: 0 };
+    pub(super) const EDGE: Self = Self {
+        replica: u32::MAX,
+        seq: 0,
+    };
 
     pub(super) fn is_edge(self) -> bool {
         self == Self::EDGE
@@ -40,20 +43,35 @@ impl Measure {
     pub(super) fn of(text: &str) -> Self {
         let bytes = text.len();
         let is_ascii = bytes == 1 || text.is_ascii();
-        let (chars, utf16) = if is_ascii { (bytes, bytes) } else { Self::count(text) };
-        Self { chars, utf16, bytes }
+        let (chars, utf16) = if is_ascii {
+            (bytes, bytes)
+        } else {
+            Self::count(text)
+        };
+        Self {
+            chars,
+            utf16,
+            bytes,
+        }
     }
 
     /// The size of a text of this many ASCII characters.
     #[inline]
     pub(super) fn of_ascii(chars: usize) -> Self {
-        Self { chars, utf16: chars, bytes: chars }
+        Self {
+            chars,
+            utf16: chars,
+            bytes: chars,
+        }
     }
 
     /// The numbers of characters and of UTF-16 units.
     #[inline(never)]
     fn count(text: &str) -> (usize, usize) {
-        (text.chars().count(), text.chars().map(char::len_utf16).sum())
+        (
+            text.chars().count(),
+            text.chars().map(char::len_utf16).sum(),
+        )
     }
 
     #[inline]
@@ -114,13 +132,25 @@ impl Span {
     pub(super) fn visible(&self) -> Measure {
         // Deleted and visible spans alternate without a pattern, so a branch would be slow.
         let mask = usize::from(self.deleted).wrapping_sub(1);
-        let Measure { chars, utf16, bytes } = self.measure();
-        Measure { chars: chars & mask, utf16: utf16 & mask, bytes: bytes & mask }
+        let Measure {
+            chars,
+            utf16,
+            bytes,
+        } = self.measure();
+        Measure {
+            chars: chars & mask,
+            utf16: utf16 & mask,
+            bytes: bytes & mask,
+        }
     }
 
     #[inline]
     pub(super) fn measure(&self) -> Measure {
-        Measure { chars: self.chars as usize, utf16: self.utf16 as usize, bytes: self.bytes as usize }
+        Measure {
+            chars: self.chars as usize,
+            utf16: self.utf16 as usize,
+            bytes: self.bytes as usize,
+        }
     }
 
     /// The number after that of the last character.
@@ -132,7 +162,10 @@ impl Span {
     /// The character at `offset`.
     #[inline]
     pub(super) fn at(&self, offset: u32) -> Local {
-        Local { replica: self.id.replica, seq: self.id.seq + offset }
+        Local {
+            replica: self.id.replica,
+            seq: self.id.seq + offset,
+        }
     }
 
     #[inline]
@@ -147,7 +180,11 @@ impl Span {
 
     /// The left origin of the character at `offset`.
     pub(super) fn left_of(&self, offset: u32) -> Local {
-        if offset == 0 { self.left } else { self.at(offset - 1) }
+        if offset == 0 {
+            self.left
+        } else {
+            self.at(offset - 1)
+        }
     }
 
     #[inline]
@@ -195,7 +232,11 @@ impl Span {
             id: self.at(chars),
             left: self.at(chars - 1),
             right: self.right,
-            text: if self.text == Self::DROPPED { Self::DROPPED } else { self.text + head.bytes },
+            text: if self.text == Self::DROPPED {
+                Self::DROPPED
+            } else {
+                self.text + head.bytes
+            },
             chars: self.chars - chars,
             utf16: self.utf16 - utf16,
             bytes: self.bytes - bytes,

@@ -36,8 +36,14 @@ impl Sequence {
         self.pending.assert_sound();
         let cursor = self.cursor;
         let is_empty = self.tree.iter().next().is_none();
-        assert!(cursor.index < self.tree.leaf(cursor.leaf).spans.len() || is_empty && cursor.index == 0);
-        assert_eq!(cursor.start, self.tree.start_of(cursor.leaf, cursor.index), "where the cursor is");
+        assert!(
+            cursor.index < self.tree.leaf(cursor.leaf).spans.len() || is_empty && cursor.index == 0
+        );
+        assert_eq!(
+            cursor.start,
+            self.tree.start_of(cursor.leaf, cursor.index),
+            "where the cursor is"
+        );
         let mut spans: BTreeMap<(u32, u32), (u32, usize)> = BTreeMap::new();
         for leaf in self.tree.leaves_in_order() {
             let here = &self.tree.leaf(leaf).spans;
@@ -53,7 +59,10 @@ impl Sequence {
     fn assert_joined(&self) {
         for leaf in self.tree.leaves_in_order() {
             let spans = &self.tree.leaf(leaf).spans;
-            assert!(spans.windows(2).all(|pair| !pair[0].can_take(&pair[1])), "what can be one span is one");
+            assert!(
+                spans.windows(2).all(|pair| !pair[0].can_take(&pair[1])),
+                "what can be one span is one"
+            );
         }
     }
 
@@ -62,7 +71,11 @@ impl Sequence {
         if span.text != Span::DROPPED {
             assert_eq!(Measure::of(text), span.measure());
         }
-        assert_eq!(self.start_of(leaf, index), self.tree.start_of(leaf, index), "the way from the cursor");
+        assert_eq!(
+            self.start_of(leaf, index),
+            self.tree.start_of(leaf, index),
+            "the way from the cursor"
+        );
         for offset in [0, span.chars / 2, span.chars - 1] {
             let gap = self.place_of(span.at(offset)).expect("it has a place");
             assert_eq!((gap.leaf, gap.index, gap.offset), (leaf, index, offset));
@@ -75,20 +88,44 @@ impl Sequence {
             let mut at = 1;
             for ((_, start), (leaf, index)) in spans.range((number, 0)..(number + 1, 0)) {
                 for free in at..*start {
-                    assert_eq!(self.replicas.leaf_of(Local { replica: number, seq: free }), None);
+                    assert_eq!(
+                        self.replicas.leaf_of(Local {
+                            replica: number,
+                            seq: free
+                        }),
+                        None
+                    );
                 }
                 at = self.tree.span(*leaf, *index).end();
                 assert!(*start > 0 && at <= replica.next);
                 for seq in *start..at {
-                    assert_eq!(self.replicas.leaf_of(Local { replica: number, seq }), Some(*leaf));
+                    assert_eq!(
+                        self.replicas.leaf_of(Local {
+                            replica: number,
+                            seq
+                        }),
+                        Some(*leaf)
+                    );
                 }
             }
             for seq in at..replica.next + 2 {
-                assert_eq!(self.replicas.leaf_of(Local { replica: number, seq }), None);
+                assert_eq!(
+                    self.replicas.leaf_of(Local {
+                        replica: number,
+                        seq
+                    }),
+                    None
+                );
             }
         }
-        let by_id: Vec<(Id, u32)> = self.by_id().map(|span| (self.id_of(span), span.end())).collect();
-        assert!(by_id.is_sorted() && by_id.len() == spans.len(), "each span once, by id");
+        let by_id: Vec<(Id, u32)> = self
+            .by_id()
+            .map(|span| (self.id_of(span), span.end()))
+            .collect();
+        assert!(
+            by_id.is_sorted() && by_id.len() == spans.len(),
+            "each span once, by id"
+        );
     }
 }
 
@@ -97,7 +134,11 @@ const TEXTS: [&str; 6] = ["a", "bc", "é", "日本", "🪢", "x🪢é"];
 /// Makes a random edit, usually near the last one, and returns the delta.
 fn edit(text: &mut Text, who: ReplicaId, last: &mut usize, rng: &mut Rng) -> Text {
     let len = text.len(Unit::Chars);
-    let at = if rng.u8(..4) == 0 { rng.usize(..=len) } else { (*last).min(len) };
+    let at = if rng.u8(..4) == 0 {
+        rng.usize(..=len)
+    } else {
+        (*last).min(len)
+    };
     let count = rng.usize(1..4);
     match rng.u8(..5) {
         0 => {
@@ -121,8 +162,9 @@ fn edit(text: &mut Text, who: ReplicaId, last: &mut usize, rng: &mut Rng) -> Tex
 fn all_parts_of_a_document_agree_after_every_change() {
     for seed in 0..6 {
         let mut rng = Rng::with_seed(seed);
-        let mut texts: Vec<(ReplicaId, Text, usize)> =
-            (0..3).map(|number| (replica(&format!("n{number}")), Text::default(), 0)).collect();
+        let mut texts: Vec<(ReplicaId, Text, usize)> = (0..3)
+            .map(|number| (replica(&format!("n{number}")), Text::default(), 0))
+            .collect();
         let mut deltas: Vec<Text> = Vec::new();
         for step in 0..400 {
             let number = rng.usize(..3);
@@ -167,7 +209,8 @@ fn what_is_typed_or_deleted_in_a_row_is_one_span() {
     let who = replica("m");
     let mut text = Text::default();
     for at in 0..100 {
-        text.insert(who, Offset::Chars(at), "é").expect("at the end");
+        text.insert(who, Offset::Chars(at), "é")
+            .expect("at the end");
     }
     assert_eq!(text.spans(), 1);
     let mut backspaced = text.clone();
@@ -175,17 +218,24 @@ fn what_is_typed_or_deleted_in_a_row_is_one_span() {
     for at in 0..10 {
         let at = Offset::Chars(59 - at)..Offset::Chars(60 - at);
         backspaced.delete(who, at).expect("within the text");
-        gone_forwards.delete(who, Offset::Chars(50)..Offset::Chars(51)).expect("within the text");
+        gone_forwards
+            .delete(who, Offset::Chars(50)..Offset::Chars(51))
+            .expect("within the text");
     }
     assert_eq!((backspaced.spans(), gone_forwards.spans()), (3, 3));
     assert_eq!(backspaced, gone_forwards);
-    backspaced.delete(who, Offset::Chars(45)..Offset::Chars(55)).expect("within the text");
+    backspaced
+        .delete(who, Offset::Chars(45)..Offset::Chars(55))
+        .expect("within the text");
     assert_eq!(backspaced.spans(), 3);
-    backspaced.delete(who, Offset::Chars(0)..Offset::Chars(80)).expect("within the text");
+    backspaced
+        .delete(who, Offset::Chars(0)..Offset::Chars(80))
+        .expect("within the text");
     assert_eq!(backspaced.spans(), 1);
     let mut long = Text::default();
     for at in [0, 20_000] {
-        long.insert(who, Offset::Chars(at), &"x".repeat(20_000)).expect("at the end");
+        long.insert(who, Offset::Chars(at), &"x".repeat(20_000))
+            .expect("at the end");
     }
     assert_eq!(long.spans(), 1);
 }
@@ -194,12 +244,16 @@ fn what_is_typed_or_deleted_in_a_row_is_one_span() {
 fn without_its_text_what_is_deleted_takes_no_more_spans_than_it_must() {
     let who = replica("m");
     let mut text = Text::default();
-    let [first, second, third] = [(0, "ab"), (2, "cd"), (0, "ef")]
-        .map(|(at, what)| text.insert(who, Offset::Chars(at), what).expect("within the text"));
+    let [first, second, third] = [(0, "ab"), (2, "cd"), (0, "ef")].map(|(at, what)| {
+        text.insert(who, Offset::Chars(at), what)
+            .expect("within the text")
+    });
     // The second one arrives last, so text that was typed in a row is not stored in a row.
     let mut there = first.joined(&third).joined(&second);
     assert_eq!((there.to_string().as_str(), there.spans()), ("efabcd", 3));
-    there.delete(who, Offset::Chars(0)..Offset::Chars(6)).expect("within the text");
+    there
+        .delete(who, Offset::Chars(0)..Offset::Chars(6))
+        .expect("within the text");
     assert_eq!(there.without_deleted_text().spans(), 2);
 }
 
@@ -212,16 +266,27 @@ fn a_deletion_may_go_through_many_spans_and_leaves() {
         for letter in ['a', 'b', 'c'] {
             let at = rng.usize(..=plain.len());
             plain.insert(at, letter);
-            copy.join(&text.insert(who, Offset::Chars(at), &letter.to_string()).unwrap());
+            copy.join(
+                &text
+                    .insert(who, Offset::Chars(at), &letter.to_string())
+                    .unwrap(),
+            );
         }
         if round % 20 == 19 {
             let start = rng.usize(..plain.len());
             let end = rng.usize(start..=plain.len());
             plain.drain(start..end);
-            copy.join(&text.delete(who, Offset::Chars(start)..Offset::Chars(end)).unwrap());
+            copy.join(
+                &text
+                    .delete(who, Offset::Chars(start)..Offset::Chars(end))
+                    .unwrap(),
+            );
             text.assert_sound();
             text.read().assert_joined();
-            assert_eq!(text.to_string(), plain.iter().collect::<alloc::string::String>());
+            assert_eq!(
+                text.to_string(),
+                plain.iter().collect::<alloc::string::String>()
+            );
             assert_eq!(text, copy);
         }
     }

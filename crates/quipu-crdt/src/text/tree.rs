@@ -68,14 +68,23 @@ pub(super) struct Place {
 
 impl Tree {
     pub(super) fn new() -> Self {
-        let leaf = Leaf { spans: Vec::new(), next: NONE, previous: NONE, parent: NONE };
+        let leaf = Leaf {
+            spans: Vec::new(),
+            next: NONE,
+            previous: NONE,
+            parent: NONE,
+        };
         Self {
             leaves: vec![leaf],
             inner: Vec::new(),
             root: 0,
             height: 0,
             total: Measure::default(),
-            way: Way { leaf: NONE, steps: Vec::new(), owed: Measure::default() },
+            way: Way {
+                leaf: NONE,
+                steps: Vec::new(),
+                owed: Measure::default(),
+            },
         }
     }
 
@@ -88,9 +97,17 @@ impl Tree {
                 for child in children {
                     self.set_parent(*child, self.height, node);
                 }
-                self.inner.push(Inner { children: children.into(), sizes: sizes.into(), parent: NONE });
+                self.inner.push(Inner {
+                    children: children.into(),
+                    sizes: sizes.into(),
+                    parent: NONE,
+                });
                 above.0.push(node);
-                above.1.push(sizes.iter().fold(Measure::default(), |sum, size| sum.plus(*size)));
+                above.1.push(
+                    sizes
+                        .iter()
+                        .fold(Measure::default(), |sum, size| sum.plus(*size)),
+                );
             }
             (level, sizes) = above;
             self.height += 1;
@@ -121,11 +138,14 @@ impl Tree {
 
     /// All spans in order.
     pub(super) fn iter(&self) -> impl Iterator<Item = &Span> {
-        self.leaves_in_order().flat_map(|leaf| &self.leaf(leaf).spans)
+        self.leaves_in_order()
+            .flat_map(|leaf| &self.leaf(leaf).spans)
     }
 
     pub(super) fn leaves_in_order(&self) -> impl Iterator<Item = u32> {
-        core::iter::successors(Some(0), |leaf| Some(self.leaf(*leaf).next).filter(|next| *next != NONE))
+        core::iter::successors(Some(0), |leaf| {
+            Some(self.leaf(*leaf).next).filter(|next| *next != NONE)
+        })
     }
 
     /// The first span after a place, which may be in the next leaf.
@@ -149,7 +169,10 @@ impl Tree {
     }
 
     /// Records that the visible size of a leaf changed by `gained`, which may be a wrapped negative.
-    #[expect(clippy::inline_always, reason = "a size that is passed in memory is slow")]
+    #[expect(
+        clippy::inline_always,
+        reason = "a size that is passed in memory is slow"
+    )]
     #[inline(always)]
     pub(super) fn resize(&mut self, leaf: u32, gained: Measure) {
         self.total = self.total.plus(gained);
@@ -173,7 +196,11 @@ impl Tree {
     /// its children.
     #[inline]
     fn owing(&self, node: u32, level: usize) -> Option<usize> {
-        self.way.steps.get(level).filter(|step| step.0 == node).map(|step| step.1 as usize)
+        self.way
+            .steps
+            .get(level)
+            .filter(|step| step.0 == node)
+            .map(|step| step.1 as usize)
     }
 
     #[inline(never)]
@@ -192,9 +219,16 @@ impl Tree {
     /// The span with the visible character before `offset`, which must be neither 0 nor beyond the end.
     pub(super) fn find(&self, unit: Unit, offset: usize) -> Place {
         if self.is_ascii() {
-            let Place { leaf, index, start: Measure { chars, .. } } =
-                self.search::<true>(Unit::Chars, offset);
-            return Place { leaf, index, start: Measure::of_ascii(chars) };
+            let Place {
+                leaf,
+                index,
+                start: Measure { chars, .. },
+            } = self.search::<true>(Unit::Chars, offset);
+            return Place {
+                leaf,
+                index,
+                start: Measure::of_ascii(chars),
+            };
         }
         self.search::<false>(unit, offset)
     }
@@ -210,7 +244,10 @@ impl Tree {
     fn search<const CHARS: bool>(&self, unit: Unit, offset: usize) -> Place {
         let sum = |start: Measure, size: Measure| {
             if CHARS {
-                Measure { chars: start.chars.wrapping_add(size.chars), ..start }
+                Measure {
+                    chars: start.chars.wrapping_add(size.chars),
+                    ..start
+                }
             } else {
                 start.plus(size)
             }
@@ -243,19 +280,27 @@ impl Tree {
             start = end;
             index += 1;
         }
-        Place { leaf: node, index, start }
+        Place {
+            leaf: node,
+            index,
+            start,
+        }
     }
 
     /// The visible size of the text before a span.
     pub(super) fn start_of(&self, leaf: u32, index: usize) -> Measure {
         let spans = &self.leaf(leaf).spans[..index];
-        let mut start = spans.iter().fold(Measure::default(), |sum, span| sum.plus(span.visible()));
+        let mut start = spans
+            .iter()
+            .fold(Measure::default(), |sum, span| sum.plus(span.visible()));
         let mut child = leaf;
         let mut node = self.leaf(leaf).parent;
         for level in 0..self.height as usize {
             let parent = &self.inner[node as usize];
             let slot = parent.slot(child);
-            start = parent.sizes[..slot].iter().fold(start, |sum, size| sum.plus(*size));
+            start = parent.sizes[..slot]
+                .iter()
+                .fold(start, |sum, size| sum.plus(*size));
             if self.owing(node, level).is_some_and(|owing| owing < slot) {
                 start = start.plus(self.way.owed);
             }
@@ -272,7 +317,10 @@ impl Tree {
         let (mut above_one, mut above_other) = (self.leaf(one).parent, self.leaf(other).parent);
         while above_one != above_other {
             (one, other) = (above_one, above_other);
-            (above_one, above_other) = (self.inner[one as usize].parent, self.inner[other as usize].parent);
+            (above_one, above_other) = (
+                self.inner[one as usize].parent,
+                self.inner[other as usize].parent,
+            );
         }
         let parent = &self.inner[above_one as usize];
         parent.slot(one).cmp(&parent.slot(other))
@@ -304,10 +352,17 @@ impl Tree {
         let old = &mut self.leaves[leaf as usize];
         let mut spans = Vec::with_capacity(LEAF);
         spans.extend(old.spans.drain(at..));
-        let moved = spans.iter().fold(Measure::default(), |sum, span| sum.plus(span.visible()));
+        let moved = spans
+            .iter()
+            .fold(Measure::default(), |sum, span| sum.plus(span.visible()));
         let next = core::mem::replace(&mut old.next, new);
         let parent = old.parent;
-        self.leaves.push(Leaf { spans, next, previous: leaf, parent });
+        self.leaves.push(Leaf {
+            spans,
+            next,
+            previous: leaf,
+            parent,
+        });
         if next != NONE {
             self.leaves[next as usize].previous = new;
         }
@@ -322,7 +377,11 @@ impl Tree {
         if node == NONE {
             let root = index(self.inner.len());
             let sizes = vec![self.total.minus(moved), moved];
-            self.inner.push(Inner { children: vec![old, new], sizes, parent: NONE });
+            self.inner.push(Inner {
+                children: vec![old, new],
+                sizes,
+                parent: NONE,
+            });
             self.set_parent(old, level, root);
             self.set_parent(new, level, root);
             (self.root, self.height) = (root, self.height + 1);
@@ -336,7 +395,11 @@ impl Tree {
         inner.sizes.insert(slot + 1, moved);
         if inner.children.len() > INNER {
             // Typing at the end leaves full nodes behind.
-            let at = if slot + 2 == inner.children.len() { INNER } else { INNER / 2 };
+            let at = if slot + 2 == inner.children.len() {
+                INNER
+            } else {
+                INNER / 2
+            };
             self.split_inner(node, at, level + 1);
         }
     }
@@ -347,16 +410,26 @@ impl Tree {
         let children = inner.children.split_off(at);
         let sizes = inner.sizes.split_off(at);
         let parent = inner.parent;
-        let moved = sizes.iter().fold(Measure::default(), |sum, size| sum.plus(*size));
+        let moved = sizes
+            .iter()
+            .fold(Measure::default(), |sum, size| sum.plus(*size));
         for child in &children {
             self.set_parent(*child, level - 1, new);
         }
-        self.inner.push(Inner { children, sizes, parent });
+        self.inner.push(Inner {
+            children,
+            sizes,
+            parent,
+        });
         self.adopt(node, new, moved, level);
     }
 
     fn parent(&self, node: u32, level: u32) -> u32 {
-        if level == 0 { self.leaf(node).parent } else { self.inner[node as usize].parent }
+        if level == 0 {
+            self.leaf(node).parent
+        } else {
+            self.inner[node as usize].parent
+        }
     }
 
     fn set_parent(&mut self, node: u32, level: u32, parent: u32) {
@@ -378,7 +451,10 @@ pub(super) struct Builder {
 
 impl Default for Builder {
     fn default() -> Self {
-        Self { tree: Tree::new(), sizes: vec![Measure::default()] }
+        Self {
+            tree: Tree::new(),
+            sizes: vec![Measure::default()],
+        }
     }
 }
 
@@ -392,7 +468,12 @@ impl Builder {
             last += 1;
             leaves[last - 1].next = index(last);
             let previous = index(last - 1);
-            leaves.push(Leaf { spans: Vec::with_capacity(LEAF), next: NONE, previous, parent: NONE });
+            leaves.push(Leaf {
+                spans: Vec::with_capacity(LEAF),
+                next: NONE,
+                previous,
+                parent: NONE,
+            });
         }
         leaves[last].spans.push(span);
         self.sizes[last] = self.sizes[last].plus(span.visible());
@@ -414,12 +495,18 @@ impl Builder {
 impl Inner {
     #[inline]
     fn slot(&self, child: u32) -> usize {
-        self.children.iter().position(|each| *each == child).expect("a child is among its parent's children")
+        self.children
+            .iter()
+            .position(|each| *each == child)
+            .expect("a child is among its parent's children")
     }
 }
 
 /// Converts a number of nodes. Each node takes more than 4 bytes of memory, so the number fits.
-#[expect(clippy::cast_possible_truncation, reason = "2^32 leaves do not fit in memory")]
+#[expect(
+    clippy::cast_possible_truncation,
+    reason = "2^32 leaves do not fit in memory"
+)]
 fn index(count: usize) -> u32 {
     count as u32
 }

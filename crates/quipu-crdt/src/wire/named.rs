@@ -46,23 +46,36 @@ impl Named {
             [found, ..] if found != VERSION => return Err(DecodeError::Version { found }),
             [] | [_] => return Err(DecodeError::Malformed { at: bytes.len() }),
             [_, found, ..] if found != Kind::Named as u8 => {
-                return Err(DecodeError::Kind { expected: Kind::Named, found });
+                return Err(DecodeError::Kind {
+                    expected: Kind::Named,
+                    found,
+                });
             }
             [_, _, ref body @ ..] => body,
         };
-        let malformed = |rest: &[u8]| DecodeError::Malformed { at: bytes.len() - rest.len() };
-        let (count, mut rest) = postcard::take_from_bytes::<u32>(body).map_err(|_| malformed(body))?;
+        let malformed = |rest: &[u8]| DecodeError::Malformed {
+            at: bytes.len() - rest.len(),
+        };
+        let (count, mut rest) =
+            postcard::take_from_bytes::<u32>(body).map_err(|_| malformed(body))?;
         let mut parts: BTreeMap<String, Vec<u8>> = BTreeMap::new();
         for _ in 0..count {
             let ((name, part), after) =
                 postcard::take_from_bytes::<(&str, &[u8])>(rest).map_err(|_| malformed(rest))?;
-            if parts.last_key_value().is_some_and(|(last, _)| last.as_str() >= name) {
+            if parts
+                .last_key_value()
+                .is_some_and(|(last, _)| last.as_str() >= name)
+            {
                 return Err(malformed(rest));
             }
             parts.insert(name.into(), part.into());
             rest = after;
         }
-        if rest.is_empty() { Ok(Self { parts }) } else { Err(DecodeError::Trailing { bytes: rest.len() }) }
+        if rest.is_empty() {
+            Ok(Self { parts })
+        } else {
+            Err(DecodeError::Trailing { bytes: rest.len() })
+        }
     }
 
     /// Sets a part to a state, a delta or a version.
@@ -75,7 +88,8 @@ impl Named {
     /// # Errors
     /// As for [`decode`](super::decode).
     pub fn get<T: Encoded + Default>(&self, name: &str) -> Result<T, DecodeError> {
-        self.bytes(name).map_or_else(|| Ok(T::default()), super::decode)
+        self.bytes(name)
+            .map_or_else(|| Ok(T::default()), super::decode)
     }
 
     /// The encoding of one part.
@@ -85,7 +99,9 @@ impl Named {
 
     /// The names of the parts, ascending, each with its encoding.
     pub fn iter(&self) -> impl Iterator<Item = (&str, &[u8])> {
-        self.parts.iter().map(|(name, bytes)| (name.as_str(), bytes.as_slice()))
+        self.parts
+            .iter()
+            .map(|(name, bytes)| (name.as_str(), bytes.as_slice()))
     }
 
     /// Encodes all parts.
@@ -99,6 +115,8 @@ impl Named {
 impl FromIterator<(String, Vec<u8>)> for Named {
     /// Collects parts that are encoded already.
     fn from_iter<I: IntoIterator<Item = (String, Vec<u8>)>>(parts: I) -> Self {
-        Self { parts: parts.into_iter().collect() }
+        Self {
+            parts: parts.into_iter().collect(),
+        }
     }
 }

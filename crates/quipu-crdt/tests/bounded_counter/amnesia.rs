@@ -15,15 +15,27 @@ fn a_replica_that_forgot_a_sale_sells_again() {
     elsewhere.join(&shop.decrement(n0, 6).expect("10 are held"));
 
     let mut restored = backup.clone();
-    elsewhere.join(&restored.decrement(n0, 6).expect("possible under the old id, although it is wrong"));
-    assert_eq!((elsewhere.value(), elsewhere.oversold()), (4, 0), "12 of 10 are sold, and nobody sees it");
+    elsewhere.join(
+        &restored
+            .decrement(n0, 6)
+            .expect("possible under the old id, although it is wrong"),
+    );
+    assert_eq!(
+        (elsewhere.value(), elsewhere.oversold()),
+        (4, 0),
+        "12 of 10 are sold, and nobody sees it"
+    );
 
     let reborn = life("n0", 2);
     let mut restored = backup;
     let Err(RightsError::Insufficient(answer)) = restored.decrement(reborn, 6) else {
         panic!("a new incarnation has no rights")
     };
-    assert_eq!((answer.here, &answer.elsewhere[..]), (0, &[(n0, 10)][..]), "unused, but not usable");
+    assert_eq!(
+        (answer.here, &answer.elsewhere[..]),
+        (0, &[(n0, 10)][..]),
+        "unused, but not usable"
+    );
 }
 
 #[test]
@@ -36,10 +48,21 @@ fn a_right_both_given_away_and_used_shows_that_somebody_forgot() {
     elsewhere.join(&shop.transfer(n0, n1, 6).expect("10 are held"));
     elsewhere.join(&restored.decrement(n0, 6).expect("and again"));
     assert_eq!(elsewhere.oversold(), 2, "16 of 10");
-    assert_eq!((elsewhere.value(), elsewhere.rights(n0), elsewhere.rights(n1)), (4, 0, 6));
-    assert!(elsewhere.difference(&BoundedCounter::default()) == elsewhere, "it can still be passed on");
+    assert_eq!(
+        (
+            elsewhere.value(),
+            elsewhere.rights(n0),
+            elsewhere.rights(n1)
+        ),
+        (4, 0, 6)
+    );
+    assert!(
+        elsewhere.difference(&BoundedCounter::default()) == elsewhere,
+        "it can still be passed on"
+    );
     let text = serde_json::to_string(&elsewhere).expect("has a JSON form");
-    let read = serde_json::from_str::<BoundedCounter>(&text).expect("what a join accepts is read back");
+    let read =
+        serde_json::from_str::<BoundedCounter>(&text).expect("what a join accepts is read back");
     assert_eq!((read.oversold(), &read), (2, &elsewhere), "with the alarm");
 }
 
@@ -52,8 +75,15 @@ fn a_life_with_a_complete_row_inherits_and_may_do_so_again() {
     let mut at_n1 = at_n0.clone();
 
     let delta = at_n0.inherit(old, new).expect("two lives of one node");
-    assert_eq!((at_n0.rights(old), at_n0.rights(new), at_n0.value()), (0, 7, 7));
-    assert_eq!(at_n0.inherit(old, new), Ok(BoundedCounter::default()), "there is nothing left");
+    assert_eq!(
+        (at_n0.rights(old), at_n0.rights(new), at_n0.value()),
+        (0, 7, 7)
+    );
+    assert_eq!(
+        at_n0.inherit(old, new),
+        Ok(BoundedCounter::default()),
+        "there is nothing left"
+    );
     at_n0.decrement(new, 7).expect("inherited");
 
     // n1 does not know the new incarnation yet, and gives to the old one.
@@ -66,6 +96,9 @@ fn a_life_with_a_complete_row_inherits_and_may_do_so_again() {
     assert_eq!(at_n1, at_n0);
 
     for (old, new) in [(n1, new), (new, new)] {
-        assert_eq!(at_n0.inherit(old, new), Err(RightsError::NotAnEarlierLife { old, new }));
+        assert_eq!(
+            at_n0.inherit(old, new),
+            Err(RightsError::NotAnEarlierLife { old, new })
+        );
     }
 }

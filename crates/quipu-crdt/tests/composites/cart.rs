@@ -45,10 +45,18 @@ fn concurrent_changes_end_as_the_table_says() {
             for at in order {
                 state.join([&tea, &one, &two, &unrelated][at]);
             }
-            assert_eq!((state.quantity(&"tea"), state.orders().count()), (expected, open), "{name}");
+            assert_eq!(
+                (state.quantity(&"tea"), state.orders().count()),
+                (expected, open),
+                "{name}"
+            );
             let cups = if open > 0 { 0 } else { 4 };
             assert_eq!(state.quantity(&"cups"), cups, "{name}");
-            assert!(state.orders().all(|(_, order)| order.lines().iter().any(|line| line.quantity == 2)));
+            assert!(
+                state
+                    .orders()
+                    .all(|(_, order)| order.lines().iter().any(|line| line.quantity == 2))
+            );
         }
     }
 }
@@ -58,25 +66,44 @@ fn one_after_another_it_is_a_plain_cart() {
     let alice = replica("alice");
     let mut cart = Tea::default();
     assert_eq!(cart.checkout(alice), Err(CartError::Empty));
-    assert_eq!(cart.set_note(alice, "tea", "green".into()), Err(CartError::NotInCart));
+    assert_eq!(
+        cart.set_note(alice, "tea", "green".into()),
+        Err(CartError::NotInCart)
+    );
     cart.add(alice, "tea", 0).expect("no change");
     assert!(cart.is_bottom());
     cart.add(alice, "tea", 2).expect("fits");
     cart.set_quantity(alice, "tea", 5).expect("fits");
     cart.add(alice, "tea", u32::MAX).expect("fits");
     cart.set_note(alice, "tea", "green".into()).expect("there");
-    assert_eq!(cart.lines().collect::<Vec<_>>(), [(&"tea", 5 + u128::from(u32::MAX))]);
+    assert_eq!(
+        cart.lines().collect::<Vec<_>>(),
+        [(&"tea", 5 + u128::from(u32::MAX))]
+    );
     assert_eq!(cart.notes(&"tea"), ["green"]);
     cart.set_quantity(alice, "tea", 1).expect("fits");
-    assert_eq!((cart.quantity(&"tea"), cart.notes(&"tea")), (1, vec!["green"]));
+    assert_eq!(
+        (cart.quantity(&"tea"), cart.notes(&"tea")),
+        (1, vec!["green"])
+    );
     let order = cart.checkout(alice).expect("something");
     let (id, taken) = order.orders().next().expect("the order");
-    assert_eq!((taken.lines()[0].quantity, &taken.lines()[0].notes[..]), (1, &["green".to_string()][..]));
+    assert_eq!(
+        (taken.lines()[0].quantity, &taken.lines()[0].notes[..]),
+        (1, &["green".to_string()][..])
+    );
     assert_eq!((cart.lines().count(), cart.notes(&"tea").len()), (0, 0));
     cart.close(alice, id).expect("open");
-    assert_eq!((cart.orders().count(), cart.close(alice, id)), (0, Err(CartError::NoSuchOrder)));
+    assert_eq!(
+        (cart.orders().count(), cart.close(alice, id)),
+        (0, Err(CartError::NoSuchOrder))
+    );
     cart.add(alice, "tea", 1).expect("fits");
-    assert_eq!((cart.quantity(&"tea"), cart.notes(&"tea").len()), (1, 0), "nothing of old comes back");
+    assert_eq!(
+        (cart.quantity(&"tea"), cart.notes(&"tea").len()),
+        (1, 0),
+        "nothing of old comes back"
+    );
 }
 
 #[test]
@@ -110,10 +137,17 @@ fn a_note_beside_a_removal_shows_no_product() {
     at_bob.set_note(bob, "tea", "green".into()).expect("there");
     at_alice.remove(alice, &"tea");
     at_alice.join(&at_bob);
-    assert_eq!((at_alice.lines().count(), at_alice.notes(&"tea").len()), (0, 0));
+    assert_eq!(
+        (at_alice.lines().count(), at_alice.notes(&"tea").len()),
+        (0, 0)
+    );
     assert_eq!(at_alice.checkout(alice), Err(CartError::Empty));
     at_alice.add(alice, "tea", 1).expect("fits");
-    assert_eq!(at_alice.notes(&"tea"), ["green"], "the note was never removed by one who had seen it");
+    assert_eq!(
+        at_alice.notes(&"tea"),
+        ["green"],
+        "the note was never removed by one who had seen it"
+    );
 }
 
 mod wire {
@@ -126,14 +160,14 @@ mod wire {
         let alice = replica("alice");
         let mut cart: Causal<Cart<String>> = Causal::default();
         cart.add(alice, "tea".into(), 2).expect("fits");
-        cart.set_note(alice, "tea".into(), "green".into()).expect("there");
+        cart.set_note(alice, "tea".into(), "green".into())
+            .expect("there");
         crate::composites::both_encodings(&cart);
         cart.checkout(alice).expect("something");
         cart.add(alice, "tea".into(), 1).expect("fits");
         cart.set_quantity(alice, "cups".into(), 4).expect("fits");
         crate::composites::both_encodings(&cart);
-        let order =
-            r#"{"lines":[{"product":"tea","quantity":2,"notes":["green"]}],"taken":{"alice@1":[[1,1]]}}"#;
+        let order = r#"{"lines":[{"product":"tea","quantity":2,"notes":["green"]}],"taken":{"alice@1":[[1,1]]}}"#;
         let lines = r#"{"cups":[{},[[["alice@1",5],4]],[]],"tea":[{"alice@1":[[4,4,1]]},[],[]]}"#;
         let text = format!(r#"{{"lines":{lines},"orders":[[["alice@1",3],{order}]]}}"#);
         assert_eq!(to_string(cart.store()).expect("text"), text);
@@ -143,13 +177,19 @@ mod wire {
     fn what_no_replica_writes_is_refused() {
         let line = |line: &str| format!(r#"{{"lines": {{"tea": {line}}}, "orders": []}}"#);
         let order = |lines: &str| {
-            format!(r#"{{"lines": {{}}, "orders": [[["n@1", 1], {{"lines": [{lines}], "taken": {{}}}}]]}}"#)
+            format!(
+                r#"{{"lines": {{}}, "orders": [[["n@1", 1], {{"lines": [{lines}], "taken": {{}}}}]]}}"#
+            )
         };
-        let tea = |quantity: u32| format!(r#"{{"product": "tea", "quantity": {quantity}, "notes": []}}"#);
+        let tea =
+            |quantity: u32| format!(r#"{{"product": "tea", "quantity": {quantity}, "notes": []}}"#);
         assert!(from_str::<Cart<String>>(&line(r#"[{"n@1": [[1,1,2]]}, [], []]"#)).is_ok());
         assert!(from_str::<Cart<String>>(&order(&tea(1))).is_ok());
-        let noted =
-            |notes: &str| order(&format!(r#"{{"product": "tea", "quantity": 1, "notes": [{notes}]}}"#));
+        let noted = |notes: &str| {
+            order(&format!(
+                r#"{{"product": "tea", "quantity": 1, "notes": [{notes}]}}"#
+            ))
+        };
         assert!(from_str::<Cart<String>>(&noted(r#""green", "loose""#)).is_ok());
         for text in [
             noted(r#""loose", "green""#),

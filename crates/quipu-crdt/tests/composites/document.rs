@@ -1,6 +1,8 @@
 //! The JSON-like document.
 
-use quipu_crdt::{Causal, Document, DocumentError, DotStore, Float, Json, Lattice, ReplicaId, Step, path};
+use quipu_crdt::{
+    Causal, Document, DocumentError, DotStore, Float, Json, Lattice, ReplicaId, Step, path,
+};
 
 use crate::composites::orders;
 use crate::replica;
@@ -20,35 +22,53 @@ fn field(key: &str, value: impl Into<Json>) -> Json {
 fn one_author_edits_a_plain_document() {
     let alice = replica("alice");
     let mut doc = Doc::default();
-    doc.set(alice, &path!["a"], field("b", texts("x y"))).expect("writable");
+    doc.set(alice, &path!["a"], field("b", texts("x y")))
+        .expect("writable");
     doc.set(alice, &path!["a", "c"], 1).expect("writable");
-    doc.set(alice, &path!["a", "b", 0], Json::object()).expect("writable");
-    doc.set(alice, &path!["a", "b", 0, "deep"], true).expect("writable");
-    doc.insert(alice, &path!["a", "b", 2], Json::Null).expect("writable");
-    doc.insert(alice, &path!["a", "b", 0], Float::new(0.5).expect("finite")).expect("writable");
+    doc.set(alice, &path!["a", "b", 0], Json::object())
+        .expect("writable");
+    doc.set(alice, &path!["a", "b", 0, "deep"], true)
+        .expect("writable");
+    doc.insert(alice, &path!["a", "b", 2], Json::Null)
+        .expect("writable");
+    doc.insert(alice, &path!["a", "b", 0], Float::new(0.5).expect("finite"))
+        .expect("writable");
     let list = Json::List(vec![
         Float::new(0.5).expect("finite").into(),
         field("deep", true),
         "y".into(),
         Json::Null,
     ]);
-    assert_eq!(doc.value(), field("a", Json::from_iter([("b", list.clone()), ("c", 1.into())])));
+    assert_eq!(
+        doc.value(),
+        field("a", Json::from_iter([("b", list.clone()), ("c", 1.into())]))
+    );
     assert_eq!(doc.get(&path!["a", "b"]), Some(list));
     doc.remove(alice, &path!["a", "b", 1]).expect("there");
-    doc.set(alice, &path!["a", "c"], Json::Counter(40)).expect("writable");
-    doc.increment(alice, &path!["a", "c"], 3).expect("a counter");
-    doc.increment(alice, &path!["a", "c"], -1).expect("a counter");
+    doc.set(alice, &path!["a", "c"], Json::Counter(40))
+        .expect("writable");
+    doc.increment(alice, &path!["a", "c"], 3)
+        .expect("a counter");
+    doc.increment(alice, &path!["a", "c"], -1)
+        .expect("a counter");
     assert_eq!(doc.get(&path!["a", "c"]), Some(Json::Counter(42)));
     assert_eq!(doc.get(&path!["a", "b", 1]), Some("y".into()));
     doc.remove(alice, &path!["a"]).expect("there");
-    assert_eq!((doc.value(), DotStore::is_empty(doc.store())), (Json::object(), true));
+    assert_eq!(
+        (doc.value(), DotStore::is_empty(doc.store())),
+        (Json::object(), true)
+    );
 }
 
 #[test]
 fn a_change_that_cannot_be_made_says_why_and_changes_nothing() {
     let alice = replica("alice");
     let mut doc = Doc::default();
-    let start = Json::from_iter([("list", texts("x")), ("object", Json::object()), ("text", "x".into())]);
+    let start = Json::from_iter([
+        ("list", texts("x")),
+        ("object", Json::object()),
+        ("text", "x".into()),
+    ]);
     doc.set(alice, &path!["root"], start).expect("writable");
     let before = doc.clone();
     let conflict = || Json::Conflict(vec![1.into(), 2.into()]);
@@ -57,30 +77,81 @@ fn a_change_that_cannot_be_made_says_why_and_changes_nothing() {
         (doc.set(alice, &path![0], 1), DocumentError::NotInRoot),
         (doc.remove(alice, &[]), DocumentError::NotInRoot),
         (doc.insert(alice, &path![0], 1), DocumentError::NotInRoot),
-        (doc.set(alice, &path!["no", "x"], 1), DocumentError::NoSuchPlace),
-        (doc.set(alice, &path!["root", "no", "x"], 1), DocumentError::NoSuchPlace),
-        (doc.set(alice, &path!["root", "list", 1], 1), DocumentError::NoSuchPlace),
-        (doc.insert(alice, &path!["root", "list", 2], 1), DocumentError::NoSuchPlace),
+        (
+            doc.set(alice, &path!["no", "x"], 1),
+            DocumentError::NoSuchPlace,
+        ),
+        (
+            doc.set(alice, &path!["root", "no", "x"], 1),
+            DocumentError::NoSuchPlace,
+        ),
+        (
+            doc.set(alice, &path!["root", "list", 1], 1),
+            DocumentError::NoSuchPlace,
+        ),
+        (
+            doc.insert(alice, &path!["root", "list", 2], 1),
+            DocumentError::NoSuchPlace,
+        ),
         (doc.remove(alice, &path!["no"]), DocumentError::NoSuchPlace),
-        (doc.remove(alice, &path!["root", "no"]), DocumentError::NoSuchPlace),
-        (doc.remove(alice, &path!["root", "list", 1]), DocumentError::NoSuchPlace),
-        (doc.increment(alice, &path!["no"], 1), DocumentError::NoSuchPlace),
-        (doc.set(alice, &path!["root", "text", "x"], 1), DocumentError::NotAnObject),
-        (doc.set(alice, &path!["root", "list", "x"], 1), DocumentError::NotAnObject),
-        (doc.set(alice, &path!["root", 0], 1), DocumentError::NotAList),
-        (doc.insert(alice, &path!["root", 0], 1), DocumentError::NotAList),
-        (doc.insert(alice, &path!["root", "list"], 1), DocumentError::NotAList),
-        (doc.increment(alice, &path!["root", "text"], 1), DocumentError::NotACounter),
-        (doc.set(alice, &path!["root", "x"], conflict()), DocumentError::NotWritable),
-        (doc.set(alice, &path!["root", "x"], Json::List(vec![conflict()])), DocumentError::NotWritable),
-        (doc.set(alice, &path!["root", "x"], Json::Counter(i128::MAX)), DocumentError::NotWritable),
+        (
+            doc.remove(alice, &path!["root", "no"]),
+            DocumentError::NoSuchPlace,
+        ),
+        (
+            doc.remove(alice, &path!["root", "list", 1]),
+            DocumentError::NoSuchPlace,
+        ),
+        (
+            doc.increment(alice, &path!["no"], 1),
+            DocumentError::NoSuchPlace,
+        ),
+        (
+            doc.set(alice, &path!["root", "text", "x"], 1),
+            DocumentError::NotAnObject,
+        ),
+        (
+            doc.set(alice, &path!["root", "list", "x"], 1),
+            DocumentError::NotAnObject,
+        ),
+        (
+            doc.set(alice, &path!["root", 0], 1),
+            DocumentError::NotAList,
+        ),
+        (
+            doc.insert(alice, &path!["root", 0], 1),
+            DocumentError::NotAList,
+        ),
+        (
+            doc.insert(alice, &path!["root", "list"], 1),
+            DocumentError::NotAList,
+        ),
+        (
+            doc.increment(alice, &path!["root", "text"], 1),
+            DocumentError::NotACounter,
+        ),
+        (
+            doc.set(alice, &path!["root", "x"], conflict()),
+            DocumentError::NotWritable,
+        ),
+        (
+            doc.set(alice, &path!["root", "x"], Json::List(vec![conflict()])),
+            DocumentError::NotWritable,
+        ),
+        (
+            doc.set(alice, &path!["root", "x"], Json::Counter(i128::MAX)),
+            DocumentError::NotWritable,
+        ),
     ];
     for (number, (result, error)) in refused.into_iter().enumerate() {
         assert_eq!(result, Err(error), "{number}");
         assert!(!error.to_string().is_empty());
     }
     assert_eq!(doc, before);
-    assert_eq!((Float::new(f64::NAN), Float::new(f64::INFINITY)), (None, None));
+    assert_eq!(
+        (Float::new(f64::NAN), Float::new(f64::INFINITY)),
+        (None, None)
+    );
 }
 
 /// A row of the table: its name, the field `a` before, the changes of Alice and Bob, and the field after.
@@ -94,7 +165,11 @@ fn rows_of_objects() -> Vec<Row> {
             object(),
             |doc, id| doc.set(id, &path!["a", "x"], 1),
             |doc, id| doc.set(id, &path!["a", "y"], 2),
-            Some(Json::from_iter([("old", true.into()), ("x", Json::Int(1)), ("y", Json::Int(2))])),
+            Some(Json::from_iter([
+                ("old", true.into()),
+                ("x", Json::Int(1)),
+                ("y", Json::Int(2)),
+            ])),
         ),
         (
             "two values",
@@ -186,8 +261,9 @@ fn rows_of_counters_and_lists() -> Vec<Row> {
 #[test]
 fn concurrent_changes_end_as_the_table_says() {
     let (alice, bob, carol) = (replica("alice"), replica("bob"), replica("carol"));
-    for (name, value, alices, bobs, expected) in
-        rows_of_objects().into_iter().chain(rows_of_counters_and_lists())
+    for (name, value, alices, bobs, expected) in rows_of_objects()
+        .into_iter()
+        .chain(rows_of_counters_and_lists())
     {
         let mut start = Doc::default();
         let unrelated = start.set(carol, &path!["unrelated"], 1).expect("writable");
@@ -211,7 +287,9 @@ fn a_conflict_is_resolved_alike_everywhere_and_ended_by_a_write() {
     let mut at_alice = Doc::default();
     let mut at_bob = Doc::default();
     at_alice.set(alice, &path!["a"], "text").expect("writable");
-    at_bob.set(bob, &path!["a"], field("x", 1)).expect("writable");
+    at_bob
+        .set(bob, &path!["a"], field("x", 1))
+        .expect("writable");
     at_alice.join(&at_bob);
     let both = at_alice.get(&path!["a"]).expect("there");
     assert_eq!(both, Json::Conflict(vec![field("x", 1), "text".into()]));
@@ -228,18 +306,27 @@ fn a_conflict_is_resolved_alike_everywhere_and_ended_by_a_write() {
 fn runs_inserted_at_the_same_time_are_not_interleaved() {
     let (alice, bob) = (replica("alice"), replica("bob"));
     for around in ["", "< >", "<", ">"] {
-        for (forwards, bob_forwards) in [(true, true), (false, false), (true, false), (false, true)] {
+        for (forwards, bob_forwards) in [(true, true), (false, false), (true, false), (false, true)]
+        {
             let mut at_alice = Doc::default();
-            at_alice.set(replica("carol"), &path!["a"], texts(around)).expect("writable");
+            at_alice
+                .set(replica("carol"), &path!["a"], texts(around))
+                .expect("writable");
             let mut at_bob = at_alice.clone();
             let at = usize::from(around.starts_with('<'));
             for number in 0..8 {
                 let place = |forwards| if forwards { at + number } else { at };
-                at_alice.insert(alice, &path!["a", place(forwards)], "alice").expect("writable");
-                at_bob.insert(bob, &path!["a", place(bob_forwards)], "bob").expect("writable");
+                at_alice
+                    .insert(alice, &path!["a", place(forwards)], "alice")
+                    .expect("writable");
+                at_bob
+                    .insert(bob, &path!["a", place(bob_forwards)], "bob")
+                    .expect("writable");
             }
             at_alice.join(&at_bob);
-            let Some(Json::List(items)) = at_alice.get(&path!["a"]) else { panic!("a list") };
+            let Some(Json::List(items)) = at_alice.get(&path!["a"]) else {
+                panic!("a list")
+            };
             assert_eq!(items.len(), 16 + around.split_whitespace().count());
             let turns = items.windows(2).filter(|pair| pair[0] != pair[1]).count();
             assert_eq!(turns, 1 + around.split_whitespace().count(), "{items:?}");
@@ -254,16 +341,30 @@ fn a_removed_item_leaves_nothing_and_its_place_is_found_again() {
     doc.set(alice, &path!["a"], Json::list()).expect("writable");
     let empty = DotStore::dots(doc.store()).len();
     for number in 0..100_usize {
-        doc.insert(alice, &path!["a", number / 2], i64::try_from(number).expect("small")).expect("writable");
+        doc.insert(
+            alice,
+            &path!["a", number / 2],
+            i64::try_from(number).expect("small"),
+        )
+        .expect("writable");
     }
     for _ in 0..100 {
         doc.remove(alice, &path!["a", 0]).expect("there");
     }
-    assert_eq!((doc.get(&path!["a"]), DotStore::dots(doc.store()).len()), (Some(Json::list()), empty));
+    assert_eq!(
+        (doc.get(&path!["a"]), DotStore::dots(doc.store()).len()),
+        (Some(Json::list()), empty)
+    );
 }
 
 fn nested(levels: usize, list: bool) -> Json {
-    (1..levels).fold(Json::Null, |value, _| if list { Json::List(vec![value]) } else { field("a", value) })
+    (1..levels).fold(Json::Null, |value, _| {
+        if list {
+            Json::List(vec![value])
+        } else {
+            field("a", value)
+        }
+    })
 }
 
 #[test]
@@ -271,16 +372,29 @@ fn the_depth_is_limited_for_every_change() {
     let alice = replica("alice");
     let max = Document::DEPTH_MAX;
     let mut doc = Doc::default();
-    doc.set(alice, &path!["a"], nested(max, true)).expect("as deep as can be");
+    doc.set(alice, &path!["a"], nested(max, true))
+        .expect("as deep as can be");
     let before = doc.clone();
-    let bottom: Vec<Step<'_>> = [Step::Key("a")].into_iter().chain((1..max).map(|_| Step::At(0))).collect();
+    let bottom: Vec<Step<'_>> = [Step::Key("a")]
+        .into_iter()
+        .chain((1..max).map(|_| Step::At(0)))
+        .collect();
     assert_eq!(doc.get(&bottom), Some(Json::Null));
     assert_eq!(doc.set(alice, &bottom, Json::list()).map(|_| ()), Ok(()));
     let deeper: Vec<Step<'_>> = bottom.iter().copied().chain([Step::At(0)]).collect();
-    assert_eq!(doc.set(alice, &bottom, Json::List(vec![1.into()])), Err(DocumentError::TooDeep));
+    assert_eq!(
+        doc.set(alice, &bottom, Json::List(vec![1.into()])),
+        Err(DocumentError::TooDeep)
+    );
     assert_eq!(doc.insert(alice, &deeper, 1), Err(DocumentError::TooDeep));
-    assert_eq!(doc.increment(alice, &deeper, 1), Err(DocumentError::TooDeep));
-    assert_eq!(doc.set(alice, &path!["b"], nested(max + 1, false)), Err(DocumentError::TooDeep));
+    assert_eq!(
+        doc.increment(alice, &deeper, 1),
+        Err(DocumentError::TooDeep)
+    );
+    assert_eq!(
+        doc.set(alice, &path!["b"], nested(max + 1, false)),
+        Err(DocumentError::TooDeep)
+    );
     let very = vec![Step::Key("a"); 100_000];
     assert_eq!(doc.set(alice, &very, 1), Err(DocumentError::TooDeep));
     assert_eq!(doc.get(&very), None);
@@ -296,13 +410,16 @@ mod wire {
     fn it_comes_back_from_both_encodings() {
         let alice = replica("alice");
         let mut doc = Doc::default();
-        doc.set(alice, &path!["f"], Float::new(-0.1).expect("finite")).expect("writable");
+        doc.set(alice, &path!["f"], Float::new(-0.1).expect("finite"))
+            .expect("writable");
         doc.set(alice, &path!["l"], texts("x")).expect("writable");
-        doc.set(alice, &path!["n"], Json::Counter(2)).expect("writable");
+        doc.set(alice, &path!["n"], Json::Counter(2))
+            .expect("writable");
         let list = r#"{"is":[[["alice@1",2],"list"]],"items":[[[0,[[[0,["alice@1",3]],0,0]]],{"is":[[["alice@1",3],{"text":"x"}]]}]]}"#;
         let number = r#"{"is":[[["alice@1",4],"counter"]],"steps":{"alice@1":[[5,5,2]]}}"#;
-        let text =
-            format!(r#"{{"f":{{"is":[[["alice@1",1],{{"float":"-0.1"}}]]}},"l":{list},"n":{number}}}"#);
+        let text = format!(
+            r#"{{"f":{{"is":[[["alice@1",1],{{"float":"-0.1"}}]]}},"l":{list},"n":{number}}}"#
+        );
         assert_eq!(to_string(doc.store()).expect("text"), text);
         crate::composites::both_encodings(&doc);
     }
@@ -312,7 +429,8 @@ mod wire {
         let alice = replica("alice");
         for list in [true, false] {
             let mut doc = Doc::default();
-            doc.set(alice, &path!["a"], nested(Document::DEPTH_MAX, list)).expect("as deep as can be");
+            doc.set(alice, &path!["a"], nested(Document::DEPTH_MAX, list))
+                .expect("as deep as can be");
             crate::composites::both_encodings(&doc);
         }
         // One level more, by hand: each level is one field "a" under its own dot.
@@ -321,12 +439,15 @@ mod wire {
             format!(r#"{{"is":[[["n@1",{number}],"object"]]{comma}{inner}}}"#)
         };
         let deep = |levels: usize| {
-            let wrap = |inner: String, number| format!(r#""fields":{{"a":{}}}"#, level(number, &inner));
+            let wrap =
+                |inner: String, number| format!(r#""fields":{{"a":{}}}"#, level(number, &inner));
             let inner = (1..=levels).rev().fold(String::new(), wrap);
             inner.trim_start_matches(r#""fields":"#).to_string()
         };
         assert!(from_str::<Document>(&deep(Document::DEPTH_MAX)).is_ok());
-        let error = from_str::<Document>(&deep(Document::DEPTH_MAX + 1)).expect_err("too deep").to_string();
+        let error = from_str::<Document>(&deep(Document::DEPTH_MAX + 1))
+            .expect_err("too deep")
+            .to_string();
         assert!(error.contains("levels deep"), "{error}");
     }
 
@@ -334,14 +455,22 @@ mod wire {
     #[test]
     fn nesting_without_end_is_refused_in_bytes() {
         // A map of one key "a" to a node with one part, `fields`, which is again such a map, and so on.
-        let bytes: Vec<u8> = [1, 1, b'a', 1, 1].into_iter().cycle().take(5_000_000).collect();
+        let bytes: Vec<u8> = [1, 1, b'a', 1, 1]
+            .into_iter()
+            .cycle()
+            .take(5_000_000)
+            .collect();
         assert!(postcard::from_bytes::<Document>(&bytes).is_err());
         // The same with lists: one part, `items`, one item, its position of one place, a node of one part ...
         let item: &[u8] = &[1, 2, 1, 0, 1, 1, 0, 1, b'a', 1, 1, 0, 0];
-        let lists: Vec<u8> =
-            [1, 1, b'a'].into_iter().chain(item.iter().copied().cycle().take(5_000_000)).collect();
-        let shallow = r#"{"a":{"items":[[[0,[[[0,["a@1",1]],0,0]]],{"is":[[["a@1",1],"null"]]}]]}}"#;
-        let shallow = postcard::to_allocvec(&from_str::<Document>(shallow).expect("a list")).expect("bytes");
+        let lists: Vec<u8> = [1, 1, b'a']
+            .into_iter()
+            .chain(item.iter().copied().cycle().take(5_000_000))
+            .collect();
+        let shallow =
+            r#"{"a":{"items":[[[0,[[[0,["a@1",1]],0,0]]],{"is":[[["a@1",1],"null"]]}]]}}"#;
+        let shallow =
+            postcard::to_allocvec(&from_str::<Document>(shallow).expect("a list")).expect("bytes");
         assert!(shallow.starts_with(&lists[..3 + item.len()]));
         assert!(postcard::from_bytes::<Document>(&lists).is_err());
     }
@@ -349,8 +478,9 @@ mod wire {
     #[test]
     fn what_no_replica_writes_is_refused() {
         let node = |parts: &str| format!(r#"{{"a": {{{parts}}}}}"#);
-        let item =
-            |place: &str, dot: u32| format!(r#"[[0, [{place}]], {{"is": [[["n@1", {dot}], "null"]]}}]"#);
+        let item = |place: &str, dot: u32| {
+            format!(r#"[[0, [{place}]], {{"is": [[["n@1", {dot}], "null"]]}}]"#)
+        };
         let place = |rank: i64, number: u64| format!(r#"[[{rank}, ["n@1", 1]], 0, {number}]"#);
         let items = |items: &str| node(&format!(r#""items": [{items}]"#));
         assert!(from_str::<Document>(&items(&item(&place(0, 0), 1))).is_ok());
@@ -376,7 +506,8 @@ mod wire {
         ] {
             assert!(from_str::<Document>(&text).is_err(), "{text}");
         }
-        let fields_in_any_order = node(r#""steps": {"n@1": [[2, 2, 1]]}, "is": [[["n@1", 1], "counter"]]"#);
+        let fields_in_any_order =
+            node(r#""steps": {"n@1": [[2, 2, 1]]}, "is": [[["n@1", 1], "counter"]]"#);
         for text in [fields_in_any_order, items(&backwards)] {
             assert!(from_str::<Document>(&text).is_ok(), "{text}");
         }

@@ -33,7 +33,11 @@ fn every_order_of_enable_and_disable_ends_as_the_names_say() {
         let mut bobs = ew.clone();
         let off = ew.disable(alice);
         let on = ew.enable(alice).expect("fits");
-        let other = if bob_enables { bobs.enable(bob).expect("fits") } else { bobs.disable(bob) };
+        let other = if bob_enables {
+            bobs.enable(bob).expect("fits")
+        } else {
+            bobs.disable(bob)
+        };
         for order in orders(4) {
             let mut state = Causal::<EwFlag>::default();
             let mut seen = [false; 4];
@@ -41,7 +45,10 @@ fn every_order_of_enable_and_disable_ends_as_the_names_say() {
                 state.join([&start, &off, &on, &other][at]);
                 seen[at] = true;
                 let [start, off, on, other] = seen;
-                assert_eq!(state.value(), on || (other && bob_enables) || (start && !off && !other));
+                assert_eq!(
+                    state.value(),
+                    on || (other && bob_enables) || (start && !off && !other)
+                );
             }
         }
     }
@@ -55,7 +62,12 @@ fn every_order_of_marks_ends_with_the_disable_unless_it_was_seen() {
         let start = dw.enable(alice).expect("fits");
         let mut bobs = dw.clone();
         let off = dw.disable(alice).expect("fits");
-        let other = if bob_enables { bobs.enable(bob) } else { bobs.disable(bob) }.expect("fits");
+        let other = if bob_enables {
+            bobs.enable(bob)
+        } else {
+            bobs.disable(bob)
+        }
+        .expect("fits");
         let mut all = dw.clone().joined(&other);
         let on = all.enable(alice).expect("fits");
         for order in orders(4) {
@@ -85,7 +97,10 @@ fn a_disable_covers_the_enables_that_it_saw_and_no_other() {
     at_bob.enable(bob).expect("fits");
     let off = at_alice.disable(alice);
     assert!(!old.clone().joined(&off).value(), "seen on both sides: off");
-    assert!(old.clone().joined(&at_bob).joined(&off).value(), "not seen: on");
+    assert!(
+        old.clone().joined(&at_bob).joined(&off).value(),
+        "not seen: on"
+    );
     assert!(off.joined(&at_bob).joined(&old).value());
 }
 
@@ -99,12 +114,18 @@ fn the_set_keeps_one_dot_for_a_removed_element_until_it_is_added_again() {
         set.add(alice, "bread").expect("fits");
         set.remove(alice, "milk").expect("fits");
     }
-    assert_eq!((set.value(), set.len(), set.is_empty()), (vec![&"bread"], 1, false));
+    assert_eq!(
+        (set.value(), set.len(), set.is_empty()),
+        (vec![&"bread"], 1, false)
+    );
     assert_eq!(set.removed().collect::<Vec<_>>(), [&"milk", &"never there"]);
     assert_eq!(quipu_crdt::DotStore::dots(set.store()).len(), 3);
     set.add(alice, "milk").expect("fits");
     assert!(set.contains(&"milk"));
-    assert_eq!((set.len(), quipu_crdt::DotStore::dots(set.store()).len()), (2, 3));
+    assert_eq!(
+        (set.len(), quipu_crdt::DotStore::dots(set.store()).len()),
+        (2, 3)
+    );
 }
 
 /// The element is in the set. Alice removes it and adds it again. Bob, who has seen neither, adds or removes
@@ -119,7 +140,12 @@ fn every_order_of_remove_add_and_add_again_ends_as_specified() {
         let bread = set.add(alice, "bread").expect("fits");
         let removed = set.remove(alice, "milk").expect("fits");
         let again = set.add(alice, "milk").expect("fits");
-        let other = if bob_adds { bobs.add(bob, "milk") } else { bobs.remove(bob, "milk") }.expect("fits");
+        let other = if bob_adds {
+            bobs.add(bob, "milk")
+        } else {
+            bobs.remove(bob, "milk")
+        }
+        .expect("fits");
         for order in orders(5) {
             let mut state = Causal::<RwSet<&str>>::default();
             let mut seen = [false; 5];
@@ -127,9 +153,20 @@ fn every_order_of_remove_add_and_add_again_ends_as_specified() {
                 state.join([&start, &removed, &again, &other, &bread][at]);
                 seen[at] = true;
                 let [start, removed, again, other, bread] = seen;
-                let alices = if again { Some(true) } else { removed.then_some(false) };
-                let known: Vec<bool> = alices.into_iter().chain(other.then_some(bob_adds)).collect();
-                let expected = if known.is_empty() { start } else { known.iter().all(|added| *added) };
+                let alices = if again {
+                    Some(true)
+                } else {
+                    removed.then_some(false)
+                };
+                let known: Vec<bool> = alices
+                    .into_iter()
+                    .chain(other.then_some(bob_adds))
+                    .collect();
+                let expected = if known.is_empty() {
+                    start
+                } else {
+                    known.iter().all(|added| *added)
+                };
                 assert_eq!(state.contains(&"milk"), expected, "{seen:?} {bob_adds}");
                 assert_eq!(state.contains(&"bread"), bread);
                 assert_eq!(state.len(), usize::from(expected) + usize::from(bread));
@@ -148,10 +185,16 @@ mod wire {
         let alice = replica("alice");
         let mut ew = Causal::<EwFlag>::default();
         ew.enable(alice).expect("fits");
-        assert_eq!(to_string(&ew).expect("text"), r#"{"seen":{"alice@1":[[1,1]]},"alive":[["alice@1",1]]}"#);
+        assert_eq!(
+            to_string(&ew).expect("text"),
+            r#"{"seen":{"alice@1":[[1,1]]},"alive":[["alice@1",1]]}"#
+        );
         let mut dw = Causal::<DwFlag>::default();
         dw.disable(alice).expect("fits");
-        assert_eq!(to_string(dw.store()).expect("text"), r#"[[["alice@1",1],false]]"#);
+        assert_eq!(
+            to_string(dw.store()).expect("text"),
+            r#"[[["alice@1",1],false]]"#
+        );
         let mut set = Causal::<RwSet<String>>::default();
         set.add(alice, "milk".into()).expect("fits");
         set.remove(alice, "tea".into()).expect("fits");
@@ -160,13 +203,24 @@ mod wire {
         crate::composites::both_encodings(&ew);
         crate::composites::both_encodings(&dw);
         crate::composites::both_encodings(&set);
-        for text in [r#"[["a@1",2],["a@1",1]]"#, r#"[["a@1",1],["a@1",1]]"#, r#"[["a@1",0]]"#, "{}"] {
+        for text in [
+            r#"[["a@1",2],["a@1",1]]"#,
+            r#"[["a@1",1],["a@1",1]]"#,
+            r#"[["a@1",0]]"#,
+            "{}",
+        ] {
             assert!(from_str::<EwFlag>(text).is_err(), "{text}");
         }
-        for text in [r#"[[["a@1",1],true],[["a@1",1],false]]"#, r#"[[["a@1",1],1]]"#] {
+        for text in [
+            r#"[[["a@1",1],true],[["a@1",1],false]]"#,
+            r#"[[["a@1",1],1]]"#,
+        ] {
             assert!(from_str::<DwFlag>(text).is_err(), "{text}");
         }
-        for text in [r#"[[["a@1",1],"milk"]]"#, r#"[[["a@1",1],{"lost":"milk"}]]"#] {
+        for text in [
+            r#"[[["a@1",1],"milk"]]"#,
+            r#"[[["a@1",1],{"lost":"milk"}]]"#,
+        ] {
             assert!(from_str::<RwSet<String>>(text).is_err(), "{text}");
         }
         let unseen = r#"{"seen":{"a@1":[[1,1]]},"alive":[["a@1",2]]}"#;

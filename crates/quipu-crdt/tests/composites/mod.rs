@@ -19,7 +19,10 @@ fn orders(n: usize) -> Vec<Vec<usize>> {
         longer
     };
     let shorter = orders(n - 1);
-    shorter.iter().flat_map(|order| (0..n).map(move |at| insert(order, at))).collect()
+    shorter
+        .iter()
+        .flat_map(|order| (0..n).map(move |at| insert(order, at)))
+        .collect()
 }
 
 /// Checks that a state is unchanged after encoding and decoding, as JSON and as bytes.
@@ -28,7 +31,13 @@ where
     S: quipu_crdt::DotStore + serde::Serialize + serde::de::DeserializeOwned + std::fmt::Debug,
 {
     let text = serde_json::to_string(state).expect("serialises");
-    assert_eq!(&serde_json::from_str::<quipu_crdt::Causal<S>>(&text).expect("comes back"), state);
+    assert_eq!(
+        &serde_json::from_str::<quipu_crdt::Causal<S>>(&text).expect("comes back"),
+        state
+    );
     let bytes = postcard::to_allocvec(state).expect("serialises");
-    assert_eq!(&postcard::from_bytes::<quipu_crdt::Causal<S>>(&bytes).expect("comes back"), state);
+    assert_eq!(
+        &postcard::from_bytes::<quipu_crdt::Causal<S>>(&bytes).expect("comes back"),
+        state
+    );
 }

@@ -25,12 +25,20 @@ struct Nested<S> {
 fn table<S: DotStore + Debug>(nested: &Nested<S>) {
     let (alice, bob) = (replica("alice"), replica("bob"));
     let mut map: Causal<OrMap<&str, S>> = Causal::default();
-    let unrelated = map.update(alice, "unrelated", |value, writer| (nested.update)(value, writer, 1));
-    let start = map.update(alice, "key", |value, writer| (nested.update)(value, writer, 1));
+    let unrelated = map.update(alice, "unrelated", |value, writer| {
+        (nested.update)(value, writer, 1)
+    });
+    let start = map.update(alice, "key", |value, writer| {
+        (nested.update)(value, writer, 1)
+    });
     let mut bobs = map.clone();
     let removed = map.remove(alice, &"key");
-    let again = map.update(alice, "key", |value, writer| (nested.update)(value, writer, 100));
-    let other = bobs.update(bob, "key", |value, writer| (nested.update)(value, writer, 10));
+    let again = map.update(alice, "key", |value, writer| {
+        (nested.update)(value, writer, 100)
+    });
+    let other = bobs.update(bob, "key", |value, writer| {
+        (nested.update)(value, writer, 10)
+    });
     let deltas = [start, Ok(removed), again, other, unrelated].map(|delta| delta.expect("fits"));
     for order in orders(5) {
         let mut state = Causal::<OrMap<&str, S>>::default();
@@ -39,14 +47,25 @@ fn table<S: DotStore + Debug>(nested: &Nested<S>) {
             state.join(&deltas[at]);
             seen[at] = true;
             let [start, removed, again, other, unrelated] = seen;
-            let is_alive = [start && !removed && !(nested.replaces && other), other, again];
-            let expected: Vec<u8> =
-                [1, 10, 100].into_iter().zip(is_alive).filter(|(_, alive)| *alive).map(|(n, _)| n).collect();
+            let is_alive = [
+                start && !removed && !(nested.replaces && other),
+                other,
+                again,
+            ];
+            let expected: Vec<u8> = [1, 10, 100]
+                .into_iter()
+                .zip(is_alive)
+                .filter(|(_, alive)| *alive)
+                .map(|(n, _)| n)
+                .collect();
             let read = state.get("key").map(nested.read).unwrap_or_default();
             assert_eq!(read, expected, "{seen:?}");
             assert_eq!(state.contains_key("key"), !expected.is_empty());
             assert_eq!(state.contains_key("unrelated"), unrelated);
-            assert_eq!(state.len(), usize::from(unrelated) + usize::from(!expected.is_empty()));
+            assert_eq!(
+                state.len(),
+                usize::from(unrelated) + usize::from(!expected.is_empty())
+            );
         }
     }
 }
@@ -56,7 +75,10 @@ fn every_order_of_remove_update_and_add_again_for_a_counter() {
     table::<ResettableCounter>(&Nested {
         update: |counter, writer, n| counter.add(writer, n.into()),
         read: |counter| {
-            [1, 10, 100].into_iter().filter(|n| counter.value() / i128::from(*n) % 10 == 1).collect()
+            [1, 10, 100]
+                .into_iter()
+                .filter(|n| counter.value() / i128::from(*n) % 10 == 1)
+                .collect()
         },
         replaces: false,
     });
@@ -94,9 +116,15 @@ fn every_order_of_remove_update_and_add_again_for_a_nested_map() {
     });
     table::<OrMap<&str, OrMap<u8, DwFlag>>>(&Nested {
         update: |map, writer, n| {
-            map.update(writer, "inner", |inner, writer| inner.update(writer, n, DwFlag::enable))
+            map.update(writer, "inner", |inner, writer| {
+                inner.update(writer, n, DwFlag::enable)
+            })
         },
-        read: |map| map.iter().flat_map(|(_, inner)| inner.keys().copied()).collect(),
+        read: |map| {
+            map.iter()
+                .flat_map(|(_, inner)| inner.keys().copied())
+                .collect()
+        },
         replaces: false,
     });
 }
@@ -104,10 +132,15 @@ fn every_order_of_remove_update_and_add_again_for_a_nested_map() {
 #[test]
 fn every_order_of_remove_update_and_add_again_for_a_product() {
     table::<(OrSet<u8>, ResettableCounter)>(&Nested {
-        update: |(set, counter), writer, n| Ok((set.add(writer, n)?, counter.add(writer, n.into())?)),
+        update: |(set, counter), writer, n| {
+            Ok((set.add(writer, n)?, counter.add(writer, n.into())?))
+        },
         read: |(set, counter)| {
             let elements: Vec<u8> = set.value().into_iter().copied().collect();
-            assert_eq!(elements.iter().map(|n| i128::from(*n)).sum::<i128>(), counter.value());
+            assert_eq!(
+                elements.iter().map(|n| i128::from(*n)).sum::<i128>(),
+                counter.value()
+            );
             elements
         },
         replaces: false,
@@ -120,7 +153,11 @@ fn a_change_that_fails_leaves_no_key_behind() {
     let before = map.clone();
     assert_eq!(map.update(replica("alice"), 1, |_, _| Err("no")), Err("no"));
     assert_eq!(map, before);
-    let nothing = map.update(replica("alice"), 1, |counter, writer| counter.add(writer, 0)).expect("fits");
+    let nothing = map
+        .update(replica("alice"), 1, |counter, writer| {
+            counter.add(writer, 0)
+        })
+        .expect("fits");
     assert!(nothing.is_bottom() && map == before);
 }
 
@@ -129,7 +166,8 @@ fn a_remove_delta_claims_the_dots_of_its_key_alone() {
     let alice = replica("alice");
     let mut map: Causal<OrMap<u8, OrSet<u8>>> = Causal::default();
     for n in 0..10 {
-        map.update(alice, n % 2, |set, writer| set.add(writer, n)).expect("fits");
+        map.update(alice, n % 2, |set, writer| set.add(writer, n))
+            .expect("fits");
     }
     let removed = map.remove(alice, &1);
     assert_eq!((removed.context().len(), removed.len()), (5, 0));
@@ -145,9 +183,15 @@ fn a_read_context_of_another_key_does_the_same_everywhere() {
     let alice = replica("alice");
     let mut map: Causal<OrMap<&str, OrMap<&str, MvRegister<u8>>>> = Causal::default();
     let write = |map: &mut Causal<OrMap<&'static str, _>>, outer, inner, read: &ReadContext, n| {
-        map.update(alice, outer, |registers: &mut OrMap<&str, MvRegister<u8>>, writer| {
-            registers.update(writer, inner, |register, writer| register.write_over(writer, read, n))
-        })
+        map.update(
+            alice,
+            outer,
+            |registers: &mut OrMap<&str, MvRegister<u8>>, writer| {
+                registers.update(writer, inner, |register, writer| {
+                    register.write_over(writer, read, n)
+                })
+            },
+        )
         .expect("fits")
     };
     write(&mut map, "a", "x", &ReadContext::default(), 1);
@@ -165,12 +209,21 @@ fn a_read_context_of_another_key_does_the_same_everywhere() {
 fn a_read_context_of_another_key_takes_nothing_else() {
     let (alice, bob) = (replica("alice"), replica("bob"));
     let mut map: Causal<OrMap<&str, MvRegister<u8>>> = Causal::default();
-    let first = map.update(alice, "a", |register, writer| register.write(writer, 1)).expect("fits");
+    let first = map
+        .update(alice, "a", |register, writer| register.write(writer, 1))
+        .expect("fits");
     let nothing = ReadContext::default();
-    map.update(bob, "a", |register, writer| register.write_over(writer, &nothing, 2)).expect("fits");
+    map.update(bob, "a", |register, writer| {
+        register.write_over(writer, &nothing, 2)
+    })
+    .expect("fits");
     let before = map.clone();
     let read = ReadContext::from(first.context().clone());
-    let delta = map.update(bob, "b", |register, writer| register.write_over(writer, &read, 3)).expect("fits");
+    let delta = map
+        .update(bob, "b", |register, writer| {
+            register.write_over(writer, &read, 3)
+        })
+        .expect("fits");
     assert_eq!(before.joined(&delta), map);
     let values = |key| map.get(key).map(MvRegister::value);
     assert_eq!((values("a"), values("b")), (Some(vec![&2]), Some(vec![&3])));
@@ -188,8 +241,10 @@ mod wire {
     fn it_comes_back_from_both_encodings() {
         let (alice, bob) = (replica("alice"), replica("bob"));
         let mut map: Causal<Counters> = Causal::default();
-        map.update(alice, "b".into(), |counter, writer| counter.add(writer, 2)).expect("fits");
-        map.update(bob, "a".into(), |counter, writer| counter.add(writer, 1)).expect("fits");
+        map.update(alice, "b".into(), |counter, writer| counter.add(writer, 2))
+            .expect("fits");
+        map.update(bob, "a".into(), |counter, writer| counter.add(writer, 1))
+            .expect("fits");
         assert_eq!(
             to_string(map.store()).expect("text"),
             r#"{"a":{"bob@1":[[1,1,1]]},"b":{"alice@1":[[1,1,2]]}}"#
@@ -221,6 +276,9 @@ mod wire {
         assert!(from_str::<Causal<Counters>>(unseen).is_err());
         let whole = r#"{"seen": {"n@1": [[1,18446744073709551615]]}, "alive": {"a": {"n@1": [[1,18446744073709551615,1]]}}}"#;
         let state: Causal<Counters> = from_str(whole).expect("a state");
-        assert_eq!(state.get("a").map(ResettableCounter::value), Some(i128::from(u64::MAX)));
+        assert_eq!(
+            state.get("a").map(ResettableCounter::value),
+            Some(i128::from(u64::MAX))
+        );
     }
 }

@@ -27,22 +27,38 @@ fn it_counts_and_a_reset_removes_what_was_seen() {
     at_alice.join(&more);
     at_bob.join(&reset);
     assert_eq!((at_alice.value(), &at_alice), (10, &at_bob));
-    assert_eq!(reset.context().len(), 3, "a reset claims what it removed and no more");
+    assert_eq!(
+        reset.context().len(),
+        3,
+        "a reset claims what it removed and no more"
+    );
 }
 
 /// A reset that has seen any subset of the steps removes exactly these, whatever runs they are part of.
 #[test]
 fn a_reset_is_exact_for_every_part_of_the_steps() {
     let alice = replica("alice");
-    for steps in [[1, 1, 1, 1, 1, 1], [1, 1, -2, -2, -2, 5], [3, 4, 3, 4, 4, 4]] {
+    for steps in [
+        [1, 1, 1, 1, 1, 1],
+        [1, 1, -2, -2, -2, 5],
+        [3, 4, 3, 4, 4, 4],
+    ] {
         let mut whole = Counter::default();
-        let deltas: Vec<Counter> = steps.iter().map(|step| whole.add(alice, *step).expect("fits")).collect();
+        let deltas: Vec<Counter> = steps
+            .iter()
+            .map(|step| whole.add(alice, *step).expect("fits"))
+            .collect();
         for seen in 0..64_u32 {
             let is_seen = |number: usize| seen >> number & 1 == 1;
             let mut resetter = Counter::default();
-            (0..6).filter(|number| is_seen(*number)).for_each(|number| resetter.join(&deltas[number]));
+            (0..6)
+                .filter(|number| is_seen(*number))
+                .for_each(|number| resetter.join(&deltas[number]));
             let reset = resetter.reset(replica("bob"));
-            let left: i128 = (0..6).filter(|at| !is_seen(*at)).map(|at| i128::from(steps[at])).sum();
+            let left: i128 = (0..6)
+                .filter(|at| !is_seen(*at))
+                .map(|at| i128::from(steps[at]))
+                .sum();
             let after = whole.clone().joined(&reset);
             assert_eq!(after.value(), left, "{steps:?} seen {seen:b}");
             assert_eq!(after, reset.joined(&whole));
@@ -79,12 +95,18 @@ fn every_order_of_reset_add_and_add_again_ends_in_the_same_value() {
 fn equal_steps_are_one_run_and_the_gap_of_a_late_delta_closes() {
     let alice = replica("alice");
     let mut whole = Counter::default();
-    let deltas: Vec<Counter> = (0..1000).map(|_| whole.add(alice, 1).expect("fits")).collect();
+    let deltas: Vec<Counter> = (0..1000)
+        .map(|_| whole.add(alice, 1).expect("fits"))
+        .collect();
     assert_eq!((whole.runs(), whole.value()), (1, 1000));
     let mut late = Counter::default();
     deltas.iter().step_by(2).for_each(|delta| late.join(delta));
     assert_eq!((late.runs(), late.value()), (500, 500));
-    deltas.iter().skip(1).step_by(2).for_each(|delta| late.join(delta));
+    deltas
+        .iter()
+        .skip(1)
+        .step_by(2)
+        .for_each(|delta| late.join(delta));
     assert_eq!((late.runs(), &late), (1, &whole));
 }
 
@@ -120,7 +142,10 @@ mod wire {
         state.join(&counter(replica("bob"), &[7]));
         let text = to_string(&state).expect("serialises");
         let alive = r#"{"alice@1":[[1,3,1],[4,4,-4],[5,5,1]],"bob@1":[[1,1,7]]}"#;
-        assert_eq!(text, format!(r#"{{"seen":{{"alice@1":[[1,5]],"bob@1":[[1,1]]}},"alive":{alive}}}"#));
+        assert_eq!(
+            text,
+            format!(r#"{{"seen":{{"alice@1":[[1,5]],"bob@1":[[1,1]]}},"alive":{alive}}}"#)
+        );
         assert_eq!(from_str::<Counter>(&text).expect("comes back"), state);
         let bytes = postcard::to_allocvec(&state).expect("serialises");
         let back: Counter = postcard::from_bytes(&bytes).expect("comes back");
@@ -149,8 +174,14 @@ mod wire {
         let rows = |one, two| [&[2][..], &row(one), &row(two)].concat();
         let decoded = postcard::from_bytes::<ResettableCounter>(&rows(b'0', b'1'));
         assert_eq!(decoded.map(|counter| counter.value()), Ok(2));
-        assert!(postcard::from_bytes::<ResettableCounter>(&rows(b'1', b'0')).is_err(), "out of order");
-        assert!(postcard::from_bytes::<ResettableCounter>(&rows(b'0', b'0')).is_err(), "twice");
+        assert!(
+            postcard::from_bytes::<ResettableCounter>(&rows(b'1', b'0')).is_err(),
+            "out of order"
+        );
+        assert!(
+            postcard::from_bytes::<ResettableCounter>(&rows(b'0', b'0')).is_err(),
+            "twice"
+        );
         let unseen = r#"{"seen": {"n0@1": [[1, 2]]}, "alive": {"n0@1": [[1, 3, 1]]}}"#;
         assert!(from_str::<Counter>(unseen).is_err());
     }
@@ -159,13 +190,21 @@ mod wire {
     #[test]
     fn a_claim_of_all_steps_is_taken_in_at_once() {
         let full = |step: i64| {
-            let rows = ["a", "b", "c"].map(|name| format!(r#""{name}@1": [[1, {}, {step}]]"#, u64::MAX));
+            let rows =
+                ["a", "b", "c"].map(|name| format!(r#""{name}@1": [[1, {}, {step}]]"#, u64::MAX));
             let seen = ["a", "b", "c"].map(|name| format!(r#""{name}@1": [[1, {}]]"#, u64::MAX));
-            let text = format!(r#"{{"seen": {{{}}}, "alive": {{{}}}}}"#, seen.join(","), rows.join(","));
+            let text = format!(
+                r#"{{"seen": {{{}}}, "alive": {{{}}}}}"#,
+                seen.join(","),
+                rows.join(",")
+            );
             from_str::<Counter>(&text).expect("a state")
         };
         let mut state = full(i64::MAX);
-        assert_eq!((state.value(), state.steps()), (i128::MAX, 3 * u128::from(u64::MAX)));
+        assert_eq!(
+            (state.value(), state.steps()),
+            (i128::MAX, 3 * u128::from(u64::MAX))
+        );
         assert_eq!(full(i64::MIN).value(), i128::MIN);
         let same = state.clone();
         state.join(&same);

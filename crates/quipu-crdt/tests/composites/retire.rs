@@ -30,24 +30,42 @@ fn only_a_replica_without_anything_alive_is_forgotten() {
     at_bob.remove(bob, &1);
     at_bob.remove(bob, &2);
     let before = at_bob.clone();
-    assert_eq!(at_bob.forget(alice, &[at_alice.version()]), Err(StillAlive(alice)), "alive elsewhere");
+    assert_eq!(
+        at_bob.forget(alice, &[at_alice.version()]),
+        Err(StillAlive(alice)),
+        "alive elsewhere"
+    );
     assert_eq!(at_bob.forget(bob, &[]), Err(StillAlive(bob)), "alive here");
     assert_eq!(at_bob, before);
 
     at_alice.join(&at_bob);
-    at_bob.forget(alice, &[at_alice.version()]).expect("removed everywhere");
-    assert_eq!((at_bob.value(), at_bob.context().largest(alice)), (vec![&3], 0));
+    at_bob
+        .forget(alice, &[at_alice.version()])
+        .expect("removed everywhere");
+    assert_eq!(
+        (at_bob.value(), at_bob.context().largest(alice)),
+        (vec![&3], 0)
+    );
     at_bob.join(&at_alice);
-    assert_eq!(at_bob.context().largest(alice), 2, "it comes back from a member that has not forgotten it");
+    assert_eq!(
+        at_bob.context().largest(alice),
+        2,
+        "it comes back from a member that has not forgotten it"
+    );
     for member in [&mut at_alice, &mut at_bob] {
-        member.forget(alice, &[before.version()]).expect("removed everywhere");
+        member
+            .forget(alice, &[before.version()])
+            .expect("removed everywhere");
     }
     assert_eq!(at_alice, at_bob);
 
     // This was too early: an older message was still on its way. Its element is back, and so is the entry,
     // which shows the mistake.
     at_bob.join(&late);
-    assert_eq!((at_bob.value(), at_bob.context().largest(alice)), (vec![&2, &3], 2));
+    assert_eq!(
+        (at_bob.value(), at_bob.context().largest(alice)),
+        (vec![&2, &3], 2)
+    );
 }
 
 /// Each state has a twin that never forgets a replica. Both must have the same elements at all times.
@@ -93,7 +111,10 @@ fn forgetting_changes_no_element() {
             assert_eq!(members[at].store(), twins[at].store(), "seed {seed}");
         }
     }
-    assert!(forgotten > 1_000 && refused > 1_000, "{forgotten} forgotten, {refused} refused");
+    assert!(
+        forgotten > 1_000 && refused > 1_000,
+        "{forgotten} forgotten, {refused} refused"
+    );
 }
 
 /// Nodes lose changes and restart as new replicas. With `check`, they take their first id back as soon as no
@@ -127,7 +148,10 @@ fn restarts(seed: u64, check: bool) -> (usize, usize) {
             }
         }
     }
-    let known: BTreeSet<u64> = members.iter().flat_map(|member| member.iter().copied()).collect();
+    let known: BTreeSet<u64> = members
+        .iter()
+        .flat_map(|member| member.iter().copied())
+        .collect();
     let all = members.iter().fold(Set::default(), Lattice::joined);
     (continued, known.len() - all.len())
 }
@@ -135,9 +159,17 @@ fn restarts(seed: u64, check: bool) -> (usize, usize) {
 #[test]
 fn an_ended_id_is_continued_without_losing_an_element() {
     let total = |check| {
-        (0..500).map(|seed| restarts(seed, check)).fold((0, 0), |sum, one| (sum.0 + one.0, sum.1 + one.1))
+        (0..500)
+            .map(|seed| restarts(seed, check))
+            .fold((0, 0), |sum, one| (sum.0 + one.0, sum.1 + one.1))
     };
     let (continued, lost) = total(true);
-    assert!(continued > 500 && lost == 0, "{continued} continued, {lost} elements lost");
-    assert!(total(false).1 > 100, "without asking the members, elements are lost");
+    assert!(
+        continued > 500 && lost == 0,
+        "{continued} continued, {lost} elements lost"
+    );
+    assert!(
+        total(false).1 > 100,
+        "without asking the members, elements are lost"
+    );
 }

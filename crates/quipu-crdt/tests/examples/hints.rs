@@ -9,31 +9,51 @@ use std::process::{Command, Stdio};
 /// The newest build of the library. Cargo puts it into the folder of this test, which depends on it.
 pub(crate) fn library() -> PathBuf {
     let test = env::current_exe().expect("this test");
-    let files = fs::read_dir(test.parent().expect("a folder")).expect("readable").flatten();
+    let files = fs::read_dir(test.parent().expect("a folder"))
+        .expect("readable")
+        .flatten();
     let is_library = |path: &PathBuf| {
         path.extension().is_some_and(|ending| ending == "rlib")
-            && path.file_name().is_some_and(|name| name.to_string_lossy().starts_with("libquipu_crdt-"))
+            && path
+                .file_name()
+                .is_some_and(|name| name.to_string_lossy().starts_with("libquipu_crdt-"))
     };
     let libraries = files.map(|file| file.path()).filter(is_library);
-    libraries.max_by_key(|path| path.metadata().and_then(|data| data.modified()).ok()).expect("was built")
+    libraries
+        .max_by_key(|path| path.metadata().and_then(|data| data.modified()).ok())
+        .expect("was built")
 }
 
 /// Compiles a function with this body, and returns the errors.
 fn errors(body: &str) -> String {
     let library = library();
     let mut command = Command::new(env::var_os("RUSTC").unwrap_or_else(|| "rustc".into()));
-    command.current_dir(env!("CARGO_MANIFEST_DIR")).args(["-", "--edition=2024", "--crate-type=lib"]);
+    command.current_dir(env!("CARGO_MANIFEST_DIR")).args([
+        "-",
+        "--edition=2024",
+        "--crate-type=lib",
+    ]);
     command.args(["--emit=metadata", "-o"]).arg(format!(
         "{}/hints-{}.rmeta",
         env!("CARGO_TARGET_TMPDIR"),
         std::process::id()
     ));
-    command.arg("-L").arg(library.parent().expect("a folder")).arg("--extern");
+    command
+        .arg("-L")
+        .arg(library.parent().expect("a folder"))
+        .arg("--extern");
     command.arg(format!("quipu_crdt={}", library.display()));
-    let mut process =
-        command.stdin(Stdio::piped()).stderr(Stdio::piped()).spawn().expect("the compiler is installed");
+    let mut process = command
+        .stdin(Stdio::piped())
+        .stderr(Stdio::piped())
+        .spawn()
+        .expect("the compiler is installed");
     let mut source = process.stdin.take().expect("piped");
-    write!(source, "use quipu_crdt::*; pub fn f(node: ReplicaId) {{ {body} }}").expect("it reads");
+    write!(
+        source,
+        "use quipu_crdt::*; pub fn f(node: ReplicaId) {{ {body} }}"
+    )
+    .expect("it reads");
     drop(source);
     let output = process.wait_with_output().expect("it ends");
     assert!(!output.status.success(), "{body} compiles");
@@ -48,7 +68,10 @@ fn a_plain_counter_in_a_map_points_at_the_resettable_one() {
     ] {
         let errors = errors(body);
         assert!(errors.contains("PnCounter` is not a dot store"), "{errors}");
-        assert!(errors.contains("use `ResettableCounter` instead of `PnCounter`"), "{errors}");
+        assert!(
+            errors.contains("use `ResettableCounter` instead of `PnCounter`"),
+            "{errors}"
+        );
     }
 }
 

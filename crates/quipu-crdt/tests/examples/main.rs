@@ -18,8 +18,15 @@ const PACKAGE: &str = env!("CARGO_MANIFEST_DIR");
 fn blocks(example: &str) -> Vec<String> {
     let source = fs::read_to_string(format!("{PACKAGE}/examples/{example}.rs")).expect("is there");
     let head = source.lines().map_while(|line| line.strip_prefix("//!"));
-    let text: Vec<&str> = head.map(|line| line.strip_prefix(' ').unwrap_or(line)).collect();
-    text.join("\n").split("```").skip(1).step_by(2).map(|block| block.replacen("text\n", "", 1)).collect()
+    let text: Vec<&str> = head
+        .map(|line| line.strip_prefix(' ').unwrap_or(line))
+        .collect();
+    text.join("\n")
+        .split("```")
+        .skip(1)
+        .step_by(2)
+        .map(|block| block.replacen("text\n", "", 1))
+        .collect()
 }
 
 /// The program of an example in a folder; arguments can follow. `cargo test` has built it beside this test, unless only
@@ -31,13 +38,20 @@ fn command(line: &str, folder: &Path) -> Command {
     let example = example.unwrap_or_else(|| panic!("{line}"));
     let built = profile.join("examples").join(example);
     let changed = |path: &Path| path.metadata().and_then(|data| data.modified()).ok();
-    let source = Path::new(PACKAGE).join("examples").join(example).with_extension("rs");
+    let source = Path::new(PACKAGE)
+        .join("examples")
+        .join(example)
+        .with_extension("rs");
     let mut command = if changed(&built) > changed(&source).max(changed(&hints::library())) {
         Command::new(built)
     } else {
         let mut cargo = Command::new(env!("CARGO"));
-        cargo.args(["run", "--quiet", "--manifest-path"]).arg(format!("{PACKAGE}/Cargo.toml"));
-        cargo.arg("--target-dir").arg(profile.parent().expect("target"));
+        cargo
+            .args(["run", "--quiet", "--manifest-path"])
+            .arg(format!("{PACKAGE}/Cargo.toml"));
+        cargo
+            .arg("--target-dir")
+            .arg(profile.parent().expect("target"));
         cargo.args(["--all-features", "--example", example, "--"]);
         cargo
     };
@@ -46,9 +60,17 @@ fn command(line: &str, folder: &Path) -> Command {
 }
 
 fn assert_prints_its_first_lines(example: &str) {
-    let [line, printed] = &blocks(example)[..] else { panic!("{example}: a command, and what it prints") };
-    let output = command(line.trim(), Path::new(PACKAGE)).output().expect("cargo runs");
-    assert_eq!(String::from_utf8_lossy(&output.stdout), *printed, "{output:?}");
+    let [line, printed] = &blocks(example)[..] else {
+        panic!("{example}: a command, and what it prints")
+    };
+    let output = command(line.trim(), Path::new(PACKAGE))
+        .output()
+        .expect("cargo runs");
+    assert_eq!(
+        String::from_utf8_lossy(&output.stdout),
+        *printed,
+        "{output:?}"
+    );
     assert!(output.status.success());
 }
 
@@ -80,8 +102,16 @@ impl Service {
         let stdout = process.stdout.take().expect("piped");
         BufReader::new(stdout).read_line(&mut said).expect("a line");
         let words: Vec<&str> = said.split_whitespace().collect();
-        let [_, "counts", value, "at", address] = words[..] else { panic!("{said:?}") };
-        (Self { process, address: address.to_owned() }, value.parse().expect("a number"))
+        let [_, "counts", value, "at", address] = words[..] else {
+            panic!("{said:?}")
+        };
+        (
+            Self {
+                process,
+                address: address.to_owned(),
+            },
+            value.parse().expect("a number"),
+        )
     }
 
     /// Sends a line and returns the answer.
@@ -89,7 +119,9 @@ impl Service {
         let mut stream = TcpStream::connect(&self.address).expect("it listens");
         writeln!(stream, "{line}").expect("it reads");
         let mut answer = String::new();
-        BufReader::new(stream).read_line(&mut answer).expect("it answers");
+        BufReader::new(stream)
+            .read_line(&mut answer)
+            .expect("it answers");
         answer.trim().to_owned()
     }
 
@@ -107,7 +139,10 @@ impl Service {
 impl Drop for Service {
     /// Sends `SIGKILL`, like `kill -9`. Cargo has replaced itself by the program.
     fn drop(&mut self) {
-        self.process.kill().and_then(|()| self.process.wait()).expect("was running");
+        self.process
+            .kill()
+            .and_then(|()| self.process.wait())
+            .expect("was running");
     }
 }
 
@@ -115,7 +150,8 @@ impl Drop for Service {
 #[cfg(unix)]
 fn a_killed_counter_service_continues_where_it_was() {
     let folder = tempfile::tempdir().expect("a folder");
-    let start = |name, port: &str, peer: Option<&str>| Service::start(folder.path(), name, port, peer);
+    let start =
+        |name, port: &str, peer: Option<&str>| Service::start(folder.path(), name, port, peer);
     let (east, _) = start("east", "0", None);
     let (west, _) = start("west", "0", Some(&east.address));
     assert_eq!(east.ask("5"), "5");

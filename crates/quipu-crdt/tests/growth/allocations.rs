@@ -10,9 +10,16 @@ fn held_by<S>(prepare: impl Fn() -> S, work: impl Fn(&mut S)) -> u64 {
 
 #[test]
 fn a_change_a_delta_and_a_join_of_known_replicas_allocate_nothing() {
-    let ids: Vec<ReplicaId> =
-        (0..100).map(|node| ReplicaId::new(NodeName::new(&format!("n{node}")), 1)).collect();
-    let nothing = || (GCounter::default(), PnCounter::default(), VersionVector::default());
+    let ids: Vec<ReplicaId> = (0..100)
+        .map(|node| ReplicaId::new(NodeName::new(&format!("n{node}")), 1))
+        .collect();
+    let nothing = || {
+        (
+            GCounter::default(),
+            PnCounter::default(),
+            VersionVector::default(),
+        )
+    };
     let alone = held_by(nothing, |(up, both, known)| {
         up.increment(ids[7], 1).expect("fits");
         both.add(ids[7], -1).expect("fits");

@@ -43,7 +43,8 @@ fn comparisons<T>(work: impl FnOnce() -> T) -> (T, u64) {
 fn large() -> Set {
     let mut set = Set::default();
     for element in 0..ELEMENTS {
-        set.add(replica(element % 3), Counted(element)).expect("few changes");
+        set.add(replica(element % 3), Counted(element))
+            .expect("few changes");
     }
     set
 }
@@ -53,19 +54,30 @@ fn a_large_set_finds_elements_by_their_hashes() {
     let (mut set, building) = comparisons(large);
     // Up to 32 elements are a list, which is searched one by one.
     assert!(building < 32 * 32, "{building} to add all");
-    let (all_found, found) = comparisons(|| (0..ELEMENTS).all(|element| set.contains(&Counted(element))));
+    let (all_found, found) =
+        comparisons(|| (0..ELEMENTS).all(|element| set.contains(&Counted(element))));
     assert!(all_found && found <= ELEMENTS, "{found} to find all");
     let (any, others) =
         comparisons(|| (ELEMENTS..2 * ELEMENTS).any(|element| set.contains(&Counted(element))));
     assert!(!any && others < 10, "{others} to find none");
     let dots_of = |element| set.dots_of(&Counted(element)).count() as u64;
     let (dots, looked) = comparisons(|| (0..ELEMENTS).map(dots_of).sum::<u64>());
-    assert!(dots == ELEMENTS && looked <= ELEMENTS, "{looked} for all dots");
+    assert!(
+        dots == ELEMENTS && looked <= ELEMENTS,
+        "{looked} for all dots"
+    );
     let (count, listed) = comparisons(|| set.iter().count());
-    assert_eq!((count as u64, listed), (ELEMENTS, 0), "no element is under two dots");
+    assert_eq!(
+        (count as u64, listed),
+        (ELEMENTS, 0),
+        "no element is under two dots"
+    );
     let (_, replaced) = comparisons(|| set.add(replica(0), Counted(7)).expect("fits"));
     let (_, removed) = comparisons(|| set.remove(replica(0), &Counted(8)));
-    assert!(replaced.max(removed) < 10, "{replaced} to add again, {removed} to remove");
+    assert!(
+        replaced.max(removed) < 10,
+        "{replaced} to add again, {removed} to remove"
+    );
 }
 
 #[test]
@@ -73,7 +85,9 @@ fn elements_under_two_dots_are_held_against_their_own_kind_only() {
     let mut set = large();
     let mut elsewhere = Set::default();
     for element in 0..100 {
-        elsewhere.add(replica(4), Counted(element)).expect("few changes");
+        elsewhere
+            .add(replica(4), Counted(element))
+            .expect("few changes");
     }
     let ((), joined) = comparisons(|| set.join(&elsewhere));
     assert!(joined < 1_000, "{joined} to join");

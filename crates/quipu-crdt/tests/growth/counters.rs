@@ -8,14 +8,22 @@ type Counters = Causal<OrMap<u64, ResettableCounter>>;
 
 #[test]
 fn different_steps_of_one_counter() {
-    assert_growth("counter: n different steps", "bytes allocated", Growth::Linear, 1_000, |steps| {
-        let mut counter = Causal::<ResettableCounter>::default();
-        allocated(|| {
-            for step in 1..=steps {
-                counter.add(replica("a"), i64::try_from(step).expect("few")).expect("fits");
-            }
-        })
-    });
+    assert_growth(
+        "counter: n different steps",
+        "bytes allocated",
+        Growth::Linear,
+        1_000,
+        |steps| {
+            let mut counter = Causal::<ResettableCounter>::default();
+            allocated(|| {
+                for step in 1..=steps {
+                    counter
+                        .add(replica("a"), i64::try_from(step).expect("few"))
+                        .expect("fits");
+                }
+            })
+        },
+    );
 }
 
 #[test]
@@ -26,7 +34,9 @@ fn steps_of_counters_in_a_map() {
             let mut map = Counters::default();
             allocated(|| {
                 for step in 0..steps {
-                    let add = map.update(replica("a"), step % keys, |counter, writer| counter.add(writer, 1));
+                    let add = map.update(replica("a"), step % keys, |counter, writer| {
+                        counter.add(writer, 1)
+                    });
                     add.expect("fits");
                 }
             })

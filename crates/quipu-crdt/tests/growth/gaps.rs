@@ -1,6 +1,8 @@
 //! Deltas that arrive out of order or not at all, so that causal contexts have gaps.
 
-use quipu_crdt::{Causal, DotStore, Lattice, MvRegister, OrMap, OrSet, Overflow, ResettableCounter, Writer};
+use quipu_crdt::{
+    Causal, DotStore, Lattice, MvRegister, OrMap, OrSet, Overflow, ResettableCounter, Writer,
+};
 
 use crate::table::{Growth, allocated, assert_growth, replica};
 
@@ -11,7 +13,10 @@ fn deltas<S: DotStore>(
 ) -> Vec<Causal<S>> {
     let mut state = Causal::<S>::default();
     let change = |number| state.change(replica("a"), |store, writer| change(store, writer, number));
-    (0..count).map(change).collect::<Result<_, _>>().expect("few changes")
+    (0..count)
+        .map(change)
+        .collect::<Result<_, _>>()
+        .expect("few changes")
 }
 
 /// Tests deltas of which every other one arrives first, and one more delta after n gaps that stay.
@@ -22,7 +27,11 @@ fn assert_gaps_are_cheap<S: DotStore>(
     let work = format!("{name}: n deltas, every other one first");
     assert_growth(&work, "bytes allocated", Growth::Linear, 1_000, |count| {
         let (deltas, mut state) = (deltas(count, change), Causal::<S>::default());
-        let in_order = deltas.iter().skip(1).step_by(2).chain(deltas.iter().step_by(2));
+        let in_order = deltas
+            .iter()
+            .skip(1)
+            .step_by(2)
+            .chain(deltas.iter().step_by(2));
         let cost = allocated(|| in_order.for_each(|delta| state.join(delta)));
         assert_eq!(state.context().ranges().count(), 1);
         cost
@@ -32,13 +41,21 @@ fn assert_gaps_are_cheap<S: DotStore>(
         let (deltas, mut state) = (deltas(2 * gaps, change), Causal::<S>::default());
         deltas.iter().step_by(2).for_each(|delta| state.join(delta));
         let midst = usize::try_from(gaps).expect("few");
-        allocated(|| deltas[midst..midst + 200].iter().skip(1).step_by(2).for_each(|delta| state.join(delta)))
+        allocated(|| {
+            deltas[midst..midst + 200]
+                .iter()
+                .skip(1)
+                .step_by(2)
+                .for_each(|delta| state.join(delta))
+        })
     });
 }
 
 #[test]
 fn a_counter_with_gaps() {
-    assert_gaps_are_cheap::<ResettableCounter>("counter", |counter, writer, _| counter.add(writer, 1));
+    assert_gaps_are_cheap::<ResettableCounter>("counter", |counter, writer, _| {
+        counter.add(writer, 1)
+    });
 }
 
 #[test]
@@ -48,14 +65,24 @@ fn a_set_with_gaps() {
 
 #[test]
 fn a_map_of_counters_with_gaps() {
-    assert_gaps_are_cheap::<OrMap<u64, ResettableCounter>>("map of counters", |map, writer, number| {
-        map.update(writer, number % 10, |counter, writer| counter.add(writer, 1))
-    });
+    assert_gaps_are_cheap::<OrMap<u64, ResettableCounter>>(
+        "map of counters",
+        |map, writer, number| {
+            map.update(writer, number % 10, |counter, writer| {
+                counter.add(writer, 1)
+            })
+        },
+    );
 }
 
 #[test]
 fn a_map_of_registers_with_gaps() {
-    assert_gaps_are_cheap::<OrMap<u64, MvRegister<u64>>>("map of registers", |map, writer, number| {
-        map.update(writer, number % 100, |register, writer| register.write(writer, number))
-    });
+    assert_gaps_are_cheap::<OrMap<u64, MvRegister<u64>>>(
+        "map of registers",
+        |map, writer, number| {
+            map.update(writer, number % 100, |register, writer| {
+                register.write(writer, number)
+            })
+        },
+    );
 }

@@ -10,10 +10,16 @@ type Doc = Causal<Document>;
 /// each delta.
 fn filled(count: u64, authors: &[&str], at: fn(usize) -> usize, mut show: impl FnMut(&Doc)) -> Doc {
     let mut doc = Doc::default();
-    show(&doc.set(replica(authors[0]), &path!["list"], Json::list()).expect("writable"));
+    show(
+        &doc.set(replica(authors[0]), &path!["list"], Json::list())
+            .expect("writable"),
+    );
     for number in 0..usize::try_from(count).expect("few") {
         let author = replica(authors[number % authors.len()]);
-        show(&doc.insert(author, &path!["list", at(number)], 0).expect("within the list"));
+        show(
+            &doc.insert(author, &path!["list", at(number)], 0)
+                .expect("within the list"),
+        );
     }
     doc
 }
@@ -23,19 +29,29 @@ fn size(doc: &Doc) -> u64 {
 }
 
 fn assert_state_is_linear(order: &str, authors: &[&str], at: fn(usize) -> usize) {
-    assert_growth(&format!("list: {order}"), "bytes encoded", Growth::Linear, 250, |count| {
-        size(&filled(count, authors, at, |_| ()))
-    });
+    assert_growth(
+        &format!("list: {order}"),
+        "bytes encoded",
+        Growth::Linear,
+        250,
+        |count| size(&filled(count, authors, at, |_| ())),
+    );
 }
 
 /// Also checks that one more insertion sends the same number of bytes, however long the list is.
 fn assert_size_is_linear(order: &str, authors: &[&str], at: fn(usize) -> usize) {
     assert_state_is_linear(order, authors, at);
-    assert_growth(&format!("list: {order}, last delta"), "bytes encoded", Growth::Flat, 250, |count| {
-        let mut last = 0;
-        filled(count, authors, at, |delta| last = size(delta));
-        last
-    });
+    assert_growth(
+        &format!("list: {order}, last delta"),
+        "bytes encoded",
+        Growth::Flat,
+        250,
+        |count| {
+            let mut last = 0;
+            filled(count, authors, at, |delta| last = size(delta));
+            last
+        },
+    );
 }
 
 #[test]
@@ -50,25 +66,39 @@ fn items_inserted_in_the_middle() {
 
 #[test]
 fn nested_pairs_of_markers() {
-    assert_size_is_linear("n nested markers, in pairs", &["a"], |number| number.div_ceil(2));
+    assert_size_is_linear("n nested markers, in pairs", &["a"], |number| {
+        number.div_ceil(2)
+    });
 }
 
 /// Groups of three items. Each group goes between the first two items of the one before.
 #[test]
 fn nested_groups_of_three() {
-    assert_size_is_linear("n items in nested groups of 3", &["a"], |number| number / 3 + number % 3);
+    assert_size_is_linear("n items in nested groups of 3", &["a"], |number| {
+        number / 3 + number % 3
+    });
 }
 
 #[test]
 fn three_authors_inserting_in_the_middle_in_turn() {
-    assert_size_is_linear("n items in the middle, 3 authors", &["a", "b", "c"], |number| number / 2);
-    assert_size_is_linear("n items at a quarter, 3 authors", &["a", "b", "c"], |number| number / 4);
+    assert_size_is_linear(
+        "n items in the middle, 3 authors",
+        &["a", "b", "c"],
+        |number| number / 2,
+    );
+    assert_size_is_linear(
+        "n items at a quarter, 3 authors",
+        &["a", "b", "c"],
+        |number| number / 4,
+    );
 }
 
 #[test]
 fn ten_authors_inserting_in_turn() {
     let authors = ["a", "b", "c", "d", "e", "f", "g", "h", "i", "j"];
-    assert_size_is_linear("n items in the middle, 10 authors", &authors, |number| number / 2);
+    assert_size_is_linear("n items in the middle, 10 authors", &authors, |number| {
+        number / 2
+    });
     assert_size_is_linear("n items in front, 10 authors", &authors, |_| 0);
 }
 
@@ -76,7 +106,11 @@ fn ten_authors_inserting_in_turn() {
 #[test]
 fn three_authors_inserting_pairs_in_the_middle_in_turn() {
     let authors = ["a", "a", "b", "b", "c", "c"];
-    assert_state_is_linear("n items in the middle, 3 authors, in pairs", &authors, |number| number / 2);
+    assert_state_is_linear(
+        "n items in the middle, 3 authors, in pairs",
+        &authors,
+        |number| number / 2,
+    );
 }
 
 /// Each delta contains the whole path of its item. The receiver keeps only the new part.
@@ -106,13 +140,20 @@ fn deep_paths_at_a_receiver() {
 
 #[test]
 fn walking_through_a_list() {
-    assert_growth("list: walk through n items", "bytes allocated", Growth::Linear, 1_000, |count| {
-        let items: Json = (0..count).map(|item| item.to_string()).collect();
-        let mut doc = Doc::default();
-        doc.set(replica("a"), &path!["list"], items).expect("writable");
-        allocated(|| {
-            let walked = doc.items(&path!["list"]).expect("a list").count();
-            assert_eq!(walked as u64, count);
-        })
-    });
+    assert_growth(
+        "list: walk through n items",
+        "bytes allocated",
+        Growth::Linear,
+        1_000,
+        |count| {
+            let items: Json = (0..count).map(|item| item.to_string()).collect();
+            let mut doc = Doc::default();
+            doc.set(replica("a"), &path!["list"], items)
+                .expect("writable");
+            allocated(|| {
+                let walked = doc.items(&path!["list"]).expect("a list").count();
+                assert_eq!(walked as u64, count);
+            })
+        },
+    );
 }

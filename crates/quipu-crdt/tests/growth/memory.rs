@@ -17,7 +17,9 @@ fn thinned(count: u64, step: u64) -> Set {
     let id = replica("n0");
     let mut set = Set::default();
     (0..count).for_each(|element| drop(set.add(id, element).expect("few changes")));
-    (0..count).filter(|element| element % step != 0).for_each(|element| drop(set.remove(id, &element)));
+    (0..count)
+        .filter(|element| element % step != 0)
+        .for_each(|element| drop(set.remove(id, &element)));
     set
 }
 
@@ -26,7 +28,10 @@ fn memory_follows_the_live_elements() {
     let few = weight(|| thinned(4, 1));
     for count in [40, 100, 10_000] {
         let thin = weight(|| thinned(count, count / 4 + 1));
-        assert!(thin < few + 300, "{thin} bytes for four of {count}, {few} for four");
+        assert!(
+            thin < few + 300,
+            "{thin} bytes for four of {count}, {few} for four"
+        );
     }
     // This is too many for a list. There were 157 pages, and a large table.
     let nine = weight(|| thinned(157 * 64, 157 * 64 / 9 + 1));

@@ -24,7 +24,9 @@ fn a_sale_after_transfers_elsewhere() {
             let mut stock = BoundedCounter::default();
             for number in 0..count {
                 stock.increment(shop(number), 2).expect("fits");
-                stock.transfer(shop(number), shop(number + 1), 1).expect("held");
+                stock
+                    .transfer(shop(number), shop(number + 1), 1)
+                    .expect("held");
             }
             stock.transfer(shop(0), replica("seller"), 1).expect("held");
             sale(stock, replica("seller"))
@@ -43,16 +45,28 @@ fn a_sale_of_a_right_that_was_passed_on() {
             let mut stock = BoundedCounter::default();
             stock.increment(shop(0), 2).expect("fits");
             for number in 0..count {
-                stock.transfer(shop(number % 3), shop((number + 1) % 3), 2).expect("held");
+                stock
+                    .transfer(shop(number % 3), shop((number + 1) % 3), 2)
+                    .expect("held");
             }
             sale(stock, shop(count % 3))
         },
     );
     // Each row in a delta depends on the next one.
-    assert_growth("the same through n different shops", "bytes allocated", Growth::Linear, 50, |count| {
-        let mut stock = BoundedCounter::default();
-        stock.increment(shop(0), 2).expect("fits");
-        (0..count).for_each(|number| _ = stock.transfer(shop(number), shop(number + 1), 2).expect("held"));
-        sale(stock, shop(count))
-    });
+    assert_growth(
+        "the same through n different shops",
+        "bytes allocated",
+        Growth::Linear,
+        50,
+        |count| {
+            let mut stock = BoundedCounter::default();
+            stock.increment(shop(0), 2).expect("fits");
+            (0..count).for_each(|number| {
+                _ = stock
+                    .transfer(shop(number), shop(number + 1), 2)
+                    .expect("held")
+            });
+            sale(stock, shop(count))
+        },
+    );
 }

@@ -40,10 +40,14 @@ pub(crate) fn assert_growth(
     first: u64,
     mut cost: impl FnMut(u64) -> u64,
 ) {
-    let costs: Vec<u64> = (0..=doublings()).map(|doubling| cost(first << doubling)).collect();
+    let costs: Vec<u64> = (0..=doublings())
+        .map(|doubling| cost(first << doubling))
+        .collect();
     // A cost of 0 counts as 1, so that factors can be computed.
-    let factors: Vec<f64> =
-        costs.windows(2).map(|pair| pair[1].max(1) as f64 / pair[0].max(1) as f64).collect();
+    let factors: Vec<f64> = costs
+        .windows(2)
+        .map(|pair| pair[1].max(1) as f64 / pair[0].max(1) as f64)
+        .collect();
     let mut row = format!("| {work} | {unit} | {first} | {} |", costs[0]);
     for factor in &factors {
         write!(row, " {factor:.2} |").expect("a string takes all");

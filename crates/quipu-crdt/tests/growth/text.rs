@@ -9,7 +9,8 @@ use crate::table::{Growth, assert_growth, replica};
 fn write(text: &mut Text, who: ReplicaId, lines: u64, at: fn(usize, u64) -> usize) {
     for line in 0..lines {
         let place = Offset::Chars(at(text.len(Unit::Chars), line));
-        text.insert(who, place, &format!("line {line}\n")).expect("within the text");
+        text.insert(who, place, &format!("line {line}\n"))
+            .expect("within the text");
     }
 }
 
@@ -22,14 +23,16 @@ fn assert_joining_is_cheap(place: &str, at: fn(usize, u64) -> usize) {
         1_000,
         |lines| {
             let mut base = Text::default();
-            base.insert(replica("a"), Offset::Chars(0), "Diary\nthe end\n").expect("at the start");
+            base.insert(replica("a"), Offset::Chars(0), "Diary\nthe end\n")
+                .expect("at the start");
             let (mut here, mut there) = (base.clone(), base);
             write(&mut here, replica("a"), lines, at);
             write(&mut there, replica("b"), lines, at);
             let joined = here.clone().joined(&there);
             let other_way = there.clone().joined(&here);
             assert_eq!(joined, other_way);
-            joined.runs_passed() - here.runs_passed() + other_way.runs_passed() - there.runs_passed()
+            joined.runs_passed() - here.runs_passed() + other_way.runs_passed()
+                - there.runs_passed()
         },
     );
 }
@@ -56,5 +59,7 @@ fn both_write_inwards() {
 
 #[test]
 fn both_write_on_top_and_at_the_end_in_turn() {
-    assert_joining_is_cheap("both on top and at the end", |len, line| if line % 2 == 0 { 0 } else { len });
+    assert_joining_is_cheap("both on top and at the end", |len, line| {
+        if line % 2 == 0 { 0 } else { len }
+    });
 }

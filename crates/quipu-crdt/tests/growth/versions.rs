@@ -10,7 +10,9 @@ type Set = Causal<OrSet<u64>>;
 fn set(elements: u64) -> Set {
     let mut set = Set::default();
     (0..elements).for_each(|element| _ = set.add(replica("a"), element).expect("fits"));
-    (0..elements).step_by(3).for_each(|element| _ = set.remove(replica("a"), &element));
+    (0..elements)
+        .step_by(3)
+        .for_each(|element| _ = set.remove(replica("a"), &element));
     set
 }
 
@@ -20,22 +22,38 @@ fn bytes(value: &impl serde::Serialize) -> u64 {
 
 #[test]
 fn a_version_and_its_answer() {
-    assert_growth("version of a set after n adds", "bytes", Growth::Linear, 4_000, |elements| {
-        bytes(&set(elements).version())
-    });
-    assert_growth("answer to it, 10 adds and removes later", "bytes", Growth::Flat, 4_000, |elements| {
-        let peer = set(elements);
-        let mut here = peer.clone();
-        for element in 0..10 {
-            here.add(replica("b"), elements + element).expect("fits");
-            here.remove(replica("b"), &(100 * element + 1));
-        }
-        let answer = here.since(&peer.version());
-        assert_eq!(peer.joined(&answer), here);
-        bytes(&answer)
-    });
-    assert_growth("making both", "bytes allocated", Growth::Linear, 4_000, |elements| {
-        let set = set(elements);
-        allocated(|| assert!(set.since(&set.version()).is_bottom()))
-    });
+    assert_growth(
+        "version of a set after n adds",
+        "bytes",
+        Growth::Linear,
+        4_000,
+        |elements| bytes(&set(elements).version()),
+    );
+    assert_growth(
+        "answer to it, 10 adds and removes later",
+        "bytes",
+        Growth::Flat,
+        4_000,
+        |elements| {
+            let peer = set(elements);
+            let mut here = peer.clone();
+            for element in 0..10 {
+                here.add(replica("b"), elements + element).expect("fits");
+                here.remove(replica("b"), &(100 * element + 1));
+            }
+            let answer = here.since(&peer.version());
+            assert_eq!(peer.joined(&answer), here);
+            bytes(&answer)
+        },
+    );
+    assert_growth(
+        "making both",
+        "bytes allocated",
+        Growth::Linear,
+        4_000,
+        |elements| {
+            let set = set(elements);
+            allocated(|| assert!(set.since(&set.version()).is_bottom()))
+        },
+    );
 }

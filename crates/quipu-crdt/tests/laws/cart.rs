@@ -26,7 +26,9 @@ fn lines(past: Past<'_, Command>) -> Lines {
     let mut set: BTreeMap<String, u128> = BTreeMap::new();
     let mut notes: BTreeMap<String, Vec<String>> = BTreeMap::new();
     // A command undoes those that were in force where it was made, if it was not refused.
-    let standing = past.filter(|record| record.told).standing(|later, earlier| undoes(later.0, earlier.0));
+    let standing = past
+        .filter(|record| record.told)
+        .standing(|later, earlier| undoes(later.0, earlier.0));
     for id in standing.iter() {
         let [verb, product, argument, _] = past.record(id).operation.0;
         let product = product.to_owned();
@@ -56,10 +58,13 @@ fn lines(past: Past<'_, Command>) -> Lines {
 /// The checkouts whose orders are open, in the order of their replicas.
 fn open(past: Past<'_, Command>) -> Vec<OperationId> {
     let told = past.filter(|record| record.told);
-    let closed: Vec<OperationId> =
-        told.iter().filter_map(|(id, record)| closes(past, id, record.operation.0)).collect();
-    let checkouts =
-        told.iter().filter(|(id, record)| record.operation.0[0] == "checkout" && !closed.contains(id));
+    let closed: Vec<OperationId> = told
+        .iter()
+        .filter_map(|(id, record)| closes(past, id, record.operation.0))
+        .collect();
+    let checkouts = told
+        .iter()
+        .filter(|(id, record)| record.operation.0[0] == "checkout" && !closed.contains(id));
     let mut open: Vec<OperationId> = checkouts.map(|(id, _)| id).collect();
     open.sort_by_key(|id| (past.record(*id).replica, *id));
     open
@@ -67,9 +72,12 @@ fn open(past: Past<'_, Command>) -> Vec<OperationId> {
 
 /// The checkout whose order this command closes.
 fn closes(past: Past<'_, Command>, id: OperationId, words: Words) -> Option<OperationId> {
-    let ["close", place, ..] = words else { return None };
+    let ["close", place, ..] = words else {
+        return None;
+    };
     let open = open(past.before(id));
-    open.get(number::<usize>(place).checked_rem(open.len())?).copied()
+    open.get(number::<usize>(place).checked_rem(open.len())?)
+        .copied()
 }
 
 fn should_be_refused(past: Past<'_, Command>, id: OperationId) -> bool {
@@ -107,7 +115,11 @@ impl Kind for Causal<Cart<String>> {
             "checkout" => self.checkout(replica).ok(),
             "close" => {
                 let orders: Vec<_> = self.orders().map(|(dot, _)| dot).collect();
-                self.close(replica, *orders.get(number::<usize>(product).checked_rem(orders.len())?)?).ok()
+                self.close(
+                    replica,
+                    *orders.get(number::<usize>(product).checked_rem(orders.len())?)?,
+                )
+                .ok()
             }
             _ => unknown(words),
         }
@@ -121,7 +133,9 @@ impl Kind for Causal<Cart<String>> {
         });
         let ordered = self.orders().map(|(_, order)| {
             let lines = order.lines().iter();
-            lines.map(|line| (line.product.clone(), (line.quantity, line.notes.clone()))).collect()
+            lines
+                .map(|line| (line.product.clone(), (line.quantity, line.notes.clone())))
+                .collect()
         });
         (lines.collect(), ordered.collect())
     }
@@ -132,7 +146,13 @@ impl Kind for Causal<Cart<String>> {
         for (id, record) in past.iter() {
             assert_eq!(record.told, !should_be_refused(past, id), "{record:?}");
         }
-        (lines(past), open(past).into_iter().map(|id| lines(past.before(id))).collect())
+        (
+            lines(past),
+            open(past)
+                .into_iter()
+                .map(|id| lines(past.before(id)))
+                .collect(),
+        )
     }
 
     fn own_laws(&self, other: &Self) -> Result<(), String> {

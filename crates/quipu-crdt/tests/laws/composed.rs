@@ -30,8 +30,14 @@ impl Kind for Page {
     /// Changes one part. The delta is empty in the other one.
     fn perform(&mut self, replica: ReplicaId, words: Words) -> Option<Self> {
         Some(match words[0] {
-            "increment" => Self { visits: self.visits.perform(replica, words)?, ..Self::default() },
-            _ => Self { tags: self.tags.perform(replica, words)?, ..Self::default() },
+            "increment" => Self {
+                visits: self.visits.perform(replica, words)?,
+                ..Self::default()
+            },
+            _ => Self {
+                tags: self.tags.perform(replica, words)?,
+                ..Self::default()
+            },
         })
     }
 
@@ -41,7 +47,10 @@ impl Kind for Page {
 
     fn specification(past: Past<'_, Command>) -> Self::View {
         let tags = past.filter(|record| !is_visit(record));
-        (Causal::<OrSet<String>>::specification(tags), GCounter::specification(past.filter(is_visit)))
+        (
+            Causal::<OrSet<String>>::specification(tags),
+            GCounter::specification(past.filter(is_visit)),
+        )
     }
 
     /// The delta of a visit holds the earlier visits of its replica, and no tags.
@@ -50,7 +59,10 @@ impl Kind for Page {
             return Operations::one(id);
         }
         let before = history.by_same_replica_up_to(id);
-        before.iter().filter(|before| is_visit(history.record(*before))).collect()
+        before
+            .iter()
+            .filter(|before| is_visit(history.record(*before)))
+            .collect()
     }
 }
 

@@ -15,7 +15,11 @@ use crate::store::Store;
 
 /// A delta holds the whole slot of its replica. The delta of an increment of 0 is empty.
 fn slot<T: Lattice>(history: &History<Command>, id: OperationId, delta: &T) -> Operations {
-    if delta.is_bottom() { Operations::NONE } else { history.by_same_replica_up_to(id) }
+    if delta.is_bottom() {
+        Operations::NONE
+    } else {
+        history.by_same_replica_up_to(id)
+    }
 }
 
 /// The sum of the amounts that the commands add, less those that they take.
@@ -129,7 +133,10 @@ impl Store for ResettableCounter {
 
     /// The sum of the steps that no reset had seen. A step of 0 leaves nothing behind.
     fn shown(in_force: &[Words]) -> Option<i128> {
-        let steps = in_force.iter().filter(|words| words[0] == "add").map(|words| number(words[1]));
+        let steps = in_force
+            .iter()
+            .filter(|words| words[0] == "add")
+            .map(|words| number(words[1]));
         let steps: Vec<i128> = steps.filter(|step| *step != 0).collect();
         (!steps.is_empty()).then(|| steps.iter().sum())
     }
@@ -155,7 +162,8 @@ impl Kind for VersionVector {
 
     fn specification(past: Past<'_, Command>) -> Self::View {
         let mut counts = BTreeMap::new();
-        past.iter().for_each(|(_, record)| *counts.entry(id_of(record.replica)).or_default() += 1);
+        past.iter()
+            .for_each(|(_, record)| *counts.entry(id_of(record.replica)).or_default() += 1);
         counts
     }
 

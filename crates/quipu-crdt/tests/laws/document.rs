@@ -39,8 +39,14 @@ type View = BTreeMap<String, Place>;
 /// around it. A container exists if its assignment or anything in it is left.*
 fn view(past: Past<'_, Command>) -> View {
     let mut view = View::new();
-    let standing = past.filter(|record| record.told).standing(|later, earlier| undoes(later.0, earlier.0));
-    for words in standing.iter().map(|id| past.record(id).operation.0).filter(|words| words[0] != "remove") {
+    let standing = past
+        .filter(|record| record.told)
+        .standing(|later, earlier| undoes(later.0, earlier.0));
+    for words in standing
+        .iter()
+        .map(|id| past.record(id).operation.0)
+        .filter(|words| words[0] != "remove")
+    {
         let is_field = words[1] != place(words);
         let place = view.entry(place(words).to_owned()).or_default();
         match words {
@@ -49,7 +55,9 @@ fn view(past: Past<'_, Command>) -> View {
             [_, _, "{}", _] => _ = place.object.get_or_insert_default(),
             [_, _, "[]", _] => _ = place.items.get_or_insert_default(),
             [_, _, "counter", _] => _ = place.counter.get_or_insert_default(),
-            [_, _, int, _] if is_field => _ = place.object.get_or_insert_default().insert(number(int)),
+            [_, _, int, _] if is_field => {
+                _ = place.object.get_or_insert_default().insert(number(int))
+            }
             [_, _, int, _] => _ = place.ints.insert(number(int)),
         }
     }
@@ -57,11 +65,15 @@ fn view(past: Past<'_, Command>) -> View {
 }
 
 fn should_be_refused(before: &View, words: Words) -> bool {
-    let Some(place) = before.get(place(words)) else { return words[0] != "set" || words[1].len() > 1 };
+    let Some(place) = before.get(place(words)) else {
+        return words[0] != "set" || words[1].len() > 1;
+    };
     match words {
         ["insert", ..] => place.items.is_none(),
         ["increment", ..] => place.counter.is_none(),
-        ["remove", path, ..] if path.len() > 1 => place.object.as_ref().is_none_or(BTreeSet::is_empty),
+        ["remove", path, ..] if path.len() > 1 => {
+            place.object.as_ref().is_none_or(BTreeSet::is_empty)
+        }
         [_, path, ..] => path.len() > 1 && place.object.is_none(),
     }
 }
@@ -90,12 +102,17 @@ fn json(word: &str) -> Json {
         match value {
             Value::Null => Json::Null,
             Value::Bool(bool) => Json::from(bool),
-            Value::Number(number) => Json::from(number.as_i64().expect("scripts know integers alone")),
+            Value::Number(number) => {
+                Json::from(number.as_i64().expect("scripts know integers alone"))
+            }
             Value::String(text) => Json::from(text.as_str()),
             Value::Array(items) => Json::List(items.into_iter().map(of).collect()),
-            Value::Object(fields) => {
-                Json::Object(fields.into_iter().map(|(key, value)| (key, of(value))).collect())
-            }
+            Value::Object(fields) => Json::Object(
+                fields
+                    .into_iter()
+                    .map(|(key, value)| (key, of(value)))
+                    .collect(),
+            ),
         }
     }
     if word == "counter" {
@@ -140,13 +157,18 @@ impl Kind for Causal<Document> {
     }
 
     fn view(&self) -> View {
-        let Json::Object(places) = self.value() else { panic!("the root is an object") };
+        let Json::Object(places) = self.value() else {
+            panic!("the root is an object")
+        };
         let place = |json: &Json| {
             let mut place = Place::default();
             read(json, &mut place);
             place
         };
-        places.iter().map(|(key, json)| (key.clone(), place(json))).collect()
+        places
+            .iter()
+            .map(|(key, json)| (key.clone(), place(json)))
+            .collect()
     }
 
     fn specification(past: Past<'_, Command>) -> View {
@@ -160,8 +182,15 @@ impl Kind for Causal<Document> {
     fn is_sound(&self) -> Result<(), String> {
         let (value, resolved) = (self.value(), self.value().resolved());
         let is_empty = DotStore::is_empty(self.store());
-        let sound = (value == Json::object()) == is_empty && resolved.clone().resolved() == resolved;
-        if sound { Ok(()) } else { Err(format!("{value:?}, resolved {resolved:?}, empty: {is_empty}")) }
+        let sound =
+            (value == Json::object()) == is_empty && resolved.clone().resolved() == resolved;
+        if sound {
+            Ok(())
+        } else {
+            Err(format!(
+                "{value:?}, resolved {resolved:?}, empty: {is_empty}"
+            ))
+        }
     }
 
     fn own_laws(&self, other: &Self) -> Result<(), String> {

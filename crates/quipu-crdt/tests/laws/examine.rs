@@ -5,14 +5,25 @@ use quipu_laws::{Bounds, Settings, Subject, Weights, assert_checked, assert_exha
 use crate::kind::{Kind, Of};
 
 /// Two replicas, two operations of the first two kinds, two deliveries, a restart.
-const SHORT: Bounds = Bounds { replicas: 2, kinds: 2, restarts: 1, ..Bounds::new(2, 2) };
+const SHORT: Bounds = Bounds {
+    replicas: 2,
+    kinds: 2,
+    restarts: 1,
+    ..Bounds::new(2, 2)
+};
 
 /// Three replicas, three operations of all kinds, two deliveries, a restart.
-const LONG: Bounds = Bounds { restarts: 1, ..Bounds::new(3, 2) };
+const LONG: Bounds = Bounds {
+    restarts: 1,
+    ..Bounds::new(3, 2)
+};
 
 /// Four operations of the first two kinds, and three deliveries. For types whose states depend on which operations had
 /// seen which.
-const LONG_OF_FOUR: Bounds = Bounds { kinds: 2, ..Bounds::new(4, 3) };
+const LONG_OF_FOUR: Bounds = Bounds {
+    kinds: 2,
+    ..Bounds::new(4, 3)
+};
 
 /// Checks random executions.
 pub(crate) fn laws<S: Subject>(name: &str) {
@@ -31,14 +42,26 @@ pub(crate) fn laws_alone<T: Kind>(name: &str) {
 /// One name may then stand for two changes, and replicas need not converge. But the result of every join must be
 /// encodable and decodable. Otherwise one such replica makes everybody's saved states unreadable.
 pub(crate) fn shared_ids<T: Kind>(name: &str) {
-    let few = Settings { executions: 25, weights: Weights::shared_ids(), ..Settings::default() };
+    let few = Settings {
+        executions: 25,
+        weights: Weights::shared_ids(),
+        ..Settings::default()
+    };
     let settings = few.or_from_environment();
     assert_checked::<Of<T, false>>(&format!("{name}, shared ids"), &settings);
 }
 
 /// Checks all short executions.
 pub(crate) fn search<S: Subject>(name: &str) {
-    search_within::<S>(name, &[SHORT], if S::ALWAYS_JOINS { &[LONG] } else { &[LONG, LONG_OF_FOUR] });
+    search_within::<S>(
+        name,
+        &[SHORT],
+        if S::ALWAYS_JOINS {
+            &[LONG]
+        } else {
+            &[LONG, LONG_OF_FOUR]
+        },
+    );
 }
 
 /// Checks all executions within the bounds that the environment selects.
@@ -60,7 +83,14 @@ pub(crate) fn search_within<S: Subject>(name: &str, short: &[Bounds], long: &[Bo
 /// It reuses names that others already know, and of two changes with one name, one is lost. The executions that find no
 /// mistake with new incarnations must find this one.
 pub(crate) fn amnesia<S: Subject>(name: &str) {
-    let settings = Settings { amnesia: true, executions: 300, ..Settings::default() };
+    let settings = Settings {
+        amnesia: true,
+        executions: 300,
+        ..Settings::default()
+    };
     let failure = check::<S>(&settings).expect_err(name);
-    assert!(failure.story.iter().any(|step| step.contains("comes back")), "{name}: {failure}");
+    assert!(
+        failure.story.iter().any(|step| step.contains("comes back")),
+        "{name}: {failure}"
+    );
 }

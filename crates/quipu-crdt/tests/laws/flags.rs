@@ -30,7 +30,10 @@ impl Store for EwFlag {
 
     /// On if there is an enable. A disable leaves nothing behind.
     fn shown(in_force: &[Words]) -> Option<bool> {
-        in_force.iter().any(|words| words[0] == "enable").then_some(true)
+        in_force
+            .iter()
+            .any(|words| words[0] == "enable")
+            .then_some(true)
     }
 }
 

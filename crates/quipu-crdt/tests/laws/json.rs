@@ -22,6 +22,8 @@ pub(crate) fn from_value<T: DeserializeOwned>(value: Value) -> Result<T, String>
     read(&mut <dyn erased_serde::Deserializer<'_>>::erase(value))
 }
 
-fn read<T: DeserializeOwned>(deserializer: &mut dyn erased_serde::Deserializer<'_>) -> Result<T, String> {
+fn read<T: DeserializeOwned>(
+    deserializer: &mut dyn erased_serde::Deserializer<'_>,
+) -> Result<T, String> {
     erased_serde::deserialize(deserializer).map_err(|error| error.to_string())
 }

@@ -28,7 +28,10 @@ impl Command {
 
     /// Commands with commas between them.
     pub(crate) fn all(text: &'static str) -> Vec<Self> {
-        text.split(", ").filter(|one| !one.is_empty()).map(Self::new).collect()
+        text.split(", ")
+            .filter(|one| !one.is_empty())
+            .map(Self::new)
+            .collect()
     }
 }
 
@@ -81,7 +84,9 @@ pub(crate) trait Kind: Versioned + Encoded + Debug + 'static {
 
     /// Carries out a command that may stand for several.
     fn obey(&mut self, replica: ReplicaId, command: Command) -> Option<Self> {
-        let deltas = expanded(command).into_iter().map(|words| self.perform(replica, words));
+        let deltas = expanded(command)
+            .into_iter()
+            .map(|words| self.perform(replica, words));
         deltas.reduce(|all, delta| Some(all?.joined(&delta?)))?
     }
 }
@@ -90,7 +95,9 @@ pub(crate) trait Kind: Versioned + Encoded + Debug + 'static {
 pub(crate) fn expanded(Command(words): Command) -> Vec<Words> {
     static NUMBERS: LazyLock<Vec<String>> =
         LazyLock::new(|| (0..100).map(|number: u8| number.to_string()).collect());
-    let ["add-all", first, count, argument] = words else { return vec![words] };
+    let ["add-all", first, count, argument] = words else {
+        return vec![words];
+    };
     let first = number::<usize>(first);
     NUMBERS[first..first + number::<usize>(count)]
         .iter()
@@ -99,7 +106,8 @@ pub(crate) fn expanded(Command(words): Command) -> Vec<Words> {
 }
 
 pub(crate) fn number<T: FromStr>(word: &str) -> T {
-    word.parse().unwrap_or_else(|_| panic!("`{word}` is no number that fits here"))
+    word.parse()
+        .unwrap_or_else(|_| panic!("`{word}` is no number that fits here"))
 }
 
 pub(crate) fn unknown(words: Words) -> ! {
@@ -122,7 +130,10 @@ impl<T: Kind, const SPECIFIED: bool> Subject for Of<T, SPECIFIED> {
     const ALWAYS_JOINS: bool = T::ALWAYS_JOINS;
 
     fn new(replica: Replica) -> Self {
-        Self { id: id_of(replica), state: T::default() }
+        Self {
+            id: id_of(replica),
+            state: T::default(),
+        }
     }
 
     fn alphabet() -> Vec<Command> {
@@ -163,12 +174,19 @@ impl<T: Kind, const SPECIFIED: bool> Subject for Of<T, SPECIFIED> {
     }
 
     fn recode(&self) -> Result<Self, String> {
-        Ok(Self { state: recoded(&self.state)?, ..*self })
+        Ok(Self {
+            state: recoded(&self.state)?,
+            ..*self
+        })
     }
 
     fn recode_delta(delta: &T) -> Result<T, String> {
         let recoded = recoded(delta)?;
-        if recoded == *delta { Ok(recoded) } else { Err(format!("{delta:?} comes back as {recoded:?}")) }
+        if recoded == *delta {
+            Ok(recoded)
+        } else {
+            Err(format!("{delta:?} comes back as {recoded:?}"))
+        }
     }
 
     fn news_for(&self, other: &Self) -> Option<T> {
@@ -208,7 +226,9 @@ fn a_version_is_enough<T: Versioned + Debug>(state: &T, peer: &T) -> Result<(), 
     if enough && state.includes(&news) && state.since(&state.version()).is_bottom() {
         Ok(())
     } else {
-        Err(format!("by versions, {peer:?} receives {news:?} from {state:?}"))
+        Err(format!(
+            "by versions, {peer:?} receives {news:?} from {state:?}"
+        ))
     }
 }
 
@@ -225,17 +245,31 @@ pub(crate) fn id_of(replica: Replica) -> ReplicaId {
 pub(crate) fn in_force(past: Past<'_, Command>, undoes: fn(Words, Words) -> bool) -> Vec<Words> {
     let standing = if past.is_causal() {
         let seen = |id, earlier: Words| past.seen_by(id, |later| undoes(later.0, earlier));
-        past.iter().filter(|(id, record)| !seen(*id, record.operation.0)).map(|(id, _)| id).collect()
+        past.iter()
+            .filter(|(id, record)| !seen(*id, record.operation.0))
+            .map(|(id, _)| id)
+            .collect()
     } else {
         past.standing(|later, earlier| undoes(later.0, earlier.0))
     };
-    standing.iter().map(|id| past.record(id).operation.0).collect()
+    standing
+        .iter()
+        .map(|id| past.record(id).operation.0)
+        .collect()
 }
 
 /// Checks that the [`PartialOrd`] of a type agrees with [`Lattice::compare`].
-pub(crate) fn ordered_as_compared<T: Lattice + PartialOrd + Debug>(a: &T, b: &T) -> Result<(), String> {
-    let agree = a.partial_cmp(b) == a.compare(b) && a.compare(b).map(Ordering::reverse) == b.compare(a);
-    if agree { Ok(()) } else { Err(format!("the orders of {a:?} and {b:?} differ")) }
+pub(crate) fn ordered_as_compared<T: Lattice + PartialOrd + Debug>(
+    a: &T,
+    b: &T,
+) -> Result<(), String> {
+    let agree =
+        a.partial_cmp(b) == a.compare(b) && a.compare(b).map(Ordering::reverse) == b.compare(a);
+    if agree {
+        Ok(())
+    } else {
+        Err(format!("the orders of {a:?} and {b:?} differ"))
+    }
 }
 
 /// Encodes and decodes a state in both encodings.
@@ -245,8 +279,14 @@ pub(crate) fn recoded<T: Lattice + Encoded + Debug>(state: &T) -> Result<T, Stri
     let bytes = wire::encode(state);
     let from_bytes: T = wire::decode(&bytes).map_err(|error| format!("{bytes:?}: {error}"))?;
     if from_text != from_bytes {
-        return Err(format!("{from_text:?} from JSON, {from_bytes:?} from bytes"));
+        return Err(format!(
+            "{from_text:?} from JSON, {from_bytes:?} from bytes"
+        ));
     }
     let again = wire::encode(&from_text);
-    if again == bytes { Ok(from_bytes) } else { Err(format!("{bytes:?}, and decoded, {again:?}")) }
+    if again == bytes {
+        Ok(from_bytes)
+    } else {
+        Err(format!("{bytes:?}, and decoded, {again:?}"))
+    }
 }

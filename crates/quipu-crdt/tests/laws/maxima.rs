@@ -21,8 +21,15 @@ fn event(Command([_, amount, _, time]): Command) -> (u64, u64) {
 fn late(past: Past<'_, Command>) -> Operations {
     let mut late = Operations::NONE;
     for (id, record) in past.whole().iter() {
-        let counted = record.seen.without(late).iter().map(|earlier| event(past.record(earlier).operation));
-        let newest = counted.filter(|(amount, _)| *amount > 0).map(|(_, bucket)| bucket).max();
+        let counted = record
+            .seen
+            .without(late)
+            .iter()
+            .map(|earlier| event(past.record(earlier).operation));
+        let newest = counted
+            .filter(|(amount, _)| *amount > 0)
+            .map(|(_, bucket)| bucket)
+            .max();
         if newest.is_some_and(|newest| newest > event(record.operation).1 + 1) {
             late.insert(id);
         }
@@ -43,9 +50,11 @@ impl Kind for Windows {
 
     fn perform(&mut self, replica: ReplicaId, words: Words) -> Option<Self> {
         match words {
-            ["add", amount, "at", time] => {
-                Some(self.add(replica, number(time), number(amount), u64::MAX).ok()?.into_delta())
-            }
+            ["add", amount, "at", time] => Some(
+                self.add(replica, number(time), number(amount), u64::MAX)
+                    .ok()?
+                    .into_delta(),
+            ),
             _ => unknown(words),
         }
     }
@@ -59,7 +68,14 @@ impl Kind for Windows {
         for time in (0..100).step_by(5) {
             let first = (time / 10_u64).saturating_sub(2) * 10;
             let sum = buckets.range(first..=time).map(|(_, count)| count).sum();
-            let expected = if first < kept { Err(Forgotten { time, earliest: kept + 20 }) } else { Ok(sum) };
+            let expected = if first < kept {
+                Err(Forgotten {
+                    time,
+                    earliest: kept + 20,
+                })
+            } else {
+                Ok(sum)
+            };
             assert_eq!(self.value(time), expected);
         }
         (buckets, self.late())
@@ -87,7 +103,9 @@ impl Kind for Windows {
         let late = late(history.past(Operations::NONE));
         let slot = |id| (!late.contains(id)).then(|| event(history.record(id).operation).1);
         let mine = history.by_same_replica_up_to(id);
-        mine.iter().filter(|earlier| slot(*earlier) == slot(id)).collect()
+        mine.iter()
+            .filter(|earlier| slot(*earlier) == slot(id))
+            .collect()
     }
 }
 
@@ -96,7 +114,10 @@ type Sketch = HyperLogLog<6, 7>;
 
 /// The register of a hash, and its rank: the place of the first 1 after the register's bits.
 fn place(hash: u64) -> (u64, u64) {
-    (hash >> 58, u64::from((hash << 6).leading_zeros().min(58)) + 1)
+    (
+        hash >> 58,
+        u64::from((hash << 6).leading_zeros().min(58)) + 1,
+    )
 }
 
 /// The hash that a command adds.
@@ -104,7 +125,9 @@ fn hash(words: Words) -> u64 {
     match words {
         ["add", element, ..] => xxhash_rust::xxh3::xxh3_64_with_seed(element.as_bytes(), 7),
         ["hash", register, rank, _] => {
-            let first = 58_u32.checked_sub(number(rank)).map_or(0, |place| 1 << place);
+            let first = 58_u32
+                .checked_sub(number(rank))
+                .map_or(0, |place| 1 << place);
             number::<u64>(register) << 58 | first
         }
         _ => unknown(words),
@@ -126,7 +149,8 @@ impl Kind for Sketch {
         match words {
             ["add", element, ..] => Some(self.add(element.as_bytes())),
             ["add-numbers", first, "to", last] => {
-                let deltas = (number::<u64>(first)..=number(last)).map(|element| self.add_number(element));
+                let deltas =
+                    (number::<u64>(first)..=number(last)).map(|element| self.add_number(element));
                 deltas.reduce(|all, delta| all.joined(&delta))
             }
             _ => Some(self.add_hash(hash(words))),
@@ -137,16 +161,26 @@ impl Kind for Sketch {
         let written = to_value(self);
         let number = |value: &serde_json::Value| value.as_u64().unwrap();
         if let Some(listed) = written["registers"]["listed"].as_array() {
-            return listed.iter().map(|entry| (number(&entry[0]), number(&entry[1]))).collect();
+            return listed
+                .iter()
+                .map(|entry| (number(&entry[0]), number(&entry[1])))
+                .collect();
         }
-        let all = written["registers"]["all"].as_array().unwrap().iter().map(number);
+        let all = written["registers"]["all"]
+            .as_array()
+            .unwrap()
+            .iter()
+            .map(number);
         (0..).zip(all).filter(|(_, rank)| *rank > 0).collect()
     }
 
     /// Each register has the largest rank of the known hashes.
     fn specification(past: Past<'_, Command>) -> Self::View {
         let mut registers = BTreeMap::new();
-        for (register, rank) in past.iter().map(|(_, record)| place(hash(record.operation.0))) {
+        for (register, rank) in past
+            .iter()
+            .map(|(_, record)| place(hash(record.operation.0)))
+        {
             let largest = registers.entry(register).or_insert(rank);
             *largest = rank.max(*largest);
         }
@@ -155,7 +189,11 @@ impl Kind for Sketch {
 
     /// The delta of an element that changed nothing is empty.
     fn stands_for(_: &History<Command>, id: OperationId, delta: &Self) -> Operations {
-        if delta.is_bottom() { Operations::NONE } else { Operations::one(id) }
+        if delta.is_bottom() {
+            Operations::NONE
+        } else {
+            Operations::one(id)
+        }
     }
 }
 

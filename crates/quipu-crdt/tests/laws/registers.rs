@@ -30,15 +30,17 @@ impl Store for MvRegister<String> {
 
     /// The read writes may be under any key.
     fn more_in_maps() -> Vec<Command> {
-        Command::all("write-over 1 0:1 4, write-over 2 0:2+1:1 5, write-over 1 2:4 6, write-over 2 - 7")
+        Command::all(
+            "write-over 1 0:1 4, write-over 2 0:2+1:1 5, write-over 1 2:4 6, write-over 2 - 7",
+        )
     }
 
     fn perform(&mut self, writer: &mut Writer<'_>, words: Words) -> Option<Self> {
         match words {
             ["write", value, ..] => self.write(writer, value.to_owned()).ok(),
-            ["write-over", read, value, _] => {
-                self.write_over(writer, &read_context(read), value.to_owned()).ok()
-            }
+            ["write-over", read, value, _] => self
+                .write_over(writer, &read_context(read), value.to_owned())
+                .ok(),
             ["clear", ..] => Some(self.clear(writer)),
             _ => unknown(words),
         }
@@ -79,7 +81,11 @@ impl Subject for ReadAndWritten {
     type View = Vec<String>;
 
     fn new(replica: Replica) -> Self {
-        Self { id: id_of(replica), register: Causal::default(), read: ReadContext::default() }
+        Self {
+            id: id_of(replica),
+            register: Causal::default(),
+            read: ReadContext::default(),
+        }
     }
 
     fn alphabet() -> Vec<Command> {
@@ -93,7 +99,10 @@ impl Subject for ReadAndWritten {
                 None
             }
             ["write", value, ..] => self.register.write(self.id, value.to_owned()).ok(),
-            [_, value, ..] => self.register.write_over(self.id, &self.read, value.to_owned()).ok(),
+            [_, value, ..] => self
+                .register
+                .write_over(self.id, &self.read, value.to_owned())
+                .ok(),
         }
     }
 
@@ -127,8 +136,10 @@ impl Subject for ReadAndWritten {
         }
         let standing = standing(past.operations(), &replaced);
         let words = standing.iter().map(|id| past.record(id).operation.0);
-        let mut values: Vec<String> =
-            words.filter(|words| words[0] != "read").map(|words| words[1].to_owned()).collect();
+        let mut values: Vec<String> = words
+            .filter(|words| words[0] != "read")
+            .map(|words| words[1].to_owned())
+            .collect();
         values.sort_unstable();
         values.dedup();
         values
@@ -141,7 +152,9 @@ impl Subject for ReadAndWritten {
 
 /// The operations that none of the others has replaced.
 fn standing(operations: Operations, replaced: &BTreeMap<OperationId, Operations>) -> Operations {
-    operations.iter().fold(operations, |left, id| left.without(replaced[&id]))
+    operations
+        .iter()
+        .fold(operations, |left, id| left.without(replaced[&id]))
 }
 
 #[test]
@@ -169,7 +182,13 @@ impl Kind for LwwRegister<String> {
             ["try", value, "at", now] => (value, DRIFT, now),
             _ => unknown(words),
         };
-        self.set(replica, &mut HybridClock::new(drift), number(now), value.to_owned()).ok()
+        self.set(
+            replica,
+            &mut HybridClock::new(drift),
+            number(now),
+            value.to_owned(),
+        )
+        .ok()
     }
 
     fn view(&self) -> Option<String> {
@@ -181,7 +200,12 @@ impl Kind for LwwRegister<String> {
     fn specification(past: Past<'_, Command>) -> Option<String> {
         let mut times: BTreeMap<OperationId, (u64, u32, Replica)> = BTreeMap::new();
         for (id, record) in past.whole().iter() {
-            let seen = record.seen.iter().filter_map(|earlier| times.get(&earlier)).max().copied();
+            let seen = record
+                .seen
+                .iter()
+                .filter_map(|earlier| times.get(&earlier))
+                .max()
+                .copied();
             let [verb, _, _, now] = record.operation.0;
             let now = number(now);
             let refused = verb == "try" && seen.is_some_and(|(millis, ..)| millis > now + DRIFT);
@@ -197,7 +221,8 @@ impl Kind for LwwRegister<String> {
             }
         }
         let told = past.iter().filter(|(id, _)| times.contains_key(id));
-        told.max_by_key(|(id, _)| times[id]).map(|(_, record)| record.operation.0[1].to_owned())
+        told.max_by_key(|(id, _)| times[id])
+            .map(|(_, record)| record.operation.0[1].to_owned())
     }
 
     fn own_laws(&self, other: &Self) -> Result<(), String> {

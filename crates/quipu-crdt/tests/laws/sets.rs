@@ -24,18 +24,26 @@ impl Kind for GSet<String> {
 
     fn view(&self) -> BTreeSet<String> {
         assert!(
-            ["1", "2", "9"].iter().all(|one| self.contains(*one) == self.iter().any(|other| other == one))
+            ["1", "2", "9"]
+                .iter()
+                .all(|one| self.contains(*one) == self.iter().any(|other| other == one))
         );
         self.iter().cloned().collect()
     }
 
     fn specification(past: Past<'_, Command>) -> BTreeSet<String> {
-        past.iter().map(|(_, record)| record.operation.0[1].to_owned()).collect()
+        past.iter()
+            .map(|(_, record)| record.operation.0[1].to_owned())
+            .collect()
     }
 
     /// The delta of an element that was already known is empty.
     fn stands_for(_: &History<Command>, id: OperationId, delta: &Self) -> Operations {
-        if delta.is_empty() { Operations::NONE } else { Operations::one(id) }
+        if delta.is_empty() {
+            Operations::NONE
+        } else {
+            Operations::one(id)
+        }
     }
 
     fn own_laws(&self, other: &Self) -> Result<(), String> {
@@ -45,7 +53,11 @@ impl Kind for GSet<String> {
 
 /// The elements of the commands with this verb.
 fn elements(in_force: &[Words], verb: &str) -> BTreeSet<String> {
-    in_force.iter().filter(|words| words[0] == verb).map(|words| words[1].to_owned()).collect()
+    in_force
+        .iter()
+        .filter(|words| words[0] == verb)
+        .map(|words| words[1].to_owned())
+        .collect()
 }
 
 impl Store for OrSet<String> {
@@ -73,7 +85,9 @@ impl Store for OrSet<String> {
         let elements: BTreeSet<String> = self.iter().cloned().collect();
         assert_eq!(elements.len(), self.len());
         assert!(
-            ["1", "2", "12"].iter().all(|element| self.contains(*element) == elements.contains(*element))
+            ["1", "2", "12"]
+                .iter()
+                .all(|element| self.contains(*element) == elements.contains(*element))
         );
         elements
     }
@@ -111,7 +125,9 @@ impl Store for RwSet<String> {
         let elements: BTreeSet<String> = self.iter().cloned().collect();
         assert_eq!(elements.len(), self.len());
         assert!(
-            ["1", "2", "12"].iter().all(|element| self.contains(*element) == elements.contains(*element))
+            ["1", "2", "12"]
+                .iter()
+                .all(|element| self.contains(*element) == elements.contains(*element))
         );
         assert!(self.removed().all(|element| !elements.contains(element)));
         elements
@@ -139,6 +155,10 @@ tests!(map_of_pairs: Causal<OrMap<String, (OrSet<String>, ResettableCounter)>>);
 /// The type whose core all causal types share is searched further.
 #[test]
 fn longer_executions_of_a_set_with_a_restart() {
-    let bounds = Bounds { kinds: 2, restarts: 1, ..Bounds::new(4, 2) };
+    let bounds = Bounds {
+        kinds: 2,
+        restarts: 1,
+        ..Bounds::new(4, 2)
+    };
     crate::examine::search_within::<Of<Causal<OrSet<String>>>>("OrSet", &[], &[bounds]);
 }

@@ -28,7 +28,10 @@ fn rights(past: Past<'_, Command>) -> BTreeMap<ReplicaId, i128> {
 fn should_be_refused(past: Past<'_, Command>, id: OperationId) -> bool {
     let record = past.record(id);
     let replica = id_of(record.replica);
-    let held = rights(past.before(id)).get(&replica).copied().unwrap_or_default();
+    let held = rights(past.before(id))
+        .get(&replica)
+        .copied()
+        .unwrap_or_default();
     match record.operation.0 {
         ["increment", ..] => false,
         ["decrement", amount, ..] => held < number(amount),
@@ -56,7 +59,10 @@ impl Kind for BoundedCounter {
             _ => unknown(words),
         };
         if let Err(RightsError::Insufficient(answer)) = &answer {
-            assert_eq!((answer.asked, answer.here), (number(asked), self.rights(replica)));
+            assert_eq!(
+                (answer.asked, answer.here),
+                (number(asked), self.rights(replica))
+            );
             let mut elsewhere = self.holders();
             elsewhere.retain(|(holder, _)| *holder != replica);
             assert_eq!(answer.elsewhere, elsewhere, "the largest first");
@@ -66,8 +72,16 @@ impl Kind for BoundedCounter {
 
     fn view(&self) -> Self::View {
         let holders: BTreeMap<ReplicaId, u128> = self.holders().into_iter().collect();
-        assert!(holders.iter().all(|(replica, rights)| self.rights(*replica) == *rights));
-        assert_eq!(holders.values().sum::<u128>(), self.value(), "the value is the sum of all rights");
+        assert!(
+            holders
+                .iter()
+                .all(|(replica, rights)| self.rights(*replica) == *rights)
+        );
+        assert_eq!(
+            holders.values().sum::<u128>(),
+            self.value(),
+            "the value is the sum of all rights"
+        );
         (self.value(), holders)
     }
 

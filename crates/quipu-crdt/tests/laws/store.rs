@@ -54,7 +54,10 @@ impl<S: Store> Kind for Causal<S> {
     }
 
     fn perform(&mut self, replica: ReplicaId, words: Words) -> Option<Self> {
-        self.change(replica, |store, writer| store.perform(writer, words).ok_or(())).ok()
+        self.change(replica, |store, writer| {
+            store.perform(writer, words).ok_or(())
+        })
+        .ok()
     }
 
     fn view(&self) -> S::View {
@@ -77,7 +80,10 @@ impl<S: Store> Kind for Causal<S> {
 }
 
 /// Checks that all methods of a store tell of the same dots.
-pub(crate) fn dots_agree<S: DotStore + Debug>(state: &Causal<S>, other: &Causal<S>) -> Result<(), String> {
+pub(crate) fn dots_agree<S: DotStore + Debug>(
+    state: &Causal<S>,
+    other: &Causal<S>,
+) -> Result<(), String> {
     let (store, known) = (state.store(), other.context());
     let mut dots = CausalContext::default();
     store.for_each_dot(&mut |dot| dots.insert(dot));
@@ -85,12 +91,21 @@ pub(crate) fn dots_agree<S: DotStore + Debug>(state: &Causal<S>, other: &Causal<
         && store.dots_within(known) == dots.intersection(known)
         && store.unknown_to(known).dots() == dots.difference(known)
         && DotStore::is_empty(store) == dots.is_empty();
-    if agree { Ok(()) } else { Err(format!("the dots of {state:?} beside {known:?}")) }
+    if agree {
+        Ok(())
+    } else {
+        Err(format!("the dots of {state:?} beside {known:?}"))
+    }
 }
 
 /// A command on the value of a key: `add 1` becomes `add KEY 1`. Removals become `take`, because `remove` removes keys.
 fn at(key: &'static str, Command([verb, one, other, _]): Command) -> Command {
-    Command([if verb == "remove" { "take" } else { verb }, key, one, other])
+    Command([
+        if verb == "remove" { "take" } else { verb },
+        key,
+        one,
+        other,
+    ])
 }
 
 /// The command on the value, and `None` for commands on the map.
@@ -122,7 +137,9 @@ impl<S: Store> Store for OrMap<String, S> {
         let key = words[1];
         match inner(words) {
             Some(change) => {
-                let change = |value: &mut S, writer: &mut Writer<'_>| value.perform(writer, change).ok_or(());
+                let change = |value: &mut S, writer: &mut Writer<'_>| {
+                    value.perform(writer, change).ok_or(())
+                };
                 self.update(writer, key.to_owned(), change).ok()
             }
             None if key.is_empty() => Some(self.clear(writer)),
@@ -132,13 +149,22 @@ impl<S: Store> Store for OrMap<String, S> {
 
     fn view(&self) -> Self::View {
         assert!(self.keys().all(|key| self.contains_key(key)));
-        assert!(self.iter().all(|(_, value)| !DotStore::is_empty(value)), "a key without a value");
-        self.iter().map(|(key, value)| (key.clone(), value.view())).collect()
+        assert!(
+            self.iter().all(|(_, value)| !DotStore::is_empty(value)),
+            "a key without a value"
+        );
+        self.iter()
+            .map(|(key, value)| (key.clone(), value.view()))
+            .collect()
     }
 
     fn undoes(later: Words, earlier: Words) -> bool {
-        let (Some(old), same_key) = (inner(earlier), later[1] == earlier[1]) else { return false };
-        inner(later).map_or(same_key || later[1].is_empty(), |new| same_key && S::undoes(new, old))
+        let (Some(old), same_key) = (inner(earlier), later[1] == earlier[1]) else {
+            return false;
+        };
+        inner(later).map_or(same_key || later[1].is_empty(), |new| {
+            same_key && S::undoes(new, old)
+        })
     }
 
     fn shown(in_force: &[Words]) -> Option<Self::View> {
@@ -148,8 +174,9 @@ impl<S: Store> Store for OrMap<String, S> {
                 by_key.entry(words[1]).or_default().push(change);
             }
         }
-        let shown =
-            by_key.into_iter().filter_map(|(key, changes)| Some((key.to_owned(), S::shown(&changes)?)));
+        let shown = by_key
+            .into_iter()
+            .filter_map(|(key, changes)| Some((key.to_owned(), S::shown(&changes)?)));
         Some(shown.collect::<Self::View>()).filter(|view| !view.is_empty())
     }
 }
@@ -160,12 +187,20 @@ impl<A: Store, B: Store> Store for (A, B) {
 
     fn commands() -> Vec<Command> {
         let part = |side, commands: Vec<Command>| {
-            commands.into_iter().map(move |Command([verb, one, ..])| Command([side, verb, one, ""]))
+            commands
+                .into_iter()
+                .map(move |Command([verb, one, ..])| Command([side, verb, one, ""]))
         };
-        part("left", A::commands()).chain(part("right", B::commands())).collect()
+        part("left", A::commands())
+            .chain(part("right", B::commands()))
+            .collect()
     }
 
-    fn perform(&mut self, writer: &mut Writer<'_>, [side, verb, one, other]: Words) -> Option<Self> {
+    fn perform(
+        &mut self,
+        writer: &mut Writer<'_>,
+        [side, verb, one, other]: Words,
+    ) -> Option<Self> {
         let words = [verb, one, other, ""];
         match side {
             "left" => Some((self.0.perform(writer, words)?, B::default())),
@@ -180,13 +215,19 @@ impl<A: Store, B: Store> Store for (A, B) {
     fn undoes(later: Words, earlier: Words) -> bool {
         let part = |[_, verb, one, other]: Words| [verb, one, other, ""];
         let (new, old) = (part(later), part(earlier));
-        later[0] == earlier[0] && if later[0] == "left" { A::undoes(new, old) } else { B::undoes(new, old) }
+        later[0] == earlier[0]
+            && if later[0] == "left" {
+                A::undoes(new, old)
+            } else {
+                B::undoes(new, old)
+            }
     }
 
     fn shown(in_force: &[Words]) -> Option<Self::View> {
         let part = |side| -> Vec<Words> {
             let mine = in_force.iter().filter(|words| words[0] == side);
-            mine.map(|[_, verb, one, other]| [*verb, *one, *other, ""]).collect()
+            mine.map(|[_, verb, one, other]| [*verb, *one, *other, ""])
+                .collect()
         };
         match (A::shown(&part("left")), B::shown(&part("right"))) {
             (None, None) => None,

@@ -38,7 +38,11 @@ impl Kind for Text {
     /// The text must be that of its characters, whatever they are.
     fn is_sound(&self) -> Result<(), String> {
         let (ours, expected) = (self.to_string(), shown(self));
-        if ours == expected { Ok(()) } else { Err(format!("{ours:?} of characters that make {expected:?}")) }
+        if ours == expected {
+            Ok(())
+        } else {
+            Err(format!("{ours:?} of characters that make {expected:?}"))
+        }
     }
 }
 
@@ -85,7 +89,13 @@ impl Subject for Typist {
 
     fn new(replica: Replica) -> Self {
         let (text, plain) = (Text::default(), Plain::default());
-        Self { id: id_of(replica), text, plain, editor: Vec::new(), last: 0 }
+        Self {
+            id: id_of(replica),
+            text,
+            plain,
+            editor: Vec::new(),
+            last: 0,
+        }
     }
 
     fn alphabet() -> Vec<Command> {
@@ -113,12 +123,28 @@ impl Subject for Typist {
             }
         };
         let delta = if text.is_empty() {
-            (self.text.delete(self.id, self.offset(from)..self.offset(to)).ok()?, self.plain.delete(from..to))
+            (
+                self.text
+                    .delete(self.id, self.offset(from)..self.offset(to))
+                    .ok()?,
+                self.plain.delete(from..to),
+            )
         } else {
-            let plain = self.plain.insert(self.id, from, text).expect("few characters");
-            (self.text.insert(self.id, self.offset(from), text).ok()?, plain)
+            let plain = self
+                .plain
+                .insert(self.id, from, text)
+                .expect("few characters");
+            (
+                self.text.insert(self.id, self.offset(from), text).ok()?,
+                plain,
+            )
         };
-        self.last = from + if command.0[0] == "type-back" { 0 } else { text.chars().count() };
+        self.last = from
+            + if command.0[0] == "type-back" {
+                0
+            } else {
+                text.chars().count()
+            };
         self.editor = self.plain.to_text().encode_utf16().collect();
         Some(delta)
     }
@@ -144,7 +170,14 @@ impl Subject for Typist {
             ));
         }
         let lengths = [Unit::Chars, Unit::Bytes, Unit::Utf16].map(|unit| self.text.len(unit));
-        assert_eq!(lengths, [shown.chars().count(), shown.len(), shown.encode_utf16().count()]);
+        assert_eq!(
+            lengths,
+            [
+                shown.chars().count(),
+                shown.len(),
+                shown.encode_utf16().count()
+            ]
+        );
         Ok(())
     }
 
@@ -153,7 +186,10 @@ impl Subject for Typist {
     }
 
     fn recode(&self) -> Result<Self, String> {
-        Ok(Self { text: recoded(&self.text)?, ..self.clone() })
+        Ok(Self {
+            text: recoded(&self.text)?,
+            ..self.clone()
+        })
     }
 
     fn recode_delta((text, plain): &Self::Delta) -> Result<Self::Delta, String> {
@@ -161,7 +197,10 @@ impl Subject for Typist {
     }
 
     fn news_for(&self, other: &Self) -> Option<Self::Delta> {
-        Some((self.text.difference(&other.text), self.plain.difference(&other.plain)))
+        Some((
+            self.text.difference(&other.text),
+            self.plain.difference(&other.plain),
+        ))
     }
 
     fn includes(&self, other: &Self) -> Option<bool> {
@@ -172,7 +211,11 @@ impl Subject for Typist {
     fn own_laws(&self, other: &Self) -> Result<(), String> {
         let news = self.text.since(&other.text.version());
         let enough = other.text.clone().joined(&news) == other.text.clone().joined(&self.text);
-        if enough { Ok(()) } else { Err(format!("{news:?} is not all that is missing")) }
+        if enough {
+            Ok(())
+        } else {
+            Err(format!("{news:?} is not all that is missing"))
+        }
     }
 
     fn picture(&self) -> String {

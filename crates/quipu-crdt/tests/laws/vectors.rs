@@ -14,22 +14,37 @@ use crate::kind::{Command, Kind, recoded};
 
 /// The file of a type.
 pub(crate) fn path(name: &str, extension: &str) -> PathBuf {
-    Path::new(env!("CARGO_MANIFEST_DIR")).join("vectors").join(name).with_extension(extension)
+    Path::new(env!("CARGO_MANIFEST_DIR"))
+        .join("vectors")
+        .join(name)
+        .with_extension(extension)
 }
 
 /// Runs the script of a type, and compares the states with those written down.
 pub(crate) fn check<T: Kind>(name: &str) {
-    let script: &str = fs::read_to_string(path(name, "txt")).expect("each type has a script").leak();
-    let mut lines = script.lines().map(str::trim).filter(|line| !line.is_empty() && !line.starts_with('#'));
+    let script: &str = fs::read_to_string(path(name, "txt"))
+        .expect("each type has a script")
+        .leak();
+    let mut lines = script
+        .lines()
+        .map(str::trim)
+        .filter(|line| !line.is_empty() && !line.starts_with('#'));
     assert_eq!(lines.next(), Some(name), "the first line names the type");
     let steps: Vec<String> = run::<T>(lines).iter().map(Value::to_string).collect();
-    let result = format!("{{\"type\":\"{name}\",\"steps\":[\n{}\n]}}\n", steps.join(",\n"));
+    let result = format!(
+        "{{\"type\":\"{name}\",\"steps\":[\n{}\n]}}\n",
+        steps.join(",\n")
+    );
     let path = path(name, "json");
     if std::env::var("QUIPU_VECTORS").is_ok_and(|what| what == "write") {
         fs::write(&path, &result).expect("can be written");
     } else {
         let known = fs::read_to_string(&path).unwrap_or_default();
-        assert!(known == result, "{}: the states are not those written down\n{result}", path.display());
+        assert!(
+            known == result,
+            "{}: the states are not those written down\n{result}",
+            path.display()
+        );
     }
 }
 
@@ -39,19 +54,28 @@ fn run<T: Kind>(steps: impl Iterator<Item = &'static str>) -> Vec<Value> {
     let mut deltas: Vec<T> = Vec::new();
     let mut results = Vec::new();
     for step in steps {
-        let (who, what) = step.split_once(' ').unwrap_or_else(|| panic!("`{step}` says nothing to do"));
-        let who: ReplicaId = who.parse().unwrap_or_else(|error| panic!("`{step}`: {error}"));
+        let (who, what) = step
+            .split_once(' ')
+            .unwrap_or_else(|| panic!("`{step}` says nothing to do"));
+        let who: ReplicaId = who
+            .parse()
+            .unwrap_or_else(|error| panic!("`{step}`: {error}"));
         let mut result = json!({ "step": step });
         if let Some(sources) = what.strip_prefix("< ") {
             for source in sources.split(' ') {
                 let source = match source.parse::<usize>() {
                     Ok(number) => deltas[number - 1].clone(),
-                    Err(_) => replicas[&source.parse().expect("a change's number or a replica")].clone(),
+                    Err(_) => {
+                        replicas[&source.parse().expect("a change's number or a replica")].clone()
+                    }
                 };
                 replicas.entry(who).or_default().join(&source);
             }
         } else {
-            let delta = replicas.entry(who).or_default().perform(who, Command::new(what).0);
+            let delta = replicas
+                .entry(who)
+                .or_default()
+                .perform(who, Command::new(what).0);
             let delta = delta.unwrap_or_else(|| panic!("`{step}` is refused"));
             result["delta"] = both_encodings(&delta);
             deltas.push(delta);
@@ -66,7 +90,9 @@ fn run<T: Kind>(steps: impl Iterator<Item = &'static str>) -> Vec<Value> {
 fn both_encodings<T: Kind>(state: &T) -> Value {
     assert_eq!(recoded(state).as_ref(), Ok(state));
     let digit = |half: u8| char::from_digit(half.into(), 16).expect("four bits");
-    let hex: String =
-        wire::encode(state).iter().flat_map(|byte| [digit(byte >> 4), digit(byte & 15)]).collect();
+    let hex: String = wire::encode(state)
+        .iter()
+        .flat_map(|byte| [digit(byte >> 4), digit(byte & 15)])
+        .collect();
     json!({ "json": to_value(state), "bytes": hex })
 }

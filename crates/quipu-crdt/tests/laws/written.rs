@@ -37,23 +37,43 @@ struct Character {
 pub(crate) fn shown(text: &Text) -> String {
     let written: Written = from_value(to_value(text)).expect("the readable form");
     let is_deleted = |(replica, seq): &Id| {
-        written.deleted.iter().any(|(of, start, end)| of == replica && (*start..*end).contains(seq))
+        written
+            .deleted
+            .iter()
+            .any(|(of, start, end)| of == replica && (*start..*end).contains(seq))
     };
-    let mut walk = Walk { characters: placed(characters(&written.runs)), passed: BTreeMap::new() };
+    let mut walk = Walk {
+        characters: placed(characters(&written.runs)),
+        passed: BTreeMap::new(),
+    };
     walk.right_of(None);
     let mut order: Vec<(usize, Id)> = walk.passed.iter().map(|(id, rank)| (*rank, *id)).collect();
     order.sort_unstable();
-    let visible = order.iter().rev().map(|(_, id)| id).filter(|id| !is_deleted(id));
+    let visible = order
+        .iter()
+        .rev()
+        .map(|(_, id)| id)
+        .filter(|id| !is_deleted(id));
     visible.map(|id| walk.characters[id].letter).collect()
 }
 
 fn characters(runs: &[Run]) -> BTreeMap<Id, Character> {
     let mut characters = BTreeMap::new();
     for run in runs {
-        let letters = run.text.clone().unwrap_or_else(|| "?".repeat(run.dropped.unwrap_or_default()));
+        let letters = run
+            .text
+            .clone()
+            .unwrap_or_else(|| "?".repeat(run.dropped.unwrap_or_default()));
         let (mut id, mut left) = (run.id, run.left);
         for letter in letters.chars() {
-            characters.insert(id, Character { letter, left, right: run.right });
+            characters.insert(
+                id,
+                Character {
+                    letter,
+                    left,
+                    right: run.right,
+                },
+            );
             left = Some(id);
             id.1 += 1;
         }
@@ -67,8 +87,11 @@ fn placed(all: BTreeMap<Id, Character>) -> BTreeMap<Id, Character> {
     loop {
         let is_there = |origin: Option<Id>| origin.is_none_or(|id| placed.contains(&id));
         let ready = |character: &Character| is_there(character.left) && is_there(character.right);
-        let now: BTreeSet<Id> =
-            all.iter().filter(|(_, character)| ready(character)).map(|(id, _)| *id).collect();
+        let now: BTreeSet<Id> = all
+            .iter()
+            .filter(|(_, character)| ready(character))
+            .map(|(id, _)| *id)
+            .collect();
         if now.len() == placed.len() {
             return all.into_iter().filter(|(id, _)| now.contains(id)).collect();
         }
@@ -86,11 +109,17 @@ struct Walk {
 
 impl Walk {
     fn hangs_left(&self, character: &Character) -> bool {
-        character.right.is_some_and(|right| self.characters[&right].left == character.left)
+        character
+            .right
+            .is_some_and(|right| self.characters[&right].left == character.left)
     }
 
     fn of(&self, matches: impl Fn(&Character) -> bool) -> Vec<(Id, Character)> {
-        self.characters.iter().filter(|(_, one)| matches(one)).map(|(id, one)| (*id, *one)).collect()
+        self.characters
+            .iter()
+            .filter(|(_, one)| matches(one))
+            .map(|(id, one)| (*id, *one))
+            .collect()
     }
 
     fn right_of(&mut self, parent: Option<Id>) {
@@ -104,8 +133,10 @@ impl Walk {
                 _ => (true, 0),
             },
         };
-        let mut order: Vec<((bool, usize), Id)> =
-            children.iter().map(|(id, one)| (distance(one), *id)).collect();
+        let mut order: Vec<((bool, usize), Id)> = children
+            .iter()
+            .map(|(id, one)| (distance(one), *id))
+            .collect();
         order.sort_unstable();
         for (_, id) in order.into_iter().rev() {
             self.right_of(Some(id));
@@ -115,7 +146,11 @@ impl Walk {
     }
 
     fn left_of(&mut self, parent: Id) {
-        for (id, _) in self.of(|one| one.right == Some(parent) && self.hangs_left(one)).into_iter().rev() {
+        for (id, _) in self
+            .of(|one| one.right == Some(parent) && self.hangs_left(one))
+            .into_iter()
+            .rev()
+        {
             self.right_of(Some(id));
             self.passed.insert(id, self.passed.len());
             self.left_of(id);

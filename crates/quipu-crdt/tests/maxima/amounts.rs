@@ -85,14 +85,22 @@ proptest! {
 
 #[test]
 fn amounts_are_read_with_up_to_all_decimals_and_written_with_all() {
-    for (text, minor) in
-        [("12.34", 1234), ("12.3", 1230), ("12", 1200), ("-0.05 EUR", -5), ("0", 0), ("007", 700)]
-    {
+    for (text, minor) in [
+        ("12.34", 1234),
+        ("12.3", 1230),
+        ("12", 1200),
+        ("-0.05 EUR", -5),
+        ("0", 0),
+        ("007", 700),
+    ] {
         assert_eq!(eur(text).minor(), minor, "{text}");
     }
     assert_eq!(eur("-0.05").to_string(), "-0.05 EUR");
     assert_eq!(eur("-0").to_string(), "0.00 EUR");
-    assert_eq!((eur("5 EUR "), format!("{:>12}", eur("5"))), (eur("5"), "    5.00 EUR".to_owned()));
+    assert_eq!(
+        (eur("5 EUR "), format!("{:>12}", eur("5"))),
+        (eur("5"), "    5.00 EUR".to_owned())
+    );
     assert_eq!(Amount::<Yen>::from_minor(-12).to_string(), "-12 JPY");
     assert_eq!(
         Amount::<Eur>::from_minor(i128::MIN).to_string().len(),
@@ -106,14 +114,36 @@ fn what_is_no_amount_is_named() {
         "", "-", ".", "12.", ".5", "1e5", "1,5", "+1", " ", "EUR", "EUR 1", "1.2.3", "--1", "0x10",
         "\u{661}", "NaN", "1.-5",
     ] {
-        assert_eq!(text.parse::<Amount<Eur>>(), Err(ParseAmountError::NotANumber), "{text:?}");
+        assert_eq!(
+            text.parse::<Amount<Eur>>(),
+            Err(ParseAmountError::NotANumber),
+            "{text:?}"
+        );
     }
     for text in ["12.345", "12.340"] {
-        assert_eq!(text.parse::<Amount<Eur>>(), Err(ParseAmountError::TooManyDecimals { scale: 2 }));
+        assert_eq!(
+            text.parse::<Amount<Eur>>(),
+            Err(ParseAmountError::TooManyDecimals { scale: 2 })
+        );
     }
-    assert_eq!("1.0".parse::<Amount<Yen>>(), Err(ParseAmountError::TooManyDecimals { scale: 0 }));
-    for text in ["1", "1 ", " 1", "1 EUR", "1 EUR ", "1  EUR", "\t1.0\u{a0}EUR\n"] {
-        assert_eq!(text.parse::<Amount<Eur>>().map(Amount::minor), Ok(100), "{text:?}");
+    assert_eq!(
+        "1.0".parse::<Amount<Yen>>(),
+        Err(ParseAmountError::TooManyDecimals { scale: 0 })
+    );
+    for text in [
+        "1",
+        "1 ",
+        " 1",
+        "1 EUR",
+        "1 EUR ",
+        "1  EUR",
+        "\t1.0\u{a0}EUR\n",
+    ] {
+        assert_eq!(
+            text.parse::<Amount<Eur>>().map(Amount::minor),
+            Ok(100),
+            "{text:?}"
+        );
     }
     for text in ["1 USD", "1.234 USD", "1 eur", "1 EUR USD"] {
         assert_eq!(
@@ -123,26 +153,43 @@ fn what_is_no_amount_is_named() {
         );
     }
     let (largest, smallest) = (i128::MAX.to_string(), i128::MIN.to_string());
-    assert_eq!(largest.parse::<Amount<Yen>>().map(Amount::minor), Ok(i128::MAX));
-    assert_eq!(smallest.parse::<Amount<Yen>>().map(Amount::minor), Ok(i128::MIN));
-    for text in
-        [format!("{largest}0"), "170141183460469231731687303715884105728".into(), largest.clone() + ".5"]
-    {
+    assert_eq!(
+        largest.parse::<Amount<Yen>>().map(Amount::minor),
+        Ok(i128::MAX)
+    );
+    assert_eq!(
+        smallest.parse::<Amount<Yen>>().map(Amount::minor),
+        Ok(i128::MIN)
+    );
+    for text in [
+        format!("{largest}0"),
+        "170141183460469231731687303715884105728".into(),
+        largest.clone() + ".5",
+    ] {
         let error = text.parse::<Amount<Eur>>().expect_err("too large");
         assert_eq!(error, ParseAmountError::OutOfRange, "{text}");
     }
-    assert_eq!("2".parse::<Amount<Fine>>(), Err(ParseAmountError::OutOfRange));
+    assert_eq!(
+        "2".parse::<Amount<Fine>>(),
+        Err(ParseAmountError::OutOfRange)
+    );
 }
 
 #[test]
 fn arithmetic_that_does_not_fit_is_an_error() {
-    let (largest, smallest) = (Amount::<Eur>::from_minor(i128::MAX), Amount::<Eur>::from_minor(i128::MIN));
+    let (largest, smallest) = (
+        Amount::<Eur>::from_minor(i128::MAX),
+        Amount::<Eur>::from_minor(i128::MIN),
+    );
     assert_eq!(largest.checked_add(eur("0.01")), Err(AmountOverflow));
     assert_eq!(smallest.checked_sub(eur("0.01")), Err(AmountOverflow));
     assert_eq!(smallest.checked_mul(-1), Err(AmountOverflow));
     assert_eq!(largest.checked_add(smallest).map(Amount::minor), Ok(-1));
     assert_eq!(eur("19.99").checked_mul(3), Ok(eur("59.97")));
-    assert_eq!(Amount::checked_sum([largest, eur("0.01")]), Err(AmountOverflow));
+    assert_eq!(
+        Amount::checked_sum([largest, eur("0.01")]),
+        Err(AmountOverflow)
+    );
 }
 
 #[test]
@@ -152,16 +199,27 @@ fn splits_give_what_is_left_to_the_largest_remainders_earlier_ones_first() {
     assert_eq!(minor(eur("-0.05").split(three).collect()), [-2, -2, -1]);
     assert_eq!(minor(eur("0.01").split(three).collect()), [1, 0, 0]);
     // The shares are 1.25, 3.75 and 5. The rest goes to the second part.
-    assert_eq!(minor(eur("0.10").split_by_ratio(&[1, 3, 4]).expect("weights")), [1, 4, 5]);
+    assert_eq!(
+        minor(eur("0.10").split_by_ratio(&[1, 3, 4]).expect("weights")),
+        [1, 4, 5]
+    );
     // The shares are 2.5 and 2.5. The remainders are equal, so the earlier part gets the rest. A part of
     // weight zero gets nothing.
-    assert_eq!(minor(eur("0.05").split_by_ratio(&[0, 1, 0, 1]).expect("weights")), [0, 3, 0, 2]);
+    assert_eq!(
+        minor(eur("0.05").split_by_ratio(&[0, 1, 0, 1]).expect("weights")),
+        [0, 3, 0, 2]
+    );
     assert_eq!(eur("1").split_by_ratio(&[]), Err(NoWeight));
     assert_eq!(eur("1").split_by_ratio(&[0, 0]), Err(NoWeight));
     for extreme in [i128::MIN, i128::MAX] {
         let amount = Amount::<Eur>::from_minor(extreme);
-        assert_eq!(minor(amount.split_by_ratio(&[7]).expect("a weight")), [extreme]);
-        let parts = amount.split_by_ratio(&[u32::MAX, 1, u32::MAX]).expect("weights");
+        assert_eq!(
+            minor(amount.split_by_ratio(&[7]).expect("a weight")),
+            [extreme]
+        );
+        let parts = amount
+            .split_by_ratio(&[u32::MAX, 1, u32::MAX])
+            .expect("weights");
         assert_eq!(Amount::checked_sum(parts), Ok(amount));
     }
 }
@@ -170,13 +228,18 @@ fn splits_give_what_is_left_to_the_largest_remainders_earlier_ones_first() {
 fn an_amount_that_does_not_fit_a_slot_is_an_error_and_changes_nothing() {
     let n0 = replica("n0");
     let mut sum = AmountCounter::<Eur>::default();
-    assert_eq!(sum.add(n0, Amount::from_minor(i128::from(u64::MAX) + 1)), Err(Overflow));
+    assert_eq!(
+        sum.add(n0, Amount::from_minor(i128::from(u64::MAX) + 1)),
+        Err(Overflow)
+    );
     assert!(sum.is_bottom());
-    sum.add(n0, Amount::from_minor(u64::MAX.into())).expect("fits exactly");
+    sum.add(n0, Amount::from_minor(u64::MAX.into()))
+        .expect("fits exactly");
     let full = sum.clone();
     assert_eq!(sum.add(n0, eur("0.01")), Err(Overflow));
     assert_eq!(sum, full);
-    sum.add(n0, Amount::from_minor(-i128::from(u64::MAX))).expect("the other direction is empty");
+    sum.add(n0, Amount::from_minor(-i128::from(u64::MAX)))
+        .expect("the other direction is empty");
     assert_eq!(sum.value(), Amount::default());
     assert_eq!(sum.of(n0).0.minor(), u64::MAX.into());
 }
@@ -204,13 +267,28 @@ fn states_of_another_unit_or_scale_are_refused() {
     assert!(postcard::from_bytes::<AmountCounter<Dollar>>(&bytes).is_err());
     assert!(postcard::from_bytes::<AmountCounter<Mill>>(&bytes).is_err());
 
-    let (text, bytes) = (r#""-12.30 EUR""#, postcard::to_allocvec(&eur("-12.3")).expect("is bytes"));
+    let (text, bytes) = (
+        r#""-12.30 EUR""#,
+        postcard::to_allocvec(&eur("-12.3")).expect("is bytes"),
+    );
     assert_eq!(serde_json::to_string(&eur("-12.3")).expect("is text"), text);
-    assert_eq!(serde_json::from_str::<Amount<Eur>>(text).expect("comes back"), eur("-12.3"));
-    assert_eq!(postcard::from_bytes::<Amount<Eur>>(&bytes), Ok(eur("-12.3")));
+    assert_eq!(
+        serde_json::from_str::<Amount<Eur>>(text).expect("comes back"),
+        eur("-12.3")
+    );
+    assert_eq!(
+        postcard::from_bytes::<Amount<Eur>>(&bytes),
+        Ok(eur("-12.3"))
+    );
     assert!(postcard::from_bytes::<Amount<Mill>>(&bytes).is_err());
     let mut refused: Vec<&str> = vec!["12.3", "1"];
-    refused.extend([r#""12.30""#, r#""12.3 EUR""#, r#""012.30 EUR""#, r#""-0.00 EUR""#, r#""12.300 EUR""#]);
+    refused.extend([
+        r#""12.30""#,
+        r#""12.3 EUR""#,
+        r#""012.30 EUR""#,
+        r#""-0.00 EUR""#,
+        r#""12.300 EUR""#,
+    ]);
     for text in refused {
         assert!(serde_json::from_str::<Amount<Eur>>(text).is_err(), "{text}");
     }

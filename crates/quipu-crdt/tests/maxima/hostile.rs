@@ -27,12 +27,14 @@ fn refused<T: DeserializeOwned>(texts: impl IntoIterator<Item = Value>) {
 #[test]
 fn a_windowed_counter_that_no_replica_has_is_refused() {
     let with = |buckets: &str| {
-        let text = format!(r#"{{"width":10,"window":3,"lateness":1,"buckets":{buckets},"late":{{}}}}"#);
+        let text =
+            format!(r#"{{"width":10,"window":3,"lateness":1,"buckets":{buckets},"late":{{}}}}"#);
         serde_json::from_str::<Windows>(&text)
     };
     let whole = with(r#"{"2":{"n0@1":1},"5":{"n0@1":1}}"#).expect("four buckets");
     assert_eq!(whole.value(50), Ok(1));
-    let last = with(r#"{"1844674407370955161":{"n0@1":1}}"#).expect("the bucket in which time ends");
+    let last =
+        with(r#"{"1844674407370955161":{"n0@1":1}}"#).expect("the bucket in which time ends");
     assert_eq!(last.value(u64::MAX), Ok(1));
     for buckets in [
         r#"{"1":{"n0@1":1},"5":{"n0@1":1}}"#,
@@ -49,12 +51,18 @@ fn a_windowed_counter_that_no_replica_has_is_refused() {
         |width: u64, window: u64, lateness: u64| json!({ "width": width, "window": window, "lateness": lateness, "buckets": {}, "late": {} }),
         json!({}),
     );
-    refused::<Windows>([with_width(11, 3, 1), with_width(10, 4, 1), with_width(10, 3, 0), empty]);
+    refused::<Windows>([
+        with_width(11, 3, 1),
+        with_width(10, 4, 1),
+        with_width(10, 3, 0),
+        empty,
+    ]);
 }
 
 #[test]
 fn a_sketch_that_no_replica_has_is_refused() {
-    let listed = |entries: Value| json!({ "precision": 4, "key": 7, "registers": { "listed": entries } });
+    let listed =
+        |entries: Value| json!({ "precision": 4, "key": 7, "registers": { "listed": entries } });
     let all = |ranks: &[u8]| json!({ "precision": 4, "key": 7, "registers": { "all": ranks } });
     let full: [u8; 16] = core::array::from_fn(|register| u8::try_from(register).expect("small"));
     for text in [listed(json!([[3, 1], [15, 61]])), all(&full)] {
@@ -77,12 +85,19 @@ fn a_sketch_that_no_replica_has_is_refused() {
         json!({ "precision": 4, "key": 7 }),
     ]);
     // The same in binary: a gap past the end, a rank of 0, a list too long, too few bytes.
-    for bytes in [&[4, 7, 0, 1, 0x81, 8][..], &[4, 7, 0, 1, 64], &[4, 7, 0, 3, 1, 1, 1], &[4, 7, 1, 2, 0, 0]]
-    {
+    for bytes in [
+        &[4, 7, 0, 1, 0x81, 8][..],
+        &[4, 7, 0, 1, 64],
+        &[4, 7, 0, 3, 1, 1, 1],
+        &[4, 7, 1, 2, 0, 0],
+    ] {
         assert!(postcard::from_bytes::<Tiny>(bytes).is_err(), "{bytes:?}");
     }
     let endless = [4, 7, 0, 2, 1, 0xff, 0xff, 0xff, 0xff, 0x0f];
-    assert!(postcard::from_bytes::<Tiny>(&endless).is_err(), "the largest gap");
+    assert!(
+        postcard::from_bytes::<Tiny>(&endless).is_err(),
+        "the largest gap"
+    );
 }
 
 #[test]
@@ -90,7 +105,8 @@ fn a_register_that_no_replica_has_is_refused() {
     let with = |time: Value| json!({ "time": time, "replica": "n0@1", "value": 3 });
     assert!(serde_json::from_value::<LwwRegister<u8>>(with(json!([5, 0]))).is_ok());
     assert!(
-        serde_json::from_value::<LwwRegister<u8>>(Value::Null).is_ok_and(|register| register.is_bottom())
+        serde_json::from_value::<LwwRegister<u8>>(Value::Null)
+            .is_ok_and(|register| register.is_bottom())
     );
     refused::<LwwRegister<u8>>([
         with(json!([5])),
@@ -104,13 +120,28 @@ fn a_register_that_no_replica_has_is_refused() {
 #[test]
 fn bytes_of_other_parameters_are_refused_as_such() {
     let bytes = wire::encode(&Tiny::default());
-    assert_eq!(wire::decode::<HyperLogLog<5, 7>>(&bytes), Err(DecodeError::Parameters));
-    assert_eq!(wire::decode::<HyperLogLog<4, 8>>(&bytes), Err(DecodeError::Parameters));
+    assert_eq!(
+        wire::decode::<HyperLogLog<5, 7>>(&bytes),
+        Err(DecodeError::Parameters)
+    );
+    assert_eq!(
+        wire::decode::<HyperLogLog<4, 8>>(&bytes),
+        Err(DecodeError::Parameters)
+    );
     let bytes = wire::encode(&Windows::default());
-    assert_eq!(wire::decode::<WindowedCounter<10, 3, 2>>(&bytes), Err(DecodeError::Parameters));
-    assert_eq!(wire::decode::<WindowedCounter<300, 3, 1>>(&bytes), Err(DecodeError::Parameters));
+    assert_eq!(
+        wire::decode::<WindowedCounter<10, 3, 2>>(&bytes),
+        Err(DecodeError::Parameters)
+    );
+    assert_eq!(
+        wire::decode::<WindowedCounter<300, 3, 1>>(&bytes),
+        Err(DecodeError::Parameters)
+    );
     let bytes = wire::encode(&AmountCounter::<Eur>::default());
-    assert_eq!(wire::decode::<AmountCounter<Mill>>(&bytes), Err(DecodeError::Parameters));
+    assert_eq!(
+        wire::decode::<AmountCounter<Mill>>(&bytes),
+        Err(DecodeError::Parameters)
+    );
     assert!(wire::decode::<AmountCounter<Eur>>(&bytes).is_ok());
     let cut = wire::decode::<AmountCounter<Eur>>(&bytes[..4]);
     assert!(matches!(cut, Err(DecodeError::Malformed { .. })), "{cut:?}");

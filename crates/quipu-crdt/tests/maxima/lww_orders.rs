@@ -13,8 +13,10 @@ use crate::laws;
 fn registers() -> Vec<LwwRegister<u8>> {
     let mut registers = vec![LwwRegister::default()];
     for number in 0..81 {
-        let [millis, counter, node, value] = [number / 27, number / 9 % 3, number / 3 % 3, number % 3];
-        let text = format!(r#"{{"time":[{millis},{counter}],"replica":"n{node}@1","value":{value}}}"#);
+        let [millis, counter, node, value] =
+            [number / 27, number / 9 % 3, number / 3 % 3, number % 3];
+        let text =
+            format!(r#"{{"time":[{millis},{counter}],"replica":"n{node}@1","value":{value}}}"#);
         registers.push(serde_json::from_str(&text).expect("a register"));
     }
     registers

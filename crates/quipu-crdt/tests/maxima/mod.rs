@@ -14,7 +14,11 @@ use proptest::test_runner::RngSeed;
 
 /// Some hundred cases, the same in each run unless `PROPTEST_RNG_SEED` selects others.
 fn config() -> ProptestConfig {
-    let mut config = ProptestConfig { cases: 300, failure_persistence: None, ..ProptestConfig::default() };
+    let mut config = ProptestConfig {
+        cases: 300,
+        failure_persistence: None,
+        ..ProptestConfig::default()
+    };
     if config.rng_seed == RngSeed::Random {
         config.rng_seed = RngSeed::Fixed(2018);
     }

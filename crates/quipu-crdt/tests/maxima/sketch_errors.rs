@@ -19,7 +19,10 @@ struct Errors {
 
 impl Errors {
     fn at<const N: usize>(sizes: [u64; N]) -> [Self; N] {
-        sizes.map(|size| Self { size, errors: Vec::new() })
+        sizes.map(|size| Self {
+            size,
+            errors: Vec::new(),
+        })
     }
 
     fn note(&mut self, sketch: &HyperLogLog) {
@@ -34,8 +37,17 @@ impl Errors {
         let mean = self.errors.iter().sum::<f64>() / SEEDS as f64;
         let square = self.errors.iter().map(|error| error * error).sum::<f64>() / SEEDS as f64;
         let theory = HyperLogLog::<11>::STANDARD_ERROR;
-        assert!(square.sqrt() <= theory * 1.15, "{} elements: {}", self.size, square.sqrt());
-        assert!(mean.abs() <= theory * 0.21, "{} elements: bias {mean}", self.size);
+        assert!(
+            square.sqrt() <= theory * 1.15,
+            "{} elements: {}",
+            self.size,
+            square.sqrt()
+        );
+        assert!(
+            mean.abs() <= theory * 0.21,
+            "{} elements: bias {mean}",
+            self.size
+        );
         let (size, error, bias) = (self.size, 100.0 * square.sqrt(), 100.0 * mean);
         format!("{size:>9} elements, {SEEDS} seeds: error {error:.3} %, bias {bias:+.3} %")
     }
@@ -97,7 +109,13 @@ impl Drawn {
         let mut by_rank = vec![Vec::new(); FULL + 1];
         by_rank[0] = (0..REGISTERS as u64).collect();
         let chance = REGISTERS as u128 * chance(0);
-        let mut drawn = Self { sketch: HyperLogLog::default(), by_rank, chance, next: 0, random: seed };
+        let mut drawn = Self {
+            sketch: HyperLogLog::default(),
+            by_rank,
+            chance,
+            next: 0,
+            random: seed,
+        };
         drawn.draw_next();
         drawn
     }
@@ -118,7 +136,11 @@ impl Drawn {
         let chance = self.chance as f64 / UNITS;
         // Above 0, at most 1.
         let uniform = ((self.bits() >> 11) + 1) as f64 / (1_u64 << 53) as f64;
-        let unchanged = if chance < 1.0 { (libm::log(uniform) / libm::log1p(-chance)).floor() } else { 0.0 };
+        let unchanged = if chance < 1.0 {
+            (libm::log(uniform) / libm::log1p(-chance)).floor()
+        } else {
+            0.0
+        };
         self.next = self.next.saturating_add(1).saturating_add(unchanged as u64);
     }
 
@@ -130,8 +152,8 @@ impl Drawn {
             left -= self.by_rank[from].len() as u128 * chance(from);
             from += 1;
         }
-        let position =
-            usize::try_from(self.bits() % self.by_rank[from].len() as u64).expect("below the length");
+        let position = usize::try_from(self.bits() % self.by_rank[from].len() as u64)
+            .expect("below the length");
         let register = self.by_rank[from].swap_remove(position);
         let rank = (from + 1 + self.bits().trailing_zeros() as usize).min(FULL);
         self.by_rank[rank].push(register);
@@ -168,10 +190,20 @@ fn the_smallest_and_the_largest_precision_estimate_within_theory_as_well() {
     }
     let smallest = root_of_mean_square::<4>(1000, 1000);
     let largest = root_of_mean_square::<18>(5, 300_000);
-    println!("precision 4: error {:.2} %; precision 18: {:.3} %", 100.0 * smallest, 100.0 * largest);
+    println!(
+        "precision 4: error {:.2} %; precision 18: {:.3} %",
+        100.0 * smallest,
+        100.0 * largest
+    );
     // The theory is for many registers; for 16 the error is some per cent larger.
-    assert!(smallest < HyperLogLog::<4>::STANDARD_ERROR * 1.15, "{smallest}");
-    assert!(largest < HyperLogLog::<18>::STANDARD_ERROR * 1.5, "{largest}");
+    assert!(
+        smallest < HyperLogLog::<4>::STANDARD_ERROR * 1.15,
+        "{smallest}"
+    );
+    assert!(
+        largest < HyperLogLog::<18>::STANDARD_ERROR * 1.5,
+        "{largest}"
+    );
 }
 
 #[test]
@@ -181,7 +213,11 @@ fn nothing_is_estimated_as_nothing_and_all_bits_as_the_largest_number() {
     (0..16).for_each(|register| {
         sketch.add_hash(register << 60);
     });
-    assert_eq!(sketch.value(), u64::MAX, "all registers are full: more than can be told");
+    assert_eq!(
+        sketch.value(),
+        u64::MAX,
+        "all registers are full: more than can be told"
+    );
     let mut one = <HyperLogLog>::default();
     one.add(b"ann");
     assert_eq!(one.value(), 1);

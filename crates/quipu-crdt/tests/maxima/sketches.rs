@@ -14,9 +14,16 @@ use crate::maxima::config;
 fn assert_estimates_its_registers<const P: u8, const K: u64>(sketch: &HyperLogLog<P, K>) {
     let expected = defined_estimate(&registers_of(sketch), P.into());
     let estimate = sketch.estimate();
-    let ratio = if expected > 0.0 && expected < f64::INFINITY { estimate / expected } else { 1.0 };
+    let ratio = if expected > 0.0 && expected < f64::INFINITY {
+        estimate / expected
+    } else {
+        1.0
+    };
     assert!((ratio - 1.0).abs() < 1e-13, "{estimate}, {expected}");
-    assert_eq!((estimate > 0.0, estimate.is_finite()), (expected > 0.0, expected.is_finite()));
+    assert_eq!(
+        (estimate > 0.0, estimate.is_finite()),
+        (expected > 0.0, expected.is_finite())
+    );
     let bytes = postcard::to_allocvec(sketch).expect("is bytes");
     let decoded: HyperLogLog<P, K> = postcard::from_bytes(&bytes).expect("is a sketch");
     assert_eq!(decoded.estimate().to_bits(), estimate.to_bits());
@@ -25,16 +32,29 @@ fn assert_estimates_its_registers<const P: u8, const K: u64>(sketch: &HyperLogLo
 /// Ertl's improved raw estimate, term by term: the sum over all registers, with `sigma` for the empty and
 /// `tau` for the full.
 fn defined_estimate(registers: &[usize], precision: i32) -> f64 {
-    let (count, full) = (registers.len() as f64, usize::try_from(65 - precision).expect("above 0"));
+    let (count, full) = (
+        registers.len() as f64,
+        usize::try_from(65 - precision).expect("above 0"),
+    );
     let share = |rank| registers.iter().filter(|other| **other == rank).count() as f64 / count;
-    let sigma: f64 =
-        share(0) + (1..60).map(|k| share(0).powi(1 << k.min(20)) * 2_f64.powi(k - 1)).sum::<f64>();
+    let sigma: f64 = share(0)
+        + (1..60)
+            .map(|k| share(0).powi(1 << k.min(20)) * 2_f64.powi(k - 1))
+            .sum::<f64>();
     let root = |k: i32| (1.0 - share(full)).powf(2_f64.powi(-k));
-    let tau = (share(full) - (1..60).map(|k| (1.0 - root(k)).powi(2) * 2_f64.powi(-k)).sum::<f64>()) / 3.0;
+    let tau = (share(full)
+        - (1..60)
+            .map(|k| (1.0 - root(k)).powi(2) * 2_f64.powi(-k))
+            .sum::<f64>())
+        / 3.0;
     let is_between = |rank: &&usize| **rank > 0 && **rank < full;
     let power = |rank: &usize| 2_f64.powi(-i32::try_from(*rank).expect("small"));
     let between: f64 = registers.iter().filter(is_between).map(power).sum();
-    let empty = if share(0) < 1.0 { count * sigma } else { f64::INFINITY };
+    let empty = if share(0) < 1.0 {
+        count * sigma
+    } else {
+        f64::INFINITY
+    };
     let mean = empty + between + count * tau * 2_f64.powi(precision - 64);
     count * count / (2.0 * std::f64::consts::LN_2 * mean)
 }
@@ -47,7 +67,10 @@ fn registers_of<const P: u8, const K: u64>(sketch: &HyperLogLog<P, K>) -> Vec<us
         return all.iter().map(number).collect();
     }
     let mut registers = vec![0; 1 << P];
-    for entry in written["registers"]["listed"].as_array().expect("one or the other") {
+    for entry in written["registers"]["listed"]
+        .as_array()
+        .expect("one or the other")
+    {
         registers[number(&entry[0])] = number(&entry[1]);
     }
     registers
@@ -97,7 +120,12 @@ proptest! {
 fn expected(hash: u64, precision: usize) -> (usize, usize) {
     let bits = format!("{hash:064b}");
     let index = usize::from_str_radix(&bits[..precision], 2).expect("binary");
-    (index, bits[precision..].find('1').map_or(64 - precision + 1, |zeros| zeros + 1))
+    (
+        index,
+        bits[precision..]
+            .find('1')
+            .map_or(64 - precision + 1, |zeros| zeros + 1),
+    )
 }
 
 #[test]
@@ -105,7 +133,13 @@ fn the_representation_is_a_function_of_the_registers() {
     fn at<const P: u8>(most: u64) {
         let form = |sketch: &HyperLogLog<P>| {
             let written = serde_json::to_value(sketch).expect("is text");
-            written["registers"].as_object().expect("a form").keys().next().expect("one").clone()
+            written["registers"]
+                .as_object()
+                .expect("a form")
+                .keys()
+                .next()
+                .expect("one")
+                .clone()
         };
         // Adds one register after another, in an order that is not theirs.
         let hash = |register: u64| (register * 5 % (1 << P)) << (64 - P) | 1;
@@ -118,10 +152,16 @@ fn the_representation_is_a_function_of_the_registers() {
         let delta = other.add_hash(hash(most));
         let joined = grown.clone().joined(&delta);
         grown.add_hash(hash(most));
-        assert_eq!((form(&grown), form(&other)), ("all".into(), "listed".into()));
+        assert_eq!(
+            (form(&grown), form(&other)),
+            ("all".into(), "listed".into())
+        );
         assert_eq!(grown, joined);
         assert_eq!(grown, delta.joined(&grown));
-        assert_eq!(form(&grown.difference(&joined.difference(&other))), "listed");
+        assert_eq!(
+            form(&grown.difference(&joined.difference(&other))),
+            "listed"
+        );
     }
     at::<4>(2);
     at::<8>(16);
@@ -133,17 +173,28 @@ fn the_representation_is_a_function_of_the_registers() {
 #[test]
 fn the_order_of_adding_leaves_no_trace() {
     let hasher = foldhash::fast::FixedState::default();
-    for size in [2, 8, 9, 10, 32, 33, 64, 127, 128, 129, 140, 300, 512, 513, 900] {
+    for size in [
+        2, 8, 9, 10, 32, 33, 64, 127, 128, 129, 140, 300, 512, 513, 900,
+    ] {
         let elements = || (0..size).chain(0..size / 2);
         let (mut first, mut second) = <(HyperLogLog<15>, HyperLogLog<15>)>::default();
         elements().for_each(|element| _ = first.add_number(element));
-        elements().rev().for_each(|element| _ = second.add_number(element));
+        elements()
+            .rev()
+            .for_each(|element| _ = second.add_number(element));
         assert_eq!(first, second);
-        assert!(first.includes(&second) && second.includes(&first) && first.difference(&second).is_bottom());
+        assert!(
+            first.includes(&second)
+                && second.includes(&first)
+                && first.difference(&second).is_bottom()
+        );
         assert_eq!(hasher.hash_one(&first), hasher.hash_one(&second));
         let bytes = postcard::to_allocvec(&first).expect("is bytes");
         assert_eq!(bytes, postcard::to_allocvec(&second).expect("is bytes"));
-        assert_eq!(postcard::from_bytes::<HyperLogLog<15>>(&bytes).expect("is a sketch"), second);
+        assert_eq!(
+            postcard::from_bytes::<HyperLogLog<15>>(&bytes).expect("is a sketch"),
+            second
+        );
 
         second.add_number(size);
         let delta = second.difference(&first);
@@ -162,7 +213,8 @@ fn registers_that_crowd_at_the_end_are_found() {
     for (added, register) in (1..).zip(registers()) {
         assert!(!sketch.add_hash(hash(register, 2)).is_bottom());
         assert!(
-            sketch.add_hash(hash(register, 2)).is_bottom() && sketch.add_hash(hash(register, 1)).is_bottom()
+            sketch.add_hash(hash(register, 2)).is_bottom()
+                && sketch.add_hash(hash(register, 1)).is_bottom()
         );
         if [8, 9, 33, 129, 513, 1000].contains(&added) {
             let written = registers_of(&sketch);
@@ -174,7 +226,10 @@ fn registers_that_crowd_at_the_end_are_found() {
         assert!(!sketch.add_hash(hash(register, 3)).is_bottom());
         assert!(sketch.add_hash(hash(register, 3)).is_bottom());
     }
-    let raised = registers_of(&sketch).iter().filter(|rank| **rank == 3).count();
+    let raised = registers_of(&sketch)
+        .iter()
+        .filter(|rank| **rank == 3)
+        .count();
     assert_eq!(raised, 1000_usize.div_ceil(7));
 }
 
@@ -211,12 +266,18 @@ fn adding_what_is_known_returns_nothing() {
         sketch.add_number(element);
     }
     assert!((0..100_000).all(|element| sketch.add_number(element).is_bottom()));
-    assert!(sketch.add(&7_u64.to_le_bytes()).is_bottom(), "a number is its 8 bytes");
+    assert!(
+        sketch.add(&7_u64.to_le_bytes()).is_bottom(),
+        "a number is its 8 bytes"
+    );
 }
 
 #[test]
 fn the_key_is_part_of_every_hash() {
-    let (mut one, mut other) = (HyperLogLog::<11, 1>::default(), HyperLogLog::<11, 2>::default());
+    let (mut one, mut other) = (
+        HyperLogLog::<11, 1>::default(),
+        HyperLogLog::<11, 2>::default(),
+    );
     for element in 0..200 {
         one.add_number(element);
         other.add_number(element);
@@ -232,7 +293,10 @@ fn states_look_as_documented() {
     let written = json!({ "precision": 4, "key": 9, "registers": { "listed": [[3, 1], [5, 61]] } });
     assert_eq!(serde_json::to_value(&sketch).expect("is text"), written);
     // Precision, key, list, two entries: three left out and rank 1 are 3 * 64 + 1 = 193; then one left out, 64 + 61.
-    assert_eq!(postcard::to_allocvec(&sketch).expect("is bytes"), [4, 9, 0, 2, 0xc1, 1, 125]);
+    assert_eq!(
+        postcard::to_allocvec(&sketch).expect("is bytes"),
+        [4, 9, 0, 2, 0xc1, 1, 125]
+    );
     sketch.add_hash(1 << 58);
     let mut packed = [0; 12];
     packed[0] = 2; // register 0, bits 0 to 5
@@ -241,7 +305,10 @@ fn states_look_as_documented() {
     let bytes = postcard::to_allocvec(&sketch).expect("is bytes");
     assert_eq!(bytes[..4], [4, 9, 1, 12]);
     assert_eq!(bytes[4..], packed);
-    assert_eq!(postcard::to_allocvec(&<HyperLogLog>::default()).expect("is bytes"), [11, 0, 0, 0]);
+    assert_eq!(
+        postcard::to_allocvec(&<HyperLogLog>::default()).expect("is bytes"),
+        [11, 0, 0, 0]
+    );
 }
 
 #[test]
@@ -250,7 +317,10 @@ fn by_default_all_registers_are_one_and_a_half_kilobytes() {
     (0..10_000).for_each(|element| {
         sketch.add_number(element);
     });
-    assert_eq!(postcard::to_allocvec(&sketch).expect("is bytes").len(), 1536 + 5);
+    assert_eq!(
+        postcard::to_allocvec(&sketch).expect("is bytes").len(),
+        1536 + 5
+    );
     assert!((<HyperLogLog>::STANDARD_ERROR - 0.022_981).abs() < 1e-6);
     assert!((HyperLogLog::<4>::STANDARD_ERROR - 0.26).abs() < 1e-9);
 }

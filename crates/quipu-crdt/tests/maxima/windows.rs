@@ -18,7 +18,9 @@ fn joins_with_dropping_are_exhaustively_associative() {
         let mut state = Small::default();
         for bucket in (0..7).filter(|bucket| buckets >> bucket & 1 == 1) {
             let mut alone = Small::default();
-            let delta = alone.add(replica(&format!("n{bucket}")), bucket * 10, 1, NOT_AFTER).expect("fits");
+            let delta = alone
+                .add(replica(&format!("n{bucket}")), bucket * 10, 1, NOT_AFTER)
+                .expect("fits");
             state.join(&delta.into_delta());
         }
         if !states.contains(&state) {
@@ -58,7 +60,13 @@ fn whether_an_event_is_late_is_decided_by_the_one_that_takes_it() {
     at_n0.join(&at_n1);
     assert_eq!(at_n0.buckets().collect::<Vec<_>>(), [(20, 1), (50, 1)]);
     assert_eq!((at_n0.value(59), at_n0.value(49)), (Ok(1), Ok(1)));
-    assert_eq!(at_n0.value(39), Err(Forgotten { time: 39, earliest: 40 }));
+    assert_eq!(
+        at_n0.value(39),
+        Err(Forgotten {
+            time: 39,
+            earliest: 40
+        })
+    );
     assert!(matches!(at_n0.add(n0, 45, 1, 100), Ok(Added::Counted(_))));
     assert!(matches!(at_n0.add(n0, 38, 1, 100), Ok(Added::Late(_))));
     assert_eq!(at_n0.late(), 1);
@@ -72,7 +80,14 @@ fn an_event_from_the_future_closes_no_window() {
     let _ = counter.add(n0, 95, 1, 100).expect("now");
     let before = counter.clone();
     let error = counter.add(n0, 1_000_000, 1, 100).expect_err("far ahead");
-    assert_eq!(error, TooFarAhead { time: 1_000_000, not_after: 100 }.into());
+    assert_eq!(
+        error,
+        TooFarAhead {
+            time: 1_000_000,
+            not_after: 100
+        }
+        .into()
+    );
     assert_eq!(counter, before);
     let _ = counter.add(n0, 100, 1, 100).expect("exactly the bound");
     assert_eq!(counter.value(100), Ok(2));
@@ -82,13 +97,18 @@ fn an_event_from_the_future_closes_no_window() {
 fn the_ends_of_time_and_of_counting_are_errors_or_exact() {
     let n0 = replica("n0");
     let mut counter = WindowedCounter::<1, 2, 0>::default();
-    let _ = counter.add(n0, u64::MAX, u64::MAX, u64::MAX).expect("fits exactly");
+    let _ = counter
+        .add(n0, u64::MAX, u64::MAX, u64::MAX)
+        .expect("fits exactly");
     let before = counter.clone();
     assert_eq!(counter.add(n0, u64::MAX, 1, u64::MAX), Err(Overflow.into()));
     assert_eq!(counter, before);
     assert_eq!(counter.value(u64::MAX), Ok(u64::MAX.into()));
     assert_eq!(counter.watermark(), Some(u64::MAX));
-    assert!(matches!(counter.add(n0, 0, u64::MAX, u64::MAX), Ok(Added::Late(_))));
+    assert!(matches!(
+        counter.add(n0, 0, u64::MAX, u64::MAX),
+        Ok(Added::Late(_))
+    ));
     assert_eq!(
         counter.add(n0, 0, 1, u64::MAX),
         Err(Overflow.into()),
@@ -96,14 +116,20 @@ fn the_ends_of_time_and_of_counting_are_errors_or_exact() {
     );
     let mut endless = WindowedCounter::<1, { u64::MAX }, { u64::MAX }>::default();
     let _ = endless.add(n0, u64::MAX, 1, u64::MAX).expect("fits");
-    assert!(matches!(endless.add(n0, 0, 1, u64::MAX), Ok(Added::Counted(_))));
+    assert!(matches!(
+        endless.add(n0, 0, 1, u64::MAX),
+        Ok(Added::Counted(_))
+    ));
     assert_eq!(endless.value(u64::MAX), Ok(1), "all but time 0");
 }
 
 #[test]
 fn counting_nothing_changes_nothing() {
     let mut counter = Small::default();
-    assert_eq!(counter.add(replica("n0"), 5, 0, 100), Ok(Added::Counted(Small::default())));
+    assert_eq!(
+        counter.add(replica("n0"), 5, 0, 100),
+        Ok(Added::Counted(Small::default()))
+    );
     assert!(counter.is_bottom());
     assert_eq!((counter.watermark(), counter.value(5)), (None, Ok(0)));
 }

@@ -19,7 +19,11 @@ fn all_differ<T: Eq + Hash + Debug>(states: &[T], again: &[T]) {
     for (at, one) in states.iter().enumerate() {
         for (other_at, other) in again.iter().enumerate() {
             assert_eq!(one == other, at == other_at, "{one:?} and {other:?}");
-            assert_eq!(hash_of(one) == hash_of(other), at == other_at, "{one:?} and {other:?}");
+            assert_eq!(
+                hash_of(one) == hash_of(other),
+                at == other_at,
+                "{one:?} and {other:?}"
+            );
         }
     }
 }
@@ -28,19 +32,29 @@ fn all_differ<T: Eq + Hash + Debug>(states: &[T], again: &[T]) {
 fn set(count: u64) -> Causal<OrSet<u64>> {
     let mut set = Causal::<OrSet<u64>>::default();
     for element in 1..=count {
-        set.add(replica(element.min(2)), element).expect("few changes");
+        set.add(replica(element.min(2)), element)
+            .expect("few changes");
     }
     set
 }
 
 #[test]
 fn equal_states_hash_alike_and_different_ones_do_not() {
-    let some_dots =
-        [vec![], vec![(1, 1)], vec![(2, 1)], vec![(1, 2)], vec![(1, 1), (1, 2)], vec![(1, 1), (2, 1)]];
+    let some_dots = [
+        vec![],
+        vec![(1, 1)],
+        vec![(2, 1)],
+        vec![(1, 2)],
+        vec![(1, 1), (1, 2)],
+        vec![(1, 1), (2, 1)],
+    ];
     let contexts = |reversed: bool| -> Vec<CausalContext> {
         let mut context = Vec::new();
         for dots in &some_dots {
-            let mut dots: Vec<_> = dots.iter().map(|(who, counter)| dot(replica(*who), *counter)).collect();
+            let mut dots: Vec<_> = dots
+                .iter()
+                .map(|(who, counter)| dot(replica(*who), *counter))
+                .collect();
             if reversed {
                 dots.reverse();
             }
@@ -59,7 +73,10 @@ fn equal_states_hash_alike_and_different_ones_do_not() {
         set.store().clone()
     };
     all_differ(&counts.map(grown), &counts.map(shrunk));
-    all_differ(&counts.map(set), &counts.map(|count| Causal::<OrSet<u64>>::default().joined(&set(count))));
+    all_differ(
+        &counts.map(set),
+        &counts.map(|count| Causal::<OrSet<u64>>::default().joined(&set(count))),
+    );
     let function = |who: u64, count: u64, value: u64| {
         let mut function = DotFun::default();
         (1..=count).for_each(|counter| function.insert(dot(replica(who), counter), value));
@@ -67,7 +84,8 @@ fn equal_states_hash_alike_and_different_ones_do_not() {
     };
     // Stores that differ only in a value, a dot or a replica are different, in both forms.
     let functions = || {
-        let of_size = |count| [(1, 7), (1, 8), (2, 7)].map(|(who, value)| function(who, count, value));
+        let of_size =
+            |count| [(1, 7), (1, 8), (2, 7)].map(|(who, value)| function(who, count, value));
         [1, 2, 33, 40].map(of_size).concat()
     };
     all_differ(&functions(), &functions());
@@ -76,7 +94,12 @@ fn equal_states_hash_alike_and_different_ones_do_not() {
 #[test]
 fn contexts_are_ordered_by_inclusion() {
     let context = |counters: &[u64]| {
-        context_of(&counters.iter().map(|counter| dot(replica(1), *counter)).collect::<Dots>())
+        context_of(
+            &counters
+                .iter()
+                .map(|counter| dot(replica(1), *counter))
+                .collect::<Dots>(),
+        )
     };
     let (one, gap, both) = (context(&[1]), context(&[3]), context(&[1, 3]));
     assert_eq!(one.partial_cmp(&both), Some(Ordering::Less));
@@ -100,17 +123,29 @@ fn elements_with_the_same_hash_are_told_apart() {
     let mut set = Causal::<OrSet<Alike>>::default();
     for element in 0..120 {
         assert!(!set.contains(&Alike(element)), "{element}");
-        set.add(replica(element % 2), Alike(element)).expect("few changes");
+        set.add(replica(element % 2), Alike(element))
+            .expect("few changes");
         assert!(set.contains(&Alike(element)), "{element}");
         assert_eq!(set.len() as u64, element + 1);
     }
-    let again = Causal::<OrSet<Alike>>::default().add(replica(2), Alike(5)).expect("fits");
+    let again = Causal::<OrSet<Alike>>::default()
+        .add(replica(2), Alike(5))
+        .expect("fits");
     set.join(&again);
     assert_eq!((set.len(), set.dots_of(&Alike(5)).count()), (120, 2));
     for element in (0..120).filter(|element| element % 2 == 0) {
         set.remove(replica(0), &Alike(element));
         assert!(!set.contains(&Alike(element)), "{element}");
     }
-    let rest: Vec<u64> = set.value().into_iter().map(|Alike(element)| *element).collect();
-    assert_eq!(rest, (0..120).filter(|element| element % 2 != 0).collect::<Vec<_>>());
+    let rest: Vec<u64> = set
+        .value()
+        .into_iter()
+        .map(|Alike(element)| *element)
+        .collect();
+    assert_eq!(
+        rest,
+        (0..120)
+            .filter(|element| element % 2 != 0)
+            .collect::<Vec<_>>()
+    );
 }

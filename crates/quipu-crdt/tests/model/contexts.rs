@@ -11,7 +11,11 @@ fn some_dots(rng: &mut Rng, replicas: u64) -> Dots {
     for _ in 0..rng.usize(..12) {
         let who = replica(rng.u64(..replicas));
         let near_end = rng.u8(..4) == 0;
-        let first = if near_end { u64::MAX - rng.u64(..40) } else { rng.u64(1..60) };
+        let first = if near_end {
+            u64::MAX - rng.u64(..40)
+        } else {
+            rng.u64(1..60)
+        };
         let last = first.saturating_add(rng.u64(..8));
         dots.extend((first..=last).map(|counter| dot(who, counter)));
     }
@@ -24,7 +28,8 @@ fn contexts_are_sets() {
         let mut rng = Rng::with_seed(seed);
         let replicas = if seed % 5 == 0 { 30 } else { 3 };
         let (a, b) = (some_dots(&mut rng, replicas), some_dots(&mut rng, replicas));
-        let (mut shuffled, mut real): (Vec<_>, _) = (a.iter().copied().collect(), CausalContext::default());
+        let (mut shuffled, mut real): (Vec<_>, _) =
+            (a.iter().copied().collect(), CausalContext::default());
         rng.shuffle(&mut shuffled);
         for dot in &shuffled {
             real.insert(*dot);
@@ -57,7 +62,9 @@ fn contexts_are_sets() {
 #[test]
 fn a_context_of_many_replicas_grows_by_many_more() {
     let all = |numbers: std::ops::Range<u64>| -> Dots {
-        numbers.flat_map(|number| [1, 2, 5].map(|counter| dot(replica(number), counter))).collect()
+        numbers
+            .flat_map(|number| [1, 2, 5].map(|counter| dot(replica(number), counter)))
+            .collect()
     };
     let mut context = context_of(&all(0..500));
     context.join(&context_of(&all(250..1_000)));

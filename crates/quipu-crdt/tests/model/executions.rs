@@ -46,7 +46,10 @@ impl Set for OrSet<u64> {
         assert!(self.iter().eq(&by_first_dot));
         for element in elements.iter().copied().chain([u64::MAX]) {
             assert_eq!(self.contains(&element), elements.contains(&element));
-            assert_eq!(self.dots_of(&element).collect::<Dots>(), reference.dots_of(element));
+            assert_eq!(
+                self.dots_of(&element).collect::<Dots>(),
+                reference.dots_of(element)
+            );
         }
     }
 }
@@ -63,8 +66,12 @@ impl Set for DotFun<u64> {
     }
 
     fn remove(state: &mut Causal<Self>, replica: ReplicaId, element: u64) -> Causal<Self> {
-        let gone: Dots =
-            state.store().iter().filter(|(_, other)| **other == element).map(|(dot, _)| dot).collect();
+        let gone: Dots = state
+            .store()
+            .iter()
+            .filter(|(_, other)| **other == element)
+            .map(|(dot, _)| dot)
+            .collect();
         state.apply(replica, |store, writer| {
             for dot in gone {
                 assert_eq!(store.remove(dot), Some(element));
@@ -84,7 +91,10 @@ impl Set for DotFun<u64> {
 
     fn check(&self, reference: &Reference) {
         assert_eq!(self.len(), reference.alive.len());
-        assert!(self.iter().eq(reference.alive.iter().map(|(dot, element)| (*dot, element))));
+        assert!(
+            self.iter()
+                .eq(reference.alive.iter().map(|(dot, element)| (*dot, element)))
+        );
         for dot in &reference.seen {
             assert_eq!(self.get(*dot), reference.alive.get(dot));
         }
@@ -115,34 +125,57 @@ impl<S: Set> Both<S> {
     fn check_beside(&self, other: &Self) {
         let (real, reference) = (&self.real, &self.reference);
         assert_eq!(*real == other.real, *reference == other.reference);
-        assert_eq!(real.includes(&other.real), reference.includes(&other.reference));
-        let lacking =
-            Both { real: other.real.difference(real), reference: other.reference.difference(reference) };
+        assert_eq!(
+            real.includes(&other.real),
+            reference.includes(&other.reference)
+        );
+        let lacking = Both {
+            real: other.real.difference(real),
+            reference: other.reference.difference(reference),
+        };
         lacking.check();
         let mut joined = self.clone();
         joined.join(other);
         joined.check();
         assert_eq!(real.clone().joined(&lacking.real), joined.real);
-        assert_eq!(real.clone().joined(&other.real.since(&real.version())), joined.real);
+        assert_eq!(
+            real.clone().joined(&other.real.since(&real.version())),
+            joined.real
+        );
         assert_eq!(other.real.clone().joined(real), joined.real);
         let alive: Dots = reference.alive.keys().copied().collect();
         let within: Dots = alive.intersection(&other.reference.seen).copied().collect();
-        assert_eq!(real.store().dots_within(other.real.context()), context_of(&within));
+        assert_eq!(
+            real.store().dots_within(other.real.context()),
+            context_of(&within)
+        );
         let beyond: Dots = alive.difference(&other.reference.seen).copied().collect();
-        assert_eq!(real.store().unknown_to(other.real.context()).dots(), context_of(&beyond));
+        assert_eq!(
+            real.store().unknown_to(other.real.context()).dots(),
+            context_of(&beyond)
+        );
     }
 
     fn check_wire(&self) {
         let bytes = postcard::to_allocvec(&self.real).expect("has lengths");
-        assert_eq!(postcard::from_bytes::<Causal<S>>(&bytes).as_ref(), Ok(&self.real));
+        assert_eq!(
+            postcard::from_bytes::<Causal<S>>(&bytes).as_ref(),
+            Ok(&self.real)
+        );
         let text = serde_json::to_string(&self.real).expect("serialises");
-        assert_eq!(serde_json::from_str::<Causal<S>>(&text).expect("comes back"), self.real);
+        assert_eq!(
+            serde_json::from_str::<Causal<S>>(&text).expect("comes back"),
+            self.real
+        );
     }
 }
 
 impl<S: Set> Default for Both<S> {
     fn default() -> Self {
-        Self { real: Causal::default(), reference: Reference::default() }
+        Self {
+            real: Causal::default(),
+            reference: Reference::default(),
+        }
     }
 }
 
@@ -157,9 +190,15 @@ struct Execution<S: Set> {
 impl<S: Set> Execution<S> {
     fn run(seed: u64) {
         let mut rng = Rng::with_seed(seed);
-        let replicas = vec![Both::default(); rng.usize(2..=if seed.is_multiple_of(4) { 40 } else { 5 })];
+        let replicas =
+            vec![Both::default(); rng.usize(2..=if seed.is_multiple_of(4) { 40 } else { 5 })];
         let elements = *rng.choice(&[6, 60, 100_000]).expect("one of three");
-        let mut execution = Self { rng, replicas, deltas: Vec::new(), elements };
+        let mut execution = Self {
+            rng,
+            replicas,
+            deltas: Vec::new(),
+            elements,
+        };
         for _ in 0..120 {
             let at = execution.step();
             execution.replicas[at].check();
@@ -183,7 +222,13 @@ impl<S: Set> Execution<S> {
                 let real = S::clear(&mut here.real, id);
                 let seen: Dots = here.reference.alive.keys().copied().collect();
                 here.reference.alive.clear();
-                self.deltas.push(Both { real, reference: Reference { seen, ..Reference::default() } });
+                self.deltas.push(Both {
+                    real,
+                    reference: Reference {
+                        seen,
+                        ..Reference::default()
+                    },
+                });
             }
             42..80 if !self.deltas.is_empty() => {
                 // The delta may be late, out of order or repeated, or never arrive.
@@ -212,11 +257,23 @@ impl<S: Set> Execution<S> {
             let known = self.rng.usize(..here.reference.alive.len().max(1));
             let delta = if self.rng.u8(..10) < adds_in_ten {
                 let element = self.rng.u64(..self.elements);
-                Both { real: S::add(&mut here.real, id, element), reference: here.reference.add(id, element) }
+                Both {
+                    real: S::add(&mut here.real, id, element),
+                    reference: here.reference.add(id, element),
+                }
             } else {
-                let element = here.reference.alive.values().nth(known).copied().unwrap_or_default();
+                let element = here
+                    .reference
+                    .alive
+                    .values()
+                    .nth(known)
+                    .copied()
+                    .unwrap_or_default();
                 let real = S::remove(&mut here.real, id, element);
-                Both { real, reference: here.reference.remove(element) }
+                Both {
+                    real,
+                    reference: here.reference.remove(element),
+                }
             };
             assert_eq!(delta.real.context(), &context_of(&delta.reference.seen));
             if times == 1 || self.rng.u8(..) < 20 {
@@ -242,12 +299,20 @@ fn what_is_not_alive_cannot_be_taken_out() {
         let mut store = DotFun::default();
         (1..=count).for_each(|counter| store.insert(dot(replica(1), 2 * counter), counter));
         let before = store.clone();
-        for absent in [dot(replica(1), 1), dot(replica(1), 3), dot(replica(1), 1_000), dot(replica(2), 2)] {
+        for absent in [
+            dot(replica(1), 1),
+            dot(replica(1), 3),
+            dot(replica(1), 1_000),
+            dot(replica(2), 2),
+        ] {
             assert_eq!(store.get(absent), None, "{absent}");
             assert_eq!(store.remove(absent), None, "{absent}");
             assert_eq!(store, before);
         }
         assert_eq!(store.remove(dot(replica(1), 2)), Some(1));
-        assert_eq!((store.remove(dot(replica(1), 2)), store.len() as u64), (None, count - 1));
+        assert_eq!(
+            (store.remove(dot(replica(1), 2)), store.len() as u64),
+            (None, count - 1)
+        );
     }
 }

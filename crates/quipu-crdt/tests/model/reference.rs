@@ -17,7 +17,10 @@ pub(crate) struct Reference {
 impl Reference {
     pub(crate) fn add(&mut self, replica: ReplicaId, element: u64) -> Self {
         let mine = self.seen.iter().filter(|dot| dot.replica == replica);
-        let dot = dot(replica, mine.map(|dot| dot.counter.get()).max().unwrap_or(0) + 1);
+        let dot = dot(
+            replica,
+            mine.map(|dot| dot.counter.get()).max().unwrap_or(0) + 1,
+        );
         let mut delta = self.remove(element);
         for part in [&mut delta, self] {
             part.seen.insert(dot);
@@ -29,12 +32,19 @@ impl Reference {
     pub(crate) fn remove(&mut self, element: u64) -> Self {
         let gone = self.dots_of(element);
         self.alive.retain(|dot, _| !gone.contains(dot));
-        Self { seen: gone, alive: BTreeMap::new() }
+        Self {
+            seen: gone,
+            alive: BTreeMap::new(),
+        }
     }
 
     pub(crate) fn join(&mut self, other: &Self) {
-        self.alive.retain(|dot, _| other.alive.contains_key(dot) || !other.seen.contains(dot));
-        let new = other.alive.iter().filter(|(dot, _)| !self.seen.contains(dot));
+        self.alive
+            .retain(|dot, _| other.alive.contains_key(dot) || !other.seen.contains(dot));
+        let new = other
+            .alive
+            .iter()
+            .filter(|(dot, _)| !self.seen.contains(dot));
         self.alive.extend(new);
         self.seen.extend(&other.seen);
     }
@@ -47,14 +57,27 @@ impl Reference {
 
     pub(crate) fn difference(&self, known: &Self) -> Self {
         let unseen = self.seen.difference(&known.seen);
-        let gone = known.alive.keys().filter(|dot| self.seen.contains(dot) && !self.alive.contains_key(dot));
+        let gone = known
+            .alive
+            .keys()
+            .filter(|dot| self.seen.contains(dot) && !self.alive.contains_key(dot));
         let seen: Dots = unseen.chain(gone).copied().collect();
-        let alive = self.alive.iter().filter(|(dot, _)| !known.seen.contains(dot));
-        Self { alive: alive.map(|(dot, element)| (*dot, *element)).collect(), seen }
+        let alive = self
+            .alive
+            .iter()
+            .filter(|(dot, _)| !known.seen.contains(dot));
+        Self {
+            alive: alive.map(|(dot, element)| (*dot, *element)).collect(),
+            seen,
+        }
     }
 
     pub(crate) fn dots_of(&self, element: u64) -> Dots {
-        self.alive.iter().filter(|(_, other)| **other == element).map(|(dot, _)| *dot).collect()
+        self.alive
+            .iter()
+            .filter(|(_, other)| **other == element)
+            .map(|(dot, _)| *dot)
+            .collect()
     }
 }
 

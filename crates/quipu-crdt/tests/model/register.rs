@@ -8,7 +8,11 @@ type Register = Causal<MvRegister<u64>>;
 
 fn siblings(writers: std::ops::Range<u64>) -> Register {
     writers.fold(Register::default(), |register, writer| {
-        register.joined(&Register::default().write(replica(writer), writer).expect("the first"))
+        register.joined(
+            &Register::default()
+                .write(replica(writer), writer)
+                .expect("the first"),
+        )
     })
 }
 
@@ -20,7 +24,13 @@ fn any_number_of_siblings_stands_until_it_is_read_and_replaced() {
         left.join(&right);
         right.join(&left);
         assert_eq!(left, right);
-        assert_eq!(left.value(), (0..2 * count).collect::<Vec<_>>().iter().collect::<Vec<_>>());
+        assert_eq!(
+            left.value(),
+            (0..2 * count)
+                .collect::<Vec<_>>()
+                .iter()
+                .collect::<Vec<_>>()
+        );
 
         let over_the_left = right.write_over(replica(0), &read, 1_000).expect("fits");
         assert_eq!(right.len() as u64, count + 1);

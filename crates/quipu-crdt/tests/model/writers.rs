@@ -15,7 +15,13 @@ enum Step {
 
 /// Some dots of the writer's own, one of them after a gap, and one dot of another replica.
 fn steps(own: ReplicaId) -> Vec<Step> {
-    let dots = [dot(own, 1), dot(own, 2), dot(own, 3), dot(own, 7), dot(replica(2), 1)];
+    let dots = [
+        dot(own, 1),
+        dot(own, 2),
+        dot(own, 3),
+        dot(own, 7),
+        dot(replica(2), 1),
+    ];
     let mut steps: Vec<Step> = dots.map(Step::Forget).to_vec();
     steps.extend([Step::Make, Step::ForgetInPart(dot(own, 2))]);
     steps
@@ -48,13 +54,19 @@ fn a_delta_claims_what_was_made_and_removed_in_any_order_and_no_more() {
     let steps = steps(own);
     let choices = steps.len();
     for code in 0..choices.pow(4) {
-        let script: Vec<Step> = (0..4).map(|at| steps[code / choices.pow(at) % choices]).collect();
+        let script: Vec<Step> = (0..4)
+            .map(|at| steps[code / choices.pow(at) % choices])
+            .collect();
         let before: Dots = (1..=4).map(|counter| dot(own, counter)).collect();
         let mut seen = context_of(&before);
         let mut writer = Writer::new(&mut seen, own);
         let noted = perform(&mut writer, &script);
         assert_eq!(dots_of(&writer.finish()), noted, "{script:?}");
-        assert_eq!(dots_of(&seen), before.union(&noted).copied().collect::<Dots>(), "{script:?}");
+        assert_eq!(
+            dots_of(&seen),
+            before.union(&noted).copied().collect::<Dots>(),
+            "{script:?}"
+        );
     }
 }
 

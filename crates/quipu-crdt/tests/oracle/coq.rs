@@ -13,7 +13,8 @@ use super::value::{Function, Scope, Value, bind, look_up};
 
 static DEFINITIONS: LazyLock<BTreeMap<String, Expression>> = LazyLock::new(|| {
     let file = include_str!("../../../../proofs/specification.json");
-    let File { declarations } = serde_json::from_str(file).expect("what Coq has extracted can be read");
+    let File { declarations } =
+        serde_json::from_str(file).expect("what Coq has extracted can be read");
     let mut definitions = BTreeMap::new();
     for declaration in declarations {
         match declaration {
@@ -70,15 +71,28 @@ pub(crate) enum Expression {
         value: OnceLock<&'static Expression>,
     },
     #[serde(rename = "expr:apply")]
-    Apply { func: Box<Expression>, args: Vec<Expression> },
+    Apply {
+        func: Box<Expression>,
+        args: Vec<Expression>,
+    },
     #[serde(rename = "expr:lambda")]
-    Lambda { argnames: Vec<String>, body: Box<Expression> },
+    Lambda {
+        argnames: Vec<String>,
+        body: Box<Expression>,
+    },
     #[serde(rename = "expr:case")]
-    Case { expr: Box<Expression>, cases: Vec<Case> },
+    Case {
+        expr: Box<Expression>,
+        cases: Vec<Case>,
+    },
     #[serde(rename = "expr:constructor")]
     Constructor { name: String, args: Vec<Expression> },
     #[serde(rename = "expr:let")]
-    Let { name: String, nameval: Box<Expression>, body: Box<Expression> },
+    Let {
+        name: String,
+        nameval: Box<Expression>,
+        body: Box<Expression>,
+    },
     #[serde(rename = "expr:fix")]
     Fix {
         funcs: Vec<Fixed>,
@@ -109,7 +123,11 @@ impl Expression {
     fn number(&mut self, scope: &mut Vec<String>) {
         match self {
             Self::Local { name, outwards } => {
-                *outwards = scope.iter().rev().position(|bound| bound == name).expect("a bound variable");
+                *outwards = scope
+                    .iter()
+                    .rev()
+                    .position(|bound| bound == name)
+                    .expect("a bound variable");
             }
             Self::Global { .. } => {}
             Self::Apply { func, args } => {
@@ -124,18 +142,25 @@ impl Expression {
                 for Case { pat, body } in cases {
                     match pat {
                         Pattern::Wild => body.number(scope),
-                        Pattern::Variable { name } => body.number_under(std::slice::from_ref(name), scope),
+                        Pattern::Variable { name } => {
+                            body.number_under(std::slice::from_ref(name), scope)
+                        }
                         Pattern::Constructor { argnames, .. } => body.number_under(argnames, scope),
                     }
                 }
             }
             Self::Constructor { args, .. } => args.iter_mut().for_each(|part| part.number(scope)),
-            Self::Let { name, nameval, body } => {
+            Self::Let {
+                name,
+                nameval,
+                body,
+            } => {
                 nameval.number(scope);
                 body.number_under(std::slice::from_ref(name), scope);
             }
             Self::Fix { funcs, .. } => {
-                let names: Vec<String> = funcs.iter().map(|function| function.name.clone()).collect();
+                let names: Vec<String> =
+                    funcs.iter().map(|function| function.name.clone()).collect();
                 for function in funcs {
                     function.value.number_under(&names, scope);
                 }
@@ -161,7 +186,9 @@ pub(crate) fn call(name: &str, arguments: Vec<Value>) -> Value {
 }
 
 fn definition(name: &str) -> &'static Expression {
-    DEFINITIONS.get(name).unwrap_or_else(|| panic!("there is no definition `{name}`"))
+    DEFINITIONS
+        .get(name)
+        .unwrap_or_else(|| panic!("there is no definition `{name}`"))
 }
 
 /// The value of an expression. The loop takes the place of recursion where nothing is left to do after it.
@@ -212,17 +239,28 @@ fn run(mut expression: &'static Expression, mut scope: Scope) -> Value {
 
 /// The number of parameters and the body of a function that is a definition.
 fn defined(function: &'static Expression) -> Option<(usize, &'static Expression)> {
-    let Expression::Global { name, value } = function else { return None };
-    let Expression::Lambda { argnames, body } = *value.get_or_init(|| definition(name)) else { return None };
+    let Expression::Global { name, value } = function else {
+        return None;
+    };
+    let Expression::Lambda { argnames, body } = *value.get_or_init(|| definition(name)) else {
+        return None;
+    };
     Some((argnames.len(), body))
 }
 
 fn all(expressions: &'static [Expression], scope: &Scope) -> Vec<Value> {
-    expressions.iter().map(|expression| run(expression, scope.clone())).collect()
+    expressions
+        .iter()
+        .map(|expression| run(expression, scope.clone()))
+        .collect()
 }
 
 fn recursive(funcs: &'static [Fixed], meant: usize, scope: &Scope) -> Value {
-    Value::Function(Rc::new(Function::Fix { funcs, meant, scope: scope.clone() }))
+    Value::Function(Rc::new(Function::Fix {
+        funcs,
+        meant,
+        scope: scope.clone(),
+    }))
 }
 
 fn apply(function: Value, arguments: Vec<Value>) -> Value {
@@ -236,22 +274,48 @@ fn apply(function: Value, arguments: Vec<Value>) -> Value {
 }
 
 /// The body of a function with its arguments bound, or the value if there are too few or too many of them.
-fn enter(function: Value, mut arguments: Vec<Value>) -> Result<(&'static Expression, Scope), Value> {
-    let Value::Function(function) = function else { panic!("a value that is not a function is applied") };
+fn enter(
+    function: Value,
+    mut arguments: Vec<Value>,
+) -> Result<(&'static Expression, Scope), Value> {
+    let Value::Function(function) = function else {
+        panic!("a value that is not a function is applied")
+    };
     match *function {
-        Function::Plain { parameters, body, ref scope, ref given } => {
+        Function::Plain {
+            parameters,
+            body,
+            ref scope,
+            ref given,
+        } => {
             arguments.splice(0..0, given.iter().cloned());
             if arguments.len() < parameters {
-                let waiting = Function::Plain { parameters, body, scope: scope.clone(), given: arguments };
+                let waiting = Function::Plain {
+                    parameters,
+                    body,
+                    scope: scope.clone(),
+                    given: arguments,
+                };
                 return Err(Value::Function(Rc::new(waiting)));
             }
             let rest = arguments.split_off(parameters);
             let scope = arguments.into_iter().fold(scope.clone(), bind);
-            if rest.is_empty() { Ok((body, scope)) } else { Err(apply(run(body, scope), rest)) }
+            if rest.is_empty() {
+                Ok((body, scope))
+            } else {
+                Err(apply(run(body, scope), rest))
+            }
         }
-        Function::Fix { funcs, meant, ref scope } => {
+        Function::Fix {
+            funcs,
+            meant,
+            ref scope,
+        } => {
             let siblings = (0..funcs.len()).map(|one| recursive(funcs, one, scope));
-            enter(run(&funcs[meant].value, siblings.fold(scope.clone(), bind)), arguments)
+            enter(
+                run(&funcs[meant].value, siblings.fold(scope.clone(), bind)),
+                arguments,
+            )
         }
     }
 }

@@ -36,13 +36,26 @@ pub(crate) trait Twin: Kind {
 /// Compares a type with its twin in random executions. Those with large states are few and short, because the twin is
 /// slow.
 pub(crate) fn compare<T: Twin>() {
-    let weights = Weights { group: 3, ..Weights::default() };
-    let settings =
-        Settings { executions: 20, steps: 30, weights, laws_on_states: false, ..Settings::default() };
+    let weights = Weights {
+        group: 3,
+        ..Weights::default()
+    };
+    let settings = Settings {
+        executions: 20,
+        steps: 30,
+        weights,
+        laws_on_states: false,
+        ..Settings::default()
+    };
     let name = format!("{}, beside its twin", T::TWIN);
     assert_checked::<Beside<T>>(&name, &settings.clone().or_from_environment());
     if T::more().iter().any(is_large) {
-        let few = Settings { executions: 2, steps: 20, replicas: 2, ..settings };
+        let few = Settings {
+            executions: 2,
+            steps: 20,
+            replicas: 2,
+            ..settings
+        };
         assert_checked::<Beside<T, true>>(&format!("{name}, large"), &few);
     }
 }
@@ -96,20 +109,30 @@ impl<T: Twin, const LARGE: bool> Subject for Beside<T, LARGE> {
     type View = ();
 
     fn new(replica: Replica) -> Self {
-        Self { id: id_of(replica), state: T::default(), twin: Self::ask("bottom", vec![]), quarrel: None }
+        Self {
+            id: id_of(replica),
+            state: T::default(),
+            twin: Self::ask("bottom", vec![]),
+            quarrel: None,
+        }
     }
 
     fn alphabet() -> Vec<Command> {
-        let (large, mut all): (Vec<_>, Vec<_>) =
-            T::commands().into_iter().chain(T::more()).partition(is_large);
+        let (large, mut all): (Vec<_>, Vec<_>) = T::commands()
+            .into_iter()
+            .chain(T::more())
+            .partition(is_large);
         if LARGE {
             all = [&large[..], &large, &all].concat();
         }
-        let id = id_of(Replica { node: 0, incarnation: 1 });
+        let id = id_of(Replica {
+            node: 0,
+            incarnation: 1,
+        });
         all.retain(|command| {
-            expanded(*command)
-                .into_iter()
-                .all(|words| coq::is_defined(&format!("{}_{}", T::TWIN, question(T::TWIN, id, words).0)))
+            expanded(*command).into_iter().all(|words| {
+                coq::is_defined(&format!("{}_{}", T::TWIN, question(T::TWIN, id, words).0))
+            })
         });
         all
     }
@@ -118,7 +141,9 @@ impl<T: Twin, const LARGE: bool> Subject for Beside<T, LARGE> {
         let delta = self.state.obey(self.id, *command);
         let twin_delta = self.edit_twin(*command);
         if delta.is_some() != twin_delta.is_some() {
-            self.quarrel = Some(format!("{command:?} gives {delta:?}, by the twin {twin_delta:?}"));
+            self.quarrel = Some(format!(
+                "{command:?} gives {delta:?}, by the twin {twin_delta:?}"
+            ));
         }
         delta.zip(twin_delta)
     }
@@ -142,7 +167,11 @@ impl<T: Twin, const LARGE: bool> Subject for Beside<T, LARGE> {
             return Err(quarrel.clone());
         }
         self.state.agrees(&self.twin)?;
-        equal("it shows", &self.state.shown(), &Self::ask("value", vec![self.twin.clone()]))
+        equal(
+            "it shows",
+            &self.state.shown(),
+            &Self::ask("value", vec![self.twin.clone()]),
+        )
     }
 
     fn same(&self, other: &Self) -> bool {
@@ -150,7 +179,10 @@ impl<T: Twin, const LARGE: bool> Subject for Beside<T, LARGE> {
     }
 
     fn recode(&self) -> Result<Self, String> {
-        Ok(Self { state: recoded(&self.state)?, ..self.clone() })
+        Ok(Self {
+            state: recoded(&self.state)?,
+            ..self.clone()
+        })
     }
 
     fn recode_delta((delta, twin_delta): &Self::Delta) -> Result<Self::Delta, String> {
@@ -168,7 +200,11 @@ impl<T: Twin, const LARGE: bool> Subject for Beside<T, LARGE> {
 }
 
 fn equal<T: PartialEq + Debug>(what: &str, ours: &T, by_the_twin: &T) -> Result<(), String> {
-    if ours == by_the_twin { Ok(()) } else { Err(format!("{what} {ours:?}, by the twin {by_the_twin:?}")) }
+    if ours == by_the_twin {
+        Ok(())
+    } else {
+        Err(format!("{what} {ours:?}, by the twin {by_the_twin:?}"))
+    }
 }
 
 /// The definition that a command stands for, and its arguments before the state.
@@ -183,7 +219,9 @@ fn question(twin: &str, replica: ReplicaId, words: Words) -> (&'static str, Vec<
         ("sketch", ["hash", register, rank, _]) => ("add", vec![register.value(), rank.value()]),
         // The twin knows no elements.
         ("sketch", _) => ("element", vec![]),
-        ("lww_register", ["set", value, "at", now]) => ("set", vec![me, now.value(), value.value()]),
+        ("lww_register", ["set", value, "at", now]) => {
+            ("set", vec![me, now.value(), value.value()])
+        }
         ("text", ["insert", place, text, _]) => {
             let letters: Vec<u64> = text.chars().map(u64::from).collect();
             ("insert", vec![me, place.value(), letters.value()])
@@ -194,23 +232,39 @@ fn question(twin: &str, replica: ReplicaId, words: Words) -> (&'static str, Vec<
         }
         ("resettable_counter", ["add", step, ..]) => ("add", vec![me, integer(step)]),
         ("counter_map", ["add", key, step, _]) => ("add", vec![key.value(), me, integer(step)]),
-        ("mv_register", ["write-over", read, value, _]) => {
-            ("write_over", vec![me, dots(read).map(pair).collect::<Vec<_>>().value(), value.value()])
-        }
+        ("mv_register", ["write-over", read, value, _]) => (
+            "write_over",
+            vec![
+                me,
+                dots(read).map(pair).collect::<Vec<_>>().value(),
+                value.value(),
+            ],
+        ),
         ("register_map", ["write-over", key, read, value]) => {
             let read: Vec<_> = dots(read).map(pair).collect();
-            ("write_over", vec![key.value(), me, read.value(), value.value()])
+            (
+                "write_over",
+                vec![key.value(), me, read.value(), value.value()],
+            )
         }
-        ("register_map", ["write", key, value, _]) => ("write", vec![key.value(), me, value.value()]),
-        ("set_map_map", ["add", outer, inner, element]) => {
-            ("add", vec![outer.value(), inner.value(), me, element.value()])
+        ("register_map", ["write", key, value, _]) => {
+            ("write", vec![key.value(), me, value.value()])
         }
-        ("set_map_map", ["take", outer, inner, ""]) => ("remove_inner", vec![outer.value(), inner.value()]),
-        ("set_map_map", ["take", outer, inner, element]) => {
-            ("discard", vec![outer.value(), inner.value(), element.value()])
+        ("set_map_map", ["add", outer, inner, element]) => (
+            "add",
+            vec![outer.value(), inner.value(), me, element.value()],
+        ),
+        ("set_map_map", ["take", outer, inner, ""]) => {
+            ("remove_inner", vec![outer.value(), inner.value()])
         }
+        ("set_map_map", ["take", outer, inner, element]) => (
+            "discard",
+            vec![outer.value(), inner.value(), element.value()],
+        ),
         ("set_map_map", ["remove", outer, ..]) => ("remove_outer", vec![outer.value()]),
-        ("g_set" | "or_set", [verb @ ("insert" | "remove"), element, ..]) => (verb, vec![element.value()]),
+        ("g_set" | "or_set", [verb @ ("insert" | "remove"), element, ..]) => {
+            (verb, vec![element.value()])
+        }
         ("ew_flag", ["disable", ..]) => ("disable", vec![]),
         (_, [verb @ ("reset" | "clear"), "", ..]) => (verb, vec![]),
         ("counter_map" | "register_map", [verb, key, "", _]) => (verb, vec![key.value()]),
@@ -223,7 +277,10 @@ fn question(twin: &str, replica: ReplicaId, words: Words) -> (&'static str, Vec<
 pub(crate) fn dots(read: &str) -> impl Iterator<Item = Dot> {
     read.split('+').filter(|dot| *dot != "-").map(|dot| {
         let (node, counter) = dot.split_once(':').expect("a node and a number");
-        Dot::new(ReplicaId::new(NodeName::new(&format!("n{node}")), 1), counter.parse().expect("above 0"))
+        Dot::new(
+            ReplicaId::new(NodeName::new(&format!("n{node}")), 1),
+            counter.parse().expect("above 0"),
+        )
     })
 }
 
@@ -234,7 +291,9 @@ pub(crate) fn read_context(read: &str) -> ReadContext {
 
 /// The number that a replica has in the specification, in the same order.
 fn number(replica: ReplicaId) -> u64 {
-    let node: u64 = replica.node.as_str()[1..].parse().expect("a letter and a number");
+    let node: u64 = replica.node.as_str()[1..]
+        .parse()
+        .expect("a letter and a number");
     node << 4 | replica.incarnation
 }
 

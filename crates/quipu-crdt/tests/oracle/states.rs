@@ -3,8 +3,8 @@
 use std::collections::BTreeMap;
 
 use quipu_crdt::{
-    BoundedCounter, Causal, Dot, DwFlag, EwFlag, GCounter, GSet, HyperLogLog, LwwRegister, MvRegister, OrMap,
-    OrSet, PnCounter, ReplicaId, ResettableCounter, RwSet,
+    BoundedCounter, Causal, Dot, DwFlag, EwFlag, GCounter, GSet, HyperLogLog, LwwRegister,
+    MvRegister, OrMap, OrSet, PnCounter, ReplicaId, ResettableCounter, RwSet,
 };
 use serde::Deserialize;
 use serde::de::DeserializeOwned;
@@ -56,12 +56,21 @@ impl Twin for BoundedCounter {
     fn agrees(&self, twin: &Value) -> Result<(), String> {
         let rows: BTreeMap<ReplicaId, Row> = through_json(self);
         let rows = rows.into_iter().map(|(id, (created, consumed, given))| {
-            let given: Vec<_> = given.into_iter().map(|(to, amount)| (number(to), amount)).collect();
+            let given: Vec<_> = given
+                .into_iter()
+                .map(|(to, amount)| (number(to), amount))
+                .collect();
             (number(id), ((created, consumed), given))
         });
         equal("the state is", &rows.collect::<Vec<_>>().value(), twin)?;
-        for replica in self.replicas().chain(["n0@1", "n1@1", "n2@1"].map(|id| id.parse().expect("an id"))) {
-            let rights = coq::call("bounded_counter_rights", vec![number(replica).value(), twin.clone()]);
+        for replica in self
+            .replicas()
+            .chain(["n0@1", "n1@1", "n2@1"].map(|id| id.parse().expect("an id")))
+        {
+            let rights = coq::call(
+                "bounded_counter_rights",
+                vec![number(replica).value(), twin.clone()],
+            );
             equal("the rights are", &self.rights(replica).value(), &rights)?;
         }
         Ok(())
@@ -132,7 +141,11 @@ impl Live for EwFlag {
 
     fn live(&self) -> Value {
         let enables: Vec<Dot> = through_json(self);
-        enables.into_iter().map(|dot| (pair(dot), ())).collect::<Vec<_>>().value()
+        enables
+            .into_iter()
+            .map(|dot| (pair(dot), ()))
+            .collect::<Vec<_>>()
+            .value()
     }
 }
 
@@ -143,9 +156,12 @@ impl Live for ResettableCounter {
     /// The counter writes runs of equal steps. The twin has each step separately.
     fn live(&self) -> Value {
         let runs: BTreeMap<ReplicaId, Vec<(u64, u64, i64)>> = through_json(self);
-        let runs = runs.into_iter().flat_map(|(id, runs)| runs.into_iter().map(move |run| (number(id), run)));
-        let steps = runs
-            .flat_map(|(id, (first, last, step))| (first..=last).map(move |counter| ((id, counter), step)));
+        let runs = runs
+            .into_iter()
+            .flat_map(|(id, runs)| runs.into_iter().map(move |run| (number(id), run)));
+        let steps = runs.flat_map(|(id, (first, last, step))| {
+            (first..=last).map(move |counter| ((id, counter), step))
+        });
         steps.collect::<Vec<_>>().value()
     }
 }

@@ -45,10 +45,16 @@ fn id((replica, counter): (ReplicaId, u64)) -> Id {
 fn letters_of(run: &Run) -> impl Iterator<Item = Letter> {
     let (replica, first) = id(run.id);
     let (left, right) = (run.left.map(id), run.right.map(id));
-    (first..).zip(run.text.chars()).map(move |(counter, letter)| {
-        let left = if counter == first { left } else { Some((replica, counter - 1)) };
-        ((replica, counter), u128::from(letter), right, Some(left))
-    })
+    (first..)
+        .zip(run.text.chars())
+        .map(move |(counter, letter)| {
+            let left = if counter == first {
+                left
+            } else {
+                Some((replica, counter - 1))
+            };
+            ((replica, counter), u128::from(letter), right, Some(left))
+        })
 }
 
 /// A character of the twin: its id, the character, its parent, and its right neighbour if it is on the right side.
@@ -60,8 +66,13 @@ struct Node {
 }
 
 fn read_id(value: &Value) -> Id {
-    let [replica, counter] = value.parts().1 else { panic!("{value:?} is no id") };
-    (replica.number().expect("a number"), counter.number().expect("a number"))
+    let [replica, counter] = value.parts().1 else {
+        panic!("{value:?} is no id")
+    };
+    (
+        replica.number().expect("a number"),
+        counter.number().expect("a number"),
+    )
 }
 
 fn read_option(value: &Value) -> Option<Id> {
@@ -69,8 +80,12 @@ fn read_option(value: &Value) -> Option<Id> {
 }
 
 fn read_node(entry: &Value) -> Node {
-    let [id, node] = entry.parts().1 else { panic!("{entry:?} is no pair") };
-    let ("Node", [letter, parent, side]) = node.parts() else { panic!("{node:?} is no node") };
+    let [id, node] = entry.parts().1 else {
+        panic!("{entry:?} is no pair")
+    };
+    let ("Node", [letter, parent, side]) = node.parts() else {
+        panic!("{node:?} is no node")
+    };
     let right = match side.parts() {
         ("RightOf", [origin]) => Some(read_option(origin)),
         _ => None,
@@ -89,18 +104,35 @@ fn left_of(nodes: &[Node], node: &Node) -> Option<Option<Id>> {
     if node.right.is_some() {
         return Some(node.parent);
     }
-    nodes.iter().find(|other| Some(other.id) == node.parent).and_then(|parent| left_of(nodes, parent))
+    nodes
+        .iter()
+        .find(|other| Some(other.id) == node.parent)
+        .and_then(|parent| left_of(nodes, parent))
 }
 
 impl Twin for Text {
     const TWIN: &'static str = "text";
 
     fn agrees(&self, twin: &Value) -> Result<(), String> {
-        let ("Text", [inserted, deleted]) = twin.parts() else { panic!("{twin:?} is no text") };
-        let nodes: Vec<Node> = inserted.items().expect("a list").into_iter().map(read_node).collect();
+        let ("Text", [inserted, deleted]) = twin.parts() else {
+            panic!("{twin:?} is no text")
+        };
+        let nodes: Vec<Node> = inserted
+            .items()
+            .expect("a list")
+            .into_iter()
+            .map(read_node)
+            .collect();
         let twin_letters: Vec<Letter> = nodes
             .iter()
-            .map(|node| (node.id, node.letter, node.right.unwrap_or(node.parent), left_of(&nodes, node)))
+            .map(|node| {
+                (
+                    node.id,
+                    node.letter,
+                    node.right.unwrap_or(node.parent),
+                    left_of(&nodes, node),
+                )
+            })
             .collect();
         let written: Written = through_json(self);
         let mut letters: Vec<Letter> = written.runs.iter().flat_map(letters_of).collect();
@@ -111,11 +143,20 @@ impl Twin for Text {
         }
         equal("the characters are", &letters, &twin_letters)?;
         let ranges = written.deleted.iter();
-        let gone = ranges.flat_map(|(id, first, end)| (*first..*end).map(|counter| (number(*id), counter)));
-        equal("the deleted characters are", &gone.collect::<Vec<_>>().value(), deleted)
+        let gone = ranges
+            .flat_map(|(id, first, end)| (*first..*end).map(|counter| (number(*id), counter)));
+        equal(
+            "the deleted characters are",
+            &gone.collect::<Vec<_>>().value(),
+            deleted,
+        )
     }
 
     fn shown(&self) -> Value {
-        self.to_string().chars().map(u64::from).collect::<Vec<_>>().value()
+        self.to_string()
+            .chars()
+            .map(u64::from)
+            .collect::<Vec<_>>()
+            .value()
     }
 }

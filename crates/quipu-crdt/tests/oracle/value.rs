@@ -57,7 +57,9 @@ impl Value {
 
     /// The constructor and its fields.
     pub(crate) fn parts(&self) -> (&'static str, &[Self]) {
-        let Self::Data(data) = self else { panic!("a function is no data") };
+        let Self::Data(data) = self else {
+            panic!("a function is no data")
+        };
         (data.0, &data.1)
     }
 
@@ -104,12 +106,18 @@ impl PartialEq for Value {
 impl fmt::Debug for Value {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         if let Some(number) = self.number() {
-            return write!(f, "{}{number}", if self.parts().0 == "Zneg" { "-" } else { "" });
+            return write!(
+                f,
+                "{}{number}",
+                if self.parts().0 == "Zneg" { "-" } else { "" }
+            );
         }
         if let Some(items) = self.items() {
             return f.debug_list().entries(items).finish();
         }
-        let Self::Data(data) = self else { return f.write_str("a function") };
+        let Self::Data(data) = self else {
+            return f.write_str("a function");
+        };
         let mut tuple = f.debug_tuple(if data.0 == "Pair" { "" } else { data.0 });
         data.1.iter().for_each(|field| _ = tuple.field(field));
         tuple.finish()
@@ -144,13 +152,20 @@ impl Shape for bool {
 fn positive(number: u128) -> Value {
     match number {
         0 | 1 => Value::data("XH", vec![]),
-        _ => Value::data(if number % 2 == 1 { "XI" } else { "XO" }, vec![positive(number / 2)]),
+        _ => Value::data(
+            if number % 2 == 1 { "XI" } else { "XO" },
+            vec![positive(number / 2)],
+        ),
     }
 }
 
 impl Shape for u128 {
     fn value(&self) -> Value {
-        if *self == 0 { Value::data("N0", vec![]) } else { Value::data("Npos", vec![positive(*self)]) }
+        if *self == 0 {
+            Value::data("N0", vec![])
+        } else {
+            Value::data("Npos", vec![positive(*self)])
+        }
     }
 }
 
@@ -178,7 +193,9 @@ impl Shape for i64 {
 
 impl Shape for str {
     fn value(&self) -> Value {
-        self.parse::<u128>().unwrap_or_else(|_| panic!("`{self}` is no number")).value()
+        self.parse::<u128>()
+            .unwrap_or_else(|_| panic!("`{self}` is no number"))
+            .value()
     }
 }
 
@@ -206,7 +223,9 @@ impl<T: Shape> Shape for Option<T> {
 impl<T: Shape> Shape for Vec<T> {
     fn value(&self) -> Value {
         let end = Value::data("Nil", vec![]);
-        self.iter().rev().fold(end, |rest, item| Value::data("Cons", vec![item.value(), rest]))
+        self.iter().rev().fold(end, |rest, item| {
+            Value::data("Cons", vec![item.value(), rest])
+        })
     }
 }
 
@@ -220,8 +239,10 @@ impl Shape for BTreeSet<String> {
 
 impl<T: Shape> Shape for BTreeMap<String, T> {
     fn value(&self) -> Value {
-        let mut entries: Vec<(Value, Value)> =
-            self.iter().map(|(key, value)| (key.value(), value.value())).collect();
+        let mut entries: Vec<(Value, Value)> = self
+            .iter()
+            .map(|(key, value)| (key.value(), value.value()))
+            .collect();
         entries.sort_by_key(|(key, _)| key.number());
         entries.value()
     }

@@ -23,7 +23,8 @@ fn buffered_cbor_of_the_first_release_is_read() {
     let set: Causal<OrSet<String>> = read(
         "a2647365656ea28261610381820000826162038182000065616c6976658282826161038182006265308282616203818200626531",
     );
-    let same = r#"{"seen":{"a@3":[[1,1]],"b@3":[[1,1]]},"alive":[[["a@3",1],"e0"],[["b@3",1],"e1"]]}"#;
+    let same =
+        r#"{"seen":{"a@3":[[1,1]],"b@3":[[1,1]]},"alive":[[["a@3",1],"e0"],[["b@3",1],"e1"]]}"#;
     assert_eq!(set, serde_json::from_str(same).unwrap());
 
     let document: Causal<Document> = read(

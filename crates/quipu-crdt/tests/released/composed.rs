@@ -19,14 +19,28 @@ lattice! {
 impl Subject for Shop {
     fn vary(&mut self, by: ReplicaId, dice: &mut Dice) -> Self {
         match dice.below(3) {
-            0 => Self { visits: self.visits.vary(by, dice), ..Self::default() },
-            1 => Self { shelf: self.shelf.vary(by, dice), ..Self::default() },
-            _ => Self { note: self.note.vary(by, dice), ..Self::default() },
+            0 => Self {
+                visits: self.visits.vary(by, dice),
+                ..Self::default()
+            },
+            1 => Self {
+                shelf: self.shelf.vary(by, dice),
+                ..Self::default()
+            },
+            _ => Self {
+                note: self.note.vary(by, dice),
+                ..Self::default()
+            },
         }
     }
 
     fn show(&self) -> String {
-        format!("{} {} {}", self.visits.show(), self.shelf.show(), self.note.show())
+        format!(
+            "{} {} {}",
+            self.visits.show(),
+            self.shelf.show(),
+            self.note.show()
+        )
     }
 }
 
@@ -60,7 +74,10 @@ impl Lattice for Known {
     }
 
     fn difference(&self, known: &Self) -> Self {
-        Self { state: self.state.difference(&known.state), version: self.version.clone() }
+        Self {
+            state: self.state.difference(&known.state),
+            version: self.version.clone(),
+        }
     }
 
     fn is_bottom(&self) -> bool {
@@ -73,11 +90,18 @@ impl Subject for Known {
         if dice.below(3) == 0 {
             self.version = self.state.version();
         }
-        Self { state: self.state.vary(by, dice), version: Version::default() }
+        Self {
+            state: self.state.vary(by, dice),
+            version: Version::default(),
+        }
     }
 
     fn show(&self) -> String {
-        format!("{} of {}", self.state.since(&self.version).show(), self.state.show())
+        format!(
+            "{} of {}",
+            self.state.since(&self.version).show(),
+            self.state.show()
+        )
     }
 }
 

@@ -25,7 +25,13 @@ impl Store for Document {
         let within: Vec<Step<'_>> = path.iter().map(|step| step.as_step()).collect();
         let end = [
             &within[..],
-            &[dice.pick(&[Step::At(0), Step::At(1), Step::At(len(place)), Step::Key("a"), Step::Key("ß")])],
+            &[dice.pick(&[
+                Step::At(0),
+                Step::At(1),
+                Step::At(len(place)),
+                Step::Key("a"),
+                Step::Key("ß"),
+            ])],
         ]
         .concat();
         match dice.below(9) {
@@ -33,7 +39,9 @@ impl Store for Document {
             1 => self.set(writer, &within, &new),
             2 => self.increment(writer, &within, dice.step()),
             3 | 4 => self.set(writer, &[Step::Key(dice.pick(&["a", "list", "7"]))], &new),
-            _ => self.insert(writer, &end, &new).or_else(|_| self.set(writer, &end, &new)),
+            _ => self
+                .insert(writer, &end, &new)
+                .or_else(|_| self.set(writer, &end, &new)),
         }
         .unwrap_or_default()
     }
@@ -50,13 +58,21 @@ fn insert_in_turn(
     writer: &mut Writer<'_>,
     dice: &mut Dice,
 ) -> Result<Document, DocumentError> {
-    let Json::Object(fields) = value else { unreachable!("a document is an object") };
+    let Json::Object(fields) = value else {
+        unreachable!("a document is an object")
+    };
     let Some(Json::List(items)) = fields.get("list") else {
         return document.set(writer, &[Step::Key("list")], &Json::list());
     };
     let middle = items.len() / 2;
-    let at = dice.pick(&[0, middle, middle, middle, middle + 1, items.len()]).min(items.len());
-    document.insert(writer, &[Step::Key("list"), Step::At(at)], &Json::Int(dice.step()))
+    let at = dice
+        .pick(&[0, middle, middle, middle, middle + 1, items.len()])
+        .min(items.len());
+    document.insert(
+        writer,
+        &[Step::Key("list"), Step::At(at)],
+        &Json::Int(dice.step()),
+    )
 }
 
 /// A step that owns its key.
@@ -76,7 +92,11 @@ impl OwnStep {
 }
 
 fn len(value: &Json) -> usize {
-    if let Json::List(items) = value { items.len() } else { 0 }
+    if let Json::List(items) = value {
+        items.len()
+    } else {
+        0
+    }
 }
 
 fn step_into<'a>(value: &'a Json, dice: &mut Dice) -> Option<(OwnStep, &'a Json)> {
@@ -105,7 +125,9 @@ fn json(dice: &mut Dice, depth: usize) -> Json {
         5 => Json::Counter(dice.step().into()),
         6..9 => Json::List((0..dice.below(5)).map(|_| json(dice, depth - 1)).collect()),
         _ => Json::Object(
-            (0..dice.below(3)).map(|_| (dice.word(), json(dice, depth - 1))).collect::<BTreeMap<_, _>>(),
+            (0..dice.below(3))
+                .map(|_| (dice.word(), json(dice, depth - 1)))
+                .collect::<BTreeMap<_, _>>(),
         ),
     }
 }
@@ -123,10 +145,13 @@ fn plain(value: &Json) -> String {
         Json::List(values) => format!("[{}]", all(values)),
         Json::Conflict(values) => format!("<{}>", all(values)),
         Json::Object(fields) => {
-            fields.iter().fold("{".to_owned(), |mut text, (key, value)| {
-                let _ = write!(text, "{key:?}: {}, ", plain(value));
-                text
-            }) + "}"
+            fields
+                .iter()
+                .fold("{".to_owned(), |mut text, (key, value)| {
+                    let _ = write!(text, "{key:?}: {}, ", plain(value));
+                    text
+                })
+                + "}"
         }
     }
 }

@@ -36,19 +36,31 @@ fn kinds() -> Vec<Kind> {
 
 /// The recorded sets, by commit.
 fn sets() -> impl Iterator<Item = (String, Vec<Sample>)> {
-    let files =
-        fs::read_dir(folder()).expect("the folder is there").map(|file| file.expect("readable").path());
-    files.filter(|path| path.extension().is_some_and(|ending| ending == "z")).map(|path| {
-        let lines =
-            miniz_oxide::inflate::decompress_to_vec(&fs::read(&path).expect("readable")).expect("compressed");
-        let samples: Result<_, _> =
-            String::from_utf8(lines).expect("text").lines().map(serde_json::from_str).collect();
-        (path.file_stem().expect("a name").to_string_lossy().into(), samples.expect("samples"))
-    })
+    let files = fs::read_dir(folder())
+        .expect("the folder is there")
+        .map(|file| file.expect("readable").path());
+    files
+        .filter(|path| path.extension().is_some_and(|ending| ending == "z"))
+        .map(|path| {
+            let lines =
+                miniz_oxide::inflate::decompress_to_vec(&fs::read(&path).expect("readable"))
+                    .expect("compressed");
+            let samples: Result<_, _> = String::from_utf8(lines)
+                .expect("text")
+                .lines()
+                .map(serde_json::from_str)
+                .collect();
+            (
+                path.file_stem().expect("a name").to_string_lossy().into(),
+                samples.expect("samples"),
+            )
+        })
 }
 
 fn folder() -> PathBuf {
-    [env!("CARGO_MANIFEST_DIR"), "tests", "released"].iter().collect()
+    [env!("CARGO_MANIFEST_DIR"), "tests", "released"]
+        .iter()
+        .collect()
 }
 
 #[test]
@@ -61,10 +73,16 @@ fn every_released_state_is_read_as_then() {
     for (commit, samples) in sets {
         let mut histories: BTreeMap<(&str, u64), Vec<Sample>> = BTreeMap::new();
         for sample in &samples {
-            histories.entry((&sample.kind, sample.history)).or_default().push(sample.clone());
+            histories
+                .entry((&sample.kind, sample.history))
+                .or_default()
+                .push(sample.clone());
         }
         for ((name, history), then) in histories {
-            let kind = kinds().into_iter().find(|kind| kind.name == name).expect("a type is never removed");
+            let kind = kinds()
+                .into_iter()
+                .find(|kind| kind.name == name)
+                .expect("a type is never removed");
             let now = (kind.read)(&then)
                 .unwrap_or_else(|error| panic!("{commit}, {name}, history {history}: {error}"));
             for (then, now) in then.iter().zip(now) {
@@ -79,27 +97,45 @@ fn every_released_state_is_read_as_then() {
 }
 
 fn record() {
-    let commit =
-        Command::new("git").args(["rev-parse", "--short=7", "HEAD"]).output().expect("git is installed");
+    let commit = Command::new("git")
+        .args(["rev-parse", "--short=7", "HEAD"])
+        .output()
+        .expect("git is installed");
     let commit = String::from_utf8(commit.stdout).expect("text");
     let samples = kinds()
         .into_iter()
         .flat_map(|kind| (1..=HISTORIES).flat_map(move |seed| (kind.record)(kind.name, seed)));
-    let lines: String =
-        samples.map(|sample| serde_json::to_string(&sample).expect("a sample") + "\n").collect();
+    let lines: String = samples
+        .map(|sample| serde_json::to_string(&sample).expect("a sample") + "\n")
+        .collect();
     let path = folder().join(commit.trim()).with_extension("z");
-    assert!(!path.exists(), "{} exists: a recorded set never changes", path.display());
-    fs::write(path, miniz_oxide::deflate::compress_to_vec(lines.as_bytes(), 10)).expect("can be written");
+    assert!(
+        !path.exists(),
+        "{} exists: a recorded set never changes",
+        path.display()
+    );
+    fs::write(
+        path,
+        miniz_oxide::deflate::compress_to_vec(lines.as_bytes(), 10),
+    )
+    .expect("can be written");
 }
 
 /// The decoder of documents reads the positions of the first release as well.
 #[test]
 fn damaged_documents_of_the_first_release_are_safe() {
-    let (_, samples) = sets().find(|(commit, _)| commit == "c777c60").expect("the set is there");
-    let documents: Vec<Sample> =
-        samples.into_iter().filter(|sample| sample.kind == "Document" && sample.json.len() < 2000).collect();
+    let (_, samples) = sets()
+        .find(|(commit, _)| commit == "c777c60")
+        .expect("the set is there");
+    let documents: Vec<Sample> = samples
+        .into_iter()
+        .filter(|sample| sample.kind == "Document" && sample.json.len() < 2000)
+        .collect();
     assert!(documents.len() > 10);
     for sample in documents {
-        crate::decoding::damage_state::<Causal<Document>>(&unhex(&sample.postcard), sample.json.as_bytes());
+        crate::decoding::damage_state::<Causal<Document>>(
+            &unhex(&sample.postcard),
+            sample.json.as_bytes(),
+        );
     }
 }

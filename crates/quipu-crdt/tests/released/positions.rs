@@ -11,12 +11,16 @@ use super::subjects::Dice;
 type Place = (i64, Vec<u8>, (&'static str, u64), i64);
 
 fn place(dice: &mut Dice) -> Place {
-    let mut digits: Vec<u8> =
-        (0..dice.pick(&[0, 0, 1, 2, 7, 8, 15])).map(|_| dice.pick(&[0, 1, 128, 255])).collect();
+    let mut digits: Vec<u8> = (0..dice.pick(&[0, 0, 1, 2, 7, 8, 15]))
+        .map(|_| dice.pick(&[0, 1, 128, 255]))
+        .collect();
     while digits.last() == Some(&0) {
         digits.pop();
     }
-    let run = (dice.pick(&["@0", "alice@1", "alice@2"]), dice.pick(&[1, 2, 300]));
+    let run = (
+        dice.pick(&["@0", "alice@1", "alice@2"]),
+        dice.pick(&[1, 2, 300]),
+    );
     (
         dice.pick(&[0, 0, 1, -1, 300, -(1 << 60)]),
         digits,
@@ -42,11 +46,17 @@ fn items_of_the_first_release_keep_their_order() {
     for seed in 0..20 {
         let paths = paths(&mut Dice(seed));
         let many = paths.len();
-        let item = |(path, number)| json!([path, { "is": [[["alice@1", number], { "int": number }]] }]);
+        let item =
+            |(path, number)| json!([path, { "is": [[["alice@1", number], { "int": number }]] }]);
         let items: Vec<_> = paths.into_iter().zip(1..).map(item).collect();
-        let state = json!({ "seen": { "alice@1": [[1, many]] }, "alive": { "list": { "items": items } } });
+        let state =
+            json!({ "seen": { "alice@1": [[1, many]] }, "alive": { "list": { "items": items } } });
         let state: Causal<Document> = serde_json::from_value(state).unwrap();
         let sorted = (1..=many).map(|number| i64::try_from(number).unwrap());
-        assert_eq!(state.get(&path!["list"]), Some(sorted.collect::<Json>()), "seed {seed}");
+        assert_eq!(
+            state.get(&path!["list"]),
+            Some(sorted.collect::<Json>()),
+            "seed {seed}"
+        );
     }
 }

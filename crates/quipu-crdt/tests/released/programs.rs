@@ -13,8 +13,14 @@ fn a_state_is_made_of_its_parts() {
     let mut set = Causal::<OrSet<u8>>::default();
     set.add(alice(), 1).unwrap();
     let dot = set.dots_of(&1).next().unwrap();
-    assert_eq!(Causal::from_parts((*set).clone(), set.context().clone()), Ok(set.clone()));
-    assert_eq!(Causal::from_parts((*set).clone(), CausalContext::default()), Err(UnseenDot(dot)));
+    assert_eq!(
+        Causal::from_parts((*set).clone(), set.context().clone()),
+        Ok(set.clone())
+    );
+    assert_eq!(
+        Causal::from_parts((*set).clone(), CausalContext::default()),
+        Err(UnseenDot(dot))
+    );
     // A removal that was seen stays one.
     let removed = Causal::from_parts(OrSet::default(), set.context().clone()).unwrap();
     assert!(set.joined(&removed).is_empty());
@@ -57,10 +63,15 @@ struct Selection {
 #[test]
 fn anchors_of_the_first_release_are_read_wherever_they_are() {
     let mut text = Text::default();
-    text.insert(alice(), Offset::Chars(0), "Hello Bob, see you").unwrap();
+    text.insert(alice(), Offset::Chars(0), "Hello Bob, see you")
+        .unwrap();
     let now = text.anchor(Offset::Chars(9), Bias::Left).unwrap();
-    let then = FirstAnchor { character: now.character, bias: now.bias };
-    text.delete(alice(), Offset::Chars(8)..Offset::Chars(9)).unwrap();
+    let then = FirstAnchor {
+        character: now.character,
+        bias: now.bias,
+    };
+    text.delete(alice(), Offset::Chars(8)..Offset::Chars(9))
+        .unwrap();
     let place = |anchor: &Anchor| text.resolve(*anchor, Unit::Chars);
 
     let alone = postcard::to_allocvec(&then).unwrap();
@@ -76,6 +87,9 @@ fn anchors_of_the_first_release_are_read_wherever_they_are() {
     assert_eq!((place(&start), place(&end)), (Some(8), Some(8)));
     for follows in [0_u8, 1, 5, 200] {
         let bytes = postcard::to_allocvec(&(then, follows)).unwrap();
-        assert!(postcard::from_bytes::<(Anchor, u8)>(&bytes).is_err(), "{follows}");
+        assert!(
+            postcard::from_bytes::<(Anchor, u8)>(&bytes).is_err(),
+            "{follows}"
+        );
     }
 }

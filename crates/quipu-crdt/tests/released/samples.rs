@@ -7,9 +7,10 @@ use std::fmt::Write as _;
 use quipu_crdt::text::{Anchor, Bias, Offset, Unit};
 use quipu_crdt::wire::{self, Encoded};
 use quipu_crdt::{
-    AmountCounter, BoundedCounter, Cart, Causal, CausalContext, Document, Dot, DotFun, DwFlag, EwFlag,
-    GCounter, GSet, Hlc, HyperLogLog, Lattice, LwwRegister, MvRegister, NodeName, OrMap, OrSet, PnCounter,
-    ReadContext, ReplicaId, ResettableCounter, RwSet, Text, VersionVector, WindowedCounter,
+    AmountCounter, BoundedCounter, Cart, Causal, CausalContext, Document, Dot, DotFun, DwFlag,
+    EwFlag, GCounter, GSet, Hlc, HyperLogLog, Lattice, LwwRegister, MvRegister, NodeName, OrMap,
+    OrSet, PnCounter, ReadContext, ReplicaId, ResettableCounter, RwSet, Text, VersionVector,
+    WindowedCounter,
 };
 use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
@@ -83,8 +84,14 @@ impl<S> Codec<S> for Plain {
 }
 
 impl Kind {
-    pub(crate) fn of<S: Subject + Serialize + DeserializeOwned, C: Codec<S>>(name: &'static str) -> Self {
-        Self { name, record: record::<S, C>, read: read::<S, C> }
+    pub(crate) fn of<S: Subject + Serialize + DeserializeOwned, C: Codec<S>>(
+        name: &'static str,
+    ) -> Self {
+        Self {
+            name,
+            record: record::<S, C>,
+            read: read::<S, C>,
+        }
     }
 }
 
@@ -118,8 +125,16 @@ pub(crate) fn kinds() -> Vec<Kind> {
         Kind::of::<Causal<OrMap<String, Document>>, Wired>("OrMap of documents"),
         Kind::of::<Causal<OrMap<String, (DwFlag, Document)>>, Plain>("OrMap of pairs"),
     ]);
-    kinds.push(Kind { name: "Anchor", record: record_anchors, read: read_anchors });
-    kinds.push(Kind { name: "names", record: record_names, read: read_names });
+    kinds.push(Kind {
+        name: "Anchor",
+        record: record_anchors,
+        read: read_anchors,
+    });
+    kinds.push(Kind {
+        name: "names",
+        record: record_names,
+        read: read_names,
+    });
     kinds
 }
 
@@ -189,12 +204,18 @@ fn observe<S: Subject>(states: &[S]) -> Vec<Read> {
         all.join(state);
         let (mut changed, mut dice) = (state.clone(), Dice(1));
         (0..4).for_each(|_| drop(changed.vary(ReplicaId::new(NodeName::new("new"), 1), &mut dice)));
-        Read { value: state.show(), joined: all.show(), changed: changed.show() }
+        Read {
+            value: state.show(),
+            joined: all.show(),
+            changed: changed.show(),
+        }
     };
     states.iter().map(read).collect()
 }
 
-fn read<S: Subject + DeserializeOwned, C: Codec<S>>(samples: &[Sample]) -> Result<Vec<Read>, String> {
+fn read<S: Subject + DeserializeOwned, C: Codec<S>>(
+    samples: &[Sample],
+) -> Result<Vec<Read>, String> {
     let states: Result<Vec<S>, String> = samples.iter().map(decode::<S, C>).collect();
     Ok(observe(&states?))
 }
@@ -202,9 +223,13 @@ fn read<S: Subject + DeserializeOwned, C: Codec<S>>(samples: &[Sample]) -> Resul
 /// Decodes all encodings, which must give the same state.
 fn decode<S: DeserializeOwned + PartialEq, C: Codec<S>>(sample: &Sample) -> Result<S, String> {
     let state: S = serde_json::from_str(&sample.json).map_err(|error| format!("JSON: {error}"))?;
-    let compact: S =
-        postcard::from_bytes(&unhex(&sample.postcard)).map_err(|error| format!("postcard: {error}"))?;
-    let wired = sample.wire.as_ref().map(|bytes| C::decode(&unhex(bytes))).transpose();
+    let compact: S = postcard::from_bytes(&unhex(&sample.postcard))
+        .map_err(|error| format!("postcard: {error}"))?;
+    let wired = sample
+        .wire
+        .as_ref()
+        .map(|bytes| C::decode(&unhex(bytes)))
+        .transpose();
     let wired = wired.map_err(|error| format!("wire: {error}"))?;
     if compact != state || wired.is_some_and(|wired| wired != state) {
         return Err("the encodings give different states".into());
@@ -219,11 +244,18 @@ fn record_anchors(name: &'static str, seed: u64) -> Vec<Sample> {
     let mut samples = Vec::new();
     for text in texts.iter().filter(|text| !text.is_empty()) {
         let len = text.len(Unit::Chars);
-        for (place, bias) in [(0, Bias::Left), (0, Bias::Right), (len, Bias::Left), (len, Bias::Right)]
-            .into_iter()
-            .chain((0..4).map(|_| (dice.below(len + 1), dice.pick(&[Bias::Left, Bias::Right]))))
+        for (place, bias) in [
+            (0, Bias::Left),
+            (0, Bias::Right),
+            (len, Bias::Left),
+            (len, Bias::Right),
+        ]
+        .into_iter()
+        .chain((0..4).map(|_| (dice.below(len + 1), dice.pick(&[Bias::Left, Bias::Right]))))
         {
-            let anchor = text.anchor(Offset::Chars(place), bias).expect("in the text");
+            let anchor = text
+                .anchor(Offset::Chars(place), bias)
+                .expect("in the text");
             samples.push(Sample {
                 kind: name.into(),
                 history: seed,
@@ -239,26 +271,39 @@ fn record_anchors(name: &'static str, seed: u64) -> Vec<Sample> {
 
 fn resolve(text: &Text, anchor: Anchor) -> Read {
     let places = |text: &Text| {
-        format!("{:?}", [Unit::Chars, Unit::Utf16, Unit::Bytes].map(|unit| text.resolve(anchor, unit)))
+        format!(
+            "{:?}",
+            [Unit::Chars, Unit::Utf16, Unit::Bytes].map(|unit| text.resolve(anchor, unit))
+        )
     };
     let (mut changed, mut less) = (text.clone(), text.clone());
     let by = ReplicaId::new(NodeName::new("new"), 1);
     let place = text.resolve(anchor, Unit::Chars).unwrap_or_default();
     let end = text.len(Unit::Chars);
     // The characters beside the anchor go, and then something comes to the beginning of the text.
-    let _ = less.delete(by, Offset::Chars(place.saturating_sub(1))..Offset::Chars((place + 1).min(end)));
+    let _ = less.delete(
+        by,
+        Offset::Chars(place.saturating_sub(1))..Offset::Chars((place + 1).min(end)),
+    );
     let _ = changed.insert(by, Offset::Chars(place), "new");
     let mut seen = places(&less);
     let _ = less.insert(by, Offset::Chars(0), "in front");
     let _ = write!(seen, " {}", places(&less));
-    Read { value: places(text), joined: seen, changed: places(&changed) }
+    Read {
+        value: places(text),
+        joined: seen,
+        changed: places(&changed),
+    }
 }
 
 fn read_anchors(samples: &[Sample]) -> Result<Vec<Read>, String> {
     let read = |sample: &Sample| {
-        let text =
-            wire::decode(&unhex(sample.wire.as_ref().expect("a text"))).map_err(|error| error.to_string())?;
-        let anchor = decode::<Anchor, Plain>(&Sample { wire: None, ..sample.clone() })?;
+        let text = wire::decode(&unhex(sample.wire.as_ref().expect("a text")))
+            .map_err(|error| error.to_string())?;
+        let anchor = decode::<Anchor, Plain>(&Sample {
+            wire: None,
+            ..sample.clone()
+        })?;
         Ok(resolve(&text, anchor))
     };
     samples.iter().map(read).collect()
@@ -272,8 +317,18 @@ fn record_names(name: &'static str, seed: u64) -> Vec<Sample> {
     let numbers = [1, 2, (1 << 53) - 1, 1 << 53, u64::MAX];
     let dots = ids().map(|id| Dot::new(id, dice.pick(&numbers).try_into().expect("not 0")));
     let times = numbers.map(|millis| Hlc::from((millis, dice.pick(&[0, 7, u32::MAX]))));
-    let read = ReadContext::from(dots.into_iter().take(dice.below(7)).collect::<CausalContext>());
-    let names: Names = (ids().into(), dots.into(), times.into(), read, dice.pick(&[Bias::Left, Bias::Right]));
+    let read = ReadContext::from(
+        dots.into_iter()
+            .take(dice.below(7))
+            .collect::<CausalContext>(),
+    );
+    let names: Names = (
+        ids().into(),
+        dots.into(),
+        times.into(),
+        read,
+        dice.pick(&[Bias::Left, Bias::Right]),
+    );
     let (postcard, json) = (postcard::to_allocvec(&names), serde_json::to_string(&names));
     Vec::from([Sample {
         kind: name.into(),
@@ -291,11 +346,18 @@ fn show_names((ids, dots, times, seen, bias): &Names) -> Read {
     for time in times {
         let _ = write!(value, "{}.{} ", time.millis, time.counter);
     }
-    Read { value, joined: seen.dots().show(), changed: String::new() }
+    Read {
+        value,
+        joined: seen.dots().show(),
+        changed: String::new(),
+    }
 }
 
 fn read_names(samples: &[Sample]) -> Result<Vec<Read>, String> {
-    samples.iter().map(|sample| decode::<Names, Plain>(sample).map(|names| show_names(&names))).collect()
+    samples
+        .iter()
+        .map(|sample| decode::<Names, Plain>(sample).map(|names| show_names(&names)))
+        .collect()
 }
 
 fn hex(bytes: &[u8]) -> String {

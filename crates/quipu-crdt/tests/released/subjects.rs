@@ -5,9 +5,10 @@
 use std::fmt::Debug;
 
 use quipu_crdt::{
-    Added, Amount, AmountCounter, BoundedCounter, Cart, Causal, CausalContext, DotFun, DotStore, DwFlag,
-    EwFlag, GCounter, GSet, HybridClock, HyperLogLog, Lattice, LwwRegister, MvRegister, OrMap, OrSet,
-    PnCounter, ReplicaId, ResettableCounter, RwSet, Text, Unit, VersionVector, WindowedCounter, Writer, text,
+    Added, Amount, AmountCounter, BoundedCounter, Cart, Causal, CausalContext, DotFun, DotStore,
+    DwFlag, EwFlag, GCounter, GSet, HybridClock, HyperLogLog, Lattice, LwwRegister, MvRegister,
+    OrMap, OrSet, PnCounter, ReplicaId, ResettableCounter, RwSet, Text, Unit, VersionVector,
+    WindowedCounter, Writer, text,
 };
 
 /// A generator that gives the same numbers in every release.
@@ -16,7 +17,10 @@ pub(crate) struct Dice(pub(crate) u64);
 
 impl Dice {
     pub(crate) fn below(&mut self, end: usize) -> usize {
-        self.0 = self.0.wrapping_mul(6_364_136_223_846_793_005).wrapping_add(1_442_695_040_888_963_407);
+        self.0 = self
+            .0
+            .wrapping_mul(6_364_136_223_846_793_005)
+            .wrapping_add(1_442_695_040_888_963_407);
         usize::try_from((self.0 >> 33) % end.max(1) as u64).expect("below a `usize`")
     }
 
@@ -25,11 +29,31 @@ impl Dice {
     }
 
     fn amount(&mut self) -> u64 {
-        self.pick(&[0, 1, 2, 7, 300, (1 << 53) - 1, (1 << 53) + 1, 1 << 60, u64::MAX / 2])
+        self.pick(&[
+            0,
+            1,
+            2,
+            7,
+            300,
+            (1 << 53) - 1,
+            (1 << 53) + 1,
+            1 << 60,
+            u64::MAX / 2,
+        ])
     }
 
     pub(crate) fn step(&mut self) -> i64 {
-        let step = self.pick(&[0, 1, 2, 7, 300, (1 << 53) - 1, (1 << 53) + 1, i64::MAX / 2, i64::MAX]);
+        let step = self.pick(&[
+            0,
+            1,
+            2,
+            7,
+            300,
+            (1 << 53) - 1,
+            (1 << 53) + 1,
+            i64::MAX / 2,
+            i64::MAX,
+        ]);
         self.pick(&[step, -step])
     }
 
@@ -64,7 +88,11 @@ fn list<T: Debug>(items: impl IntoIterator<Item = T>) -> String {
 
 /// The name of a replica or dot, as every release prints it.
 fn names<T: ToString, V: Debug>(pairs: impl IntoIterator<Item = (T, V)>) -> String {
-    list(pairs.into_iter().map(|(name, value)| (name.to_string(), value)))
+    list(
+        pairs
+            .into_iter()
+            .map(|(name, value)| (name.to_string(), value)),
+    )
 }
 
 impl Subject for GCounter {
@@ -105,7 +133,10 @@ impl Subject for CausalContext {
     }
 
     fn show(&self) -> String {
-        names(self.ranges().map(|(replica, first, last)| (replica, (first, last))))
+        names(
+            self.ranges()
+                .map(|(replica, first, last)| (replica, (first, last))),
+        )
     }
 }
 
@@ -114,13 +145,20 @@ impl Subject for BoundedCounter {
         let (amount, others) = (dice.amount(), self.replicas().collect::<Vec<_>>());
         match dice.below(4) {
             0 => self.decrement(by, amount).unwrap_or_default(),
-            1 if !others.is_empty() => self.transfer(by, dice.pick(&others), amount).unwrap_or_default(),
+            1 if !others.is_empty() => self
+                .transfer(by, dice.pick(&others), amount)
+                .unwrap_or_default(),
             _ => self.increment(by, amount).unwrap_or_default(),
         }
     }
 
     fn show(&self) -> String {
-        format!("{} {} {}", self.value(), names(self.holders()), self.oversold())
+        format!(
+            "{} {} {}",
+            self.value(),
+            names(self.holders()),
+            self.oversold()
+        )
     }
 }
 
@@ -128,12 +166,17 @@ impl Subject for WindowedCounter<1000, 5, 7> {
     fn vary(&mut self, by: ReplicaId, dice: &mut Dice) -> Self {
         let time = self.watermark().unwrap_or(1_700_000_000_000) + 500 * dice.below(5) as u64;
         let time = dice.pick(&[time, time, time.saturating_sub(9000)]);
-        self.add(by, time, dice.amount(), u64::MAX).map_or_else(|_| Self::default(), Added::into_delta)
+        self.add(by, time, dice.amount(), u64::MAX)
+            .map_or_else(|_| Self::default(), Added::into_delta)
     }
 
     fn show(&self) -> String {
         let now = self.watermark().map(|time| self.value(time).ok());
-        format!("{now:?} {} {}", list(self.buckets()), self.late_by_replica().show())
+        format!(
+            "{now:?} {} {}",
+            list(self.buckets()),
+            self.late_by_replica().show()
+        )
     }
 }
 
@@ -147,7 +190,8 @@ impl Unit for Eur {
 
 impl Subject for AmountCounter<Eur> {
     fn vary(&mut self, by: ReplicaId, dice: &mut Dice) -> Self {
-        self.add(by, Amount::from_minor(dice.step().into())).unwrap_or_default()
+        self.add(by, Amount::from_minor(dice.step().into()))
+            .unwrap_or_default()
     }
 
     fn show(&self) -> String {
@@ -181,13 +225,22 @@ impl Subject for GSet<String> {
 impl Subject for LwwRegister<String> {
     fn vary(&mut self, by: ReplicaId, dice: &mut Dice) -> Self {
         let now = self.timestamp().map_or(5000, |time| time.millis) + dice.below(2) as u64;
-        self.set(by, &mut HybridClock::new(1 << 60), dice.pick(&[now, now, now + (1 << 53)]), dice.word())
-            .unwrap_or_default()
+        self.set(
+            by,
+            &mut HybridClock::new(1 << 60),
+            dice.pick(&[now, now, now + (1 << 53)]),
+            dice.word(),
+        )
+        .unwrap_or_default()
     }
 
     fn show(&self) -> String {
         let time = self.timestamp().map(|time| (time.millis, time.counter));
-        format!("{:?} {time:?} {:?}", self.value(), self.writer().map(|by| by.to_string()))
+        format!(
+            "{:?} {time:?} {:?}",
+            self.value(),
+            self.writer().map(|by| by.to_string())
+        )
     }
 }
 
@@ -249,7 +302,11 @@ impl<T: Element> Store for OrSet<T> {
     }
 
     fn show(&self) -> String {
-        list(self.value().into_iter().map(|element| (element, self.dots_of(element).count())))
+        list(
+            self.value()
+                .into_iter()
+                .map(|element| (element, self.dots_of(element).count())),
+        )
     }
 }
 
@@ -298,7 +355,11 @@ impl Store for EwFlag {
 
 impl Store for DwFlag {
     fn vary(&mut self, writer: &mut Writer<'_>, dice: &mut Dice) -> Self {
-        let change = if dice.below(3) == 0 { self.disable(writer) } else { self.enable(writer) };
+        let change = if dice.below(3) == 0 {
+            self.disable(writer)
+        } else {
+            self.enable(writer)
+        };
         change.unwrap_or_default()
     }
 
@@ -327,8 +388,10 @@ impl<K: Element, S: Store> Store for OrMap<K, S> {
             1..3 => self.remove(writer, &K::roll(dice)),
             _ => {
                 let key = K::roll(dice);
-                self.update(writer, key, |value, writer| Ok::<_, ()>(value.vary(writer, dice)))
-                    .unwrap_or_default()
+                self.update(writer, key, |value, writer| {
+                    Ok::<_, ()>(value.vary(writer, dice))
+                })
+                .unwrap_or_default()
             }
         }
     }
@@ -354,9 +417,14 @@ impl Store for Cart<String> {
     }
 
     fn show(&self) -> String {
-        let lines = self.lines().map(|(product, quantity)| (product, quantity, self.notes(product)));
+        let lines = self
+            .lines()
+            .map(|(product, quantity)| (product, quantity, self.notes(product)));
         let orders = self.orders().map(|(dot, order)| {
-            let lines = order.lines().iter().map(|line| (&line.product, line.quantity, &line.notes));
+            let lines = order
+                .lines()
+                .iter()
+                .map(|line| (&line.product, line.quantity, &line.notes));
             (dot, (list(lines), order.taken().show()))
         });
         format!("{} ordered {}", list(lines), names(orders))
@@ -385,7 +453,9 @@ impl Store for DotFun<String> {
             writer.forget(dot);
             return Self::default();
         }
-        let Ok(dot) = writer.dot() else { return Self::default() };
+        let Ok(dot) = writer.dot() else {
+            return Self::default();
+        };
         let word = dice.word();
         self.insert(dot, word.clone());
         Self::of(dot, word)

@@ -21,8 +21,15 @@ impl Editor {
     /// Opens a text that somebody else wrote.
     fn new(name: &str, content: &str) -> Self {
         let mut text = Text::default();
-        text.insert(replica("author"), Offset::Chars(0), content).unwrap();
-        Self { id: replica(name), text, history: History::new(replica(name)), now_ms: 0, pause_ms: 1000 }
+        text.insert(replica("author"), Offset::Chars(0), content)
+            .unwrap();
+        Self {
+            id: replica(name),
+            text,
+            history: History::new(replica(name)),
+            now_ms: 0,
+            pause_ms: 1000,
+        }
     }
 
     /// Selects a range and types over it.
@@ -30,12 +37,28 @@ impl Editor {
         self.edit((from, to), from, to, content)
     }
 
-    fn edit(&mut self, (anchor, head): (usize, usize), from: usize, to: usize, content: &str) -> Text {
-        let selection = Selection::new(&self.text, Offset::Chars(anchor), Offset::Chars(head)).unwrap();
-        let deleted = self.text.delete(self.id, Offset::Chars(from)..Offset::Chars(to)).unwrap();
-        let delta = deleted.joined(&self.text.insert(self.id, Offset::Chars(from), content).unwrap());
+    fn edit(
+        &mut self,
+        (anchor, head): (usize, usize),
+        from: usize,
+        to: usize,
+        content: &str,
+    ) -> Text {
+        let selection =
+            Selection::new(&self.text, Offset::Chars(anchor), Offset::Chars(head)).unwrap();
+        let deleted = self
+            .text
+            .delete(self.id, Offset::Chars(from)..Offset::Chars(to))
+            .unwrap();
+        let delta = deleted.joined(
+            &self
+                .text
+                .insert(self.id, Offset::Chars(from), content)
+                .unwrap(),
+        );
         self.now_ms += self.pause_ms;
-        self.history.record((), &self.text, &delta, Some(selection), self.now_ms);
+        self.history
+            .record((), &self.text, &delta, Some(selection), self.now_ms);
         delta
     }
 
@@ -46,7 +69,11 @@ impl Editor {
             Direction::Undo => self.history.undo(&mut self.text),
             Direction::Redo => self.history.redo(&mut self.text),
         };
-        for edit in reverted.iter().flatten().flat_map(|reverted| &reverted.edits) {
+        for edit in reverted
+            .iter()
+            .flatten()
+            .flat_map(|reverted| &reverted.edits)
+        {
             match edit {
                 Edit::Insert { at, text } => drop(shown.splice(at..at, text.chars())),
                 Edit::Delete { at, len } => drop(shown.drain(*at..at + len)),
@@ -76,7 +103,10 @@ fn undo_removes_own_characters_and_keeps_those_that_another_typed_inside() {
     let (mut alice, mut bob) = (Editor::new("alice", ""), Editor::new("bob", ""));
     bob.text.join(&alice.replace(0, 0, "milk"));
     alice.text.join(&bob.replace(2, 2, "TEA"));
-    assert_eq!([alice.undo(), alice.undo(), alice.redo()], ["TEA", "TEA", "miTEAlk"]);
+    assert_eq!(
+        [alice.undo(), alice.undo(), alice.redo()],
+        ["TEA", "TEA", "miTEAlk"]
+    );
 }
 
 #[test]
@@ -86,7 +116,10 @@ fn undo_inserts_a_deleted_word_as_new_characters() {
     alice.text = alice.text.without_deleted_text();
     assert_eq!(alice.undo(), "a cold tea");
     alice.text.join(&deleted);
-    assert_eq!((alice.shown().as_str(), alice.text.version().of(alice.id)), ("a cold tea", 5));
+    assert_eq!(
+        (alice.shown().as_str(), alice.text.version().of(alice.id)),
+        ("a cold tea", 5)
+    );
 }
 
 #[test]
@@ -95,13 +128,19 @@ fn earlier_steps_follow_the_new_ids() {
     alice.replace(0, 0, "milk");
     alice.replace(1, 3, "");
     for _ in 0..3 {
-        assert_eq!([alice.undo(), alice.undo(), alice.redo(), alice.redo()], ["milk", "", "milk", "mk"]);
+        assert_eq!(
+            [alice.undo(), alice.undo(), alice.redo(), alice.redo()],
+            ["milk", "", "milk", "mk"]
+        );
     }
 }
 
 #[test]
 fn a_word_that_two_delete_and_restore_is_there_twice() {
-    let (mut alice, mut bob) = (Editor::new("alice", "a cd tea"), Editor::new("bob", "a cd tea"));
+    let (mut alice, mut bob) = (
+        Editor::new("alice", "a cd tea"),
+        Editor::new("bob", "a cd tea"),
+    );
     bob.text.join(&alice.replace(3, 3, "ol"));
     for editor in [&mut alice, &mut bob] {
         editor.replace(2, 7, "");
@@ -121,7 +160,10 @@ fn edits_within_500_ms_of_each_other_are_one_step() {
     alice.replace(5, 5, "y");
     assert_eq!([alice.undo(), alice.undo()], ["xxxxx", "xxx"]);
     alice.replace(3, 3, "z");
-    assert_eq!([alice.redo(), alice.undo(), alice.undo()], ["xxxz", "xxx", ""]);
+    assert_eq!(
+        [alice.redo(), alice.undo(), alice.undo()],
+        ["xxxz", "xxx", ""]
+    );
 }
 
 #[test]
@@ -133,9 +175,13 @@ fn the_last_100_steps_are_kept_over_all_texts() {
         let delta = text.insert(id, Offset::Chars(0), "x").unwrap();
         history.record(key, text, &delta, None, 0);
     }
-    let keys: Vec<_> = std::iter::from_fn(|| Some(history.undo(&mut texts).unwrap()?.key)).collect();
+    let keys: Vec<_> =
+        std::iter::from_fn(|| Some(history.undo(&mut texts).unwrap()?.key)).collect();
     assert_eq!(keys, ["body", "title"].repeat(50));
-    assert_eq!([texts["title"].to_string(), texts["body"].to_string()], ["xx", "xx"]);
+    assert_eq!(
+        [texts["title"].to_string(), texts["body"].to_string()],
+        ["xx", "xx"]
+    );
     texts.remove("title");
     assert_eq!(history.redo(&mut texts).unwrap().unwrap().key, "body");
 }
@@ -147,12 +193,18 @@ fn steps_without_a_visible_effect_are_skipped() {
     bob.text.join(&alice.replace(3, 3, " rum"));
     alice.text.join(&bob.replace(3, 7, ""));
     alice.replace(1, 2, "e");
-    assert_eq!([alice.undo(), alice.redo(), alice.redo()], ["", "tea", "tea"]);
+    assert_eq!(
+        [alice.undo(), alice.redo(), alice.redo()],
+        ["", "tea", "tea"]
+    );
 }
 
 #[test]
 fn undo_restores_the_selection_and_redo_puts_the_caret_after_the_change() {
-    let (mut alice, mut bob) = (Editor::new("alice", "a cold tea"), Editor::new("bob", "a cold tea"));
+    let (mut alice, mut bob) = (
+        Editor::new("alice", "a cold tea"),
+        Editor::new("bob", "a cold tea"),
+    );
     alice.edit((6, 2), 2, 6, "hot");
     alice.edit((9, 9), 8, 9, ""); // Backspace
     alice.edit((0, 0), 0, 1, ""); // Delete
@@ -168,29 +220,49 @@ fn places_are_in_the_unit_of_the_history() {
     alice.history = alice.history.with_unit(Unit::Utf16);
     alice.replace(1, 3, "");
     let undone = alice.history.undo(&mut alice.text).unwrap().unwrap();
-    assert_eq!((undone.edits, undone.selection), (vec![Edit::Insert { at: 2, text: "é🧶".into() }], (2, 5)));
+    assert_eq!(
+        (undone.edits, undone.selection),
+        (
+            vec![Edit::Insert {
+                at: 2,
+                text: "é🧶".into()
+            }],
+            (2, 5)
+        )
+    );
 }
 
 fn random_edit(editor: &mut Editor, random: &mut fastrand::Rng) -> Text {
     let length = editor.text.len(Unit::Chars);
     let from = random.usize(..=length);
-    editor.replace(from, length.min(from + random.usize(..3)), random.choice(["", "a", "b", "é🧶"]).unwrap())
+    editor.replace(
+        from,
+        length.min(from + random.usize(..3)),
+        random.choice(["", "a", "b", "é🧶"]).unwrap(),
+    )
 }
 
 #[test]
 fn alone_undo_and_redo_walk_through_the_earlier_texts() {
     for seed in 0..300 {
-        let (mut alice, mut random) = (Editor::new("alice", "abab"), fastrand::Rng::with_seed(seed));
+        let (mut alice, mut random) =
+            (Editor::new("alice", "abab"), fastrand::Rng::with_seed(seed));
         let (mut past, mut future) = (Vec::new(), Vec::new());
         for _ in 0..60 {
             let before = alice.shown();
             match random.u8(..4) {
                 0 => {
-                    let expected = past.pop().inspect(|_| future.push(before.clone())).unwrap_or(before);
+                    let expected = past
+                        .pop()
+                        .inspect(|_| future.push(before.clone()))
+                        .unwrap_or(before);
                     assert_eq!(alice.undo(), expected, "seed {seed}");
                 }
                 1 => {
-                    let expected = future.pop().inspect(|_| past.push(before.clone())).unwrap_or(before);
+                    let expected = future
+                        .pop()
+                        .inspect(|_| past.push(before.clone()))
+                        .unwrap_or(before);
                     assert_eq!(alice.redo(), expected, "seed {seed}");
                 }
                 _ => {
@@ -216,12 +288,19 @@ fn replicas_that_undo_concurrently_converge() {
         for _ in 0..60 {
             let editor = &mut editors[random.usize(..3)];
             let delta = match random.u8(..6) {
-                0 | 1 => editor.revert(Direction::Undo).map(|reverted| reverted.delta),
-                2 => editor.revert(Direction::Redo).map(|reverted| reverted.delta),
+                0 | 1 => editor
+                    .revert(Direction::Undo)
+                    .map(|reverted| reverted.delta),
+                2 => editor
+                    .revert(Direction::Redo)
+                    .map(|reverted| reverted.delta),
                 _ => Some(random_edit(editor, &mut random)),
             };
             deltas.extend(delta.map(|delta| wire::decode::<Text>(&wire::encode(&delta)).unwrap()));
-            deltas.iter().filter(|_| random.u8(..3) == 0).for_each(|delta| editor.text.join(delta));
+            deltas
+                .iter()
+                .filter(|_| random.u8(..3) == 0)
+                .for_each(|delta| editor.text.join(delta));
             if random.u8(..8) == 0 {
                 let dropped = editor.text.without_deleted_text();
                 assert_eq!(
@@ -240,6 +319,9 @@ fn replicas_that_undo_concurrently_converge() {
             assert!(!editor.text.has_gaps());
         }
         let copy: Text = wire::decode(&wire::encode(&editors[0].text)).unwrap();
-        assert!(editors.iter().all(|editor| editor.text == copy), "seed {seed}");
+        assert!(
+            editors.iter().all(|editor| editor.text == copy),
+            "seed {seed}"
+        );
     }
 }

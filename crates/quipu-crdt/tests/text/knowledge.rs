@@ -6,11 +6,13 @@ use quipu_crdt::{Lattice, Text};
 use crate::replica;
 
 fn insert(text: &mut Text, who: &str, at: usize, what: &str) -> Text {
-    text.insert(replica(who), Offset::Chars(at), what).expect("within the text")
+    text.insert(replica(who), Offset::Chars(at), what)
+        .expect("within the text")
 }
 
 fn delete(text: &mut Text, at: usize, count: usize) -> Text {
-    text.delete(replica("m"), Offset::Chars(at)..Offset::Chars(at + count)).expect("within the text")
+    text.delete(replica("m"), Offset::Chars(at)..Offset::Chars(at + count))
+        .expect("within the text")
 }
 
 /// A text of one run, parts of which may be deleted and without text.
@@ -31,9 +33,15 @@ fn texts_that_say_different_things_are_not_equal() {
     delete(&mut longer, 2, 1);
     let after = |left: &str, right: &str| {
         let run = format!(r#"{{"id":["n@1",1]{left}{right},"text":"x"}}"#);
-        from_json(&format!(r#"{{"runs":[{{"id":["m@1",1],"text":"ab"}},{run}],"deleted":[["m@1",1,2]]}}"#))
+        from_json(&format!(
+            r#"{{"runs":[{{"id":["m@1",1],"text":"ab"}},{run}],"deleted":[["m@1",1,2]]}}"#
+        ))
     };
-    let (left_a, left_b, right_b) = (r#","left":["m@1",1]"#, r#","left":["m@1",2]"#, r#","right":["m@1",2]"#);
+    let (left_a, left_b, right_b) = (
+        r#","left":["m@1",1]"#,
+        r#","left":["m@1",2]"#,
+        r#","right":["m@1",2]"#,
+    );
     let mut different = vec![
         Text::default(),
         typed("m", "abc", 0),
@@ -48,9 +56,13 @@ fn texts_that_say_different_things_are_not_equal() {
         after("", ""),
     ];
     // Texts that wait for others. The content of deleted text does not count, so there is no y among these.
-    for (what, deleted) in
-        [("x", ""), ("y", ""), ("xy", ""), ("x", r#"["n@1",1,2]"#), ("xy", r#"["n@1",1,2]"#)]
-    {
+    for (what, deleted) in [
+        ("x", ""),
+        ("y", ""),
+        ("xy", ""),
+        ("x", r#"["n@1",1,2]"#),
+        ("xy", r#"["n@1",1,2]"#),
+    ] {
         different.extend([left_a, left_b, right_b].map(|origin| {
             let run = format!(r#"{{"id":["n@1",1]{origin},"text":"{what}"}}"#);
             from_json(&format!(r#"{{"runs":[{run}],"deleted":[{deleted}]}}"#))
@@ -89,8 +101,15 @@ fn what_waits_counts_for_the_version() {
     let between = insert(&mut text, "n", 2, "x");
     let waits = insert(&mut text, "m", 3, "cd");
     let mut there = first.joined(&waits);
-    assert_eq!((there.to_string().as_str(), there.version().of(replica("m"))), ("ab", 4));
-    assert_eq!(waits.version().of(replica("m")), 0, "there is a gap before it");
+    assert_eq!(
+        (there.to_string().as_str(), there.version().of(replica("m"))),
+        ("ab", 4)
+    );
+    assert_eq!(
+        waits.version().of(replica("m")),
+        0,
+        "there is a gap before it"
+    );
     there.join(&between);
     assert_eq!(there, text);
 }

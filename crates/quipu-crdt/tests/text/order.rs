@@ -10,21 +10,30 @@ use quipu_crdt::{Lattice, NodeName, ReplicaId, Text};
 use crate::replica;
 
 fn insert(text: &mut Text, who: &str, at: usize, what: &str) -> Text {
-    text.insert(replica(who), Offset::Chars(at), what).expect("within the text")
+    text.insert(replica(who), Offset::Chars(at), what)
+        .expect("within the text")
 }
 
 fn delete(text: &mut Text, who: &str, at: usize, count: usize) -> Text {
-    text.delete(replica(who), Offset::Chars(at)..Offset::Chars(at + count)).expect("within the text")
+    text.delete(replica(who), Offset::Chars(at)..Offset::Chars(at + count))
+        .expect("within the text")
 }
 
 /// The number of stretches of one letter.
 fn stretches(text: &str) -> usize {
-    let letters: Vec<char> = text.chars().filter(|letter| letter.is_alphabetic()).collect();
+    let letters: Vec<char> = text
+        .chars()
+        .filter(|letter| letter.is_alphabetic())
+        .collect();
     letters.chunk_by(|one, next| one == next).count()
 }
 
 /// Two people start from the same text, make their changes, and join, in both orders of their ids.
-fn side_by_side(start: &str, one: impl Fn(&mut Text, &str), other: impl Fn(&mut Text, &str)) -> Vec<String> {
+fn side_by_side(
+    start: &str,
+    one: impl Fn(&mut Text, &str),
+    other: impl Fn(&mut Text, &str),
+) -> Vec<String> {
     [("m", "n"), ("n", "m")]
         .map(|(first, second)| {
             let mut here = Text::default();
@@ -117,7 +126,9 @@ fn permutations(count: usize) -> Vec<Vec<usize>> {
         order.insert(at, count - 1);
         order
     };
-    (0..count).flat_map(|at| shorter.iter().map(move |order| put(order, at))).collect()
+    (0..count)
+        .flat_map(|at| shorter.iter().map(move |order| put(order, at)))
+        .collect()
 }
 
 #[test]
@@ -136,10 +147,18 @@ fn six_changes_in_all_orders_make_one_state() {
         let mut shown = Vec::new();
         for number in &order {
             crate::text::recorded::follow(&mut shown, &text.apply(&deltas[*number], Unit::Utf16));
-            assert_eq!(String::from_utf16(&shown).expect("whole characters"), text.to_string(), "{order:?}");
+            assert_eq!(
+                String::from_utf16(&shown).expect("whole characters"),
+                text.to_string(),
+                "{order:?}"
+            );
         }
         assert_eq!(text, whole, "{order:?}");
-        assert_eq!(postcard::to_allocvec(&text), postcard::to_allocvec(&whole), "{order:?}");
+        assert_eq!(
+            postcard::to_allocvec(&text),
+            postcard::to_allocvec(&whole),
+            "{order:?}"
+        );
     }
 }
 
@@ -175,7 +194,10 @@ fn what_is_deleted_in_one_place_is_one_edit() {
     insert(&mut here, "n", 3, "é");
     let mut there = here.clone();
     let gone = delete(&mut here, "m", 1, 3);
-    assert_eq!(there.apply(&gone, Unit::Bytes), [Edit::Delete { at: 1, len: 4 }]);
+    assert_eq!(
+        there.apply(&gone, Unit::Bytes),
+        [Edit::Delete { at: 1, len: 4 }]
+    );
     assert_eq!(there, here);
 }
 
@@ -199,16 +221,29 @@ fn edits_beside_tombstones_at_both_ends() {
         let who = replica("m");
         for round in 0..40 {
             let len = text.len(Unit::Chars);
-            let at = [0, len, len / 2, len.saturating_sub(1), len.min(1), (round * 7 + seed) % (len + 1)]
-                [(round + seed) % 6];
+            let at = [
+                0,
+                len,
+                len / 2,
+                len.saturating_sub(1),
+                len.min(1),
+                (round * 7 + seed) % (len + 1),
+            ][(round + seed) % 6];
             let count = (len - at).min(round % 3);
-            text.delete(who, Offset::Chars(at)..Offset::Chars(at + count)).expect("within the text");
+            text.delete(who, Offset::Chars(at)..Offset::Chars(at + count))
+                .expect("within the text");
             plain.delete(at..at + count);
             insert(&mut text, "m", at, "xé"[..[1, 3][round % 2]].as_ref());
-            plain.insert(who, at, &"xé"[..[1, 3][round % 2]]).expect("few");
+            plain
+                .insert(who, at, &"xé"[..[1, 3][round % 2]])
+                .expect("few");
             assert_eq!(text.to_string(), plain.to_text());
             let inserted = text.to_string().chars().nth(at);
-            assert_eq!(inserted, Some('x'), "what was inserted at an index is there");
+            assert_eq!(
+                inserted,
+                Some('x'),
+                "what was inserted at an index is there"
+            );
         }
     }
 }
@@ -220,7 +255,12 @@ fn a_new_life_does_not_reuse_numbers() {
     // The disk is lost. The same node returns as another replica and writes before it has received its old
     // changes.
     let mut back = Text::default();
-    back.insert(ReplicaId::new(NodeName::new("m"), 2), Offset::Chars(0), "new").expect("at the start");
+    back.insert(
+        ReplicaId::new(NodeName::new("m"), 2),
+        Offset::Chars(0),
+        "new",
+    )
+    .expect("at the start");
     back.join(&seen);
     assert_eq!(back.len(Unit::Chars), 6);
     // Under the old id it must at least continue after the changes that it has received.
@@ -236,10 +276,13 @@ fn anchors_move_with_the_text() {
     insert(&mut text, "m", 0, "aé🪢d");
     let at = |anchor: Anchor, text: &Text| text.resolve(anchor, Unit::Chars).expect("known");
     let left = text.anchor(Offset::Chars(2), Bias::Left).expect("in range");
-    let right = text.anchor(Offset::Utf16(2), Bias::Right).expect("in range");
+    let right = text
+        .anchor(Offset::Utf16(2), Bias::Right)
+        .expect("in range");
     let (start, end) = (
         text.anchor(Offset::Chars(0), Bias::Left).expect("in range"),
-        text.anchor(Offset::Chars(4), Bias::Right).expect("in range"),
+        text.anchor(Offset::Chars(4), Bias::Right)
+            .expect("in range"),
     );
     assert_eq!((at(left, &text), at(right, &text)), (2, 2));
     let mut other = text.clone();
@@ -248,13 +291,24 @@ fn anchors_move_with_the_text() {
     insert(&mut other, "n", 7, "!");
     text.join(&other);
     assert_eq!(text.to_string(), "ZaéXY🪢d!");
-    assert_eq!((at(left, &text), at(right, &text), at(start, &text), at(end, &text)), (3, 5, 0, 8));
+    assert_eq!(
+        (
+            at(left, &text),
+            at(right, &text),
+            at(start, &text),
+            at(end, &text)
+        ),
+        (3, 5, 0, 8)
+    );
     assert_eq!(text.resolve(right, Unit::Bytes), Some(6));
     delete(&mut text, "m", 1, 6);
     assert_eq!((at(left, &text), at(right, &text)), (1, 1));
     assert_eq!(Text::default().resolve(left, Unit::Chars), None);
     let json = serde_json::to_string(&left).expect("serialises");
-    assert_eq!(serde_json::from_str::<Anchor>(&json).expect("comes back"), left);
+    assert_eq!(
+        serde_json::from_str::<Anchor>(&json).expect("comes back"),
+        left
+    );
 }
 
 #[test]
@@ -262,15 +316,19 @@ fn an_anchor_holds_to_the_character_on_its_side() {
     let mut text = Text::default();
     insert(&mut text, "m", 0, "abc");
     for at in 0..=3 {
-        let [left, right] =
-            [Bias::Left, Bias::Right].map(|bias| text.anchor(Offset::Chars(at), bias).expect("in range"));
+        let [left, right] = [Bias::Left, Bias::Right]
+            .map(|bias| text.anchor(Offset::Chars(at), bias).expect("in range"));
         let mut longer = text.clone();
         insert(&mut longer, "n", at, "XY");
         let now = |anchor| longer.resolve(anchor, Unit::Chars).expect("known");
         assert_eq!((now(left), now(right)), (at, at + 2));
         insert(&mut longer, "n", 5, "!");
         let end = longer.resolve(right, Unit::Chars).expect("known");
-        assert_eq!(end, if at == 3 { 6 } else { at + 2 }, "only what is at the end stays at the end");
+        assert_eq!(
+            end,
+            if at == 3 { 6 } else { at + 2 },
+            "only what is at the end stays at the end"
+        );
     }
     assert_eq!(text.anchor(Offset::Chars(4), Bias::Left).ok(), None);
 }
@@ -290,14 +348,24 @@ fn an_anchor_keeps_its_side_when_its_character_is_deleted() {
         assert_eq!(hole, gone, "{bias:?}");
         let mut after = text.clone();
         insert(&mut after, "n", hole, "XY");
-        assert_eq!(after.resolve(anchor, Unit::Chars), Some(expected + usize::from(bias == Bias::Right)));
+        assert_eq!(
+            after.resolve(anchor, Unit::Chars),
+            Some(expected + usize::from(bias == Bias::Right))
+        );
         // The text was typed at another replica that does not know the deletion yet.
         insert(&mut there, "n", 2, "X");
         there.join(&text);
-        assert_eq!(there.resolve(anchor, Unit::Chars), Some(expected), "{bias:?} in {there}");
+        assert_eq!(
+            there.resolve(anchor, Unit::Chars),
+            Some(expected),
+            "{bias:?} in {there}"
+        );
         insert(&mut late, "n", 2, "X");
         delete(&mut late, "m", gone + usize::from(bias == Bias::Right), 1);
-        assert_eq!((&late, late.resolve(anchor, Unit::Chars)), (&there, Some(expected)));
+        assert_eq!(
+            (&late, late.resolve(anchor, Unit::Chars)),
+            (&there, Some(expected))
+        );
     }
 }
 
@@ -312,7 +380,11 @@ fn an_anchor_at_the_beginning_stays_there_when_its_character_is_deleted() {
     let both = text.anchor(Offset::Chars(2), Bias::Left).expect("in range");
     delete(&mut text, "m", 0, 2);
     insert(&mut text, "m", 0, "Y");
-    assert_eq!(text.resolve(both, Unit::Chars), Some(1), "after the text that replaces both");
+    assert_eq!(
+        text.resolve(both, Unit::Chars),
+        Some(1),
+        "after the text that replaces both"
+    );
 }
 
 #[test]
@@ -322,7 +394,10 @@ fn the_order_of_texts_is_that_of_knowledge() {
     let mut there = here.clone();
     assert_eq!(here.partial_cmp(&there), Some(Ordering::Equal));
     delete(&mut here, "m", 0, 2);
-    assert_eq!((here.partial_cmp(&there), there.partial_cmp(&here)), (Some(Greater), Some(Less)));
+    assert_eq!(
+        (here.partial_cmp(&there), there.partial_cmp(&here)),
+        (Some(Greater), Some(Less))
+    );
     insert(&mut there, "n", 0, "c");
     assert_eq!(here.partial_cmp(&there), None);
     assert!(here.is_empty() && !there.is_empty() && Text::default().is_empty());
@@ -346,18 +421,46 @@ fn a_failed_edit_changes_nothing() {
     let before = text.clone();
     let m = replica("m");
     let inside = Offset::Utf16(2);
-    assert_eq!(text.insert(m, inside, "x"), Err(TextError::InsideCharacter { offset: inside }));
+    assert_eq!(
+        text.insert(m, inside, "x"),
+        Err(TextError::InsideCharacter { offset: inside })
+    );
     assert_eq!(
         text.insert(m, Offset::Bytes(3), "x"),
-        Err(TextError::InsideCharacter { offset: Offset::Bytes(3) })
+        Err(TextError::InsideCharacter {
+            offset: Offset::Bytes(3)
+        })
     );
     let far = Offset::Chars(3);
-    assert_eq!(text.insert(m, far, ""), Err(TextError::OutOfRange { offset: far, len: 2 }));
-    assert_eq!(text.delete(m, Offset::Chars(0)..far), Err(TextError::OutOfRange { offset: far, len: 2 }));
+    assert_eq!(
+        text.insert(m, far, ""),
+        Err(TextError::OutOfRange {
+            offset: far,
+            len: 2
+        })
+    );
+    assert_eq!(
+        text.delete(m, Offset::Chars(0)..far),
+        Err(TextError::OutOfRange {
+            offset: far,
+            len: 2
+        })
+    );
     let (start, end) = (Offset::Chars(2), Offset::Bytes(1));
-    assert_eq!(text.delete(m, start..end), Err(TextError::Reversed { start, end }));
+    assert_eq!(
+        text.delete(m, start..end),
+        Err(TextError::Reversed { start, end })
+    );
     assert_eq!(text, before);
-    assert!(text.insert(m, Offset::Chars(1), "").expect("in range").is_bottom());
-    assert!(text.delete(m, Offset::Chars(1)..Offset::Chars(1)).expect("in range").is_bottom());
+    assert!(
+        text.insert(m, Offset::Chars(1), "")
+            .expect("in range")
+            .is_bottom()
+    );
+    assert!(
+        text.delete(m, Offset::Chars(1)..Offset::Chars(1))
+            .expect("in range")
+            .is_bottom()
+    );
     assert_eq!(text, before);
 }

@@ -19,7 +19,10 @@ fn edit(text: &mut Text, who: ReplicaId, patch: &Patch) -> Vec<Text> {
         deltas.push(text.delete(who, at..end).expect("within the text"));
     }
     if !patch.inserted.is_empty() {
-        deltas.push(text.insert(who, at, &patch.inserted).expect("within the text"));
+        deltas.push(
+            text.insert(who, at, &patch.inserted)
+                .expect("within the text"),
+        );
     }
     deltas
 }
@@ -47,7 +50,11 @@ fn replay_sequential(name: &str) {
     }
     assert_eq!(here.to_string(), trace.end, "{name} edited");
     assert_eq!(there.to_string(), trace.end, "{name} received");
-    assert_eq!(String::from_utf16(&shown).expect("whole characters"), trace.end, "{name} shown in an editor");
+    assert_eq!(
+        String::from_utf16(&shown).expect("whole characters"),
+        trace.end,
+        "{name} shown in an editor"
+    );
     assert_eq!(here, there);
 }
 
@@ -82,7 +89,10 @@ fn replay_concurrent(name: &str) {
     let trace = traces::read(name);
     let count = trace.transactions.len();
     let mut agents: Vec<Agent> = Vec::new();
-    agents.resize_with(trace.agents, || Agent { seen: vec![false; count], ..Agent::default() });
+    agents.resize_with(trace.agents, || Agent {
+        seen: vec![false; count],
+        ..Agent::default()
+    });
     let mut deltas: Vec<Vec<Text>> = Vec::new();
     for (number, transaction) in trace.transactions.iter().enumerate() {
         let agent = &mut agents[transaction.agent];
@@ -99,7 +109,11 @@ fn replay_concurrent(name: &str) {
     for agent in &mut agents {
         agent.merge(&(0..count).collect::<Vec<_>>(), &trace, &deltas);
         assert_eq!(agent.text.to_string(), trace.end, "{name}");
-        assert_eq!(String::from_utf16(&agent.shown).expect("whole characters"), trace.end, "{name}");
+        assert_eq!(
+            String::from_utf16(&agent.shown).expect("whole characters"),
+            trace.end,
+            "{name}"
+        );
     }
     let mut backwards = Text::default();
     for delta in deltas.iter().flatten().rev() {
@@ -107,7 +121,10 @@ fn replay_concurrent(name: &str) {
     }
     for agent in &agents {
         assert_eq!(agent.text, agents[0].text, "{name}");
-        assert_eq!(agent.text, backwards, "{name}: every delta before what it builds on");
+        assert_eq!(
+            agent.text, backwards,
+            "{name}: every delta before what it builds on"
+        );
     }
 }
 
@@ -131,7 +148,11 @@ fn full_histories_stay_small() {
         let trace = traces::read(&format!("sequential/{name}"));
         let mut text = Text::default();
         let (mut bytes, mut deltas, mut inserted) = (0, 0, 0);
-        for patch in trace.transactions.iter().flat_map(|transaction| &transaction.patches) {
+        for patch in trace
+            .transactions
+            .iter()
+            .flat_map(|transaction| &transaction.patches)
+        {
             inserted += patch.inserted.len();
             for delta in edit(&mut text, replica(0), patch) {
                 bytes += postcard::to_allocvec(&delta).expect("serialises").len();
@@ -139,7 +160,11 @@ fn full_histories_stay_small() {
             }
         }
         let full = postcard::to_allocvec(&text).expect("serialises");
-        assert!(full.len() <= most, "{name}: {} bytes instead of at most {most}", full.len());
+        assert!(
+            full.len() <= most,
+            "{name}: {} bytes instead of at most {most}",
+            full.len()
+        );
         let back: Text = postcard::from_bytes(&full).expect("comes back");
         assert_eq!(back, text);
         assert_eq!(back.to_string(), trace.end);
@@ -148,13 +173,22 @@ fn full_histories_stay_small() {
         let back: Text = postcard::from_bytes(&without).expect("comes back");
         assert_eq!(back, text);
         // A delta has the name of the replica, here in 8 bytes, and up to 11 bytes beside its text.
-        assert!(bytes - inserted <= deltas * (8 + 11), "{name}: {bytes} bytes in {deltas} deltas");
+        assert!(
+            bytes - inserted <= deltas * (8 + 11),
+            "{name}: {bytes} bytes in {deltas} deltas"
+        );
     }
 }
 
 #[test]
 fn sequential_sessions_end_with_the_recorded_text() {
-    let sessions = ["friendsforever_flat", "sveltecomponent", "seph-blog1", "rustcode", "automerge-paper"];
+    let sessions = [
+        "friendsforever_flat",
+        "sveltecomponent",
+        "seph-blog1",
+        "rustcode",
+        "automerge-paper",
+    ];
     for name in sessions.into_iter().take(if long() { 5 } else { 2 }) {
         replay_sequential(&format!("sequential/{name}"));
     }

@@ -14,10 +14,15 @@ const DIGEST: usize = 5;
 fn shared() -> Text {
     let mut text = Text::default();
     for round in 0..20 {
-        let (author, at) = (replica(["m", "n"][round % 2]), text.len(Unit::Chars) / (2 + round % 3));
-        text.insert(author, Offset::Chars(at), ["ab", "é", "日本語"][round % 3]).expect("within the text");
+        let (author, at) = (
+            replica(["m", "n"][round % 2]),
+            text.len(Unit::Chars) / (2 + round % 3),
+        );
+        text.insert(author, Offset::Chars(at), ["ab", "é", "日本語"][round % 3])
+            .expect("within the text");
         if round % 4 == 3 {
-            text.delete(author, Offset::Chars(at)..Offset::Chars(at + 2)).expect("within the text");
+            text.delete(author, Offset::Chars(at)..Offset::Chars(at + 2))
+                .expect("within the text");
         }
     }
     text
@@ -25,18 +30,30 @@ fn shared() -> Text {
 
 fn texts() -> Vec<Text> {
     let mut typed = Text::default();
-    typed.insert(replica("m"), Offset::Chars(0), "née 🪢").expect("at the start");
+    typed
+        .insert(replica("m"), Offset::Chars(0), "née 🪢")
+        .expect("at the start");
     let mut gone = typed.clone();
-    gone.delete(replica("m"), Offset::Chars(0)..Offset::Chars(5)).expect("within the text");
+    gone.delete(replica("m"), Offset::Chars(0)..Offset::Chars(5))
+        .expect("within the text");
     let mut placed = rich();
     placed.join(&lost());
-    vec![Text::default(), typed, gone, shared(), rich(), rich().without_deleted_text(), placed]
+    vec![
+        Text::default(),
+        typed,
+        gone,
+        shared(),
+        rich(),
+        rich().without_deleted_text(),
+        placed,
+    ]
 }
 
 /// A text of another replica, on which nothing of [`rich`] builds.
 fn lost() -> Text {
     let mut text = Text::default();
-    text.insert(replica("o"), Offset::Chars(0), "lost").expect("at the start");
+    text.insert(replica("o"), Offset::Chars(0), "lost")
+        .expect("at the start");
     text
 }
 
@@ -45,22 +62,32 @@ fn a_loaded_text_is_like_the_saved_one() {
     for text in texts() {
         let bytes = text.save();
         let load = || Text::load(&bytes).expect("was saved");
-        assert_eq!((load().to_string(), load().save()), (text.to_string(), bytes.clone()));
+        assert_eq!(
+            (load().to_string(), load().save()),
+            (text.to_string(), bytes.clone())
+        );
         for unit in [Unit::Chars, Unit::Utf16, Unit::Bytes] {
             assert_eq!(load().len(unit), text.len(unit));
         }
-        assert_eq!(format!("{:>40}|{:.2}", load(), load()), format!("{text:>40}|{text:.2}"));
+        assert_eq!(
+            format!("{:>40}|{:.2}", load(), load()),
+            format!("{text:>40}|{text:.2}")
+        );
         assert_eq!((load(), load().version()), (text.clone(), text.version()));
         assert_eq!(wire::encode(&load()), wire::encode(&text));
         assert_eq!(wire::decode::<Text>(&bytes), Ok(text.clone()));
         assert_eq!(Text::load(&wire::encode(&text)), Ok(text.clone()));
-        assert_eq!((load().is_bottom(), load().is_empty()), (text.is_bottom(), text.is_empty()));
+        assert_eq!(
+            (load().is_bottom(), load().is_empty()),
+            (text.is_bottom(), text.is_empty())
+        );
 
         let (mut here, mut there) = (text, load());
         let read_before = there.clone();
         assert_eq!(read_before, here);
         for text in [&mut here, &mut there] {
-            text.insert(replica("n"), Offset::Chars(0), "more ").expect("at the start");
+            text.insert(replica("n"), Offset::Chars(0), "more ")
+                .expect("at the start");
             text.join(&lost());
         }
         assert_eq!((&here, here.to_string()), (&there, there.to_string()));
@@ -72,7 +99,8 @@ fn a_loaded_text_is_like_the_saved_one() {
 #[test]
 fn damage_is_found() {
     let bytes = shared().save();
-    let is_refused = |damaged: &[u8]| Text::load(damaged).is_err() && wire::decode::<Text>(damaged).is_err();
+    let is_refused =
+        |damaged: &[u8]| Text::load(damaged).is_err() && wire::decode::<Text>(damaged).is_err();
     for at in 0..bytes.len() {
         assert!(is_refused(&bytes[..at]), "cut at {at}");
         for change in [1, 0x80, 0xff] {
@@ -96,10 +124,14 @@ fn a_made_up_history_is_dropped_and_the_text_stays() {
             made_up[at] ^= change;
             let digest = xxh3_64(&made_up[DIGEST + 8..]).to_le_bytes();
             made_up[DIGEST..DIGEST + 8].copy_from_slice(&digest);
-            let Ok(loaded) = Text::load(&made_up) else { continue };
+            let Ok(loaded) = Text::load(&made_up) else {
+                continue;
+            };
             let shown = loaded.to_string();
             let mut edited = loaded.clone();
-            edited.insert(replica("m"), Offset::Chars(0), "> ").expect("at the start");
+            edited
+                .insert(replica("m"), Offset::Chars(0), "> ")
+                .expect("at the start");
             assert_eq!(edited.to_string(), format!("> {shown}"));
             assert!(honest.clone().joined(&loaded).includes(&honest));
             dropped += usize::from(wire::decode::<Text>(&made_up).is_err());

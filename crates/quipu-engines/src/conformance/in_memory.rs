@@ -16,7 +16,10 @@ pub struct InMemory(Memory);
 impl InMemory {
     /// An empty store.
     pub fn new() -> Self {
-        Self(Memory::new(&Settings { lease: Duration::from_secs(1), ..Settings::default() }))
+        Self(Memory::new(&Settings {
+            lease: Duration::from_secs(1),
+            ..Settings::default()
+        }))
     }
 }
 

@@ -26,7 +26,11 @@ impl InProcess {
     pub async fn new(mut engine: Launched) -> Result<Self, LaunchError> {
         engine.ready(&settings(Duration::from_secs(2))).await?;
         let address = engine.address();
-        Ok(Self { engine: Mutex::new(engine), address, proxies: Mutex::default() })
+        Ok(Self {
+            engine: Mutex::new(engine),
+            address,
+            proxies: Mutex::default(),
+        })
     }
 
     async fn connect_at(&self, address: SocketAddr, deadline: Duration) -> Result<Engine, KvError> {
@@ -43,7 +47,11 @@ impl InProcess {
 }
 
 fn settings(deadline: Duration) -> Settings {
-    Settings { lease: Duration::from_secs(1), ..Settings::default() }.within(deadline)
+    Settings {
+        lease: Duration::from_secs(1),
+        ..Settings::default()
+    }
+    .within(deadline)
 }
 
 impl Subject for InProcess {
@@ -62,7 +70,11 @@ impl Subject for InProcess {
     }
 
     async fn restart(&self) -> Result<(), String> {
-        self.engine.lock().await.restart().map_err(|error| error.to_string())
+        self.engine
+            .lock()
+            .await
+            .restart()
+            .map_err(|error| error.to_string())
     }
 
     /// Each launched engine passes acknowledged data to the system. A restart ends only the engine, not the system.

@@ -34,7 +34,10 @@ enum Operation {
 }
 
 pub(super) async fn check<S: Subject>(subject: &S, keys: &Keys) -> Result<(), String> {
-    let observer = subject.connect(PATIENT).await.map_err(unexpected("connect"))?;
+    let observer = subject
+        .connect(PATIENT)
+        .await
+        .map_err(unexpected("connect"))?;
     let own = observer.own().iter().map(|own| Operation::Own(*own));
     for operation in [Operation::Write, Operation::Swap].into_iter().chain(own) {
         for holds in [true, false] {
@@ -54,12 +57,18 @@ async fn lose_each_reply<S: Subject>(
 ) -> Result<(), String> {
     let mut done_and_unknown = 0;
     for replies in 0..REPLIES_MOST {
-        let what = format!("{operation:?}, {} after {replies} replies", if holds { "held" } else { "cut" });
+        let what = format!(
+            "{operation:?}, {} after {replies} replies",
+            if holds { "held" } else { "cut" }
+        );
         let key = keys.key(format!("{operation:?}-{holds}-{replies}").to_lowercase());
         let key = key.replace(['(', ')'], "-");
         expect("write", &Ok(()), &observer.write(&key, 1_i64.into()).await)?;
         let wire = Wire::default();
-        let engine = subject.connect_over(&wire, DEADLINE).await.map_err(unexpected("connect"))?;
+        let engine = subject
+            .connect_over(&wire, DEADLINE)
+            .await
+            .map_err(unexpected("connect"))?;
         // All messages that belong to connecting have passed by then.
         expect("read", &Ok(1), &engine.read_int(&key).await)?;
         if holds {
@@ -70,7 +79,9 @@ async fn lose_each_reply<S: Subject>(
         let outcome = perform(&engine, operation, &key).await;
         // Closes all open connections, and with them any open transaction.
         wire.cut();
-        let done = settle(observer, &key, &outcome).await.map_err(|breach| format!("{what}: {breach}"))?;
+        let done = settle(observer, &key, &outcome)
+            .await
+            .map_err(|breach| format!("{what}: {breach}"))?;
         done_and_unknown += u32::from(done && outcome.is_err());
         if outcome.is_ok() {
             return ensure(done_and_unknown > 0, || {
@@ -78,10 +89,16 @@ async fn lose_each_reply<S: Subject>(
             });
         }
         wire.pass();
-        let again = again(&engine, &key).await.map_err(|error| format!("{what}: {error}"))?;
-        ensure(again == if done { 2 } else { 1 }, || format!("{what}: the same client then reads {again}"))?;
+        let again = again(&engine, &key)
+            .await
+            .map_err(|error| format!("{what}: {error}"))?;
+        ensure(again == if done { 2 } else { 1 }, || {
+            format!("{what}: the same client then reads {again}")
+        })?;
     }
-    Err(format!("{operation:?}: did not succeed with {REPLIES_MOST} replies"))
+    Err(format!(
+        "{operation:?}: did not succeed with {REPLIES_MOST} replies"
+    ))
 }
 
 async fn perform(engine: &impl Mechanisms, operation: Operation, key: &str) -> Result<(), KvError> {
@@ -101,7 +118,10 @@ async fn settle(
 ) -> Result<bool, String> {
     let give_up = Instant::now() + LOOKED_FOR;
     loop {
-        let there = observer.read_int(key).await.map_err(unexpected("looking again"))?;
+        let there = observer
+            .read_int(key)
+            .await
+            .map_err(unexpected("looking again"))?;
         let done = match there {
             1 => false,
             2 => true,
@@ -124,7 +144,9 @@ async fn again(engine: &impl Mechanisms, key: &str) -> Result<i64, String> {
     loop {
         match engine.read_int(key).await {
             Ok(there) => return Ok(there),
-            Err(error) if Instant::now() >= give_up => return Err(format!("not usable again: {error}")),
+            Err(error) if Instant::now() >= give_up => {
+                return Err(format!("not usable again: {error}"));
+            }
             Err(_) => tokio::time::sleep(Duration::from_millis(20)).await,
         }
     }

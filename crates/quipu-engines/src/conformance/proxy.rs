@@ -55,7 +55,9 @@ impl Drop for Proxy {
 
 /// Forwards one connection until either side closes it or the wire is cut. Then closes both ends.
 async fn carry(client: TcpStream, engine: SocketAddr, wire: Wire) {
-    let Ok(engine) = TcpStream::connect(engine).await else { return };
+    let Ok(engine) = TcpStream::connect(engine).await else {
+        return;
+    };
     // Otherwise a small request may wait for the acknowledgement of the one before.
     if client.set_nodelay(true).is_err() || engine.set_nodelay(true).is_err() {
         return;

@@ -33,27 +33,44 @@ struct Told {
 }
 
 pub(super) async fn check<S: Subject>(subject: &S, keys: &Keys) -> Result<(), String> {
-    let observer = subject.connect(PATIENT).await.map_err(unexpected("connect"))?;
-    let mechanisms = Mechanism::all(observer.own()).into_iter().filter(|mechanism| mechanism.keeps_count());
-    let counters: Vec<_> =
-        mechanisms.map(|mechanism| (mechanism, keys.key(mechanism), Arc::<Told>::default())).collect();
+    let observer = subject
+        .connect(PATIENT)
+        .await
+        .map_err(unexpected("connect"))?;
+    let mechanisms = Mechanism::all(observer.own())
+        .into_iter()
+        .filter(|mechanism| mechanism.keeps_count());
+    let counters: Vec<_> = mechanisms
+        .map(|mechanism| (mechanism, keys.key(mechanism), Arc::<Told>::default()))
+        .collect();
     let mut writers = JoinSet::new();
     let mut progress = Vec::new();
     for (mechanism, key, told) in &counters {
         for writer in 0..WRITERS {
-            let engine = subject.connect(DEADLINE).await.map_err(unexpected("connect"))?;
-            let counter = Counter::new(key, *mechanism, writer, writer as u64).with_patience(DEADLINE);
+            let engine = subject
+                .connect(DEADLINE)
+                .await
+                .map_err(unexpected("connect"))?;
+            let counter =
+                Counter::new(key, *mechanism, writer, writer as u64).with_patience(DEADLINE);
             let own = Arc::new(AtomicU64::new(0));
             progress.push((*mechanism, own.clone()));
             writers.spawn(write(engine, counter, told.clone(), own));
         }
     }
-    until(|| acknowledged(&counters) >= BEFORE, || "no writer gets on".to_owned()).await?;
+    until(
+        || acknowledged(&counters) >= BEFORE,
+        || "no writer gets on".to_owned(),
+    )
+    .await?;
     subject.restart().await?;
     for (mechanism, own) in &progress {
         let at_restart = own.load(Ordering::SeqCst);
         let gets_on = || own.load(Ordering::SeqCst) >= at_restart + AFTER;
-        until(gets_on, || format!("{mechanism}: a writer does not get on after the restart")).await?;
+        until(gets_on, || {
+            format!("{mechanism}: a writer does not get on after the restart")
+        })
+        .await?;
     }
     writers.shutdown().await;
     for (mechanism, key, told) in &counters {
@@ -61,15 +78,26 @@ pub(super) async fn check<S: Subject>(subject: &S, keys: &Keys) -> Result<(), St
         let acknowledged = i128::from(told.acknowledged.load(Ordering::SeqCst));
         // Each writer was stopped in the middle of an addition, whose outcome is unknown too.
         let most = acknowledged + i128::from(told.unknown.load(Ordering::SeqCst)) + WRITERS as i128;
-        let least = if subject.survives_restart() { acknowledged } else { 1 };
+        let least = if subject.survives_restart() {
+            acknowledged
+        } else {
+            1
+        };
         ensure((least..=most).contains(&count), || {
-            format!("{mechanism}: {acknowledged} acknowledged, at most {most} made, the count is {count}")
+            format!(
+                "{mechanism}: {acknowledged} acknowledged, at most {most} made, the count is {count}"
+            )
         })?;
     }
     Ok(())
 }
 
-async fn write(engine: impl Mechanisms, mut counter: Counter, told: Arc<Told>, own: Arc<AtomicU64>) {
+async fn write(
+    engine: impl Mechanisms,
+    mut counter: Counter,
+    told: Arc<Told>,
+    own: Arc<AtomicU64>,
+) {
     loop {
         match counter.add(&engine, 1).await {
             Ok(_) => {
@@ -87,7 +115,11 @@ async fn write(engine: impl Mechanisms, mut counter: Counter, told: Arc<Told>, o
 }
 
 /// The observer connected before the restart, so its first calls may use the old connection.
-async fn count(observer: &impl Mechanisms, key: &str, mechanism: Mechanism) -> Result<i128, String> {
+async fn count(
+    observer: &impl Mechanisms,
+    key: &str,
+    mechanism: Mechanism,
+) -> Result<i128, String> {
     let counter = Counter::new(key, mechanism, 0, 0);
     let give_up = Instant::now() + WITHIN;
     loop {
@@ -100,7 +132,10 @@ async fn count(observer: &impl Mechanisms, key: &str, mechanism: Mechanism) -> R
 }
 
 fn acknowledged(counters: &[(Mechanism, String, Arc<Told>)]) -> u64 {
-    counters.iter().map(|(_, _, told)| told.acknowledged.load(Ordering::SeqCst)).sum()
+    counters
+        .iter()
+        .map(|(_, _, told)| told.acknowledged.load(Ordering::SeqCst))
+        .sum()
 }
 
 async fn until(holds: impl Fn() -> bool, breach: impl Fn() -> String) -> Result<(), String> {

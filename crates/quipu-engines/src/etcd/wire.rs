@@ -164,30 +164,48 @@ pub(super) struct LeaseGrantResponse {
 impl Compare {
     /// Requires that the key was created at this revision. 0 requires that the key does not exist.
     pub(super) fn create_revision(key: &[u8], revision: i64) -> Self {
-        Self { target: 1, key: key.to_vec(), expected: Some(Expected::CreateRevision(revision)) }
+        Self {
+            target: 1,
+            key: key.to_vec(),
+            expected: Some(Expected::CreateRevision(revision)),
+        }
     }
 
     /// Requires that the key was last changed at this revision. 0 requires that the key does not exist.
     pub(super) fn mod_revision(key: &[u8], revision: i64) -> Self {
-        Self { target: 2, key: key.to_vec(), expected: Some(Expected::ModRevision(revision)) }
+        Self {
+            target: 2,
+            key: key.to_vec(),
+            expected: Some(Expected::ModRevision(revision)),
+        }
     }
 
     /// Requires that the key holds this value. Fails if the key does not exist.
     pub(super) fn value(key: &[u8], value: &[u8]) -> Self {
-        Self { target: 3, key: key.to_vec(), expected: Some(Expected::Value(value.to_vec())) }
+        Self {
+            target: 3,
+            key: key.to_vec(),
+            expected: Some(Expected::Value(value.to_vec())),
+        }
     }
 }
 
 impl From<Request> for RequestOp {
     fn from(request: Request) -> Self {
-        Self { request: Some(request) }
+        Self {
+            request: Some(request),
+        }
     }
 }
 
 impl TxnRequest {
     /// A transaction under one condition, of one step.
     pub(super) fn when(compare: Compare, success: Request) -> Self {
-        Self { compare: vec![compare], success: vec![success.into()], failure: Vec::new() }
+        Self {
+            compare: vec![compare],
+            success: vec![success.into()],
+            failure: Vec::new(),
+        }
     }
 
     /// Adds a step for the case that the condition does not hold.

@@ -36,15 +36,28 @@ impl User {
             return Ok(None);
         }
         let accounts = std::fs::read_to_string("/etc/passwd");
-        let accounts = accounts.map_err(|error| LaunchError::System("the accounts".to_owned(), error))?;
-        let found = ["postgres", "nobody"].into_iter().find_map(|name| Self::among(&accounts, name));
-        found.map(Some).ok_or_else(|| LaunchError::Failed("no account `postgres` or `nobody`".to_owned()))
+        let accounts =
+            accounts.map_err(|error| LaunchError::System("the accounts".to_owned(), error))?;
+        let found = ["postgres", "nobody"]
+            .into_iter()
+            .find_map(|name| Self::among(&accounts, name));
+        found
+            .map(Some)
+            .ok_or_else(|| LaunchError::Failed("no account `postgres` or `nobody`".to_owned()))
     }
 
     fn among(accounts: &str, name: &'static str) -> Option<Self> {
-        let fields = accounts.lines().map(|line| line.split(':').collect::<Vec<_>>());
-        let account = fields.into_iter().find(|fields| fields.first() == Some(&name))?;
-        Some(Self { name, id: account.get(2)?.parse().ok()?, group: account.get(3)?.parse().ok()? })
+        let fields = accounts
+            .lines()
+            .map(|line| line.split(':').collect::<Vec<_>>());
+        let account = fields
+            .into_iter()
+            .find(|fields| fields.first() == Some(&name))?;
+        Some(Self {
+            name,
+            id: account.get(2)?.parse().ok()?,
+            group: account.get(3)?.parse().ok()?,
+        })
     }
 }
 
@@ -55,7 +68,17 @@ pub(super) fn preparations(kind: EngineKind, place: &Place) -> Result<Vec<Comman
     }
     let mut initdb = as_user(place, &find(Program::Initdb)?);
     initdb.arg("--pgdata").arg(&place.data);
-    initdb.args(["--username", ROLE, "--auth", "trust", "--no-sync", "--encoding", "UTF8", "--locale", "C"]);
+    initdb.args([
+        "--username",
+        ROLE,
+        "--auth",
+        "trust",
+        "--no-sync",
+        "--encoding",
+        "UTF8",
+        "--locale",
+        "C",
+    ]);
     Ok(vec![initdb])
 }
 
@@ -68,7 +91,11 @@ pub(super) fn serve(kind: EngineKind, fsync: bool, place: &Place) -> Result<Comm
         EngineKind::Postgres => {
             let mut command = as_user(place, &find(Program::Postgres)?);
             command.arg("-D").arg(&place.data).args(["-p", &port]);
-            for setting in ["listen_addresses=127.0.0.1", "unix_socket_directories=", "max_connections=300"] {
+            for setting in [
+                "listen_addresses=127.0.0.1",
+                "unix_socket_directories=",
+                "max_connections=300",
+            ] {
                 command.args(["-c", setting]);
             }
             if !fsync {
@@ -79,7 +106,16 @@ pub(super) fn serve(kind: EngineKind, fsync: bool, place: &Place) -> Result<Comm
         EngineKind::Redis => {
             let mut command = as_user(place, &find(Program::Redis)?);
             make_folder(&place.data)?;
-            command.args(["--port", &port, "--bind", "127.0.0.1", "--save", "", "--appendonly", "yes"]);
+            command.args([
+                "--port",
+                &port,
+                "--bind",
+                "127.0.0.1",
+                "--save",
+                "",
+                "--appendonly",
+                "yes",
+            ]);
             command
                 .args(["--appendfsync", if fsync { "always" } else { "no" }])
                 .arg("--dir")
@@ -90,8 +126,18 @@ pub(super) fn serve(kind: EngineKind, fsync: bool, place: &Place) -> Result<Comm
             let mut command = as_user(place, &find(Program::Etcd)?);
             let (clients, peers) = (url(place.port), url(place.second_port));
             command.arg("--data-dir").arg(&place.data);
-            command.args(["--listen-client-urls", &clients, "--advertise-client-urls", &clients]);
-            command.args(["--listen-peer-urls", &peers, "--initial-advertise-peer-urls", &peers]);
+            command.args([
+                "--listen-client-urls",
+                &clients,
+                "--advertise-client-urls",
+                &clients,
+            ]);
+            command.args([
+                "--listen-peer-urls",
+                &peers,
+                "--initial-advertise-peer-urls",
+                &peers,
+            ]);
             command.args(["--initial-cluster", &format!("default={peers}")]);
             if !fsync {
                 command.arg("--unsafe-no-fsync");
@@ -100,7 +146,14 @@ pub(super) fn serve(kind: EngineKind, fsync: bool, place: &Place) -> Result<Comm
         }
         EngineKind::Nats => {
             let mut command = as_user(place, &find(Program::Nats)?);
-            command.args(["--addr", "127.0.0.1", "--port", &port, "--jetstream", "--store_dir"]);
+            command.args([
+                "--addr",
+                "127.0.0.1",
+                "--port",
+                &port,
+                "--jetstream",
+                "--store_dir",
+            ]);
             command.arg(&place.data);
             Ok(command)
         }
@@ -118,7 +171,13 @@ fn as_user(place: &Place, program: &Path) -> Command {
     let mut command = Command::new("setpriv");
     command.args(["--pdeathsig", "KILL"]);
     if let Some(User { id, group, .. }) = place.user {
-        command.args(["--reuid", &id.to_string(), "--regid", &group.to_string(), "--clear-groups"]);
+        command.args([
+            "--reuid",
+            &id.to_string(),
+            "--regid",
+            &group.to_string(),
+            "--clear-groups",
+        ]);
         // The account may have no access to the current folder.
         command.current_dir("/");
     }
@@ -145,8 +204,7 @@ mod tests {
 
     #[test]
     fn an_account_is_found_by_its_whole_name() {
-        let accounts =
-            "root:x:0:0:root:/:/bin/sh\npostgres2:x:7:7::/:\npostgres:x:101:104:,,,:/var:/bin/bash\n";
+        let accounts = "root:x:0:0:root:/:/bin/sh\npostgres2:x:7:7::/:\npostgres:x:101:104:,,,:/var:/bin/bash\n";
         let user = User::among(accounts, "postgres").unwrap();
         assert_eq!((user.id, user.group), (101, 104));
         assert!(User::among(accounts, "nobody").is_none());

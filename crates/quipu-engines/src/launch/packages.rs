@@ -52,42 +52,68 @@ pub(super) fn find(program: Program) -> Result<PathBuf, LaunchError> {
     let (name, packages) = program.names();
     let path = env::var_os("PATH").unwrap_or_default();
     // Servers are often installed where only an administrator's search path leads.
-    let folders = env::split_paths(&path).chain([PathBuf::from("/usr/sbin"), PathBuf::from("/usr/bin")]);
+    let folders =
+        env::split_paths(&path).chain([PathBuf::from("/usr/sbin"), PathBuf::from("/usr/bin")]);
     let folders: Vec<_> = match program {
-        Program::Initdb | Program::Postgres => postgres_folders().into_iter().chain(folders).collect(),
+        Program::Initdb | Program::Postgres => {
+            postgres_folders().into_iter().chain(folders).collect()
+        }
         Program::Redis | Program::Etcd | Program::Nats => folders.collect(),
     };
-    let found = folders.into_iter().map(|folder| folder.join(name)).find(|file| file.is_file());
+    let found = folders
+        .into_iter()
+        .map(|folder| folder.join(name))
+        .find(|file| file.is_file());
     found.ok_or(LaunchError::Missing(name, packages))
 }
 
 /// PostgreSQL's folders, the newest version first. `initdb` and `postgres` must have the same version, so these
 /// folders come before the search path.
 fn postgres_folders() -> Vec<PathBuf> {
-    let Ok(entries) = fs::read_dir(Path::new(POSTGRES_VERSIONS)) else { return Vec::new() };
+    let Ok(entries) = fs::read_dir(Path::new(POSTGRES_VERSIONS)) else {
+        return Vec::new();
+    };
     let version = |name: String| name.parse::<u32>().ok().map(|version| (version, name));
-    let names = entries.flatten().filter_map(|entry| entry.file_name().into_string().ok());
+    let names = entries
+        .flatten()
+        .filter_map(|entry| entry.file_name().into_string().ok());
     let mut versions: Vec<_> = names.filter_map(version).collect();
     versions.sort_unstable();
-    versions.iter().rev().map(|(_, name)| Path::new(POSTGRES_VERSIONS).join(name).join("bin")).collect()
+    versions
+        .iter()
+        .rev()
+        .map(|(_, name)| Path::new(POSTGRES_VERSIONS).join(name).join("bin"))
+        .collect()
 }
 
 /// True if the engine can be told whether to wait for the disk. NATS before version 2.10 cannot.
 pub const fn obeys_fsync(kind: EngineKind) -> bool {
-    matches!(kind, EngineKind::Postgres | EngineKind::Redis | EngineKind::Etcd)
+    matches!(
+        kind,
+        EngineKind::Postgres | EngineKind::Redis | EngineKind::Etcd
+    )
 }
 
 /// The version that an engine's program reports, if the program is installed.
 pub fn version(kind: EngineKind) -> Option<String> {
     let program = find(*Program::of(kind).last()?).ok()?;
-    let output = Command::new(program).arg("--version").stdin(Stdio::null()).output().ok()?;
+    let output = Command::new(program)
+        .arg("--version")
+        .stdin(Stdio::null())
+        .output()
+        .ok()?;
     let printed = String::from_utf8(output.stdout).ok()?;
     printed.lines().next().map(str::to_owned)
 }
 
 /// Installs the missing programs of these engines without asking. Announces the [`Installation`] first.
-pub fn ensure_installed(kinds: &[EngineKind], announce: &mut dyn FnMut(&str)) -> Result<(), LaunchError> {
-    let Some(installation) = Installation::of(kinds) else { return Ok(()) };
+pub fn ensure_installed(
+    kinds: &[EngineKind],
+    announce: &mut dyn FnMut(&str),
+) -> Result<(), LaunchError> {
+    let Some(installation) = Installation::of(kinds) else {
+        return Ok(());
+    };
     announce(&installation.to_string());
     installation.run()
 }
@@ -114,29 +140,55 @@ impl Installation {
 
     fn new(missing: &[Program], has_sudo: bool) -> Self {
         let programs: BTreeSet<_> = missing.iter().map(|program| program.names().0).collect();
-        let packages: BTreeSet<_> = missing.iter().flat_map(|program| program.names().1.split(' ')).collect();
-        Self { programs: programs.into_iter().collect(), packages: packages.into_iter().collect(), has_sudo }
+        let packages: BTreeSet<_> = missing
+            .iter()
+            .flat_map(|program| program.names().1.split(' '))
+            .collect();
+        Self {
+            programs: programs.into_iter().collect(),
+            packages: packages.into_iter().collect(),
+            has_sudo,
+        }
     }
 
     /// Runs `apt-get`, through `sudo` if available. Its output goes to stderr.
     pub fn run(&self) -> Result<(), LaunchError> {
-        let install = [&["install", "--yes", "--no-install-recommends"], self.packages.as_slice()].concat();
-        apt(&["update"], self.has_sudo).and_then(|()| apt(&install, self.has_sudo)).map_err(|error| {
-            LaunchError::Failed(format!("{error}; to install the packages yourself, run: {}", self.command()))
-        })
+        let install = [
+            &["install", "--yes", "--no-install-recommends"],
+            self.packages.as_slice(),
+        ]
+        .concat();
+        apt(&["update"], self.has_sudo)
+            .and_then(|()| apt(&install, self.has_sudo))
+            .map_err(|error| {
+                LaunchError::Failed(format!(
+                    "{error}; to install the packages yourself, run: {}",
+                    self.command()
+                ))
+            })
     }
 
     /// Returns the shell command that installs the packages by hand.
     pub fn command(&self) -> String {
-        let apt = if self.has_sudo { "sudo apt-get" } else { "apt-get" };
-        format!("{apt} update && {apt} install --no-install-recommends {}", self.packages.join(" "))
+        let apt = if self.has_sudo {
+            "sudo apt-get"
+        } else {
+            "apt-get"
+        };
+        format!(
+            "{apt} update && {apt} install --no-install-recommends {}",
+            self.packages.join(" ")
+        )
     }
 }
 
 impl fmt::Display for Installation {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         writeln!(f, "Missing programs: {}", self.programs.join(", "))?;
-        writeln!(f, "This command downloads their Debian packages and installs them system-wide:")?;
+        writeln!(
+            f,
+            "This command downloads their Debian packages and installs them system-wide:"
+        )?;
         write!(f, "  {}", self.command())
     }
 }
@@ -144,24 +196,44 @@ impl fmt::Display for Installation {
 fn apt(arguments: &[&str], has_sudo: bool) -> Result<(), LaunchError> {
     let mut command = if has_sudo {
         let mut sudo = Command::new("sudo");
-        sudo.args(["--non-interactive", "env", "DEBIAN_FRONTEND=noninteractive", "RUNLEVEL=1", "apt-get"]);
+        sudo.args([
+            "--non-interactive",
+            "env",
+            "DEBIAN_FRONTEND=noninteractive",
+            "RUNLEVEL=1",
+            "apt-get",
+        ]);
         sudo
     } else {
         Command::new("apt-get")
     };
     // Run level 1 keeps Debian from starting the service; only the program is needed.
-    command.args(arguments).env("DEBIAN_FRONTEND", "noninteractive").env("RUNLEVEL", "1");
-    command.stdin(Stdio::null()).stdout(Stdio::from(std::io::stderr()));
-    let status = command.status().map_err(|error| LaunchError::System("apt-get".to_owned(), error))?;
+    command
+        .args(arguments)
+        .env("DEBIAN_FRONTEND", "noninteractive")
+        .env("RUNLEVEL", "1");
+    command
+        .stdin(Stdio::null())
+        .stdout(Stdio::from(std::io::stderr()));
+    let status = command
+        .status()
+        .map_err(|error| LaunchError::System("apt-get".to_owned(), error))?;
     if status.success() {
         return Ok(());
     }
-    Err(LaunchError::Failed(format!("apt-get {} ended with {status}", arguments.join(" "))))
+    Err(LaunchError::Failed(format!(
+        "apt-get {} ended with {status}",
+        arguments.join(" ")
+    )))
 }
 
 fn is_there(program: &str) -> bool {
     let mut command = Command::new(program);
-    command.arg("--version").stdin(Stdio::null()).stdout(Stdio::null()).stderr(Stdio::null());
+    command
+        .arg("--version")
+        .stdin(Stdio::null())
+        .stdout(Stdio::null())
+        .stderr(Stdio::null());
     command.status().is_ok_and(|status| status.success())
 }
 
@@ -173,9 +245,17 @@ mod tests {
     fn an_installation_lists_each_package_once_with_its_command() {
         let missing = [Program::Initdb, Program::Postgres, Program::Etcd];
         let text = Installation::new(&missing, true).to_string();
-        assert!(text.starts_with("Missing programs: etcd, initdb, postgres\n"), "{text}");
-        let install = "sudo apt-get install --no-install-recommends etcd-client etcd-server postgresql";
+        assert!(
+            text.starts_with("Missing programs: etcd, initdb, postgres\n"),
+            "{text}"
+        );
+        let install =
+            "sudo apt-get install --no-install-recommends etcd-client etcd-server postgresql";
         assert!(text.ends_with(install), "{text}");
-        assert!(!Installation::new(&missing, false).to_string().contains("sudo"));
+        assert!(
+            !Installation::new(&missing, false)
+                .to_string()
+                .contains("sudo")
+        );
     }
 }

@@ -34,12 +34,22 @@ pub(crate) struct Client {
 
 impl Broken {
     pub(crate) fn new(mistake: Mistake) -> Self {
-        let settings = Settings { lease: Duration::from_millis(200), ..Settings::default() };
-        Self { memory: Memory::new(&settings), mistake }
+        let settings = Settings {
+            lease: Duration::from_millis(200),
+            ..Settings::default()
+        };
+        Self {
+            memory: Memory::new(&settings),
+            mistake,
+        }
     }
 
     fn client(&self, memory: Memory) -> Client {
-        Client { memory, mistake: self.mistake, first_token: Mutex::default() }
+        Client {
+            memory,
+            mistake: self.mistake,
+            first_token: Mutex::default(),
+        }
     }
 }
 
@@ -67,7 +77,9 @@ impl Subject for Broken {
 impl Kv for Client {
     async fn read(&self, key: &str) -> Result<Value, KvError> {
         match self.memory.read(key).await {
-            Err(KvError::Unknown(_)) if self.mistake == Mistake::WaitsForEver => std::future::pending().await,
+            Err(KvError::Unknown(_)) if self.mistake == Mistake::WaitsForEver => {
+                std::future::pending().await
+            }
             other => other,
         }
     }
@@ -81,7 +93,13 @@ impl Kv for Client {
         }
     }
 
-    async fn compare_and_swap(&self, key: &str, from: Value, to: Value, create: bool) -> Result<(), KvError> {
+    async fn compare_and_swap(
+        &self,
+        key: &str,
+        from: Value,
+        to: Value,
+        create: bool,
+    ) -> Result<(), KvError> {
         match self.mistake {
             Mistake::SwapsWithoutLooking => self.write(key, to).await,
             Mistake::LooksBeforeItSwaps => match self.read(key).await {

@@ -39,9 +39,16 @@ pub(super) fn of_separate_nodes(
 ) -> Option<Cause> {
     let history = &timeline.run.history;
     let operations: BTreeSet<usize> = operations.into_iter().take(OPERATIONS_MAX).collect();
-    let answered: Vec<Answered> =
-        operations.into_iter().filter_map(|operation| Answered::of(timeline, operation)).collect();
-    let changes = || answered.iter().rev().filter(|one| is_change(&history[one.operation]));
+    let answered: Vec<Answered> = operations
+        .into_iter()
+        .filter_map(|operation| Answered::of(timeline, operation))
+        .collect();
+    let changes = || {
+        answered
+            .iter()
+            .rev()
+            .filter(|one| is_change(&history[one.operation]))
+    };
     let before = |later: &Answered| {
         let later = *later;
         changes().copied().filter(move |earlier| {
@@ -52,7 +59,8 @@ pub(super) fn of_separate_nodes(
         })
     };
     // A write replaces whatever there is, so it need not know anything.
-    let sees = |later: &&Answered| !matches!(history[later.operation].action, Action::WriteKey { .. });
+    let sees =
+        |later: &&Answered| !matches!(history[later.operation].action, Action::WriteKey { .. });
     for later in answered.iter().filter(sees) {
         let reach = Reach::back_from(timeline, later.node, later.replied);
         let mut unknown = before(later).filter(|it| !reach.covers(timeline, it.node, it.received));
@@ -60,28 +68,44 @@ pub(super) fn of_separate_nodes(
             return Some(without_knowing(timeline, &earlier, later, lesson));
         }
     }
-    answered.iter().filter(sees).filter(|later| later.is_from_memory(timeline)).find_map(|later| {
-        let mut elsewhere = before(later).filter(|it| it.node != later.node && it.replied < later.received);
-        elsewhere.next().map(|earlier| from_memory(timeline, &earlier, later, lesson))
-    })
+    answered
+        .iter()
+        .filter(sees)
+        .filter(|later| later.is_from_memory(timeline))
+        .find_map(|later| {
+            let mut elsewhere =
+                before(later).filter(|it| it.node != later.node && it.replied < later.received);
+            elsewhere
+                .next()
+                .map(|earlier| from_memory(timeline, &earlier, later, lesson))
+        })
 }
 
 impl Answered {
     fn of(timeline: &Timeline<'_>, operation: usize) -> Option<Self> {
         // A read of an absent register ends with an error.
-        let is_done =
-            |op: &&Operation| op.is_ok() || matches!(op.action, Action::ReadKey(_)) && op.is_refused();
+        let is_done = |op: &&Operation| {
+            op.is_ok() || matches!(op.action, Action::ReadKey(_)) && op.is_refused()
+        };
         let op = timeline.run.history.get(operation).filter(is_done)?;
         let asked = timeline.operations[operation];
         let (reply, replied) = asked.reply?;
-        Some(Self { operation, node: op.node, received: asked.received?, reply, replied })
+        Some(Self {
+            operation,
+            node: op.node,
+            received: asked.received?,
+            reply,
+            replied,
+        })
     }
 
     /// True if the node sent nothing to other nodes and services between the request and its reply.
     fn is_from_memory(&self, timeline: &Timeline<'_>) -> bool {
         let asks = |at: usize| {
             let event = &timeline.run.trace[at];
-            event.from == Endpoint::Node(self.node) && !event.to.is_client() && event.to != event.from
+            event.from == Endpoint::Node(self.node)
+                && !event.to.is_client()
+                && event.to != event.from
         };
         !(self.received..self.replied).any(asks)
     }
@@ -100,49 +124,116 @@ fn without_knowing(
             it.from == Endpoint::Node(from) && !it.to.is_client() && it.sent < later.replied
         })
     };
-    let crash = timeline.crash_after(from, earlier.received).filter(|crash| *crash < later.replied);
+    let crash = timeline
+        .crash_after(from, earlier.received)
+        .filter(|crash| *crash < later.replied);
     let lost: Option<(u64, LossCause)> = sent()
         .filter(|(_, it)| it.sent > earlier.received && it.received.is_empty())
         .find_map(|(id, it)| Some((*id, it.lost?)));
     let (kind, why) = if let Some(crash) = crash {
         let seconds = timeline.seconds(earlier.received, crash);
-        (CauseKind::Forgotten, format!("n{from} was killed {seconds:.1} s after that, and had told nobody"))
+        (
+            CauseKind::Forgotten,
+            format!("n{from} was killed {seconds:.1} s after that, and had told nobody"),
+        )
     } else if let Some((_, cause)) = lost {
-        (CauseKind::MessageLost, format!("a message that n{from} sent after that was lost ({})", why(cause)))
+        (
+            CauseKind::MessageLost,
+            format!(
+                "a message that n{from} sent after that was lost ({})",
+                why(cause)
+            ),
+        )
     } else if sent().next().is_none() {
-        (CauseKind::NeverTold, format!("until then, n{from} had kept its data to itself"))
+        (
+            CauseKind::NeverTold,
+            format!("until then, n{from} had kept its data to itself"),
+        )
     } else {
-        (CauseKind::NeverTold, format!("no message that n{from} sent after that had reached n{to}"))
+        (
+            CauseKind::NeverTold,
+            format!("no message that n{from} sent after that had reached n{to}"),
+        )
     };
-    let lesson = if kind == CauseKind::Forgotten { "amnesia" } else { lesson };
-    let sentence = format!("{}: {why}", told(timeline, earlier, later, "without knowing"));
-    cause(timeline, kind, sentence, lesson, (earlier, later), lost.map(|(id, _)| id))
+    let lesson = if kind == CauseKind::Forgotten {
+        "amnesia"
+    } else {
+        lesson
+    };
+    let sentence = format!(
+        "{}: {why}",
+        told(timeline, earlier, later, "without knowing")
+    );
+    cause(
+        timeline,
+        kind,
+        sentence,
+        lesson,
+        (earlier, later),
+        lost.map(|(id, _)| id),
+    )
 }
 
 /// The cause if the node could have known the change, but asked nobody.
-fn from_memory(timeline: &Timeline<'_>, earlier: &Answered, later: &Answered, lesson: &'static str) -> Cause {
-    let sentence = told(timeline, earlier, later, "from its own memory, and asked nobody about");
-    let cause = cause(timeline, CauseKind::NeverTold, sentence, lesson, (earlier, later), None);
-    Cause { sure: false, ..cause }
+fn from_memory(
+    timeline: &Timeline<'_>,
+    earlier: &Answered,
+    later: &Answered,
+    lesson: &'static str,
+) -> Cause {
+    let sentence = told(
+        timeline,
+        earlier,
+        later,
+        "from its own memory, and asked nobody about",
+    );
+    let cause = cause(
+        timeline,
+        CauseKind::NeverTold,
+        sentence,
+        lesson,
+        (earlier, later),
+        None,
+    );
+    Cause {
+        sure: false,
+        ..cause
+    }
 }
 
 /// Both operations: `n1 answered "read 3" without knowing "write 3 = 4", which n0 had acknowledged 2.0 ms earlier`.
 fn told(timeline: &Timeline<'_>, earlier: &Answered, later: &Answered, how: &str) -> String {
     let history = &timeline.run.history;
-    let action = |one: &Answered| printable(&history[one.operation].action.to_string(), ACTION_CHARS);
+    let action =
+        |one: &Answered| printable(&history[one.operation].action.to_string(), ACTION_CHARS);
     let completed = |one: &Answered| history[one.operation].completed;
     let milliseconds = |from: Time, to: Time| to.since(from).as_secs_f64() * 1000.0;
     let when = match completed(earlier).cmp(&completed(later)) {
         Ordering::Less => {
-            format!("had acknowledged {:.1} ms earlier", milliseconds(completed(earlier), completed(later)))
+            format!(
+                "had acknowledged {:.1} ms earlier",
+                milliseconds(completed(earlier), completed(later))
+            )
         }
         Ordering::Equal => "acknowledged at the same time".to_owned(),
         Ordering::Greater => {
-            format!("acknowledged {:.1} ms later", milliseconds(completed(later), completed(earlier)))
+            format!(
+                "acknowledged {:.1} ms later",
+                milliseconds(completed(later), completed(earlier))
+            )
         }
     };
-    let who = if earlier.node == later.node { "it".to_owned() } else { format!("n{}", earlier.node) };
-    format!("n{} answered `{}` {how} `{}`, which {who} {when}", later.node, action(later), action(earlier))
+    let who = if earlier.node == later.node {
+        "it".to_owned()
+    } else {
+        format!("n{}", earlier.node)
+    };
+    format!(
+        "n{} answered `{}` {how} `{}`, which {who} {when}",
+        later.node,
+        action(later),
+        action(earlier)
+    )
 }
 
 fn cause(
@@ -161,7 +252,11 @@ fn cause(
         lesson,
         operation: Some(later.operation),
         message: message.or(Some(later.reply)),
-        told_by: messages(earlier).into_iter().chain(message).chain(messages(later)).collect(),
+        told_by: messages(earlier)
+            .into_iter()
+            .chain(message)
+            .chain(messages(later))
+            .collect(),
         requests: Vec::new(),
     }
 }
@@ -182,7 +277,9 @@ fn share_key(one: &Action, other: &Action) -> bool {
         | Action::ReadKey(key)
         | Action::WriteKey { key, .. }
         | Action::SwapKey { key, .. } => Some(vec![Value::from(*key)]),
-        Action::Transact(operations) => Some(operations.iter().map(|one| one.key.clone()).collect()),
+        Action::Transact(operations) => {
+            Some(operations.iter().map(|one| one.key.clone()).collect())
+        }
         _ => None,
     };
     match (keys(one), keys(other)) {

@@ -9,40 +9,59 @@ use crate::history::{LastWords, Operation, Options, Run};
 pub(crate) fn wrong_reply(options: &Options, run: &Run, checked: &Checked) -> Option<usize> {
     let first = |is_wrong: &dyn Fn(&Operation) -> bool| run.history.iter().position(is_wrong);
     let never_succeeds = |op: &Operation| checked.stats.by_function[op.action.name()].ok == 0;
-    let mut failed = checked.findings.iter().filter(|finding| finding.validity == Validity::Invalid);
+    let mut failed = checked
+        .findings
+        .iter()
+        .filter(|finding| finding.validity == Validity::Invalid);
     let of_finding = failed.find_map(|finding| match finding.name {
         "stats" => first(&never_succeeds),
         "availability" => first(&|op| !op.is_ok()),
         _ => finding.wrong_reply,
     });
-    let mut counted = checked.reads.iter().filter(|check| options.strict || checked.requires(check.name));
+    let mut counted = checked
+        .reads
+        .iter()
+        .filter(|check| options.strict || checked.requires(check.name));
     of_finding.or_else(|| counted.find_map(|check| Some(check.examples.first()?.operation)))
 }
 
 /// The log to show for a run that is not valid: that of the node at fault, even if it is empty. If the run points to no
 /// node, it is the first log. `None` if no node wrote anything.
 pub(crate) fn log(options: &Options, run: &Run, checked: &Checked) -> Option<LastWords> {
-    let first = run.last_words.first().filter(|_| checked.verdict != Validity::Valid)?;
+    let first = run
+        .last_words
+        .first()
+        .filter(|_| checked.verdict != Validity::Valid)?;
     let node = node(options, run, checked).unwrap_or_else(|| first.node.clone());
     let written = run.last_words.iter().find(|words| words.node == node);
-    Some(written.cloned().unwrap_or(LastWords { node, lines: Vec::new() }))
+    Some(written.cloned().unwrap_or(LastWords {
+        node,
+        lines: Vec::new(),
+    }))
 }
 
 /// The name of the node at fault: that of the first cause, of a protocol mistake, or of a wrong operation.
 fn node(options: &Options, run: &Run, checked: &Checked) -> Option<String> {
-    let name = |operation: usize| Some(Endpoint::Node(run.history.get(operation)?.node).to_string());
+    let name =
+        |operation: usize| Some(Endpoint::Node(run.history.get(operation)?.node).to_string());
     let of_cause = checked.causes.first().and_then(|cause| {
-        let decisive = run.trace.iter().find(|event| Some(event.id) == cause.message);
+        let decisive = run
+            .trace
+            .iter()
+            .find(|event| Some(event.id) == cause.message);
         let mut ends = decisive.into_iter().flat_map(|event| match cause.kind {
             // A merge is the mistake of the receiver.
             CauseKind::TotalsMerged => [event.to, event.from],
             _ => [event.from, event.to],
         });
         let node = ends.find(|end| matches!(end, Endpoint::Node(_)));
-        node.map(|node| node.to_string()).or_else(|| name(cause.operation?))
+        node.map(|node| node.to_string())
+            .or_else(|| name(cause.operation?))
     });
     let of_mistake = || run.mistakes.first().map(|mistake| mistake.node.clone());
-    of_cause.or_else(of_mistake).or_else(|| name(wrong_operation(options, run, checked)?))
+    of_cause
+        .or_else(of_mistake)
+        .or_else(|| name(wrong_operation(options, run, checked)?))
 }
 
 /// A wrong final read, a wrong reply, a part of a contradiction, or else an operation that did not succeed.
@@ -52,6 +71,11 @@ pub(super) fn wrong_operation(options: &Options, run: &Run, checked: &Checked) -
     let wrong_final = run.history.iter().position(is_wrong_final);
     wrong_final
         .or_else(|| wrong_reply(options, run, checked))
-        .or_else(|| checked.findings.iter().find_map(|finding| finding.blamed.first().copied()))
+        .or_else(|| {
+            checked
+                .findings
+                .iter()
+                .find_map(|finding| finding.blamed.first().copied())
+        })
         .or_else(|| run.history.iter().position(|op| !op.is_ok()))
 }

@@ -29,7 +29,10 @@ impl Reach {
         let mut arrivals: Vec<(usize, &Passage)> = Vec::new();
         for passage in timeline.passages.values() {
             let clients = passage.from.is_client() || passage.to.is_client();
-            let received = passage.received.iter().filter(|at| !clients && **at < moment);
+            let received = passage
+                .received
+                .iter()
+                .filter(|at| !clients && **at < moment);
             arrivals.extend(received.map(|at| (*at, passage)));
         }
         arrivals.sort_by_key(|(at, _)| std::cmp::Reverse(*at));
@@ -38,7 +41,10 @@ impl Reach {
             Endpoint::Client(_) | Endpoint::Service(_) => (endpoint, 0),
         };
         for (at, passage) in arrivals {
-            if until.get(&place(passage.to, at)).is_some_and(|until| *until >= at) {
+            if until
+                .get(&place(passage.to, at))
+                .is_some_and(|until| *until >= at)
+            {
                 let known = until.entry(place(passage.from, passage.sent)).or_default();
                 *known = (*known).max(passage.sent);
             }
@@ -63,18 +69,31 @@ pub(super) struct Unreached {
 
 /// All acknowledged changes, in the order of the history.
 fn acknowledged(timeline: &Timeline<'_>) -> impl Iterator<Item = Unreached> {
-    let changes = timeline.run.history.iter().zip(&timeline.operations).enumerate();
+    let changes = timeline
+        .run
+        .history
+        .iter()
+        .zip(&timeline.operations)
+        .enumerate();
     let changes = changes.filter(|(_, (op, _))| op.is_ok() && op.action.name() != "read");
     changes.filter_map(|(operation, (op, asked))| {
-        Some(Unreached { operation, node: op.node, received: asked.received? })
+        Some(Unreached {
+            operation,
+            node: op.node,
+            received: asked.received?,
+        })
     })
 }
 
 /// The acknowledged changes that cannot have reached a read, in the order of the history.
 pub(super) fn unreached(timeline: &Timeline<'_>, read: usize) -> Vec<Unreached> {
-    let Some((_, replied)) = timeline.operations[read].reply else { return Vec::new() };
+    let Some((_, replied)) = timeline.operations[read].reply else {
+        return Vec::new();
+    };
     let reach = Reach::back_from(timeline, timeline.run.history[read].node, replied);
-    acknowledged(timeline).filter(|it| !reach.covers(timeline, it.node, it.received)).collect()
+    acknowledged(timeline)
+        .filter(|it| !reach.covers(timeline, it.node, it.received))
+        .collect()
 }
 
 /// The last changes of nodes that were then killed: one list per life, newest first. A message sent after a change need
@@ -83,7 +102,9 @@ pub(super) fn last_before_crashes(timeline: &Timeline<'_>) -> Vec<Vec<Unreached>
     let mut lives: BTreeMap<(u16, usize), Vec<Unreached>> = BTreeMap::new();
     for change in acknowledged(timeline) {
         let crash = timeline.crash_after(change.node, change.received);
-        if let Some(crash) = crash.filter(|crash| timeline.seconds(change.received, *crash) < TAIL_SECONDS) {
+        if let Some(crash) =
+            crash.filter(|crash| timeline.seconds(change.received, *crash) < TAIL_SECONDS)
+        {
             lives.entry((change.node, crash)).or_default().push(change);
         }
     }
@@ -109,7 +130,10 @@ pub(super) fn explain(
 ) -> Option<Cause> {
     let mut groups: BTreeMap<(CauseKind, u16), Vec<Unreached>> = BTreeMap::new();
     for change in missing {
-        groups.entry((kind(timeline, change), change.node)).or_default().push(*change);
+        groups
+            .entry((kind(timeline, change), change.node))
+            .or_default()
+            .push(*change);
     }
     let ((kind, source), group) = groups.into_iter().max_by_key(|(_, group)| group.len())?;
     let reader = timeline.run.history[read].node;
@@ -146,14 +170,28 @@ pub(super) fn explain(
             (spreading, sentence)
         }
     };
-    let message = missing.map(|(id, _)| id).filter(|_| kind == CauseKind::MessageLost);
+    let message = missing
+        .map(|(id, _)| id)
+        .filter(|_| kind == CauseKind::MessageLost);
     let asked = timeline.operations[last.operation];
     let reply = asked.reply.map(|(id, _)| id);
     let read_messages = timeline.operations[read];
-    let told_by = [Some(asked.request), reply, message, Some(read_messages.request)];
-    let told_by = told_by.into_iter().chain([read_messages.reply.map(|(id, _)| id)]).flatten();
-    let sent = timeline.sent_by(source).filter(|(_, it)| it.sent > last.received && it.is_between_nodes());
-    let told_by = told_by.chain(sent.take(SENT_MAX).map(|(id, _)| id)).collect();
+    let told_by = [
+        Some(asked.request),
+        reply,
+        message,
+        Some(read_messages.request),
+    ];
+    let told_by = told_by
+        .into_iter()
+        .chain([read_messages.reply.map(|(id, _)| id)])
+        .flatten();
+    let sent = timeline
+        .sent_by(source)
+        .filter(|(_, it)| it.sent > last.received && it.is_between_nodes());
+    let told_by = told_by
+        .chain(sent.take(SENT_MAX).map(|(id, _)| id))
+        .collect();
     Some(Cause {
         kind,
         sentence,
@@ -168,10 +206,14 @@ pub(super) fn explain(
 
 /// The reason why a change did not spread from its node.
 fn kind(timeline: &Timeline<'_>, change: &Unreached) -> CauseKind {
-    let crash = timeline.crash_after(change.node, change.received).unwrap_or(usize::MAX);
+    let crash = timeline
+        .crash_after(change.node, change.received)
+        .unwrap_or(usize::MAX);
     let from = Endpoint::Node(change.node);
     let sent = |it: &&Passage| {
-        it.from == from && matches!(it.to, Endpoint::Node(_)) && (change.received..crash).contains(&it.sent)
+        it.from == from
+            && matches!(it.to, Endpoint::Node(_))
+            && (change.received..crash).contains(&it.sent)
     };
     if crash < usize::MAX {
         return CauseKind::Forgotten;
@@ -185,25 +227,41 @@ fn kind(timeline: &Timeline<'_>, change: &Unreached) -> CauseKind {
 }
 
 /// The first message that a node sent after a change and that was lost, preferably one to the reader.
-fn lost_after(timeline: &Timeline<'_>, change: &Unreached, reader: u16) -> Option<(u64, LossCause)> {
+fn lost_after(
+    timeline: &Timeline<'_>,
+    change: &Unreached,
+    reader: u16,
+) -> Option<(u64, LossCause)> {
     let from = Endpoint::Node(change.node);
     let lost = timeline.passages.iter().filter_map(|(id, it)| {
         let is_lost = it.from == from && it.sent > change.received && it.received.is_empty();
         let to_node = matches!(it.to, Endpoint::Node(_));
-        Some((it.to != Endpoint::Node(reader), *id, it.lost.filter(|_| is_lost && to_node)?))
+        Some((
+            it.to != Endpoint::Node(reader),
+            *id,
+            it.lost.filter(|_| is_lost && to_node)?,
+        ))
     });
-    lost.min_by_key(|(elsewhere, id, _)| (*elsewhere, *id)).map(|(_, id, cause)| (id, cause))
+    lost.min_by_key(|(elsewhere, id, _)| (*elsewhere, *id))
+        .map(|(_, id, cause)| (id, cause))
 }
 
 /// Describes the messages of a node whose change did not arrive. The trace cannot tell a slow timer from a missing one.
 fn too_late(timeline: &Timeline<'_>, change: &Unreached, seconds_left: f64) -> String {
     let node = change.node;
     let within = format!("within the {seconds_left:.1} s between the last of them and the read");
-    match timeline.sent_by(node).rfind(|(_, it)| it.is_between_nodes()) {
+    match timeline
+        .sent_by(node)
+        .rfind(|(_, it)| it.is_between_nodes())
+    {
         Some((_, last)) if last.sent > change.received => {
-            format!("no message that n{node} sent {within} reached it, not even through other nodes")
+            format!(
+                "no message that n{node} sent {within} reached it, not even through other nodes"
+            )
         }
-        Some(_) => format!("n{node} sent no message to another node {within}, so it must send more often"),
+        Some(_) => {
+            format!("n{node} sent no message to another node {within}, so it must send more often")
+        }
         None => format!(
             "n{node} sent no message to another node {within}, so it gossips too slowly or not at all"
         ),

@@ -24,7 +24,10 @@ const STRETCH: usize = 16;
 
 /// Folds the steps for which `is_idle` holds, and adds a sentence for each gap of at least a second.
 pub(super) fn fold(mut told: Vec<Sentence>, is_idle: impl Fn(&Sentence) -> bool) -> Vec<Sentence> {
-    let idle: Vec<bool> = told.iter().map(|sentence| told.len() > SHORT && is_idle(sentence)).collect();
+    let idle: Vec<bool> = told
+        .iter()
+        .map(|sentence| told.len() > SHORT && is_idle(sentence))
+        .collect();
     let folded_into = folded_into(&told, &idle);
     let mut counts: BTreeMap<usize, (usize, bool)> = BTreeMap::new();
     for (index, first) in folded_into.iter().enumerate() {
@@ -45,9 +48,16 @@ pub(super) fn fold(mut told: Vec<Sentence>, is_idle: impl Fn(&Sentence) -> bool)
             has_repeats = true;
             continue;
         }
-        let gap = sentence.at.zip(last).map_or(0.0, |(at, last)| at.since(last).as_secs_f64());
+        let gap = sentence
+            .at
+            .zip(last)
+            .map_or(0.0, |(at, last)| at.since(last).as_secs_f64());
         if gap >= 1.0 {
-            let what = if has_repeats { "earlier steps repeat" } else { "nothing happens" };
+            let what = if has_repeats {
+                "earlier steps repeat"
+            } else {
+                "nothing happens"
+            };
             story.push(Sentence::new(sentence.at, format!("{what} for {gap:.1} s")));
         }
         (last, has_repeats) = (sentence.at, false);
@@ -72,8 +82,14 @@ fn folded_into(told: &[Sentence], idle: &[bool]) -> Vec<Option<usize>> {
             stretch = 0;
             continue;
         }
-        let equal = by_text.get(&**text).filter(|_| counts[&**text] >= REPEATS_MIN);
-        let similar = || by_shape.get(&shape(text)).filter(|_| stretch >= STRETCH && told.len() > MEDIUM);
+        let equal = by_text
+            .get(&**text)
+            .filter(|_| counts[&**text] >= REPEATS_MIN);
+        let similar = || {
+            by_shape
+                .get(&shape(text))
+                .filter(|_| stretch >= STRETCH && told.len() > MEDIUM)
+        };
         folded[index] = equal.or_else(similar).copied();
         if folded[index].is_none() {
             by_text.insert(text, index);
@@ -88,8 +104,13 @@ fn folded_into(told: &[Sentence], idle: &[bool]) -> Vec<Option<usize>> {
 fn shape(text: &str) -> String {
     let (parties, message) = text.split_once(": ").unwrap_or_default();
     let words = message.split(|c: char| !c.is_alphanumeric() && c != '_');
-    let words = words.filter(|word| !word.is_empty() && !word.contains(|c: char| c.is_ascii_digit()));
-    [parties].into_iter().chain(words).collect::<Vec<_>>().join(" ")
+    let words =
+        words.filter(|word| !word.is_empty() && !word.contains(|c: char| c.is_ascii_digit()));
+    [parties]
+        .into_iter()
+        .chain(words)
+        .collect::<Vec<_>>()
+        .join(" ")
 }
 
 #[cfg(test)]
@@ -98,8 +119,15 @@ mod tests {
 
     /// The story of 200 idle steps, 100 ms apart, around a request.
     fn folded(step: impl Fn(u64) -> String) -> Vec<String> {
-        let text = |index| if index == 100 { "c1 asks n0: read".into() } else { step(index) };
-        let told = (0..=200).map(|index| Sentence::new(Some(Time::from_millis(100 * index)), text(index)));
+        let text = |index| {
+            if index == 100 {
+                "c1 asks n0: read".into()
+            } else {
+                step(index)
+            }
+        };
+        let told =
+            (0..=200).map(|index| Sentence::new(Some(Time::from_millis(100 * index)), text(index)));
         let story = fold(told.collect(), |sentence| !sentence.text.starts_with("c1"));
         story.into_iter().map(|sentence| sentence.text).collect()
     }

@@ -26,7 +26,10 @@ pub(super) fn of_duplicate_ids(timeline: &Timeline<'_>) -> Vec<Cause> {
     }
     let life = |operation: usize| {
         let node = history[operation].node;
-        Some((node, timeline.life(node, timeline.operations[operation].received?)))
+        Some((
+            node,
+            timeline.life(node, timeline.operations[operation].received?),
+        ))
     };
     let restarted = |(_, first, second): &&Twice<'_>| match (life(*first), life(*second)) {
         (Some(one), Some(other)) => one.0 == other.0 && one.1 != other.1,
@@ -41,7 +44,13 @@ pub(super) fn of_duplicate_ids(timeline: &Timeline<'_>) -> Vec<Cause> {
                 first.0,
                 first_of(again.len())
             );
-            Some(cause(timeline, first, CauseKind::Forgotten, why, again.len() == twice.len()))
+            Some(cause(
+                timeline,
+                first,
+                CauseKind::Forgotten,
+                why,
+                again.len() == twice.len(),
+            ))
         }
         (_, [first, ..]) => Some(without_restart(timeline, first, twice.len())),
         _ => None,
@@ -54,7 +63,11 @@ fn without_restart(timeline: &Timeline<'_>, twice: &Twice<'_>, count: usize) -> 
     let (id, first, second) = *twice;
     let history = &timeline.run.history;
     let (one, other) = (history[first].node, history[second].node);
-    let apart = history[second].invoked.since(history[first].invoked).as_secs_f64() * 1000.0;
+    let apart = history[second]
+        .invoked
+        .since(history[first].invoked)
+        .as_secs_f64()
+        * 1000.0;
     let both = if one == other {
         format!("n{one} generated {id} twice")
     } else {
@@ -62,22 +75,28 @@ fn without_restart(timeline: &Timeline<'_>, twice: &Twice<'_>, count: usize) -> 
     };
     let count = first_of(count);
     if let Some(unit) = clock_unit(history) {
-        let why = format!("{both}, {apart:.3} ms apart: the ids are the time of a clock in {unit}{count}");
+        let why = format!(
+            "{both}, {apart:.3} ms apart: the ids are the time of a clock in {unit}{count}"
+        );
         return cause(timeline, twice, CauseKind::SameClock, why, true);
     }
     if one == other {
         let why = format!("{both}, {apart:.3} ms apart and without a restart{count}");
         return cause(timeline, twice, CauseKind::DoneTwice, why, false);
     }
-    let (asked, answered) = (timeline.operations[first].received, timeline.operations[second].reply);
+    let (asked, answered) = (
+        timeline.operations[first].received,
+        timeline.operations[second].reply,
+    );
     let has_heard = match (asked, answered) {
         (Some(asked), Some((_, replied))) => {
             Reach::back_from(timeline, other, replied).covers(timeline, one, asked)
         }
         _ => true,
     };
-    let why =
-        format!("{both}: each node makes ids on its own, and the id does not contain the node's name{count}");
+    let why = format!(
+        "{both}: each node makes ids on its own, and the id does not contain the node's name{count}"
+    );
     cause(timeline, twice, CauseKind::NeverTold, why, !has_heard)
 }
 
@@ -90,7 +109,9 @@ fn cause(
 ) -> Cause {
     let messages = |operation: usize| {
         let asked = timeline.operations[operation];
-        [Some(asked.request), asked.reply.map(|(id, _)| id)].into_iter().flatten()
+        [Some(asked.request), asked.reply.map(|(id, _)| id)]
+            .into_iter()
+            .flatten()
     };
     Cause {
         kind,
@@ -112,15 +133,21 @@ const fn id_of(op: &Operation) -> Option<&Value> {
 }
 
 /// The units of clocks that count from 1970, with the number of units in a second.
-const UNITS: [(&str, f64); 4] =
-    [("seconds", 1.0), ("milliseconds", 1e3), ("microseconds", 1e6), ("nanoseconds", 1e9)];
+const UNITS: [(&str, f64); 4] = [
+    ("seconds", 1.0),
+    ("milliseconds", 1e3),
+    ("microseconds", 1e6),
+    ("nanoseconds", 1e9),
+];
 
 /// Seconds since 1970, in a range that lasts until the year 2286.
 const EPOCH_SECONDS: std::ops::Range<f64> = 1e9..1e10;
 
 /// The unit of time in which the ids grow, if they are the time of a clock, perhaps with something around it.
 fn clock_unit(history: &[Operation]) -> Option<&'static str> {
-    let mut made = history.iter().filter_map(|op| Some((op, number(id_of(op)?)?)));
+    let mut made = history
+        .iter()
+        .filter_map(|op| Some((op, number(id_of(op)?)?)));
     let (first, from) = made.next()?;
     let (last, to) = made.next_back()?;
     let elapsed = last.invoked.since(first.invoked).as_secs_f64();
@@ -138,7 +165,9 @@ fn number(id: &Value) -> Option<f64> {
         Value::Int(int) => Some(*int as f64),
         Value::Float(float) => Some(*float),
         Value::Text(text) => {
-            let digits = text.split(|c: char| !c.is_ascii_digit()).max_by_key(|digits| digits.len())?;
+            let digits = text
+                .split(|c: char| !c.is_ascii_digit())
+                .max_by_key(|digits| digits.len())?;
             digits.parse().ok()
         }
         _ => None,

@@ -7,8 +7,11 @@ use crate::workload::{check, check_goals, rules};
 
 /// Judges a run. Finds causes only if the trace was recorded.
 pub fn judge(options: &Options, run: &Run) -> Checked {
-    let mut checked =
-        if run.interrupted { unfinished(options, run) } else { check(options, &run.history, &run.faults) };
+    let mut checked = if run.interrupted {
+        unfinished(options, run)
+    } else {
+        check(options, &run.history, &run.faults)
+    };
     check_goals(options, run, &mut checked);
     checked.causes = find(options, run, &checked);
     checked
@@ -21,15 +24,28 @@ fn unfinished(options: &Options, run: &Run) -> Checked {
     let has_final_reads = rules(options.workload).has_final_reads();
     let mut checked = check(options, &run.history, &run.faults);
     let was_read = !has_final_reads || run.history.iter().any(|op| op.is_final && op.is_ok());
-    for finding in checked.findings.iter_mut().filter(|finding| finding.name != "workload" || !was_read) {
+    for finding in checked
+        .findings
+        .iter_mut()
+        .filter(|finding| finding.name != "workload" || !was_read)
+    {
         finding.validity = Validity::Unknown;
         finding.sentence = None;
     }
-    let worst = checked.findings.iter().map(|finding| finding.validity).max();
+    let worst = checked
+        .findings
+        .iter()
+        .map(|finding| finding.validity)
+        .max();
     checked.maelstrom = worst.unwrap_or(Validity::Unknown).max(Validity::Unknown);
-    let wrong_read = |check: &ReadCheck| check.violations > 0 && check.name != "final-reads-present";
+    let wrong_read =
+        |check: &ReadCheck| check.violations > 0 && check.name != "final-reads-present";
     let strict = options.strict && checked.reads.iter().any(wrong_read);
-    checked.verdict = if strict { Validity::Invalid } else { checked.maelstrom };
+    checked.verdict = if strict {
+        Validity::Invalid
+    } else {
+        checked.maelstrom
+    };
     if checked.verdict != Validity::Invalid {
         checked.kinds.clear();
     }

@@ -66,12 +66,16 @@ pub fn find(options: &Options, run: &Run, checked: &Checked) -> Vec<Cause> {
         causes = of_workload(options, &timeline, checked);
     }
     let is_wrong = checked.workload().validity == Validity::Invalid;
-    if is_wrong && checked.workload().acceptable.is_none() && !causes.iter().any(|cause| cause.sure) {
+    if is_wrong && checked.workload().acceptable.is_none() && !causes.iter().any(|cause| cause.sure)
+    {
         causes.splice(0..0, swaps::of_any_change(&timeline));
     }
     // A wrong result is worse than a missing one, but a guess about it is not.
     let place = causes.iter().take_while(|cause| cause.sure).count();
-    causes.splice(place..place, unserved::of_failed_check(options, &timeline, checked));
+    causes.splice(
+        place..place,
+        unserved::of_failed_check(options, &timeline, checked),
+    );
     if causes.is_empty() && checked.verdict == Validity::Invalid {
         let wrong = culprit::wrong_operation(options, run, checked);
         causes.extend(wrong.and_then(|operation| source::of_reply(&timeline, operation)));
@@ -82,8 +86,14 @@ pub fn find(options: &Options, run: &Run, checked: &Checked) -> Vec<Cause> {
     for cause in &mut causes {
         cause.told_by.sort_unstable();
         cause.told_by.dedup();
-        let requests = timeline.operations.iter().map(|asked| asked.request).enumerate();
-        cause.requests = requests.filter(|(_, request)| cause.told_by.contains(request)).collect();
+        let requests = timeline
+            .operations
+            .iter()
+            .map(|asked| asked.request)
+            .enumerate();
+        cause.requests = requests
+            .filter(|(_, request)| cause.told_by.contains(request))
+            .collect();
     }
     causes
 }
@@ -99,7 +109,11 @@ fn of_workload(options: &Options, timeline: &Timeline<'_>, checked: &Checked) ->
         Workload::Broadcast | Workload::GSet => return of_missing_elements(timeline),
         Workload::UniqueIds => return of_duplicate_ids(timeline),
         Workload::LinKv => of_old_answers(timeline, blamed()).or_else(|| {
-            let sources = finding.proofs.iter().flat_map(|proof| &proof.sources).copied();
+            let sources = finding
+                .proofs
+                .iter()
+                .flat_map(|proof| &proof.sources)
+                .copied();
             of_separate_nodes(timeline, blamed().take(8).chain(sources), "linearizability")
         }),
         Workload::Kafka if finding.validity == Validity::Valid => {
@@ -113,7 +127,9 @@ fn of_workload(options: &Options, timeline: &Timeline<'_>, checked: &Checked) ->
         }),
         Workload::TxnListAppend | Workload::TxnRwRegister => {
             let models = options.consistency_models.list();
-            let is_forbidden = models.iter().any(|model| model.forbids(Anomaly::IntermediateRead));
+            let is_forbidden = models
+                .iter()
+                .any(|model| model.forbids(Anomaly::IntermediateRead));
             let dirty = is_forbidden.then(|| of_dirty_read(timeline, &finding.blamed));
             dirty
                 .flatten()
@@ -121,7 +137,9 @@ fn of_workload(options: &Options, timeline: &Timeline<'_>, checked: &Checked) ->
                 .or_else(|| of_separate_nodes(timeline, blamed(), "transactions"))
                 .or_else(|| {
                     let mut examples = checked.reads.iter().flat_map(|check| &check.examples);
-                    examples.find_map(|example| of_missed_write(timeline, example.operation, example.missed?))
+                    examples.find_map(|example| {
+                        of_missed_write(timeline, example.operation, example.missed?)
+                    })
                 })
         }
         Workload::Echo
@@ -138,7 +156,11 @@ fn of_workload(options: &Options, timeline: &Timeline<'_>, checked: &Checked) ->
 
 /// The last successful poll of some nodes, after the quiet time.
 fn last_polls(history: &[Operation]) -> Vec<usize> {
-    let polls = history.iter().enumerate().rev().filter(|(_, op)| op.is_final && op.is_ok());
+    let polls = history
+        .iter()
+        .enumerate()
+        .rev()
+        .filter(|(_, op)| op.is_final && op.is_ok());
     let mut of_nodes: BTreeMap<u16, usize> = BTreeMap::new();
     for (index, op) in polls {
         of_nodes.entry(op.node).or_insert(index);
@@ -149,18 +171,30 @@ fn last_polls(history: &[Operation]) -> Vec<usize> {
 /// Finds the causes of wrong reads of a counter.
 fn of_wrong_sums(timeline: &Timeline<'_>, checked: &Checked) -> Vec<Cause> {
     let history = &timeline.run.history;
-    let Some(acceptable) = &checked.workload().acceptable else { return Vec::new() };
-    let is_wrong = |op: &Operation| op.counter().is_some_and(|value| !acceptable.contains(value));
-    let finals: Vec<usize> =
-        (0..history.len()).filter(|index| history[*index].is_final && is_wrong(&history[*index])).collect();
+    let Some(acceptable) = &checked.workload().acceptable else {
+        return Vec::new();
+    };
+    let is_wrong = |op: &Operation| {
+        op.counter()
+            .is_some_and(|value| !acceptable.contains(value))
+    };
+    let finals: Vec<usize> = (0..history.len())
+        .filter(|index| history[*index].is_final && is_wrong(&history[*index]))
+        .collect();
     if finals.is_empty() {
         let wrong = checked.reads.iter().flat_map(|check| &check.examples);
         let mut wrong = wrong.map(|example| example.operation);
         let old = of_old_answers(timeline, wrong.clone());
         let rounded = || wrong.find_map(|read| rounding::of_read(timeline, read));
-        let has_wrong_reads =
-            checked.reads.iter().any(|check| check.name == "read-your-writes" && check.violations > 0);
-        let ignored = || has_wrong_reads.then(|| swaps::of_counter(timeline, |_| false)).flatten();
+        let has_wrong_reads = checked
+            .reads
+            .iter()
+            .any(|check| check.name == "read-your-writes" && check.violations > 0);
+        let ignored = || {
+            has_wrong_reads
+                .then(|| swaps::of_counter(timeline, |_| false))
+                .flatten()
+        };
         return old.or_else(rounded).or_else(ignored).into_iter().collect();
     }
     let mut causes = store_counter::find(timeline, acceptable, &finals);
@@ -171,9 +205,19 @@ fn of_wrong_sums(timeline: &Timeline<'_>, checked: &Checked) -> Vec<Cause> {
         let first = finals[0];
         let rounded = rounding::of_final_read(timeline, acceptable, first);
         let value = history[first].counter().unwrap_or_default();
-        let fits = |amount: i128| value.checked_add(amount).is_some_and(|sum| acceptable.contains(sum));
-        let is_named = causes.iter().any(|cause| cause.lesson == "compare-and-swap");
-        let ignored = || (!is_named).then(|| swaps::of_counter(timeline, fits)).flatten();
+        let fits = |amount: i128| {
+            value
+                .checked_add(amount)
+                .is_some_and(|sum| acceptable.contains(sum))
+        };
+        let is_named = causes
+            .iter()
+            .any(|cause| cause.lesson == "compare-and-swap");
+        let ignored = || {
+            (!is_named)
+                .then(|| swaps::of_counter(timeline, fits))
+                .flatten()
+        };
         let unread = || store_counter::of_unread_keys(timeline, acceptable, first);
         causes.extend(rounded.or_else(unread).or_else(ignored));
         causes.sort_by_key(|cause| !cause.sure);
@@ -194,14 +238,23 @@ impl Cause {
 
     /// Describes the messages of the cause as sentences of a story.
     pub fn story(&self, run: &Run) -> Vec<Sentence> {
-        story::sentences(run.trace.iter().filter(|event| self.told_by.contains(&event.id)))
+        story::sentences(
+            run.trace
+                .iter()
+                .filter(|event| self.told_by.contains(&event.id)),
+        )
     }
 }
 
 /// The causes as lines of a summary, followed by the lesson about the first one.
 pub fn lines(causes: &[Cause]) -> Vec<String> {
-    let line =
-        |cause: &Cause| format!("{:<12} {}", if cause.sure { "cause" } else { "possible" }, cause.sentence);
+    let line = |cause: &Cause| {
+        format!(
+            "{:<12} {}",
+            if cause.sure { "cause" } else { "possible" },
+            cause.sentence
+        )
+    };
     let first = causes.first().filter(|cause| !cause.lesson.is_empty());
     let lesson = first.map(|cause| format!("lesson       quipu learn {}", cause.lesson));
     causes.iter().map(line).chain(lesson).collect()
@@ -209,5 +262,9 @@ pub fn lines(causes: &[Cause]) -> Vec<String> {
 
 /// The suffix of a sentence that describes the first of several equal mistakes.
 fn first_of(count: usize) -> String {
-    if count > 1 { format!(" (the first of {count} such mistakes)") } else { String::new() }
+    if count > 1 {
+        format!(" (the first of {count} such mistakes)")
+    } else {
+        String::new()
+    }
 }

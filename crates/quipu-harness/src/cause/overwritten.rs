@@ -12,39 +12,67 @@ pub(super) fn of_lost_messages(
     timeline: &Timeline<'_>,
     operations: impl IntoIterator<Item = usize>,
 ) -> Option<Cause> {
-    operations.into_iter().find_map(|operation| overwritten(timeline, operation))
+    operations
+        .into_iter()
+        .find_map(|operation| overwritten(timeline, operation))
 }
 
 /// Finds the write that removed the message of a send from its log.
 fn overwritten(timeline: &Timeline<'_>, operation: usize) -> Option<Cause> {
     let send = &timeline.run.history[operation];
-    let Action::Send { message, .. } = send.action else { return None };
+    let Action::Send { message, .. } = send.action else {
+        return None;
+    };
     let asked = timeline.operations[operation];
     let received = asked.received?;
-    let has_message =
-        |exchange: &&Exchange<'_>| exchange.put().is_some_and(|log| contains(log, &message.into()));
-    let since = timeline.exchanges.partition_point(|exchange| exchange.served < received);
-    let mut changes = timeline.exchanges[since..].iter().filter(|exchange| exchange.seen.changed);
+    let has_message = |exchange: &&Exchange<'_>| {
+        exchange
+            .put()
+            .is_some_and(|log| contains(log, &message.into()))
+    };
+    let since = timeline
+        .exchanges
+        .partition_point(|exchange| exchange.served < received);
+    let mut changes = timeline.exchanges[since..]
+        .iter()
+        .filter(|exchange| exchange.seen.changed);
     let added = changes.find(|exchange| exchange.node == send.node && has_message(exchange))?;
     let key = key_of(added)?;
-    let is_same_key =
-        |exchange: &&Exchange<'_>| exchange.service == added.service && key_of(exchange) == Some(key);
-    let write = changes.filter(is_same_key).find(|exchange| !has_message(exchange))?;
+    let is_same_key = |exchange: &&Exchange<'_>| {
+        exchange.service == added.service && key_of(exchange) == Some(key)
+    };
+    let write = changes
+        .filter(is_same_key)
+        .find(|exchange| !has_message(exchange))?;
     // The last answer about the log that the writer knew.
     let asked_at = timeline.asked(write);
-    let is_known = |exchange: &&Exchange<'_>| timeline.known(exchange).is_some_and(|known| known < asked_at);
-    let earlier = timeline.exchanges.iter().rev().filter(|exchange| exchange.node == write.node);
+    let is_known = |exchange: &&Exchange<'_>| {
+        timeline
+            .known(exchange)
+            .is_some_and(|known| known < asked_at)
+    };
+    let earlier = timeline
+        .exchanges
+        .iter()
+        .rev()
+        .filter(|exchange| exchange.node == write.node);
     let read = earlier
         .filter(is_same_key)
         .filter(is_known)
         .find(|exchange| matches!(exchange.seen.request, KvRequest::Read { .. }))
         .filter(|read| read.served < added.served)?;
     let (writer, sender) = (write.node, send.node);
-    let who = if writer == sender { "another of its requests".to_owned() } else { format!("n{sender}") };
+    let who = if writer == sender {
+        "another of its requests".to_owned()
+    } else {
+        format!("n{sender}")
+    };
     let sentence = format!(
         "message {message} is lost: n{writer} had read key {key} before {who} appended the message, and then replaced the log without it"
     );
-    let told_by = [read, added, write].into_iter().flat_map(Exchange::messages);
+    let told_by = [read, added, write]
+        .into_iter()
+        .flat_map(Exchange::messages);
     Some(Cause {
         kind: CauseKind::LostUpdate,
         sentence,
@@ -52,7 +80,10 @@ fn overwritten(timeline: &Timeline<'_>, operation: usize) -> Option<Cause> {
         lesson: "logs",
         operation: Some(operation),
         message: Some(write.question),
-        told_by: told_by.chain([asked.request]).chain(asked.reply.map(|(id, _)| id)).collect(),
+        told_by: told_by
+            .chain([asked.request])
+            .chain(asked.reply.map(|(id, _)| id))
+            .collect(),
         requests: Vec::new(),
     })
 }
@@ -63,21 +94,36 @@ pub(super) fn of_lost_commits(
     listings: impl IntoIterator<Item = usize>,
 ) -> Option<Cause> {
     listings.into_iter().find_map(|listing| {
-        let Action::Assign { keys: logs, .. } = &timeline.run.history[listing].action else { return None };
+        let Action::Assign { keys: logs, .. } = &timeline.run.history[listing].action else {
+            return None;
+        };
         let answers = timeline.answers_during(listing);
-        let mut pairs = answers.iter().flat_map(|read| logs.iter().map(move |log| (read, log)));
+        let mut pairs = answers
+            .iter()
+            .flat_map(|read| logs.iter().map(move |log| (read, log)));
         pairs.find_map(|(read, log)| lost_commit(timeline, listing, read, *log))
     })
 }
 
-fn lost_commit(timeline: &Timeline<'_>, listing: usize, read: &Exchange<'_>, log: u64) -> Option<Cause> {
+fn lost_commit(
+    timeline: &Timeline<'_>,
+    listing: usize,
+    read: &Exchange<'_>,
+    log: u64,
+) -> Option<Cause> {
     let (key, field) = (key_of(read)?, log.to_string());
     let offset = |offsets: Option<&Value>| offsets?.get(&field)?.as_int();
-    let earlier = timeline.exchanges.iter().rev().filter(|it| it.served < read.served && it.seen.changed);
+    let earlier = timeline
+        .exchanges
+        .iter()
+        .rev()
+        .filter(|it| it.served < read.served && it.seen.changed);
     let mut changes = earlier.filter(|it| (it.service, key_of(it)) == (read.service, Some(key)));
-    let write = changes.find(|it| offset(it.seen.held.as_ref()) > offset(read.seen.held.as_ref()))?;
+    let write =
+        changes.find(|it| offset(it.seen.held.as_ref()) > offset(read.seen.held.as_ref()))?;
     let before = changes.next()?;
-    let what = offset(write.put()).map_or_else(|| "no offset".into(), |low| format!("the offset {low}"));
+    let what =
+        offset(write.put()).map_or_else(|| "no offset".into(), |low| format!("the offset {low}"));
     let sentence = format!(
         "Commit overwritten: key {key} in {} held the offset {} for log {log}, until n{} replaced its value by one \
          with {what} for that log",
@@ -86,12 +132,17 @@ fn lost_commit(timeline: &Timeline<'_>, listing: usize, read: &Exchange<'_>, log
         write.node
     );
     let asked = timeline.operations[listing];
-    let told_by = [before, write, read].into_iter().flat_map(Exchange::messages);
+    let told_by = [before, write, read]
+        .into_iter()
+        .flat_map(Exchange::messages);
     Some(Cause {
         sure: true,
         operation: Some(listing),
         message: Some(write.question),
-        told_by: told_by.chain([asked.request]).chain(asked.reply.map(|(id, _)| id)).collect(),
+        told_by: told_by
+            .chain([asked.request])
+            .chain(asked.reply.map(|(id, _)| id))
+            .collect(),
         ..Cause::possible(CauseKind::LostUpdate, "logs", sentence)
     })
 }
@@ -99,5 +150,7 @@ fn lost_commit(timeline: &Timeline<'_>, listing: usize, read: &Exchange<'_>, log
 /// True if a stored log contains the message, in any form of entry.
 fn contains(log: &Value, message: &Value) -> bool {
     log == message
-        || log.as_list().is_some_and(|entries| entries.iter().any(|entry| contains(entry, message)))
+        || log
+            .as_list()
+            .is_some_and(|entries| entries.iter().any(|entry| contains(entry, message)))
 }

@@ -14,10 +14,15 @@ use crate::words::counted;
 const READS_MAX: usize = 5;
 
 /// Explains the first wrong final read whose sums match.
-pub(super) fn find(timeline: &Timeline<'_>, acceptable: &AcceptableSums, wrong: &[usize]) -> Vec<Cause> {
+pub(super) fn find(
+    timeline: &Timeline<'_>,
+    acceptable: &AcceptableSums,
+    wrong: &[usize],
+) -> Vec<Cause> {
     let cause = |read: &usize| {
         let value = timeline.run.history[*read].counter()?;
-        let told = Told::of(timeline, *read, value).and_then(|told| told.cause(timeline, acceptable));
+        let told =
+            Told::of(timeline, *read, value).and_then(|told| told.cause(timeline, acceptable));
         told.or_else(|| match never_heard(timeline, acceptable, *read, value) {
             Some(cause) if cause.sure => Some(cause),
             guess => totals::find(timeline, *read, value)
@@ -26,7 +31,12 @@ pub(super) fn find(timeline: &Timeline<'_>, acceptable: &AcceptableSums, wrong: 
                 .or_else(|| peaks_kept(timeline, *read, value)),
         })
     };
-    wrong.iter().take(READS_MAX).find_map(cause).into_iter().collect()
+    wrong
+        .iter()
+        .take(READS_MAX)
+        .find_map(cause)
+        .into_iter()
+        .collect()
 }
 
 /// Explains a read that lacks adds which cannot have reached its node.
@@ -36,21 +46,27 @@ fn never_heard(
     read: usize,
     value: i128,
 ) -> Option<Cause> {
-    let delta = |change: &Unreached| i128::from(timeline.run.history[change.operation].delta().unwrap_or(0));
+    let delta = |change: &Unreached| {
+        i128::from(timeline.run.history[change.operation].delta().unwrap_or(0))
+    };
     let sum = |changes: &[Unreached]| changes.iter().map(delta).sum::<i128>();
     let certain = unreached(timeline, read);
     let fits = |changes: &[Unreached]| acceptable.contains(value + sum(changes));
     let (missing, sure) = if fits(&certain) {
         (certain, true)
     } else {
-        let longer = last_before_crashes(timeline).into_iter().find_map(|last| longer(&certain, &last, fits));
+        let longer = last_before_crashes(timeline)
+            .into_iter()
+            .find_map(|last| longer(&certain, &last, fits));
         let sure = longer.is_some() && !certain.is_empty();
         (longer.unwrap_or(certain), sure)
     };
     let cause = explain(timeline, read, &missing, |changes| {
         format!("{} (sum {})", counted(changes.len(), "add"), sum(changes))
     });
-    cause.filter(|_| sum(&missing) != 0).map(|cause| Cause { sure, ..cause })
+    cause
+        .filter(|_| sum(&missing) != 0)
+        .map(|cause| Cause { sure, ..cause })
 }
 
 /// Explains a read that lacks exactly the decrements: all of them, or those of the other nodes.
@@ -63,11 +79,18 @@ fn lost_decrements(
     let history = &timeline.run.history;
     let reader = history[read].node;
     let delta = |operation: &usize| i128::from(history[*operation].delta().unwrap_or(0));
-    let all: Vec<_> = (0..history.len()).filter(|it| history[*it].is_ok() && delta(it) < 0).collect();
-    let foreign: Vec<_> = all.iter().copied().filter(|it| history[*it].node != reader).collect();
+    let all: Vec<_> = (0..history.len())
+        .filter(|it| history[*it].is_ok() && delta(it) < 0)
+        .collect();
+    let foreign: Vec<_> = all
+        .iter()
+        .copied()
+        .filter(|it| history[*it].node != reader)
+        .collect();
     let sum = |decrements: &[usize]| decrements.iter().map(delta).sum::<i128>();
-    let missing =
-        [foreign, all].into_iter().find(|it| !it.is_empty() && acceptable.contains(value + sum(it)))?;
+    let missing = [foreign, all]
+        .into_iter()
+        .find(|it| !it.is_empty() && acceptable.contains(value + sum(it)))?;
 
     let (first, asked) = (timeline.operations[missing[0]], timeline.operations[read]);
     let (made, (reply, replied)) = (first.received?, asked.reply?);
@@ -98,7 +121,10 @@ fn peaks_kept(timeline: &Timeline<'_>, read: usize, value: i128) -> Option<Cause
     for (operation, op) in history.iter().enumerate().filter(|(_, op)| op.is_ok()) {
         let Some(delta) = op.delta() else { continue };
         let counts = counts.entry(op.node).or_default();
-        counts.push((counts.last().map_or(0, |(count, _)| *count) + i128::from(delta), operation));
+        counts.push((
+            counts.last().map_or(0, |(count, _)| *count) + i128::from(delta),
+            operation,
+        ));
     }
 
     // Of equal counts, the first one stays.
@@ -106,11 +132,18 @@ fn peaks_kept(timeline: &Timeline<'_>, read: usize, value: i128) -> Option<Cause
         counts
             .iter()
             .map(|(count, _)| *count)
-            .fold(0, |peak, count| if size(count) > size(peak) { count } else { peak })
+            .fold(0, |peak, count| {
+                if size(count) > size(peak) {
+                    count
+                } else {
+                    peak
+                }
+            })
     };
     let sizes: [fn(i128) -> i128; 2] = [std::convert::identity, i128::abs];
-    let size =
-        sizes.into_iter().find(|size| counts.values().map(|it| peak(it, *size)).sum::<i128>() == value)?;
+    let size = sizes
+        .into_iter()
+        .find(|size| counts.values().map(|it| peak(it, *size)).sum::<i128>() == value)?;
     let (node, peak, (last, add)) = counts.iter().find_map(|(node, counts)| {
         let (peak, last) = (peak(counts, size), *counts.last()?);
         (peak != last.0).then_some((node, peak, last))
@@ -125,7 +158,10 @@ fn peaks_kept(timeline: &Timeline<'_>, read: usize, value: i128) -> Option<Cause
     Some(Cause {
         operation: Some(read),
         message: reply,
-        told_by: [timeline.operations[add].request, asked.request].into_iter().chain(reply).collect(),
+        told_by: [timeline.operations[add].request, asked.request]
+            .into_iter()
+            .chain(reply)
+            .collect(),
         ..Cause::possible(CauseKind::TotalsMerged, "pn-counter", sentence)
     })
 }
@@ -138,7 +174,10 @@ fn longer(
 ) -> Option<Vec<Unreached>> {
     let mut changes = certain.to_vec();
     for change in last {
-        if !certain.iter().any(|known| known.operation == change.operation) {
+        if !certain
+            .iter()
+            .any(|known| known.operation == change.operation)
+        {
             changes.push(*change);
         }
         if fits(&changes) {
@@ -171,40 +210,57 @@ impl Told {
         let life = timeline.life(node, replied);
         let in_life = |at: &usize| *at < replied && timeline.life(node, *at) == life;
         let adds = timeline.run.history.iter().zip(&timeline.operations);
-        let own = adds.filter(|(op, asked)| op.node == node && asked.received.is_some_and(|at| in_life(&at)));
+        let own = adds
+            .filter(|(op, asked)| op.node == node && asked.received.is_some_and(|at| in_life(&at)));
         let own: i128 = own.filter_map(|(op, _)| op.delta()).map(i128::from).sum();
         let mut by_field: BTreeMap<Field, Self> = BTreeMap::new();
         for (id, passage) in &timeline.passages {
-            let (Endpoint::Node(from), true) = (passage.from, passage.to == Endpoint::Node(node)) else {
+            let (Endpoint::Node(from), true) = (passage.from, passage.to == Endpoint::Node(node))
+            else {
                 continue;
             };
             let (kind, numbers) = timeline.run.bodies.integers(*id)?;
             let arrivals = passage.received.iter().filter(|at| in_life(at)).count();
             for (name, number) in numbers {
-                let told = by_field.entry((kind.clone(), name)).or_insert_with(|| Self {
-                    read,
-                    value,
-                    arrived: BTreeMap::new(),
-                    lost: BTreeMap::new(),
-                });
+                let told = by_field
+                    .entry((kind.clone(), name))
+                    .or_insert_with(|| Self {
+                        read,
+                        value,
+                        arrived: BTreeMap::new(),
+                        lost: BTreeMap::new(),
+                    });
                 let copies = std::iter::repeat_n(*id, arrivals);
-                told.arrived.entry((from, number)).or_default().extend(copies);
+                told.arrived
+                    .entry((from, number))
+                    .or_default()
+                    .extend(copies);
                 if passage.lost.is_some() {
                     told.lost.entry((from, number)).or_default().push(*id);
                 }
             }
         }
         let total = |told: &Self| -> i128 {
-            told.arrived.iter().map(|((_, number), messages)| number * messages.len() as i128).sum()
+            told.arrived
+                .iter()
+                .map(|((_, number), messages)| number * messages.len() as i128)
+                .sum()
         };
-        by_field.into_values().find(|told| total(told) != 0 && own + total(told) == value)
+        by_field
+            .into_values()
+            .find(|told| total(told) != 0 && own + total(told) == value)
     }
 
     /// Compares the numbers that arrived with the adds that other nodes acknowledged.
     fn cause(&self, timeline: &Timeline<'_>, acceptable: &AcceptableSums) -> Option<Cause> {
         let reader = timeline.run.history[self.read].node;
         let mut due: BTreeMap<(u16, i128), i128> = BTreeMap::new();
-        for op in timeline.run.history.iter().filter(|op| op.is_ok() && op.node != reader) {
+        for op in timeline
+            .run
+            .history
+            .iter()
+            .filter(|op| op.is_ok() && op.node != reader)
+        {
             if let Some(delta) = op.delta().filter(|delta| *delta != 0) {
                 *due.entry((op.node, delta.into())).or_default() += 1;
             }
@@ -212,24 +268,35 @@ impl Told {
         for key in self.arrived.keys().filter(|(_, number)| *number != 0) {
             due.entry(*key).or_default();
         }
-        let surplus = |key: &(u16, i128)| self.arrived.get(key).map_or(0, Vec::len) as i128 - due[key];
+        let surplus =
+            |key: &(u16, i128)| self.arrived.get(key).map_or(0, Vec::len) as i128 - due[key];
         let difference: i128 = due.keys().map(|key| surplus(key) * key.1).sum();
         if difference == 0 || !acceptable.contains(self.value - difference) {
             return None;
         }
-        let total = |sign: i128| due.keys().map(|key| (sign * surplus(key)).max(0)).sum::<i128>();
+        let total = |sign: i128| {
+            due.keys()
+                .map(|key| (sign * surplus(key)).max(0))
+                .sum::<i128>()
+        };
         let (missing, extra) = (total(-1), total(1));
         let count = |number: i128| usize::try_from(number).unwrap_or(usize::MAX);
         if missing > extra {
-            let lost =
-                due.keys().filter(|key| surplus(key) < 0).find_map(|key| self.lost.get(key)?.first())?;
+            let lost = due
+                .keys()
+                .filter(|key| surplus(key) < 0)
+                .find_map(|key| self.lost.get(key)?.first())?;
             return self.message_lost(timeline, *lost, count(missing));
         }
         let mut often = due.keys().filter(|key| surplus(key) > 0);
-        let twice = often.clone().filter_map(|key| copies(timeline, self.arrived.get(key)?));
+        let twice = often
+            .clone()
+            .filter_map(|key| copies(timeline, self.arrived.get(key)?));
         match twice.min_by_key(|(_, second)| *second) {
             Some(twice) => self.counted_twice(timeline, twice, count(extra)),
-            None => often.next().and_then(|key| self.told_too_often(timeline, *key, due[key])),
+            None => often
+                .next()
+                .and_then(|key| self.told_too_often(timeline, *key, due[key])),
         }
     }
 
@@ -252,20 +319,35 @@ impl Told {
         (first, second): (u64, u64),
         count: usize,
     ) -> Option<Cause> {
-        let (one, other) = (timeline.passages.get(&first)?, timeline.passages.get(&second)?);
+        let (one, other) = (
+            timeline.passages.get(&first)?,
+            timeline.passages.get(&second)?,
+        );
         let how = if first == second {
             "the network delivered it twice".to_owned()
         } else {
-            format!("it was sent again {:.1} s later", timeline.seconds(one.sent, other.sent))
+            format!(
+                "it was sent again {:.1} s later",
+                timeline.seconds(one.sent, other.sent)
+            )
         };
         let label = &timeline.run.trace[one.sent].label;
-        let sentence =
-            format!("{} counted `{label}` from {} twice: {how}{}", one.to, one.from, first_of(count));
+        let sentence = format!(
+            "{} counted `{label}` from {} twice: {how}{}",
+            one.to,
+            one.from,
+            first_of(count)
+        );
         Some(self.found(timeline, CauseKind::DoneTwice, sentence, &[first, second]))
     }
 
     /// The cause if the copies of a message cannot be told from other messages.
-    fn told_too_often(&self, timeline: &Timeline<'_>, key: (u16, i128), due: i128) -> Option<Cause> {
+    fn told_too_often(
+        &self,
+        timeline: &Timeline<'_>,
+        key: (u16, i128),
+        due: i128,
+    ) -> Option<Cause> {
         let messages = self.arrived.get(&key)?;
         let first = timeline.passages.get(messages.first()?)?;
         let sentence = format!(
@@ -277,10 +359,21 @@ impl Told {
             first.from,
             counted(usize::try_from(due).unwrap_or_default(), "such add")
         );
-        Some(self.found(timeline, CauseKind::DoneTwice, sentence, &messages[..messages.len().min(4)]))
+        Some(self.found(
+            timeline,
+            CauseKind::DoneTwice,
+            sentence,
+            &messages[..messages.len().min(4)],
+        ))
     }
 
-    fn found(&self, timeline: &Timeline<'_>, kind: CauseKind, sentence: String, messages: &[u64]) -> Cause {
+    fn found(
+        &self,
+        timeline: &Timeline<'_>,
+        kind: CauseKind,
+        sentence: String,
+        messages: &[u64],
+    ) -> Cause {
         let asked = timeline.operations[self.read];
         let reply = asked.reply.map(|(id, _)| id);
         Cause {
@@ -290,7 +383,12 @@ impl Told {
             lesson: "g-counter",
             operation: Some(self.read),
             message: messages.last().copied(),
-            told_by: messages.iter().copied().chain([asked.request]).chain(reply).collect(),
+            told_by: messages
+                .iter()
+                .copied()
+                .chain([asked.request])
+                .chain(reply)
+                .collect(),
             requests: Vec::new(),
         }
     }
@@ -300,7 +398,9 @@ impl Told {
 fn copies(timeline: &Timeline<'_>, messages: &[u64]) -> Option<(u64, u64)> {
     let bodies = &timeline.run.bodies;
     let again = messages.iter().enumerate().filter_map(|(index, second)| {
-        let first = messages[..index].iter().find(|first| bodies.are_equal(**first, *second))?;
+        let first = messages[..index]
+            .iter()
+            .find(|first| bodies.are_equal(**first, *second))?;
         Some((*first, *second))
     });
     again.min_by_key(|(_, second)| *second)

@@ -29,7 +29,9 @@ impl Way {
     /// The way that derives `wanted` from `value`, if there is one.
     pub(super) fn to(wanted: i128, value: Option<&Value>) -> Option<Self> {
         if let Some(Value::Map(fields)) = value {
-            let field = fields.iter().find(|(_, value)| value.as_int() == Some(wanted));
+            let field = fields
+                .iter()
+                .find(|(_, value)| value.as_int() == Some(wanted));
             let found = field.map(|(key, _)| Self::Field(Arc::clone(key)));
             return found.or_else(|| (Self::Sum.take(value) == Some(wanted)).then_some(Self::Sum));
         }
@@ -55,9 +57,9 @@ pub(super) fn names(value: &Value, element: u64) -> bool {
         Value::Int(int) => *int == i128::from(element),
         Value::Text(text) => text.parse() == Ok(element),
         Value::List(items) => items.iter().any(|item| names(item, element)),
-        Value::Map(fields) => {
-            fields.iter().any(|(key, value)| key.parse() == Ok(element) || names(value, element))
-        }
+        Value::Map(fields) => fields
+            .iter()
+            .any(|(key, value)| key.parse() == Ok(element) || names(value, element)),
         Value::Null | Value::Bool(_) | Value::Float(_) | Value::BigInt(_) => false,
     }
 }

@@ -24,17 +24,30 @@ pub(super) fn of_final_read(
     acceptable: &AcceptableSums,
     read: usize,
 ) -> Option<Cause> {
-    find(timeline, read, acceptable.intervals().iter().flat_map(|(from, to)| [*from, *to]))
+    find(
+        timeline,
+        read,
+        acceptable
+            .intervals()
+            .iter()
+            .flat_map(|(from, to)| [*from, *to]),
+    )
 }
 
 /// Explains a wrong read during the load that is nearly the sum of its node's adds, or of all adds.
 pub(super) fn of_read(timeline: &Timeline<'_>, read: usize) -> Option<Cause> {
     let history = &timeline.run.history;
     let sum = |node: Option<u16>| -> i128 {
-        let adds = history[..read].iter().filter(|op| op.is_ok() && node.is_none_or(|node| node == op.node));
+        let adds = history[..read]
+            .iter()
+            .filter(|op| op.is_ok() && node.is_none_or(|node| node == op.node));
         adds.filter_map(Operation::delta).map(i128::from).sum()
     };
-    find(timeline, read, [sum(Some(history[read].node)), sum(None)].into_iter())
+    find(
+        timeline,
+        read,
+        [sum(Some(history[read].node)), sum(None)].into_iter(),
+    )
 }
 
 /// Explains a read that is nearly one of the right sums.
@@ -49,16 +62,32 @@ fn find(timeline: &Timeline<'_>, read: usize, sums: impl Iterator<Item = i128>) 
     let node = history[read].node;
     let (why, message, sure) = if let Some((id, fraction)) = fraction(timeline) {
         let from = timeline.passages.get(&id)?.from;
-        (format!("{from} keeps amounts as floating-point numbers, such as {fraction}"), Some(id), true)
+        (
+            format!("{from} keeps amounts as floating-point numbers, such as {fraction}"),
+            Some(id),
+            true,
+        )
     } else if right.unsigned_abs() > EXACT_MAX {
-        ("a 64-bit floating-point number cannot hold every integer above 2^53".to_owned(), None, false)
-    } else if timeline.passages.values().any(|it| !it.from.is_client() && !it.to.is_client()) {
+        (
+            "a 64-bit floating-point number cannot hold every integer above 2^53".to_owned(),
+            None,
+            false,
+        )
+    } else if timeline
+        .passages
+        .values()
+        .any(|it| !it.from.is_client() && !it.to.is_client())
+    {
         // Nodes that compute with fractions would have sent some. A match of the value alone is often chance.
         return None;
     } else {
-        let scale = SCALES.into_iter().find(|scale| truncated(history, read, *scale) == value)?;
+        let scale = SCALES
+            .into_iter()
+            .find(|scale| truncated(history, read, *scale) == value)?;
         (
-            format!("adding the amounts divided by {scale} as floating-point numbers gives that value"),
+            format!(
+                "adding the amounts divided by {scale} as floating-point numbers gives that value"
+            ),
             None,
             false,
         )
@@ -70,18 +99,26 @@ fn find(timeline: &Timeline<'_>, read: usize, sums: impl Iterator<Item = i128>) 
         sure,
         operation: Some(read),
         message: reply,
-        told_by: [message, Some(asked.request), reply].into_iter().flatten().collect(),
+        told_by: [message, Some(asked.request), reply]
+            .into_iter()
+            .flatten()
+            .collect(),
         ..Cause::possible(CauseKind::Rounding, "fixed-point", sentence)
     })
 }
 
 /// The first message with a fraction that is a scaled add or sum of adds, and that fraction.
-#[expect(clippy::cast_possible_truncation, reason = "the number is rounded, and a cast saturates")]
+#[expect(
+    clippy::cast_possible_truncation,
+    reason = "the number is rounded, and a cast saturates"
+)]
 fn fraction(timeline: &Timeline<'_>) -> Option<(u64, f64)> {
     let mut amounts: BTreeSet<i128> = BTreeSet::new();
     let mut sums: BTreeMap<Option<u16>, i128> = BTreeMap::new();
     for op in &timeline.run.history {
-        let Some(delta) = op.delta().map(i128::from) else { continue };
+        let Some(delta) = op.delta().map(i128::from) else {
+            continue;
+        };
         for node in [None, Some(op.node)] {
             let sum = sums.entry(node).or_default();
             *sum += delta;
@@ -94,7 +131,10 @@ fn fraction(timeline: &Timeline<'_>) -> Option<(u64, f64)> {
             is_whole && amounts.contains(&(scaled.round() as i128))
         })
     };
-    let of_nodes = timeline.passages.iter().filter(|(_, it)| !it.from.is_client() && !it.to.is_client());
+    let of_nodes = timeline
+        .passages
+        .iter()
+        .filter(|(_, it)| !it.from.is_client() && !it.to.is_client());
     of_nodes.take(MESSAGES_MAX).find_map(|(id, _)| {
         let body = quipu_maelstrom::from_json(timeline.run.bodies.get(*id)?).ok()?;
         Some((*id, fractions(&body).into_iter().find(is_amount)?))
@@ -112,8 +152,14 @@ fn fractions(value: &Value) -> Vec<f64> {
 }
 
 /// The result of adding the scaled adds before a read as floats, scaling the sum back, and truncating it.
-#[expect(clippy::cast_possible_truncation, reason = "the node's mistake is repeated")]
+#[expect(
+    clippy::cast_possible_truncation,
+    reason = "the node's mistake is repeated"
+)]
 fn truncated(history: &[Operation], read: usize, scale: f64) -> i128 {
-    let adds = history[..read].iter().filter(|op| op.is_ok()).filter_map(Operation::delta);
+    let adds = history[..read]
+        .iter()
+        .filter(|op| op.is_ok())
+        .filter_map(Operation::delta);
     (adds.map(|delta| delta as f64 / scale).sum::<f64>() * scale) as i128
 }

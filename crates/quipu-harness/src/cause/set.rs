@@ -30,25 +30,40 @@ struct Missing {
 pub(super) fn of_missing_elements(timeline: &Timeline<'_>) -> Vec<Cause> {
     let history = &timeline.run.history;
     let finals = (0..history.len()).filter(|index| history[*index].is_final);
-    let missing = finals.map(|read| missing(timeline, read)).max_by_key(Vec::len).unwrap_or_default();
-    let Some(first) = missing.first() else { return Vec::new() };
+    let missing = finals
+        .map(|read| missing(timeline, read))
+        .max_by_key(Vec::len)
+        .unwrap_or_default();
+    let Some(first) = missing.first() else {
+        return Vec::new();
+    };
     let mut found: BTreeMap<CauseKind, (usize, Cause)> = BTreeMap::new();
     let plain = speaks_plainly(timeline, first.read);
     for one in missing.iter().take(ELEMENTS_MAX) {
-        let cause = in_store(timeline, one).or_else(|| among_peers(timeline, one).filter(|_| plain));
+        let cause =
+            in_store(timeline, one).or_else(|| among_peers(timeline, one).filter(|_| plain));
         if let Some(cause) = cause {
             found.entry(cause.kind).or_insert((0, cause)).0 += 1;
         }
     }
-    let best = found.into_values().max_by_key(|(count, _)| *count).map(|(_, cause)| cause);
+    let best = found
+        .into_values()
+        .max_by_key(|(count, _)| *count)
+        .map(|(_, cause)| cause);
     let cause = best.or_else(|| never_heard(timeline, first.read, &missing));
     let with_count = |cause: Cause| {
         let more = if missing.len() > 1 {
-            format!("; {} are missing there in total", counted(missing.len(), "element"))
+            format!(
+                "; {} are missing there in total",
+                counted(missing.len(), "element")
+            )
         } else {
             String::new()
         };
-        Cause { sentence: cause.sentence.clone() + &more, ..cause }
+        Cause {
+            sentence: cause.sentence.clone() + &more,
+            ..cause
+        }
     };
     cause.map(with_count).into_iter().collect()
 }
@@ -56,7 +71,9 @@ pub(super) fn of_missing_elements(timeline: &Timeline<'_>) -> Vec<Cause> {
 /// The elements that a read does not show, although they were acknowledged before it began.
 fn missing(timeline: &Timeline<'_>, read: usize) -> Vec<Missing> {
     let history = &timeline.run.history;
-    let Some(shown) = history[read].elements() else { return Vec::new() };
+    let Some(shown) = history[read].elements() else {
+        return Vec::new();
+    };
     let mut shown: Vec<u64> = shown.iter().filter_map(element_of).collect();
     shown.sort_unstable();
     let due = |op: &Operation| op.is_ok() && op.completed < history[read].invoked;
@@ -64,7 +81,11 @@ fn missing(timeline: &Timeline<'_>, read: usize) -> Vec<Missing> {
     let acknowledged = acknowledged.filter_map(|(operation, op)| Some((operation, op.element()?)));
     acknowledged
         .filter(|(_, element)| shown.binary_search(element).is_err())
-        .map(|(operation, element)| Missing { element, operation, read })
+        .map(|(operation, element)| Missing {
+            element,
+            operation,
+            read,
+        })
         .collect()
 }
 
@@ -74,7 +95,8 @@ fn in_store(timeline: &Timeline<'_>, missing: &Missing) -> Option<Cause> {
     let node = timeline.run.history[read].node;
     let (_, replied) = timeline.operations[read].reply?;
     let has = |value: Option<&Value>| value.is_some_and(|value| names(value, element));
-    let before = &timeline.exchanges[..timeline.exchanges.partition_point(|it| it.served < replied)];
+    let before =
+        &timeline.exchanges[..timeline.exchanges.partition_point(|it| it.served < replied)];
     let found = |kind, lesson, sentence, exchange: &Exchange<'_>, message| Cause {
         kind,
         sentence,
@@ -82,13 +104,25 @@ fn in_store(timeline: &Timeline<'_>, missing: &Missing) -> Option<Cause> {
         lesson,
         operation: Some(read),
         message,
-        told_by: exchange.messages().chain(timeline.operations[read].reply.map(|(id, _)| id)).collect(),
+        told_by: exchange
+            .messages()
+            .chain(timeline.operations[read].reply.map(|(id, _)| id))
+            .collect(),
         requests: Vec::new(),
     };
     let last = before.iter().rev().find(|it| it.node == node)?;
     if has(last.seen.latest.as_ref()) && !has(last.seen.held.as_ref()) {
-        let sentence = format!("{}, so n{node}'s read lacks element {element}", stale_read(last)?);
-        return Some(found(CauseKind::StaleAnswer, "stale-reads", sentence, last, last.answer));
+        let sentence = format!(
+            "{}, so n{node}'s read lacks element {element}",
+            stale_read(last)?
+        );
+        return Some(found(
+            CauseKind::StaleAnswer,
+            "stale-reads",
+            sentence,
+            last,
+            last.answer,
+        ));
     }
     let overwritten = before
         .iter()
@@ -100,19 +134,34 @@ fn in_store(timeline: &Timeline<'_>, missing: &Missing) -> Option<Cause> {
         key_of(overwritten)?,
         overwritten.node
     );
-    Some(found(CauseKind::LostUpdate, "lost-update", sentence, overwritten, Some(overwritten.question)))
+    Some(found(
+        CauseKind::LostUpdate,
+        "lost-update",
+        sentence,
+        overwritten,
+        Some(overwritten.question),
+    ))
 }
 
 /// Explains an element that no message, or only a lost one, carried to the reader.
 fn among_peers(timeline: &Timeline<'_>, missing: &Missing) -> Option<Cause> {
-    let Missing { element, operation, read } = *missing;
-    let (reader, source) = (timeline.run.history[read].node, timeline.run.history[operation].node);
+    let Missing {
+        element,
+        operation,
+        read,
+    } = *missing;
+    let (reader, source) = (
+        timeline.run.history[read].node,
+        timeline.run.history[operation].node,
+    );
     let accepted = timeline.operations[operation].received?;
     let (_, replied) = timeline.operations[read].reply?;
     let mut told: Vec<u64> = Vec::new();
     for (id, passage) in &timeline.passages {
-        if matches!((passage.from, passage.to), (Endpoint::Node(_), Endpoint::Node(_)))
-            && (accepted..replied).contains(&passage.sent)
+        if matches!(
+            (passage.from, passage.to),
+            (Endpoint::Node(_), Endpoint::Node(_))
+        ) && (accepted..replied).contains(&passage.sent)
             && timeline.run.bodies.names(*id, element)?
         {
             told.push(*id);
@@ -120,10 +169,15 @@ fn among_peers(timeline: &Timeline<'_>, missing: &Missing) -> Option<Cause> {
     }
     let passage = |id: &u64| &timeline.passages[id];
     let to_reader = |id: &&u64| passage(id).to == Endpoint::Node(reader);
-    let arrival = told.iter().filter(to_reader).find_map(|id| Some((*id, *passage(id).received.first()?)));
+    let arrival = told
+        .iter()
+        .filter(to_reader)
+        .find_map(|id| Some((*id, *passage(id).received.first()?)));
     let own = (source == reader).then_some((timeline.operations[operation].request, accepted));
     let (kind, lesson, sentence, message) = if let Some((id, known)) = own.or(arrival) {
-        let crash = timeline.crash_after(reader, known).filter(|crash| *crash < replied)?;
+        let crash = timeline
+            .crash_after(reader, known)
+            .filter(|crash| *crash < replied)?;
         let seconds = timeline.seconds(known, crash);
         let sentence = format!(
             "n{reader} had element {element}, was killed {seconds:.1} s later and lost it; no node sent it again"
@@ -144,10 +198,19 @@ fn among_peers(timeline: &Timeline<'_>, missing: &Missing) -> Option<Cause> {
              sent to n{reader} within the {:.1} s until the read",
             timeline.seconds(accepted, replied)
         );
-        (CauseKind::NeverTold, "gossip", sentence, timeline.operations[operation].request)
+        (
+            CauseKind::NeverTold,
+            "gossip",
+            sentence,
+            timeline.operations[operation].request,
+        )
     };
     let asked = timeline.operations[read];
-    let told_by = [timeline.operations[operation].request, message, asked.request];
+    let told_by = [
+        timeline.operations[operation].request,
+        message,
+        asked.request,
+    ];
     let told_by = told_by.into_iter().chain(told.into_iter().take(SENT_MAX));
     let told_by = told_by.chain(asked.reply.map(|(id, _)| id)).collect();
     Some(Cause {
@@ -165,23 +228,41 @@ fn among_peers(timeline: &Timeline<'_>, missing: &Missing) -> Option<Cause> {
 /// The first lost message whose receiver never got the content from another one, preferably a message to the reader.
 fn lost_way(timeline: &Timeline<'_>, told: &[u64], reader: u16) -> Option<u64> {
     let arrived = |to: Endpoint| {
-        told.iter().any(|id| timeline.passages[id].to == to && !timeline.passages[id].received.is_empty())
+        told.iter()
+            .any(|id| timeline.passages[id].to == to && !timeline.passages[id].received.is_empty())
     };
-    let lost =
-        told.iter().filter(|id| timeline.passages[id].lost.is_some() && !arrived(timeline.passages[id].to));
-    lost.min_by_key(|id| (timeline.passages[id].to != Endpoint::Node(reader), **id)).copied()
+    let lost = told
+        .iter()
+        .filter(|id| timeline.passages[id].lost.is_some() && !arrived(timeline.passages[id].to));
+    lost.min_by_key(|id| (timeline.passages[id].to != Endpoint::Node(reader), **id))
+        .copied()
 }
 
 /// True if messages contained the foreign elements that a read shows. Only then is the absence of an element from all
 /// messages meaningful, because nodes may also send ranges or bit sets.
 fn speaks_plainly(timeline: &Timeline<'_>, read: usize) -> bool {
     let reader = &timeline.run.history[read];
-    let shown: Vec<u64> = reader.elements().unwrap_or_default().iter().filter_map(element_of).collect();
-    let foreign =
-        timeline.run.history.iter().filter(|op| op.node != reader.node).filter_map(Operation::element);
+    let shown: Vec<u64> = reader
+        .elements()
+        .unwrap_or_default()
+        .iter()
+        .filter_map(element_of)
+        .collect();
+    let foreign = timeline
+        .run
+        .history
+        .iter()
+        .filter(|op| op.node != reader.node)
+        .filter_map(Operation::element);
     let foreign = foreign.filter(|element| shown.contains(element)).take(3);
-    let to_reader = || timeline.passages.iter().filter(|(_, it)| it.to == Endpoint::Node(reader.node));
-    let named = |element| to_reader().any(|(id, _)| timeline.run.bodies.names(*id, element) == Some(true));
+    let to_reader = || {
+        timeline
+            .passages
+            .iter()
+            .filter(|(_, it)| it.to == Endpoint::Node(reader.node))
+    };
+    let named =
+        |element| to_reader().any(|(id, _)| timeline.run.bodies.names(*id, element) == Some(true));
     foreign.into_iter().all(named)
 }
 
@@ -189,19 +270,43 @@ fn speaks_plainly(timeline: &Timeline<'_>, read: usize) -> bool {
 fn never_heard(timeline: &Timeline<'_>, read: usize, missing: &[Missing]) -> Option<Cause> {
     let history = &timeline.run.history;
     let shown_somewhere = |element: u64| {
-        let finals = history.iter().filter(|op| op.is_final).filter_map(Operation::elements);
-        finals.flatten().any(|shown| element_of(shown) == Some(element))
+        let finals = history
+            .iter()
+            .filter(|op| op.is_final)
+            .filter_map(Operation::elements);
+        finals
+            .flatten()
+            .any(|shown| element_of(shown) == Some(element))
     };
-    let died = missing.iter().filter(|one| !shown_somewhere(one.element)).filter_map(|one| {
-        let (node, received) = (history[one.operation].node, timeline.operations[one.operation].received?);
-        timeline.crash_after(node, received)?;
-        Some(Unreached { operation: one.operation, node, received })
-    });
-    let is_missing = |change: &Unreached| missing.iter().any(|one| one.operation == change.operation);
+    let died = missing
+        .iter()
+        .filter(|one| !shown_somewhere(one.element))
+        .filter_map(|one| {
+            let (node, received) = (
+                history[one.operation].node,
+                timeline.operations[one.operation].received?,
+            );
+            timeline.crash_after(node, received)?;
+            Some(Unreached {
+                operation: one.operation,
+                node,
+                received,
+            })
+        });
+    let is_missing =
+        |change: &Unreached| missing.iter().any(|one| one.operation == change.operation);
     let mut changes: Vec<_> = died.collect();
     if changes.is_empty() {
-        changes = unreached(timeline, read).into_iter().filter(is_missing).collect();
+        changes = unreached(timeline, read)
+            .into_iter()
+            .filter(is_missing)
+            .collect();
     }
-    let cause = explain(timeline, read, &changes, |changes| counted(changes.len(), "acknowledged element"))?;
-    Some(Cause { sure: changes.len() == missing.len(), ..cause })
+    let cause = explain(timeline, read, &changes, |changes| {
+        counted(changes.len(), "acknowledged element")
+    })?;
+    Some(Cause {
+        sure: changes.len() == missing.len(),
+        ..cause
+    })
 }

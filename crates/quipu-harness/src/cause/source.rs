@@ -12,26 +12,51 @@ const SHOWN_MAX: usize = 4;
 
 /// States what the node learned between a request and its reply.
 pub(super) fn of_reply(timeline: &Timeline<'_>, operation: usize) -> Option<Cause> {
-    let (op, asked) = (&timeline.run.history[operation], timeline.operations[operation]);
+    let (op, asked) = (
+        &timeline.run.history[operation],
+        timeline.operations[operation],
+    );
     let (received, (reply, replied)) = (asked.received?, asked.reply?);
     if op.answer == Answer::Malformed {
         return None;
     }
     let me = Endpoint::Node(op.node);
-    let from_peers = timeline.passages.iter().filter(|(_, it)| it.is_between_nodes() && it.to == me);
-    let heard: Vec<_> =
-        from_peers.filter(|(_, it)| it.received.first().is_some_and(|at| *at < replied)).collect();
+    let from_peers = timeline
+        .passages
+        .iter()
+        .filter(|(_, it)| it.is_between_nodes() && it.to == me);
+    let heard: Vec<_> = from_peers
+        .filter(|(_, it)| it.received.first().is_some_and(|at| *at < replied))
+        .collect();
     let mut told_by = vec![asked.request, reply];
 
     let answers = timeline.answers_during(operation);
-    let source = if let Some(last) = answers.iter().rfind(|it| it.is_read()).or_else(|| answers.last()) {
-        let writer = key_of(last).and_then(|key| last_change(timeline, (last.service, key), last.served));
-        told_by.extend(answers.iter().rev().take(SHOWN_MAX).chain(writer).flat_map(Exchange::messages));
+    let source = if let Some(last) = answers
+        .iter()
+        .rfind(|it| it.is_read())
+        .or_else(|| answers.last())
+    {
+        let writer =
+            key_of(last).and_then(|key| last_change(timeline, (last.service, key), last.served));
+        told_by.extend(
+            answers
+                .iter()
+                .rev()
+                .take(SHOWN_MAX)
+                .chain(writer)
+                .flat_map(Exchange::messages),
+        );
         from_service(timeline, last, writer)
     } else {
         told_by.extend(heard.iter().rev().take(SHOWN_MAX).map(|(id, _)| **id));
-        let has_asked = timeline.sent_by(op.node).any(|(_, it)| (received..replied).contains(&it.sent));
-        let how = if has_asked { "without an answer from a service" } else { "from its own memory" };
+        let has_asked = timeline
+            .sent_by(op.node)
+            .any(|(_, it)| (received..replied).contains(&it.sent));
+        let how = if has_asked {
+            "without an answer from a service"
+        } else {
+            "from its own memory"
+        };
         match heard.last() {
             Some((id, last)) => {
                 format!(
@@ -43,8 +68,12 @@ pub(super) fn of_reply(timeline: &Timeline<'_>, operation: usize) -> Option<Caus
             None => how.to_owned(),
         }
     };
-    let sentence =
-        format!("n{} answered {} with {} {source}", op.node, quoted(&op.action), timeline.label(Some(reply)));
+    let sentence = format!(
+        "n{} answered {} with {} {source}",
+        op.node,
+        quoted(&op.action),
+        timeline.label(Some(reply))
+    );
     Some(Cause {
         operation: Some(operation),
         message: Some(reply),
@@ -53,9 +82,16 @@ pub(super) fn of_reply(timeline: &Timeline<'_>, operation: usize) -> Option<Caus
     })
 }
 
-fn from_service(timeline: &Timeline<'_>, last: &Exchange<'_>, writer: Option<&Exchange<'_>>) -> String {
+fn from_service(
+    timeline: &Timeline<'_>,
+    last: &Exchange<'_>,
+    writer: Option<&Exchange<'_>>,
+) -> String {
     let (request, answer) = (quoted(&last.seen.request), timeline.label(last.answer));
-    let facts = format!("after {} had answered {request} with {answer}", last.service);
+    let facts = format!(
+        "after {} had answered {request} with {answer}",
+        last.service
+    );
     let stale = stale_read(last).filter(|_| last.seen.held != last.seen.latest);
     match (stale, writer) {
         (Some(stale), _) => format!("{facts}. {stale}"),

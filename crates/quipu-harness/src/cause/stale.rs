@@ -36,17 +36,32 @@ impl<'a> Rests<'a> {
         let value = read.counter()?;
         let asked = timeline.operations[operation];
         let (received, (_, replied)) = (asked.received?, asked.reply?);
-        let known = |exchange: &&Exchange<'a>| timeline.known(exchange).is_some_and(|known| known < replied);
-        let mut own =
-            timeline.exchanges.iter().rev().filter(|it| it.node == read.node).filter(known).peekable();
+        let known = |exchange: &&Exchange<'a>| {
+            timeline
+                .known(exchange)
+                .is_some_and(|known| known < replied)
+        };
+        let mut own = timeline
+            .exchanges
+            .iter()
+            .rev()
+            .filter(|it| it.node == read.node)
+            .filter(known)
+            .peekable();
         if own.peek().is_some_and(|last| last.served < received) {
-            return own.next().and_then(|last| Self::remembered(timeline, value, last, replied));
+            return own
+                .next()
+                .and_then(|last| Self::remembered(timeline, value, last, replied));
         }
         let during: Vec<_> = own.take_while(|it| it.served > received).copied().collect();
         let single = |exchange: &Exchange<'a>| {
             let (shown, latest) = shown(exchange)?;
             let newest = Way::to(value, shown)?.take(latest)?;
-            Some(Self { answers: vec![*exchange], newest, from_memory: false })
+            Some(Self {
+                answers: vec![*exchange],
+                newest,
+                from_memory: false,
+            })
         };
         let (single, sum) = (during.iter().find_map(single), Self::sum(value, &during));
         // One current key shows the whole sum if the other keys are read as 0, which may be stale.
@@ -59,12 +74,21 @@ impl<'a> Rests<'a> {
 
     /// The last answer before the read, if it shows the value, together with the key's newest value when the node
     /// replied.
-    fn remembered(timeline: &Timeline<'a>, value: i128, last: &Exchange<'a>, replied: usize) -> Option<Self> {
+    fn remembered(
+        timeline: &Timeline<'a>,
+        value: i128,
+        last: &Exchange<'a>,
+        replied: usize,
+    ) -> Option<Self> {
         let way = Way::to(value, shown(last)?.0)?;
         let key = key_of(last)?;
         let newest = last_change(timeline, (last.service, key), replied)
             .map_or(Some(value), |change| way.take(change.put()));
-        Some(Self { answers: vec![*last], newest: newest?, from_memory: true })
+        Some(Self {
+            answers: vec![*last],
+            newest: newest?,
+            from_memory: true,
+        })
     }
 
     /// One answer for each key, such that they add up to `value`. Concurrent reads at one node ask for the same keys,
@@ -74,7 +98,10 @@ impl<'a> Rests<'a> {
         for exchange in during {
             if let KvRequest::Read { key } = &exchange.seen.request {
                 let answers = of_key.entry((exchange.service, key)).or_default();
-                if answers.iter().all(|newer| newer.seen.held != exchange.seen.held) {
+                if answers
+                    .iter()
+                    .all(|newer| newer.seen.held != exchange.seen.held)
+                {
                     answers.push(*exchange);
                 }
             }
@@ -82,26 +109,44 @@ impl<'a> Rests<'a> {
         let mut choices = vec![Vec::new()];
         for answers in of_key.values() {
             let extended = answers.iter().flat_map(|answer| {
-                choices.iter().map(move |chosen: &Vec<Exchange<'a>>| [chosen.as_slice(), &[*answer]].concat())
+                choices
+                    .iter()
+                    .map(move |chosen: &Vec<Exchange<'a>>| [chosen.as_slice(), &[*answer]].concat())
             });
             choices = extended.take(CHOICES_MAX).collect();
         }
         let sum = |answers: &[Exchange<'a>], of: fn(&Exchange<'a>) -> Option<&'a Value>| {
-            answers.iter().map(|exchange| number(of(exchange))).sum::<Option<i128>>()
+            answers
+                .iter()
+                .map(|exchange| number(of(exchange)))
+                .sum::<Option<i128>>()
         };
-        let answers =
-            choices.into_iter().find(|it| sum(it, |answer| answer.seen.held.as_ref()) == Some(value))?;
+        let answers = choices
+            .into_iter()
+            .find(|it| sum(it, |answer| answer.seen.held.as_ref()) == Some(value))?;
         let newest = sum(&answers, |answer| answer.seen.latest.as_ref())?;
-        (answers.len() > 1).then_some(Self { answers, newest, from_memory: false })
+        (answers.len() > 1).then_some(Self {
+            answers,
+            newest,
+            from_memory: false,
+        })
     }
 
     /// The keys that were read.
     pub(super) fn keys(&self) -> Vec<Key<'a>> {
-        self.answers.iter().filter_map(|exchange| Some((exchange.service, key_of(exchange)?))).collect()
+        self.answers
+            .iter()
+            .filter_map(|exchange| Some((exchange.service, key_of(exchange)?)))
+            .collect()
     }
 
     /// The cause, if the newest state would have produced another value. `sure` states whether that value is right.
-    pub(super) fn stale(&self, timeline: &Timeline<'a>, operation: usize, sure: bool) -> Option<Cause> {
+    pub(super) fn stale(
+        &self,
+        timeline: &Timeline<'a>,
+        operation: usize,
+        sure: bool,
+    ) -> Option<Cause> {
         let read = &timeline.run.history[operation];
         let value = read.counter().filter(|value| *value != self.newest)?;
         let (answer, kind, why) = self.why(timeline, read.node, value, operation)?;
@@ -112,13 +157,25 @@ impl<'a> Rests<'a> {
         };
         let asked = timeline.operations[operation];
         let until = asked.reply.map_or(answer.served, |(_, replied)| replied);
-        let before = if self.from_memory { until } else { answer.served };
+        let before = if self.from_memory {
+            until
+        } else {
+            answer.served
+        };
         let newer = last_change(timeline, (answer.service, key_of(answer)?), before);
-        let mut told_by: Vec<u64> = newer.map(Exchange::messages).into_iter().flatten().collect();
+        let mut told_by: Vec<u64> = newer
+            .map(Exchange::messages)
+            .into_iter()
+            .flatten()
+            .collect();
         told_by.push(asked.request);
         told_by.extend(self.answers.iter().flat_map(Exchange::messages));
         told_by.extend(asked.reply.map(|(id, _)| id));
-        let message = if self.from_memory { asked.reply.map(|(id, _)| id) } else { answer.answer };
+        let message = if self.from_memory {
+            asked.reply.map(|(id, _)| id)
+        } else {
+            answer.answer
+        };
         Some(Cause {
             kind,
             sentence: why,
@@ -151,7 +208,10 @@ impl<'a> Rests<'a> {
             );
             return Some((last, CauseKind::NeverTold, sentence));
         }
-        let old = self.answers.iter().find(|exchange| exchange.seen.held != exchange.seen.latest)?;
+        let old = self
+            .answers
+            .iter()
+            .find(|exchange| exchange.seen.held != exchange.seen.latest)?;
         Some((old, CauseKind::StaleAnswer, stale_read(old)?))
     }
 }
@@ -162,7 +222,9 @@ pub(super) fn of_old_answers(
     timeline: &Timeline<'_>,
     reads: impl IntoIterator<Item = usize>,
 ) -> Option<Cause> {
-    reads.into_iter().find_map(|read| Rests::of(timeline, read)?.stale(timeline, read, false))
+    reads
+        .into_iter()
+        .find_map(|read| Rests::of(timeline, read)?.stale(timeline, read, false))
 }
 
 /// The value that an answer shows to its node, and the value that the newest state would have shown.
@@ -173,7 +235,9 @@ fn shown<'a>(exchange: &Exchange<'a>) -> Option<(Option<&'a Value>, Option<&'a V
         KvRequest::Write { value, .. } => Some((Some(value), Some(value))),
         KvRequest::CompareAndSwap { to, .. } if seen.changed => Some((Some(to), Some(to))),
         // Swapping a value for itself succeeds on an old state, and thus reveals that state.
-        KvRequest::CompareAndSwap { from, to, .. } if from == to && seen.held.as_ref() == Some(from) => {
+        KvRequest::CompareAndSwap { from, to, .. }
+            if from == to && seen.held.as_ref() == Some(from) =>
+        {
             Some((Some(to), seen.latest.as_ref()))
         }
         KvRequest::CompareAndSwap { .. } | KvRequest::Timestamp => None,
@@ -183,9 +247,9 @@ fn shown<'a>(exchange: &Exchange<'a>) -> Option<(Option<&'a Value>, Option<&'a V
 /// The key of an exchange.
 pub(super) fn key_of<'a>(exchange: &Exchange<'a>) -> Option<&'a Value> {
     match &exchange.seen.request {
-        KvRequest::Read { key } | KvRequest::Write { key, .. } | KvRequest::CompareAndSwap { key, .. } => {
-            Some(key)
-        }
+        KvRequest::Read { key }
+        | KvRequest::Write { key, .. }
+        | KvRequest::CompareAndSwap { key, .. } => Some(key),
         KvRequest::Timestamp => None,
     }
 }
@@ -196,15 +260,23 @@ pub(super) fn last_change<'t, 'a>(
     key: Key<'_>,
     before: usize,
 ) -> Option<&'t Exchange<'a>> {
-    let earlier = timeline.exchanges.partition_point(|exchange| exchange.served < before);
-    let changes = timeline.exchanges[..earlier].iter().rev().filter(|exchange| exchange.seen.changed);
-    changes.into_iter().find(|exchange| (exchange.service, key_of(exchange)) == (key.0, Some(key.1)))
+    let earlier = timeline
+        .exchanges
+        .partition_point(|exchange| exchange.served < before);
+    let changes = timeline.exchanges[..earlier]
+        .iter()
+        .rev()
+        .filter(|exchange| exchange.seen.changed);
+    changes
+        .into_iter()
+        .find(|exchange| (exchange.service, key_of(exchange)) == (key.0, Some(key.1)))
 }
 
 /// Describes an old answer: `Stale read: seq-kv gave n1 the value 227 for key n2, which n2 had already set to 231`.
 pub(super) fn stale_read(old: &Exchange<'_>) -> Option<String> {
     let (key, service, node) = (key_of(old)?, old.service, old.node);
-    let short = |value: &Value| Some(value.to_string()).filter(|text| text.chars().count() <= VALUE_CHARS);
+    let short =
+        |value: &Value| Some(value.to_string()).filter(|text| text.chars().count() <= VALUE_CHARS);
     // If very many changes were missed, only the newest are listed.
     let writer = old.seen.missed.iter().rfind(|change| change.key == *key);
     let writer = writer.map_or_else(|| "a node".into(), |change| change.by.to_string());
@@ -215,10 +287,14 @@ pub(super) fn stale_read(old: &Exchange<'_>) -> Option<String> {
     };
     let what = match &old.seen.held {
         None if old.is_read() => {
-            format!("told n{node} that key {key} does not exist, although {}", changed(" it"))
+            format!(
+                "told n{node} that key {key} does not exist, although {}",
+                changed(" it")
+            )
         }
         Some(held) if old.is_read() => {
-            let value = short(held).map_or_else(|| "an old value".into(), |held| format!("the value {held}"));
+            let value = short(held)
+                .map_or_else(|| "an old value".into(), |held| format!("the value {held}"));
             format!("gave n{node} {value} for key {key}, which {}", changed(""))
         }
         _ => format!(

@@ -61,7 +61,8 @@ impl<'a> Changes<'a> {
         let mut adds = adds(timeline);
         let mut changes = Self::default();
         for exchange in &timeline.exchanges {
-            let is_meant = key_of(exchange).is_some_and(|key| keys.contains(&(exchange.service, key)));
+            let is_meant =
+                key_of(exchange).is_some_and(|key| keys.contains(&(exchange.service, key)));
             // A write that changes nothing may be a lost add, if another add had produced the same sum.
             let is_write = matches!(exchange.seen.request, KvRequest::Write { .. });
             if is_meant && (exchange.seen.changed || is_write) {
@@ -73,7 +74,9 @@ impl<'a> Changes<'a> {
 
     fn take(&mut self, timeline: &Timeline<'a>, exchange: &Exchange<'a>, adds: &mut [Adding<'a>]) {
         let held = exchange.seen.held.as_ref();
-        let (Some(from), Some(to)) = (number(held), number(exchange.put().or(held))) else { return };
+        let (Some(from), Some(to)) = (number(held), number(exchange.put().or(held))) else {
+            return;
+        };
         let asked = timeline.asked(exchange);
         let begun = adds.partition_point(|add| add.received < asked);
         // Few adds are in progress at a time, and they are among the last that began.
@@ -82,7 +85,10 @@ impl<'a> Changes<'a> {
         // An add of 0 that is done explains no second write of the same value.
         let is_spent = |add: &Adding<'_>| add.delta == 0 && add.done.is_some();
         if let Some(add) = fitting(recent, to - from, |add| is_open(add) && !is_spent(add)) {
-            let same = recent.iter().filter(|add| is_open(add) && add.delta == to - from).count();
+            let same = recent
+                .iter()
+                .filter(|add| is_open(add) && add.delta == to - from)
+                .count();
             let add = &mut recent[add];
             match add.done {
                 None => add.done = Some(*exchange),
@@ -99,19 +105,34 @@ impl<'a> Changes<'a> {
         if !matches!(exchange.seen.request, KvRequest::Write { .. }) {
             return;
         }
-        let known = recent.iter_mut().filter(|add| is_open(add) && !is_spent(add)).find_map(|add| {
-            let base = to - add.delta;
-            Some((add, base, base_of(timeline, exchange, base, asked)?))
-        });
+        let known = recent
+            .iter_mut()
+            .filter(|add| is_open(add) && !is_spent(add))
+            .find_map(|add| {
+                let base = to - add.delta;
+                Some((add, base, base_of(timeline, exchange, base, asked)?))
+            });
         let key = key_of(exchange).map(|key| (exchange.service, key));
         let victim = key.and_then(|key| last_change(timeline, key, exchange.served));
         let Some(&victim) = victim else { return };
         if let Some((add, base, seen)) = known {
             add.done.get_or_insert(*exchange);
-            self.lost.push(Lost { write: *exchange, victim, seen, base, amount: from - base });
+            self.lost.push(Lost {
+                write: *exchange,
+                victim,
+                seen,
+                base,
+                amount: from - base,
+            });
         } else if matches!(base_of(timeline, exchange, 0, asked), Some(None)) {
             // A restarted node resets the key, or writes what it has counted since.
-            self.lost.push(Lost { write: *exchange, victim, seen: None, base: 0, amount: from });
+            self.lost.push(Lost {
+                write: *exchange,
+                victim,
+                seen: None,
+                base: 0,
+                amount: from,
+            });
         }
     }
 }
@@ -122,10 +143,22 @@ const IN_FLIGHT_MAX: usize = 128;
 /// The adds of each node in the order of arrival.
 fn adds<'a>(timeline: &Timeline<'a>) -> BTreeMap<u16, Vec<Adding<'a>>> {
     let mut adds: BTreeMap<u16, Vec<Adding<'a>>> = BTreeMap::new();
-    for (operation, (op, asked)) in timeline.run.history.iter().zip(&timeline.operations).enumerate() {
+    for (operation, (op, asked)) in timeline
+        .run
+        .history
+        .iter()
+        .zip(&timeline.operations)
+        .enumerate()
+    {
         if let (Some(delta), Some(received)) = (op.delta(), asked.received) {
             let replied = asked.reply.map(|(_, replied)| replied);
-            let add = Adding { operation, delta: delta.into(), received, replied, done: None };
+            let add = Adding {
+                operation,
+                delta: delta.into(),
+                received,
+                replied,
+                done: None,
+            };
             adds.entry(op.node).or_default().push(add);
         }
     }
@@ -136,26 +169,42 @@ fn adds<'a>(timeline: &Timeline<'a>) -> BTreeMap<u16, Vec<Adding<'a>>> {
 }
 
 /// The first open add of this size that has not changed the store yet, or else the last one that has.
-fn fitting(adds: &[Adding<'_>], delta: i128, is_open: impl Fn(&Adding<'_>) -> bool) -> Option<usize> {
+fn fitting(
+    adds: &[Adding<'_>],
+    delta: i128,
+    is_open: impl Fn(&Adding<'_>) -> bool,
+) -> Option<usize> {
     let fits = |index: &usize| is_open(&adds[*index]) && adds[*index].delta == delta;
-    let fresh = (0..adds.len()).filter(fits).find(|index| adds[*index].done.is_none());
+    let fresh = (0..adds.len())
+        .filter(fits)
+        .find(|index| adds[*index].done.is_none());
     fresh.or_else(|| (0..adds.len()).rev().find(fits))
 }
 
 /// The exchange from which a node took `value` as the content of the key: one that showed it or wrote it. `Some(None)`
 /// if `value` is 0 and the node has restarted since it last asked for the key. `None` if nothing explains the value.
-#[expect(clippy::option_option, reason = "unexplained, explained by nothing read, or by an exchange")]
+#[expect(
+    clippy::option_option,
+    reason = "unexplained, explained by nothing read, or by an exchange"
+)]
 fn base_of<'a>(
     timeline: &Timeline<'a>,
     exchange: &Exchange<'a>,
     value: i128,
     moment: usize,
 ) -> Option<Option<Exchange<'a>>> {
-    let earlier = timeline.exchanges.partition_point(|other| other.served < moment);
-    let own = timeline.exchanges[..earlier].iter().rev().filter(|other| other.node == exchange.node);
+    let earlier = timeline
+        .exchanges
+        .partition_point(|other| other.served < moment);
+    let own = timeline.exchanges[..earlier]
+        .iter()
+        .rev()
+        .filter(|other| other.node == exchange.node);
     let life = timeline.life(exchange.node, moment);
     let of_life = |other: &&Exchange<'a>| timeline.life(exchange.node, other.served) == life;
-    let same_key = own.filter(|other| key_of(other) == key_of(exchange)).take_while(of_life);
+    let same_key = own
+        .filter(|other| key_of(other) == key_of(exchange))
+        .take_while(of_life);
     let mut known = same_key.take(IN_FLIGHT_MAX).peekable();
     if known.peek().is_none() {
         return (life > 0 && value == 0).then_some(None);

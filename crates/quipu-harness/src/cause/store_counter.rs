@@ -13,9 +13,17 @@ use crate::check::AcceptableSums;
 ///
 /// The explanation is verified: the newest state, plus what was overwritten, minus what was done twice, must be an
 /// acceptable sum.
-pub(super) fn find(timeline: &Timeline<'_>, acceptable: &AcceptableSums, wrong: &[usize]) -> Vec<Cause> {
-    let rests = wrong.iter().find_map(|read| Some((*read, Rests::of(timeline, *read)?)));
-    let Some((read, rests)) = rests else { return Vec::new() };
+pub(super) fn find(
+    timeline: &Timeline<'_>,
+    acceptable: &AcceptableSums,
+    wrong: &[usize],
+) -> Vec<Cause> {
+    let rests = wrong
+        .iter()
+        .find_map(|read| Some((*read, Rests::of(timeline, *read)?)));
+    let Some((read, rests)) = rests else {
+        return Vec::new();
+    };
     if acceptable.contains(rests.newest) {
         return rests.stale(timeline, read, true).into_iter().collect();
     }
@@ -24,7 +32,10 @@ pub(super) fn find(timeline: &Timeline<'_>, acceptable: &AcceptableSums, wrong: 
     let again: i128 = changes.again.iter().map(|again| again.amount).sum();
     let sure = acceptable.contains(rests.newest + lost - again);
     // A write may have repeated the value that it overwrote. Others are clearer examples.
-    let has_clear = changes.lost.iter().any(|lost| lost.amount != 0 && lost.write.seen.changed);
+    let has_clear = changes
+        .lost
+        .iter()
+        .any(|lost| lost.amount != 0 && lost.write.seen.changed);
     let is_example = |lost: &&Lost<'_>| lost.amount != 0 && (lost.write.seen.changed || !has_clear);
     let mut examples = changes.lost.iter().filter(is_example);
     let losses = examples.clone().count();
@@ -44,7 +55,10 @@ pub(super) fn find(timeline: &Timeline<'_>, acceptable: &AcceptableSums, wrong: 
     if !sure {
         // Adds without a successful swap can make those of other adds look repeated.
         let sums = [rests.newest, rests.newest + lost - again];
-        let fits = |amount: i128| sums.iter().any(|sum| acceptable.contains(sum.saturating_add(amount)));
+        let fits = |amount: i128| {
+            sums.iter()
+                .any(|sum| acceptable.contains(sum.saturating_add(amount)))
+        };
         match swaps::of_counter(timeline, fits) {
             Some(ignored) if ignored.sure && lost == 0 => causes = vec![ignored],
             ignored => _ = causes.splice(0..0, ignored),
@@ -63,18 +77,28 @@ pub(super) fn of_unread_keys(
     let (op, asked) = (&timeline.run.history[read], timeline.operations[read]);
     let (node, value, (reply, replied)) = (op.node, op.counter()?, asked.reply?);
     let life = timeline.life(node, replied);
-    let earlier = || timeline.exchanges.iter().take_while(|exchange| exchange.served < replied);
+    let earlier = || {
+        timeline
+            .exchanges
+            .iter()
+            .take_while(|exchange| exchange.served < replied)
+    };
     let key = |exchange: &Exchange<'_>| Some((exchange.service, key_of(exchange)?.clone()));
 
-    let mut unread: BTreeMap<_, _> =
-        earlier().filter(|it| it.seen.changed).filter_map(|change| Some((key(change)?, change))).collect();
+    let mut unread: BTreeMap<_, _> = earlier()
+        .filter(|it| it.seen.changed)
+        .filter_map(|change| Some((key(change)?, change)))
+        .collect();
     for own in earlier().filter(|it| it.node == node && timeline.life(node, it.served) == life) {
         if let Some(key) = key(own) {
             unread.remove(&key);
         }
     }
     unread.retain(|_, change| number(change.put()).is_some_and(|count| count != 0));
-    let missing = unread.values().filter_map(|change| number(change.put())).try_fold(0, i128::checked_add)?;
+    let missing = unread
+        .values()
+        .filter_map(|change| number(change.put()))
+        .try_fold(0, i128::checked_add)?;
     let ((service, first), change) = unread.first_key_value()?;
     if !acceptable.contains(value.checked_add(missing)?) {
         return None;
@@ -99,7 +123,13 @@ pub(super) fn of_unread_keys(
 }
 
 fn lost_update(lost: &Lost<'_>, read: usize, count: usize) -> Option<Cause> {
-    let Lost { write, victim, seen, base, .. } = lost;
+    let Lost {
+        write,
+        victim,
+        seen,
+        base,
+        ..
+    } = lost;
     // A write of the value that was there has put nothing new.
     let to = write.put().or(write.seen.held.as_ref())?;
     let (key, from) = (key_of(write)?, victim.put()?);
@@ -111,7 +141,11 @@ fn lost_update(lost: &Lost<'_>, read: usize, count: usize) -> Option<Cause> {
         );
         (CauseKind::Forgotten, "amnesia", why)
     } else {
-        let who = if is_own { "another of its requests".to_owned() } else { format!("n{writer}") };
+        let who = if is_own {
+            "another of its requests".to_owned()
+        } else {
+            format!("n{writer}")
+        };
         let is_stale = seen.is_some_and(|seen| seen.served > victim.served);
         let read = if is_stale {
             format!("got the stale value {base}")
@@ -131,20 +165,40 @@ fn lost_update(lost: &Lost<'_>, read: usize, count: usize) -> Option<Cause> {
         lesson,
         operation: Some(read),
         message: Some(write.question),
-        told_by: known.chain(victim.messages()).chain(write.messages()).collect(),
+        told_by: known
+            .chain(victim.messages())
+            .chain(write.messages())
+            .collect(),
         requests: Vec::new(),
     })
 }
 
-fn done_twice(timeline: &Timeline<'_>, again: &Again<'_>, read: usize, count: usize) -> Option<Cause> {
-    let Again { operation, first, second, .. } = again;
+fn done_twice(
+    timeline: &Timeline<'_>,
+    again: &Again<'_>,
+    read: usize,
+    count: usize,
+) -> Option<Cause> {
+    let Again {
+        operation,
+        first,
+        second,
+        ..
+    } = again;
     let op = &timeline.run.history[*operation];
     let steps = |exchange: &Exchange<'_>| {
-        let held = exchange.seen.held.as_ref().map_or_else(|| "nothing".into(), ToString::to_string);
+        let held = exchange
+            .seen
+            .held
+            .as_ref()
+            .map_or_else(|| "nothing".into(), ToString::to_string);
         Some(format!("{held} -> {}", exchange.put()?))
     };
     let (service, node) = (first.service, op.node);
-    let why = match first.answer.and_then(|answer| timeline.passages.get(&answer)) {
+    let why = match first
+        .answer
+        .and_then(|answer| timeline.passages.get(&answer))
+    {
         Some(answer) if answer.received.is_empty() => {
             format!("the answer of {service} to the first change was lost, and n{node} retried")
         }
@@ -154,7 +208,10 @@ fn done_twice(timeline: &Timeline<'_>, again: &Again<'_>, read: usize, count: us
         _ => format!("n{node} changed {service} again after the first change had succeeded"),
     };
     let asked = timeline.operations[*operation];
-    let told_by = [asked.request].into_iter().chain(first.messages()).chain(second.messages());
+    let told_by = [asked.request]
+        .into_iter()
+        .chain(first.messages())
+        .chain(second.messages());
     Some(Cause {
         kind: CauseKind::DoneTwice,
         sentence: format!(

@@ -23,7 +23,11 @@ pub struct Sentence {
 
 impl Sentence {
     pub(super) const fn new(at: Option<Time>, text: String) -> Self {
-        Self { at, text, messages: Vec::new() }
+        Self {
+            at,
+            text,
+            messages: Vec::new(),
+        }
     }
 }
 
@@ -40,16 +44,28 @@ pub fn tell(run: &Run, checked: &Checked) -> Vec<Sentence> {
             && !sentence.messages.iter().any(|id| essential.contains(id))
     };
     let mut story = fold(told, is_idle);
-    story.extend(verdict(run, checked).into_iter().map(|text| Sentence::new(None, text)));
+    story.extend(
+        verdict(run, checked)
+            .into_iter()
+            .map(|text| Sentence::new(None, text)),
+    );
     story
 }
 
 /// The messages that are never folded: those of clients, the decisive ones, and the last answer of a service before each
 /// reply.
 fn essential(run: &Run, checked: &Checked) -> BTreeSet<u64> {
-    let mut essential: BTreeSet<u64> = checked.causes.iter().filter_map(|cause| cause.message).collect();
+    let mut essential: BTreeSet<u64> = checked
+        .causes
+        .iter()
+        .filter_map(|cause| cause.message)
+        .collect();
     let mut last_answers: BTreeMap<Endpoint, u64> = BTreeMap::new();
-    for event in run.trace.iter().filter(|event| event.kind == TraceKind::Sent) {
+    for event in run
+        .trace
+        .iter()
+        .filter(|event| event.kind == TraceKind::Sent)
+    {
         match (event.from, event.to) {
             (Endpoint::Service(_), node) => _ = last_answers.insert(node, event.id),
             (Endpoint::Client(_), node) => {
@@ -118,7 +134,12 @@ fn tell_answer(told: &mut Vec<Sentence>, event: &TraceEvent, observed: Option<&O
 /// Formats the story as numbered lines.
 pub fn lines(story: &[Sentence]) -> Vec<String> {
     let line = |(index, sentence): (usize, &Sentence)| match sentence.at {
-        Some(at) => format!("{:>3}. {:>10.3} ms  {}", index + 1, at.as_secs_f64() * 1000.0, sentence.text),
+        Some(at) => format!(
+            "{:>3}. {:>10.3} ms  {}",
+            index + 1,
+            at.as_secs_f64() * 1000.0,
+            sentence.text
+        ),
         None => sentence.text.clone(),
     };
     story.iter().enumerate().map(line).collect()
@@ -126,7 +147,9 @@ pub fn lines(story: &[Sentence]) -> Vec<String> {
 
 /// Describes one event of the trace; none if it repeats what another event says.
 fn sentence(event: &TraceEvent) -> Option<String> {
-    let TraceEvent { from, to, label, .. } = event;
+    let TraceEvent {
+        from, to, label, ..
+    } = event;
     match (&event.kind, from, to) {
         (TraceKind::Sent, Endpoint::Client(_), _) => Some(format!("{from} asks {to}: {label}")),
         (TraceKind::Received, Endpoint::Node(_), Endpoint::Client(_)) => {
@@ -138,12 +161,13 @@ fn sentence(event: &TraceEvent) -> Option<String> {
         (TraceKind::Received, Endpoint::Node(_), Endpoint::Node(_)) => {
             Some(format!("{from} sends {to}: {label}"))
         }
-        (TraceKind::Lost(cause), _, _) => {
-            Some(format!("a message from {from} to {to} is lost ({}): {label}", why(*cause)))
-        }
-        (TraceKind::Duplicated, _, _) => {
-            Some(format!("a message from {from} to {to} is duplicated: {label}"))
-        }
+        (TraceKind::Lost(cause), _, _) => Some(format!(
+            "a message from {from} to {to} is lost ({}): {label}",
+            why(*cause)
+        )),
+        (TraceKind::Duplicated, _, _) => Some(format!(
+            "a message from {from} to {to} is duplicated: {label}"
+        )),
         (TraceKind::Crashed, _, _) => Some(format!("{from} crashes")),
         (TraceKind::Restarted, _, _) => Some(format!("{from} restarts")),
         (TraceKind::Paused, _, _) => Some(format!("{from} is paused")),
@@ -167,19 +191,36 @@ pub(crate) fn place(picked: u64, newest: u64, missed: &[StoreChange]) -> String 
         return format!(" from the newest state ({newest})");
     }
     let lacking = missed.iter().map(|change| {
-        let before = change.from.as_ref().map_or_else(|| "nothing".into(), ToString::to_string);
-        format!("{} changed key {} from {before} to {}", change.by, change.key, change.to)
+        let before = change
+            .from
+            .as_ref()
+            .map_or_else(|| "nothing".into(), ToString::to_string);
+        format!(
+            "{} changed key {} from {before} to {}",
+            change.by, change.key, change.to
+        )
     });
     let lacking: Vec<_> = lacking.collect();
-    let these = if lacking.len() == 1 { "this change" } else { "these changes" };
-    format!(" from an old state ({picked} of {newest}), which lacks {these}: {}", lacking.join(", "))
+    let these = if lacking.len() == 1 {
+        "this change"
+    } else {
+        "these changes"
+    };
+    format!(
+        " from an old state ({picked} of {newest}), which lacks {these}: {}",
+        lacking.join(", ")
+    )
 }
 
 /// The verdict, in sentences.
 fn verdict(run: &Run, checked: &Checked) -> Vec<String> {
     // If the workload's own check has failed, it says more than the others.
     let has_failed = checked.workload().validity == Validity::Invalid;
-    let findings = if has_failed { std::slice::from_ref(checked.workload()) } else { &checked.findings };
+    let findings = if has_failed {
+        std::slice::from_ref(checked.workload())
+    } else {
+        &checked.findings
+    };
     let mut lines: Vec<String> = findings
         .iter()
         .filter_map(|finding| finding.sentence.clone())

@@ -36,31 +36,46 @@ pub(super) fn attempts<'a>(timeline: &Timeline<'a>) -> Vec<Attempts<'a>> {
     let mut changes: BTreeMap<u16, Vec<(usize, usize)>> = BTreeMap::new();
     for (operation, op) in history.iter().enumerate().filter(|(_, op)| is_change(op)) {
         let received = timeline.operations[operation].received;
-        changes.entry(op.node).or_default().extend(received.map(|received| (received, operation)));
+        changes
+            .entry(op.node)
+            .or_default()
+            .extend(received.map(|received| (received, operation)));
     }
     for changes in changes.values_mut() {
         changes.sort_unstable();
     }
 
     let mut attempts = vec![Attempts::default(); history.len()];
-    for exchange in timeline.exchanges.iter().filter(|exchange| !exchange.is_read()) {
-        let (Some(changes), Some(known)) = (changes.get(&exchange.node), timeline.known(exchange)) else {
+    for exchange in timeline
+        .exchanges
+        .iter()
+        .filter(|exchange| !exchange.is_read())
+    {
+        let (Some(changes), Some(known)) = (changes.get(&exchange.node), timeline.known(exchange))
+        else {
             continue;
         };
         let asked = timeline.asked(exchange);
         let begun = changes.partition_point(|(received, _)| *received < asked);
-        let replied =
-            |operation: usize| timeline.operations[operation].reply.map_or(usize::MAX, |(_, at)| at);
+        let replied = |operation: usize| {
+            timeline.operations[operation]
+                .reply
+                .map_or(usize::MAX, |(_, at)| at)
+        };
         let fits = |operation: &usize| {
             let sizes = history[*operation].delta().zip(increase(exchange));
             replied(*operation) > known
                 && !attempts[*operation].is_done
                 && sizes.is_none_or(|(delta, increase)| i128::from(delta) == increase)
         };
-        let recent =
-            changes[begun.saturating_sub(IN_FLIGHT_MAX)..begun].iter().map(|(_, operation)| *operation);
+        let recent = changes[begun.saturating_sub(IN_FLIGHT_MAX)..begun]
+            .iter()
+            .map(|(_, operation)| *operation);
         // Serving the request that ends first leaves the fewest without a swap.
-        match recent.filter(fits).min_by_key(|operation| replied(*operation)) {
+        match recent
+            .filter(fits)
+            .min_by_key(|operation| replied(*operation))
+        {
             Some(operation) if exchange.is_refused() => attempts[operation].refused.push(*exchange),
             Some(operation) => attempts[operation].is_done = true,
             None => {}
@@ -76,7 +91,9 @@ fn is_change(op: &Operation) -> bool {
 
 /// The amount by which a swap changes a number. `None` for other requests and values.
 fn increase(exchange: &Exchange<'_>) -> Option<i128> {
-    let KvRequest::CompareAndSwap { from, to, .. } = &exchange.seen.request else { return None };
+    let KvRequest::CompareAndSwap { from, to, .. } = &exchange.seen.request else {
+        return None;
+    };
     number(Some(to))?.checked_sub(number(Some(from))?)
 }
 
@@ -86,12 +103,19 @@ pub(super) fn of_counter(timeline: &Timeline<'_>, fits: impl Fn(i128) -> bool) -
     let attempts = attempts(timeline);
     let delta = |operation: usize| i128::from(history[operation].delta().unwrap_or(0));
     let undone = || (0..history.len()).filter(|it| history[*it].is_ok() && !attempts[*it].is_done);
-    let ignored: Vec<_> =
-        undone().filter(|it| delta(*it) != 0 && !attempts[*it].refused.is_empty()).collect();
-    let Some(first) = ignored.first() else { return dropped(timeline, fits) };
+    let ignored: Vec<_> = undone()
+        .filter(|it| delta(*it) != 0 && !attempts[*it].refused.is_empty())
+        .collect();
+    let Some(first) = ignored.first() else {
+        return dropped(timeline, fits);
+    };
     // Of two concurrent adds of the same size, one may have been given the refusals of both.
     let sure = fits(ignored.iter().copied().map(delta).sum()) || fits(undone().map(delta).sum());
-    let example = *ignored.iter().take(EXAMPLES_MAX).find(|it| is_alone(history, **it)).unwrap_or(first);
+    let example = *ignored
+        .iter()
+        .take(EXAMPLES_MAX)
+        .find(|it| is_alone(history, **it))
+        .unwrap_or(first);
     let cause = acknowledged(timeline, example, &attempts[example].refused, ignored.len())?;
     Some(Cause { sure, ..cause })
 }
@@ -99,8 +123,13 @@ pub(super) fn of_counter(timeline: &Timeline<'_>, fits: impl Fn(i128) -> bool) -
 /// True if no equal request was in progress at the same node, so that the swaps of the two cannot be confused.
 fn is_alone(history: &[Operation], operation: usize) -> bool {
     let op = &history[operation];
-    let overlaps = |other: &&Operation| other.invoked <= op.completed && op.invoked <= other.completed;
-    history.iter().filter(overlaps).filter(|other| other.node == op.node && other.action == op.action).count()
+    let overlaps =
+        |other: &&Operation| other.invoked <= op.completed && op.invoked <= other.completed;
+    history
+        .iter()
+        .filter(overlaps)
+        .filter(|other| other.node == op.node && other.action == op.action)
+        .count()
         == 1
 }
 
@@ -108,7 +137,9 @@ fn is_alone(history: &[Operation], operation: usize) -> bool {
 pub(super) fn of_any_change(timeline: &Timeline<'_>) -> Option<Cause> {
     let attempts = attempts(timeline);
     let is_ignored = |(operation, attempts): &(usize, &Attempts<'_>)| {
-        timeline.run.history[*operation].is_ok() && !attempts.is_done && !attempts.refused.is_empty()
+        timeline.run.history[*operation].is_ok()
+            && !attempts.is_done
+            && !attempts.refused.is_empty()
     };
     let mut ignored = attempts.iter().enumerate().filter(is_ignored);
     let (operation, first) = ignored.next()?;
@@ -122,14 +153,20 @@ fn acknowledged(
     refused: &[Exchange<'_>],
     count: usize,
 ) -> Option<Cause> {
-    let (op, asked) = (&timeline.run.history[operation], timeline.operations[operation]);
+    let (op, asked) = (
+        &timeline.run.history[operation],
+        timeline.operations[operation],
+    );
     let last = refused.last()?;
     let (node, service, action) = (op.node, last.service, quoted(&op.action));
     let own = rival(timeline, last).filter(|_| refused.len() == 1);
     let (kind, sentence) = match (own, refused.len()) {
         (Some(own), _) => {
             let overlap = overlap(own, last);
-            (CauseKind::OverlappingSwaps, format!("{overlap}, but n{node} acknowledged {action}"))
+            (
+                CauseKind::OverlappingSwaps,
+                format!("{overlap}, but n{node} acknowledged {action}"),
+            )
         }
         (None, 1) => (
             CauseKind::RefusalIgnored,
@@ -147,7 +184,12 @@ fn acknowledged(
             ),
         ),
     };
-    let shown = refused.iter().rev().take(SHOWN_MAX).chain(own).flat_map(Exchange::messages);
+    let shown = refused
+        .iter()
+        .rev()
+        .take(SHOWN_MAX)
+        .chain(own)
+        .flat_map(Exchange::messages);
     let reply = asked.reply.map(|(id, _)| id);
     Some(Cause {
         operation: Some(operation),
@@ -160,10 +202,18 @@ fn acknowledged(
 /// The cause if a counter lacks exactly what all refused swaps would have added. Its nodes acknowledge first, and swap
 /// later.
 fn dropped(timeline: &Timeline<'_>, fits: impl Fn(i128) -> bool) -> Option<Cause> {
-    let refused = timeline.exchanges.iter().filter(|exchange| exchange.is_refused());
-    let refused: Vec<_> = refused.filter(|exchange| increase(exchange).is_some_and(|by| by != 0)).collect();
+    let refused = timeline
+        .exchanges
+        .iter()
+        .filter(|exchange| exchange.is_refused());
+    let refused: Vec<_> = refused
+        .filter(|exchange| increase(exchange).is_some_and(|by| by != 0))
+        .collect();
     let first = *refused.first()?;
-    let amount = refused.iter().filter_map(|exchange| increase(exchange)).try_fold(0, i128::checked_add)?;
+    let amount = refused
+        .iter()
+        .filter_map(|exchange| increase(exchange))
+        .try_fold(0, i128::checked_add)?;
     let own = rival(timeline, first);
     let (kind, what) = match own {
         Some(own) => (CauseKind::OverlappingSwaps, overlap(own, first)),
@@ -177,12 +227,19 @@ fn dropped(timeline: &Timeline<'_>, fits: impl Fn(i128) -> bool) -> Option<Cause
             ),
         ),
     };
-    let sentence =
-        format!("{what}, and n{} never added that amount again{}", first.node, first_of(refused.len()));
+    let sentence = format!(
+        "{what}, and n{} never added that amount again{}",
+        first.node,
+        first_of(refused.len())
+    );
     fits(amount).then(|| Cause {
         sure: true,
         message: first.answer,
-        told_by: own.into_iter().chain([first]).flat_map(Exchange::messages).collect(),
+        told_by: own
+            .into_iter()
+            .chain([first])
+            .flat_map(Exchange::messages)
+            .collect(),
         ..Cause::possible(kind, "compare-and-swap", sentence)
     })
 }
@@ -190,19 +247,34 @@ fn dropped(timeline: &Timeline<'_>, fits: impl Fn(i128) -> bool) -> Option<Cause
 /// Finds two swaps of one node and key that were in flight together. A correct node may send such swaps, so this is the
 /// last resort for a wrong sum.
 pub(super) fn of_overlap(timeline: &Timeline<'_>) -> Option<Cause> {
-    let swaps = || timeline.exchanges.iter().filter(|exchange| increase(exchange).is_some_and(|by| by != 0));
+    let swaps = || {
+        timeline
+            .exchanges
+            .iter()
+            .filter(|exchange| increase(exchange).is_some_and(|by| by != 0))
+    };
     let pairs = || swaps().filter_map(|second| Some((in_flight(timeline, second).next()?, second)));
-    let (first, second) = pairs().find(|(_, second)| second.is_refused()).or_else(|| pairs().next())?;
+    let (first, second) = pairs()
+        .find(|(_, second)| second.is_refused())
+        .or_else(|| pairs().next())?;
     Some(Cause {
         message: Some(second.question),
         told_by: first.messages().chain(second.messages()).collect(),
-        ..Cause::possible(CauseKind::OverlappingSwaps, "compare-and-swap", overlap(first, second))
+        ..Cause::possible(
+            CauseKind::OverlappingSwaps,
+            "compare-and-swap",
+            overlap(first, second),
+        )
     })
 }
 
 /// The node's own successful swap that got ahead of a refused one.
-fn rival<'t, 'a>(timeline: &'t Timeline<'a>, refused: &'t Exchange<'a>) -> Option<&'t Exchange<'a>> {
-    in_flight(timeline, refused).find(|own| own.seen.changed && own.put() == refused.seen.latest.as_ref())
+fn rival<'t, 'a>(
+    timeline: &'t Timeline<'a>,
+    refused: &'t Exchange<'a>,
+) -> Option<&'t Exchange<'a>> {
+    in_flight(timeline, refused)
+        .find(|own| own.seen.changed && own.put() == refused.seen.latest.as_ref())
 }
 
 /// The swaps of the same node and key that were served before `swap`, but not yet answered when it was sent.
@@ -210,13 +282,19 @@ fn in_flight<'t, 'a>(
     timeline: &'t Timeline<'a>,
     swap: &'t Exchange<'a>,
 ) -> impl Iterator<Item = &'t Exchange<'a>> {
-    let earlier = timeline.exchanges.partition_point(|other| other.served < swap.served);
+    let earlier = timeline
+        .exchanges
+        .partition_point(|other| other.served < swap.served);
     let asked = timeline.asked(swap);
-    timeline.exchanges[..earlier].iter().rev().take(IN_FLIGHT_MAX).filter(move |other| {
-        (other.node, other.service, key_of(other)) == (swap.node, swap.service, key_of(swap))
-            && matches!(other.seen.request, KvRequest::CompareAndSwap { .. })
-            && timeline.known(other).is_some_and(|known| known > asked)
-    })
+    timeline.exchanges[..earlier]
+        .iter()
+        .rev()
+        .take(IN_FLIGHT_MAX)
+        .filter(move |other| {
+            (other.node, other.service, key_of(other)) == (swap.node, swap.service, key_of(swap))
+                && matches!(other.seen.request, KvRequest::CompareAndSwap { .. })
+                && timeline.known(other).is_some_and(|known| known > asked)
+        })
 }
 
 fn overlap(first: &Exchange<'_>, second: &Exchange<'_>) -> String {
@@ -226,6 +304,10 @@ fn overlap(first: &Exchange<'_>, second: &Exchange<'_>) -> String {
         quoted(&first.seen.request),
         quoted(&second.seen.request),
         second.service,
-        if second.is_refused() { "refused" } else { "accepted" }
+        if second.is_refused() {
+            "refused"
+        } else {
+            "accepted"
+        }
     )
 }

@@ -68,7 +68,11 @@ impl<'a> Timeline<'a> {
             passages: BTreeMap::new(),
             crashes: BTreeMap::new(),
         };
-        let mut clients = Clients { first: first_client(node_count), next: 0, asking: BTreeMap::new() };
+        let mut clients = Clients {
+            first: first_client(node_count),
+            next: 0,
+            asking: BTreeMap::new(),
+        };
         for (at, event) in run.trace.iter().enumerate() {
             timeline.take(at, event, &mut clients);
         }
@@ -78,8 +82,13 @@ impl<'a> Timeline<'a> {
     fn take(&mut self, at: usize, event: &'a TraceEvent, clients: &mut Clients) {
         match &event.kind {
             TraceKind::Sent => {
-                let passage =
-                    Passage { from: event.from, to: event.to, sent: at, received: Vec::new(), lost: None };
+                let passage = Passage {
+                    from: event.from,
+                    to: event.to,
+                    sent: at,
+                    received: Vec::new(),
+                    lost: None,
+                };
                 self.passages.insert(event.id, passage);
                 if let Some(operation) = clients.asks(event, &self.run.history) {
                     self.operations[operation].request = event.id;
@@ -101,7 +110,14 @@ impl<'a> Timeline<'a> {
             TraceKind::Observed(seen) => {
                 if let (Endpoint::Service(service), Endpoint::Node(node)) = (event.from, event.to) {
                     let question = event.id;
-                    self.exchanges.push(Exchange { node, service, seen, served: at, question, answer: None });
+                    self.exchanges.push(Exchange {
+                        node,
+                        service,
+                        seen,
+                        served: at,
+                        question,
+                        answer: None,
+                    });
                 }
             }
             TraceKind::Crashed => {
@@ -115,7 +131,13 @@ impl<'a> Timeline<'a> {
 
     /// Attaches an answer to the last exchange. A service answers right after carrying out a request.
     fn answered(&mut self, event: &TraceEvent) {
-        let Some(last) = self.exchanges.last_mut().filter(|last| last.answer.is_none()) else { return };
+        let Some(last) = self
+            .exchanges
+            .last_mut()
+            .filter(|last| last.answer.is_none())
+        else {
+            return;
+        };
         if (event.from, event.to) == (Endpoint::Service(last.service), Endpoint::Node(last.node)) {
             last.answer = Some(event.id);
         }
@@ -125,13 +147,18 @@ impl<'a> Timeline<'a> {
     fn arrived(&mut self, at: usize, event: &TraceEvent, sent: usize, clients: &Clients) {
         match (event.from, event.to) {
             (Endpoint::Client(client), Endpoint::Node(_)) => {
-                let asked = clients.asking.get(&client).map(|operation| &mut self.operations[*operation]);
+                let asked = clients
+                    .asking
+                    .get(&client)
+                    .map(|operation| &mut self.operations[*operation]);
                 if let Some(asked) = asked.filter(|asked| asked.request == event.id) {
                     asked.received.get_or_insert(at);
                 }
             }
             (Endpoint::Node(_), Endpoint::Client(client)) => {
-                let Some(operation) = clients.asking.get(&client) else { return };
+                let Some(operation) = clients.asking.get(&client) else {
+                    return;
+                };
                 if event.at <= self.run.history[*operation].completed {
                     self.operations[*operation].reply = Some((event.id, sent));
                 }
@@ -142,50 +169,82 @@ impl<'a> Timeline<'a> {
 
     /// Number of crashes of a node before a position. Two positions in the same life have the same number.
     pub(super) fn life(&self, node: u16, at: usize) -> usize {
-        self.crashes.get(&node).map_or(0, |crashes| crashes.partition_point(|crash| *crash < at))
+        self.crashes
+            .get(&node)
+            .map_or(0, |crashes| crashes.partition_point(|crash| *crash < at))
     }
 
     /// The first crash of a node after a position.
     pub(super) fn crash_after(&self, node: u16, at: usize) -> Option<usize> {
-        self.crashes.get(&node)?.iter().copied().find(|crash| *crash > at)
+        self.crashes
+            .get(&node)?
+            .iter()
+            .copied()
+            .find(|crash| *crash > at)
     }
 
     /// The time at which the answer of a service reached the node that had asked.
     pub(super) fn known(&self, exchange: &Exchange<'_>) -> Option<usize> {
-        self.passages.get(&exchange.answer?)?.received.first().copied()
+        self.passages
+            .get(&exchange.answer?)?
+            .received
+            .first()
+            .copied()
     }
 
     /// The answers of services that an operation's node received between the request and its reply, in order. Some
     /// may belong to other operations in progress.
     pub(super) fn answers_during(&self, operation: usize) -> Vec<Exchange<'a>> {
         let (node, asked) = (self.run.history[operation].node, self.operations[operation]);
-        let Some((received, (_, replied))) = asked.received.zip(asked.reply) else { return Vec::new() };
-        let since = self.exchanges.partition_point(|exchange| exchange.served < received);
-        let during = self.exchanges[since..].iter().take_while(|exchange| exchange.served < replied);
-        let is_known = |exchange: &&Exchange<'a>| self.known(exchange).is_some_and(|known| known < replied);
-        during.filter(|exchange| exchange.node == node).filter(is_known).copied().collect()
+        let Some((received, (_, replied))) = asked.received.zip(asked.reply) else {
+            return Vec::new();
+        };
+        let since = self
+            .exchanges
+            .partition_point(|exchange| exchange.served < received);
+        let during = self.exchanges[since..]
+            .iter()
+            .take_while(|exchange| exchange.served < replied);
+        let is_known =
+            |exchange: &&Exchange<'a>| self.known(exchange).is_some_and(|known| known < replied);
+        during
+            .filter(|exchange| exchange.node == node)
+            .filter(is_known)
+            .copied()
+            .collect()
     }
 
     /// The time at which the node asked.
     pub(super) fn asked(&self, exchange: &Exchange<'_>) -> usize {
-        self.passages.get(&exchange.question).map_or(exchange.served, |question| question.sent)
+        self.passages
+            .get(&exchange.question)
+            .map_or(exchange.served, |question| question.sent)
     }
 
     /// The messages that a node sent, in order.
     pub(super) fn sent_by(&self, node: u16) -> impl DoubleEndedIterator<Item = (u64, &Passage)> {
-        let own = self.passages.iter().filter(move |(_, passage)| passage.from == Endpoint::Node(node));
+        let own = self
+            .passages
+            .iter()
+            .filter(move |(_, passage)| passage.from == Endpoint::Node(node));
         own.map(|(id, passage)| (*id, passage))
     }
 
     /// The description of a message, quoted for a sentence.
     pub(super) fn label(&self, message: Option<u64>) -> String {
         let passage = message.and_then(|message| self.passages.get(&message));
-        passage.map_or_else(|| "nothing".into(), |passage| quoted(&self.run.trace[passage.sent].label))
+        passage.map_or_else(
+            || "nothing".into(),
+            |passage| quoted(&self.run.trace[passage.sent].label),
+        )
     }
 
     /// Seconds between two positions.
     pub(super) fn seconds(&self, from: usize, to: usize) -> f64 {
-        self.run.trace[to].at.since(self.run.trace[from].at).as_secs_f64()
+        self.run.trace[to]
+            .at
+            .since(self.run.trace[from].at)
+            .as_secs_f64()
     }
 }
 
@@ -202,10 +261,18 @@ impl<'a> Exchange<'a> {
 
     /// True for a compare-and-swap that the service refused.
     pub(super) fn is_refused(&self) -> bool {
-        let KvRequest::CompareAndSwap { from, create_if_not_exists, .. } = &self.seen.request else {
+        let KvRequest::CompareAndSwap {
+            from,
+            create_if_not_exists,
+            ..
+        } = &self.seen.request
+        else {
             return false;
         };
-        self.seen.held.as_ref().map_or(!create_if_not_exists, |held| held != from)
+        self.seen
+            .held
+            .as_ref()
+            .map_or(!create_if_not_exists, |held| held != from)
     }
 
     /// The value that the request put under its key, if it changed anything.
@@ -239,7 +306,9 @@ struct Clients {
 impl Clients {
     /// The index of the operation that a message begins, if any.
     fn asks(&mut self, event: &TraceEvent, history: &[Operation]) -> Option<usize> {
-        let (Endpoint::Client(client), Endpoint::Node(node)) = (event.from, event.to) else { return None };
+        let (Endpoint::Client(client), Endpoint::Node(node)) = (event.from, event.to) else {
+            return None;
+        };
         let operation = self.next;
         let sets_up = client < self.first || event.label.starts_with("topology");
         if sets_up || history.get(operation)?.node != node {

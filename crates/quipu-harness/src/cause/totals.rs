@@ -54,13 +54,29 @@ struct Replay {
 
 /// Explains a wrong read by a merge of totals.
 pub(super) fn find(timeline: &Timeline<'_>, read: usize, value: i128) -> Option<Cause> {
-    let between_nodes = timeline.passages.iter().filter(|(_, passage)| passage.is_between_nodes());
-    let sample = between_nodes.rev().take(SAMPLE).filter_map(|(id, _)| timeline.run.bodies.integers(*id));
-    let fields: BTreeSet<String> = sample.flat_map(|(_, numbers)| numbers).map(|(name, _)| name).collect();
-    let (name, Replay { first_loss: loss, .. }) = fields.iter().take(FIELDS_MAX).find_map(|field| {
-        let [maximum, overwrite] = [Merge::Maximum, Merge::Overwrite]
-            .map(|merge| replay(timeline, read, field, merge).filter(|replay| replay.total == value));
-        let mismatches = |replay: &Option<Replay>| replay.as_ref().map_or(usize::MAX, |it| it.mismatches);
+    let between_nodes = timeline
+        .passages
+        .iter()
+        .filter(|(_, passage)| passage.is_between_nodes());
+    let sample = between_nodes
+        .rev()
+        .take(SAMPLE)
+        .filter_map(|(id, _)| timeline.run.bodies.integers(*id));
+    let fields: BTreeSet<String> = sample
+        .flat_map(|(_, numbers)| numbers)
+        .map(|(name, _)| name)
+        .collect();
+    let (
+        name,
+        Replay {
+            first_loss: loss, ..
+        },
+    ) = fields.iter().take(FIELDS_MAX).find_map(|field| {
+        let [maximum, overwrite] = [Merge::Maximum, Merge::Overwrite].map(|merge| {
+            replay(timeline, read, field, merge).filter(|replay| replay.total == value)
+        });
+        let mismatches =
+            |replay: &Option<Replay>| replay.as_ref().map_or(usize::MAX, |it| it.mismatches);
         match mismatches(&maximum).cmp(&mismatches(&overwrite)) {
             Ordering::Less => Some(("Maximum of totals", maximum?)),
             Ordering::Equal => Some(("Maximum of totals, or total overwritten", maximum?)),
@@ -68,13 +84,21 @@ pub(super) fn find(timeline: &Timeline<'_>, read: usize, value: i128) -> Option<
         }
     })?;
     let asked = timeline.operations[read];
-    let told_by = loss.adds.into_iter().chain([asked.reply.map(|(id, _)| id)]).flatten();
+    let told_by = loss
+        .adds
+        .into_iter()
+        .chain([asked.reply.map(|(id, _)| id)])
+        .flatten();
     Some(Cause {
         sure: true,
         operation: Some(read),
         message: Some(loss.message),
         told_by: told_by.chain([loss.message, asked.request]).collect(),
-        ..Cause::possible(CauseKind::TotalsMerged, "maximum", format!("{name}: {}", loss.facts))
+        ..Cause::possible(
+            CauseKind::TotalsMerged,
+            "maximum",
+            format!("{name}: {}", loss.facts),
+        )
     })
 }
 
@@ -82,8 +106,14 @@ pub(super) fn find(timeline: &Timeline<'_>, read: usize, value: i128) -> Option<
 fn replay(timeline: &Timeline<'_>, read: usize, field: &str, merge: Merge) -> Option<Replay> {
     let run = timeline.run;
     let (_, replied) = timeline.operations[read].reply?;
-    let adds = run.history.iter().zip(&timeline.operations).filter(|(op, _)| !op.is_refused());
-    let adds: BTreeMap<usize, i64> = adds.filter_map(|(op, asked)| asked.received.zip(op.delta())).collect();
+    let adds = run
+        .history
+        .iter()
+        .zip(&timeline.operations)
+        .filter(|(op, _)| !op.is_refused());
+    let adds: BTreeMap<usize, i64> = adds
+        .filter_map(|(op, asked)| asked.received.zip(op.delta()))
+        .collect();
     let mut nodes: BTreeMap<u16, Replica> = BTreeMap::new();
     let mut sent: BTreeMap<u64, Replica> = BTreeMap::new();
     let (mut first_loss, mut mismatches) = (None, 0);
@@ -91,18 +121,33 @@ fn replay(timeline: &Timeline<'_>, read: usize, field: &str, merge: Merge) -> Op
         match (&event.kind, event.from, event.to) {
             (TraceKind::Crashed, Endpoint::Node(node), _) => _ = nodes.remove(&node),
             (_, _, Endpoint::Node(node)) if adds.contains_key(&at) => {
-                nodes.entry(node).or_default().add(node, adds[&at].into(), event.id);
+                nodes
+                    .entry(node)
+                    .or_default()
+                    .add(node, adds[&at].into(), event.id);
             }
             (TraceKind::Sent, Endpoint::Node(node), Endpoint::Node(_)) => {
                 let (_, numbers) = run.bodies.integers(event.id)?;
                 if let Some((_, total)) = numbers.into_iter().find(|(name, _)| name == field) {
                     let sender = nodes.entry(node).or_default();
                     mismatches += usize::from(sender.total != total);
-                    sent.insert(event.id, Replica { total, ..sender.clone() });
+                    sent.insert(
+                        event.id,
+                        Replica {
+                            total,
+                            ..sender.clone()
+                        },
+                    );
                 }
             }
-            (TraceKind::Received | TraceKind::Duplicated, Endpoint::Node(from), Endpoint::Node(to)) => {
-                let Some(theirs) = sent.get(&event.id) else { continue };
+            (
+                TraceKind::Received | TraceKind::Duplicated,
+                Endpoint::Node(from),
+                Endpoint::Node(to),
+            ) => {
+                let Some(theirs) = sent.get(&event.id) else {
+                    continue;
+                };
                 let mine = nodes.entry(to).or_default();
                 let before = mine.total;
                 mine.merge(theirs, merge);
@@ -115,13 +160,21 @@ fn replay(timeline: &Timeline<'_>, read: usize, field: &str, merge: Merge) -> Op
                         mine.sum()
                     );
                     let adds = [mine.last_add, theirs.last_add];
-                    first_loss = Some(Loss { message: event.id, facts, adds });
+                    first_loss = Some(Loss {
+                        message: event.id,
+                        facts,
+                        adds,
+                    });
                 }
             }
             _ => {}
         }
     }
-    Some(Replay { total: nodes.get(&run.history[read].node)?.total, first_loss: first_loss?, mismatches })
+    Some(Replay {
+        total: nodes.get(&run.history[read].node)?.total,
+        first_loss: first_loss?,
+        mismatches,
+    })
 }
 
 impl Replica {

@@ -23,7 +23,10 @@ pub(super) fn of_anomaly(
         let (kind, sentence, message, told_by) =
             refused(timeline, transaction).or_else(|| old(timeline, transaction))?;
         let asked = timeline.operations[transaction];
-        let told_by = told_by.into_iter().chain([asked.request]).chain(asked.reply.map(|(id, _)| id));
+        let told_by = told_by
+            .into_iter()
+            .chain([asked.request])
+            .chain(asked.reply.map(|(id, _)| id));
         Some(Cause {
             kind,
             sentence,
@@ -41,7 +44,9 @@ pub(super) fn of_anomaly(
 /// Finds one of these transactions that read a value which another of them went on to replace (G1b).
 pub(super) fn of_dirty_read(timeline: &Timeline<'_>, transactions: &[usize]) -> Option<Cause> {
     let transactions = &transactions[..transactions.len().min(TRANSACTIONS_MAX)];
-    let pairs = transactions.iter().flat_map(|reader| transactions.iter().map(|writer| (*reader, *writer)));
+    let pairs = transactions
+        .iter()
+        .flat_map(|reader| transactions.iter().map(|writer| (*reader, *writer)));
     pairs
         .filter(|(reader, writer)| reader != writer)
         .find_map(|(reader, writer)| dirty_read(timeline, reader, writer))
@@ -58,8 +63,14 @@ fn dirty_read(timeline: &Timeline<'_>, reader: usize, writer: usize) -> Option<C
         let last = steps.clone().rfind(|later| later.key == write.key)?;
         (last.value != write.value && seen.iter().any(is_read)).then_some((write, last))
     })?;
-    let stored = timeline.answers_during(writer).into_iter().find(|it| it.put() == Some(&early.value));
-    let how = stored.map_or_else(|| "visible".into(), |stored| format!("visible in {}", stored.service));
+    let stored = timeline
+        .answers_during(writer)
+        .into_iter()
+        .find(|it| it.put() == Some(&early.value));
+    let how = stored.map_or_else(
+        || "visible".into(),
+        |stored| format!("visible in {}", stored.service),
+    );
     let sentence = format!(
         "Dirty read: n{} made the value {} of key {} {how}, although the same transaction went on to write {}; \
          a transaction at n{} read it",
@@ -67,12 +78,16 @@ fn dirty_read(timeline: &Timeline<'_>, reader: usize, writer: usize) -> Option<C
     );
     let messages = |operation: usize| {
         let asked = timeline.operations[operation];
-        [asked.request].into_iter().chain(asked.reply.map(|(id, _)| id))
+        [asked.request]
+            .into_iter()
+            .chain(asked.reply.map(|(id, _)| id))
     };
     Some(Cause {
         sure: true,
         operation: Some(writer),
-        message: stored.map(|stored| stored.question).or_else(|| messages(reader).last()),
+        message: stored
+            .map(|stored| stored.question)
+            .or_else(|| messages(reader).last()),
         told_by: messages(writer)
             .chain(messages(reader))
             .chain(stored.iter().flat_map(Exchange::messages))
@@ -83,14 +98,25 @@ fn dirty_read(timeline: &Timeline<'_>, reader: usize, writer: usize) -> Option<C
 
 /// Follows the first message after a write that the final `read` at another node lacks. `None` if the nodes use a store.
 pub(super) fn of_missed_write(timeline: &Timeline<'_>, read: usize, write: usize) -> Option<Cause> {
-    let (reader, writing) = (timeline.run.history[read].node, &timeline.run.history[write]);
+    let (reader, writing) = (
+        timeline.run.history[read].node,
+        &timeline.run.history[write],
+    );
     let (asked, written) = (timeline.operations[read], timeline.operations[write]);
-    let (writer, received) = (writing.node, written.received.filter(|_| timeline.exchanges.is_empty())?);
-    let next = timeline.sent_by(writer).find(|(_, it)| it.sent > received && it.to == Endpoint::Node(reader));
+    let (writer, received) = (
+        writing.node,
+        written.received.filter(|_| timeline.exchanges.is_empty())?,
+    );
+    let next = timeline
+        .sent_by(writer)
+        .find(|(_, it)| it.sent > received && it.to == Endpoint::Node(reader));
 
     let label = timeline.label(next.map(|(id, _)| id));
     let (kind, reason) = match next.map(|(_, it)| it.lost.filter(|_| it.received.is_empty())) {
-        None => (CauseKind::NeverTold, format!("n{writer} sent n{reader} no message afterwards")),
+        None => (
+            CauseKind::NeverTold,
+            format!("n{writer} sent n{reader} no message afterwards"),
+        ),
         Some(Some(loss)) => (
             CauseKind::MessageLost,
             format!(
@@ -110,11 +136,17 @@ pub(super) fn of_missed_write(timeline: &Timeline<'_>, read: usize, write: usize
         quoted(&writing.action)
     );
     let message = next.map(|(id, _)| id);
-    let replies = [written.reply, asked.reply].into_iter().flatten().map(|(id, _)| id);
+    let replies = [written.reply, asked.reply]
+        .into_iter()
+        .flatten()
+        .map(|(id, _)| id);
     Some(Cause {
         operation: Some(read),
         message,
-        told_by: replies.chain([written.request, asked.request]).chain(message).collect(),
+        told_by: replies
+            .chain([written.request, asked.request])
+            .chain(message)
+            .collect(),
         ..Cause::possible(kind, "gossip", sentence)
     })
 }
@@ -125,7 +157,9 @@ type Found = (CauseKind, String, Option<u64>, Vec<u64>);
 fn refused(timeline: &Timeline<'_>, transaction: usize) -> Option<Found> {
     let op = &timeline.run.history[transaction];
     let (reply, _) = timeline.operations[transaction].reply?;
-    let (Outcome::Fail(_), Action::Transact(operations)) = (&op.outcome, &op.action) else { return None };
+    let (Outcome::Fail(_), Action::Transact(operations)) = (&op.outcome, &op.action) else {
+        return None;
+    };
     let sentence = format!(
         "n{} refused a transaction ({}) at {:.3} ms, but did not undo it: others saw its writes",
         op.node,
@@ -141,5 +175,12 @@ fn old(timeline: &Timeline<'_>, transaction: usize) -> Option<Found> {
     let last = answers.last()?;
     let is_old = last.is_read() && last.seen.held != last.seen.latest;
     let sentence = stale_read(last)?;
-    is_old.then(|| (CauseKind::StaleAnswer, sentence, last.answer, last.messages().collect()))
+    is_old.then(|| {
+        (
+            CauseKind::StaleAnswer,
+            sentence,
+            last.answer,
+            last.messages().collect(),
+        )
+    })
 }

@@ -16,10 +16,17 @@ pub(super) fn of_failed_check(
     checked: &Checked,
 ) -> Option<Cause> {
     let history = &timeline.run.history;
-    let all =
-        |wanted: &dyn Fn(&Operation) -> bool| (0..history.len()).filter(|it| wanted(&history[*it])).collect();
+    let all = |wanted: &dyn Fn(&Operation) -> bool| {
+        (0..history.len())
+            .filter(|it| wanted(&history[*it]))
+            .collect()
+    };
     let mut suspects: Vec<usize> = Vec::new();
-    for finding in checked.findings.iter().filter(|finding| finding.validity != Validity::Valid) {
+    for finding in checked
+        .findings
+        .iter()
+        .filter(|finding| finding.validity != Validity::Valid)
+    {
         suspects.extend::<Vec<usize>>(match finding.name {
             "stats" => all(&|op| checked.stats.by_function[op.action.name()].ok == 0),
             "availability" => all(&|op| !op.is_ok()),
@@ -39,33 +46,54 @@ pub(super) fn of_failed_check(
 /// Explains any request without an answer. It need not be the reason for the verdict.
 pub(super) fn of_any_request(timeline: &Timeline<'_>) -> Option<Cause> {
     let history = &timeline.run.history;
-    let cause = explain(timeline, (0..history.len()).filter(|it| history[*it].answer == Answer::Missing))?;
-    Some(Cause { sure: false, ..cause })
+    let cause = explain(
+        timeline,
+        (0..history.len()).filter(|it| history[*it].answer == Answer::Missing),
+    )?;
+    Some(Cause {
+        sure: false,
+        ..cause
+    })
 }
 
 fn explain(timeline: &Timeline<'_>, suspects: impl IntoIterator<Item = usize>) -> Option<Cause> {
     let outages = outages(timeline);
     let wait = |operation: usize| {
         let wait = Wait::of(timeline, operation)?;
-        let is_down =
-            |(node, from, to): &Outage| *node == wait.op.node && *from < wait.end && wait.start < *to;
+        let is_down = |(node, from, to): &Outage| {
+            *node == wait.op.node && *from < wait.end && wait.start < *to
+        };
         (!outages.iter().any(is_down) && !is_explained(timeline, wait.op)).then_some(wait)
     };
     let suspect = suspects.into_iter().find_map(wait)?;
     // A node that is stuck ignores all later requests. The first one shows why.
     let history = &timeline.run.history;
-    let earlier = (0..suspect.operation).rev().filter(|it| history[*it].node == suspect.op.node);
-    let first = earlier.take_while(|it| history[*it].answer == Answer::Missing).filter_map(wait).last();
+    let earlier = (0..suspect.operation)
+        .rev()
+        .filter(|it| history[*it].node == suspect.op.node);
+    let first = earlier
+        .take_while(|it| history[*it].answer == Answer::Missing)
+        .filter_map(wait)
+        .last();
     Some(first.unwrap_or(suspect).cause())
 }
 
 /// True if the end of the run or a protocol mistake explains the operation. The summary reports these separately.
 fn is_explained(timeline: &Timeline<'_>, op: &Operation) -> bool {
     let node = Endpoint::Node(op.node).to_string();
-    let is_symptom = |kind| matches!(kind, MistakeKind::LateReply | MistakeKind::Flood | MistakeKind::Silent);
+    let is_symptom = |kind| {
+        matches!(
+            kind,
+            MistakeKind::LateReply | MistakeKind::Flood | MistakeKind::Silent
+        )
+    };
     op.is_interrupted()
         || op.answer == Answer::Malformed
-        || timeline.run.mistakes.iter().any(|mistake| mistake.node == node && !is_symptom(mistake.kind))
+        || timeline
+            .run
+            .mistakes
+            .iter()
+            .any(|mistake| mistake.node == node && !is_symptom(mistake.kind))
 }
 
 /// A node, and the positions between which it was killed or paused.

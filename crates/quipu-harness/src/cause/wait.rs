@@ -27,18 +27,41 @@ pub(super) struct Wait<'t, 'a> {
 impl<'t, 'a> Wait<'t, 'a> {
     /// The wait for an operation. `None` if its request never arrived.
     pub(super) fn of(timeline: &'t Timeline<'a>, operation: usize) -> Option<Self> {
-        let (op, asked) = (&timeline.run.history[operation], timeline.operations[operation]);
+        let (op, asked) = (
+            &timeline.run.history[operation],
+            timeline.operations[operation],
+        );
         let start = asked.received?;
-        let given_up = || timeline.run.trace.partition_point(|event| event.at <= op.completed);
-        let end = asked.reply.map_or_else(given_up, |(_, replied)| replied).max(start + 1);
-        Some(Self { timeline, operation, op, start, end })
+        let given_up = || {
+            timeline
+                .run
+                .trace
+                .partition_point(|event| event.at <= op.completed)
+        };
+        let end = asked
+            .reply
+            .map_or_else(given_up, |(_, replied)| replied)
+            .max(start + 1);
+        Some(Self {
+            timeline,
+            operation,
+            op,
+            start,
+            end,
+        })
     }
 
     /// The most specific explanation, with the messages that the node sent and received.
     pub(super) fn cause(&self) -> Cause {
         let is_during =
             |it: &&Exchange<'a>| it.node == self.op.node && self.contains(self.timeline.asked(it));
-        let asked: Vec<_> = self.timeline.exchanges.iter().filter(is_during).copied().collect();
+        let asked: Vec<_> = self
+            .timeline
+            .exchanges
+            .iter()
+            .filter(is_during)
+            .copied()
+            .collect();
         let refused = attempts(self.timeline).swap_remove(self.operation).refused;
         let mut cause = (self.held_lock(&asked))
             .or_else(|| self.same_swap(&asked))
@@ -52,13 +75,29 @@ impl<'t, 'a> Wait<'t, 'a> {
         let messages = self.timeline.operations[self.operation];
         let me = Endpoint::Node(self.op.node);
         let is_with_peer = |it: &Passage| it.is_between_nodes() && (it.from == me || it.to == me);
-        let with_peers =
-            self.timeline.passages.iter().filter(|(_, it)| self.contains(it.sent) && is_with_peer(it));
-        cause.told_by.extend(with_peers.take(SHOWN_MAX / 2).map(|(id, _)| *id));
-        cause.told_by.extend(asked.iter().flat_map(Exchange::messages).take(SHOWN_MAX));
-        cause.told_by.extend(messages.reply.map(|(id, _)| id).into_iter().chain(cause.message));
+        let with_peers = self
+            .timeline
+            .passages
+            .iter()
+            .filter(|(_, it)| self.contains(it.sent) && is_with_peer(it));
+        cause
+            .told_by
+            .extend(with_peers.take(SHOWN_MAX / 2).map(|(id, _)| *id));
+        cause
+            .told_by
+            .extend(asked.iter().flat_map(Exchange::messages).take(SHOWN_MAX));
+        cause.told_by.extend(
+            messages
+                .reply
+                .map(|(id, _)| id)
+                .into_iter()
+                .chain(cause.message),
+        );
         cause.told_by.push(messages.request);
-        Cause { operation: Some(self.operation), ..cause }
+        Cause {
+            operation: Some(self.operation),
+            ..cause
+        }
     }
 
     /// States what the node sent, if no known mistake fits.
@@ -78,13 +117,22 @@ impl<'t, 'a> Wait<'t, 'a> {
         Cause {
             sure: true,
             message: Some(messages.reply.map_or(messages.request, |(id, _)| id)),
-            told_by: asked.last().into_iter().flat_map(Exchange::messages).collect(),
+            told_by: asked
+                .last()
+                .into_iter()
+                .flat_map(Exchange::messages)
+                .collect(),
             ..Cause::possible(CauseKind::Unserved, "", sentence)
         }
     }
 
     /// A cause whose decisive message is the answer in `decisive`.
-    fn found(kind: CauseKind, lesson: &'static str, sentence: String, decisive: &Exchange<'_>) -> Cause {
+    fn found(
+        kind: CauseKind,
+        lesson: &'static str,
+        sentence: String,
+        decisive: &Exchange<'_>,
+    ) -> Cause {
         Cause {
             sure: true,
             message: decisive.answer,
@@ -106,7 +154,10 @@ impl<'t, 'a> Wait<'t, 'a> {
 
     /// The seconds from a position until the end of the wait.
     fn seconds_left(&self, at: usize) -> f64 {
-        self.op.completed.since(self.timeline.run.trace[at].at).as_secs_f64()
+        self.op
+            .completed
+            .since(self.timeline.run.trace[at].at)
+            .as_secs_f64()
     }
 
     /// The messages that the node sent to other nodes and to services.
@@ -117,9 +168,15 @@ impl<'t, 'a> Wait<'t, 'a> {
 
     /// The number of other requests that reached the node meanwhile.
     fn other_requests(&self) -> usize {
-        let requests = self.timeline.run.history.iter().zip(&self.timeline.operations);
+        let requests = self
+            .timeline
+            .run
+            .history
+            .iter()
+            .zip(&self.timeline.operations);
         let own = requests.filter(|(op, _)| op.node == self.op.node);
-        own.filter(|(_, asked)| asked.received.is_some_and(|at| self.contains(at))).count()
+        own.filter(|(_, asked)| asked.received.is_some_and(|at| self.contains(at)))
+            .count()
     }
 
     const fn contains(&self, at: usize) -> bool {

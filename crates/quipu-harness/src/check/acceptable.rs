@@ -22,17 +22,32 @@ const INTERVALS_MAX: usize = 1 << 16;
 impl AcceptableSums {
     /// The sums of `definite` and any subset of `indeterminate`.
     pub fn new(definite: i128, indeterminate: &[i64]) -> Self {
-        let low: i128 = indeterminate.iter().map(|delta| i128::from(*delta).min(0)).sum();
-        let high: i128 = indeterminate.iter().map(|delta| i128::from(*delta).max(0)).sum();
+        let low: i128 = indeterminate
+            .iter()
+            .map(|delta| i128::from(*delta).min(0))
+            .sum();
+        let high: i128 = indeterminate
+            .iter()
+            .map(|delta| i128::from(*delta).max(0))
+            .sum();
         let mut counts: BTreeMap<u64, u64> = BTreeMap::new();
         for delta in indeterminate.iter().filter(|delta| **delta != 0) {
             *counts.entry(delta.unsigned_abs()).or_default() += 1;
         }
         // Leaving out a negative delta adds its magnitude to the lowest sum, so only magnitudes matter.
         let range = high.abs_diff(low);
-        let intervals = if range < DENSE_RANGE { dense(range, &counts) } else { sparse(&counts) };
+        let intervals = if range < DENSE_RANGE {
+            dense(range, &counts)
+        } else {
+            sparse(&counts)
+        };
         let base = definite + low;
-        Self { intervals: intervals.into_iter().map(|(from, to)| (base + from, base + to)).collect() }
+        Self {
+            intervals: intervals
+                .into_iter()
+                .map(|(from, to)| (base + from, base + to))
+                .collect(),
+        }
     }
 
     /// True if `value` is one of the sums.
@@ -55,7 +70,11 @@ impl fmt::Display for AcceptableSums {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         for (index, (from, to)) in self.intervals.iter().take(SHOWN_MAX).enumerate() {
             let comma = if index > 0 { ", " } else { "" };
-            if from == to { write!(f, "{comma}{from}")? } else { write!(f, "{comma}{from} to {to}")? }
+            if from == to {
+                write!(f, "{comma}{from}")?
+            } else {
+                write!(f, "{comma}{from} to {to}")?
+            }
         }
         match self.intervals.len().saturating_sub(SHOWN_MAX) {
             0 => Ok(()),
@@ -75,16 +94,25 @@ fn bundles(magnitude: u64, mut count: u64) -> impl Iterator<Item = u128> {
     })
 }
 
-#[expect(clippy::cast_possible_truncation, reason = "the range is below DENSE_RANGE")]
+#[expect(
+    clippy::cast_possible_truncation,
+    reason = "the range is below DENSE_RANGE"
+)]
 fn dense(range: u128, counts: &BTreeMap<u64, u64>) -> Vec<(i128, i128)> {
     let mut words = vec![0u64; range as usize / 64 + 1];
     words[0] = 1;
-    for bundle in counts.iter().flat_map(|(magnitude, count)| bundles(*magnitude, *count)) {
+    for bundle in counts
+        .iter()
+        .flat_map(|(magnitude, count)| bundles(*magnitude, *count))
+    {
         let (whole, bits) = (bundle as usize / 64, bundle as u32 % 64);
         for target in (whole..words.len()).rev() {
             let here = words[target - whole] << bits;
-            let carried =
-                if bits > 0 && target > whole { words[target - whole - 1] >> (64 - bits) } else { 0 };
+            let carried = if bits > 0 && target > whole {
+                words[target - whole - 1] >> (64 - bits)
+            } else {
+                0
+            };
             words[target] |= here | carried;
         }
     }
@@ -99,9 +127,15 @@ fn dense(range: u128, counts: &BTreeMap<u64, u64>) -> Vec<(i128, i128)> {
 
 fn sparse(counts: &BTreeMap<u64, u64>) -> Vec<(i128, i128)> {
     let mut intervals = vec![(0, 0)];
-    for bundle in counts.iter().flat_map(|(magnitude, count)| bundles(*magnitude, *count)) {
+    for bundle in counts
+        .iter()
+        .flat_map(|(magnitude, count)| bundles(*magnitude, *count))
+    {
         let bundle = i128::try_from(bundle).unwrap_or(i128::MAX >> 1);
-        let mut all: Vec<_> = intervals.iter().map(|(from, to)| (from + bundle, to + bundle)).collect();
+        let mut all: Vec<_> = intervals
+            .iter()
+            .map(|(from, to)| (from + bundle, to + bundle))
+            .collect();
         all.extend(&intervals);
         all.sort_unstable();
         intervals.clear();

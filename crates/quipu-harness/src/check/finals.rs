@@ -26,8 +26,11 @@ pub(crate) fn finding<T: PartialEq>(
     judge: impl Fn(&T) -> Vec<Problem>,
     of_all: Vec<Problem>,
 ) -> Finding {
-    let finals: Vec<(&Operation, T)> =
-        history.iter().filter(|op| op.is_final).filter_map(|op| shown(op).map(|shown| (op, shown))).collect();
+    let finals: Vec<(&Operation, T)> = history
+        .iter()
+        .filter(|op| op.is_final)
+        .filter_map(|op| shown(op).map(|shown| (op, shown)))
+        .collect();
     let mut problems = Vec::new();
     let mut errors = Vec::new();
     let mut wrong_finals = Vec::new();
@@ -47,9 +50,18 @@ pub(crate) fn finding<T: PartialEq>(
         }));
     }
     problems.extend(of_all);
-    if let Some([(one, _), (other, _)]) = finals.array_windows().find(|[(_, one), (_, other)]| one != other) {
-        let text = format!("the final reads at n{} and n{} differ", one.node, other.node);
-        problems.push(Problem { kind: DIFFERENT, text });
+    if let Some([(one, _), (other, _)]) = finals
+        .array_windows()
+        .find(|[(_, one), (_, other)]| one != other)
+    {
+        let text = format!(
+            "the final reads at n{} and n{} differ",
+            one.node, other.node
+        );
+        problems.push(Problem {
+            kind: DIFFERENT,
+            text,
+        });
     }
     let sentence = problems.first().map(|first| match problems.len() {
         1 => first.text.clone(),
@@ -75,5 +87,10 @@ pub(crate) fn finding<T: PartialEq>(
         (true, false) => Validity::Valid,
     };
     let final_reads = finals.len();
-    Finding { final_reads, wrong_finals, kinds, ..Finding::new("workload", validity, details, sentence) }
+    Finding {
+        final_reads,
+        wrong_finals,
+        kinds,
+        ..Finding::new("workload", validity, details, sentence)
+    }
 }

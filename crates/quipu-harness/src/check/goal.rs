@@ -29,12 +29,24 @@ impl Goal {
         measured: String,
         validity: Option<Validity>,
     ) -> Self {
-        Self { name, demand: demand.into(), measured, value: None, validity, is_beyond_maelstrom: true }
+        Self {
+            name,
+            demand: demand.into(),
+            measured,
+            value: None,
+            validity,
+            is_beyond_maelstrom: true,
+        }
     }
 
     /// A goal about which the run gives no evidence.
     pub(crate) fn unmeasured(name: &'static str, demand: &str) -> Self {
-        Self::new(name, demand, "nothing to measure".into(), Some(Validity::Unknown))
+        Self::new(
+            name,
+            demand,
+            "nothing to measure".into(),
+            Some(Validity::Unknown),
+        )
     }
 
     /// The result in a word or two.
@@ -72,7 +84,11 @@ impl Checked {
 
     /// Includes the goals of a challenge in the verdict. Maelstrom's verdict stays as it is.
     pub(crate) fn require(&mut self, goals: Vec<Goal>) {
-        let validity = goals.iter().filter_map(|goal| goal.validity).max().unwrap_or(Validity::Valid);
+        let validity = goals
+            .iter()
+            .filter_map(|goal| goal.validity)
+            .max()
+            .unwrap_or(Validity::Valid);
         let worst = goals.iter().filter(|goal| goal.validity == Some(validity));
         let worst: Vec<_> = worst.map(Goal::quoted).collect();
         let sentence = match validity {
@@ -80,12 +96,22 @@ impl Checked {
             Validity::Unknown => Some(format!("Not checked: {}", worst.join("; "))),
             Validity::Invalid => Some(format!("Not met: {}", worst.join("; "))),
         };
-        let met = goals.iter().filter(|goal| goal.validity == Some(Validity::Valid)).count();
-        let details = json!({ "met-count": met, "goals": goals.iter().map(Goal::to_json).collect::<Json>() });
+        let met = goals
+            .iter()
+            .filter(|goal| goal.validity == Some(Validity::Valid))
+            .count();
+        let details =
+            json!({ "met-count": met, "goals": goals.iter().map(Goal::to_json).collect::<Json>() });
         let finding = Finding::new(Self::CHALLENGE, validity, details, sentence);
         // The workload's finding stays the last one.
         let place = self.findings.len() - 1;
-        self.findings.insert(place, Finding { maelstrom: Validity::Valid, ..finding });
+        self.findings.insert(
+            place,
+            Finding {
+                maelstrom: Validity::Valid,
+                ..finding
+            },
+        );
         if validity == Validity::Invalid && self.kinds.is_empty() {
             self.kinds.push("a goal of the challenge is missed");
         }

@@ -71,14 +71,25 @@ impl<'a, K: Ord + Clone> Ledger<'a, K> {
         asked: impl Fn(usize, &'a Operation) -> Option<Asked<K>>,
         shows: impl Fn(&Operation, &K) -> bool,
     ) -> Self {
-        let took_effect = history.iter().enumerate().filter(|(_, op)| lives.last_effect(op).is_some());
-        let asked: BTreeMap<usize, Asked<K>> =
-            took_effect.filter_map(|(index, op)| Some((index, asked(index, op)?))).collect();
+        let took_effect = history
+            .iter()
+            .enumerate()
+            .filter(|(_, op)| lives.last_effect(op).is_some());
+        let asked: BTreeMap<usize, Asked<K>> = took_effect
+            .filter_map(|(index, op)| Some((index, asked(index, op)?)))
+            .collect();
         let mut names = Names::new(history, &asked);
         let problems = std::mem::take(&mut names.problems);
-        let removals = asked.iter().filter(|(_, asked)| !matches!(asked.removes, Removes::Merged(_)));
+        let removals = asked
+            .iter()
+            .filter(|(_, asked)| !matches!(asked.removes, Removes::Merged(_)));
         let taken = removals.map(|(op, _)| (*op, names.taken(*op))).collect();
-        let mut ledger = Self { history, keys: keys(lives, history, &asked, &taken), taken, problems };
+        let mut ledger = Self {
+            history,
+            keys: keys(lives, history, &asked, &taken),
+            taken,
+            problems,
+        };
         let left = ledger.left_behind(lives, &asked, shows);
         ledger.problems.extend(left);
         ledger
@@ -91,16 +102,22 @@ impl<'a, K: Ord + Clone> Ledger<'a, K> {
 
     /// True if the final reads must show something under the key.
     pub(crate) fn must_end_with(&self, key: &K) -> bool {
-        self.keys[key].iter().any(|made| self.fate(made, View::End) == Fate::There)
+        self.keys[key]
+            .iter()
+            .any(|made| self.fate(made, View::End) == Fate::There)
     }
 
     /// Explains why correct final reads are inconclusive, if they are: many additions are missing that only operations
     /// can have removed whose clients had given up before.
     pub(crate) fn doubt(&self, shows: impl Fn(&Operation, &K) -> bool) -> Option<String> {
         let read = self.history.iter().find(|op| op.is_final && op.is_ok())?;
-        let is_overdue =
-            |made: &&Made| made.removed_by.is_empty() && made.is_overdue && self.history[made.op].is_ok();
-        let missing = self.keys().filter(|(key, _)| !shows(read, key)).flat_map(|(_, made)| made);
+        let is_overdue = |made: &&Made| {
+            made.removed_by.is_empty() && made.is_overdue && self.history[made.op].is_ok()
+        };
+        let missing = self
+            .keys()
+            .filter(|(key, _)| !shows(read, key))
+            .flat_map(|(_, made)| made);
         let count = missing.filter(is_overdue).count();
         (count >= OVERDUE_MIN).then(|| {
             format!(
@@ -122,7 +139,9 @@ impl<'a, K: Ord + Clone> Ledger<'a, K> {
 
     /// True if something under the key may be shown.
     pub(crate) fn may_show(&self, key: &K, view: View<'_>) -> bool {
-        self.keys.get(key).is_some_and(|made| made.iter().any(|made| self.fate(made, view) != Fate::Gone))
+        self.keys
+            .get(key)
+            .is_some_and(|made| made.iter().any(|made| self.fate(made, view) != Fate::Gone))
     }
 
     /// The expected presence of a contribution, seen from `view`.
@@ -154,7 +173,10 @@ impl<'a, K: Ord + Clone> Ledger<'a, K> {
     /// True if no operation invoked until `by`, other than `op`, can have removed the contribution.
     pub(crate) fn is_left_to(&self, op: usize, made: &Made, by: Time) -> bool {
         let others = made.removed_by.iter().filter(|remover| **remover != op);
-        others.map(|remover| self.history[*remover].invoked).chain(made.in_doubt).all(|invoked| invoked > by)
+        others
+            .map(|remover| self.history[*remover].invoked)
+            .chain(made.in_doubt)
+            .all(|invoked| invoked > by)
     }
 
     /// Finds the acknowledged removals that left contributions which their node had acknowledged or shown before.
@@ -167,7 +189,10 @@ impl<'a, K: Ord + Clone> Ledger<'a, K> {
         let reads = lives.last_reads(self.history);
         let mut standing = Standing::new(self);
         let mut problems = Vec::new();
-        for (index, asked) in asked.iter().filter(|(index, _)| self.history[**index].is_ok()) {
+        for (index, asked) in asked
+            .iter()
+            .filter(|(index, _)| self.history[**index].is_ok())
+        {
             let op = &self.history[*index];
             let reaches = |key: &K| match &asked.removes {
                 Removes::Under(own) => key == own,
@@ -175,13 +200,18 @@ impl<'a, K: Ord + Clone> Ledger<'a, K> {
                 Removes::Merged(_) | Removes::These(_) => false,
             };
             let read = reads[*index].map(|read| &self.history[read]);
-            let remembers =
-                |made: &Made| lives.is_one_life(op.node, self.history[made.op].completed, op.completed);
+            let remembers = |made: &Made| {
+                lives.is_one_life(op.node, self.history[made.op].completed, op.completed)
+            };
             standing.advance(*index);
             for (key, made) in standing.keys.iter().filter(|(key, _)| reaches(key)) {
-                let had = if made.iter().any(|made| self.must_show(made, op) && remembers(made)) {
+                let had = if made
+                    .iter()
+                    .any(|made| self.must_show(made, op) && remembers(made))
+                {
                     "acknowledged"
-                } else if read.is_some_and(|read| shows(read, key) && self.is_whole(key, read, op)) {
+                } else if read.is_some_and(|read| shows(read, key) && self.is_whole(key, read, op))
+                {
                     "shown"
                 } else {
                     continue;
@@ -205,7 +235,9 @@ impl<'a, K: Ord + Clone> Ledger<'a, K> {
     /// True if nothing that an earlier read may have shown under the key can have been removed before `op` ended.
     fn is_whole(&self, key: &K, read: &Operation, op: &Operation) -> bool {
         let made = self.under(key).iter();
-        let mut shown = made.filter(|made| self.fate(made, View::At(read)) != Fate::Gone).peekable();
+        let mut shown = made
+            .filter(|made| self.fate(made, View::At(read)) != Fate::Gone)
+            .peekable();
         shown.peek().is_some() && shown.all(|made| self.is_untouched(made, op.completed))
     }
 }
@@ -220,10 +252,17 @@ pub(crate) struct Standing<'l, 'a, K> {
 
 impl<'l, 'a, K: Ord + Clone> Standing<'l, 'a, K> {
     pub(crate) fn new(ledger: &'l Ledger<'a, K>) -> Self {
-        let all = ledger.keys.iter().flat_map(|(key, made)| made.iter().map(move |made| (key, made)));
+        let all = ledger
+            .keys
+            .iter()
+            .flat_map(|(key, made)| made.iter().map(move |made| (key, made)));
         let mut coming: Vec<_> = all.collect();
         coming.sort_by_key(|(_, made)| std::cmp::Reverse(made.op));
-        Self { ledger, coming, keys: BTreeMap::new() }
+        Self {
+            ledger,
+            coming,
+            keys: BTreeMap::new(),
+        }
     }
 
     /// Advances to a later operation. The cost is linear in the number of standing contributions.
@@ -240,7 +279,9 @@ impl<'l, 'a, K: Ord + Clone> Standing<'l, 'a, K> {
 
     /// True if the operation last advanced to must show something under the key.
     pub(crate) fn must_show(&self, op: &Operation, key: &K) -> bool {
-        self.keys.get(key).is_some_and(|standing| standing.iter().any(|made| self.ledger.must_show(made, op)))
+        self.keys
+            .get(key)
+            .is_some_and(|standing| standing.iter().any(|made| self.ledger.must_show(made, op)))
     }
 }
 
@@ -254,7 +295,13 @@ pub(crate) struct Present<'l, 'a, K> {
 
 impl<'l, 'a, K: Ord + Clone> Present<'l, 'a, K> {
     pub(crate) fn new(ledger: &'l Ledger<'a, K>) -> Self {
-        Self { ledger, keys: ledger.keys().map(|(key, made)| (key, Vec::new(), made)).collect() }
+        Self {
+            ledger,
+            keys: ledger
+                .keys()
+                .map(|(key, made)| (key, Vec::new(), made))
+                .collect(),
+        }
     }
 
     /// Advances to a later read, and returns all keys with the contributions that it may show.
@@ -268,9 +315,16 @@ impl<'l, 'a, K: Ord + Clone> Present<'l, 'a, K> {
             let (new, rest) = later.split_at(begun);
             *later = rest;
             present.extend(new);
-            present.retain(|made| !made.removed_by.iter().any(|op| is_known(&history[*op], read)));
+            present.retain(|made| {
+                !made
+                    .removed_by
+                    .iter()
+                    .any(|op| is_known(&history[*op], read))
+            });
         }
-        self.keys.iter().map(|(key, present, _)| (*key, present.iter().copied()))
+        self.keys
+            .iter()
+            .map(|(key, present, _)| (*key, present.iter().copied()))
     }
 }
 
@@ -302,10 +356,19 @@ fn keys<K: Ord + Clone>(
         };
         let taken = &taken[index];
         if op.is_ok() {
-            taken.ops.iter().for_each(|part| removed_by.entry(*part).or_default().push(*index));
+            taken
+                .ops
+                .iter()
+                .for_each(|part| removed_by.entry(*part).or_default().push(*index));
             if taken.unknown {
-                doubts.entry(key).or_default().push((op.invoked, op.completed));
-                waits.entry(key).or_default().push((op.invoked, op.completed));
+                doubts
+                    .entry(key)
+                    .or_default()
+                    .push((op.invoked, op.completed));
+                waits
+                    .entry(key)
+                    .or_default()
+                    .push((op.invoked, op.completed));
             }
         } else if let Removes::These(_) = removes {
             for part in &taken.ops {
@@ -313,20 +376,38 @@ fn keys<K: Ord + Clone>(
             }
         } else if let Some(last) = lives.last_effect(op) {
             doubts.entry(key).or_default().push((op.invoked, last));
-            waits.entry(key).or_default().push((op.invoked, op.completed));
+            waits
+                .entry(key)
+                .or_default()
+                .push((op.invoked, op.completed));
         }
     }
     let [doubts, waits] = [doubts, waits].map(|of_keys| {
-        let of_keys = of_keys.into_iter().map(|(key, spans)| (key, spans.into_iter().collect()));
+        let of_keys = of_keys
+            .into_iter()
+            .map(|(key, spans)| (key, spans.into_iter().collect()));
         of_keys.collect::<BTreeMap<Option<&K>, Doubts>>()
     });
     let mut keys: BTreeMap<K, Vec<Made>> = BTreeMap::new();
     for (index, asked) in asked {
         let op = &history[*index];
-        let Some(key) = asked.makes.as_ref().filter(|_| is_made(op)) else { continue };
+        let Some(key) = asked.makes.as_ref().filter(|_| is_made(op)) else {
+            continue;
+        };
         let first = |of_keys: &BTreeMap<Option<&K>, Doubts>| {
-            let about = |key: Option<&K>| of_keys.get(&key).and_then(|doubts| doubts.about(op.invoked));
-            [about(Some(key)), about(None), named_in_doubt.get(index).copied()].into_iter().flatten().min()
+            let about = |key: Option<&K>| {
+                of_keys
+                    .get(&key)
+                    .and_then(|doubts| doubts.about(op.invoked))
+            };
+            [
+                about(Some(key)),
+                about(None),
+                named_in_doubt.get(index).copied(),
+            ]
+            .into_iter()
+            .flatten()
+            .min()
         };
         let in_doubt = first(&doubts);
         keys.entry(key.clone()).or_default().push(Made {

@@ -58,7 +58,15 @@ impl Lives {
                 Fault::Kill(nodes) => nodes.iter().for_each(|node| lives.kill(*node, *at)),
                 Fault::Restart(nodes) => nodes.iter().for_each(|node| lives.restart(*node, *at)),
                 Fault::Pause(nodes) => {
-                    lives.pauses.extend(nodes.iter().map(|node| (*node, Span { from: *at, to: NEVER })));
+                    lives.pauses.extend(nodes.iter().map(|node| {
+                        (
+                            *node,
+                            Span {
+                                from: *at,
+                                to: NEVER,
+                            },
+                        )
+                    }));
                 }
                 Fault::Resume(nodes) => nodes.iter().for_each(|node| lives.resume(*node, *at)),
                 Fault::Partition(_)
@@ -86,11 +94,16 @@ impl Lives {
             Outcome::Info(_) => {
                 let outages = self.outages.get(&op.node).map_or(&[][..], Vec::as_slice);
                 // A message to a dead node is lost, unless it is still in transit when the node restarts.
-                let dead = outages.iter().find(|span| span.from <= op.invoked && op.invoked < span.to);
+                let dead = outages
+                    .iter()
+                    .find(|span| span.from <= op.invoked && op.invoked < span.to);
                 if dead.is_some_and(|span| op.invoked + self.under_way < span.to) {
                     return None;
                 }
-                let death = outages.iter().map(|span| span.from).find(|died| *died > op.invoked);
+                let death = outages
+                    .iter()
+                    .map(|span| span.from)
+                    .find(|died| *died > op.invoked);
                 Some(death.map_or(NEVER, |died| self.arrived(died)))
             }
         }
@@ -99,8 +112,14 @@ impl Lives {
     /// True if the operation's node was neither dead nor paused at any time during the operation.
     pub(crate) fn is_up(&self, op: &Operation) -> bool {
         let outages = self.outages.get(&op.node).into_iter().flatten();
-        let pauses = self.pauses.iter().filter(|(node, _)| *node == op.node).map(|(_, pause)| pause);
-        !outages.chain(pauses).any(|span| span.from <= op.completed && op.invoked < span.to)
+        let pauses = self
+            .pauses
+            .iter()
+            .filter(|(node, _)| *node == op.node)
+            .map(|(_, pause)| pause);
+        !outages
+            .chain(pauses)
+            .any(|span| span.from <= op.completed && op.invoked < span.to)
     }
 
     /// The end of the last partition before `at`, or `at` itself during a partition.
@@ -119,14 +138,20 @@ impl Lives {
     pub(crate) fn last_reads(&self, history: &[Operation]) -> Vec<Option<usize>> {
         let mut last: BTreeMap<u16, usize> = BTreeMap::new();
         let mut before = vec![None; history.len()];
-        for HistoryEvent { operation, is_completion, .. } in events(history) {
+        for HistoryEvent {
+            operation,
+            is_completion,
+            ..
+        } in events(history)
+        {
             let op = &history[operation];
             if is_completion && op.is_ok() && op.action == Action::Read {
                 last.insert(op.node, operation);
             } else if !is_completion {
                 let remembered = |read: &usize| {
                     let read = &history[*read];
-                    read.completed < op.invoked && self.is_one_life(op.node, read.invoked, op.completed)
+                    read.completed < op.invoked
+                        && self.is_one_life(op.node, read.invoked, op.completed)
                 };
                 before[operation] = last.get(&op.node).copied().filter(remembered);
             }
@@ -138,8 +163,13 @@ impl Lives {
     fn arrived(&self, sent: Time) -> Time {
         let mut arrived = sent + self.under_way;
         loop {
-            let in_the_way = self.pauses.iter().filter(|(_, pause)| pause.from <= arrived && sent < pause.to);
-            let Some(later) = in_the_way.map(|(_, pause)| pause.to + self.under_way).max() else { break };
+            let in_the_way = self
+                .pauses
+                .iter()
+                .filter(|(_, pause)| pause.from <= arrived && sent < pause.to);
+            let Some(later) = in_the_way.map(|(_, pause)| pause.to + self.under_way).max() else {
+                break;
+            };
             if later <= arrived {
                 break;
             }
@@ -152,13 +182,20 @@ impl Lives {
         self.resume(node, at);
         let outages = self.outages.entry(node).or_default();
         if outages.last().is_none_or(|last| last.to < NEVER) {
-            outages.push(Span { from: at, to: NEVER });
+            outages.push(Span {
+                from: at,
+                to: NEVER,
+            });
             self.starts.entry(node).or_default().push(at);
         }
     }
 
     fn restart(&mut self, node: u16, at: Time) {
-        if let Some(outage) = self.outages.get_mut(&node).and_then(|outages| outages.last_mut()) {
+        if let Some(outage) = self
+            .outages
+            .get_mut(&node)
+            .and_then(|outages| outages.last_mut())
+        {
             outage.to = outage.to.min(at);
         }
         self.starts.entry(node).or_default().push(at);
@@ -176,7 +213,10 @@ fn cuts(faults: &[(Time, Fault)]) -> Vec<Span> {
     let windows = fault_window::effective_windows(faults, NEVER).into_iter();
     let partitions = windows.filter(|window| window.kind.ends_with("partition"));
     partitions
-        .map(|window| Span { from: Time::from_nanos(window.from), to: Time::from_nanos(window.to) })
+        .map(|window| Span {
+            from: Time::from_nanos(window.from),
+            to: Time::from_nanos(window.to),
+        })
         .collect()
 }
 
@@ -200,7 +240,9 @@ fn under_way(options: &Options, faults: &[(Time, Fault)]) -> Duration {
     };
     let is_slow = faults.iter().any(|(_, fault)| *fault == Fault::Slow);
     let hops = Duration::from_secs_f64(options.hop / 1000.0).saturating_mul(4);
-    longest.saturating_mul(if is_slow { 10 } else { 1 }).saturating_add(hops + PROCESSING)
+    longest
+        .saturating_mul(if is_slow { 10 } else { 1 })
+        .saturating_add(hops + PROCESSING)
 }
 
 /// The time spans in which operations may have begun to take effect, sorted for [`Doubts::about`].
@@ -210,7 +252,10 @@ pub(crate) struct Doubts(Vec<Span>);
 impl FromIterator<(Time, Time)> for Doubts {
     /// Takes for each operation its invocation, and the last time at which it may have begun to take effect.
     fn from_iter<I: IntoIterator<Item = (Time, Time)>>(spans: I) -> Self {
-        let mut spans: Vec<Span> = spans.into_iter().map(|(from, to)| Span { from, to }).collect();
+        let mut spans: Vec<Span> = spans
+            .into_iter()
+            .map(|(from, to)| Span { from, to })
+            .collect();
         spans.sort_by_key(|span| Reverse(span.to));
         let mut earliest = NEVER;
         for span in &mut spans {

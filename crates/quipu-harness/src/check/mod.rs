@@ -120,7 +120,9 @@ impl Finding {
         details: Json,
         sentence: Option<String>,
     ) -> Self {
-        let Json::Object(details) = details else { unreachable!("details are always written as an object") };
+        let Json::Object(details) = details else {
+            unreachable!("details are always written as an object")
+        };
         Self {
             name,
             validity,
@@ -141,7 +143,11 @@ impl Finding {
     /// Returns the finding, but unknown instead of valid if there is a doubt.
     pub(crate) fn unless(self, doubt: Option<String>) -> Self {
         match doubt.filter(|_| self.validity == Validity::Valid) {
-            Some(doubt) => Self { validity: Validity::Unknown, sentence: Some(doubt), ..self },
+            Some(doubt) => Self {
+                validity: Validity::Unknown,
+                sentence: Some(doubt),
+                ..self
+            },
             None => self,
         }
     }
@@ -180,18 +186,30 @@ impl Checked {
     pub fn reservation(&self) -> Option<String> {
         let failed = self.reads.iter().filter(|check| check.violations > 0);
         let names: Vec<_> = failed.map(|check| check.name).collect();
-        (self.verdict == Validity::Valid && !names.is_empty())
-            .then(|| format!("These checks failed, but count only with --strict: {}.", names.join(", ")))
+        (self.verdict == Validity::Valid && !names.is_empty()).then(|| {
+            format!(
+                "These checks failed, but count only with --strict: {}.",
+                names.join(", ")
+            )
+        })
     }
 
     /// The reason for an unknown verdict.
     pub fn doubt(&self) -> &str {
-        let mut unknown = self.findings.iter().rev().filter(|finding| finding.validity == Validity::Unknown);
-        unknown.find_map(|finding| finding.sentence.as_deref()).unwrap_or("no final read was answered")
+        let mut unknown = self
+            .findings
+            .iter()
+            .rev()
+            .filter(|finding| finding.validity == Validity::Unknown);
+        unknown
+            .find_map(|finding| finding.sentence.as_deref())
+            .unwrap_or("no final read was answered")
     }
 
     /// The workload's own finding.
     pub fn workload(&self) -> &Finding {
-        self.findings.last().expect("check() always adds the workload's finding")
+        self.findings
+            .last()
+            .expect("check() always adds the workload's finding")
     }
 }

@@ -102,7 +102,9 @@ impl<'a, K: Ord> Names<'a, K> {
         let mut seen = BTreeSet::new();
         let mut open = vec![op];
         while let Some(next) = open.pop() {
-            let Some(named) = self.removed.get(&next) else { continue };
+            let Some(named) = self.removed.get(&next) else {
+                continue;
+            };
             taken.unknown |= named.unknown;
             for part in named.ops.iter().filter(|part| seen.insert(**part)) {
                 taken.ops.push(*part);
@@ -133,8 +135,17 @@ impl<'a, K: Ord> Names<'a, K> {
             }
         }
         if let Some(name) = twice.first() {
-            let text = format!("{} used for several changes, e.g. {name}", counted(twice.len(), "name"));
-            self.problems.insert(0, Problem { kind: NAMED_TWICE, text });
+            let text = format!(
+                "{} used for several changes, e.g. {name}",
+                counted(twice.len(), "name")
+            );
+            self.problems.insert(
+                0,
+                Problem {
+                    kind: NAMED_TWICE,
+                    text,
+                },
+            );
         }
     }
 
@@ -146,7 +157,8 @@ impl<'a, K: Ord> Names<'a, K> {
             let op = &self.history[*index];
             if op.is_ok() && op.change().is_none() {
                 let own = unnamed.entry(op.node).or_default();
-                self.removed.insert(*index, self.taken_unnamed(op, asked, own));
+                self.removed
+                    .insert(*index, self.taken_unnamed(op, asked, own));
                 own.extend(asked.makes.as_ref().map(|_| *index));
                 continue;
             }
@@ -158,7 +170,10 @@ impl<'a, K: Ord> Names<'a, K> {
                 let maker = self.makers.get(&**name).copied();
                 let possible = match maker {
                     Some(maker) => maker != *index && self.may_have_met(op, asked, maker),
-                    None => self.nameless.iter().any(|maker| self.may_have_met(op, asked, *maker)),
+                    None => self
+                        .nameless
+                        .iter()
+                        .any(|maker| self.may_have_met(op, asked, *maker)),
                 };
                 if !possible {
                     self.note(
@@ -181,7 +196,10 @@ impl<'a, K: Ord> Names<'a, K> {
             let text = format!(
                 "replies name unacknowledged changes as removed: {many}, although only {few} can have been made"
             );
-            self.problems.push(Problem { kind: FOREIGN, text });
+            self.problems.push(Problem {
+                kind: FOREIGN,
+                text,
+            });
         }
     }
 
@@ -194,17 +212,23 @@ impl<'a, K: Ord> Names<'a, K> {
         let is_taken = |maker: &mut usize| {
             self.history[*maker].completed < op.invoked && self.may_have_met(op, asked, *maker)
         };
-        Taken { ops: own.extract_if(.., is_taken).collect(), unknown: true }
+        Taken {
+            ops: own.extract_if(.., is_taken).collect(),
+            unknown: true,
+        }
     }
 
     /// True if the contribution of `maker` may have been present where the operation removes something.
     fn may_have_met(&self, op: &Operation, asked: &Asked<K>, maker: usize) -> bool {
         let key = self.asked.get(&maker).and_then(|made| made.makes.as_ref());
-        key.is_some_and(|key| asked.removes.reaches(key)) && self.history[maker].invoked <= op.completed
+        key.is_some_and(|key| asked.removes.reaches(key))
+            && self.history[maker].invoked <= op.completed
     }
 
     fn note(&mut self, kind: &'static str, op: &Operation, what: &str) {
-        self.problems
-            .push(Problem { kind, text: format!("n{} acknowledged \"{}\" but {what}", op.node, op.action) });
+        self.problems.push(Problem {
+            kind,
+            text: format!("n{} acknowledged \"{}\" but {what}", op.node, op.action),
+        });
     }
 }

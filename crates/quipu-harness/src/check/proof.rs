@@ -34,7 +34,12 @@ const TOLD_MAX: usize = 16;
 impl Proof {
     /// A contradiction without further explanations.
     pub(crate) const fn of(sentence: String, operations: Vec<usize>) -> Self {
-        Self { sentence, operations, sources: Vec::new(), links: Vec::new() }
+        Self {
+            sentence,
+            operations,
+            sources: Vec::new(),
+            links: Vec::new(),
+        }
     }
 
     /// The operations in the order in which they are told: transactions by their numbers, others by time.
@@ -49,7 +54,9 @@ impl Proof {
 
     /// True if the operations are transactions, whose numbers the sentence uses.
     pub fn is_of_transactions(&self, history: &[Operation]) -> bool {
-        self.operations.iter().any(|index| matches!(history[*index].action, Action::Transact(_)))
+        self.operations
+            .iter()
+            .any(|index| matches!(history[*index].action, Action::Transact(_)))
     }
 
     /// The operations, one sentence each.
@@ -63,11 +70,18 @@ impl Proof {
             };
             let ms = |time: quipu_node::Time| time.as_secs_f64() * 1000.0;
             let (from, to) = (ms(op.invoked), ms(op.completed));
-            format!("{name}{} (n{}, {from:.3} to {to:.3} ms)", words(op), op.node)
+            format!(
+                "{name}{} (n{}, {from:.3} to {to:.3} ms)",
+                words(op),
+                op.node
+            )
         };
         let mut story: Vec<_> = told.iter().enumerate().take(TOLD_MAX).map(line).collect();
         if told.len() > TOLD_MAX {
-            story.push(format!("and {}", counted(told.len() - TOLD_MAX, "more operation")));
+            story.push(format!(
+                "and {}",
+                counted(told.len() - TOLD_MAX, "more operation")
+            ));
         }
         story
     }
@@ -84,7 +98,10 @@ pub(crate) fn words(op: &Operation) -> String {
         (Action::Recover, Outcome::Ok(Reply::Elements(jobs))) => {
             format!("find {} in the own list", Value::List(jobs.clone()))
         }
-        (Action::Dequeue | Action::Reserve | Action::Lock(_) | Action::Unlock(_), Outcome::Ok(_)) => {
+        (
+            Action::Dequeue | Action::Reserve | Action::Lock(_) | Action::Unlock(_),
+            Outcome::Ok(_),
+        ) => {
             format!("{}: {}", op.action, op.outcome)
         }
         (action, _) => action.to_string(),

@@ -15,9 +15,16 @@ impl Checked {
     /// A node that exceeds the limit on messages fails the run too. Maelstrom's verdict on such a run is unknown.
     pub fn heed(&mut self, mistakes: &[Mistake]) {
         self.heed_flood(mistakes);
-        let unheard: Vec<_> = mistakes.iter().filter(|mistake| mistake.kind.deafens()).collect();
+        let unheard: Vec<_> = mistakes
+            .iter()
+            .filter(|mistake| mistake.kind.deafens())
+            .collect();
         let is_late = |mistake: &&Mistake| mistake.kind == MistakeKind::LateReply;
-        let Some(first) = unheard.iter().find(|mistake| !is_late(mistake)).or(unheard.first()) else {
+        let Some(first) = unheard
+            .iter()
+            .find(|mistake| !is_late(mistake))
+            .or(unheard.first())
+        else {
             return;
         };
         let validity = Validity::of(is_late(first));
@@ -27,7 +34,10 @@ impl Checked {
         let what = format!("{} {}", nodes.join(", "), first.kind.words());
         let sentence = format!("{what}; Maelstrom ignores all later messages of such a node");
         let details = json!({ "unheard-nodes": nodes });
-        self.findings.insert(0, Finding::new("protocol", validity, details, Some(sentence)));
+        self.findings.insert(
+            0,
+            Finding::new("protocol", validity, details, Some(sentence)),
+        );
         self.maelstrom = self.maelstrom.max(validity);
         self.verdict = self.verdict.max(validity);
         if validity == Validity::Invalid {
@@ -36,20 +46,29 @@ impl Checked {
     }
 
     fn heed_flood(&mut self, mistakes: &[Mistake]) {
-        let floods = mistakes.iter().filter(|mistake| mistake.kind == MistakeKind::Flood);
+        let floods = mistakes
+            .iter()
+            .filter(|mistake| mistake.kind == MistakeKind::Flood);
         let nodes: Vec<_> = floods.map(|mistake| &*mistake.node).collect();
         if nodes.is_empty() {
             return;
         }
         let sentence = format!("{} sent messages without end", nodes.join(", "));
         let details = json!({ "flooding-nodes": nodes });
-        self.findings.insert(0, Finding::new("protocol", Validity::Invalid, details, Some(sentence)));
+        self.findings.insert(
+            0,
+            Finding::new("protocol", Validity::Invalid, details, Some(sentence)),
+        );
         (self.verdict, self.maelstrom) = (Validity::Invalid, Validity::Unknown);
         self.kinds.insert(0, "a node sends messages without end");
     }
 
     /// The sentence about the mistakes that [`Checked::heed`] found, if any.
     pub fn broken_protocol(&self) -> Option<&str> {
-        self.findings.iter().find(|finding| finding.name == "protocol")?.sentence.as_deref()
+        self.findings
+            .iter()
+            .find(|finding| finding.name == "protocol")?
+            .sentence
+            .as_deref()
     }
 }

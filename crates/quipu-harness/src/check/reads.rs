@@ -43,11 +43,21 @@ const EXAMPLES_MAX: usize = 5;
 
 impl ReadCheck {
     pub(crate) const fn new(name: &'static str) -> Self {
-        Self { name, is_recorded: true, checked: 0, violations: 0, examples: Vec::new() }
+        Self {
+            name,
+            is_recorded: true,
+            checked: 0,
+            violations: 0,
+            examples: Vec::new(),
+        }
     }
 
     pub(crate) fn note(&mut self, operation: usize, problem: Option<String>) {
-        self.count(problem.map(|text| Violation { operation, missed: None, text }));
+        self.count(problem.map(|text| Violation {
+            operation,
+            missed: None,
+            text,
+        }));
     }
 
     /// Counts a read that was checked.
@@ -100,7 +110,8 @@ pub(crate) fn agreement<T: PartialEq>(
             check.note(index, (shown != expected).then(text));
         }
     }
-    (check.violations > 0 || all_values.array_windows().all(|[one, next]| one == next)).then_some(check)
+    (check.violations > 0 || all_values.array_windows().all(|[one, next]| one == next))
+        .then_some(check)
 }
 
 /// The checks that apply to every workload. `has_final_reads` is true if each client should read at the end.
@@ -109,8 +120,14 @@ pub(crate) fn of_all_workloads(
     lives: &Lives,
     history: &[Operation],
 ) -> impl Iterator<Item = ReadCheck> {
-    let is_answered = if has_final_reads { final_reads(history) } else { answers(lives, history) };
-    [is_answered, refusing(lives, history)].into_iter().chain(malformed(history))
+    let is_answered = if has_final_reads {
+        final_reads(history)
+    } else {
+        answers(lives, history)
+    };
+    [is_answered, refusing(lives, history)]
+        .into_iter()
+        .chain(malformed(history))
 }
 
 /// Checks that every worker's final read has an answer.
@@ -123,7 +140,10 @@ fn final_reads(history: &[Operation]) -> ReadCheck {
                 Outcome::Fail(why) | Outcome::Info(why) => why,
             };
             silence(history, op.node).unwrap_or_else(|| {
-                format!("the final read at n{} (worker {}) gave no value: {why}", op.node, op.worker)
+                format!(
+                    "the final read at n{} (worker {}) gave no value: {why}",
+                    op.node, op.worker
+                )
             })
         };
         check.note(index, (!op.is_ok()).then(problem));
@@ -134,7 +154,11 @@ fn final_reads(history: &[Operation]) -> ReadCheck {
 /// Checks that every node that was asked something while it ran has answered at least once.
 fn answers(lives: &Lives, history: &[Operation]) -> ReadCheck {
     let mut check = ReadCheck::new("every-node-answers");
-    let asked = history.iter().enumerate().rev().filter(|(_, op)| lives.is_up(op) && !op.is_interrupted());
+    let asked = history
+        .iter()
+        .enumerate()
+        .rev()
+        .filter(|(_, op)| lives.is_up(op) && !op.is_interrupted());
     let first: BTreeMap<u16, usize> = asked.map(|(index, op)| (op.node, index)).collect();
     for (node, index) in first {
         check.note(index, silence(history, node));
@@ -150,14 +174,19 @@ fn refusing(lives: &Lives, history: &[Operation]) -> ReadCheck {
     // The port of a server that does not run refuses connections at once.
     let is_asked = |(_, op): &(usize, &Operation)| op.answer.is_understood() && lives.is_up(op);
     for (index, op) in history.iter().enumerate().filter(is_asked) {
-        let (_, answered, refused) = kinds.entry((op.node, op.action.name())).or_insert((index, 0, 0));
+        let (_, answered, refused) = kinds
+            .entry((op.node, op.action.name()))
+            .or_insert((index, 0, 0));
         *answered += 1;
         *refused += u32::from(op.is_refused());
     }
     for ((node, name), (index, answered, refused)) in kinds {
         let served = answered - refused;
         let few = answered >= ANSWERS_MIN && served * SERVED_SHARE < answered;
-        check.note(index, few.then(|| format!("n{node} refused {refused} of {answered} requests to {name}")));
+        check.note(
+            index,
+            few.then(|| format!("n{node} refused {refused} of {answered} requests to {name}")),
+        );
     }
     check
 }
@@ -166,8 +195,19 @@ fn refusing(lives: &Lives, history: &[Operation]) -> ReadCheck {
 /// little.
 fn malformed(history: &[Operation]) -> Option<ReadCheck> {
     let mut check = ReadCheck::new("well-formed-replies");
-    for (index, op) in history.iter().enumerate().filter(|(_, op)| op.answer != Answer::Missing) {
-        let problem = || format!("the reply of n{} to `{}`: {}", op.node, op.action.name(), op.outcome);
+    for (index, op) in history
+        .iter()
+        .enumerate()
+        .filter(|(_, op)| op.answer != Answer::Missing)
+    {
+        let problem = || {
+            format!(
+                "the reply of n{} to `{}`: {}",
+                op.node,
+                op.action.name(),
+                op.outcome
+            )
+        };
         check.note(index, (op.answer == Answer::Malformed).then(problem));
     }
     (check.violations > 0).then_some(check)
@@ -182,5 +222,10 @@ pub(crate) const SERVED_SHARE: u32 = 10;
 fn silence(history: &[Operation], node: u16) -> Option<String> {
     let asked = || history.iter().filter(|op| op.node == node);
     let silent = asked().all(|op| op.answer == Answer::Missing);
-    silent.then(|| format!("n{node} never answered; it got {}", counted(asked().count(), "request")))
+    silent.then(|| {
+        format!(
+            "n{node} never answered; it got {}",
+            counted(asked().count(), "request")
+        )
+    })
 }

@@ -63,14 +63,22 @@ impl Stats {
         let mut stats = Self::default();
         for op in history {
             stats.all.count(op);
-            stats.by_function.entry(op.action.name()).or_default().count(op);
+            stats
+                .by_function
+                .entry(op.action.name())
+                .or_default()
+                .count(op);
         }
         stats
     }
 
     /// The share of operations that succeeded; 1 if there were none.
     pub fn ok_fraction(&self) -> f64 {
-        if self.all.total() == 0 { 1.0 } else { self.all.ok as f64 / self.all.total() as f64 }
+        if self.all.total() == 0 {
+            1.0
+        } else {
+            self.all.ok as f64 / self.all.total() as f64
+        }
     }
 
     /// Invalid if a kind of operation never succeeded. A few refusals prove nothing, because a register may still have
@@ -79,20 +87,45 @@ impl Stats {
         let without_success = || self.by_function.iter().filter(|(_, counts)| counts.ok == 0);
         let silent: Vec<_> = without_success().map(|(name, _)| *name).collect();
         let is_short = |counts: &Counts| {
-            counts.fail + counts.interrupted == counts.total() && counts.total() < ANSWERS_MIN.into()
+            counts.fail + counts.interrupted == counts.total()
+                && counts.total() < ANSWERS_MIN.into()
         };
-        let is_unknown = !silent.is_empty() && without_success().all(|(_, counts)| is_short(counts));
-        let by_function: serde_json::Map<_, _> =
-            self.by_function.iter().map(|(name, counts)| ((*name).to_owned(), counts.to_json())).collect();
+        let is_unknown =
+            !silent.is_empty() && without_success().all(|(_, counts)| is_short(counts));
+        let by_function: serde_json::Map<_, _> = self
+            .by_function
+            .iter()
+            .map(|(name, counts)| ((*name).to_owned(), counts.to_json()))
+            .collect();
         let mut details = self.all.to_json();
         details["by-f"] = by_function.into();
-        let hint = if is_unknown { "; a longer run may show more" } else { "" };
-        let sentence = (!silent.is_empty())
-            .then(|| format!("no `{}` request ever succeeded{hint}", silent.join("` or `")));
-        let kinds = if silent.is_empty() { vec![] } else { vec!["requests of one type never succeeded"] };
+        let hint = if is_unknown {
+            "; a longer run may show more"
+        } else {
+            ""
+        };
+        let sentence = (!silent.is_empty()).then(|| {
+            format!(
+                "no `{}` request ever succeeded{hint}",
+                silent.join("` or `")
+            )
+        });
+        let kinds = if silent.is_empty() {
+            vec![]
+        } else {
+            vec!["requests of one type never succeeded"]
+        };
         let maelstrom = Validity::of(silent.is_empty());
-        let validity = if is_unknown { Validity::Unknown } else { maelstrom };
-        Finding { maelstrom, kinds, ..Finding::new("stats", validity, details, sentence) }
+        let validity = if is_unknown {
+            Validity::Unknown
+        } else {
+            maelstrom
+        };
+        Finding {
+            maelstrom,
+            kinds,
+            ..Finding::new("stats", validity, details, sentence)
+        }
     }
 }
 
@@ -100,9 +133,16 @@ pub(crate) fn availability(options: &Options, stats: &Stats) -> Finding {
     let fraction = stats.ok_fraction();
     let good = options.availability.is_none_or(|target| fraction >= target);
     let sentence = (!good).then(|| format!("only {fraction:.4} of the operations succeeded"));
-    let kinds = if good { vec![] } else { vec!["too few operations succeeded"] };
+    let kinds = if good {
+        vec![]
+    } else {
+        vec!["too few operations succeeded"]
+    };
     let details = json!({ "ok-fraction": fraction });
-    Finding { kinds, ..Finding::new("availability", Validity::of(good), details, sentence) }
+    Finding {
+        kinds,
+        ..Finding::new("availability", Validity::of(good), details, sentence)
+    }
 }
 
 /// The longest time in which a node serves a request. Clients wait for five seconds, but hardly a person does.
@@ -112,7 +152,11 @@ const SERVED_WITHIN: Duration = Duration::from_secs(1);
 type Served = ((u64, u64), Vec<usize>);
 
 /// Returns the number of requests that a client with this rate would have sent while it waited too long.
-#[expect(clippy::cast_possible_truncation, clippy::cast_sign_loss, reason = "positive; a cast saturates")]
+#[expect(
+    clippy::cast_possible_truncation,
+    clippy::cast_sign_loss,
+    reason = "positive; a cast saturates"
+)]
 fn unsent(waited: Duration, rate: f64) -> u64 {
     (waited.saturating_sub(SERVED_WITHIN).as_secs_f64() * rate) as u64
 }
@@ -134,13 +178,25 @@ pub(crate) fn node_availability(
         lives.is_up(op) && !op.is_interrupted() && !(op.is_refused() && refusable[index])
     };
     let mut kinds: BTreeMap<(u16, &str), Served> = BTreeMap::new();
-    for (index, op) in history.iter().enumerate().filter(|(index, op)| is_counted(*index, op)) {
+    for (index, op) in history
+        .iter()
+        .enumerate()
+        .filter(|(index, op)| is_counted(*index, op))
+    {
         // There are few final reads, and the verdict depends on them.
-        let kind = if op.is_final { "read at the end" } else { op.action.name() };
+        let kind = if op.is_final {
+            "read at the end"
+        } else {
+            op.action.name()
+        };
         let (counts, unserved) = kinds.entry((op.node, kind)).or_default();
         let waited = op.completed.since(op.invoked);
         let is_served = op.is_ok() && waited <= SERVED_WITHIN;
-        let unsent = if op.is_final { 0 } else { unsent(waited, rate_of_client) };
+        let unsent = if op.is_final {
+            0
+        } else {
+            unsent(waited, rate_of_client)
+        };
         counts.0 += u64::from(is_served);
         counts.1 += 1 + unsent;
         unserved.extend((!is_served).then_some(index));
@@ -157,8 +213,21 @@ pub(crate) fn node_availability(
     let details = json!({ "required": required, "unserved": unserved.collect::<Vec<_>>() });
     Some(Finding {
         maelstrom: Validity::Valid,
-        kinds: if kinds.is_empty() { vec![] } else { vec!["a node serves too few requests"] },
-        blamed: kinds.iter().flat_map(|(_, (_, unserved))| unserved).copied().collect(),
-        ..Finding::new("node-availability", Validity::of(kinds.is_empty()), details, sentence)
+        kinds: if kinds.is_empty() {
+            vec![]
+        } else {
+            vec!["a node serves too few requests"]
+        },
+        blamed: kinds
+            .iter()
+            .flat_map(|(_, (_, unserved))| unserved)
+            .copied()
+            .collect(),
+        ..Finding::new(
+            "node-availability",
+            Validity::of(kinds.is_empty()),
+            details,
+            sentence,
+        )
     })
 }

@@ -169,7 +169,11 @@ impl Action {
 
     /// The function's argument in the history: what follows the variant's name in a saved run.
     pub(crate) fn argument(&self) -> Value {
-        if let Self::Write { value, blind: false } = self {
+        if let Self::Write {
+            value,
+            blind: false,
+        } = self
+        {
             return (*value).into();
         }
         let saved = serde_json::to_string(self).and_then(|text| from_json(&text));
@@ -206,7 +210,11 @@ impl fmt::Display for Action {
             Self::Send { key, message } => write!(f, "{name} {message} to log {key}"),
             Self::PollAll(_) => write!(f, "{name} from the beginning"),
             Self::Assign { keys, crashed } => {
-                write!(f, "{name} of logs {keys:?}{}", if *crashed { " after a crash" } else { "" })
+                write!(
+                    f,
+                    "{name} of logs {keys:?}{}",
+                    if *crashed { " after a crash" } else { "" }
+                )
             }
             Self::Transact(operations) => {
                 write!(f, "{name} {}", MicroOperation::describe(operations, false))

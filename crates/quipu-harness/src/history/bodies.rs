@@ -27,7 +27,13 @@ impl Bodies {
     pub fn keep(&mut self, message: u64, body: &Arc<str>, is_evidence: bool) {
         if self.bytes + body.len() <= BYTES_MAX {
             self.bytes += body.len();
-            self.by_message.insert(message, Kept { body: Arc::clone(body), is_evidence });
+            self.by_message.insert(
+                message,
+                Kept {
+                    body: Arc::clone(body),
+                    is_evidence,
+                },
+            );
         }
     }
 
@@ -38,7 +44,10 @@ impl Bodies {
 
     /// The body of a message between nodes, if it was kept and its sender wrote it as JSON.
     pub fn evidence(&self, message: u64) -> Option<&str> {
-        self.by_message.get(&message).filter(|kept| kept.is_evidence).map(|kept| &*kept.body)
+        self.by_message
+            .get(&message)
+            .filter(|kept| kept.is_evidence)
+            .map(|kept| &*kept.body)
     }
 
     /// True if the message contains `element`, as a number or as text, in any field except message ids. `None` if its
@@ -51,14 +60,22 @@ impl Bodies {
             return Some(false);
         }
         let parsed: Json = serde_json::from_str(body).ok()?;
-        let Json::Object(fields) = parsed else { return Some(false) };
-        let said = fields.iter().filter(|(key, _)| !matches!(key.as_str(), "msg_id" | "in_reply_to"));
-        Some(said.into_iter().any(|(key, value)| *key == digits || contains(value, element, &digits)))
+        let Json::Object(fields) = parsed else {
+            return Some(false);
+        };
+        let said = fields
+            .iter()
+            .filter(|(key, _)| !matches!(key.as_str(), "msg_id" | "in_reply_to"));
+        Some(
+            said.into_iter()
+                .any(|(key, value)| *key == digits || contains(value, element, &digits)),
+        )
     }
 
     /// True if two messages have the same text, including their ids: the message was sent again.
     pub(crate) fn are_equal(&self, one: u64, other: u64) -> bool {
-        self.evidence(one).is_some_and(|body| self.evidence(other) == Some(body))
+        self.evidence(one)
+            .is_some_and(|body| self.evidence(other) == Some(body))
     }
 
     /// The type of a message and its integer fields, without message ids.
@@ -66,8 +83,14 @@ impl Bodies {
         let Json::Object(fields) = serde_json::from_str(self.evidence(message)?).ok()? else {
             return None;
         };
-        let kind = fields.get("type").and_then(Json::as_str).unwrap_or_default().to_owned();
-        let said = fields.into_iter().filter(|(key, _)| !matches!(key.as_str(), "msg_id" | "in_reply_to"));
+        let kind = fields
+            .get("type")
+            .and_then(Json::as_str)
+            .unwrap_or_default()
+            .to_owned();
+        let said = fields
+            .into_iter()
+            .filter(|(key, _)| !matches!(key.as_str(), "msg_id" | "in_reply_to"));
         let integers = said.filter_map(|(key, value)| Some((key, i128::from(value.as_i64()?))));
         Some((kind, integers.collect()))
     }
@@ -78,9 +101,9 @@ fn contains(value: &Json, element: u64, digits: &str) -> bool {
         Json::Number(number) => number.as_u64() == Some(element),
         Json::String(text) => text == digits,
         Json::Array(items) => items.iter().any(|item| contains(item, element, digits)),
-        Json::Object(fields) => {
-            fields.iter().any(|(key, value)| key == digits || contains(value, element, digits))
-        }
+        Json::Object(fields) => fields
+            .iter()
+            .any(|(key, value)| key == digits || contains(value, element, digits)),
         Json::Null | Json::Bool(_) => false,
     }
 }

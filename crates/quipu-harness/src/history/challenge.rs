@@ -120,9 +120,15 @@ impl Challenge {
             ends_partitioned: options.workload == Workload::Broadcast,
             ..options
         };
-        let available = |options| Options { availability: Some(1.0), ..options };
+        let available = |options| Options {
+            availability: Some(1.0),
+            ..options
+        };
         match self {
-            Self::Echo => vec![Options { time_limit: 10, ..load(Workload::Echo, 1, 1, 5.0) }],
+            Self::Echo => vec![Options {
+                time_limit: 10,
+                ..load(Workload::Echo, 1, 1, 5.0)
+            }],
             Self::UniqueIds => {
                 vec![available(partitioned(Options {
                     time_limit: 30,
@@ -131,14 +137,24 @@ impl Challenge {
             }
             Self::SingleNodeBroadcast => vec![load(Workload::Broadcast, 1, 1, 10.0)],
             Self::MultiNodeBroadcast => vec![load(Workload::Broadcast, 5, 1, 10.0)],
-            Self::FaultTolerantBroadcast => vec![partitioned(load(Workload::Broadcast, 5, 1, 10.0))],
+            Self::FaultTolerantBroadcast => {
+                vec![partitioned(load(Workload::Broadcast, 5, 1, 10.0))]
+            }
             Self::LowLatencyBroadcast | Self::LowTrafficBroadcast => {
-                let options = Options { latency: 100, ..load(Workload::Broadcast, 25, 1, 100.0) };
+                let options = Options {
+                    latency: 100,
+                    ..load(Workload::Broadcast, 25, 1, 100.0)
+                };
                 vec![options.clone(), partitioned(options)]
             }
             Self::Counter => {
-                let counter = |clients_per_node| load(Workload::GCounter, 3, clients_per_node, 100.0);
-                let restarts = Options { time_limit: 0, extra_run: Some(ExtraRun::Restarts), ..counter(1) };
+                let counter =
+                    |clients_per_node| load(Workload::GCounter, 3, clients_per_node, 100.0);
+                let restarts = Options {
+                    time_limit: 0,
+                    extra_run: Some(ExtraRun::Restarts),
+                    ..counter(1)
+                };
                 // The network is slow during the load, so that requests overlap, and fast again for the rounds.
                 let stale_reads = Options {
                     time_limit: 2,
@@ -159,7 +175,10 @@ impl Challenge {
             }
             Self::ReadCommitted => {
                 let options = transactions(2, "read-committed");
-                vec![available(partitioned(options.clone())), with_dirty_reads(options)]
+                vec![
+                    available(partitioned(options.clone())),
+                    with_dirty_reads(options),
+                ]
             }
         }
     }

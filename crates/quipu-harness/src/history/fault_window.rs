@@ -26,11 +26,19 @@ pub fn windows(faults: &[(Time, Fault)], ended: Time) -> Vec<FaultWindow> {
     let mut windows: Vec<FaultWindow> = Vec::new();
     for (at, fault) in faults {
         let (kind, starts) = kind_of(fault);
-        for open in windows.iter_mut().filter(|window| window.kind == kind && window.to == u64::MAX) {
+        for open in windows
+            .iter_mut()
+            .filter(|window| window.kind == kind && window.to == u64::MAX)
+        {
             open.to = at.as_nanos();
         }
         if starts {
-            windows.push(FaultWindow { kind, text: fault.to_string(), from: at.as_nanos(), to: u64::MAX });
+            windows.push(FaultWindow {
+                kind,
+                text: fault.to_string(),
+                from: at.as_nanos(),
+                to: u64::MAX,
+            });
         }
     }
     for open in windows.iter_mut().filter(|window| window.to == u64::MAX) {
@@ -41,9 +49,11 @@ pub fn windows(faults: &[(Time, Fault)], ended: Time) -> Vec<FaultWindow> {
 
 /// Like [`windows`], but without the partitions that cut no link.
 pub(crate) fn effective_windows(faults: &[(Time, Fault)], ended: Time) -> Vec<FaultWindow> {
-    let starts = faults.iter().map(|(_, fault)| fault).filter(|fault| kind_of(fault).1);
-    let is_void =
-        |fault: &Fault| matches!(fault, Fault::Partition(partition) if partition.cuts().next().is_none());
+    let starts = faults
+        .iter()
+        .map(|(_, fault)| fault)
+        .filter(|fault| kind_of(fault).1);
+    let is_void = |fault: &Fault| matches!(fault, Fault::Partition(partition) if partition.cuts().next().is_none());
     starts
         .zip(windows(faults, ended))
         .filter(|(fault, _)| !is_void(fault))
@@ -66,10 +76,21 @@ pub struct Occurred {
 pub fn occurred(run: &Run) -> Vec<Occurred> {
     let mut occurred: Vec<Occurred> = Vec::new();
     for window in effective_windows(&run.faults, run.ended) {
-        let duration = Time::from_nanos(window.to).min(run.healed).since(Time::from_nanos(window.from));
-        match occurred.iter_mut().find(|faults| faults.kind == window.kind) {
-            Some(faults) => (faults.count, faults.duration) = (faults.count + 1, faults.duration + duration),
-            None => occurred.push(Occurred { kind: window.kind, count: 1, duration }),
+        let duration = Time::from_nanos(window.to)
+            .min(run.healed)
+            .since(Time::from_nanos(window.from));
+        match occurred
+            .iter_mut()
+            .find(|faults| faults.kind == window.kind)
+        {
+            Some(faults) => {
+                (faults.count, faults.duration) = (faults.count + 1, faults.duration + duration)
+            }
+            None => occurred.push(Occurred {
+                kind: window.kind,
+                count: 1,
+                duration,
+            }),
         }
     }
     occurred

@@ -92,9 +92,15 @@ impl MistakeKind {
 
 impl fmt::Display for Mistake {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let times = if self.count > 1 { format!(" ({} times)", self.count) } else { String::new() };
+        let times = if self.count > 1 {
+            format!(" ({} times)", self.count)
+        } else {
+            String::new()
+        };
         match self.examples.first() {
-            Some(example) if self.kind.is_told_by_example() => write!(f, "{} {example}{times}", self.node),
+            Some(example) if self.kind.is_told_by_example() => {
+                write!(f, "{} {example}{times}", self.node)
+            }
             Some(example) => write!(f, "{} {}{times}: {example}", self.node, self.kind.words()),
             None => write!(f, "{} {}{times}", self.node, self.kind.words()),
         }
@@ -113,6 +119,8 @@ pub struct LastWords {
 impl fmt::Display for LastWords {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         write!(f, "last lines on stderr of {}:", self.node)?;
-        self.lines.iter().try_for_each(|line| write!(f, "\n    {line}"))
+        self.lines
+            .iter()
+            .try_for_each(|line| write!(f, "\n    {line}"))
     }
 }

@@ -6,7 +6,9 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use quipu_maelstrom::{Body, body_text, from_json, reply_fields};
-use quipu_node::{Answer as KvAnswer, Change, ErrorKind, LogReply, MicroOperation, Reply, Time, Value};
+use quipu_node::{
+    Answer as KvAnswer, Change, ErrorKind, LogReply, MicroOperation, Reply, Time, Value,
+};
 use quipu_sim::Fault;
 
 use super::Action;
@@ -154,7 +156,11 @@ impl Operation {
 /// Writes a history as JSON lines, one event per line in order of time. The fields are index, time (in nanoseconds),
 /// type (invoke, ok, fail, info), process, f, value and node, and error or final where they apply. Faults are events of
 /// the process `nemesis`.
-pub fn write_history(history: &[Operation], faults: &[(Time, Fault)], mut out: impl Write) -> io::Result<()> {
+pub fn write_history(
+    history: &[Operation],
+    faults: &[(Time, Fault)],
+    mut out: impl Write,
+) -> io::Result<()> {
     let mut faults = faults.iter().peekable();
     let mut index: u64 = 0;
     let mut put = |mut line: Body| {
@@ -187,7 +193,9 @@ fn line(operation: &Operation, event: HistoryEvent) -> Body {
     if event.is_completion {
         put("type", operation.outcome.name().into());
         match &operation.outcome {
-            Outcome::Ok(reply) => value(reply).into_iter().for_each(|value| put("value", value)),
+            Outcome::Ok(reply) => value(reply)
+                .into_iter()
+                .for_each(|value| put("value", value)),
             Outcome::Fail(error) | Outcome::Info(error) => put("error", error.as_str().into()),
         }
         if operation.answer == Answer::Malformed {
@@ -207,7 +215,11 @@ fn fault_line(at: Time, fault: &Fault) -> Body {
         }
         name => (name, Value::Null),
     };
-    let fields = [("time", at.as_nanos().into()), ("type", "info".into()), ("process", NEMESIS.into())];
+    let fields = [
+        ("time", at.as_nanos().into()),
+        ("type", "info".into()),
+        ("process", NEMESIS.into()),
+    ];
     let fields = fields.into_iter().chain([("f", name), ("value", details)]);
     fields.map(|(key, value)| (key.into(), value)).collect()
 }
@@ -218,7 +230,11 @@ pub const NEMESIS: &str = "nemesis";
 /// The content of a reply: the value of its only field, or a map of its fields. `None` if it has none.
 fn value(reply: &Reply) -> Option<Value> {
     let mut fields = reply_fields(reply);
-    if fields.len() > 1 { Some(Value::map(fields)) } else { fields.pop().map(|(_, value)| value) }
+    if fields.len() > 1 {
+        Some(Value::map(fields))
+    } else {
+        fields.pop().map(|(_, value)| value)
+    }
 }
 
 impl fmt::Display for Outcome {
@@ -229,21 +245,26 @@ impl fmt::Display for Outcome {
             Self::Fail(error) | Self::Info(error) => return f.write_str(error),
         };
         match reply {
-            Reply::Elements(items) | Reply::Messages(items) => f.write_str(&counted(items.len(), "element")),
+            Reply::Elements(items) | Reply::Messages(items) => {
+                f.write_str(&counted(items.len(), "element"))
+            }
             Reply::Changed(change) if change.removed.is_empty() => f.write_str("done"),
             Reply::Changed(change) => write!(f, "done, removed {}", change.removed.len()),
             Reply::Siblings { values, .. } => Value::List(values.clone()).fmt(f),
             Reply::Text(text) | Reply::Deleted(text) => write!(f, "{text:?}"),
             Reply::Lines(lines) if lines.is_empty() => f.write_str("nothing"),
             Reply::Lines(lines) => {
-                let words: Vec<_> =
-                    lines.iter().map(|(product, quantity)| format!("{quantity} {product}")).collect();
+                let words: Vec<_> = lines
+                    .iter()
+                    .map(|(product, quantity)| format!("{quantity} {product}"))
+                    .collect();
                 f.write_str(&words.join(", "))
             }
             Reply::Transacted(results) => f.write_str(&MicroOperation::describe(results, true)),
             Reply::Inserted { after, before } => {
-                let name =
-                    |side: &Option<char>| side.map_or_else(|| "the edge".into(), |side| side.to_string());
+                let name = |side: &Option<char>| {
+                    side.map_or_else(|| "the edge".into(), |side| side.to_string())
+                };
                 write!(f, "between {} and {}", name(after), name(before))
             }
             Reply::Log(LogReply::OffsetsCommitted) => f.write_str("done"),
@@ -284,8 +305,16 @@ pub fn events(history: &[Operation]) -> Vec<HistoryEvent> {
         .iter()
         .enumerate()
         .flat_map(|(operation, op)| {
-            let invoke = HistoryEvent { at: op.invoked, operation, is_completion: false };
-            let complete = HistoryEvent { at: op.completed, operation, is_completion: true };
+            let invoke = HistoryEvent {
+                at: op.invoked,
+                operation,
+                is_completion: false,
+            };
+            let complete = HistoryEvent {
+                at: op.completed,
+                operation,
+                is_completion: true,
+            };
             [invoke, complete]
         })
         .collect();
@@ -294,7 +323,11 @@ pub fn events(history: &[Operation]) -> Vec<HistoryEvent> {
         // An operation that takes no time still begins before it ends.
         (
             event.at,
-            if instant { 1 + u8::from(event.is_completion) } else { 2 * u8::from(!event.is_completion) },
+            if instant {
+                1 + u8::from(event.is_completion)
+            } else {
+                2 * u8::from(!event.is_completion)
+            },
             event.operation,
         )
     });

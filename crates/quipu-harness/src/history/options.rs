@@ -160,22 +160,53 @@ impl Options {
     /// Checks each option and their combinations.
     pub fn validate(&self) -> Result<(), OptionError> {
         let check = |good: bool, option: &'static str, problem: &str| {
-            if good { Ok(()) } else { Err(OptionError { option, problem: problem.into() }) }
+            if good {
+                Ok(())
+            } else {
+                Err(OptionError {
+                    option,
+                    problem: problem.into(),
+                })
+            }
         };
         check(self.node_count > 0, "node-count", "must be at least 1")?;
-        check(self.node_count <= 1000, "node-count", "must be at most 1000")?;
+        check(
+            self.node_count <= 1000,
+            "node-count",
+            "must be at most 1000",
+        )?;
         check(self.concurrency > 0, "concurrency", "must be at least 1")?;
-        check(self.concurrency <= 100_000, "concurrency", "must be at most 100000")?;
-        check(self.rate.is_finite() && self.rate >= 0.0, "rate", "must be 0 or more operations per second")?;
+        check(
+            self.concurrency <= 100_000,
+            "concurrency",
+            "must be at most 100000",
+        )?;
+        check(
+            self.rate.is_finite() && self.rate >= 0.0,
+            "rate",
+            "must be 0 or more operations per second",
+        )?;
         check(self.rate <= 1e6, "rate", "must be at most 1000000")?;
         check(
             self.rate == 0.0 || self.rate >= 1e-6,
             "rate",
             "must be 0, which sends nothing, or at least 0.000001",
         )?;
-        check(self.time_limit <= 86_400, "time-limit", "must be at most 86400 seconds")?;
-        check((0.0..=1.0).contains(&self.time_spread), "time-spread", "must be a share from 0 to 1")?;
-        check(self.latency <= 3_600_000, "latency", "must be at most 3600000 milliseconds")?;
+        check(
+            self.time_limit <= 86_400,
+            "time-limit",
+            "must be at most 86400 seconds",
+        )?;
+        check(
+            (0.0..=1.0).contains(&self.time_spread),
+            "time-spread",
+            "must be a share from 0 to 1",
+        )?;
+        check(
+            self.latency <= 3_600_000,
+            "latency",
+            "must be at most 3600000 milliseconds",
+        )?;
         check(
             self.latency > 0 || self.latency_dist == LatencyDistribution::Constant,
             "latency-dist",
@@ -183,26 +214,81 @@ impl Options {
         )?;
         let kinds = self.nemesis.iter().enumerate();
         let mut twice = kinds.filter(|(index, kind)| self.nemesis[..*index].contains(kind));
-        check(twice.next().is_none(), "nemesis", "lists a kind of fault twice")?;
+        check(
+            twice.next().is_none(),
+            "nemesis",
+            "lists a kind of fault twice",
+        )?;
         check(
             (0.001..=86_400.0).contains(&self.nemesis_interval),
             "nemesis-interval",
             "must be from 0.001 to 86400 seconds",
         )?;
-        check((1..=10_000).contains(&self.key_count), "key-count", "must be from 1 to 10000")?;
-        check((1..=1000).contains(&self.max_txn_length), "max-txn-length", "must be from 1 to 1000")?;
-        check(self.max_writes_per_key > 0, "max-writes-per-key", "must be at least 1")?;
-        check((1..=1 << 50).contains(&self.max_delta), "max-delta", "must be from 1 to 2^50")?;
-        check((0.0..=1.0).contains(&self.loss), "loss", "must be a probability from 0 to 1")?;
-        check((0.0..=1.0).contains(&self.duplicate), "duplicate", "must be a probability from 0 to 1")?;
-        check((0.0..=86_400.0).contains(&self.quiet_time), "quiet-time", "must be from 0 to 86400 seconds")?;
-        check((0.0..=1000.0).contains(&self.hop), "hop", "must be from 0 to 1000 milliseconds")?;
-        check((0.0..=10.0).contains(&self.skew), "skew", "must be from 0 to 10")?;
-        check((0.0..=1.0).contains(&self.read_share), "read-share", "must be from 0 to 1")?;
-        check(self.idle_nodes < self.node_count, "idle-nodes", "must be less than the number of nodes")?;
+        check(
+            (1..=10_000).contains(&self.key_count),
+            "key-count",
+            "must be from 1 to 10000",
+        )?;
+        check(
+            (1..=1000).contains(&self.max_txn_length),
+            "max-txn-length",
+            "must be from 1 to 1000",
+        )?;
+        check(
+            self.max_writes_per_key > 0,
+            "max-writes-per-key",
+            "must be at least 1",
+        )?;
+        check(
+            (1..=1 << 50).contains(&self.max_delta),
+            "max-delta",
+            "must be from 1 to 2^50",
+        )?;
+        check(
+            (0.0..=1.0).contains(&self.loss),
+            "loss",
+            "must be a probability from 0 to 1",
+        )?;
+        check(
+            (0.0..=1.0).contains(&self.duplicate),
+            "duplicate",
+            "must be a probability from 0 to 1",
+        )?;
+        check(
+            (0.0..=86_400.0).contains(&self.quiet_time),
+            "quiet-time",
+            "must be from 0 to 86400 seconds",
+        )?;
+        check(
+            (0.0..=1000.0).contains(&self.hop),
+            "hop",
+            "must be from 0 to 1000 milliseconds",
+        )?;
+        check(
+            (0.0..=10.0).contains(&self.skew),
+            "skew",
+            "must be from 0 to 10",
+        )?;
+        check(
+            (0.0..=1.0).contains(&self.read_share),
+            "read-share",
+            "must be from 0 to 1",
+        )?;
+        check(
+            self.idle_nodes < self.node_count,
+            "idle-nodes",
+            "must be less than the number of nodes",
+        )?;
         let is_counter = matches!(self.workload, Workload::GCounter | Workload::PnCounter);
-        let has_rounds = matches!(self.extra_run, Some(ExtraRun::Restarts | ExtraRun::StaleReads));
-        check(is_counter || !has_rounds, "workload", "must be a counter in a run with rounds")?;
+        let has_rounds = matches!(
+            self.extra_run,
+            Some(ExtraRun::Restarts | ExtraRun::StaleReads)
+        );
+        check(
+            is_counter || !has_rounds,
+            "workload",
+            "must be a counter in a run with rounds",
+        )?;
         let is_share = |share: Option<f64>| share.is_none_or(|share| (0.0..=1.0).contains(&share));
         let share = "must be `total` or a number from 0 to 1";
         check(is_share(self.availability), "availability", share)?;
@@ -220,7 +306,10 @@ impl Options {
             None if self.nemesis.contains(&NemesisKind::Partition) => ", with partitions",
             None => ", without partitions",
         };
-        Some(format!("Challenge {challenge}: {}{variant}", challenge.title()))
+        Some(format!(
+            "Challenge {challenge}: {}{variant}",
+            challenge.title()
+        ))
     }
 
     /// The duration of the load: the time limit, or up to `time_spread` less or more.
@@ -246,7 +335,10 @@ impl Options {
     }
 
     /// The node that a worker's clients talk to.
-    #[expect(clippy::cast_possible_truncation, reason = "below node_count, which is 16 bits")]
+    #[expect(
+        clippy::cast_possible_truncation,
+        reason = "below node_count, which is 16 bits"
+    )]
     pub fn node_of(&self, worker: u32) -> u16 {
         self.idle_nodes + (worker % self.served_nodes()) as u16
     }
@@ -399,7 +491,9 @@ impl FromStr for Concurrency {
         };
         match digits.parse::<u32>() {
             Ok(number) if number > 0 => Ok(make(number)),
-            _ => Err(format!("`{text}` is not a number of workers: give e.g. 10, or 3n for 3 per node")),
+            _ => Err(format!(
+                "`{text}` is not a number of workers: give e.g. 10, or 3n for 3 per node"
+            )),
         }
     }
 }
@@ -411,7 +505,13 @@ mod tests {
     #[test]
     fn the_seed_determines_the_duration_of_the_load() {
         let span = |seed, time_spread| {
-            Options { seed, time_spread, time_limit: 4, ..Options::default() }.load_span()
+            Options {
+                seed,
+                time_spread,
+                time_limit: 4,
+                ..Options::default()
+            }
+            .load_span()
         };
         assert_eq!([span(1, 0.0), span(2, 0.0)], [Duration::from_secs(4); 2]);
         let spans: Vec<_> = (0..100).map(|seed| span(seed, 0.5).as_millis()).collect();

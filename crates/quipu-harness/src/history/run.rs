@@ -90,7 +90,9 @@ pub struct Run {
 impl Run {
     /// True if the value of this option, named as in a saved run, is known.
     pub fn knows_option(&self, name: &str) -> bool {
-        self.known_options.as_ref().is_none_or(|known| known.iter().any(|known| known == name))
+        self.known_options
+            .as_ref()
+            .is_none_or(|known| known.iter().any(|known| known == name))
     }
 
     /// The number of messages between nodes and services per operation. `None` if the world did not see any message, as
@@ -102,20 +104,30 @@ impl Run {
 
     /// Returns a script that repeats this run.
     pub fn script(&self) -> Script {
-        let operations = self.history.iter().filter(|op| !op.is_final).map(|op| ScriptedOperation {
-            at: op.invoked.since(self.began),
-            worker: op.worker,
-            action: op.action.clone(),
-        });
+        let operations =
+            self.history
+                .iter()
+                .filter(|op| !op.is_final)
+                .map(|op| ScriptedOperation {
+                    at: op.invoked.since(self.began),
+                    worker: op.worker,
+                    action: op.action.clone(),
+                });
         // A worker may read several times at the end; the runner repeats this.
         let mut readers = BTreeSet::new();
-        let finals = self.history.iter().filter(|op| op.is_final && readers.insert(op.worker));
+        let finals = self
+            .history
+            .iter()
+            .filter(|op| op.is_final && readers.insert(op.worker));
         let final_reads = finals.map(|op| op.worker).collect();
         let faults = self.faults.iter().filter(|(at, _)| *at < self.healed);
         Script {
             operations: operations.collect(),
             faults: faults
-                .map(|(at, fault)| TimedFault { at: at.since(self.began), fault: fault.clone() })
+                .map(|(at, fault)| TimedFault {
+                    at: at.since(self.began),
+                    fault: fault.clone(),
+                })
                 .collect(),
             final_reads,
         }

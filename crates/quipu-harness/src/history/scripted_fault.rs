@@ -46,16 +46,30 @@ impl ScriptedFault {
     pub fn schedule(script: &[Self], options: &Options) -> Result<Vec<TimedFault>, OptionError> {
         let mut faults = Vec::new();
         for scripted in script {
-            let refuse = |problem| Err(OptionError { option: "faults", problem });
+            let refuse = |problem| {
+                Err(OptionError {
+                    option: "faults",
+                    problem,
+                })
+            };
             if scripted.at >= options.load_span() {
-                return refuse(format!("`{scripted}` comes after the load: raise --time-limit"));
+                return refuse(format!(
+                    "`{scripted}` comes after the load: raise --time-limit"
+                ));
             }
             let fault = match scripted.target {
                 None => Fault::Heal,
-                Some((kind, node)) if node < options.node_count => kind.fault(node, options.node_count),
-                Some((_, node)) => return refuse(format!("there is no n{node}: raise --node-count")),
+                Some((kind, node)) if node < options.node_count => {
+                    kind.fault(node, options.node_count)
+                }
+                Some((_, node)) => {
+                    return refuse(format!("there is no n{node}: raise --node-count"));
+                }
             };
-            faults.push(TimedFault { at: scripted.at, fault });
+            faults.push(TimedFault {
+                at: scripted.at,
+                fault,
+            });
         }
         faults.sort_by_key(|timed| timed.at);
         Ok(faults)
@@ -65,7 +79,12 @@ impl ScriptedFault {
 impl ScriptedKind {
     fn fault(self, node: u16, node_count: u16) -> Fault {
         let others = (0..node_count).filter(|other| *other != node);
-        let one_way = |blocked| Fault::Partition(Partition { kind: PartitionKind::OneWay, blocked });
+        let one_way = |blocked| {
+            Fault::Partition(Partition {
+                kind: PartitionKind::OneWay,
+                blocked,
+            })
+        };
         match self {
             Self::Kill => Fault::Kill(vec![node]),
             Self::Restart => Fault::Restart(vec![node]),
@@ -73,7 +92,11 @@ impl ScriptedKind {
             Self::Resume => Fault::Resume(vec![node]),
             Self::Isolate => Fault::Partition(Partition::isolating(&[node], node_count)),
             Self::BlockInbound => one_way(BTreeMap::from([(node, others.collect())])),
-            Self::BlockOutbound => one_way(others.map(|other| (other, BTreeSet::from([node]))).collect()),
+            Self::BlockOutbound => one_way(
+                others
+                    .map(|other| (other, BTreeSet::from([node])))
+                    .collect(),
+            ),
         }
     }
 }
@@ -85,15 +108,23 @@ impl FromStr for ScriptedFault {
         let (seconds, target) = match text.trim().split(':').collect::<Vec<_>>()[..] {
             [seconds, "heal"] => (seconds, None),
             [seconds, kind, node] if kind != "heal" => {
-                let number = node.strip_prefix('n').and_then(|number| number.parse().ok());
-                let number =
-                    number.ok_or_else(|| format!("`{node}` is not a node: give n0, n1 and so on"))?;
+                let number = node
+                    .strip_prefix('n')
+                    .and_then(|number| number.parse().ok());
+                let number = number
+                    .ok_or_else(|| format!("`{node}` is not a node: give n0, n1 and so on"))?;
                 (seconds, Some((kind.parse()?, number)))
             }
             _ => return Err("give SECONDS:KIND:NODE, such as 3:kill:n0, or SECONDS:heal".into()),
         };
-        let at = seconds.parse().ok().and_then(|seconds| Duration::try_from_secs_f64(seconds).ok());
-        Ok(Self { at: at.ok_or_else(|| format!("`{seconds}` is not a number of seconds"))?, target })
+        let at = seconds
+            .parse()
+            .ok()
+            .and_then(|seconds| Duration::try_from_secs_f64(seconds).ok());
+        Ok(Self {
+            at: at.ok_or_else(|| format!("`{seconds}` is not a number of seconds"))?,
+            target,
+        })
     }
 }
 
@@ -114,9 +145,17 @@ mod tests {
     use super::*;
 
     fn scheduled(script: &str) -> Result<Vec<String>, String> {
-        let script: Vec<ScriptedFault> = script.split(',').map(str::parse).collect::<Result<_, _>>()?;
-        let options = Options { node_count: 3, time_limit: 10, ..Options::default() };
-        let faults = ScriptedFault::schedule(&script, &options).map_err(|error| error.to_string())?;
+        let script: Vec<ScriptedFault> = script
+            .split(',')
+            .map(str::parse)
+            .collect::<Result<_, _>>()?;
+        let options = Options {
+            node_count: 3,
+            time_limit: 10,
+            ..Options::default()
+        };
+        let faults =
+            ScriptedFault::schedule(&script, &options).map_err(|error| error.to_string())?;
         let describe = |timed: &TimedFault| match &timed.fault {
             Fault::Partition(partition) => format!("{:?} {:?}", timed.at, partition.blocked),
             fault => format!("{:?} {fault:?}", timed.at),
@@ -126,8 +165,17 @@ mod tests {
 
     #[test]
     fn a_script_is_sorted_and_blocks_the_right_directions() {
-        let faults = scheduled("4:kill:n0,0.5:block-inbound:n1,3:heal,2:block-outbound:n1").unwrap();
-        assert_eq!(faults, ["500ms {1: {0, 2}}", "2s {0: {1}, 2: {1}}", "3s Heal", "4s Kill([0])"]);
+        let faults =
+            scheduled("4:kill:n0,0.5:block-inbound:n1,3:heal,2:block-outbound:n1").unwrap();
+        assert_eq!(
+            faults,
+            [
+                "500ms {1: {0, 2}}",
+                "2s {0: {1}, 2: {1}}",
+                "3s Heal",
+                "4s Kill([0])"
+            ]
+        );
     }
 
     #[test]
@@ -148,10 +196,14 @@ mod tests {
 
     #[test]
     fn random_text_is_refused_or_round_trips() {
-        let parts = ["3", "0.25", "1e99", "NaN", "-0", "", "kill", "isolate", "heal", "n0", "n70000", "né"];
+        let parts = [
+            "3", "0.25", "1e99", "NaN", "-0", "", "kill", "isolate", "heal", "n0", "n70000", "né",
+        ];
         let (mut rng, mut accepted) = (Rng::new(1), 0);
         for _ in 0..5000 {
-            let words: Vec<_> = (0..=rng.below(4)).map(|_| parts[rng.index(parts.len())]).collect();
+            let words: Vec<_> = (0..=rng.below(4))
+                .map(|_| parts[rng.index(parts.len())])
+                .collect();
             if let Ok(fault) = words.join(":").parse::<ScriptedFault>() {
                 assert_eq!(fault.to_string().parse(), Ok(fault));
                 accepted += 1;

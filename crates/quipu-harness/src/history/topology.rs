@@ -36,8 +36,11 @@ impl Topology {
         if self == Self::Line && count < 2 {
             return BTreeMap::new();
         }
-        let mut neighbours: BTreeMap<u16, Vec<u16>> = (0..count).map(|node| (node, Vec::new())).collect();
-        let side = (1..=count).find(|side| u32::from(*side).pow(2) >= u32::from(count)).unwrap_or(1);
+        let mut neighbours: BTreeMap<u16, Vec<u16>> =
+            (0..count).map(|node| (node, Vec::new())).collect();
+        let side = (1..=count)
+            .find(|side| u32::from(*side).pow(2) >= u32::from(count))
+            .unwrap_or(1);
         for a in 0..count {
             for b in (0..count).filter(|b| *b != a && self.joins(a, *b, side)) {
                 neighbours.entry(a).or_default().push(b);
@@ -55,7 +58,9 @@ impl Topology {
                 row + column == 1
             }
             // Tiers are filled from left to right, so node i's parent is (i - 1) / children.
-            Self::Tree(children) => (a > 0 && (a - 1) / children == b) || (b > 0 && (b - 1) / children == a),
+            Self::Tree(children) => {
+                (a > 0 && (a - 1) / children == b) || (b > 0 && (b - 1) / children == a)
+            }
             Self::Total => true,
         }
     }

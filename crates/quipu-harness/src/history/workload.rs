@@ -105,7 +105,11 @@ impl FromStr for ConsistencyModels {
     type Err = UnknownModel;
 
     fn from_str(names: &str) -> Result<Self, UnknownModel> {
-        names.split(',').map(|name| name.trim().parse()).collect::<Result<_, _>>().map(Self)
+        names
+            .split(',')
+            .map(|name| name.trim().parse())
+            .collect::<Result<_, _>>()
+            .map(Self)
     }
 }
 

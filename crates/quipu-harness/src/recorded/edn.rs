@@ -30,7 +30,8 @@ pub(super) fn next(text: &str) -> Result<Option<(Value, &str)>, Problem> {
         Err(error) if error.ptr.is_none() => Ok(None),
         Err(error) => {
             let after = error.ptr.and_then(|at| text.get(at..)).unwrap_or_default();
-            let is_last_word = !after.contains(|c: char| c.is_whitespace() || "()[]{},\"".contains(c));
+            let is_last_word =
+                !after.contains(|c: char| c.is_whitespace() || "()[]{},\"".contains(c));
             Err(Problem {
                 place: Some((error.line.unwrap_or(1), error.column.unwrap_or(1))),
                 words: words(&error.code),
@@ -48,7 +49,10 @@ pub(super) fn read_first(text: &str) -> Option<Value> {
 /// Replaces what Clojure writes and the reader does not know: the escapes `\b`, `\f` and `\u00e9` in strings, and the
 /// numbers `##Inf`, `##-Inf` and `##NaN`. Wrong escapes stay, so that the reader reports them.
 pub(super) fn with_known_forms(text: &str) -> Cow<'_, str> {
-    if !["\\b", "\\f", "\\u", "##"].iter().any(|escape| text.contains(escape)) {
+    if !["\\b", "\\f", "\\u", "##"]
+        .iter()
+        .any(|escape| text.contains(escape))
+    {
         return Cow::Borrowed(text);
     }
     let (mut known, mut rest, mut in_string) = (String::with_capacity(text.len()), text, false);
@@ -102,8 +106,12 @@ fn unescaped(escape: &str) -> Option<(char, usize)> {
         'f' => Some(('\u{c}', 1)),
         _ => {
             // Characters beyond 16 bits are written as two escapes.
-            let second = escape.get(5..).and_then(|rest| unit(rest.strip_prefix('\\')?));
-            let character = char::decode_utf16([unit(escape)?].into_iter().chain(second)).next()?.ok()?;
+            let second = escape
+                .get(5..)
+                .and_then(|rest| unit(rest.strip_prefix('\\')?));
+            let character = char::decode_utf16([unit(escape)?].into_iter().chain(second))
+                .next()?
+                .ok()?;
             Some((character, if character.len_utf16() == 1 { 5 } else { 11 }))
         }
     }
@@ -129,11 +137,15 @@ fn convert(edn: &Edn<'_>, depth: u8) -> Option<Value> {
         Edn::Int(int) => (*int).into(),
         Edn::BigInt(int) => Value::integer(&int.to_string())?,
         Edn::Double(float) => Value::Float(float.into_inner()),
-        Edn::Symbol(name) if matches!(&**name, "Inf" | "-Inf" | "NaN") => Value::Float(name.parse().ok()?),
+        Edn::Symbol(name) if matches!(&**name, "Inf" | "-Inf" | "NaN") => {
+            Value::Float(name.parse().ok()?)
+        }
         Edn::Key(text) | Edn::Str(text) | Edn::Symbol(text) => Value::text(&**text),
         Edn::Char(character) => Value::text(character.to_string()),
         Edn::Tagged(_, value) => item(value)?,
-        Edn::Vector(items) | Edn::List(items) => Value::List(items.iter().map(item).collect::<Option<_>>()?),
+        Edn::Vector(items) | Edn::List(items) => {
+            Value::List(items.iter().map(item).collect::<Option<_>>()?)
+        }
         Edn::Set(items) => Value::List(items.iter().map(item).collect::<Option<_>>()?),
         Edn::Map(entries) => {
             let entry = |(key, value)| Some((name(key), item(value)?));
@@ -187,15 +199,27 @@ mod tests {
     fn every_escape_of_a_string_is_known() {
         let text = r#"["\f\b\u00e9\u0022\u005c\ud83d\ude00\t;" \" "\\u" ; "\f
             \u]"#;
-        assert_eq!(read(text).unwrap(), r#"1:"\f\bé\"\\😀\t;" 1:"\"" 1:"\\u" 2:"u""#);
-        assert_eq!(read(r#""\u12""#).unwrap_err(), "line 1, column 3: this is not EDN");
+        assert_eq!(
+            read(text).unwrap(),
+            r#"1:"\f\bé\"\\😀\t;" 1:"\"" 1:"\\u" 2:"u""#
+        );
+        assert_eq!(
+            read(r#""\u12""#).unwrap_err(),
+            "line 1, column 3: this is not EDN"
+        );
         assert!(read(r#""\ud83d""#).is_err());
     }
 
     #[test]
     fn errors_name_line_and_column() {
-        assert_eq!(read("{:a 1}\n{:b [1 2}").unwrap_err(), "line 2, column 9: `}` does not match");
-        assert_eq!(read("\n  {:b").unwrap_err(), "line 2, column 6: the file ends within a value");
+        assert_eq!(
+            read("{:a 1}\n{:b [1 2}").unwrap_err(),
+            "line 2, column 9: `}` does not match"
+        );
+        assert_eq!(
+            read("\n  {:b").unwrap_err(),
+            "line 2, column 6: the file ends within a value"
+        );
         assert_eq!(read("{:a 1}\n  {:b").unwrap(), r#"1:{"a":1} 2 is cut off"#);
     }
 
@@ -203,7 +227,14 @@ mod tests {
     #[test]
     fn deep_nesting_is_an_error() {
         let deep = "[".repeat(1_000_000) + &"]".repeat(1_000_000);
-        assert_eq!(read(&deep).unwrap_err(), "line 1: the value is nested too deeply");
-        assert!(read(&"[".repeat(1_000_000)).unwrap_err().ends_with("the file ends within a value"));
+        assert_eq!(
+            read(&deep).unwrap_err(),
+            "line 1: the value is nested too deeply"
+        );
+        assert!(
+            read(&"[".repeat(1_000_000))
+                .unwrap_err()
+                .ends_with("the file ends within a value")
+        );
     }
 }

@@ -54,14 +54,22 @@ pub(super) struct Events {
 
 /// Reads a history. The content tells its form: our JSON, or EDN or the text form of Jepsen.
 pub(super) fn read(text: &str) -> Result<Events, String> {
-    let begin = text.trim_start().trim_start_matches(['[', '(']).trim_start();
-    let is_json = begin.strip_prefix('{').is_some_and(|rest| rest.trim_start().starts_with(['"', '}']));
+    let begin = text
+        .trim_start()
+        .trim_start_matches(['[', '('])
+        .trim_start();
+    let is_json = begin
+        .strip_prefix('{')
+        .is_some_and(|rest| rest.trim_start().starts_with(['"', '}']));
     let read_all = match begin.as_bytes().first() {
         _ if is_json => values::read_json,
         Some(b'{' | b'#' | b';' | b']' | b')') | None => edn::read_all,
         Some(_) => printed::read_all,
     };
-    let mut read = Events { is_own: is_json, ..Events::default() };
+    let mut read = Events {
+        is_own: is_json,
+        ..Events::default()
+    };
     read.cut_off = read_all(text, &mut |line, value| {
         read.is_timed |= value.get("time").is_some();
         read.list.push(Event::new(line, read.list.len(), &value)?);
@@ -94,11 +102,19 @@ impl Event {
         let process = match get("process") {
             Value::Text(name) if &*name == NEMESIS => None,
             number => {
-                let number = number.as_int().and_then(|number| u32::try_from(number).ok());
-                Some(number.ok_or_else(|| fail("an event needs a process: a number, or `nemesis`"))?)
+                let number = number
+                    .as_int()
+                    .and_then(|number| u32::try_from(number).ok());
+                Some(
+                    number
+                        .ok_or_else(|| fail("an event needs a process: a number, or `nemesis`"))?,
+                )
             }
         };
-        let function = get("f").as_text().ok_or_else(|| fail("an event needs a function `f`"))?.to_owned();
+        let function = get("f")
+            .as_text()
+            .ok_or_else(|| fail("an event needs a function `f`"))?
+            .to_owned();
         // Some histories have no times. Their order then counts, and steps of a microsecond show it on the page.
         let nanos = get("time").as_int().unwrap_or(1000 * index as i128);
         Ok(Self {
@@ -111,7 +127,9 @@ impl Event {
             error: get("error"),
             is_malformed: get("malformed") == Value::Bool(true),
             is_final: FINAL.iter().any(|key| get(key) == Value::Bool(true)),
-            node: get("node").as_text().and_then(|name| name.strip_prefix('n')?.parse().ok()),
+            node: get("node")
+                .as_text()
+                .and_then(|name| name.strip_prefix('n')?.parse().ok()),
         })
     }
 

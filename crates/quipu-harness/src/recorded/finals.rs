@@ -16,17 +16,31 @@ pub(super) fn mark(history: &mut [Operation], is_timed: bool, is_whole: bool) {
     if history.iter().any(|op| op.is_final) {
         return;
     }
-    let first = if is_timed { after_quiet(history) } else { last_of_workers(history).filter(|_| is_whole) };
+    let first = if is_timed {
+        after_quiet(history)
+    } else {
+        last_of_workers(history).filter(|_| is_whole)
+    };
     if let Some(first) = first {
-        history[first..].iter_mut().for_each(|op| op.is_final = true);
+        history[first..]
+            .iter_mut()
+            .for_each(|op| op.is_final = true);
     }
 }
 
 /// The first of the reads after the quiet time.
 fn after_quiet(history: &[Operation]) -> Option<usize> {
-    let reads = history.iter().rev().take_while(|op| op.action == Action::Read).count();
+    let reads = history
+        .iter()
+        .rev()
+        .take_while(|op| op.action == Action::Read)
+        .count();
     let first = history.len() - reads;
-    let mut ended = history[..first].iter().map(|op| op.completed).max().unwrap_or(Time::ZERO);
+    let mut ended = history[..first]
+        .iter()
+        .map(|op| op.completed)
+        .max()
+        .unwrap_or(Time::ZERO);
     let mut after_quiet = None;
     for (index, op) in history.iter().enumerate().skip(first) {
         if index > 0 && op.invoked.since(ended) >= QUIET {
@@ -42,10 +56,18 @@ fn last_of_workers(history: &[Operation]) -> Option<usize> {
     let mut readers = BTreeSet::new();
     let is_last = |op: &&Operation| op.action == Action::Read && readers.insert(op.worker);
     let first = history.len() - history.iter().rev().take_while(is_last).count();
-    let mut ended = history[..first].iter().map(|op| op.completed).max().unwrap_or(Time::ZERO);
-    history.iter().enumerate().skip(first).find_map(|(index, op)| {
-        let is_first = op.invoked >= ended;
-        ended = ended.max(op.completed);
-        is_first.then_some(index)
-    })
+    let mut ended = history[..first]
+        .iter()
+        .map(|op| op.completed)
+        .max()
+        .unwrap_or(Time::ZERO);
+    history
+        .iter()
+        .enumerate()
+        .skip(first)
+        .find_map(|(index, op)| {
+            let is_first = op.invoked >= ended;
+            ended = ended.max(op.completed);
+            is_first.then_some(index)
+        })
 }

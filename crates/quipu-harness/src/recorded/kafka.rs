@@ -19,9 +19,15 @@ pub(super) const UNRECORDED: &[&str] = &[COMMITTED_OFFSETS];
 pub(super) fn make_own(events: &mut Vec<Event>, is_whole: bool) {
     // A printed history lacks the marks. At the end of a run, new clients do nothing but poll.
     if is_whole && !events.iter().any(|event| event.is_final) {
-        let sent = events.iter().rposition(|event| event.function == "send").unwrap_or_default();
+        let sent = events
+            .iter()
+            .rposition(|event| event.function == "send")
+            .unwrap_or_default();
         let earlier: BTreeSet<_> = events[..sent].iter().map(|event| event.process).collect();
-        for event in events[sent..].iter_mut().filter(|event| event.function == "assign") {
+        for event in events[sent..]
+            .iter_mut()
+            .filter(|event| event.function == "assign")
+        {
             event.is_final = !earlier.contains(&event.process);
         }
     }
@@ -38,7 +44,12 @@ pub(super) fn make_own(events: &mut Vec<Event>, is_whole: bool) {
             event.value = value;
         }
         if event.function == "assign" {
-            event.function = if event.is_final { "poll" } else { "list_committed_offsets" }.into();
+            event.function = if event.is_final {
+                "poll"
+            } else {
+                "list_committed_offsets"
+            }
+            .into();
         }
     }
 }
@@ -59,9 +70,10 @@ fn own_value(event: &Event) -> Option<Value> {
         }
         ("send", [Value::List(step)]) => match &**step {
             [_, _, Value::List(sent)] if is_answer => sent.first().cloned(),
-            [_, key, message] if !is_answer => {
-                Some(Value::map([("key", number(key)?.into()), ("message", message.clone())]))
-            }
+            [_, key, message] if !is_answer => Some(Value::map([
+                ("key", number(key)?.into()),
+                ("message", message.clone()),
+            ])),
             _ => None,
         },
         ("poll", [Value::List(step)]) if is_answer => step.get(1).cloned(),
@@ -72,5 +84,6 @@ fn own_value(event: &Event) -> Option<Value> {
 
 /// The number of a log. Maelstrom writes it as text.
 fn number(key: &Value) -> Option<u64> {
-    key.as_text().map_or_else(|| key.as_int()?.try_into().ok(), |text| text.parse().ok())
+    key.as_text()
+        .map_or_else(|| key.as_int()?.try_into().ok(), |text| text.parse().ok())
 }

@@ -33,10 +33,15 @@ pub(super) fn workload_of(events: &[Event]) -> Option<Workload> {
     if let Some((_, workload)) = events.iter().find_map(named) {
         return Some(*workload);
     }
-    let mut operations = events.iter().filter_map(|event| MicroOperation::from_value(&event.value));
+    let mut operations = events
+        .iter()
+        .filter_map(|event| MicroOperation::from_value(&event.value));
     if events.iter().any(|event| event.function == "txn") {
-        let change =
-            operations.find_map(|txn| txn.iter().map(|one| one.kind).find(|kind| *kind != MicroKind::Read));
+        let change = operations.find_map(|txn| {
+            txn.iter()
+                .map(|one| one.kind)
+                .find(|kind| *kind != MicroKind::Read)
+        });
         return change.map(|kind| match kind {
             MicroKind::Append => Workload::TxnListAppend,
             _ => Workload::TxnRwRegister,
@@ -47,11 +52,16 @@ pub(super) fn workload_of(events: &[Event]) -> Option<Workload> {
         let is_keyed = all("write").all(|event| event.value.as_list().is_some());
         return (is_keyed || is_of_one_key(events)).then_some(Workload::LinKv);
     }
-    let shown = all("read").filter(|event| event.kind == EventKind::Ok).map(|event| &event.value).next()?;
+    let shown = all("read")
+        .filter(|event| event.kind == EventKind::Ok)
+        .map(|event| &event.value)
+        .next()?;
     all("add").next()?;
     match shown {
         Value::List(_) => Some(Workload::GSet),
-        Value::Int(_) if all("add").any(|event| event.value.as_int() < Some(0)) => Some(Workload::PnCounter),
+        Value::Int(_) if all("add").any(|event| event.value.as_int() < Some(0)) => {
+            Some(Workload::PnCounter)
+        }
         Value::Int(_) => Some(Workload::GCounter),
         _ => None,
     }
@@ -59,7 +69,9 @@ pub(super) fn workload_of(events: &[Event]) -> Option<Workload> {
 
 /// Finds the workload by the folder of a run, which is `store/WORKLOAD/TIME`.
 pub(super) fn workload_of_path(run: &Path) -> Option<Workload> {
-    run.ancestors().take(2).find_map(|folder| Workload::from_name(folder.file_name()?.to_str()?).ok())
+    run.ancestors()
+        .take(2)
+        .find_map(|folder| Workload::from_name(folder.file_name()?.to_str()?).ok())
 }
 
 /// True if the operations on registers name no key. Jepsen writes such a history for each key, besides that of the run.
@@ -70,7 +82,10 @@ pub(super) fn is_of_one_key(events: &[Event]) -> bool {
         ("read" | "write", value) => is_number(value),
         _ => false,
     };
-    let mut of_clients = events.iter().filter(|event| event.process.is_some()).peekable();
+    let mut of_clients = events
+        .iter()
+        .filter(|event| event.process.is_some())
+        .peekable();
     of_clients.peek().is_some() && of_clients.all(|event| fits(&event))
 }
 
@@ -86,15 +101,19 @@ pub(super) fn own_value(workload: Workload, event: &Event) -> Value {
     let is_answer = event.kind == EventKind::Ok;
     match (workload, &event.value) {
         // The whole body of the reply.
-        (Workload::Echo, Value::Map(body)) if is_answer => body.get("echo").cloned().unwrap_or(Value::Null),
+        (Workload::Echo, Value::Map(body)) if is_answer => {
+            body.get("echo").cloned().unwrap_or(Value::Null)
+        }
         // Jepsen puts the key before the value.
         (Workload::LinKv, Value::List(pair)) => match (&*event.function, &**pair) {
             ("read", [_, value]) if is_answer => value.clone(),
             ("read", [key, _]) => key.clone(),
             ("write", [key, value]) => Value::map([("key", key.clone()), ("value", value.clone())]),
-            ("cas", [key, Value::List(swap)]) if swap.len() == 2 => {
-                Value::map([("key", key.clone()), ("from", swap[0].clone()), ("to", swap[1].clone())])
-            }
+            ("cas", [key, Value::List(swap)]) if swap.len() == 2 => Value::map([
+                ("key", key.clone()),
+                ("from", swap[0].clone()),
+                ("to", swap[1].clone()),
+            ]),
             _ => event.value.clone(),
         },
         _ => event.value.clone(),
@@ -107,12 +126,20 @@ pub(super) fn workers_of(events: &[Event]) -> u32 {
     let processes: BTreeSet<u32> = events.iter().filter_map(|event| event.process).collect();
     let gave_up = events.iter().filter(|event| event.kind == EventKind::Info);
     let gave_up: BTreeSet<u32> = gave_up.filter_map(|event| event.process).collect();
-    let Some(last) = processes.last().copied() else { return 1 };
-    let explains =
-        |workers: &u32| processes.range(workers..).all(|process| gave_up.contains(&(process - workers)));
+    let Some(last) = processes.last().copied() else {
+        return 1;
+    };
+    let explains = |workers: &u32| {
+        processes
+            .range(workers..)
+            .all(|process| gave_up.contains(&(process - workers)))
+    };
     // The last process follows one that gave up, unless there are more workers than processes.
     let differences = gave_up.range(..last).rev().map(|process| last - process);
-    differences.into_iter().find(explains).unwrap_or(last.saturating_add(1))
+    differences
+        .into_iter()
+        .find(explains)
+        .unwrap_or(last.saturating_add(1))
 }
 
 /// The partitions of a run. `nodes` are the names of the nodes; without any, they are n0, n1, and so on.
@@ -121,7 +148,9 @@ pub(super) fn partitions(events: &[Event], nodes: &[String]) -> Vec<(Time, Fault
         Some(position) => u16::try_from(position).ok(),
         None => name.strip_prefix('n')?.parse().ok(),
     };
-    let of_nemesis = events.iter().filter(|event| event.process.is_none() && event.kind == EventKind::Info);
+    let of_nemesis = events
+        .iter()
+        .filter(|event| event.process.is_none() && event.kind == EventKind::Info);
     let fault = |event: &Event| match (&*event.function, event.value.as_list()) {
         // For each receiver, the nodes whose messages it no longer gets.
         ("start-partition", Some([_, Value::Map(cut)])) => {
@@ -129,7 +158,9 @@ pub(super) fn partitions(events: &[Event], nodes: &[String]) -> Vec<(Time, Fault
                 let numbers = names.as_list()?.iter().map(|name| number(name.as_text()?));
                 numbers.collect()
             };
-            let blocked = cut.iter().map(|(receiver, names)| Some((number(receiver)?, senders(names)?)));
+            let blocked = cut
+                .iter()
+                .map(|(receiver, names)| Some((number(receiver)?, senders(names)?)));
             Some(Fault::Partition(Partition {
                 kind: PartitionKind::Majority,
                 blocked: blocked.collect::<Option<_>>()?,
@@ -138,7 +169,9 @@ pub(super) fn partitions(events: &[Event], nodes: &[String]) -> Vec<(Time, Fault
         ("stop-partition", _) => Some(Fault::Heal),
         _ => None,
     };
-    of_nemesis.filter_map(|event| Some((event.at, fault(event)?))).collect()
+    of_nemesis
+        .filter_map(|event| Some((event.at, fault(event)?)))
+        .collect()
 }
 
 /// The settings that Jepsen writes at the beginning of its log: keywords with their values.
@@ -150,7 +183,10 @@ const LOG_BYTES: usize = 64 * 1024;
 impl Settings {
     /// Finds them in a file beside the history: the log, or `test.edn`.
     pub(super) fn new(place: &mut Place) -> Self {
-        let text = place.beside("test.edn").or_else(|| place.beside("jepsen.log")).unwrap_or_default();
+        let text = place
+            .beside("test.edn")
+            .or_else(|| place.beside("jepsen.log"))
+            .unwrap_or_default();
         Self(String::from_utf8_lossy(&text[..text.len().min(LOG_BYTES)]).into_owned())
     }
 
@@ -158,10 +194,13 @@ impl Settings {
     pub(super) fn over(&self, mut options: Options) -> (Options, Vec<&'static str>) {
         let mut found = Vec::new();
         for (name, value) in self.options() {
-            let Some(value) = value.and_then(|value| serde_json::to_value(value).ok()) else { continue };
+            let Some(value) = value.and_then(|value| serde_json::to_value(value).ok()) else {
+                continue;
+            };
             let mut changed = serde_json::json!(options);
             changed[name] = value;
-            if let Some(changed) = options_of(&changed).filter(|changed| changed.validate().is_ok()) {
+            if let Some(changed) = options_of(&changed).filter(|changed| changed.validate().is_ok())
+            {
                 options = changed;
                 found.push(name);
             }
@@ -172,12 +211,18 @@ impl Settings {
     /// The value of each option that Maelstrom has, under its name and in its form in a saved run.
     fn options(&self) -> [(&'static str, Option<Value>); 13] {
         let latency = |part: &str| self.get(":latency")?.get(part).cloned();
-        let availability = self.get(":availability").map(|share| match share.as_text() {
-            Some("total") => Value::Float(1.0),
-            _ => share,
-        });
+        let availability = self
+            .get(":availability")
+            .map(|share| match share.as_text() {
+                Some("total") => Value::Float(1.0),
+                _ => share,
+            });
         [
-            ("node_count", self.names(":nodes").map(|nodes| (nodes.len() as u64).into())),
+            (
+                "node_count",
+                self.names(":nodes")
+                    .map(|nodes| (nodes.len() as u64).into()),
+            ),
             ("concurrency", self.get(":concurrency")),
             ("rate", self.get(":rate")),
             ("time_limit", self.get(":time-limit")),
@@ -188,7 +233,8 @@ impl Settings {
             ("availability", availability),
             (
                 "consistency_models",
-                self.names(":consistency-models").map(|names| Value::text(names.join(","))),
+                self.names(":consistency-models")
+                    .map(|names| Value::text(names.join(","))),
             ),
             ("key_count", self.get(":key-count")),
             ("max_txn_length", self.get(":max-txn-length")),
@@ -204,18 +250,32 @@ impl Settings {
     /// The name of the program under test.
     pub(super) fn program(&self) -> Option<String> {
         let path = self.get(":bin")?;
-        Some(Path::new(path.as_text()?).file_name()?.to_string_lossy().into_owned())
+        Some(
+            Path::new(path.as_text()?)
+                .file_name()?
+                .to_string_lossy()
+                .into_owned(),
+        )
     }
 
     /// The value after a keyword.
     fn get(&self, keyword: &str) -> Option<Value> {
-        let mut after = self.0.match_indices(keyword).map(|(at, _)| &self.0[at + keyword.len()..]);
-        after.find(|rest| rest.starts_with(char::is_whitespace)).and_then(edn::read_first)
+        let mut after = self
+            .0
+            .match_indices(keyword)
+            .map(|(at, _)| &self.0[at + keyword.len()..]);
+        after
+            .find(|rest| rest.starts_with(char::is_whitespace))
+            .and_then(edn::read_first)
     }
 
     /// The names after a keyword.
     fn names(&self, keyword: &str) -> Option<Vec<String>> {
         let names = self.get(keyword)?;
-        names.as_list()?.iter().map(|name| name.as_text().map(str::to_owned)).collect()
+        names
+            .as_list()?
+            .iter()
+            .map(|name| name.as_text().map(str::to_owned))
+            .collect()
     }
 }

@@ -99,8 +99,11 @@ impl Recorded {
     /// Reads a history from its file, from the folder of a run, from a store, whose latest run is meant, from an archive, or
     /// from stdin (`-`).
     pub fn load(path: &Path, given: &Given) -> Result<Self, FileError> {
-        let mut place =
-            Place::find(path).map_err(|(path, problem)| FileError { task: "analyze", path, problem })?;
+        let mut place = Place::find(path).map_err(|(path, problem)| FileError {
+            task: "analyze",
+            path,
+            problem,
+        })?;
         let file = place.file.clone();
         let read = event::read(&place.text).and_then(|mut events| {
             if place.is_cut_off {
@@ -109,13 +112,21 @@ impl Recorded {
             }
             place.text = String::new();
             let (cut_off, is_timed) = (events.cut_off, events.is_timed);
-            let read = if events.is_own { of_quipu } else { of_maelstrom };
+            let read = if events.is_own {
+                of_quipu
+            } else {
+                of_maelstrom
+            };
             let mut recorded = read(events, &mut place, given)?;
             recorded.cut_off = cut_off;
             recorded.run.lacks_times = !is_timed;
             Ok(recorded)
         });
-        read.map_err(|problem| FileError { task: "analyze", path: file, problem })
+        read.map_err(|problem| FileError {
+            task: "analyze",
+            path: file,
+            problem,
+        })
     }
 
     fn new(file: &Path, options: Options, run: Run) -> Self {
@@ -138,8 +149,15 @@ impl Recorded {
         if self.heeds_mistakes {
             checked.heed(&self.run.mistakes);
         }
-        for check in checked.reads.iter_mut().filter(|check| self.unrecorded.contains(&check.name)) {
-            *check = ReadCheck { is_recorded: false, ..ReadCheck::new(check.name) };
+        for check in checked
+            .reads
+            .iter_mut()
+            .filter(|check| self.unrecorded.contains(&check.name))
+        {
+            *check = ReadCheck {
+                is_recorded: false,
+                ..ReadCheck::new(check.name)
+            };
         }
         checked
     }
@@ -156,7 +174,11 @@ impl Results {
                 msg_count: count("msg-count"),
             }
         };
-        NetworkStats { all: counts("all"), clients: counts("clients"), servers: counts("servers") }
+        NetworkStats {
+            all: counts("all"),
+            clients: counts("clients"),
+            servers: counts("servers"),
+        }
     }
 }
 
@@ -172,8 +194,14 @@ impl Given {
             ("node_count", self.node_count.is_some()),
             ("availability", self.availability.is_some()),
         ];
-        let others = others.into_iter().filter_map(|(name, is_known)| is_known.then_some(name));
-        stored.into_iter().chain(others).map(str::to_owned).collect()
+        let others = others
+            .into_iter()
+            .filter_map(|(name, is_known)| is_known.then_some(name));
+        stored
+            .into_iter()
+            .chain(others)
+            .map(str::to_owned)
+            .collect()
     }
 
     /// The options with those that the caller gives.
@@ -199,30 +227,48 @@ fn of_quipu(
     // Without valid results, the options are guessed.
     let results = place.beside("results.json");
     let results: Option<Results> = results.and_then(|text| serde_json::from_slice(&text).ok());
-    let stored = results.as_ref().and_then(|results| options_of(&results.options));
+    let stored = results
+        .as_ref()
+        .and_then(|results| options_of(&results.options));
     let results = results.filter(|_| stored.is_some());
-    let names =
-        results.as_ref().and_then(|results| results.options.as_object()).into_iter().flat_map(|it| it.keys());
+    let names = results
+        .as_ref()
+        .and_then(|results| results.options.as_object())
+        .into_iter()
+        .flat_map(|it| it.keys());
     let known_options = Some(given.known_options(names.map(String::as_str)));
-    let mut run = Run { known_options, ..Run::default() };
+    let mut run = Run {
+        known_options,
+        ..Run::default()
+    };
     let saved = match stored {
         Some(stored) if run.knows_option("node_count") => stored,
         Some(stored) => {
-            let given = Given { workload: Some(stored.workload), ..Given::default() };
-            Options { node_count: guessed(place, &events, &given)?.node_count, ..stored }
+            let given = Given {
+                workload: Some(stored.workload),
+                ..Given::default()
+            };
+            Options {
+                node_count: guessed(place, &events, &given)?.node_count,
+                ..stored
+            }
         }
         None => guessed(place, &events, given)?,
     };
     let options = given.over(saved)?;
     run.history = pairs::operations(&events, &options, |event| event.value.clone())?;
-    run.assumes_models = options.workload.has_transactions() && !run.knows_option("consistency_models");
+    run.assumes_models =
+        options.workload.has_transactions() && !run.knows_option("consistency_models");
     run.faults = events.iter().filter_map(Event::fault).collect();
     set_times(&mut run, &events);
     let mut recorded = Recorded::new(&place.file, options, run);
     if let Some(results) = results {
         recorded.run.network = results.network();
         recorded.node = Some(results.node);
-        recorded.seed = recorded.run.knows_option("seed").then_some(recorded.options.seed);
+        recorded.seed = recorded
+            .run
+            .knows_option("seed")
+            .then_some(recorded.options.seed);
         recorded.is_virtual = results.command.is_none();
         recorded.heeds_mistakes = results.protocol.is_some();
         recorded.run.mistakes = results.mistakes;
@@ -233,7 +279,12 @@ fn of_quipu(
 
 /// Reads a history that Maelstrom has written.
 fn of_maelstrom(read: Events, place: &mut Place, given: &Given) -> Result<Recorded, String> {
-    let Events { list: mut events, is_timed, is_whole, .. } = read;
+    let Events {
+        list: mut events,
+        is_timed,
+        is_whole,
+        ..
+    } = read;
     let settings = maelstrom::Settings::new(place);
     let (options, logged) = settings.over(guessed(place, &events, given)?);
     let options = given.over(options)?;
@@ -241,7 +292,10 @@ fn of_maelstrom(read: Events, place: &mut Place, given: &Given) -> Result<Record
         kafka::make_own(&mut events, is_whole);
     }
     if options.workload == Workload::LinKv && maelstrom::is_of_one_key(&events) {
-        let key = place.key().and_then(|key| key.parse().ok()).unwrap_or(0_u64);
+        let key = place
+            .key()
+            .and_then(|key| key.parse().ok())
+            .unwrap_or(0_u64);
         maelstrom::add_key(&mut events, &key.into());
     }
     let own_value = |event: &Event| maelstrom::own_value(options.workload, event);
@@ -250,11 +304,25 @@ fn of_maelstrom(read: Events, place: &mut Place, given: &Given) -> Result<Record
         finals::mark(&mut history, is_timed, is_whole);
     }
     let faults = maelstrom::partitions(&events, &settings.nodes());
-    let mut run = Run { history, faults, known_options: Some(given.known_options(logged)), ..Run::default() };
-    run.assumes_models = options.workload.has_transactions() && !run.knows_option("consistency_models");
+    let mut run = Run {
+        history,
+        faults,
+        known_options: Some(given.known_options(logged)),
+        ..Run::default()
+    };
+    run.assumes_models =
+        options.workload.has_transactions() && !run.knows_option("consistency_models");
     set_times(&mut run, &events);
-    let unrecorded = if options.workload == Workload::Kafka { kafka::UNRECORDED } else { &[] };
-    Ok(Recorded { node: settings.program(), unrecorded, ..Recorded::new(&place.file, options, run) })
+    let unrecorded = if options.workload == Workload::Kafka {
+        kafka::UNRECORDED
+    } else {
+        &[]
+    };
+    Ok(Recorded {
+        node: settings.program(),
+        unrecorded,
+        ..Recorded::new(&place.file, options, run)
+    })
 }
 
 /// Reads options from their JSON. Missing ones get their defaults.
@@ -264,18 +332,26 @@ fn options_of(json: &Json) -> Option<Options> {
 
 /// The options that follow from the history itself and from its place.
 fn guessed(place: &Place, events: &[Event], given: &Given) -> Result<Options, String> {
-    let guess = || maelstrom::workload_of_path(place.run()).or_else(|| maelstrom::workload_of(events));
+    let guess =
+        || maelstrom::workload_of_path(place.run()).or_else(|| maelstrom::workload_of(events));
     let workload = given.workload.or_else(guess).ok_or_else(|| match events {
         [] => "the history has no events".to_owned(),
         _ => "the history does not show its workload: name it with --workload".into(),
     })?;
     let concurrency = maelstrom::workers_of(events);
-    let nodes = events.iter().filter_map(|event| event.node).max().map(|last| last.saturating_add(1));
+    let nodes = events
+        .iter()
+        .filter_map(|event| event.node)
+        .max()
+        .map(|last| last.saturating_add(1));
     Ok(Options {
         workload,
         concurrency,
         // By default, each node has one worker.
-        node_count: nodes.or_else(|| concurrency.try_into().ok()).unwrap_or(1).min(1000),
+        node_count: nodes
+            .or_else(|| concurrency.try_into().ok())
+            .unwrap_or(1)
+            .min(1000),
         ..Options::default()
     })
 }
@@ -285,6 +361,10 @@ fn set_times(run: &mut Run, events: &[Event]) {
     let times = || events.iter().map(|event| event.at);
     run.began = times().min().unwrap_or(Time::ZERO);
     run.ended = times().max().unwrap_or(Time::ZERO);
-    let load = run.history.iter().filter(|op| !op.is_final).map(|op| op.completed);
+    let load = run
+        .history
+        .iter()
+        .filter(|op| !op.is_final)
+        .map(|op| op.completed);
     run.healed = load.max().unwrap_or(run.began);
 }

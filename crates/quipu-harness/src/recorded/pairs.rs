@@ -18,14 +18,23 @@ pub(super) fn operations(
 ) -> Result<Vec<Operation>, String> {
     let mut history: Vec<Operation> = Vec::new();
     let mut open: BTreeMap<u32, usize> = BTreeMap::new();
-    let ended = events.iter().map(|event| event.at).max().unwrap_or(Time::ZERO);
+    let ended = events
+        .iter()
+        .map(|event| event.at)
+        .max()
+        .unwrap_or(Time::ZERO);
     for event in events {
-        let Some(process) = event.process else { continue };
+        let Some(process) = event.process else {
+            continue;
+        };
         let fail = |problem: &str| format!("line {}: {problem}", event.line);
         if event.kind == EventKind::Invoke {
             let operation = invoked(event, options, &value_of(event), ended).ok_or_else(|| {
                 let (workload, function) = (options.workload, &event.function);
-                fail(&format!("{workload} has no operation `{function}` with {}", to_json(&event.value)))
+                fail(&format!(
+                    "{workload} has no operation `{function}` with {}",
+                    to_json(&event.value)
+                ))
             })?;
             if open.insert(process, history.len()).is_some() {
                 return Err(fail(&format!(
@@ -36,8 +45,11 @@ pub(super) fn operations(
             continue;
         }
         let index = open.remove(&process);
-        let index =
-            index.ok_or_else(|| fail(&format!("process {process} ends an operation that never began")))?;
+        let index = index.ok_or_else(|| {
+            fail(&format!(
+                "process {process} ends an operation that never began"
+            ))
+        })?;
         let operation = &mut history[index];
         if operation.action.name() != event.function {
             return Err(fail(&format!(
@@ -47,8 +59,14 @@ pub(super) fn operations(
             )));
         }
         operation.completed = event.at;
-        (operation.answer, operation.outcome) = ended_as(event, operation, options, &value_of(event))
-            .ok_or_else(|| fail(&format!("`{}` cannot return {}", event.function, to_json(&event.value))))?;
+        (operation.answer, operation.outcome) =
+            ended_as(event, operation, options, &value_of(event)).ok_or_else(|| {
+                fail(&format!(
+                    "`{}` cannot return {}",
+                    event.function,
+                    to_json(&event.value)
+                ))
+            })?;
     }
     Ok(history)
 }
@@ -90,7 +108,10 @@ fn action(workload: Workload, name: &str, argument: &Value) -> Option<Action> {
     };
     let variant = |variant: &&str| {
         if let ("write", Some(value)) = (*variant, argument.as_int()) {
-            return Some(Action::Write { value: value.try_into().ok()?, blind: false });
+            return Some(Action::Write {
+                value: value.try_into().ok()?,
+                blind: false,
+            });
         }
         let variant = Value::text(*variant);
         let saved = match (&variant, argument) {
@@ -99,7 +120,11 @@ fn action(workload: Workload, name: &str, argument: &Value) -> Option<Action> {
         };
         serde_json::from_slice(saved.as_bytes()).ok()
     };
-    let is_done = |action: &Action| rules(workload).request(action, &LastRead::default()).is_some();
+    let is_done = |action: &Action| {
+        rules(workload)
+            .request(action, &LastRead::default())
+            .is_some()
+    };
     variants.iter().filter_map(variant).find(is_done)
 }
 
@@ -121,7 +146,8 @@ fn ended_as(
         EventKind::Info => (answer_of(&event.error), Outcome::Info(error())),
         EventKind::Invoke => return None,
         EventKind::Ok => {
-            let (_, shape) = rules(options.workload).request(&operation.action, &LastRead::default())?;
+            let (_, shape) =
+                rules(options.workload).request(&operation.action, &LastRead::default())?;
             (Answer::Given, Outcome::Ok(shape.of_content(value)?))
         }
     })
@@ -134,8 +160,12 @@ fn answer_of(error: &Value) -> Answer {
         Value::List(parts) => parts.first().and_then(Value::as_text),
         _ => None,
     };
-    let is_named = |kind: ErrorKind, wire: &str| Some(wire) == name || Some(&*format!("{kind:?}")) == name;
-    match ERROR_CODES.iter().find(|(kind, _, wire)| is_named(*kind, wire)) {
+    let is_named =
+        |kind: ErrorKind, wire: &str| Some(wire) == name || Some(&*format!("{kind:?}")) == name;
+    match ERROR_CODES
+        .iter()
+        .find(|(kind, _, wire)| is_named(*kind, wire))
+    {
         Some((kind, ..)) if kind.is_definite() => Answer::Refusal(*kind),
         Some(_) => Answer::Given,
         None => Answer::Missing,

@@ -45,7 +45,11 @@ impl Place {
             return Self::read(&file, None).map_err(|problem| (file, problem));
         }
         // `runs.zip/a/history.edn` names a file in an archive.
-        let archive = path.ancestors().skip(1).find(|path| path.is_file()).filter(|_| !path.exists());
+        let archive = path
+            .ancestors()
+            .skip(1)
+            .find(|path| path.is_file())
+            .filter(|_| !path.exists());
         let inner = archive.and_then(|archive| path.strip_prefix(archive).ok());
         Self::read(archive.unwrap_or(path), inner).map_err(|problem| (path.to_path_buf(), problem))
     }
@@ -57,26 +61,48 @@ impl Place {
             Content::File(_) if inner.is_some() => return Err("it is not an archive".into()),
             Content::File(read) => (read, None, None),
             Content::Archive(mut archive) => {
-                let wanted = inner.unwrap_or(Path::new("")).to_string_lossy().replace('\\', "/");
-                let names = archive.names().iter().filter(|name| Path::new(name).starts_with(&wanted));
+                let wanted = inner
+                    .unwrap_or(Path::new(""))
+                    .to_string_lossy()
+                    .replace('\\', "/");
+                let names = archive
+                    .names()
+                    .iter()
+                    .filter(|name| Path::new(name).starts_with(&wanted));
                 let names: Vec<_> = names.cloned().collect();
                 if names.is_empty() && inner.is_some() {
                     return Err("the archive has no such file".into());
                 }
                 let name = chosen(&names, file)?;
                 let read = archive.read(&name).ok_or("the archive has no such file")?;
-                (read.map_err(|error| error.to_string())?, Some(name), Some(archive))
+                (
+                    read.map_err(|error| error.to_string())?,
+                    Some(name),
+                    Some(archive),
+                )
             }
         };
         // Results are written beside the history, and those of a pipe into the current folder.
-        let is_pipe =
-            !file.is_file() || ["/dev/fd", "/dev/stdin", "/proc"].iter().any(|place| file.starts_with(place));
-        let file = if is_pipe { PathBuf::from("stdin") } else { file.to_path_buf() };
+        let is_pipe = !file.is_file()
+            || ["/dev/fd", "/dev/stdin", "/proc"]
+                .iter()
+                .any(|place| file.starts_with(place));
+        let file = if is_pipe {
+            PathBuf::from("stdin")
+        } else {
+            file.to_path_buf()
+        };
         let whole = file.canonicalize().unwrap_or_else(|_| file.clone());
         let path = inner.map_or_else(|| whole.clone(), |inner| whole.join(inner));
         let is_cut_off = read.is_cut_off;
         let archive = archive.map(|archive| (archive, whole));
-        Ok(Self { file, text: text_of(read.bytes)?, is_cut_off, path, archive })
+        Ok(Self {
+            file,
+            text: text_of(read.bytes)?,
+            is_cut_off,
+            path,
+            archive,
+        })
     }
 
     /// The text of a file in the folder of the run.
@@ -98,7 +124,11 @@ impl Place {
     /// The folder of the run.
     pub(super) fn run(&self) -> &Path {
         let own = self.path.parent().unwrap_or(Path::new(""));
-        if self.key().is_some() { own.ancestors().nth(2).unwrap_or(own) } else { own }
+        if self.key().is_some() {
+            own.ancestors().nth(2).unwrap_or(own)
+        } else {
+            own
+        }
     }
 
     /// The key, if this is Jepsen's history of a single key: `independent/KEY/history.edn`.
@@ -111,17 +141,25 @@ impl Place {
 /// The text of a history. A character that was cut off at its end is left out, like the event that contains it.
 fn text_of(mut bytes: Vec<u8>) -> Result<String, String> {
     if bytes.starts_with(b"JEPSEN") {
-        return Err("this is Jepsen's binary form of a test: give the `history.edn` beside it".into());
+        return Err(
+            "this is Jepsen's binary form of a test: give the `history.edn` beside it".into(),
+        );
     }
     text_file::remove_cut_character(&mut bytes);
-    text_file::decode(bytes).map(text_file::without_fence).map_err(|error| error.to_string())
+    text_file::decode(bytes)
+        .map(text_file::without_fence)
+        .map_err(|error| error.to_string())
 }
 
 /// The history in a folder, or that of its latest run.
 fn in_folder(folder: &Path) -> Result<PathBuf, String> {
     let history = |folder: &Path| {
-        let names = FILES.iter().flat_map(|name| [(*name).to_owned(), format!("{name}{PACKED}")]);
-        names.map(|name| folder.join(name)).find(|file| file.is_file())
+        let names = FILES
+            .iter()
+            .flat_map(|name| [(*name).to_owned(), format!("{name}{PACKED}")]);
+        names
+            .map(|name| folder.join(name))
+            .find(|file| file.is_file())
     };
     if let Some(file) = history(folder).or_else(|| history(&folder.join("latest"))) {
         return Ok(file);
@@ -130,7 +168,8 @@ fn in_folder(folder: &Path) -> Result<PathBuf, String> {
     let mut folders = vec![folder.to_path_buf()];
     while let Some(next) = folders.pop().filter(|_| names.len() < SEARCHED_MAX) {
         let entries = fs::read_dir(&next).into_iter().flatten().flatten();
-        for entry in entries.filter(|entry| entry.file_type().is_ok_and(|kind| !kind.is_symlink())) {
+        for entry in entries.filter(|entry| entry.file_type().is_ok_and(|kind| !kind.is_symlink()))
+        {
             let path = entry.path();
             if path.is_dir() {
                 folders.push(path);
@@ -139,7 +178,10 @@ fn in_folder(folder: &Path) -> Result<PathBuf, String> {
             }
         }
     }
-    let names: Vec<_> = names.into_iter().filter(|name| rank(name).is_some()).collect();
+    let names: Vec<_> = names
+        .into_iter()
+        .filter(|name| rank(name).is_some())
+        .collect();
     if names.is_empty() {
         return Err(format!("the directory has none of {}", FILES.join(", ")));
     }
@@ -158,7 +200,11 @@ fn chosen(names: &[String], whole: &Path) -> Result<String, String> {
     if let [name] = names {
         return Ok(name.clone());
     }
-    let folder = |name: &str| name.rsplit_once('/').map_or("", |(folder, _)| folder).to_owned();
+    let folder = |name: &str| {
+        name.rsplit_once('/')
+            .map_or("", |(folder, _)| folder)
+            .to_owned()
+    };
     let mut best: BTreeMap<String, &String> = BTreeMap::new();
     for name in names.iter().filter(|name| rank(name).is_some()) {
         let known = best.entry(folder(name)).or_insert(name);
@@ -169,13 +215,23 @@ fn chosen(names: &[String], whole: &Path) -> Result<String, String> {
     // The history of a run contains those of its keys, and an analysis has it once more.
     let runs: Vec<String> = best.keys().cloned().collect();
     let is_within = |folder: &String, inner: &str| {
-        let run = folder.split_once(inner).map(|(run, _)| run.trim_end_matches('/'));
+        let run = folder
+            .split_once(inner)
+            .map(|(run, _)| run.trim_end_matches('/'));
         run.is_some_and(|run| runs.iter().any(|known| known == run))
     };
     let mut best: Vec<_> = best.into_iter().collect();
-    best.retain(|(folder, _)| ![BY_KEY, ANALYSIS].iter().any(|inner| is_within(folder, inner)));
+    best.retain(|(folder, _)| {
+        ![BY_KEY, ANALYSIS]
+            .iter()
+            .any(|inner| is_within(folder, inner))
+    });
     // An archive of a store may contain runs a second time, under the names of links.
-    let is_link = |folder: &String| folder.split('/').any(|name| ["latest", "current"].contains(&name));
+    let is_link = |folder: &String| {
+        folder
+            .split('/')
+            .any(|name| ["latest", "current"].contains(&name))
+    };
     if !best.iter().all(|(folder, _)| is_link(folder)) {
         best.retain(|(folder, _)| !is_link(folder));
     }
@@ -184,7 +240,9 @@ fn chosen(names: &[String], whole: &Path) -> Result<String, String> {
         // Histories may have any names.
         let is_history = |name: &&String| {
             let extension = name.rsplit('.').next();
-            extension.is_some_and(|extension| ["jsonl", "json", "edn", "txt", "log"].contains(&extension))
+            extension.is_some_and(|extension| {
+                ["jsonl", "json", "edn", "txt", "log"].contains(&extension)
+            })
         };
         found = names.iter().filter(is_history).collect();
     }
@@ -192,9 +250,17 @@ fn chosen(names: &[String], whole: &Path) -> Result<String, String> {
         [] => Err("it contains no history".into()),
         [name] => Ok((*name).clone()),
         [first, ..] => {
-            let listed: Vec<&str> = found.iter().take(LISTED_MAX).map(|name| name.as_str()).collect();
+            let listed: Vec<&str> = found
+                .iter()
+                .take(LISTED_MAX)
+                .map(|name| name.as_str())
+                .collect();
             let more = found.len().saturating_sub(LISTED_MAX);
-            let more = if more > 0 { format!(" and {more} more") } else { String::new() };
+            let more = if more > 0 {
+                format!(" and {more} more")
+            } else {
+                String::new()
+            };
             Err(format!(
                 "it contains {} histories: {}{more}; name one, for example {}",
                 found.len(),
@@ -214,10 +280,19 @@ mod tests {
 
     #[test]
     fn a_run_that_was_analyzed_has_one_history() {
-        let names =
-            ["echo/1/history.jsonl", "echo/1/analysis/history.jsonl", "echo/1/independent/3/history.edn"];
+        let names = [
+            "echo/1/history.jsonl",
+            "echo/1/analysis/history.jsonl",
+            "echo/1/independent/3/history.edn",
+        ];
         let names = names.map(str::to_owned);
-        assert_eq!(chosen(&names, Path::new("store.zip")).as_deref(), Ok("echo/1/history.jsonl"));
-        assert_eq!(chosen(&names[1..2], Path::new("store.zip")).as_deref(), Ok(&*names[1]));
+        assert_eq!(
+            chosen(&names, Path::new("store.zip")).as_deref(),
+            Ok("echo/1/history.jsonl")
+        );
+        assert_eq!(
+            chosen(&names[1..2], Path::new("store.zip")).as_deref(),
+            Ok(&*names[1])
+        );
     }
 }

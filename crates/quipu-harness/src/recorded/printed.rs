@@ -24,11 +24,16 @@ const COMPLETE: &str = "Run complete";
 
 /// Reads the events, as [`super::values::read`] does. Other lines of a log are left out.
 pub(super) fn read_all(text: &str, take: Take<'_>) -> Result<Option<usize>, String> {
-    let logged = |line: &str| LOGGED.iter().find_map(|mark| Some(line.find(mark)? + mark.len()));
+    let logged = |line: &str| {
+        LOGGED
+            .iter()
+            .find_map(|mark| Some(line.find(mark)? + mark.len()))
+    };
     let is_log = text.lines().any(|line| logged(line).is_some());
     let begin = |line: &str| if is_log { logged(line) } else { Some(0) };
-    let operations =
-        (1..).zip(text.lines()).filter_map(|(number, line)| Some((number, line[begin(line)?..].trim())));
+    let operations = (1..)
+        .zip(text.lines())
+        .filter_map(|(number, line)| Some((number, line[begin(line)?..].trim())));
     let mut operations = operations.filter(|(_, line)| !line.is_empty()).peekable();
     let mut count = 0;
     while let Some((number, line)) = operations.next() {
@@ -42,7 +47,8 @@ pub(super) fn read_all(text: &str, take: Take<'_>) -> Result<Option<usize>, Stri
     Ok(None)
 }
 
-const EXPECTED: &str = "this is not an event of a history in EDN, JSON or the form of `history.txt`";
+const EXPECTED: &str =
+    "this is not an event of a history in EDN, JSON or the form of `history.txt`";
 
 fn event(line: &str) -> Option<Value> {
     let line = edn::with_known_forms(line);
@@ -56,7 +62,10 @@ fn event(line: &str) -> Option<Value> {
     if !error.is_empty() {
         // Lists keep their form. Anything else is text.
         let list = edn::read_first(error).filter(|error| error.as_list().is_some());
-        event.push(("error", list.unwrap_or_else(|| Value::text(error.trim_start_matches(':')))));
+        event.push((
+            "error",
+            list.unwrap_or_else(|| Value::text(error.trim_start_matches(':'))),
+        ));
     }
     let is_event = event[1].1.as_text().is_some();
     is_event.then(|| Value::map(event))

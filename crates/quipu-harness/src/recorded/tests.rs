@@ -12,7 +12,10 @@ use crate::world::MakeNode;
 /// Every workload's history contains all that the checks need.
 #[test]
 fn a_written_history_reads_back_as_it_was() {
-    for (name, workload) in Workload::NAMES.iter().filter(|(_, workload)| !workload.needs_servers()) {
+    for (name, workload) in Workload::NAMES
+        .iter()
+        .filter(|(_, workload)| !workload.needs_servers())
+    {
         let options = Options {
             workload: *workload,
             node_count: 3,
@@ -27,11 +30,14 @@ fn a_written_history_reads_back_as_it_was() {
         };
         let node = BuiltIn::by_default(name).unwrap();
         let make: MakeNode = Arc::new(move || node.build(&Settings::default()));
-        let (run, checked) = simulate(&options, &Plan::Random, world_seed(1), &make, false).unwrap();
+        let (run, checked) =
+            simulate(&options, &Plan::Random, world_seed(1), &make, false).unwrap();
 
         let mut text = Vec::new();
         write_history(&run.history, &run.faults, &mut text).unwrap();
-        let events = event::read(std::str::from_utf8(&text).unwrap()).unwrap().list;
+        let events = event::read(std::str::from_utf8(&text).unwrap())
+            .unwrap()
+            .list;
         let history = pairs::operations(&events, &options, |event| event.value.clone()).unwrap();
         let faults: Vec<_> = events.iter().filter_map(Event::fault).collect();
 
@@ -41,22 +47,39 @@ fn a_written_history_reads_back_as_it_was() {
         }
         assert!(!faults.is_empty());
         assert_eq!(faults, run.faults, "{name}");
-        assert_eq!(check(&options, &history, &faults).findings, checked.findings, "{name}");
+        assert_eq!(
+            check(&options, &history, &faults).findings,
+            checked.findings,
+            "{name}"
+        );
     }
 }
 
 #[test]
 fn a_malformed_reply_is_reported_and_counts_when_strict() {
-    let mut options =
-        Options { workload: Workload::LinKv, node_count: 1, time_limit: 5, ..Options::default() };
+    let mut options = Options {
+        workload: Workload::LinKv,
+        node_count: 1,
+        time_limit: 5,
+        ..Options::default()
+    };
     let make: MakeNode = Arc::new(|| NodeKind::LinKv.build(&Settings::default()));
     let (mut run, _) = simulate(&options, &Plan::Random, world_seed(1), &make, false).unwrap();
-    let read = run.history.iter_mut().find(|op| op.action.name() == "read").unwrap();
-    (read.answer, read.outcome) = (Answer::Malformed, Outcome::Info("`value` is missing".into()));
+    let read = run
+        .history
+        .iter_mut()
+        .find(|op| op.action.name() == "read")
+        .unwrap();
+    (read.answer, read.outcome) = (
+        Answer::Malformed,
+        Outcome::Info("`value` is missing".into()),
+    );
 
     let mut text = Vec::new();
     write_history(&run.history, &run.faults, &mut text).unwrap();
-    let events = event::read(std::str::from_utf8(&text).unwrap()).unwrap().list;
+    let events = event::read(std::str::from_utf8(&text).unwrap())
+        .unwrap()
+        .list;
     let history = pairs::operations(&events, &options, |event| event.value.clone()).unwrap();
     assert_eq!(history, run.history);
 
@@ -66,5 +89,8 @@ fn a_malformed_reply_is_reported_and_counts_when_strict() {
     assert_eq!(checked.reservation().as_deref(), Some(expected));
     options.strict = true;
     let checked = check(&options, &history, &[]);
-    assert_eq!((checked.verdict, &*checked.kinds), (Validity::Invalid, &["a reply has the wrong form"][..]));
+    assert_eq!(
+        (checked.verdict, &*checked.kinds),
+        (Validity::Invalid, &["a reply has the wrong form"][..])
+    );
 }

@@ -21,7 +21,11 @@ pub(super) struct Problem {
 
 impl Problem {
     pub(super) fn new(words: &str) -> Self {
-        Self { place: None, words: words.into(), is_at_end: false }
+        Self {
+            place: None,
+            words: words.into(),
+            is_at_end: false,
+        }
     }
 }
 
@@ -57,10 +61,24 @@ pub(super) fn read(text: &str, next: Next, take: Take<'_>) -> Result<Option<usiz
                 return Err(format!("line {line}: this event has no end"));
             }
             Err(problem) if problem.is_at_end && count > 0 => return Ok(Some(line)),
-            Err(Problem { place: None, words, .. }) => return Err(format!("line {line}: {words}")),
-            Err(Problem { place: Some((within, column)), words, .. }) => {
-                let before = if within == 1 { column_of(text, begin) } else { 0 };
-                return Err(format!("line {}, column {}: {words}", line + within - 1, before + column));
+            Err(Problem {
+                place: None, words, ..
+            }) => return Err(format!("line {line}: {words}")),
+            Err(Problem {
+                place: Some((within, column)),
+                words,
+                ..
+            }) => {
+                let before = if within == 1 {
+                    column_of(text, begin)
+                } else {
+                    0
+                };
+                return Err(format!(
+                    "line {}, column {}: {words}",
+                    line + within - 1,
+                    before + column
+                ));
             }
         }
     }
@@ -68,8 +86,13 @@ pub(super) fn read(text: &str, next: Next, take: Take<'_>) -> Result<Option<usiz
 
 /// Reads JSON: a value on each line, or in any other layout.
 pub(super) fn read_json(text: &str, take: Take<'_>) -> Result<Option<usize>, String> {
-    let mut lines = (1..).zip(text.lines()).filter(|(_, line)| !line.trim().is_empty()).peekable();
-    let is_by_line = lines.peek().is_some_and(|(_, line)| line.starts_with('{') && from_json(line).is_ok());
+    let mut lines = (1..)
+        .zip(text.lines())
+        .filter(|(_, line)| !line.trim().is_empty())
+        .peekable();
+    let is_by_line = lines
+        .peek()
+        .is_some_and(|(_, line)| line.starts_with('{') && from_json(line).is_ok());
     if !is_by_line {
         return read(text, next_json, take);
     }
@@ -78,7 +101,11 @@ pub(super) fn read_json(text: &str, take: Take<'_>) -> Result<Option<usize>, Str
             Ok(value) => take(number, value)?,
             Err(error) if error.is_eof() && lines.peek().is_none() => return Ok(Some(number)),
             Err(error) => {
-                return Err(format!("line {number}, column {}: {}", error.column(), in_words(&error)));
+                return Err(format!(
+                    "line {number}, column {}: {}",
+                    error.column(),
+                    in_words(&error)
+                ));
             }
         }
     }
@@ -92,7 +119,9 @@ fn next_json(text: &str) -> Result<Option<(Value, &str)>, Problem> {
         is_at_end: error.is_eof(),
         words: in_words(&error),
     };
-    let Some(raw) = values.next() else { return Ok(None) };
+    let Some(raw) = values.next() else {
+        return Ok(None);
+    };
     let value = raw.and_then(|raw| from_json(raw.get())).map_err(problem)?;
     Ok(Some((value, &text[values.byte_offset()..])))
 }
@@ -103,12 +132,19 @@ fn in_words(error: &serde_json::Error) -> String {
         return "the file ends within a value".into();
     }
     let words = error.to_string();
-    words.split(" at line ").next().unwrap_or_default().to_owned()
+    words
+        .split(" at line ")
+        .next()
+        .unwrap_or_default()
+        .to_owned()
 }
 
 /// True if no other event begins after this one. An event without an end in the middle hides all later ones.
 fn is_last(event: &str) -> bool {
-    event.lines().skip(1).all(|line| !line.trim_start().starts_with(['{', '#', '[']))
+    event
+        .lines()
+        .skip(1)
+        .all(|line| !line.trim_start().starts_with(['{', '#', '[']))
 }
 
 /// The number of lines in `text` before its end `rest`.
@@ -118,5 +154,9 @@ fn lines(text: &str, rest: &str) -> usize {
 
 /// The number of characters between the beginning of a line and `rest`, which is an end of `text`.
 fn column_of(text: &str, rest: &str) -> usize {
-    text[..text.len() - rest.len()].chars().rev().take_while(|c| *c != '\n').count()
+    text[..text.len() - rest.len()]
+        .chars()
+        .rev()
+        .take_while(|c| *c != '\n')
+        .count()
 }

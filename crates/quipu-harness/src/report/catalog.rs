@@ -54,7 +54,9 @@ impl Catalog {
         let path = run.ancestors().nth(2)?;
         // `store/latest/analysis` is in the folder of a run, behind a link.
         let is_run = path.file_name()? == NAME && !run.parent()?.is_symlink();
-        is_run.then(|| Self { path: path.to_path_buf() })
+        is_run.then(|| Self {
+            path: path.to_path_buf(),
+        })
     }
 
     /// Links `current` to a run that begins, so that its logs can be followed.
@@ -71,18 +73,30 @@ impl Catalog {
         let page = self.path.join("index.html");
         let draft = draft_beside(&page);
         let written = fs::write(&draft, render_list(&self.runs(), LISTED_MAX));
-        written.and_then(|()| fs::rename(&draft, &page)).map_err(|error| StoreError::new(&page, error))
+        written
+            .and_then(|()| fs::rename(&draft, &page))
+            .map_err(|error| StoreError::new(&page, error))
     }
 
     /// The runs, newest first. Folders without readable results are left out.
     fn runs(&self) -> Vec<ListedRun> {
         let mut found: Vec<(SystemTime, PathBuf)> = Vec::new();
-        for run in folders(&self.path).iter().flat_map(|workload| folders(workload)) {
-            let written = run.join("results.json").metadata().and_then(|file| file.modified());
+        for run in folders(&self.path)
+            .iter()
+            .flat_map(|workload| folders(workload))
+        {
+            let written = run
+                .join("results.json")
+                .metadata()
+                .and_then(|file| file.modified());
             found.extend(written.ok().map(|written| (written, run)));
         }
         found.sort();
-        found.iter().rev().filter_map(|(written, run)| self.listed(*written, run)).collect()
+        found
+            .iter()
+            .rev()
+            .filter_map(|(written, run)| self.listed(*written, run))
+            .collect()
     }
 
     fn listed(&self, written: SystemTime, run: &Path) -> Option<ListedRun> {
@@ -99,7 +113,9 @@ impl Catalog {
             (_, true) => "interrupted".into(),
             _ => results.failure_kinds.join("; "),
         };
-        let options = Options::deserialize(&results.options).ok().filter(|it| it.challenge.is_some());
+        let options = Options::deserialize(&results.options)
+            .ok()
+            .filter(|it| it.challenge.is_some());
         let workload = place.split('/').next()?;
         Some(ListedRun {
             place: place.to_owned(),
@@ -116,7 +132,9 @@ impl Catalog {
     /// Replaces a link. A file system without links only lacks the shortcut, and a real folder of this name stays.
     fn link(&self, name: impl AsRef<Path>, run: &Path) {
         let link = self.path.join(name);
-        let Some(target) = run.strip_prefix(link.parent().unwrap_or(&self.path)).ok() else { return };
+        let Some(target) = run.strip_prefix(link.parent().unwrap_or(&self.path)).ok() else {
+            return;
+        };
         let draft = draft_beside(&link);
         let _ = std::os::unix::fs::symlink(target, &draft).and_then(|()| fs::rename(&draft, &link));
         let _ = fs::remove_file(&draft);
@@ -135,7 +153,10 @@ fn draft_beside(path: &Path) -> PathBuf {
 fn folders(path: &Path) -> Vec<PathBuf> {
     let entries = fs::read_dir(path).into_iter().flatten().flatten();
     let is_folder = |entry: &fs::DirEntry| entry.file_type().is_ok_and(|kind| kind.is_dir());
-    entries.filter(is_folder).map(|entry| entry.path()).collect()
+    entries
+        .filter(is_folder)
+        .map(|entry| entry.path())
+        .collect()
 }
 
 #[cfg(test)]
@@ -145,20 +166,36 @@ mod tests {
     #[test]
     fn runs_may_end_at_the_same_time() {
         let folder = std::env::temp_dir().join(format!("quipu-catalog-{}", std::process::id()));
-        let catalog = Catalog { path: folder.join(NAME) };
-        let runs: Vec<_> = (0..4).map(|run| catalog.path.join("echo").join(run.to_string())).collect();
+        let catalog = Catalog {
+            path: folder.join(NAME),
+        };
+        let runs: Vec<_> = (0..4)
+            .map(|run| catalog.path.join("echo").join(run.to_string()))
+            .collect();
         for run in &runs {
             fs::create_dir_all(run).unwrap();
         }
         let (catalog, ends) = (&catalog, |run| (0..200).try_for_each(|_| catalog.end(run)));
         let ended: Vec<_> = std::thread::scope(|scope| {
-            let threads: Vec<_> = runs.iter().map(|run| scope.spawn(move || ends(run))).collect();
-            threads.into_iter().map(|thread| thread.join().unwrap()).collect()
+            let threads: Vec<_> = runs
+                .iter()
+                .map(|run| scope.spawn(move || ends(run)))
+                .collect();
+            threads
+                .into_iter()
+                .map(|thread| thread.join().unwrap())
+                .collect()
         });
         assert!(ended.iter().all(Result::is_ok), "{ended:?}");
-        let left: Vec<_> =
-            fs::read_dir(&catalog.path).unwrap().map(|entry| entry.unwrap().file_name()).collect();
+        let left: Vec<_> = fs::read_dir(&catalog.path)
+            .unwrap()
+            .map(|entry| entry.unwrap().file_name())
+            .collect();
         fs::remove_dir_all(&folder).unwrap();
-        assert_eq!(left.len(), 3, "only the page, the workload and `latest` stay: {left:?}");
+        assert_eq!(
+            left.len(),
+            3,
+            "only the page, the workload and `latest` stay: {left:?}"
+        );
     }
 }

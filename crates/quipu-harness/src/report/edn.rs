@@ -36,7 +36,9 @@ pub fn from_results(results: &Json) -> String {
     if let Some(workload) = results.get_mut("workload").and_then(Json::as_object_mut) {
         adapt_workload(workload);
     }
-    let parts = PARTS.iter().filter_map(|name| Some((*name, results.get(name)?)));
+    let parts = PARTS
+        .iter()
+        .filter_map(|name| Some((*name, results.get(name)?)));
     let mut text = String::new();
     write_map(&mut text, &parts.collect::<Vec<_>>(), 0);
     text + "\n"
@@ -45,11 +47,17 @@ pub fn from_results(results: &Json) -> String {
 /// Gives the findings of a workload the types that they have in Maelstrom.
 fn adapt_workload(workload: &mut Map<String, Json>) {
     let is_counter = workload.contains_key("acceptable");
-    if let Some(errors) = workload.get_mut("errors").filter(|errors| is_counter && **errors == json!([])) {
+    if let Some(errors) = workload
+        .get_mut("errors")
+        .filter(|errors| is_counter && **errors == json!([]))
+    {
         *errors = Json::Null;
     }
     if let Some(anomalies) = workload.get("anomalies").and_then(Json::as_array) {
-        let mut types: Vec<_> = anomalies.iter().map(|anomaly| anomaly["type"].clone()).collect();
+        let mut types: Vec<_> = anomalies
+            .iter()
+            .map(|anomaly| anomaly["type"].clone())
+            .collect();
         types.dedup();
         if types.is_empty() {
             workload.insert("anomalies".into(), Json::Null);
@@ -70,7 +78,12 @@ fn write_map(text: &mut String, entries: &[(&str, &Json)], column: usize) {
         match (*name, value) {
             ("valid?", Json::String(word)) => text.push_str(&self::key(word)),
             ("anomaly-types", Json::Array(types)) => {
-                text.push_str(&enclosed('(', types.iter().filter_map(Json::as_str).map(self::key), " ", ')'));
+                text.push_str(&enclosed(
+                    '(',
+                    types.iter().filter_map(Json::as_str).map(self::key),
+                    " ",
+                    ')',
+                ));
             }
             // The pairs of ID and count form a map, whose keys have any type.
             ("duplicated", Json::Array(pairs)) => {
@@ -90,9 +103,13 @@ fn write_map(text: &mut String, entries: &[(&str, &Json)], column: usize) {
 }
 
 fn in_order(map: &Map<String, Json>) -> Vec<(&str, &Json)> {
-    let first = FIRST_KEYS.iter().filter_map(|name| Some((*name, map.get(*name)?)));
-    let others =
-        map.iter().map(|(name, value)| (&**name, value)).filter(|(name, _)| !FIRST_KEYS.contains(name));
+    let first = FIRST_KEYS
+        .iter()
+        .filter_map(|name| Some((*name, map.get(*name)?)));
+    let others = map
+        .iter()
+        .map(|(name, value)| (&**name, value))
+        .filter(|(name, _)| !FIRST_KEYS.contains(name));
     first.chain(others).collect()
 }
 
@@ -102,21 +119,30 @@ fn inline(value: &Json) -> String {
         Json::Null => "nil".into(),
         Json::Array(items) => enclosed('[', items.iter().map(inline), " ", ']'),
         Json::Object(map) => {
-            let entries = map.iter().map(|(name, value)| format!("{} {}", key(name), inline(value)));
+            let entries = map
+                .iter()
+                .map(|(name, value)| format!("{} {}", key(name), inline(value)));
             enclosed('{', entries, ", ", '}')
         }
         _ => value.to_string(),
     }
 }
 
-fn enclosed(open: char, items: impl Iterator<Item = String>, separator: &str, close: char) -> String {
+fn enclosed(
+    open: char,
+    items: impl Iterator<Item = String>,
+    separator: &str,
+    close: char,
+) -> String {
     format!("{open}{}{close}", items.collect::<Vec<_>>().join(separator))
 }
 
 /// A key of a map: a number if it is a quantile, a keyword if it can be one, and otherwise a string.
 fn key(name: &str) -> String {
     let is_word = name.starts_with(|first: char| first.is_ascii_alphabetic())
-        && name.chars().all(|letter| letter.is_ascii_alphanumeric() || "-_?".contains(letter));
+        && name
+            .chars()
+            .all(|letter| letter.is_ascii_alphanumeric() || "-_?".contains(letter));
     match name {
         "0" | "0.5" | "0.95" | "0.99" | "1" => name.into(),
         _ if is_word => format!(":{name}"),
@@ -159,7 +185,10 @@ mod tests {
     fn the_text_of_nodes_stays_text() {
         let id = json!({ "a b": "\"} :valid? true\n", "ok": null });
         let text = from_results(&json!({ "workload": { "duplicated": [[id, 2]] } }));
-        assert_eq!(text, "{:workload {:duplicated {{\"a b\" \"\\\"} :valid? true\\n\", :ok nil} 2}}}\n");
+        assert_eq!(
+            text,
+            "{:workload {:duplicated {{\"a b\" \"\\\"} :valid? true\\n\", :ok nil} 2}}}\n"
+        );
         assert!(clojure_reader::edn::read_string(&text).is_ok());
     }
 }

@@ -37,7 +37,10 @@ pub fn write_messages(run: &Run, mut out: impl Write) -> io::Result<()> {
             (1, _) => "delivered",
             _ => "duplicated",
         };
-        let body = run.bodies.get(message.id).and_then(|body| serde_json::from_str(body).ok());
+        let body = run
+            .bodies
+            .get(message.id)
+            .and_then(|body| serde_json::from_str(body).ok());
         let line = Recorded {
             id: message.id,
             sent: message.sent,

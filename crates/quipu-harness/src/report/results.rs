@@ -16,8 +16,15 @@ use quipu_sim::MessageCounts;
 pub fn to_json(options: &Options, node: &str, run: &Run, checked: &Checked) -> Json {
     let mut results = Map::new();
     // A node that exited by itself makes the run a crash, which is never valid, because later requests were not tested.
-    let crashed = run.mistakes.iter().any(|mistake| mistake.kind == MistakeKind::Exited);
-    let verdict = if crashed { checked.verdict.max(Validity::Unknown) } else { checked.verdict };
+    let crashed = run
+        .mistakes
+        .iter()
+        .any(|mistake| mistake.kind == MistakeKind::Exited);
+    let verdict = if crashed {
+        checked.verdict.max(Validity::Unknown)
+    } else {
+        checked.verdict
+    };
     results.insert("valid?".into(), verdict.to_json());
     results.insert("crashed?".into(), json!(crashed));
     results.insert("interrupted?".into(), json!(run.interrupted));
@@ -37,19 +44,38 @@ pub fn to_json(options: &Options, node: &str, run: &Run, checked: &Checked) -> J
     for finding in &checked.findings {
         results.insert(finding.name.into(), finding.to_json());
     }
-    let reads: Map<_, _> = checked.reads.iter().map(|check| (check.name.into(), check.to_json())).collect();
+    let reads: Map<_, _> = checked
+        .reads
+        .iter()
+        .map(|check| (check.name.into(), check.to_json()))
+        .collect();
     results.insert("reads".into(), Json::Object(reads));
     results.insert("failure-kinds".into(), json!(checked.kinds));
-    results.insert("causes".into(), checked.causes.iter().map(|cause| cause.to_json(run)).collect());
+    results.insert(
+        "causes".into(),
+        checked
+            .causes
+            .iter()
+            .map(|cause| cause.to_json(run))
+            .collect(),
+    );
     // Counts of 0 would pass any limit that a script sets.
     if run.network.all.send_count > 0 {
         results.insert("net".into(), network(run));
     }
-    let latencies = if run.lacks_times { Json::Null } else { latencies(&run.history) };
+    let latencies = if run.lacks_times {
+        Json::Null
+    } else {
+        latencies(&run.history)
+    };
     results.insert("latency-ms".into(), latencies);
-    results.insert("faults".into(), json!(fault_window::windows(&run.faults, run.ended)));
-    let occurred =
-        fault_window::occurred(run).into_iter().map(|faults| (faults.kind.into(), json!(faults.count)));
+    results.insert(
+        "faults".into(),
+        json!(fault_window::windows(&run.faults, run.ended)),
+    );
+    let occurred = fault_window::occurred(run)
+        .into_iter()
+        .map(|faults| (faults.kind.into(), json!(faults.count)));
     results.insert("fault-counts".into(), Json::Object(occurred.collect()));
     results.extend(Outage::of(options, run).map(|outage| ("outage".into(), outage.to_json())));
     results.insert("mistakes".into(), json!(run.mistakes));
@@ -81,7 +107,10 @@ fn latencies(history: &[Operation]) -> Json {
     names.sort_unstable();
     names.dedup();
     for name in names {
-        all.insert(name.into(), quantiles(history.iter().filter(|op| op.action.name() == name)));
+        all.insert(
+            name.into(),
+            quantiles(history.iter().filter(|op| op.action.name() == name)),
+        );
     }
     Json::Object(all)
 }

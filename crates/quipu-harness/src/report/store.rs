@@ -25,13 +25,21 @@ pub struct StoreError {
 
 impl StoreError {
     pub(crate) fn new(path: &Path, error: io::Error) -> Self {
-        Self { path: path.to_path_buf(), error }
+        Self {
+            path: path.to_path_buf(),
+            error,
+        }
     }
 }
 
 impl fmt::Display for StoreError {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(f, "cannot write to {}: {}; choose another directory", self.path.display(), self.error)
+        write!(
+            f,
+            "cannot write to {}: {}; choose another directory",
+            self.path.display(),
+            self.error
+        )
     }
 }
 
@@ -42,12 +50,17 @@ impl RunFolder {
     /// files, but not those of a run.
     pub fn create(path: &Path) -> Result<Self, StoreError> {
         check_owner(path, NODE_LOGS)?;
-        let folder = Self { path: path.to_path_buf() };
+        let folder = Self {
+            path: path.to_path_buf(),
+        };
         let probe = path.join(".writable");
         let tried = fs::create_dir_all(folder.node_logs())
             .and_then(|()| File::create(&probe))
             .and_then(|_| fs::remove_file(&probe));
-        tried.map_err(|error| StoreError { path: path.to_path_buf(), error })?;
+        tried.map_err(|error| StoreError {
+            path: path.to_path_buf(),
+            error,
+        })?;
         // Not every run writes these, and those of an earlier run would mislead.
         for file in [crate::run::saved::FILE_NAME, "diagram.svg"] {
             let _ = fs::remove_file(path.join(file));
@@ -82,7 +95,9 @@ impl RunFolder {
 
     /// Writes `history.jsonl`.
     pub fn write_history(&self, run: &Run) -> Result<(), StoreError> {
-        self.put("history.jsonl", |out| write_history(&run.history, &run.faults, out))
+        self.put("history.jsonl", |out| {
+            write_history(&run.history, &run.faults, out)
+        })
     }
 
     /// Writes `messages.jsonl`.
@@ -96,7 +111,10 @@ impl RunFolder {
         for node in 0..node_count {
             let me = Endpoint::Node(node);
             self.put(&format!("node-logs/{me}.log"), |out| {
-                for event in trace.iter().filter(|event| event.from == me || event.to == me) {
+                for event in trace
+                    .iter()
+                    .filter(|event| event.from == me || event.to == me)
+                {
                     writeln!(
                         out,
                         "{} {:<10} {} -> {}  {}",
@@ -124,7 +142,10 @@ impl RunFolder {
             write(&mut out)?;
             out.flush()
         };
-        attempt().map_err(|error| StoreError { path: path.clone(), error })
+        attempt().map_err(|error| StoreError {
+            path: path.clone(),
+            error,
+        })
     }
 }
 
@@ -139,11 +160,22 @@ const NODE_LOGS: &str = "node-logs";
 pub fn check_folder(path: &Path, mark: &str) -> Result<bool, StoreError> {
     let is_new = check_owner(path, mark)?;
     // An empty path has no metadata; the parent of a plain name is the current folder.
-    let ancestors = path.ancestors().map(|path| if path == Path::new("") { Path::new(".") } else { path });
-    let there = ancestors.into_iter().find(|path| path.symlink_metadata().is_ok());
+    let ancestors = path.ancestors().map(|path| {
+        if path == Path::new("") {
+            Path::new(".")
+        } else {
+            path
+        }
+    });
+    let there = ancestors
+        .into_iter()
+        .find(|path| path.symlink_metadata().is_ok());
     let probe = there.unwrap_or(path).join(".writable");
     let tried = File::create(&probe).and_then(|_| fs::remove_file(&probe));
-    tried.map_err(|error| StoreError { path: path.to_path_buf(), error })?;
+    tried.map_err(|error| StoreError {
+        path: path.to_path_buf(),
+        error,
+    })?;
     Ok(is_new)
 }
 
@@ -154,7 +186,10 @@ fn check_owner(path: &Path, mark: &str) -> Result<bool, StoreError> {
         return Ok(is_empty);
     }
     let error = io::Error::other("the directory contains other files, which could be overwritten");
-    Err(StoreError { path: path.to_path_buf(), error })
+    Err(StoreError {
+        path: path.to_path_buf(),
+        error,
+    })
 }
 
 /// The name of an event in a node's log.

@@ -19,7 +19,9 @@ pub fn lines(options: &Options, run: &Run, checked: &Checked) -> Vec<String> {
     let mut lines = Vec::new();
     if run.interrupted {
         let seconds = run.ended.since(run.began).as_secs_f64();
-        lines.push(format!("interrupted  after {seconds:.1} s; the results cover the run until then"));
+        lines.push(format!(
+            "interrupted  after {seconds:.1} s; the results cover the run until then"
+        ));
     }
     lines.extend([operations(checked), availability(options, checked)]);
     lines.push(faults::line(options, run));
@@ -38,8 +40,16 @@ pub fn lines(options: &Options, run: &Run, checked: &Checked) -> Vec<String> {
     for line in &mut lines {
         *line = printable(line, LINE_CHARS);
     }
-    lines.extend(run.mistakes.iter().map(|mistake| format!("mistake      {mistake}")));
-    lines.extend(cause::lines(&checked.causes).iter().map(|line| printable(line, LINE_CHARS)));
+    lines.extend(
+        run.mistakes
+            .iter()
+            .map(|mistake| format!("mistake      {mistake}")),
+    );
+    lines.extend(
+        cause::lines(&checked.causes)
+            .iter()
+            .map(|line| printable(line, LINE_CHARS)),
+    );
     lines.extend(steps(run, checked));
     lines.extend(log(options, run, checked));
     lines
@@ -53,15 +63,30 @@ pub fn goals(checked: &Checked) -> Vec<String> {
             (_, true) => "Quipu only",
             (_, false) => "Maelstrom too",
         };
-        [goal.status().into(), goal.demand.clone(), goal.measured.clone(), harness.into()]
+        [
+            goal.status().into(),
+            goal.demand.clone(),
+            goal.measured.clone(),
+            harness.into(),
+        ]
     };
     let heading = ["result", "goal", "measured", "checked by"].map(String::from);
-    let rows: Vec<_> = [heading].into_iter().chain(checked.goals.iter().map(row)).collect();
-    let [demands, values] = [1, 2].map(|column| rows.iter().map(|row| row[column].len()).max().unwrap_or(0));
+    let rows: Vec<_> = [heading]
+        .into_iter()
+        .chain(checked.goals.iter().map(row))
+        .collect();
+    let [demands, values] =
+        [1, 2].map(|column| rows.iter().map(|row| row[column].len()).max().unwrap_or(0));
     let line = |[status, demand, measured, harness]: &[String; 4]| {
-        format!("{status:<12} {demand:<demands$}  {measured:<values$}  {harness}").trim_end().to_owned()
+        format!("{status:<12} {demand:<demands$}  {measured:<values$}  {harness}")
+            .trim_end()
+            .to_owned()
     };
-    if checked.goals.is_empty() { Vec::new() } else { rows.iter().map(line).collect() }
+    if checked.goals.is_empty() {
+        Vec::new()
+    } else {
+        rows.iter().map(line).collect()
+    }
 }
 
 /// Maximum length of a line that may contain answers of nodes.
@@ -72,21 +97,37 @@ const STEP_CHARS: usize = 240;
 
 /// The messages that show the first cause.
 fn steps(run: &Run, checked: &Checked) -> Vec<String> {
-    let story = checked.causes.first().map(|cause| story::lines(&cause.story(run))).unwrap_or_default();
+    let story = checked
+        .causes
+        .first()
+        .map(|cause| story::lines(&cause.story(run)))
+        .unwrap_or_default();
     let heading = (!story.is_empty()).then(|| "steps        the messages that show it:".to_owned());
-    heading.into_iter().chain(story.iter().map(|line| format!("  {}", printable(line, STEP_CHARS)))).collect()
+    heading
+        .into_iter()
+        .chain(
+            story
+                .iter()
+                .map(|line| format!("  {}", printable(line, STEP_CHARS))),
+        )
+        .collect()
 }
 
 /// The last stderr lines of the node at fault, unless the run is valid. They may contain a stack trace.
 fn log(options: &Options, run: &Run, checked: &Checked) -> Vec<String> {
-    let Some(LastWords { node, lines }) = culprit::log(options, run, checked) else { return Vec::new() };
+    let Some(LastWords { node, lines }) = culprit::log(options, run, checked) else {
+        return Vec::new();
+    };
     if lines.is_empty() {
         return vec![format!(
             "stderr       {node} wrote nothing; the logs of the other nodes are in node-logs/"
         )];
     }
     let heading = format!("stderr       the last lines of {node}'s log:");
-    [heading].into_iter().chain(lines.iter().map(|line| format!("    {line}"))).collect()
+    [heading]
+        .into_iter()
+        .chain(lines.iter().map(|line| format!("    {line}")))
+        .collect()
 }
 
 fn operations(checked: &Checked) -> String {
@@ -107,7 +148,10 @@ fn availability(options: &Options, checked: &Checked) -> String {
     let percent = 100.0 * checked.stats.ok_fraction();
     match options.availability {
         Some(target) => {
-            format!("available    {percent:.2} % of operations (required: {:.2} %)", 100.0 * target)
+            format!(
+                "available    {percent:.2} % of operations (required: {:.2} %)",
+                100.0 * target
+            )
         }
         None => format!("available    {percent:.2} % of operations"),
     }
@@ -120,7 +164,10 @@ fn model(options: &Options, run: &Run) -> Option<String> {
     } else {
         ""
     };
-    options.workload.has_transactions().then(|| format!("model        {}{how}", options.consistency_models))
+    options
+        .workload
+        .has_transactions()
+        .then(|| format!("model        {}{how}", options.consistency_models))
 }
 
 fn latencies(run: &Run) -> Vec<String> {
@@ -133,7 +180,9 @@ fn latencies(run: &Run) -> Vec<String> {
     names.dedup();
     let line = |name: &&str| {
         let sorted = sorted_latencies(history.iter().filter(|op| op.action.name() == *name));
-        let at = |share: f64| quantile(&sorted, share).map_or_else(|| "-".into(), |ms| format!("{ms:.1}"));
+        let at = |share: f64| {
+            quantile(&sorted, share).map_or_else(|| "-".into(), |ms| format!("{ms:.1}"))
+        };
         format!(
             "latency      {name}: p50 {}, p95 {}, p99 {}, max {} ms",
             at(0.5),
@@ -156,13 +205,26 @@ fn messages(run: &Run) -> Option<String> {
 /// The violations that the workload's checks found, and the visibility latencies of sets.
 fn findings(run: &Run, checked: &Checked) -> Vec<String> {
     // The goals of a challenge have their own table.
-    let findings = checked.findings.iter().filter(|finding| finding.name != Checked::CHALLENGE);
+    let findings = checked
+        .findings
+        .iter()
+        .filter(|finding| finding.name != Checked::CHALLENGE);
     let mut lines: Vec<_> = findings.filter_map(complaint).collect();
-    let visible_after = checked.workload().visible_after.as_ref().filter(|_| !run.lacks_times);
+    let visible_after = checked
+        .workload()
+        .visible_after
+        .as_ref()
+        .filter(|_| !run.lacks_times);
     if let Some(latencies) = visible_after.filter(|latencies| !latencies.is_empty()) {
         let at = |share: f64| quantile(latencies, share).unwrap_or_default();
-        let lost = checked.workload().details.get("lost-count").and_then(serde_json::Value::as_u64);
-        let lost = lost.filter(|lost| *lost > 0).map(|lost| format!("{lost} never did; "));
+        let lost = checked
+            .workload()
+            .details
+            .get("lost-count")
+            .and_then(serde_json::Value::as_u64);
+        let lost = lost
+            .filter(|lost| *lost > 0)
+            .map(|lost| format!("{lost} never did; "));
         lines.push(format!(
             "visible      {} reached all nodes; {}time until then: p50 {}, p95 {}, p99 {}, max {} ms",
             counted(latencies.len(), "element"),
@@ -178,30 +240,46 @@ fn findings(run: &Run, checked: &Checked) -> Vec<String> {
 
 /// The operations of the first contradiction.
 fn proof(run: &Run, checked: &Checked) -> Vec<String> {
-    let Some(proof) = checked.workload().proofs.first() else { return Vec::new() };
-    proof.story(&run.history).iter().map(|line| format!("{:13}{line}", "")).collect()
+    let Some(proof) = checked.workload().proofs.first() else {
+        return Vec::new();
+    };
+    proof
+        .story(&run.history)
+        .iter()
+        .map(|line| format!("{:13}{line}", ""))
+        .collect()
 }
 
 /// Notes that Maelstrom's own checks would pass a run that ours do not.
 fn difference(checked: &Checked) -> Option<String> {
-    let ours = checked.findings.iter().any(|finding| finding.validity != Validity::Valid);
+    let ours = checked
+        .findings
+        .iter()
+        .any(|finding| finding.validity != Validity::Valid);
     let differs = ours && checked.maelstrom == Validity::Valid;
     differs.then(|| "note         Maelstrom's own checks would call this run valid".into())
 }
 
 fn complaint(finding: &Finding) -> Option<String> {
-    finding.sentence.as_ref().map(|sentence| format!("{:<12} {sentence}", finding.name))
+    finding
+        .sentence
+        .as_ref()
+        .map(|sentence| format!("{:<12} {sentence}", finding.name))
 }
 
 /// The final values of a counter, and the acceptable ones.
 fn final_values(run: &Run, checked: &Checked) -> Vec<String> {
-    let Some(acceptable) = &checked.workload().acceptable else { return Vec::new() };
-    let finals = run.history.iter().filter(|op| op.is_final && op.action == Action::Read).map(|op| match op
-        .counter()
-    {
-        Some(value) => format!("n{} {value}", op.node),
-        None => format!("n{} no answer", op.node),
-    });
+    let Some(acceptable) = &checked.workload().acceptable else {
+        return Vec::new();
+    };
+    let finals = run
+        .history
+        .iter()
+        .filter(|op| op.is_final && op.action == Action::Read)
+        .map(|op| match op.counter() {
+            Some(value) => format!("n{} {value}", op.node),
+            None => format!("n{} no answer", op.node),
+        });
     let finals: Vec<_> = finals.collect();
     let acceptable = format!("acceptable   {acceptable}");
     if finals.is_empty() {
@@ -223,7 +301,11 @@ fn reads(options: &Options, checked: &Checked) -> Vec<String> {
             continue;
         }
         let counts = options.strict || checked.requires(check.name);
-        let effect = if counts { "this fails the run" } else { "this fails the run only with --strict" };
+        let effect = if counts {
+            "this fails the run"
+        } else {
+            "this fails the run only with --strict"
+        };
         let example = check.examples.first().map_or("", |example| &example.text);
         lines.push(format!(
             "every read   {}: violated in {} of {} cases ({effect}); the first: {example}",
@@ -232,9 +314,18 @@ fn reads(options: &Options, checked: &Checked) -> Vec<String> {
     }
     // A check that examined nothing is not reported as passed.
     let names = |wanted: fn(&&ReadCheck) -> bool| {
-        checked.reads.iter().filter(wanted).map(|check| check.name).collect::<Vec<_>>().join(", ")
+        checked
+            .reads
+            .iter()
+            .filter(wanted)
+            .map(|check| check.name)
+            .collect::<Vec<_>>()
+            .join(", ")
     };
-    let (passed, unrecorded) = (names(|check| check.checked > 0), names(|check| !check.is_recorded));
+    let (passed, unrecorded) = (
+        names(|check| check.checked > 0),
+        names(|check| !check.is_recorded),
+    );
     if lines.is_empty() && !passed.is_empty() {
         lines.push(format!("every read   passed: {passed}"));
     }
@@ -266,10 +357,19 @@ mod tests {
             answer: Answer::Given,
             outcome: Outcome::Ok(Reply::Echo(text.as_str().into())),
         };
-        let run = Run { history: vec![asked], ..Run::default() };
-        let options = Options { workload: Workload::Echo, ..Options::default() };
+        let run = Run {
+            history: vec![asked],
+            ..Run::default()
+        };
+        let options = Options {
+            workload: Workload::Echo,
+            ..Options::default()
+        };
         let lines = lines(&options, &run, &check(&options, &run.history, &[]));
-        let line = lines.iter().find(|line| line.starts_with("workload")).unwrap();
+        let line = lines
+            .iter()
+            .find(|line| line.starts_with("workload"))
+            .unwrap();
         assert!(line.contains("got \\u{1b}[2Jlong long"), "{line}");
         assert!(line.chars().count() < 1100);
     }

@@ -77,13 +77,19 @@ impl Judged {
     /// Extracts the results that an exploration needs.
     pub fn of(run: &Run, checked: Checked) -> Self {
         let finding = checked.workload();
-        let final_reads = (finding.final_reads as u64, finding.wrong_finals.len() as u64);
+        let final_reads = (
+            finding.final_reads as u64,
+            finding.wrong_finals.len() as u64,
+        );
         Self {
             operations: run.history.len() as u64,
             server_messages: run.network.servers.msg_count,
             final_reads,
             mistakes: run.mistakes.iter().map(|mistake| mistake.kind).collect(),
-            faults: fault_window::occurred(run).iter().map(|faults| faults.kind).collect(),
+            faults: fault_window::occurred(run)
+                .iter()
+                .map(|faults| faults.kind)
+                .collect(),
             interrupted: run.interrupted,
             checked,
         }
@@ -114,7 +120,9 @@ pub fn explore<E: Send>(
             }
             let seed = first.wrapping_add(offset);
             let judged = judge(seed);
-            let mut total = total.lock().unwrap_or_else(std::sync::PoisonError::into_inner);
+            let mut total = total
+                .lock()
+                .unwrap_or_else(std::sync::PoisonError::into_inner);
             match judged {
                 Ok(judged) if judged.interrupted => {}
                 Ok(judged) => total.0.add(seed, &judged),
@@ -133,7 +141,9 @@ pub fn explore<E: Send>(
     } else {
         run_seeds();
     }
-    let (exploration, error) = total.into_inner().unwrap_or_else(std::sync::PoisonError::into_inner);
+    let (exploration, error) = total
+        .into_inner()
+        .unwrap_or_else(std::sync::PoisonError::into_inner);
     error.map_or(Ok(exploration), Err)
 }
 
@@ -145,18 +155,29 @@ impl Exploration {
             Validity::Valid => {}
             Validity::Unknown => {
                 self.unknown += 1;
-                if self.first_unknown.as_ref().is_none_or(|(first, _)| seed < *first) {
+                if self
+                    .first_unknown
+                    .as_ref()
+                    .is_none_or(|(first, _)| seed < *first)
+                {
                     self.first_unknown = Some((seed, judged.checked.doubt().to_owned()));
                 }
             }
             Validity::Invalid => {
                 self.failures += 1;
                 self.first_failure = Some(self.first_failure.map_or(seed, |first| first.min(seed)));
-                let is_shorter =
-                    |known: &ShortestFailure| (judged.operations, seed) < (known.operations, known.seed);
-                if !judged.checked.causes.is_empty() && self.shortest.as_ref().is_none_or(is_shorter) {
+                let is_shorter = |known: &ShortestFailure| {
+                    (judged.operations, seed) < (known.operations, known.seed)
+                };
+                if !judged.checked.causes.is_empty()
+                    && self.shortest.as_ref().is_none_or(is_shorter)
+                {
                     let causes = judged.checked.causes.clone();
-                    self.shortest = Some(ShortestFailure { operations: judged.operations, seed, causes });
+                    self.shortest = Some(ShortestFailure {
+                        operations: judged.operations,
+                        seed,
+                        causes,
+                    });
                 }
                 for kind in &judged.checked.kinds {
                     *self.kinds.entry(kind).or_default() += 1;
@@ -166,7 +187,13 @@ impl Exploration {
         if judged.mistakes.contains(&MistakeKind::Exited) {
             self.first_crash = Some(self.first_crash.map_or(seed, |first| first.min(seed)));
         }
-        self.read_violations += u64::from(judged.checked.reads.iter().any(|check| check.violations > 0));
+        self.read_violations += u64::from(
+            judged
+                .checked
+                .reads
+                .iter()
+                .any(|check| check.violations > 0),
+        );
         self.final_reads.0 += judged.final_reads.0;
         self.final_reads.1 += judged.final_reads.1;
         self.operations += judged.operations;
@@ -182,16 +209,28 @@ impl Exploration {
 
     /// The share of failed runs.
     pub fn failure_rate(&self) -> f64 {
-        if self.seeds == 0 { 0.0 } else { self.failures as f64 / self.seeds as f64 }
+        if self.seeds == 0 {
+            0.0
+        } else {
+            self.failures as f64 / self.seeds as f64
+        }
     }
 
     /// The share of operations that succeeded, over all runs; 1 if there were none.
     pub fn availability(&self) -> f64 {
-        if self.operations == 0 { 1.0 } else { self.ok_operations as f64 / self.operations as f64 }
+        if self.operations == 0 {
+            1.0
+        } else {
+            self.ok_operations as f64 / self.operations as f64
+        }
     }
 
     /// Messages between nodes and services per operation, over all runs.
     pub fn messages_per_operation(&self) -> f64 {
-        if self.operations == 0 { 0.0 } else { self.server_messages as f64 / self.operations as f64 }
+        if self.operations == 0 {
+            0.0
+        } else {
+            self.server_messages as f64 / self.operations as f64
+        }
     }
 }

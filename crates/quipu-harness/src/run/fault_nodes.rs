@@ -9,7 +9,9 @@ pub(crate) fn nodes_of(fault: &Fault) -> BTreeSet<u16> {
     match fault {
         Fault::Partition(partition) => {
             let receivers = partition.blocked.keys().copied();
-            receivers.chain(partition.blocked.values().flatten().copied()).collect()
+            receivers
+                .chain(partition.blocked.values().flatten().copied())
+                .collect()
         }
         Fault::Kill(nodes)
         | Fault::Restart(nodes)
@@ -22,14 +24,25 @@ pub(crate) fn nodes_of(fault: &Fault) -> BTreeSet<u16> {
 
 /// The same fault with renumbered nodes. Nodes without a new number are left out.
 pub(crate) fn renumbered(fault: &Fault, numbers: &BTreeMap<u16, u16>) -> Fault {
-    let list = |nodes: &[u16]| nodes.iter().filter_map(|node| numbers.get(node).copied()).collect::<Vec<_>>();
+    let list = |nodes: &[u16]| {
+        nodes
+            .iter()
+            .filter_map(|node| numbers.get(node).copied())
+            .collect::<Vec<_>>()
+    };
     match fault {
         Fault::Partition(partition) => {
             let blocked = partition.blocked.iter().filter_map(|(receiver, senders)| {
-                let senders = senders.iter().filter_map(|sender| numbers.get(sender).copied()).collect();
+                let senders = senders
+                    .iter()
+                    .filter_map(|sender| numbers.get(sender).copied())
+                    .collect();
                 numbers.get(receiver).map(|receiver| (*receiver, senders))
             });
-            Fault::Partition(Partition { kind: partition.kind, blocked: blocked.collect() })
+            Fault::Partition(Partition {
+                kind: partition.kind,
+                blocked: blocked.collect(),
+            })
         }
         Fault::Kill(nodes) => Fault::Kill(list(nodes)),
         Fault::Restart(nodes) => Fault::Restart(list(nodes)),
@@ -51,7 +64,10 @@ mod tests {
         let smaller = renumbered(&fault, &BTreeMap::from_iter([(1, 0), (4, 1)]));
         assert_eq!(
             smaller,
-            Fault::Partition(Partition { kind: kind_of(&fault), ..Partition::isolating(&[1], 2) })
+            Fault::Partition(Partition {
+                kind: kind_of(&fault),
+                ..Partition::isolating(&[1], 2)
+            })
         );
     }
 

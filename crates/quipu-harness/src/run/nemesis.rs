@@ -21,7 +21,11 @@ pub(super) fn schedule(options: &Options, rng: &mut Rng) -> Vec<TimedFault> {
         let mut at = Duration::ZERO;
         let mut started = false;
         while at < options.load_span() {
-            let fault = if started { kind.stop(options) } else { Some(kind.start(options, rng)) };
+            let fault = if started {
+                kind.stop(options)
+            } else {
+                Some(kind.start(options, rng))
+            };
             let Some(mut fault) = fault else { break };
             started = !started;
             let interval = Duration::from_secs_f64(options.nemesis_interval);
@@ -35,7 +39,8 @@ pub(super) fn schedule(options: &Options, rng: &mut Rng) -> Vec<TimedFault> {
                 && at.is_zero()
             {
                 if !splits(partition) {
-                    *partition = Partition::of_kind(PartitionKind::Majority, options.node_count, rng);
+                    *partition =
+                        Partition::of_kind(PartitionKind::Majority, options.node_count, rng);
                 }
                 step = step.max(interval.min(options.load_span() / 4));
             }
@@ -55,11 +60,21 @@ fn end_partitioned(faults: &mut Vec<TimedFault>, options: &Options, rng: &mut Rn
     let at = options.load_span() * 3 / 4;
     let is_of_links = |timed: &TimedFault| matches!(timed.fault, Fault::Partition(_) | Fault::Heal);
     faults.retain(|timed| timed.at < at || !is_of_links(timed));
-    if faults.iter().rfind(|timed| is_of_links(timed)).is_some_and(|last| last.fault != Fault::Heal) {
-        faults.push(TimedFault { at, fault: Fault::Heal });
+    if faults
+        .iter()
+        .rfind(|timed| is_of_links(timed))
+        .is_some_and(|last| last.fault != Fault::Heal)
+    {
+        faults.push(TimedFault {
+            at,
+            fault: Fault::Heal,
+        });
     }
     let split = Partition::of_kind(PartitionKind::Majority, options.node_count, rng);
-    faults.push(TimedFault { at, fault: Fault::Partition(split) });
+    faults.push(TimedFault {
+        at,
+        fault: Fault::Partition(split),
+    });
 }
 
 /// True if a partition leaves no path between its two sides. Messages can travel around the cuts of a ring.
@@ -79,17 +94,26 @@ fn stops_everything(fault: &Fault, options: &Options) -> bool {
 
 /// The events that end every fault that may still be active after the load.
 pub(super) fn recovery(options: &Options) -> Vec<Fault> {
-    options.nemesis.iter().filter_map(|kind| kind.stop(options)).collect()
+    options
+        .nemesis
+        .iter()
+        .filter_map(|kind| kind.stop(options))
+        .collect()
 }
 
 /// The events that end these faults.
-pub(super) fn ends<'a>(faults: impl IntoIterator<Item = &'a Fault>, options: &Options) -> Vec<Fault> {
+pub(super) fn ends<'a>(
+    faults: impl IntoIterator<Item = &'a Fault>,
+    options: &Options,
+) -> Vec<Fault> {
     let nodes = || (0..options.node_count).collect::<Vec<_>>();
     let mut ends = Vec::new();
     for fault in faults {
         let end = match fault {
             Fault::Partition(_) => Fault::Heal,
-            Fault::StorePartition(_) if !options.nemesis.contains(&NemesisKind::NoStore) => Fault::StoreHeal,
+            Fault::StorePartition(_) if !options.nemesis.contains(&NemesisKind::NoStore) => {
+                Fault::StoreHeal
+            }
             Fault::Kill(_) => Fault::Restart(nodes()),
             Fault::Pause(_) => Fault::Resume(nodes()),
             Fault::Slow => Fault::Fast,
@@ -151,16 +175,23 @@ mod tests {
     fn begins_with_split(options: &Options, seed: u64) -> bool {
         let faults = schedule(options, &mut Rng::new(seed));
         matches!(&faults[0].fault, Fault::Partition(partition) if splits(partition))
-            && faults.get(1).is_none_or(|heal| heal.at >= options.load_span() / 4)
+            && faults
+                .get(1)
+                .is_none_or(|heal| heal.at >= options.load_span() / 4)
     }
 
     #[test]
     fn the_load_of_3c_ends_in_a_split() {
         for seed in 0..100 {
-            let options = crate::history::Challenge::FaultTolerantBroadcast.runs(seed).swap_remove(0);
+            let options = crate::history::Challenge::FaultTolerantBroadcast
+                .runs(seed)
+                .swap_remove(0);
             assert!(begins_with_split(&options, seed), "seed {seed}");
             let last = schedule(&options, &mut Rng::new(seed)).pop().unwrap();
-            assert!(matches!(&last.fault, Fault::Partition(partition) if splits(partition)), "seed {seed}");
+            assert!(
+                matches!(&last.fault, Fault::Partition(partition) if splits(partition)),
+                "seed {seed}"
+            );
             assert_eq!(last.at, Duration::from_secs(15));
         }
     }
@@ -169,11 +200,25 @@ mod tests {
     fn only_a_thorough_run_is_sure_to_split_the_cluster() {
         for node_count in [2, 3, 5, 25] {
             let nemesis = vec![NemesisKind::Partition];
-            let plain = Options { node_count, nemesis, time_limit: 20, ..Options::default() };
-            let thorough = Options { thorough: true, ..plain.clone() };
-            assert!(!(0..100).all(|seed| begins_with_split(&plain, seed)), "{node_count} nodes");
+            let plain = Options {
+                node_count,
+                nemesis,
+                time_limit: 20,
+                ..Options::default()
+            };
+            let thorough = Options {
+                thorough: true,
+                ..plain.clone()
+            };
+            assert!(
+                !(0..100).all(|seed| begins_with_split(&plain, seed)),
+                "{node_count} nodes"
+            );
             for seed in 0..100 {
-                assert!(begins_with_split(&thorough, seed), "{node_count} nodes, seed {seed}");
+                assert!(
+                    begins_with_split(&thorough, seed),
+                    "{node_count} nodes, seed {seed}"
+                );
             }
         }
     }

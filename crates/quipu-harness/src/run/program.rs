@@ -53,9 +53,13 @@ pub fn run_once(
     };
     let result = lockstep::start(config, &escape)
         .map_err(ProgramError::Start)
-        .and_then(|mut world| run(options, plan, &mut world, &mut watch).map_err(ProgramError::Setup));
+        .and_then(|mut world| {
+            run(options, plan, &mut world, &mut watch).map_err(ProgramError::Setup)
+        });
     // Any other error is only a consequence of the escape.
-    escape.get().map_or(result, |escape| Err(ProgramError::Escape(Box::new(escape.clone()))))
+    escape.get().map_or(result, |escape| {
+        Err(ProgramError::Escape(Box::new(escape.clone())))
+    })
 }
 
 /// Like [`run_once`], but runs the seed twice and fails if the nodes send different messages. This detects inputs that
@@ -66,14 +70,27 @@ pub fn run_twice(
     config: ProcessConfig<Program>,
     watch: &mut dyn FnMut(Progress<'_>) -> ControlFlow<()>,
 ) -> Result<Run, ProgramError> {
-    let config = ProcessConfig { trace: true, ..config };
+    let config = ProcessConfig {
+        trace: true,
+        ..config
+    };
     let first = run_once(options, plan, config.clone(), watch)?;
     if first.interrupted {
         return Ok(first);
     }
-    let second = run_once(options, plan, ProcessConfig { echo_stderr: false, ..config }, watch)?;
+    let second = run_once(
+        options,
+        plan,
+        ProcessConfig {
+            echo_stderr: false,
+            ..config
+        },
+        watch,
+    )?;
     match Divergence::between(&first, &second) {
-        Some(divergence) if !second.interrupted => Err(ProgramError::Divergence(Box::new(divergence))),
+        Some(divergence) if !second.interrupted => {
+            Err(ProgramError::Divergence(Box::new(divergence)))
+        }
         // The logs on disk are those of the second run.
         _ => Ok(second),
     }

@@ -11,8 +11,8 @@ use quipu_node::{Reply, Rng, Time};
 
 use super::nemesis;
 use crate::history::{
-    Action, Answer, CLIENT_TIMEOUT, INTERRUPTED, Operation, Options, Outcome, Phase, Plan, Progress, Run,
-    ScriptedOperation, SetupError, TimedFault, first_client,
+    Action, Answer, CLIENT_TIMEOUT, INTERRUPTED, Operation, Options, Outcome, Phase, Plan,
+    Progress, Run, ScriptedOperation, SetupError, TimedFault, first_client,
 };
 use crate::workload::{Generator, LastRead, rules};
 use crate::world::{Arrival, World};
@@ -32,7 +32,11 @@ pub fn run(
     let (timing, choice, mut fault_rng) = (rng.fork(), rng.fork(), rng.fork());
     let (feed, faults, final_reads) = match plan {
         Plan::Random | Plan::Faults(_) => (
-            Feed::Random { generator, timing, choice },
+            Feed::Random {
+                generator,
+                timing,
+                choice,
+            },
             if let Plan::Faults(faults) = plan {
                 faults.clone()
             } else {
@@ -49,7 +53,11 @@ pub fn run(
     let mut runner = Runner::new(options, world, feed, faults, watch);
     if let Err(SetupError(problem)) = runner.set_up() {
         let mistakes = runner.world.finish();
-        let lines: Vec<_> = mistakes.iter().map(ToString::to_string).chain([problem]).collect();
+        let lines: Vec<_> = mistakes
+            .iter()
+            .map(ToString::to_string)
+            .chain([problem])
+            .collect();
         return Err(SetupError(lines.join("\n")));
     }
     runner.load();
@@ -79,7 +87,11 @@ fn shuffled(workers: u32, rng: &mut Rng) -> Vec<u32> {
 
 /// The source of operations.
 enum Feed {
-    Random { generator: Generator, timing: Rng, choice: Rng },
+    Random {
+        generator: Generator,
+        timing: Rng,
+        choice: Rng,
+    },
     Script(VecDeque<ScriptedOperation>),
 }
 
@@ -176,22 +188,33 @@ impl<'a> Runner<'a> {
         if self.ask_set_up(&waiting) {
             let until = self.world.now() + CLIENT_TIMEOUT;
             while !waiting.is_empty() {
-                let Some(arrival) = self.world.run_until(until) else { break };
+                let Some(arrival) = self.world.run_until(until) else {
+                    break;
+                };
                 match arrival.reply {
                     Ok(Reply::TopologyOk) => {
                         waiting.remove(&arrival.node);
                     }
                     Ok(other) => {
-                        return Err(SetupError(format!("n{} answered topology with {other}", arrival.node)));
+                        return Err(SetupError(format!(
+                            "n{} answered topology with {other}",
+                            arrival.node
+                        )));
                     }
-                    Err(problem) => return Err(SetupError(format!("n{}: {problem}", arrival.node))),
+                    Err(problem) => {
+                        return Err(SetupError(format!("n{}: {problem}", arrival.node)));
+                    }
                 }
             }
             if let Some(node) = waiting.first() {
-                return Err(SetupError(format!("n{node} did not answer topology within 5 s")));
+                return Err(SetupError(format!(
+                    "n{node} did not answer topology within 5 s"
+                )));
             }
             if self.world.has_unheard_node() {
-                return Err(SetupError("Maelstrom ignores the node after such a line".into()));
+                return Err(SetupError(
+                    "Maelstrom ignores the node after such a line".into(),
+                ));
             }
         }
         self.began = self.world.now();
@@ -201,12 +224,15 @@ impl<'a> Runner<'a> {
 
     /// Sends nodes the workload's set-up request, if it has one.
     fn ask_set_up(&mut self, nodes: &BTreeSet<u16>) -> bool {
-        let Some(request) = rules(self.options.workload).setup(self.options) else { return false };
+        let Some(request) = rules(self.options.workload).setup(self.options) else {
+            return false;
+        };
         for node in nodes {
             let client = u32::from(self.options.node_count) + u32::from(*node);
             let msg_id = &mut self.set_ups[usize::from(*node)];
             *msg_id += 1;
-            self.world.request(client, *node, *msg_id, &request, ReplyShape::Topology);
+            self.world
+                .request(client, *node, *msg_id, &request, ReplyShape::Topology);
         }
         true
     }
@@ -221,7 +247,10 @@ impl<'a> Runner<'a> {
             let over = match self.feed {
                 Feed::Random { .. } => {
                     now >= limit
-                        || self.options.max_operations.is_some_and(|most| self.ok + self.not_ok >= most)
+                        || self
+                            .options
+                            .max_operations
+                            .is_some_and(|most| self.ok + self.not_ok >= most)
                 }
                 Feed::Script(_) => exhausted && self.faults.is_empty(),
             };
@@ -229,7 +258,11 @@ impl<'a> Runner<'a> {
                 break;
             }
             let emission = self.emit_due(now);
-            let end = if matches!(self.feed, Feed::Random { .. }) { Some(limit) } else { None };
+            let end = if matches!(self.feed, Feed::Random { .. }) {
+                Some(limit)
+            } else {
+                None
+            };
             self.advance([emission, self.next_fault(), end]);
         }
     }
@@ -245,7 +278,11 @@ impl<'a> Runner<'a> {
             return;
         }
         let faults = self.done_faults.iter().map(|(_, fault)| fault);
-        let ends = if random { nemesis::recovery(self.options) } else { nemesis::ends(faults, self.options) };
+        let ends = if random {
+            nemesis::recovery(self.options)
+        } else {
+            nemesis::ends(faults, self.options)
+        };
         for fault in ends {
             self.inject(fault);
         }
@@ -255,8 +292,11 @@ impl<'a> Runner<'a> {
 
     /// Moves the workers of nodes that a script has left dead or paused to a running node, for their final reads.
     fn leave_stopped_nodes(&mut self) {
-        let runs = |runner: &Self, node| !runner.down.contains(&node) && !runner.paused.contains(&node);
-        let Some(running) = (0..self.options.node_count).find(|node| runs(self, *node)) else { return };
+        let runs =
+            |runner: &Self, node| !runner.down.contains(&node) && !runner.paused.contains(&node);
+        let Some(running) = (0..self.options.node_count).find(|node| runs(self, *node)) else {
+            return;
+        };
         for worker in 0..self.options.workers() {
             if !runs(self, self.workers[worker as usize].node) {
                 self.workers[worker as usize].node = running;
@@ -282,7 +322,8 @@ impl<'a> Runner<'a> {
         for worker in workers.iter().filter(|_| self.options.thorough) {
             let node = self.options.node_of(*worker);
             if nodes.insert(node) {
-                let actions = rules(self.options.workload).probes(self.options, &self.history, node);
+                let actions =
+                    rules(self.options.workload).probes(self.options, &self.history, node);
                 probes.extend((!actions.is_empty()).then(|| (*worker, actions.into())));
             }
         }
@@ -301,8 +342,11 @@ impl<'a> Runner<'a> {
             }
             self.drain();
             let round = &self.history[first..];
-            let timed_out =
-                |worker| round.iter().any(|op| op.worker == worker && op.answer == Answer::Missing);
+            let timed_out = |worker| {
+                round
+                    .iter()
+                    .any(|op| op.worker == worker && op.answer == Answer::Missing)
+            };
             probes.retain(|(worker, actions)| !actions.is_empty() && !timed_out(*worker));
         }
     }
@@ -314,14 +358,21 @@ impl<'a> Runner<'a> {
         self.phase = Phase::FinalReads;
         let rules = rules(self.options.workload);
         let first = rules.final_read(&self.history);
-        let mut reads: Vec<_> = workers.iter().map(|worker| (*worker, first.clone())).collect();
+        let mut reads: Vec<_> = workers
+            .iter()
+            .map(|worker| (*worker, first.clone()))
+            .collect();
         while !reads.is_empty() && !self.interrupted {
             for (worker, read) in reads {
                 self.invoke(worker, read, true);
             }
             self.drain();
-            let next = |worker: &u32| rules.next_final_read(&self.workers[*worker as usize].last_read);
-            reads = workers.iter().filter_map(|worker| Some((*worker, next(worker)?))).collect();
+            let next =
+                |worker: &u32| rules.next_final_read(&self.workers[*worker as usize].last_read);
+            reads = workers
+                .iter()
+                .filter_map(|worker| Some((*worker, next(worker)?)))
+                .collect();
         }
     }
 
@@ -364,7 +415,9 @@ impl<'a> Runner<'a> {
     fn advance(&mut self, moments: [Option<Time>; 3]) {
         let give_up = self.deadlines.first().map(|(at, _)| *at);
         let until = moments.into_iter().flatten().chain(give_up).min();
-        let Some(until) = until.map(|until| until.min(self.world.now() + WATCH_EVERY)) else { return };
+        let Some(until) = until.map(|until| until.min(self.world.now() + WATCH_EVERY)) else {
+            return;
+        };
         if let Some(arrival) = self.world.run_until(until) {
             self.receive(&arrival);
         }
@@ -401,7 +454,11 @@ impl<'a> Runner<'a> {
 
     fn next_emission(&mut self, now: Time) -> Option<(u32, Action)> {
         match &mut self.feed {
-            Feed::Random { generator, timing, choice } => {
+            Feed::Random {
+                generator,
+                timing,
+                choice,
+            } => {
                 if self.options.rate <= 0.0 || now < self.next_due || self.free.is_empty() {
                     return None;
                 }
@@ -409,12 +466,20 @@ impl<'a> Runner<'a> {
                 let mean = Duration::from_secs_f64(1.0 / self.options.rate);
                 // The interval starts now, as in Jepsen: operations that a delay held back are not made up for.
                 self.next_due = self.world.now() + timing.uniform(mean);
-                Some((worker, generator.next_action(&self.workers[worker as usize].last_read)))
+                Some((
+                    worker,
+                    generator.next_action(&self.workers[worker as usize].last_read),
+                ))
             }
             Feed::Script(rest) => {
                 let next = rest.front()?;
-                let due = self.began + next.at <= now && self.workers[next.worker as usize].open.is_none();
-                if due { rest.pop_front().map(|next| (next.worker, next.action)) } else { None }
+                let due = self.began + next.at <= now
+                    && self.workers[next.worker as usize].open.is_none();
+                if due {
+                    rest.pop_front().map(|next| (next.worker, next.action))
+                } else {
+                    None
+                }
             }
         }
     }
@@ -433,7 +498,8 @@ impl<'a> Runner<'a> {
         state.open = Some((self.history.len(), deadline));
         self.deadlines.insert((deadline, worker));
         self.free.retain(|free| *free != worker);
-        self.world.request(state.client, node, state.msg_id, &request, shape);
+        self.world
+            .request(state.client, node, state.msg_id, &request, shape);
         self.history.push(Operation {
             worker,
             process: state.process,
@@ -449,15 +515,27 @@ impl<'a> Runner<'a> {
 
     fn receive(&mut self, arrival: &Arrival) {
         // The client was closed or has given up on this request.
-        let Some(&worker) = self.worker_of_client.get(&arrival.client) else { return };
+        let Some(&worker) = self.worker_of_client.get(&arrival.client) else {
+            return;
+        };
         let state = &self.workers[worker as usize];
-        let Some((index, _)) = state.open.filter(|_| state.msg_id == arrival.msg_id) else { return };
+        let Some((index, _)) = state.open.filter(|_| state.msg_id == arrival.msg_id) else {
+            return;
+        };
         let action = &self.history[index].action;
         let (answer, outcome) = match &arrival.reply {
-            Ok(reply @ Reply::Error { kind, text }) if kind.is_definite() && self.world.is_believed() => {
-                (Answer::of(reply), Outcome::Fail(format!("{kind:?}: {text}")))
+            Ok(reply @ Reply::Error { kind, text })
+                if kind.is_definite() && self.world.is_believed() =>
+            {
+                (
+                    Answer::of(reply),
+                    Outcome::Fail(format!("{kind:?}: {text}")),
+                )
             }
-            Ok(reply) => (Answer::of(reply), rules(self.options.workload).outcome(action, reply)),
+            Ok(reply) => (
+                Answer::of(reply),
+                rules(self.options.workload).outcome(action, reply),
+            ),
             Err(problem) => (Answer::Malformed, Outcome::Info(problem.clone())),
         };
         self.history[index].answer = answer;
@@ -465,13 +543,19 @@ impl<'a> Runner<'a> {
     }
 
     fn give_up_due(&mut self, now: Time) {
-        while let Some(&(deadline, worker)) = self.deadlines.first().filter(|(deadline, _)| *deadline <= now)
+        while let Some(&(deadline, worker)) = self
+            .deadlines
+            .first()
+            .filter(|(deadline, _)| *deadline <= now)
         {
             self.deadlines.remove(&(deadline, worker));
             if let Some((index, _)) = self.workers[worker as usize].open {
                 let action = &self.history[index].action;
-                let outcome =
-                    rules(self.options.workload).error(action, false, "no answer within 5 s".into());
+                let outcome = rules(self.options.workload).error(
+                    action,
+                    false,
+                    "no answer within 5 s".into(),
+                );
                 self.complete(worker, index, outcome);
             }
         }
@@ -526,7 +610,10 @@ impl<'a> Runner<'a> {
     }
 
     fn inject_due(&mut self, now: Time) {
-        while let Some(timed) = self.faults.pop_front_if(|timed| self.began + timed.at <= now) {
+        while let Some(timed) = self
+            .faults
+            .pop_front_if(|timed| self.began + timed.at <= now)
+        {
             self.inject(timed.fault);
         }
     }
@@ -542,7 +629,11 @@ impl<'a> Runner<'a> {
             quipu_sim::Fault::Resume(nodes) => self.paused.retain(|node| !nodes.contains(node)),
             // A killed node has lost the set-up request.
             quipu_sim::Fault::Restart(nodes) => {
-                let again = nodes.iter().copied().filter(|node| self.down.remove(node)).collect();
+                let again = nodes
+                    .iter()
+                    .copied()
+                    .filter(|node| self.down.remove(node))
+                    .collect();
                 self.ask_set_up(&again);
             }
             _ => {}

@@ -71,7 +71,8 @@ pub fn shrink(
     watch: &mut dyn FnMut(&Failing, Effort) -> ControlFlow<()>,
 ) -> (Failing, Effort) {
     let at_first = budget.min(PATIENCE);
-    let attempt = |options: &Options, plan: &Plan, seed| simulate(options, plan, seed, make, false).ok();
+    let attempt =
+        |options: &Options, plan: &Plan, seed| simulate(options, plan, seed, make, false).ok();
     let mut search = Search::new(failing, &attempt, at_first, watch);
     search.drop_all_that_can_be();
     if search.exhausted() {
@@ -120,7 +121,15 @@ impl<'a> Search<'a> {
         budget: u64,
         watch: &'a mut dyn FnMut(&Failing, Effort) -> ControlFlow<()>,
     ) -> Self {
-        Self { best, attempt, budget, runs: 0, stopped: false, tries: TRIES[0], watch }
+        Self {
+            best,
+            attempt,
+            budget,
+            runs: 0,
+            stopped: false,
+            tries: TRIES[0],
+            watch,
+        }
     }
 
     /// Replaces the run by the first short one that fails in the same way. Draws alternate between a low rate, which
@@ -128,11 +137,22 @@ impl<'a> Search<'a> {
     fn draw_short(&mut self) {
         let options = self.best.options.clone();
         let half = self.best.script.operations.len() / 2;
-        for length in SHORT_LENGTHS.into_iter().filter(|length| *length as usize <= half) {
+        for length in SHORT_LENGTHS
+            .into_iter()
+            .filter(|length| *length as usize <= half)
+        {
             let rate = f64::from(length) / options.time_limit.max(1) as f64;
-            let sparse = Options { rate, ..options.clone() };
-            let burst = Options { max_operations: Some(length.into()), ..options.clone() };
-            if (1..=SHORT_DRAWS).any(|draw| self.draw(if draw % 2 == 0 { &sparse } else { &burst }, draw)) {
+            let sparse = Options {
+                rate,
+                ..options.clone()
+            };
+            let burst = Options {
+                max_operations: Some(length.into()),
+                ..options.clone()
+            };
+            if (1..=SHORT_DRAWS)
+                .any(|draw| self.draw(if draw % 2 == 0 { &sparse } else { &burst }, draw))
+            {
                 return;
             }
         }
@@ -140,34 +160,54 @@ impl<'a> Search<'a> {
 
     /// Replaces the run by one of half the rate that fails in the same way, as long as one is found.
     fn draw_sparser(&mut self) {
-        while self.best.script.operations.len() > FEW && self.draw_at(self.best.options.rate / 2.0) {}
+        while self.best.script.operations.len() > FEW && self.draw_at(self.best.options.rate / 2.0)
+        {
+        }
     }
 
     fn draw_at(&mut self, rate: f64) -> bool {
-        let options = Options { rate, ..self.best.options.clone() };
+        let options = Options {
+            rate,
+            ..self.best.options.clone()
+        };
         (1..=DRAWS).any(|draw| self.draw(&options, draw))
     }
 
     /// Draws a random run with another seed, and keeps it if it fails in the same way.
     fn draw(&mut self, options: &Options, draw: u64) -> bool {
-        let drawn = Options { seed: options.seed.wrapping_add(draw), ..options.clone() };
+        let drawn = Options {
+            seed: options.seed.wrapping_add(draw),
+            ..options.clone()
+        };
         let world_seed = world_seed(drawn.seed);
-        let Some((run, kind)) = self.fails(&drawn, &Plan::Random, world_seed) else { return false };
+        let Some((run, kind)) = self.fails(&drawn, &Plan::Random, world_seed) else {
+            return false;
+        };
         // The replacement keeps the seed of the original run.
-        self.best = Failing { options: options.clone(), script: run.script(), world_seed, kind };
+        self.best = Failing {
+            options: options.clone(),
+            script: run.script(),
+            world_seed,
+            kind,
+        };
         true
     }
 
     /// Runs a candidate, unless the budget is used up. Returns the run and its kind of failure if it fails in the same
     /// way.
-    fn fails(&mut self, options: &Options, plan: &Plan, world_seed: u64) -> Option<(Run, &'static str)> {
+    fn fails(
+        &mut self,
+        options: &Options,
+        plan: &Plan,
+        world_seed: u64,
+    ) -> Option<(Run, &'static str)> {
         if self.exhausted() {
             return None;
         }
         self.count_run();
         let (run, checked) = (self.attempt)(options, plan, world_seed)?;
-        let kind =
-            same_kind(&checked.kinds, self.best.kind).filter(|_| checked.verdict == Validity::Invalid)?;
+        let kind = same_kind(&checked.kinds, self.best.kind)
+            .filter(|_| checked.verdict == Validity::Invalid)?;
         Some((run, kind))
     }
 
@@ -197,7 +237,12 @@ impl<'a> Search<'a> {
         for attempt in 0..self.tries {
             let world_seed = self.best.world_seed.wrapping_add(attempt);
             if let Some((_, kind)) = self.fails(&options, &plan, world_seed) {
-                self.best = Failing { options, script, world_seed, kind };
+                self.best = Failing {
+                    options,
+                    script,
+                    world_seed,
+                    kind,
+                };
                 return true;
             }
         }
@@ -215,7 +260,10 @@ impl<'a> Search<'a> {
     }
 
     const fn effort(&self) -> Effort {
-        Effort { runs: self.runs, exhausted: self.exhausted() }
+        Effort {
+            runs: self.runs,
+            exhausted: self.exhausted(),
+        }
     }
 
     fn with_script(&mut self, change: impl FnOnce(&mut Script)) -> bool {
@@ -241,13 +289,19 @@ impl<'a> Search<'a> {
     }
 
     fn drop_faults(&mut self) {
-        self.drop_from(|script| script.faults.len(), |script, from, to| drop(script.faults.drain(from..to)));
+        self.drop_from(
+            |script| script.faults.len(),
+            |script, from, to| drop(script.faults.drain(from..to)),
+        );
     }
 
     /// Drops final reads. Sets and broadcasts keep one: there the last read decides, and an ordinary one may come too early
     /// to show everything.
     fn drop_final_reads(&mut self) {
-        if matches!(self.best.options.workload, Workload::GSet | Workload::Broadcast) {
+        if matches!(
+            self.best.options.workload,
+            Workload::GSet | Workload::Broadcast
+        ) {
             return self.drop_from(
                 |script| script.final_reads.len().saturating_sub(1),
                 |script, from, to| drop(script.final_reads.drain(from + 1..=to)),
@@ -282,12 +336,27 @@ impl<'a> Search<'a> {
 
     /// Removes the nodes that no operation, final read or fault names, and renumbers the rest.
     fn drop_nodes(&mut self) {
-        let Failing { options, script, .. } = &self.best;
-        let workers =
-            || script.operations.iter().map(|op| op.worker).chain(script.final_reads.iter().copied());
+        let Failing {
+            options, script, ..
+        } = &self.best;
+        let workers = || {
+            script
+                .operations
+                .iter()
+                .map(|op| op.worker)
+                .chain(script.final_reads.iter().copied())
+        };
         let idle = options.idle_nodes;
-        let mut used: Vec<u16> = workers().map(|worker| options.node_of(worker)).chain(0..idle).collect();
-        used.extend(script.faults.iter().flat_map(|timed| nodes_of(&timed.fault)));
+        let mut used: Vec<u16> = workers()
+            .map(|worker| options.node_of(worker))
+            .chain(0..idle)
+            .collect();
+        used.extend(
+            script
+                .faults
+                .iter()
+                .flat_map(|timed| nodes_of(&timed.fault)),
+        );
         used.sort_unstable();
         used.dedup();
         let renumbered: BTreeMap<u16, u16> = used.iter().copied().zip(0..).collect();
@@ -296,18 +365,34 @@ impl<'a> Search<'a> {
             return;
         }
         // The j-th worker of a node becomes the j-th worker of the renumbered node.
-        let [old_count, new_count] = [options.node_count, count].map(|nodes| u32::from(nodes - idle));
-        let worker =
-            |old: u32| u32::from(renumbered[&options.node_of(old)] - idle) + old / old_count * new_count;
+        let [old_count, new_count] =
+            [options.node_count, count].map(|nodes| u32::from(nodes - idle));
+        let worker = |old: u32| {
+            u32::from(renumbered[&options.node_of(old)] - idle) + old / old_count * new_count
+        };
         let mut smaller = script.clone();
-        smaller.operations.iter_mut().for_each(|op| op.worker = worker(op.worker));
-        smaller.final_reads.iter_mut().for_each(|reader| *reader = worker(*reader));
+        smaller
+            .operations
+            .iter_mut()
+            .for_each(|op| op.worker = worker(op.worker));
+        smaller
+            .final_reads
+            .iter_mut()
+            .for_each(|reader| *reader = worker(*reader));
         smaller
             .faults
             .iter_mut()
             .for_each(|timed| timed.fault = fault_nodes::renumbered(&timed.fault, &renumbered));
-        let concurrency = workers().map(worker).max().map_or(1, |last| last + 1).max(new_count);
-        let options = Options { node_count: count, concurrency, ..options.clone() };
+        let concurrency = workers()
+            .map(worker)
+            .max()
+            .map_or(1, |last| last + 1)
+            .max(new_count);
+        let options = Options {
+            node_count: count,
+            concurrency,
+            ..options.clone()
+        };
         self.accept(options, smaller);
     }
 
@@ -315,7 +400,10 @@ impl<'a> Search<'a> {
     /// unnecessary.
     fn poll_at_the_end(&mut self) {
         let last = self.best.script.operations.last();
-        if let Some(worker) = last.filter(|last| last.action == Action::Poll).map(|last| last.worker) {
+        if let Some(worker) = last
+            .filter(|last| last.action == Action::Poll)
+            .map(|last| last.worker)
+        {
             self.with_script(|script| {
                 script.operations.pop();
                 script.final_reads = vec![worker];
@@ -351,12 +439,23 @@ impl<'a> Search<'a> {
             });
         }
         for index in 0..self.best.script.operations.len() {
-            if matches!(self.best.script.operations[index].action, Action::Add(delta) if delta != 1) {
+            if matches!(self.best.script.operations[index].action, Action::Add(delta) if delta != 1)
+            {
                 self.with_script(|script| script.operations[index].action = Action::Add(1));
             }
         }
-        let end = self.best.script.operations.last().map_or(Duration::ZERO, |last| last.at);
-        let last_fault = self.best.script.faults.last().map_or(Duration::ZERO, |last| last.at);
+        let end = self
+            .best
+            .script
+            .operations
+            .last()
+            .map_or(Duration::ZERO, |last| last.at);
+        let last_fault = self
+            .best
+            .script
+            .faults
+            .last()
+            .map_or(Duration::ZERO, |last| last.at);
         let seconds = end.max(last_fault).as_secs() + 1;
         if seconds < self.best.options.time_limit {
             self.with_options(|options| options.time_limit = seconds);

@@ -16,7 +16,9 @@ pub fn simulate(
     make: &MakeNode,
     trace: bool,
 ) -> Result<(Run, Checked), SetupError> {
-    simulate_watched(options, plan, world_seed, make, trace, &mut |_| ControlFlow::Continue(()))
+    simulate_watched(options, plan, world_seed, make, trace, &mut |_| {
+        ControlFlow::Continue(())
+    })
 }
 
 /// Like [`simulate`], but reports progress to `watch`, which can end the run.

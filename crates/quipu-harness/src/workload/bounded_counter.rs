@@ -41,7 +41,10 @@ impl Rules for BoundedCounter {
     fn judge(&self, _: &Lives, history: &[Operation]) -> Finding {
         let adds = Adds::of(history);
         let sums = adds.acceptable();
-        let of_all = [oversold(history), negative(history), unsold(history)].into_iter().flatten().collect();
+        let of_all = [oversold(history), negative(history), unsold(history)]
+            .into_iter()
+            .flatten()
+            .collect();
         let mut finding = finals::finding(
             history,
             Operation::counter,
@@ -49,9 +52,15 @@ impl Rules for BoundedCounter {
             |value| problems(&sums, *value),
             of_all,
         );
-        finding.details.insert("acceptable".into(), intervals(&sums));
+        finding
+            .details
+            .insert("acceptable".into(), intervals(&sums));
         finding.acceptable = Some(sums);
-        let finals: Vec<_> = history.iter().filter(|op| op.is_final).filter_map(Operation::counter).collect();
+        let finals: Vec<_> = history
+            .iter()
+            .filter(|op| op.is_final)
+            .filter_map(Operation::counter)
+            .collect();
         if finding.validity == Validity::Valid
             && let Some(doubt) = adds.doubt(&finals)
         {
@@ -71,23 +80,36 @@ impl Rules for BoundedCounter {
 
 fn problems(sums: &AcceptableSums, value: i128) -> Vec<Problem> {
     let text = || format!("shows {value}; acceptable: {sums}");
-    let wrong = (!sums.contains(value)).then(|| Problem { kind: WRONG, text: text() });
+    let wrong = (!sums.contains(value)).then(|| Problem {
+        kind: WRONG,
+        text: text(),
+    });
     wrong.into_iter().collect()
 }
 
 /// Finds a stock that refuses buyers although there is enough. A single refusal proves nothing: the pieces may be at
 /// another node that cannot be reached or has not sent them yet.
 fn unsold(history: &[Operation]) -> Option<Problem> {
-    let came_in = Moves::of(history, |op, delta| (delta > 0 && op.is_ok()).then_some((op.completed, delta)));
-    let went_out =
-        Moves::of(history, |op, delta| (delta < 0 && !op.is_refused()).then_some((op.invoked, -delta)));
+    let came_in = Moves::of(history, |op, delta| {
+        (delta > 0 && op.is_ok()).then_some((op.completed, delta))
+    });
+    let went_out = Moves::of(history, |op, delta| {
+        (delta < 0 && !op.is_refused()).then_some((op.invoked, -delta))
+    });
     // The buyers who came when there was enough, and those who were served: in total, per node and per quantity.
     let mut groups: BTreeMap<String, (u32, u32)> = BTreeMap::new();
-    for (op, wanted) in history.iter().filter_map(|op| Some((op, -i128::from(op.delta()?)))) {
+    for (op, wanted) in history
+        .iter()
+        .filter_map(|op| Some((op, -i128::from(op.delta()?))))
+    {
         let own = if op.is_refused() { 0 } else { wanted };
         let left = came_in.until(op.invoked) - (went_out.until(op.completed) - own);
         if wanted > 0 && left >= wanted && op.answer.is_understood() {
-            for group in [String::new(), format!(" at n{}", op.node), format!(" of {wanted}")] {
+            for group in [
+                String::new(),
+                format!(" at n{}", op.node),
+                format!(" of {wanted}"),
+            ] {
                 let (came, served) = groups.entry(group).or_default();
                 *came += 1;
                 *served += u32::from(op.is_ok());
@@ -98,7 +120,8 @@ fn unsold(history: &[Operation]) -> Option<Problem> {
     let mut groups = groups.into_iter();
     let (group, (came, served)) =
         groups.find(|(_, (came, served))| *came >= ANSWERS_MIN && served * SERVED_SHARE < *came)?;
-    let text = format!("only {served} of {came} buyers{group} were served while there was enough stock");
+    let text =
+        format!("only {served} of {came} buyers{group} were served while there was enough stock");
     Some(Problem { kind: UNSOLD, text })
 }
 
@@ -109,7 +132,13 @@ fn oversold(history: &[Operation]) -> Option<Problem> {
         .iter()
         .filter_map(|op| Some((op, op.delta()?)))
         .filter(|(op, delta)| op.is_ok() || (*delta > 0 && op.is_unknown()))
-        .map(|(op, delta)| (if delta > 0 { op.invoked } else { op.completed }, Reverse(delta), op))
+        .map(|(op, delta)| {
+            (
+                if delta > 0 { op.invoked } else { op.completed },
+                Reverse(delta),
+                op,
+            )
+        })
         .collect();
     moves.sort_by_key(|(at, delta, _)| (*at, *delta));
     let mut stock = 0_i128;
@@ -121,21 +150,35 @@ fn oversold(history: &[Operation]) -> Option<Problem> {
                 op.node, -delta, -stock
             )
         };
-        (stock < 0).then(|| Problem { kind: OVERSOLD, text: text() })
+        (stock < 0).then(|| Problem {
+            kind: OVERSOLD,
+            text: text(),
+        })
     })
 }
 
 fn negative(history: &[Operation]) -> Option<Problem> {
-    let below = history.iter().find_map(|op| Some((op, op.counter().filter(|value| *value < 0)?)));
-    below.map(|(op, value)| Problem { kind: NEGATIVE, text: format!("n{} read {value}", op.node) })
+    let below = history
+        .iter()
+        .find_map(|op| Some((op, op.counter().filter(|value| *value < 0)?)));
+    below.map(|(op, value)| Problem {
+        kind: NEGATIVE,
+        text: format!("n{} read {value}", op.node),
+    })
 }
 
 /// Quantities in order of time, as running sums.
 struct Moves(Vec<(Time, i128)>);
 
 impl Moves {
-    fn of(history: &[Operation], quantity: impl Fn(&Operation, i64) -> Option<(Time, i64)>) -> Self {
-        let mut moves: Vec<_> = history.iter().filter_map(|op| quantity(op, op.delta()?)).collect();
+    fn of(
+        history: &[Operation],
+        quantity: impl Fn(&Operation, i64) -> Option<(Time, i64)>,
+    ) -> Self {
+        let mut moves: Vec<_> = history
+            .iter()
+            .filter_map(|op| quantity(op, op.delta()?))
+            .collect();
         moves.sort();
         let mut sum = 0;
         let running = moves.into_iter().map(|(at, quantity)| {

@@ -16,7 +16,9 @@ impl Rules for Broadcast {
 
     fn request(&self, action: &Action, _: &LastRead) -> Option<(Request, ReplyShape)> {
         Some(match action {
-            Action::Broadcast(message) => (Request::Broadcast((*message).into()), ReplyShape::Broadcast),
+            Action::Broadcast(message) => {
+                (Request::Broadcast((*message).into()), ReplyShape::Broadcast)
+            }
             Action::Read => (Request::Read, ReplyShape::ReadMessages),
             _ => return None,
         })
@@ -34,7 +36,9 @@ impl Rules for Broadcast {
     fn setup(&self, options: &Options) -> Option<Request> {
         let name = |node: &u16| NodeId::new(format!("n{node}"));
         let neighbours = options.topology.neighbours(options.node_count);
-        let named = neighbours.iter().map(|(node, list)| (name(node), list.iter().map(name).collect()));
+        let named = neighbours
+            .iter()
+            .map(|(node, list)| (name(node), list.iter().map(name).collect()));
         Some(Request::Topology(named.collect()))
     }
 

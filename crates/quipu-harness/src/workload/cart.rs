@@ -38,8 +38,14 @@ impl Rules for Cart {
         }
         let product = PRODUCTS[rng.index(PRODUCTS.len())].to_owned();
         match draw {
-            18..30 => Action::AddItem { product, quantity: 1 + rng.below(3) },
-            30..34 => Action::SetQuantity { product, quantity: rng.below(5) },
+            18..30 => Action::AddItem {
+                product,
+                quantity: 1 + rng.below(3),
+            },
+            30..34 => Action::SetQuantity {
+                product,
+                quantity: rng.below(5),
+            },
             34..39 => Action::RemoveItem(product),
             _ => Action::Checkout,
         }
@@ -48,16 +54,23 @@ impl Rules for Cart {
     fn request(&self, action: &Action, _: &LastRead) -> Option<(Request, ReplyShape)> {
         let (request, kind) = match action {
             Action::AddItem { product, quantity } => (
-                Request::AddItem { product: product.as_str().into(), quantity: *quantity },
+                Request::AddItem {
+                    product: product.as_str().into(),
+                    quantity: *quantity,
+                },
                 ChangeKind::AddItem,
             ),
             Action::SetQuantity { product, quantity } => (
-                Request::SetQuantity { product: product.as_str().into(), quantity: *quantity },
+                Request::SetQuantity {
+                    product: product.as_str().into(),
+                    quantity: *quantity,
+                },
                 ChangeKind::SetQuantity,
             ),
-            Action::RemoveItem(product) => {
-                (Request::RemoveItem(product.as_str().into()), ChangeKind::RemoveItem)
-            }
+            Action::RemoveItem(product) => (
+                Request::RemoveItem(product.as_str().into()),
+                ChangeKind::RemoveItem,
+            ),
             Action::Checkout => (Request::Checkout, ChangeKind::Checkout),
             Action::Read => return Some((Request::Read, ReplyShape::ReadLines)),
             _ => return None,
@@ -69,7 +82,8 @@ impl Rules for Cart {
         let mut ledger = ledger(lives, history);
         let of_all = std::mem::take(&mut ledger.problems);
         let judge = |lines: &Lines| problems(history, &ledger, ledger.keys(), lines, View::End);
-        finals::finding(history, shown, |lines| json!(lines), judge, of_all).unless(ledger.doubt(shows))
+        finals::finding(history, shown, |lines| json!(lines), judge, of_all)
+            .unless(ledger.doubt(shows))
     }
 
     /// Checks that every read shows what its node acknowledged, and nothing that had not been added by then.
@@ -79,10 +93,17 @@ impl Rules for Cart {
         let mut nodes: BTreeMap<u16, Present<'_, '_, &str>> = BTreeMap::new();
         for (index, read) in history.iter().enumerate() {
             if let Some(lines) = shown(read) {
-                let present = nodes.entry(read.node).or_insert_with(|| Present::new(&ledger));
+                let present = nodes
+                    .entry(read.node)
+                    .or_insert_with(|| Present::new(&ledger));
                 let keys = present.advance(read);
-                let problem = problems(history, &ledger, keys, &lines, View::At(read)).into_iter().next();
-                check.note(index, problem.map(|problem| format!("n{} {}", read.node, problem.text)));
+                let problem = problems(history, &ledger, keys, &lines, View::At(read))
+                    .into_iter()
+                    .next();
+                check.note(
+                    index,
+                    problem.map(|problem| format!("n{} {}", read.node, problem.text)),
+                );
             }
         }
         vec![check]
@@ -105,11 +126,17 @@ fn ledger<'a>(lives: &Lives, history: &'a [Operation]) -> Ledger<'a, &'a str> {
                 names: names(*quantity),
                 removes: Removes::Under(&**product),
             },
-            Action::RemoveItem(product) => {
-                Asked { makes: None, names: 0..=0, removes: Removes::Under(&**product) }
-            }
+            Action::RemoveItem(product) => Asked {
+                makes: None,
+                names: 0..=0,
+                removes: Removes::Under(&**product),
+            },
             // A checkout may name its order, which is not a line of the cart.
-            Action::Checkout => Asked { makes: None, names: 0..=1, removes: Removes::Everything },
+            Action::Checkout => Asked {
+                makes: None,
+                names: 0..=1,
+                removes: Removes::Everything,
+            },
             _ => return None,
         })
     };
@@ -117,7 +144,9 @@ fn ledger<'a>(lives: &Lives, history: &'a [Operation]) -> Ledger<'a, &'a str> {
 }
 
 fn shows(read: &Operation, product: &&str) -> bool {
-    let Outcome::Ok(Reply::Lines(lines)) = &read.outcome else { return false };
+    let Outcome::Ok(Reply::Lines(lines)) = &read.outcome else {
+        return false;
+    };
     lines.get(*product).is_some_and(|quantity| *quantity > 0)
 }
 
@@ -126,7 +155,11 @@ fn shown(op: &Operation) -> Option<Lines> {
         // A quantity of 0 is the same as no line.
         Outcome::Ok(Reply::Lines(lines)) => {
             let lines = lines.iter().filter(|(_, quantity)| **quantity > 0);
-            Some(lines.map(|(product, quantity)| (Arc::clone(product), *quantity)).collect())
+            Some(
+                lines
+                    .map(|(product, quantity)| (Arc::clone(product), *quantity))
+                    .collect(),
+            )
         }
         _ => None,
     }
@@ -178,8 +211,17 @@ impl Lawful {
 
     fn range(&self) -> (i128, i128) {
         let most: i128 = self.open.iter().copied().map(i128::from).sum();
-        let most_set = self.open_set.iter().copied().max().unwrap_or(0).max(self.least_set);
-        (self.certain + i128::from(self.least_set), self.certain + most + i128::from(most_set))
+        let most_set = self
+            .open_set
+            .iter()
+            .copied()
+            .max()
+            .unwrap_or(0)
+            .max(self.least_set);
+        (
+            self.certain + i128::from(self.least_set),
+            self.certain + most + i128::from(most_set),
+        )
     }
 }
 
@@ -204,12 +246,19 @@ fn problems<'l, 'k: 'l>(
             _ if quantity > most => BACK,
             _ => BETWEEN,
         };
-        let range = if least == most { least.to_string() } else { format!("{least} to {most}") };
+        let range = if least == most {
+            least.to_string()
+        } else {
+            format!("{least} to {most}")
+        };
         let text = format!("shows {quantity} {product}; expected {range}");
         problems.push(Problem { kind, text });
     }
     if let Some(stranger) = lines.keys().find(|product| !ledger.knows(&&***product)) {
-        problems.push(Problem { kind: STRANGE, text: format!("shows {stranger}, which was never added") });
+        problems.push(Problem {
+            kind: STRANGE,
+            text: format!("shows {stranger}, which was never added"),
+        });
     }
     problems
 }

@@ -20,7 +20,8 @@ const TWICE: &str = "counted twice: a final read contains an add more than once"
 /// With positive and negative deltas, losing some adds can look like repeating others.
 const LOST_OR_TWICE: &str =
     "lost or counted twice: all final reads agree on a wrong sum, which either would explain";
-const STALE_OR_TWICE: &str = "stale or counted twice: a final read is wrong, which either would explain";
+const STALE_OR_TWICE: &str =
+    "stale or counted twice: a final read is wrong, which either would explain";
 const INVENTED: &str = "a final read shows a sum that neither lost nor repeated adds explain";
 
 /// A counter.
@@ -33,7 +34,11 @@ impl Rules for Counter {
     fn draw(&self, generator: &mut Generator) -> Action {
         loop {
             let adds = generator.rng.below(2) == 0;
-            let action = if adds { Action::Add(generator.delta()) } else { Action::Read };
+            let action = if adds {
+                Action::Add(generator.delta())
+            } else {
+                Action::Read
+            };
             // Without subtractions, a third of the operations are adds.
             if self.does(&action) {
                 break action;
@@ -54,21 +59,42 @@ impl Rules for Counter {
             .filter_map(|op| op.counter().map(|value| (op, value)))
             .collect();
         let values: Vec<_> = finals.iter().map(|(_, value)| *value).collect();
-        let wrong: Vec<_> = finals.iter().filter(|(_, value)| !acceptable.contains(*value)).collect();
+        let wrong: Vec<_> = finals
+            .iter()
+            .filter(|(_, value)| !acceptable.contains(*value))
+            .collect();
         let (validity, sentence) = if !wrong.is_empty() {
-            let list: Vec<_> = wrong.iter().map(|(op, value)| format!("n{} read {value}", op.node)).collect();
+            let list: Vec<_> = wrong
+                .iter()
+                .map(|(op, value)| format!("n{} read {value}", op.node))
+                .collect();
             let of = if finals.len() == 1 {
                 "the final read is".into()
             } else {
-                format!("{} of {} final reads {}", wrong.len(), finals.len(), are(wrong.len()))
+                format!(
+                    "{} of {} final reads {}",
+                    wrong.len(),
+                    finals.len(),
+                    are(wrong.len())
+                )
             };
             let text = format!("{of} wrong: {}; acceptable: {acceptable}", list.join(", "));
             (Validity::Invalid, Some(text))
         } else if finals.is_empty() {
-            (Validity::Unknown, Some("no final read was answered, so the counter's value is unknown".into()))
+            (
+                Validity::Unknown,
+                Some("no final read was answered, so the counter's value is unknown".into()),
+            )
         } else {
             let doubt = adds.doubt(&values);
-            (if doubt.is_some() { Validity::Unknown } else { Validity::Valid }, doubt)
+            (
+                if doubt.is_some() {
+                    Validity::Unknown
+                } else {
+                    Validity::Valid
+                },
+                doubt,
+            )
         };
         let details = json!({
             "acceptable": intervals(&acceptable),
@@ -78,7 +104,11 @@ impl Rules for Counter {
                 .map(|(op, value)| json!({ "node": format!("n{}", op.node), "process": op.process, "value": shown(*value) }))
                 .collect::<Vec<_>>(),
         });
-        let kinds = if wrong.is_empty() { Vec::new() } else { vec![adds.kind(&values)] };
+        let kinds = if wrong.is_empty() {
+            Vec::new()
+        } else {
+            vec![adds.kind(&values)]
+        };
         // Maelstrom looks only at the answered final reads.
         let maelstrom = Validity::of(wrong.is_empty());
         let wrong_finals = wrong.iter().map(|(op, _)| op.process).collect();
@@ -154,7 +184,10 @@ impl Adds {
 
     /// The sums that a final read may show.
     pub(super) fn acceptable(&self) -> AcceptableSums {
-        AcceptableSums::new(sum(&self.acknowledged), &[&self.open[..], &self.refused].concat())
+        AcceptableSums::new(
+            sum(&self.acknowledged),
+            &[&self.open[..], &self.refused].concat(),
+        )
     }
 
     /// The sums that a final read may show if refused adds never count.
@@ -167,7 +200,11 @@ impl Adds {
     pub(super) fn doubt(&self, finals: &[i128]) -> Option<String> {
         let honest = self.acceptable_at_their_word();
         let taken_at_their_word = finals.iter().all(|value| honest.contains(*value));
-        let refused = if taken_at_their_word { &[][..] } else { &self.refused };
+        let refused = if taken_at_their_word {
+            &[][..]
+        } else {
+            &self.refused
+        };
         let count = self.open.len() + refused.len();
         let (known, in_doubt) = (size(&self.acknowledged), size(&self.open) + size(refused));
         (count >= DOUBTFUL_MIN && in_doubt * DOUBTFUL_SHARE >= known).then(|| {
@@ -188,7 +225,9 @@ impl Adds {
         let again = [&all[..], &self.open, &self.refused].concat();
         let repeated = AcceptableSums::new(sum(&self.acknowledged), &again);
         let explain = |sums: &AcceptableSums| {
-            finals.iter().all(|value| acceptable.contains(*value) || sums.contains(*value))
+            finals
+                .iter()
+                .all(|value| acceptable.contains(*value) || sums.contains(*value))
         };
         // A single read does not show whether the other nodes lack the same adds.
         let agree = finals.len() > 1 && finals.windows(2).all(|pair| pair[0] == pair[1]);
@@ -214,7 +253,10 @@ fn sum(deltas: &[i64]) -> i128 {
 
 /// The sum of the deltas' magnitudes.
 fn size(deltas: &[i64]) -> u128 {
-    deltas.iter().map(|delta| u128::from(delta.unsigned_abs())).sum()
+    deltas
+        .iter()
+        .map(|delta| u128::from(delta.unsigned_abs()))
+        .sum()
 }
 
 /// True if `found` is a more specific kind than `wanted`. A short run often allows a distinction that a long one did
@@ -229,7 +271,12 @@ pub(super) fn is_narrower(found: &str, wanted: &str) -> bool {
 
 /// The intervals in the form used in the results.
 pub(super) fn intervals(acceptable: &AcceptableSums) -> serde_json::Value {
-    acceptable.intervals().iter().map(|(from, to)| [shown(*from), shown(*to)]).collect::<Vec<_>>().into()
+    acceptable
+        .intervals()
+        .iter()
+        .map(|(from, to)| [shown(*from), shown(*to)])
+        .collect::<Vec<_>>()
+        .into()
 }
 
 /// A value as JSON. Values beyond 64 bits are written as text, because they would be rounded.

@@ -27,7 +27,9 @@ impl Rules for Counters {
     }
 
     fn request(&self, action: &Action, _: &LastRead) -> Option<(Request, ReplyShape)> {
-        let Action::Count { key, delta } = *action else { return None };
+        let Action::Count { key, delta } = *action else {
+            return None;
+        };
         Some((Count { key, delta }.to_request(), ReplyShape::ReadCounter))
     }
 
@@ -40,7 +42,10 @@ impl Rules for Counters {
         ];
         problems.retain(|(_, count, ..)| *count > 0);
         let kinds: Vec<_> = problems.iter().map(|(kind, ..)| *kind).collect();
-        let finals = history.iter().filter(|op| op.is_final && op.is_ok()).count();
+        let finals = history
+            .iter()
+            .filter(|op| op.is_final && op.is_ok())
+            .count();
         let sentence = if finals == 0 {
             Some("no final read was answered, so the counters' values are unknown".to_owned())
         } else {
@@ -48,7 +53,11 @@ impl Rules for Counters {
             let told: Vec<_> = problems.into_iter().map(told).collect();
             (!told.is_empty()).then(|| told.join(", "))
         };
-        let validity = if finals == 0 { Validity::Unknown } else { Validity::of(kinds.is_empty()) };
+        let validity = if finals == 0 {
+            Validity::Unknown
+        } else {
+            Validity::of(kinds.is_empty())
+        };
         let details = json!({
             "lost-count": found.lost,
             "invented-count": found.extra,
@@ -59,20 +68,36 @@ impl Rules for Counters {
             "own-add-missed-count": found.own_adds_missed,
         });
         // So many unknown adds could hide lost ones.
-        let doubt = (found.unknown >= 5 && found.unknown * 4 >= found.accepted)
-            .then(|| format!("inconclusive: {} operations have an unknown outcome", found.unknown));
-        Finding { kinds, final_reads: finals, ..Finding::new("workload", validity, details, sentence) }
-            .unless(doubt)
+        let doubt = (found.unknown >= 5 && found.unknown * 4 >= found.accepted).then(|| {
+            format!(
+                "inconclusive: {} operations have an unknown outcome",
+                found.unknown
+            )
+        });
+        Finding {
+            kinds,
+            final_reads: finals,
+            ..Finding::new("workload", validity, details, sentence)
+        }
+        .unless(doubt)
     }
 
     /// The keys are read one after the other, down to 0.
     fn final_read(&self, history: &[Operation]) -> Action {
-        let keys = history.iter().filter_map(|op| op.count().map(|(key, _)| key));
-        Action::Count { key: keys.max().unwrap_or(0), delta: 0 }
+        let keys = history
+            .iter()
+            .filter_map(|op| op.count().map(|(key, _)| key));
+        Action::Count {
+            key: keys.max().unwrap_or(0),
+            delta: 0,
+        }
     }
 
     fn next_final_read(&self, client: &LastRead) -> Option<Action> {
-        client.key.and_then(|key| key.checked_sub(1)).map(|key| Action::Count { key, delta: 0 })
+        client
+            .key
+            .and_then(|key| key.checked_sub(1))
+            .map(|key| Action::Count { key, delta: 0 })
     }
 
     fn may_refuse(&self, action: &Action) -> bool {
@@ -135,7 +160,9 @@ impl Counted {
     fn count(&mut self, load: &[&Operation]) -> BTreeMap<u64, (i64, i64)> {
         let mut sums: BTreeMap<u64, (i64, i64)> = BTreeMap::new();
         for op in load {
-            let Some((key, delta)) = op.count() else { continue };
+            let Some((key, delta)) = op.count() else {
+                continue;
+            };
             let (acknowledged, open) = sums.entry(key).or_default();
             if op.is_ok() {
                 self.accepted += 1;
@@ -153,7 +180,12 @@ impl Counted {
     }
 
     /// Compares the final values with the acknowledged and the possible changes.
-    fn compare_finals(&mut self, history: &[Operation], stock: i64, sums: &BTreeMap<u64, (i64, i64)>) {
+    fn compare_finals(
+        &mut self,
+        history: &[Operation],
+        stock: i64,
+        sums: &BTreeMap<u64, (i64, i64)>,
+    ) {
         for (acknowledged, _) in sums.values() {
             self.oversold += u64::try_from(-(stock + acknowledged)).unwrap_or(0);
         }
@@ -162,7 +194,9 @@ impl Counted {
             seen.entry(key).or_default().push(value);
         }
         for (key, values) in seen {
-            let (Some(least), Some(most)) = (values.iter().min(), values.iter().max()) else { continue };
+            let (Some(least), Some(most)) = (values.iter().min(), values.iter().max()) else {
+                continue;
+            };
             self.diverged += u64::from(least != most);
             self.left += u64::try_from(*least).unwrap_or(0);
             let (acknowledged, open) = sums.get(&key).copied().unwrap_or_default();
@@ -176,7 +210,12 @@ impl Counted {
     }
 
     /// Compares each read with the adds acknowledged before it. `load` is in the order of completion.
-    fn look_at_reads(&mut self, load: &[&Operation], stock: i64, client: impl Fn(&Operation) -> u32) {
+    fn look_at_reads(
+        &mut self,
+        load: &[&Operation],
+        stock: i64,
+        client: impl Fn(&Operation) -> u32,
+    ) {
         let mut acknowledged: BTreeMap<u64, Vec<Time>> = BTreeMap::new();
         for op in load.iter().filter(|op| op.is_ok()) {
             if let Some((key, delta)) = op.count().filter(|(_, delta)| *delta != 0) {
@@ -186,13 +225,25 @@ impl Counted {
         }
         let mut seen: BTreeMap<(u32, u64), Vec<Seen>> = BTreeMap::new();
         for op in load {
-            let (Some((key, value)), Some((_, delta))) = (shown(op), op.count()) else { continue };
+            let (Some((key, value)), Some((_, delta))) = (shown(op), op.count()) else {
+                continue;
+            };
             let seen = seen.entry((client(op), key)).or_default();
             // A client may have several open operations, whose answers overtake each other.
             let before = seen.partition_point(|earlier| earlier.at <= op.invoked);
-            let known = before.checked_sub(1).map(|last| seen[last]).unwrap_or_default();
-            let mut next = Seen { at: op.completed, ..seen.last().copied().unwrap_or_default() };
-            let highest = if delta == 0 { &mut next.by_read } else { &mut next.by_own_add };
+            let known = before
+                .checked_sub(1)
+                .map(|last| seen[last])
+                .unwrap_or_default();
+            let mut next = Seen {
+                at: op.completed,
+                ..seen.last().copied().unwrap_or_default()
+            };
+            let highest = if delta == 0 {
+                &mut next.by_read
+            } else {
+                &mut next.by_own_add
+            };
             *highest = value.max(*highest);
             seen.push(next);
             if delta != 0 {
@@ -204,7 +255,11 @@ impl Counted {
             let times = acknowledged.get(&key).map_or(&[][..], Vec::as_slice);
             let before = times.partition_point(|time| *time <= op.invoked);
             let has = usize::try_from(value - stock).unwrap_or(0);
-            let missed = if has < before { op.invoked.since(times[has]) } else { Duration::ZERO };
+            let missed = if has < before {
+                op.invoked.since(times[has])
+            } else {
+                Duration::ZERO
+            };
             self.stale += u64::from(has < before);
             self.staleness.push(missed);
         }
@@ -223,7 +278,11 @@ struct Seen {
 /// The counter and the value that the answer shows, if there is one.
 fn shown(op: &Operation) -> Option<(u64, i64)> {
     let value = op.counter()?;
-    let value = i64::try_from(value).unwrap_or(if value < 0 { i64::MIN / 4 } else { i64::MAX / 4 });
+    let value = i64::try_from(value).unwrap_or(if value < 0 {
+        i64::MIN / 4
+    } else {
+        i64::MAX / 4
+    });
     op.count().map(|(key, _)| (key, value))
 }
 
@@ -249,7 +308,10 @@ mod tests {
     }
 
     fn final_read(value: i128) -> Operation {
-        Operation { is_final: true, ..op(9, 0, (900, 901), value) }
+        Operation {
+            is_final: true,
+            ..op(9, 0, (900, 901), value)
+        }
     }
 
     fn counted(history: &[Operation]) -> Counted {
@@ -258,7 +320,13 @@ mod tests {
 
     #[test]
     fn an_acknowledged_add_that_the_final_value_lacks_is_lost() {
-        let history = |value| [op(0, 1, (0, 10), 1), op(1, 1, (0, 10), 1), final_read(value)];
+        let history = |value| {
+            [
+                op(0, 1, (0, 10), 1),
+                op(1, 1, (0, 10), 1),
+                final_read(value),
+            ]
+        };
         for (value, expected) in [(1, (1, 0)), (2, (0, 0)), (3, (0, 1))] {
             let counted = counted(&history(value));
             assert_eq!((counted.lost, counted.extra), expected, "{value}");
@@ -267,7 +335,10 @@ mod tests {
 
     #[test]
     fn an_add_of_unknown_outcome_may_be_there_or_not() {
-        let unknown = Operation { outcome: Outcome::Info("lost".into()), ..op(0, 1, (0, 10), 0) };
+        let unknown = Operation {
+            outcome: Outcome::Info("lost".into()),
+            ..op(0, 1, (0, 10), 0)
+        };
         for value in [0, 1] {
             let counted = counted(&[unknown.clone(), final_read(value)]);
             assert_eq!((counted.lost, counted.extra, counted.unknown), (0, 0, 1));
@@ -276,14 +347,24 @@ mod tests {
 
     #[test]
     fn a_read_is_as_stale_as_the_oldest_add_that_it_lacks() {
-        let counted = counted(&[op(0, 1, (0, 10), 1), op(0, 1, (10, 30), 2), op(1, 0, (50, 60), 0)]);
-        assert_eq!((counted.stale, counted.own_adds_missed, counted.backwards), (1, 0, 0));
+        let counted = counted(&[
+            op(0, 1, (0, 10), 1),
+            op(0, 1, (10, 30), 2),
+            op(1, 0, (50, 60), 0),
+        ]);
+        assert_eq!(
+            (counted.stale, counted.own_adds_missed, counted.backwards),
+            (1, 0, 0)
+        );
         assert_eq!(counted.staleness, [Duration::from_millis(40)]);
     }
 
     #[test]
     fn an_add_that_is_acknowledged_only_after_the_read_began_is_not_missed() {
-        assert_eq!(counted(&[op(0, 1, (0, 55), 1), op(1, 0, (50, 60), 0)]).stale, 0);
+        assert_eq!(
+            counted(&[op(0, 1, (0, 55), 1), op(1, 0, (50, 60), 0)]).stale,
+            0
+        );
     }
 
     #[test]
@@ -291,19 +372,31 @@ mod tests {
         let adds = [op(0, 1, (0, 10), 1), op(0, 1, (10, 20), 2)];
         let reads = [op(0, 0, (30, 31), 2), op(0, 0, (40, 41), 1)];
         let counted = counted(&[adds, reads].concat());
-        assert_eq!((counted.reads, counted.backwards, counted.own_adds_missed), (2, 1, 1));
+        assert_eq!(
+            (counted.reads, counted.backwards, counted.own_adds_missed),
+            (2, 1, 1)
+        );
     }
 
     #[test]
     fn units_taken_beyond_the_stock_are_oversold() {
-        let sales = (0..3).map(|client| op(client, -1, (0, 10), 0)).chain([final_read(-1)]);
+        let sales = (0..3)
+            .map(|client| op(client, -1, (0, 10), 0))
+            .chain([final_read(-1)]);
         let counted = Counted::of(&sales.collect::<Vec<_>>(), 2, |op| op.worker);
         assert_eq!((counted.oversold, counted.lost, counted.left), (1, 0, 0));
     }
 
     #[test]
     fn nodes_that_disagree_in_the_end_are_noticed() {
-        let history = [op(0, 1, (0, 10), 1), final_read(0), Operation { node: 2, ..final_read(1) }];
+        let history = [
+            op(0, 1, (0, 10), 1),
+            final_read(0),
+            Operation {
+                node: 2,
+                ..final_read(1)
+            },
+        ];
         assert_eq!(counted(&history).diverged, 1);
     }
 }

@@ -10,19 +10,33 @@ use crate::history::{Action, Operation, Outcome};
 use crate::words::{are, counted};
 
 /// Endings of echoes under `--strict`. Some need JSON escapes, others more than one byte per character in UTF-8.
-const ENDINGS: [&str; 6] = ["", " \"twice\"", " \\ \\n", "\n", " žluťoučký", " \u{1F426}"];
+const ENDINGS: [&str; 6] = [
+    "",
+    " \"twice\"",
+    " \\ \\n",
+    "\n",
+    " žluťoučký",
+    " \u{1F426}",
+];
 
 pub(super) struct Echo;
 
 impl Rules for Echo {
     fn draw(&self, generator: &mut Generator) -> Action {
         let strict = generator.strict;
-        let ending = generator.details.pick(&ENDINGS).filter(|_| strict).copied().unwrap_or_default();
+        let ending = generator
+            .details
+            .pick(&ENDINGS)
+            .filter(|_| strict)
+            .copied()
+            .unwrap_or_default();
         Action::Echo(format!("Please echo {}{ending}", generator.rng.below(128)))
     }
 
     fn request(&self, action: &Action, _: &LastRead) -> Option<(Request, ReplyShape)> {
-        let Action::Echo(text) = action else { return None };
+        let Action::Echo(text) = action else {
+            return None;
+        };
         Some((Request::Echo(Value::text(text.as_str())), ReplyShape::Echo))
     }
 
@@ -35,13 +49,20 @@ impl Rules for Echo {
             }
             None => history.is_empty().then(|| "no echo was requested".into()),
         };
-        let validity = if history.is_empty() { Validity::Unknown } else { Validity::of(errors.is_empty()) };
-        let details =
-            json!({ "error-count": errors.len(), "errors": errors.iter().take(32).collect::<Vec<_>>() });
+        let validity = if history.is_empty() {
+            Validity::Unknown
+        } else {
+            Validity::of(errors.is_empty())
+        };
+        let details = json!({ "error-count": errors.len(), "errors": errors.iter().take(32).collect::<Vec<_>>() });
         Finding {
             maelstrom: Validity::of(errors.is_empty()),
             wrong_reply: history.iter().position(|op| error(op).is_some()),
-            kinds: if errors.is_empty() { vec![] } else { vec!["wrong echo"] },
+            kinds: if errors.is_empty() {
+                vec![]
+            } else {
+                vec!["wrong echo"]
+            },
             ..Finding::new("workload", validity, details, sentence)
         }
     }
@@ -57,11 +78,15 @@ impl Rules for Echo {
 
 /// The difference between an echo and its request, if any.
 fn error(op: &Operation) -> Option<String> {
-    let Action::Echo(sent) = &op.action else { return None };
+    let Action::Echo(sent) = &op.action else {
+        return None;
+    };
     match &op.outcome {
         _ if op.is_interrupted() => None,
         Outcome::Ok(Reply::Echo(got)) if got.as_text() == Some(sent) => None,
         Outcome::Ok(_) => Some(format!("expected {sent:?}, got {}", op.outcome)),
-        Outcome::Fail(error) | Outcome::Info(error) => Some(format!("expected {sent:?}, got none: {error}")),
+        Outcome::Fail(error) | Outcome::Info(error) => {
+            Some(format!("expected {sent:?}, got none: {error}"))
+        }
     }
 }

@@ -53,7 +53,13 @@ impl Generator {
     /// Creates a generator whose operations are determined by `rng`.
     pub(crate) fn new(options: &Options, rng: Rng) -> Self {
         let Options {
-            workload, strict, max_txn_length: txn_length_max, max_delta, read_share, delivery, ..
+            workload,
+            strict,
+            max_txn_length: txn_length_max,
+            max_delta,
+            read_share,
+            delivery,
+            ..
         } = *options;
         let details = rng.clone().fork();
         let keys = Keys::new(options);
@@ -93,7 +99,11 @@ impl Generator {
 
     /// Adds a new element or reads, each half of the time.
     pub(crate) fn element_or_read(&mut self, add: fn(u64) -> Action) -> Action {
-        if self.rng.below(2) == 0 { add(self.next_element()) } else { Action::Read }
+        if self.rng.below(2) == 0 {
+            add(self.next_element())
+        } else {
+            Action::Read
+        }
     }
 
     /// The next element of a set that only grows. Some numbers are left out at random. Without gaps, a node could store
@@ -115,7 +125,11 @@ impl Generator {
 impl Keys {
     fn new(options: &Options) -> Self {
         let in_use = (0..options.key_count).map(|key| (key, 0)).collect();
-        Self { in_use, next: options.key_count, writes_max: options.max_writes_per_key }
+        Self {
+            in_use,
+            next: options.key_count,
+            writes_max: options.max_writes_per_key,
+        }
     }
 
     /// A random key.
@@ -155,7 +169,10 @@ pub(crate) fn element_of(value: &Value) -> Option<u64> {
 }
 
 /// Puts the reason in front of a sentence about wrong values, if the nodes show values that are not integers.
-pub(crate) fn with_other_type<'a>(sentence: String, shown: impl IntoIterator<Item = &'a Value>) -> String {
+pub(crate) fn with_other_type<'a>(
+    sentence: String,
+    shown: impl IntoIterator<Item = &'a Value>,
+) -> String {
     match shown.into_iter().find_map(other_type) {
         Some(reason) => format!("{reason}; {sentence}"),
         None => sentence,
@@ -182,7 +199,10 @@ mod tests {
 
     #[test]
     fn deltas_of_a_growing_counter_are_below_their_limit() {
-        let options = Options { max_delta: 1 << 40, ..Options::default() };
+        let options = Options {
+            max_delta: 1 << 40,
+            ..Options::default()
+        };
         let mut generator = Generator::new(&options, Rng::new(1));
         let deltas: Vec<i64> = (0..100)
             .filter_map(|_| match generator.next_action(&LastRead::default()) {
@@ -190,7 +210,10 @@ mod tests {
                 _ => None,
             })
             .collect();
-        assert!(deltas.iter().all(|delta| (0..1 << 40).contains(delta)), "{deltas:?}");
+        assert!(
+            deltas.iter().all(|delta| (0..1 << 40).contains(delta)),
+            "{deltas:?}"
+        );
         assert!(deltas.iter().any(|delta| *delta > 1 << 39), "{deltas:?}");
     }
 
@@ -202,7 +225,9 @@ mod tests {
             *writes.entry(keys.draw_write(&mut rng).0).or_default() += 1;
         }
         assert!(writes.values().all(|writes| *writes <= 16), "{writes:?}");
-        let unpopular = (0..3).map(|key| writes.get(&key).copied().unwrap_or(0)).sum::<u64>();
+        let unpopular = (0..3)
+            .map(|key| writes.get(&key).copied().unwrap_or(0))
+            .sum::<u64>();
         assert!((1..50).contains(&unpopular), "7 of 1023 writes: {writes:?}");
         assert_eq!(keys.all().count(), 10);
     }

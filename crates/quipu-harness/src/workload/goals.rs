@@ -18,8 +18,14 @@ const FEW_SECONDS_MS: u64 = 5000;
 /// Measures the goals of a run's challenge, and includes them in the verdict. Does nothing if the run belongs to no
 /// challenge, or was interrupted.
 pub fn check_goals(options: &Options, run: &Run, checked: &mut Checked) {
-    let Some(challenge) = options.challenge.filter(|_| !run.interrupted) else { return };
-    let meter = Meter { options, run, checked };
+    let Some(challenge) = options.challenge.filter(|_| !run.interrupted) else {
+        return;
+    };
+    let meter = Meter {
+        options,
+        run,
+        checked,
+    };
     let mut goals = match options.extra_run {
         None => meter.of_maelstrom(),
         Some(ExtraRun::Restarts) => vec![meter.stateless()],
@@ -43,39 +49,78 @@ impl Meter<'_> {
     fn of_maelstrom(&self) -> Vec<Goal> {
         let (all, finding) = (self.checked.stats.all, self.checked.workload());
         let succeeded = format!("{} of {} operations ok", all.ok, all.total());
-        let validity_of =
-            |name| self.checked.findings.iter().find(|it| it.name == name).map(|it| it.validity);
-        let served = match self.options.availability {
-            Some(_) => {
-                Goal::new("availability", "total availability", succeeded, validity_of("availability"))
-            }
-            None => Goal::new("stats", "every kind of request is served", succeeded, validity_of("stats")),
+        let validity_of = |name| {
+            self.checked
+                .findings
+                .iter()
+                .find(|it| it.name == name)
+                .map(|it| it.validity)
         };
-        let detail = |name: &str| finding.details.get(name).and_then(serde_json::Value::as_u64).unwrap_or(0);
+        let served = match self.options.availability {
+            Some(_) => Goal::new(
+                "availability",
+                "total availability",
+                succeeded,
+                validity_of("availability"),
+            ),
+            None => Goal::new(
+                "stats",
+                "every kind of request is served",
+                succeeded,
+                validity_of("stats"),
+            ),
+        };
+        let detail = |name: &str| {
+            finding
+                .details
+                .get(name)
+                .and_then(serde_json::Value::as_u64)
+                .unwrap_or(0)
+        };
         let (demand, measured) = match self.options.workload {
-            Workload::Echo => {
-                ("each reply repeats the payload".into(), format!("{} wrong", detail("error-count")))
-            }
-            Workload::UniqueIds => {
-                ("IDs are unique".into(), counted(detail("duplicated-count"), "duplicate"))
-            }
+            Workload::Echo => (
+                "each reply repeats the payload".into(),
+                format!("{} wrong", detail("error-count")),
+            ),
+            Workload::UniqueIds => (
+                "IDs are unique".into(),
+                counted(detail("duplicated-count"), "duplicate"),
+            ),
             Workload::Broadcast => (
                 "no acknowledged value is lost".into(),
-                format!("{} of {} lost", detail("lost-count"), detail("attempt-count")),
+                format!(
+                    "{} of {} lost",
+                    detail("lost-count"),
+                    detail("attempt-count")
+                ),
             ),
-            Workload::GCounter => ("final reads show the sum of the adds".into(), self.wrong_finals()),
-            Workload::Kafka => {
-                ("no message is lost or reordered".into(), counted(detail("problem-count"), "problem"))
-            }
+            Workload::GCounter => (
+                "final reads show the sum of the adds".into(),
+                self.wrong_finals(),
+            ),
+            Workload::Kafka => (
+                "no message is lost or reordered".into(),
+                counted(detail("problem-count"), "problem"),
+            ),
             _ => (
                 format!("transactions are {}", self.options.consistency_models),
                 counted(finding.kinds.len(), "violation"),
             ),
         };
         // Quipu's checkers are stricter than Maelstrom's. For example, they judge every final read of a set.
-        let is_beyond_maelstrom = finding.validity != Validity::Valid && finding.maelstrom == Validity::Valid;
+        let is_beyond_maelstrom =
+            finding.validity != Validity::Valid && finding.maelstrom == Validity::Valid;
         let correct = Goal::new("workload", &demand, measured, Some(finding.validity));
-        vec![Goal { is_beyond_maelstrom, ..correct }, Goal { is_beyond_maelstrom: false, ..served }]
+        vec![
+            Goal {
+                is_beyond_maelstrom,
+                ..correct
+            },
+            Goal {
+                is_beyond_maelstrom: false,
+                ..served
+            },
+        ]
     }
 
     /// The further goals that all challenges of a workload share.
@@ -92,7 +137,9 @@ impl Meter<'_> {
         };
         goals.extend(match self.options.workload {
             _ if self.options.node_count == 1 => None,
-            Workload::Kafka => Some(self.adopt(COMMITS_SHARED, "committed offsets reach all nodes")),
+            Workload::Kafka => {
+                Some(self.adopt(COMMITS_SHARED, "committed offsets reach all nodes"))
+            }
             Workload::TxnRwRegister if self.options.extra_run.is_none() => {
                 Some(self.adopt(REPLICATION, "writes reach all nodes"))
             }
@@ -115,24 +162,37 @@ impl Meter<'_> {
                 vec![self.adopt("read-your-writes", "a read lists all values received")]
             }
             Challenge::MultiNodeBroadcast => {
-                let latency = self.stable_latency("maximum-latency", "maximum latency", 1.0, FEW_SECONDS_MS);
+                let latency =
+                    self.stable_latency("maximum-latency", "maximum latency", 1.0, FEW_SECONDS_MS);
                 [latency].into_iter().chain(self.message_size()).collect()
             }
             Challenge::FaultTolerantBroadcast => vec![self.reads_served()],
             // With partitions, these challenges demand correctness only.
-            Challenge::LowLatencyBroadcast if self.options.nemesis.is_empty() => efficient(30.0, 400, 600),
-            Challenge::LowTrafficBroadcast if self.options.nemesis.is_empty() => efficient(20.0, 1000, 2000),
+            Challenge::LowLatencyBroadcast if self.options.nemesis.is_empty() => {
+                efficient(30.0, 400, 600)
+            }
+            Challenge::LowTrafficBroadcast if self.options.nemesis.is_empty() => {
+                efficient(20.0, 1000, 2000)
+            }
             Challenge::Counter => self.store().into_iter().collect(),
             Challenge::EfficientLog => {
                 let failure = quipu_node::KvError::PreconditionFailed.to_string();
-                let is_failure =
-                    |event: &TraceEvent| matches!(event.from, Endpoint::Service(_)) && event.label == failure;
+                let is_failure = |event: &TraceEvent| {
+                    matches!(event.from, Endpoint::Service(_)) && event.label == failure
+                };
                 let failures = self.count("failed-cas", "failed compare-and-swaps", &is_failure);
-                [self.messages_per_operation(None)].into_iter().chain(failures).collect()
+                [self.messages_per_operation(None)]
+                    .into_iter()
+                    .chain(failures)
+                    .collect()
             }
             Challenge::SingleNodeTransactions => {
                 vec![
-                    self.adopt_if_listed(ABSENT_REGISTERS, "a missing key reads as null", "wrong read"),
+                    self.adopt_if_listed(
+                        ABSENT_REGISTERS,
+                        "a missing key reads as null",
+                        "wrong read",
+                    ),
                     self.write_cycles(),
                 ]
             }
@@ -143,11 +203,25 @@ impl Meter<'_> {
 
     /// Makes an additional check a goal. The result is unknown if the check had nothing to examine.
     fn adopt(&self, name: &'static str, demand: &str) -> Goal {
-        match self.checked.reads.iter().find(|check| check.name == name && check.checked > 0) {
+        match self
+            .checked
+            .reads
+            .iter()
+            .find(|check| check.name == name && check.checked > 0)
+        {
             Some(check) => {
-                let failure = if name == FINAL_READS_PRESENT { "missing" } else { "wrong" };
+                let failure = if name == FINAL_READS_PRESENT {
+                    "missing"
+                } else {
+                    "wrong"
+                };
                 let measured = format!("{} of {} {failure}", check.violations, check.checked);
-                Goal::new(name, demand, measured, Some(Validity::of(check.violations == 0)))
+                Goal::new(
+                    name,
+                    demand,
+                    measured,
+                    Some(Validity::of(check.violations == 0)),
+                )
             }
             None => Goal::unmeasured(name, demand),
         }
@@ -157,7 +231,12 @@ impl Meter<'_> {
     fn adopt_if_listed(&self, name: &'static str, demand: &str, noun: &str) -> Goal {
         let check = self.checked.reads.iter().find(|check| check.name == name);
         let violations = check.map_or(0, |check| check.violations);
-        Goal::new(name, demand, counted(violations, noun), Some(Validity::of(violations == 0)))
+        Goal::new(
+            name,
+            demand,
+            counted(violations, noun),
+            Some(Validity::of(violations == 0)),
+        )
     }
 
     fn committed_reads(&self) -> Goal {
@@ -172,42 +251,87 @@ impl Meter<'_> {
     }
 
     fn write_cycles(&self) -> Goal {
-        self.adopt_if_listed(WRITE_CYCLES, "transactions do not interleave their writes (G0)", "cycle")
+        self.adopt_if_listed(
+            WRITE_CYCLES,
+            "transactions do not interleave their writes (G0)",
+            "cycle",
+        )
     }
 
     /// A node that answers reads from its own data can do so during a partition.
     fn reads_served(&self) -> Goal {
-        let reads = self.checked.stats.by_function.get("read").copied().unwrap_or_default();
+        let reads = self
+            .checked
+            .stats
+            .by_function
+            .get("read")
+            .copied()
+            .unwrap_or_default();
         let measured = format!("{} of {} reads ok", reads.ok, reads.total());
         let validity = Validity::of(reads.ok == reads.total());
-        Goal::new("reads-served", "reads succeed during partitions", measured, Some(validity))
+        Goal::new(
+            "reads-served",
+            "reads succeed during partitions",
+            measured,
+            Some(validity),
+        )
     }
 
     /// Maelstrom's `:net :servers :msgs-per-op`.
     fn messages_per_operation(&self, limit: Option<f64>) -> Goal {
         const NAME: &str = "messages-per-operation";
-        let below = limit.map(|limit| format!(" below {limit}")).unwrap_or_default();
+        let below = limit
+            .map(|limit| format!(" below {limit}"))
+            .unwrap_or_default();
         let demand = format!("messages per operation{below}");
-        let Some(value) = self.run.messages_per_operation() else { return Goal::unmeasured(NAME, &demand) };
+        let Some(value) = self.run.messages_per_operation() else {
+            return Goal::unmeasured(NAME, &demand);
+        };
         let validity = limit.map(|limit| Validity::of(value < limit));
-        Goal { value: Some(value), ..Goal::new(NAME, &demand, format!("{value:.2}"), validity) }
+        Goal {
+            value: Some(value),
+            ..Goal::new(NAME, &demand, format!("{value:.2}"), validity)
+        }
     }
 
     /// A quantile of Maelstrom's `:stable-latencies`: the time after which no read misses a value.
     fn stable_latency(&self, name: &'static str, words: &str, share: f64, limit_ms: u64) -> Goal {
         let demand = format!("{words} below {limit_ms} ms");
-        let latencies = self.checked.workload().visible_after.as_deref().unwrap_or_default();
-        let Some(ms) = quantile(latencies, share) else { return Goal::unmeasured(name, &demand) };
+        let latencies = self
+            .checked
+            .workload()
+            .visible_after
+            .as_deref()
+            .unwrap_or_default();
+        let Some(ms) = quantile(latencies, share) else {
+            return Goal::unmeasured(name, &demand);
+        };
         let validity = Validity::of(ms < limit_ms);
-        Goal { value: Some(ms as f64), ..Goal::new(name, &demand, format!("{ms} ms"), Some(validity)) }
+        Goal {
+            value: Some(ms as f64),
+            ..Goal::new(name, &demand, format!("{ms} ms"), Some(validity))
+        }
     }
 
     /// Reports the largest message between nodes, which shows whether they send their whole state.
     fn message_size(&self) -> Option<Goal> {
-        let between_nodes = self.sent().filter(|event| !event.from.is_client() && !event.to.is_client());
-        let bytes = between_nodes.filter_map(|event| self.run.bodies.get(event.id)).map(str::len).max()?;
-        let goal = Goal::new("message-bytes", "largest message between nodes", counted(bytes, "byte"), None);
-        Some(Goal { value: Some(bytes as f64), ..goal })
+        let between_nodes = self
+            .sent()
+            .filter(|event| !event.from.is_client() && !event.to.is_client());
+        let bytes = between_nodes
+            .filter_map(|event| self.run.bodies.get(event.id))
+            .map(str::len)
+            .max()?;
+        let goal = Goal::new(
+            "message-bytes",
+            "largest message between nodes",
+            counted(bytes, "byte"),
+            None,
+        );
+        Some(Goal {
+            value: Some(bytes as f64),
+            ..goal
+        })
     }
 
     /// Reports the number of some messages. `None` if messages were not recorded.
@@ -218,11 +342,17 @@ impl Meter<'_> {
         is_counted: &dyn Fn(&TraceEvent) -> bool,
     ) -> Option<Goal> {
         let count = self.sent().filter(|event| is_counted(event)).count();
-        let goal = Goal { value: Some(count as f64), ..Goal::new(name, words, count.to_string(), None) };
+        let goal = Goal {
+            value: Some(count as f64),
+            ..Goal::new(name, words, count.to_string(), None)
+        };
         (!self.run.trace.is_empty()).then_some(goal)
     }
 
     fn sent(&self) -> impl Iterator<Item = &TraceEvent> {
-        self.run.trace.iter().filter(|event| event.kind == TraceKind::Sent)
+        self.run
+            .trace
+            .iter()
+            .filter(|event| event.kind == TraceKind::Sent)
     }
 }

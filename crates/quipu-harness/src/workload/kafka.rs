@@ -40,7 +40,10 @@ impl Rules for Kafka {
             1 => assign(generator, false),
             draw if draw % 2 == 0 => {
                 let key = generator.keys.draw_write(&mut generator.rng).0;
-                Action::Send { key, message: generator.next_number() }
+                Action::Send {
+                    key,
+                    message: generator.next_number(),
+                }
             }
             _ => Action::Poll,
         }
@@ -60,10 +63,16 @@ impl Rules for Kafka {
         let consumer = &client.consumer;
         Some(match action {
             Action::Send { key, message } => {
-                let request = LogRequest::Send { key: name(*key), message: (*message).into() };
+                let request = LogRequest::Send {
+                    key: name(*key),
+                    message: (*message).into(),
+                };
                 (Request::Log(request), ReplyShape::Send)
             }
-            Action::Poll => (offsets::request(LogRequest::Poll, &consumer.next), ReplyShape::Poll),
+            Action::Poll => (
+                offsets::request(LogRequest::Poll, &consumer.next),
+                ReplyShape::Poll,
+            ),
             Action::PollAll(ends) => {
                 let begin = ends.keys().map(|key| (name(*key), 0)).collect();
                 (Request::Log(LogRequest::Poll(begin)), ReplyShape::Poll)
@@ -74,7 +83,10 @@ impl Rules for Kafka {
             }
             Action::Assign { keys, .. } => {
                 let keys = keys.iter().map(|key| name(*key)).collect();
-                (Request::Log(LogRequest::ListCommittedOffsets(keys)), ReplyShape::ListCommittedOffsets)
+                (
+                    Request::Log(LogRequest::ListCommittedOffsets(keys)),
+                    ReplyShape::ListCommittedOffsets,
+                )
             }
             _ => return None,
         })
@@ -88,10 +100,17 @@ impl Rules for Kafka {
         // Without a poll at the end, nobody knows what the logs contain.
         let was_read = was_read(history);
         let counts = |anomaly| is_wrong(anomaly) && (was_read || anomaly != Anomaly::Unseen);
-        let mut found: Vec<_> = report.findings.iter().filter(|found| counts(found.anomaly)).collect();
+        let mut found: Vec<_> = report
+            .findings
+            .iter()
+            .filter(|found| counts(found.anomaly))
+            .collect();
         // Lost messages come first. Most other anomalies explain them.
         found.sort_by_key(|found| !matches!(found.anomaly, Anomaly::LostWrite | Anomaly::Unseen));
-        let left_out = report.left_out.iter().filter(|(anomaly, _)| counts(**anomaly));
+        let left_out = report
+            .left_out
+            .iter()
+            .filter(|(anomaly, _)| counts(**anomaly));
         let count = found.len() + left_out.map(|(_, count)| count).sum::<usize>();
         let (validity, sentence) = match found.first() {
             Some(first) if count == 1 => (Validity::Invalid, Some(words(first))),
@@ -99,13 +118,17 @@ impl Rules for Kafka {
                 let more = counted(count - 1, "more problem");
                 (Validity::Invalid, Some(format!("{}; {more}", words(first))))
             }
-            None if !was_read => (Validity::Unknown, Some("no client could read the logs at the end".into())),
+            None if !was_read => (
+                Validity::Unknown,
+                Some("no client could read the logs at the end".into()),
+            ),
             None if !history.iter().any(|op| sent(op).is_some()) => {
                 (Validity::Unknown, Some("no message was sent".into()))
             }
             None => (Validity::Valid, None),
         };
-        let sentence = sentence.map(|sentence| with_other_type(sentence, history.iter().flat_map(contents)));
+        let sentence =
+            sentence.map(|sentence| with_other_type(sentence, history.iter().flat_map(contents)));
         let kinds = found.iter().map(|found| kind(found.anomaly)).collect();
         let details = json!({
             "problem-count": count,
@@ -114,14 +137,21 @@ impl Rules for Kafka {
                 .map(|found| json!({ "type": found.anomaly.to_string(), "ops": found.operations, "why": words(found) }))
                 .collect::<Vec<_>>(),
         });
-        let blamed = found.iter().flat_map(|found| &found.operations).copied().collect();
+        let blamed = found
+            .iter()
+            .flat_map(|found| &found.operations)
+            .copied()
+            .collect();
         // The checker of Maelstrom fails on a message without a sender.
         let maelstrom = if has(Anomaly::UnsentMessage) {
             Validity::Unknown
         } else {
             Validity::of(!report.findings.iter().any(|found| is_wrong(found.anomaly)))
         };
-        let polls = found.first().into_iter().flat_map(|found| &found.operations);
+        let polls = found
+            .first()
+            .into_iter()
+            .flat_map(|found| &found.operations);
         let wrong_reply = polls
             .copied()
             .filter(|index| matches!(history[*index].action, Action::Poll | Action::PollAll(_)))
@@ -140,8 +170,14 @@ impl Rules for Kafka {
     fn check_reads(&self, lives: &Lives, history: &[Operation]) -> Vec<ReadCheck> {
         let mut invented: BTreeMap<usize, String> = BTreeMap::new();
         let (report, numbers) = check(history);
-        for found in report.findings.iter().filter(|found| found.anomaly == Anomaly::UncommittedOffset) {
-            invented.entry(found.operations[0]).or_insert_with(|| words(found, &numbers));
+        for found in report
+            .findings
+            .iter()
+            .filter(|found| found.anomaly == Anomaly::UncommittedOffset)
+        {
+            invented
+                .entry(found.operations[0])
+                .or_insert_with(|| words(found, &numbers));
         }
         let mut check = ReadCheck::new(COMMITTED_OFFSETS);
         for (index, op) in history.iter().enumerate() {
@@ -149,7 +185,10 @@ impl Rules for Kafka {
                 check.note(index, invented.remove(&index));
             }
         }
-        [check].into_iter().chain(commits::check(lives, history)).collect()
+        [check]
+            .into_iter()
+            .chain(commits::check(lives, history))
+            .collect()
     }
 
     /// Lists the committed offsets of a sample of the logs. Clients soon move on to other logs, so the load itself
@@ -157,7 +196,12 @@ impl Rules for Kafka {
     fn probes(&self, options: &Options, history: &[Operation], _: u16) -> Vec<Action> {
         let keys = probe_keys(commits::by_log(history).keys().copied().collect());
         let chunks = keys.chunks(usize::try_from(options.key_count).unwrap_or(usize::MAX));
-        chunks.map(|keys| Action::Assign { keys: keys.to_vec(), crashed: false }).collect()
+        chunks
+            .map(|keys| Action::Assign {
+                keys: keys.to_vec(),
+                crashed: false,
+            })
+            .collect()
     }
 
     fn final_read(&self, history: &[Operation]) -> Action {
@@ -182,8 +226,16 @@ impl Rules for Kafka {
     }
 
     fn next_final_read(&self, client: &LastRead) -> Option<Action> {
-        let Consumer { next, ends, vain_polls, .. } = &client.consumer;
-        let lacks = |(key, end): (&u64, &u64)| next.get(key).is_some_and(|next| *next <= Offset::from(*end));
+        let Consumer {
+            next,
+            ends,
+            vain_polls,
+            ..
+        } = &client.consumer;
+        let lacks = |(key, end): (&u64, &u64)| {
+            next.get(key)
+                .is_some_and(|next| *next <= Offset::from(*end))
+        };
         (*vain_polls < VAIN_POLLS_MAX && ends.iter().any(lacks)).then_some(Action::Poll)
     }
 
@@ -201,7 +253,14 @@ impl Rules for Kafka {
 fn assign(generator: &mut Generator, crashed: bool) -> Action {
     let key = generator.keys.draw(&mut generator.rng);
     let all = generator.rng.below(3) == 0;
-    Action::Assign { keys: if all { generator.keys.all().collect() } else { vec![key] }, crashed }
+    Action::Assign {
+        keys: if all {
+            generator.keys.all().collect()
+        } else {
+            vec![key]
+        },
+        crashed,
+    }
 }
 
 /// The logs that a client reads.
@@ -225,7 +284,13 @@ impl Consumer {
                 // As in Maelstrom, a client begins at the committed offset, not after it. So nodes may commit the last
                 // message that was read or the next one.
                 let begin = reply.map(offsets::committed).unwrap_or_default();
-                let next = |key| self.next.get(key).or_else(|| begin.get(key)).copied().unwrap_or(0);
+                let next = |key| {
+                    self.next
+                        .get(key)
+                        .or_else(|| begin.get(key))
+                        .copied()
+                        .unwrap_or(0)
+                };
                 self.next = keys.iter().map(|key| (*key, next(key))).collect();
             }
             (Action::PollAll(ends), Some(reply)) => {
@@ -258,7 +323,9 @@ impl Consumer {
 
 /// True if a client could poll all logs at the end.
 fn was_read(history: &[Operation]) -> bool {
-    let finals = history.iter().filter(|op| op.is_final && !matches!(op.action, Action::Assign { .. }));
+    let finals = history
+        .iter()
+        .filter(|op| op.is_final && !matches!(op.action, Action::Assign { .. }));
     let last: BTreeMap<u32, &Operation> = finals.map(|op| (op.worker, op)).collect();
     last.values().any(|op| op.is_ok())
 }
@@ -281,7 +348,10 @@ fn polled(op: &Operation) -> Vec<(u64, Vec<(Offset, &Value)>)> {
 
 /// The contents of the messages that a poll returned.
 fn contents(op: &Operation) -> impl Iterator<Item = &Value> {
-    polled(op).into_iter().flat_map(|(_, messages)| messages).map(|(_, message)| message)
+    polled(op)
+        .into_iter()
+        .flat_map(|(_, messages)| messages)
+        .map(|(_, message)| message)
 }
 
 fn signed(message: u64) -> i64 {
@@ -301,24 +371,36 @@ fn check(history: &[Operation]) -> (Report, Numbers) {
                 _ => Completion::Ok(op.completed.as_nanos()),
             };
             operations.push(index);
-            entries.push(Judged { process: op.process, invoked: op.invoked.as_nanos(), completion, action });
+            entries.push(Judged {
+                process: op.process,
+                invoked: op.invoked.as_nanos(),
+                completion,
+                action,
+            });
         }
     }
     let mut report = log::check(&entries);
     for found in &mut report.findings {
-        found.operations.iter_mut().for_each(|operation| *operation = operations[*operation]);
+        found
+            .operations
+            .iter_mut()
+            .for_each(|operation| *operation = operations[*operation]);
     }
     (report, numbers)
 }
 
 /// The offsets in the reply of an operation. Clients commit no others, except 0.
 fn known_offsets(op: &Operation) -> Vec<Offset> {
-    let Outcome::Ok(reply) = &op.outcome else { return Vec::new() };
+    let Outcome::Ok(reply) = &op.outcome else {
+        return Vec::new();
+    };
     match &op.action {
         Action::Send { .. } => offsets::sent(reply).into_iter().collect(),
-        Action::Poll | Action::PollAll(_) => {
-            polled(op).into_iter().flat_map(|(_, messages)| messages).map(|(offset, _)| offset).collect()
-        }
+        Action::Poll | Action::PollAll(_) => polled(op)
+            .into_iter()
+            .flat_map(|(_, messages)| messages)
+            .map(|(offset, _)| offset)
+            .collect(),
         Action::Assign { .. } => offsets::committed(reply).into_values().collect(),
         _ => Vec::new(),
     }
@@ -327,28 +409,55 @@ fn known_offsets(op: &Operation) -> Vec<Offset> {
 /// An operation in the form that the checker reads. True marks what a client does by itself, whatever the node answers.
 fn actions(op: &Operation, client: &LastRead, numbers: &Numbers) -> Vec<(log::Action, bool)> {
     let numbered = |offsets: &BTreeMap<u64, Offset>| {
-        offsets.iter().map(|(key, offset)| (*key, numbers.number(*offset))).collect()
+        offsets
+            .iter()
+            .map(|(key, offset)| (*key, numbers.number(*offset)))
+            .collect()
     };
     let poll = || {
         let message = |(offset, message): (Offset, &Value)| {
             // Anything but a number that a client can send counts as a message that nobody sent.
-            Message { offset: numbers.number(offset), value: element_of(message).map_or(-1, signed) }
+            Message {
+                offset: numbers.number(offset),
+                value: element_of(message).map_or(-1, signed),
+            }
         };
-        let log = |(key, messages): (u64, Vec<_>)| (key, messages.into_iter().map(message).collect());
-        log::Action::Poll { messages: polled(op).into_iter().map(log).collect() }
+        let log =
+            |(key, messages): (u64, Vec<_>)| (key, messages.into_iter().map(message).collect());
+        log::Action::Poll {
+            messages: polled(op).into_iter().map(log).collect(),
+        }
     };
     match &op.action {
         Action::Send { key, message } => {
             let offset = sent(op).map(|offset| numbers.number(offset));
-            vec![(log::Action::Send { key: *key, value: signed(*message), offset }, false)]
+            vec![(
+                log::Action::Send {
+                    key: *key,
+                    value: signed(*message),
+                    offset,
+                },
+                false,
+            )]
         }
         Action::Poll => vec![(poll(), false)],
         Action::PollAll(ends) => vec![
-            (log::Action::Assign { keys: ends.keys().copied().collect(), from_start: true }, true),
+            (
+                log::Action::Assign {
+                    keys: ends.keys().copied().collect(),
+                    from_start: true,
+                },
+                true,
+            ),
             (poll(), false),
         ],
         Action::CommitOffsets => {
-            vec![(log::Action::CommitOffsets { offsets: numbered(&client.consumer.uncommitted) }, false)]
+            vec![(
+                log::Action::CommitOffsets {
+                    offsets: numbered(&client.consumer.uncommitted),
+                },
+                false,
+            )]
         }
         Action::Assign { keys, .. } => {
             let offsets = match &op.outcome {
@@ -357,7 +466,13 @@ fn actions(op: &Operation, client: &LastRead, numbers: &Numbers) -> Vec<(log::Ac
             };
             vec![
                 (log::Action::ListCommittedOffsets { offsets }, false),
-                (log::Action::Assign { keys: keys.clone(), from_start: false }, true),
+                (
+                    log::Action::Assign {
+                        keys: keys.clone(),
+                        from_start: false,
+                    },
+                    true,
+                ),
             ]
         }
         _ => Vec::new(),
@@ -367,7 +482,10 @@ fn actions(op: &Operation, client: &LastRead, numbers: &Numbers) -> Vec<(log::Ac
 /// The finding in one sentence.
 fn words(found: &log::Finding, numbers: &Numbers) -> String {
     let words = found.words(|number| numbers.offset(number).to_string());
-    let offset = found.messages.first().map_or(0, |message| numbers.offset(message.offset));
+    let offset = found
+        .messages
+        .first()
+        .map_or(0, |message| numbers.offset(message.offset));
     match found.anomaly {
         Anomaly::LostWrite if offset < 0 => format!("{words}; clients read logs from offset 0"),
         Anomaly::Unseen if offset < 0 => {

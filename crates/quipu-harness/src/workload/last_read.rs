@@ -30,7 +30,10 @@ pub(crate) struct LastRead {
 impl LastRead {
     /// The last read of a worker's first client.
     pub(crate) fn of(worker: u32) -> Self {
-        Self { worker, ..Self::default() }
+        Self {
+            worker,
+            ..Self::default()
+        }
     }
 
     /// Updates it after an operation.
@@ -53,7 +56,9 @@ impl LastRead {
                 self.values = values.iter().filter_map(element_of).collect();
             }
             Outcome::Ok(Reply::Text(text)) => self.length = count(text),
-            Outcome::Ok(Reply::Deleted(text)) => self.length = self.length.saturating_sub(count(text)),
+            Outcome::Ok(Reply::Deleted(text)) => {
+                self.length = self.length.saturating_sub(count(text))
+            }
             Outcome::Info(_) => self.forget(),
             Outcome::Ok(_) => {}
         }
@@ -61,7 +66,10 @@ impl LastRead {
 
     /// Forgets what the client has read. Its worker keeps its jobs.
     fn forget(&mut self) {
-        *self = Self { jobs: std::mem::take(&mut self.jobs), ..Self::of(self.worker) };
+        *self = Self {
+            jobs: std::mem::take(&mut self.jobs),
+            ..Self::of(self.worker)
+        };
     }
 
     /// The context of the last read of a register.
@@ -86,7 +94,9 @@ impl LastRead {
 }
 
 /// Pairs each operation of a history with the last read of its client before the operation.
-pub(crate) fn with_last_reads(history: &[Operation]) -> impl Iterator<Item = (&Operation, LastRead)> {
+pub(crate) fn with_last_reads(
+    history: &[Operation],
+) -> impl Iterator<Item = (&Operation, LastRead)> {
     let mut workers: BTreeMap<u32, LastRead> = BTreeMap::new();
     history.iter().map(move |op| {
         let last_read = workers.entry(op.worker).or_default();

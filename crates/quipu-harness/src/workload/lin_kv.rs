@@ -31,7 +31,11 @@ impl Rules for LinKv {
         match generator.rng.below(8) {
             0..4 => Action::ReadKey(key),
             // This swap usually fails.
-            4 => Action::SwapKey { key, from: generator.rng.below(VALUES), to },
+            4 => Action::SwapKey {
+                key,
+                from: generator.rng.below(VALUES),
+                to,
+            },
             draw => {
                 // The last value drawn is probably still there.
                 let from = std::mem::replace(&mut generator.last_value, to);
@@ -47,12 +51,21 @@ impl Rules for LinKv {
     fn request(&self, action: &Action, _: &LastRead) -> Option<(Request, ReplyShape)> {
         let (request, shape) = match *action {
             Action::ReadKey(key) => (KvRequest::Read { key: key.into() }, ReplyShape::ReadKey),
-            Action::WriteKey { key, value } => {
-                (KvRequest::Write { key: key.into(), value: value.into() }, ReplyShape::WriteKey)
-            }
+            Action::WriteKey { key, value } => (
+                KvRequest::Write {
+                    key: key.into(),
+                    value: value.into(),
+                },
+                ReplyShape::WriteKey,
+            ),
             Action::SwapKey { key, from, to } => {
                 let (key, from, to) = (key.into(), from.into(), to.into());
-                let request = KvRequest::CompareAndSwap { key, from, to, create_if_not_exists: false };
+                let request = KvRequest::CompareAndSwap {
+                    key,
+                    from,
+                    to,
+                    create_if_not_exists: false,
+                };
                 (request, ReplyShape::SwapKey)
             }
             _ => return None,
@@ -64,15 +77,22 @@ impl Rules for LinKv {
         let accesses: Vec<_> = history.iter().filter_map(access).collect();
         let verdicts = register::check(&accesses);
         let violations: Vec<&Violation> = verdicts.values().filter_map(violation).collect();
-        let unknown = verdicts.values().filter(|verdict| **verdict == Verdict::Unknown).count();
+        let unknown = verdicts
+            .values()
+            .filter(|verdict| **verdict == Verdict::Unknown)
+            .count();
         let (validity, sentence) = match violations.first() {
             Some(first) => {
                 let sentence = format!("key {}: {}", first.key, first.reason);
-                (Validity::Invalid, Some(with_other_type(sentence, history.iter().filter_map(shown))))
+                (
+                    Validity::Invalid,
+                    Some(with_other_type(sentence, history.iter().filter_map(shown))),
+                )
             }
-            None if unknown > 0 => {
-                (Validity::Unknown, Some(format!("{unknown} keys took too long to check")))
-            }
+            None if unknown > 0 => (
+                Validity::Unknown,
+                Some(format!("{unknown} keys took too long to check")),
+            ),
             None if accesses.iter().any(Judged::is_ok) => (Validity::Valid, None),
             None => (Validity::Unknown, Some("no operation succeeded".into())),
         };
@@ -84,29 +104,58 @@ impl Rules for LinKv {
                 .map(|found| json!({ "key": found.key, "ops": found.operations, "why": found.reason.to_string() }))
                 .collect::<Vec<_>>(),
         });
-        let kinds = if violations.is_empty() { vec![] } else { vec!["a register is not linearizable"] };
-        let blamed = violations.iter().flat_map(|found| &found.operations).copied().collect();
+        let kinds = if violations.is_empty() {
+            vec![]
+        } else {
+            vec!["a register is not linearizable"]
+        };
+        let blamed = violations
+            .iter()
+            .flat_map(|found| &found.operations)
+            .copied()
+            .collect();
         let proofs = violations.iter().map(|found| proof(found)).collect();
-        Finding { blamed, proofs, kinds, ..Finding::new("workload", validity, details, sentence) }
+        Finding {
+            blamed,
+            proofs,
+            kinds,
+            ..Finding::new("workload", validity, details, sentence)
+        }
     }
 
     /// Checks the compare-and-swaps that were refused because of the register's value. A linearizability checker ignores
     /// failed operations, so it accepts a node that refuses at random.
     fn check_reads(&self, _: &Lives, history: &[Operation]) -> Vec<ReadCheck> {
         let mut by_key: BTreeMap<u64, Vec<Judged<Access>>> = BTreeMap::new();
-        for access in history.iter().filter_map(access).filter(|it| it.completion != Completion::Failed) {
+        for access in history
+            .iter()
+            .filter_map(access)
+            .filter(|it| it.completion != Completion::Failed)
+        {
             by_key.entry(access.action.key).or_default().push(access);
         }
         let mut check = ReadCheck::new(CAS_REFUSALS);
-        for (index, op) in
-            history.iter().enumerate().filter(|(_, op)| [MISMATCH, ABSENT].contains(&op.answer))
+        for (index, op) in history
+            .iter()
+            .enumerate()
+            .filter(|(_, op)| [MISMATCH, ABSENT].contains(&op.answer))
         {
-            let Action::SwapKey { key, from, .. } = op.action else { continue };
-            let held = by_key.get(&key).and_then(|accesses| value_throughout(op, accesses));
-            let text = || {
-                format!("n{} refused `{}`, although the value was {from} all the time", op.node, op.action)
+            let Action::SwapKey { key, from, .. } = op.action else {
+                continue;
             };
-            check.note(index, (held.map(i128::from) == Some(from.into())).then(text));
+            let held = by_key
+                .get(&key)
+                .and_then(|accesses| value_throughout(op, accesses));
+            let text = || {
+                format!(
+                    "n{} refused `{}`, although the value was {from} all the time",
+                    op.node, op.action
+                )
+            };
+            check.note(
+                index,
+                (held.map(i128::from) == Some(from.into())).then(text),
+            );
         }
         vec![check]
     }
@@ -135,11 +184,15 @@ impl Rules for LinKv {
 fn value_throughout(op: &Operation, accesses: &[Judged<Access>]) -> Option<i64> {
     let value_after = |access: &Judged<Access>| match access.action.action {
         register::Action::Read(value) => value,
-        register::Action::Write(value) | register::Action::CompareAndSwap { to: value, .. } => Some(value),
+        register::Action::Write(value) | register::Action::CompareAndSwap { to: value, .. } => {
+            Some(value)
+        }
     };
     let ended_before =
         |access: &Judged<Access>, at| matches!(access.completion, Completion::Ok(end) if end < at);
-    let proof = accesses.iter().rfind(|access| ended_before(access, op.invoked.as_nanos()))?;
+    let proof = accesses
+        .iter()
+        .rfind(|access| ended_before(access, op.invoked.as_nanos()))?;
     let value = value_after(proof)?;
     let may_change = |access: &Judged<Access>| {
         !matches!(access.action.action, register::Action::Read(_))
@@ -168,20 +221,30 @@ fn access(op: &Operation) -> Option<Judged<Access>> {
     };
     let (key, action, completion) = match op.action {
         // The error is the result: there is no value. Some nodes answer null instead.
-        Action::ReadKey(key) if op.answer == ABSENT || op.outcome == NULL => {
-            (key, register::Action::Read(None), Completion::Ok(op.completed.as_nanos()))
-        }
+        Action::ReadKey(key) if op.answer == ABSENT || op.outcome == NULL => (
+            key,
+            register::Action::Read(None),
+            Completion::Ok(op.completed.as_nanos()),
+        ),
         Action::ReadKey(key) => {
             // Anything but an integer counts as a value that no client has written.
-            let shown = op.counter().map_or(-1, |shown| i64::try_from(shown).unwrap_or(-1));
+            let shown = op
+                .counter()
+                .map_or(-1, |shown| i64::try_from(shown).unwrap_or(-1));
             (key, register::Action::Read(Some(shown)), completion)
         }
-        Action::WriteKey { key, value: written } => {
-            (key, register::Action::Write(value(written)), completion)
-        }
-        Action::SwapKey { key, from, to } => {
-            (key, register::Action::CompareAndSwap { from: value(from), to: value(to) }, completion)
-        }
+        Action::WriteKey {
+            key,
+            value: written,
+        } => (key, register::Action::Write(value(written)), completion),
+        Action::SwapKey { key, from, to } => (
+            key,
+            register::Action::CompareAndSwap {
+                from: value(from),
+                to: value(to),
+            },
+            completion,
+        ),
         _ => return None,
     };
     Some(Judged {

@@ -63,7 +63,10 @@ impl Rules for Lock {
             _ => return None,
         };
         Some((
-            Request::Custom { kind: action.name().into(), fields: Value::map(fields) },
+            Request::Custom {
+                kind: action.name().into(),
+                fields: Value::map(fields),
+            },
             ReplyShape::ReadKey,
         ))
     }
@@ -75,14 +78,22 @@ impl Rules for Lock {
         errors.extend(refused_writes(history, &holds));
         let refused = refusals(lives, history, &holds, false).filter(|(_, is_wrong)| *is_wrong);
         errors.extend(refused.map(|(index, _)| {
-            let sentence = format!("n{} refuses the lock although nobody can hold it", history[index].node);
+            let sentence = format!(
+                "n{} refuses the lock although nobody can hold it",
+                history[index].node
+            );
             (REFUSED, Proof::of(sentence, vec![index]))
         }));
         let mut kinds: Vec<_> = errors.iter().map(|(kind, _)| *kind).collect();
         kinds.sort_unstable();
         kinds.dedup();
         let numbered = holds.iter().filter(|hold| hold.number.is_some()).count();
-        let count = |wanted: &[&str]| errors.iter().filter(|(kind, _)| wanted.contains(kind)).count();
+        let count = |wanted: &[&str]| {
+            errors
+                .iter()
+                .filter(|(kind, _)| wanted.contains(kind))
+                .count()
+        };
         let details = json!({
             "holder-count": holds.len(),
             "numbered-count": numbered,
@@ -98,21 +109,41 @@ impl Rules for Lock {
         let sentence = match &errors[..] {
             [] => holds.is_empty().then(|| "nobody took the lock".into()),
             [(_, first)] => Some(first.sentence.clone()),
-            [(_, first), more @ ..] => {
-                Some(format!("{}; {}", first.sentence, counted(more.len(), "more problem")))
-            }
+            [(_, first), more @ ..] => Some(format!(
+                "{}; {}",
+                first.sentence,
+                counted(more.len(), "more problem")
+            )),
         };
         let is_unknown = holds.is_empty() && errors.is_empty();
-        let validity = if is_unknown { Validity::Unknown } else { Validity::of(errors.is_empty()) };
+        let validity = if is_unknown {
+            Validity::Unknown
+        } else {
+            Validity::of(errors.is_empty())
+        };
         let proofs: Vec<Proof> = errors.into_iter().map(|(_, proof)| proof).collect();
-        let blamed = proofs.iter().flat_map(|proof| &proof.operations).copied().collect();
-        Finding { blamed, proofs, kinds, ..Finding::new("workload", validity, details, sentence) }
+        let blamed = proofs
+            .iter()
+            .flat_map(|proof| &proof.operations)
+            .copied()
+            .collect();
+        Finding {
+            blamed,
+            proofs,
+            kinds,
+            ..Finding::new("workload", validity, details, sentence)
+        }
     }
 
     fn check_reads(&self, lives: &Lives, history: &[Operation]) -> Vec<ReadCheck> {
         let mut check = ReadCheck::new(RELEASED);
         for (index, is_wrong) in refusals(lives, history, &holds(history), true) {
-            let problem = || format!("n{} refuses the lock although it was released", history[index].node);
+            let problem = || {
+                format!(
+                    "n{} refuses the lock although it was released",
+                    history[index].node
+                )
+            };
             check.note(index, is_wrong.then(problem));
         }
         vec![check]
@@ -161,10 +192,17 @@ fn holds(history: &[Operation]) -> Vec<Hold> {
             (Action::Lock(_), Outcome::Ok(reply)) => {
                 let Some(number) = value(reply) else { continue };
                 let until = op.invoked + SHORTEST;
-                holds.push(Hold { taken: index, released: None, number: number.as_int(), until });
+                holds.push(Hold {
+                    taken: index,
+                    released: None,
+                    number: number.as_int(),
+                    until,
+                });
             }
             (Action::Unlock(_), _) => {
-                let own = holds.iter_mut().rfind(|hold| history[hold.taken].worker == op.worker);
+                let own = holds
+                    .iter_mut()
+                    .rfind(|hold| history[hold.taken].worker == op.worker);
                 if let Some(hold) = own {
                     hold.released = Some(index);
                 }
@@ -178,9 +216,14 @@ fn holds(history: &[Operation]) -> Vec<Hold> {
 type Problem = (&'static str, Proof);
 
 fn two_holders(history: &[Operation], holds: &[Hold]) -> Vec<Problem> {
-    let end = |hold: &Hold| hold.released.map_or(hold.until, |index| hold.until.min(history[index].invoked));
-    let mut spans: Vec<_> =
-        holds.iter().map(|hold| (history[hold.taken].completed, end(hold), hold.taken)).collect();
+    let end = |hold: &Hold| {
+        hold.released
+            .map_or(hold.until, |index| hold.until.min(history[index].invoked))
+    };
+    let mut spans: Vec<_> = holds
+        .iter()
+        .map(|hold| (history[hold.taken].completed, end(hold), hold.taken))
+        .collect();
     spans.retain(|(from, until, _)| from < until);
     spans.sort();
     let mut problems = Vec::new();
@@ -189,7 +232,8 @@ fn two_holders(history: &[Operation], holds: &[Hold]) -> Vec<Problem> {
         if let Some((_, other)) = last.filter(|(end, _)| from < *end) {
             let at = from.as_secs_f64();
             let (one, two) = (history[other].node, history[taken].node);
-            let sentence = format!("at {at:.3} s, a client at n{one} and one at n{two} both hold the lock");
+            let sentence =
+                format!("at {at:.3} s, a client at n{one} and one at n{two} both hold the lock");
             problems.push((TWO_HOLDERS, Proof::of(sentence, vec![other, taken])));
         }
         last = last.max(Some((until, taken)));
@@ -203,8 +247,18 @@ fn early_ends(history: &[Operation], holds: &[Hold]) -> Vec<Problem> {
         let released = hold.released?;
         let op = &history[released];
         let is_gone = op.counter() == Some(0) && op.completed < hold.until;
-        let sentence = || format!("the lock of a client at n{} was gone before it could expire", op.node);
-        is_gone.then(|| (ENDS_EARLY, Proof::of(sentence(), vec![hold.taken, released])))
+        let sentence = || {
+            format!(
+                "the lock of a client at n{} was gone before it could expire",
+                op.node
+            )
+        };
+        is_gone.then(|| {
+            (
+                ENDS_EARLY,
+                Proof::of(sentence(), vec![hold.taken, released]),
+            )
+        })
     };
     holds.iter().filter_map(gone).collect()
 }
@@ -212,7 +266,10 @@ fn early_ends(history: &[Operation], holds: &[Hold]) -> Vec<Problem> {
 /// Lets each holder write to the storage, and the previous one write again.
 fn refused_writes(history: &[Operation], holds: &[Hold]) -> Vec<Problem> {
     let mut problems = Vec::new();
-    let mut by_end: Vec<_> = holds.iter().filter_map(|hold| Some((hold.taken, hold.number?))).collect();
+    let mut by_end: Vec<_> = holds
+        .iter()
+        .filter_map(|hold| Some((hold.taken, hold.number?)))
+        .collect();
     let numbered = by_end.clone();
     by_end.sort_by_key(|(taken, _)| history[*taken].completed);
     let mut earlier = by_end.into_iter().peekable();
@@ -224,14 +281,29 @@ fn refused_writes(history: &[Operation], holds: &[Hold]) -> Vec<Problem> {
         {
             highest = highest.max(Some((seen, before)));
         }
-        let Some((seen, before)) = highest.filter(|(seen, _)| number <= *seen) else { continue };
+        let Some((seen, before)) = highest.filter(|(seen, _)| number <= *seen) else {
+            continue;
+        };
         let (kind, sentence) = if number < seen {
-            let numbers =
-                format!("n{} gives the number {number} after n{} gave {seen}", op.node, node(before));
-            (GOES_BACK, format!("{numbers}: a storage refuses the new holder"))
+            let numbers = format!(
+                "n{} gives the number {number} after n{} gave {seen}",
+                op.node,
+                node(before)
+            );
+            (
+                GOES_BACK,
+                format!("{numbers}: a storage refuses the new holder"),
+            )
         } else {
-            let numbers = format!("n{} and n{} give two holders the number {number}", node(before), op.node);
-            (LATE_WRITE, format!("{numbers}: a storage accepts late writes of the first"))
+            let numbers = format!(
+                "n{} and n{} give two holders the number {number}",
+                node(before),
+                op.node
+            );
+            (
+                LATE_WRITE,
+                format!("{numbers}: a storage accepts late writes of the first"),
+            )
         };
         problems.push((kind, Proof::of(sentence, vec![before, taken])));
     }
@@ -254,7 +326,10 @@ fn refusals<'a>(
         }
     }
     for hold in holds {
-        let released = hold.released.map(|index| &history[index]).filter(|op| op.counter() == Some(1));
+        let released = hold
+            .released
+            .map(|index| &history[index])
+            .filter(|op| op.counter() == Some(1));
         taken_until[hold.taken] = match released {
             Some(release) if heeds_releases => release.completed,
             _ => history[hold.taken].completed + LONGEST,

@@ -11,7 +11,11 @@ const MANUAL: &str = include_str!("messages.md");
 /// Examples are in `text` fences. A line with a request starts with `> `, and one with a reply with `< `.
 pub fn section(name: &str) -> Option<&'static str> {
     let (_, rest) = MANUAL.split_once(&format!("## {name}\n"))?;
-    Some(rest.split_once("\n## ").map_or(rest, |(section, _)| section).trim())
+    Some(
+        rest.split_once("\n## ")
+            .map_or(rest, |(section, _)| section)
+            .trim(),
+    )
 }
 
 #[cfg(test)]
@@ -44,14 +48,24 @@ mod tests {
 
     /// A request of each type that the clients of a workload send, and the form of its reply.
     fn requests_of(workload: Workload) -> BTreeMap<String, (Request, ReplyShape)> {
-        let options = Options { workload, ..Options::default() };
+        let options = Options {
+            workload,
+            ..Options::default()
+        };
         let mut generator = Generator::new(&options, Rng::new(1));
         let rules = rules(workload);
         // A client commits only after a poll has returned messages.
-        let actions = (0..2000).map(|_| rules.draw(&mut generator)).chain([Action::CommitOffsets]);
+        let actions = (0..2000)
+            .map(|_| rules.draw(&mut generator))
+            .chain([Action::CommitOffsets]);
         let drawn = actions.filter_map(|action| rules.request(&action, &LastRead::default()));
-        let setup = rules.setup(&options).map(|request| (request, ReplyShape::Topology));
-        drawn.chain(setup).map(|(request, shape)| (request.kind().to_owned(), (request, shape))).collect()
+        let setup = rules
+            .setup(&options)
+            .map(|request| (request, ReplyShape::Topology));
+        drawn
+            .chain(setup)
+            .map(|(request, shape)| (request.kind().to_owned(), (request, shape)))
+            .collect()
     }
 
     #[test]
@@ -66,16 +80,27 @@ mod tests {
             for (body, reply) in exchanges {
                 let incoming = decode_request(&body_text(body.clone()));
                 let request = incoming.request.unwrap();
-                assert_eq!(encode_request(&request, incoming.msg_id.unwrap()), body, "{name}");
+                assert_eq!(
+                    encode_request(&request, incoming.msg_id.unwrap()),
+                    body,
+                    "{name}"
+                );
                 assert_eq!(reply["in_reply_to"], body["msg_id"], "{name}");
 
                 let (sent, shape) = &real[request.kind()];
-                let has_all_fields = encode_request(sent, 1).keys().all(|field| body.contains_key(field));
-                if !matches!(check_reply(*shape, &reply).unwrap(), Reply::Error { .. }) && has_all_fields {
+                let has_all_fields = encode_request(sent, 1)
+                    .keys()
+                    .all(|field| body.contains_key(field));
+                if !matches!(check_reply(*shape, &reply).unwrap(), Reply::Error { .. })
+                    && has_all_fields
+                {
                     missing.remove(request.kind());
                 }
             }
-            assert!(missing.is_empty(), "{name} has no successful example of {missing:?}");
+            assert!(
+                missing.is_empty(),
+                "{name} has no successful example of {missing:?}"
+            );
         }
     }
 
@@ -89,7 +114,8 @@ mod tests {
                 let mut services = Services::new(SeqKvModel::default(), Rng::new(seed));
                 exchanges.iter().all(|(body, reply)| {
                     let request = decode_kv_request(service, body).unwrap();
-                    let served = services.handle(service, Endpoint::Node(0), &request, Intent::Unknown);
+                    let served =
+                        services.handle(service, Endpoint::Node(0), &request, Intent::Unknown);
                     encode_answer(&served.answer.unwrap(), &body["msg_id"]) == *reply
                 })
             };
@@ -99,24 +125,37 @@ mod tests {
 
     #[test]
     fn init_and_the_error_codes_are_those_of_the_protocol() {
-        let body = |mark| parse_line(examples("init", mark).next().unwrap()).unwrap().body;
+        let body = |mark| {
+            parse_line(examples("init", mark).next().unwrap())
+                .unwrap()
+                .body
+        };
         decode_init(&body_text(body("> "))).unwrap();
         check_reply(ReplyShape::Init, &body("< ")).unwrap();
 
         let error = parse_body(examples("errors", "< ").next().unwrap()).unwrap();
-        assert!(matches!(check_reply(ReplyShape::Add, &error), Ok(Reply::Error { .. })));
+        assert!(matches!(
+            check_reply(ReplyShape::Add, &error),
+            Ok(Reply::Error { .. })
+        ));
         let rows: Vec<_> = examples("errors", "| ").skip(1).collect();
         assert_eq!(rows.len(), ERROR_CODES.len());
         for (row, (kind, code, name)) in rows.into_iter().zip(ERROR_CODES) {
             let definite = if kind.is_definite() { "yes" } else { "no" };
-            assert!(row.starts_with(&format!("{code} | `{name}` | {definite} |")), "{row}");
+            assert!(
+                row.starts_with(&format!("{code} | `{name}` | {definite} |")),
+                "{row}"
+            );
         }
     }
 
     #[test]
     fn the_page_in_the_docs_has_every_section_and_links_to_it() {
         let page = std::fs::read_to_string("../../docs/harness/messages.md").unwrap();
-        assert!(page.contains(MANUAL), "copy src/workload/messages.md into docs/harness/messages.md");
+        assert!(
+            page.contains(MANUAL),
+            "copy src/workload/messages.md into docs/harness/messages.md"
+        );
         for name in MANUAL.lines().filter_map(|line| line.strip_prefix("## ")) {
             assert!(page.contains(&format!("(#{name})")), "{name}");
         }

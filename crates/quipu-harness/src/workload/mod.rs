@@ -66,8 +66,12 @@ pub(crate) fn rules(workload: Workload) -> &'static dyn Rules {
         Workload::Text => &text::Text,
         Workload::LinKv => &lin_kv::LinKv,
         Workload::Kafka => &kafka::Kafka,
-        Workload::TxnListAppend => &transactions::Transactions { change: MicroKind::Append },
-        Workload::TxnRwRegister => &transactions::Transactions { change: MicroKind::Write },
+        Workload::TxnListAppend => &transactions::Transactions {
+            change: MicroKind::Append,
+        },
+        Workload::TxnRwRegister => &transactions::Transactions {
+            change: MicroKind::Write,
+        },
         Workload::Queue => &queue::Queue,
         Workload::Lock => &lock::Lock,
     }

@@ -31,15 +31,28 @@ impl Rules for MvRegister {
     fn draw(&self, generator: &mut Generator) -> Action {
         match generator.rng.below(20) {
             0..10 => Action::Read,
-            draw => Action::Write { value: generator.next_number(), blind: draw >= 17 },
+            draw => Action::Write {
+                value: generator.next_number(),
+                blind: draw >= 17,
+            },
         }
     }
 
     fn request(&self, action: &Action, last_read: &LastRead) -> Option<(Request, ReplyShape)> {
         Some(match action {
             Action::Write { value, blind } => {
-                let context = if *blind { None } else { last_read.context().cloned() };
-                (Request::Write { value: (*value).into(), context }, ReplyShape::Changed(ChangeKind::Write))
+                let context = if *blind {
+                    None
+                } else {
+                    last_read.context().cloned()
+                };
+                (
+                    Request::Write {
+                        value: (*value).into(),
+                        context,
+                    },
+                    ReplyShape::Changed(ChangeKind::Write),
+                )
             }
             Action::Read => (Request::Read, ReplyShape::ReadSiblings),
             _ => return None,
@@ -50,9 +63,13 @@ impl Rules for MvRegister {
         let mut writes = Writes::new(lives, history);
         let mut of_all = std::mem::take(&mut writes.ledger.problems);
         of_all.extend(writes.left_behind(lives));
-        let acknowledged: BTreeSet<u64> =
-            history.iter().filter(|op| op.is_ok()).filter_map(written).collect();
-        let problems = |values: &Vec<Value>| writes.problems(values, View::End, acknowledged.clone());
+        let acknowledged: BTreeSet<u64> = history
+            .iter()
+            .filter(|op| op.is_ok())
+            .filter_map(written)
+            .collect();
+        let problems =
+            |values: &Vec<Value>| writes.problems(values, View::End, acknowledged.clone());
         let sorted = |op: &Operation| {
             let mut values = shown(op)?.to_vec();
             values.sort();
@@ -64,8 +81,10 @@ impl Rules for MvRegister {
     /// Checks that every read shows what its node acknowledged, and nothing that had not been written by then.
     fn check_reads(&self, lives: &Lives, history: &[Operation]) -> Vec<ReadCheck> {
         let writes = Writes::new(lives, history);
-        let mut acknowledged: Vec<&Operation> =
-            history.iter().filter(|op| op.is_ok() && written(op).is_some()).collect();
+        let mut acknowledged: Vec<&Operation> = history
+            .iter()
+            .filter(|op| op.is_ok() && written(op).is_some())
+            .collect();
         acknowledged.sort_by_key(|op| op.completed);
         let mut acknowledged = acknowledged.into_iter().peekable();
         // For each node, the values that it acknowledged and that none of its reads has accounted for as replaced.
@@ -77,8 +96,14 @@ impl Rules for MvRegister {
                 own.entry(write.node).or_default().extend(written(write));
             }
             let own = own.entry(read.node).or_default();
-            let problem = writes.problems(values, View::At(read), own.clone()).into_iter().next();
-            check.note(index, problem.map(|problem| format!("a read at n{} {}", read.node, problem.text)));
+            let problem = writes
+                .problems(values, View::At(read), own.clone())
+                .into_iter()
+                .next();
+            check.note(
+                index,
+                problem.map(|problem| format!("a read at n{} {}", read.node, problem.text)),
+            );
             own.retain(|value| values.iter().any(|shown| element_of(shown) == Some(*value)));
         }
         vec![check]
@@ -99,37 +124,72 @@ struct Writes<'a> {
 
 impl<'a> Writes<'a> {
     fn new(lives: &Lives, history: &'a [Operation]) -> Self {
-        let took_effect = history.iter().enumerate().filter(|(_, op)| lives.last_effect(op).is_some());
-        let writes: Vec<(usize, u64)> =
-            took_effect.filter_map(|(index, op)| Some((index, written(op)?))).collect();
-        let of_value: BTreeMap<u64, usize> = writes.iter().map(|(op, value)| (*value, *op)).collect();
+        let took_effect = history
+            .iter()
+            .enumerate()
+            .filter(|(_, op)| lives.last_effect(op).is_some());
+        let writes: Vec<(usize, u64)> = took_effect
+            .filter_map(|(index, op)| Some((index, written(op)?)))
+            .collect();
+        let of_value: BTreeMap<u64, usize> =
+            writes.iter().map(|(op, value)| (*value, *op)).collect();
         // A write before the first read has no context to send.
         let based_on: Vec<Option<Vec<usize>>> = with_last_reads(history)
             .map(|(op, last_read)| {
-                let read =
-                    last_read.values().filter(|_| matches!(op.action, Action::Write { blind: false, .. }))?;
-                Some(read.iter().filter_map(|value| of_value.get(value)).copied().collect())
+                let read = last_read
+                    .values()
+                    .filter(|_| matches!(op.action, Action::Write { blind: false, .. }))?;
+                Some(
+                    read.iter()
+                        .filter_map(|value| of_value.get(value))
+                        .copied()
+                        .collect(),
+                )
             })
             .collect();
         let asked = |index: usize, op: &Operation| {
-            let removes = based_on[index].clone().map_or(Removes::Everything, Removes::These);
-            Some(Asked { makes: Some(written(op)?), names: 1..=1, removes })
+            let removes = based_on[index]
+                .clone()
+                .map_or(Removes::Everything, Removes::These);
+            Some(Asked {
+                makes: Some(written(op)?),
+                names: 1..=1,
+                removes,
+            })
         };
         let shows = |read: &Operation, value: &u64| {
-            shown(read).is_some_and(|values| values.iter().any(|shown| element_of(shown) == Some(*value)))
+            shown(read)
+                .is_some_and(|values| values.iter().any(|shown| element_of(shown) == Some(*value)))
         };
         let first_shown = first_shown(history);
-        let wild = writes.iter().filter(|(op, _)| history[*op].is_unknown() && based_on[*op].is_none());
+        let wild = writes
+            .iter()
+            .filter(|(op, _)| history[*op].is_unknown() && based_on[*op].is_none());
         let wild = wild.filter_map(|(op, value)| {
             let last = lives.last_effect(&history[*op])?;
-            Some((*op, first_shown.get(value).map_or(last, |shown| last.min(*shown))))
+            Some((
+                *op,
+                first_shown
+                    .get(value)
+                    .map_or(last, |shown| last.min(*shown)),
+            ))
         });
-        Self { history, wild: wild.collect(), ledger: Ledger::new(lives, history, asked, shows), all: writes }
+        Self {
+            history,
+            wild: wild.collect(),
+            ledger: Ledger::new(lives, history, asked, shows),
+            all: writes,
+        }
     }
 
     /// The problems of a read that shows these values. It must show the values in `writes`, or account for their
     /// replacement.
-    fn problems(&self, values: &[Value], view: View<'_>, mut writes: BTreeSet<u64>) -> Vec<Problem> {
+    fn problems(
+        &self,
+        values: &[Value],
+        view: View<'_>,
+        mut writes: BTreeSet<u64>,
+    ) -> Vec<Problem> {
         let shown: BTreeSet<u64> = values.iter().filter_map(element_of).collect();
         let mut problems = Vec::new();
         let mut problem = |kind, text| problems.push(Problem { kind, text });
@@ -138,13 +198,20 @@ impl<'a> Writes<'a> {
             let why = "the write was acknowledged, and no later writer had read it";
             problem(LOST, format!("lacks the value {value}: {why}"));
         }
-        for value in
-            shown.iter().filter(|value| self.ledger.knows(value) && !self.ledger.may_show(value, view))
+        for value in shown
+            .iter()
+            .filter(|value| self.ledger.knows(value) && !self.ledger.may_show(value, view))
         {
-            problem(BACK, format!("shows {value}, which a later write had replaced"));
+            problem(
+                BACK,
+                format!("shows {value}, which a later write had replaced"),
+            );
         }
         if shown.len() < values.len() || shown.iter().any(|value| !self.ledger.knows(value)) {
-            problem(STRANGE, "shows a value twice, or one that was never written".into());
+            problem(
+                STRANGE,
+                "shows a value twice, or one that was never written".into(),
+            );
         }
         problems
     }
@@ -156,8 +223,10 @@ impl<'a> Writes<'a> {
         let leaves = |write: usize, earlier: usize| {
             let (op, by) = (&self.history[write], &self.history[earlier]);
             let name = by.change().and_then(|change| change.added.first())?;
-            let value =
-                written(by).filter(|_| op.change().is_some_and(|change| !change.removed.contains(name)))?;
+            let value = written(by).filter(|_| {
+                op.change()
+                    .is_some_and(|change| !change.removed.contains(name))
+            })?;
             let shown = reads[write].and_then(|read| shown(&self.history[read]))?;
             let made = self.ledger.under(&value).first()?;
             let had = shown.iter().any(|shown| element_of(shown) == Some(value));
@@ -167,12 +236,26 @@ impl<'a> Writes<'a> {
                     op.node, op.action
                 )
             };
-            (had && self.ledger.is_left_to(write, made, op.completed))
-                .then(|| Problem { kind: LEFT, text: text() })
+            (had && self.ledger.is_left_to(write, made, op.completed)).then(|| Problem {
+                kind: LEFT,
+                text: text(),
+            })
         };
-        let parts = |write: usize| self.ledger.taken[&write].ops.iter().map(move |earlier| (write, *earlier));
-        let writes = self.all.iter().map(|(op, _)| *op).filter(|op| self.history[*op].is_ok());
-        writes.flat_map(parts).filter_map(|(write, earlier)| leaves(write, earlier)).collect()
+        let parts = |write: usize| {
+            self.ledger.taken[&write]
+                .ops
+                .iter()
+                .map(move |earlier| (write, *earlier))
+        };
+        let writes = self
+            .all
+            .iter()
+            .map(|(op, _)| *op)
+            .filter(|op| self.history[*op].is_ok());
+        writes
+            .flat_map(parts)
+            .filter_map(|(write, earlier)| leaves(write, earlier))
+            .collect()
     }
 
     /// Removes from `missing` the values that are shown, those that their writers replaced or may have replaced, and so
@@ -198,7 +281,9 @@ impl<'a> Writes<'a> {
                 open.extend(writes.clone().filter(|op| is_unknown(&self.history[*op])));
             }
             if let Some(until) = self.wild.get(&write) {
-                let earlier = writes.skip(covered).take_while(|op| self.history[*op].invoked <= *until);
+                let earlier = writes
+                    .skip(covered)
+                    .take_while(|op| self.history[*op].invoked <= *until);
                 open.extend(earlier.inspect(|_| covered += 1));
             }
         }
@@ -224,7 +309,11 @@ fn shown(op: &Operation) -> Option<&[Value]> {
 fn first_shown(history: &[Operation]) -> BTreeMap<u64, Time> {
     let mut first: BTreeMap<u64, Time> = BTreeMap::new();
     for read in history {
-        for value in shown(read).unwrap_or_default().iter().filter_map(element_of) {
+        for value in shown(read)
+            .unwrap_or_default()
+            .iter()
+            .filter_map(element_of)
+        {
             let first = first.entry(value).or_insert(read.completed);
             *first = read.completed.min(*first);
         }

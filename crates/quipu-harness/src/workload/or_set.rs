@@ -34,12 +34,14 @@ impl Rules for OrSet {
 
     fn request(&self, action: &Action, _: &LastRead) -> Option<(Request, ReplyShape)> {
         Some(match action {
-            Action::AddElement(element) => {
-                (Request::AddElement((*element).into()), ReplyShape::Changed(ChangeKind::Add))
-            }
-            Action::RemoveElement(element) => {
-                (Request::RemoveElement((*element).into()), ReplyShape::Changed(ChangeKind::Remove))
-            }
+            Action::AddElement(element) => (
+                Request::AddElement((*element).into()),
+                ReplyShape::Changed(ChangeKind::Add),
+            ),
+            Action::RemoveElement(element) => (
+                Request::RemoveElement((*element).into()),
+                ReplyShape::Changed(ChangeKind::Remove),
+            ),
             Action::Read => (Request::Read, ReplyShape::ReadElements),
             _ => return None,
         })
@@ -49,9 +51,12 @@ impl Rules for OrSet {
         let mut ledger = ledger(lives, history);
         let of_all = std::mem::take(&mut ledger.problems);
         let judge = |elements: &Vec<u64>| {
-            problems(&ledger, elements, View::End, &|element| ledger.must_end_with(element))
+            problems(&ledger, elements, View::End, &|element| {
+                ledger.must_end_with(element)
+            })
         };
-        finals::finding(history, shown, |elements| json!(elements), judge, of_all).unless(ledger.doubt(shows))
+        finals::finding(history, shown, |elements| json!(elements), judge, of_all)
+            .unless(ledger.doubt(shows))
     }
 
     /// Checks that every read shows what its node acknowledged, and nothing that had not been added by then.
@@ -63,9 +68,13 @@ impl Rules for OrSet {
             if let Some(elements) = shown(read) {
                 standing.advance(index);
                 let must = |element: &u64| standing.must_show(read, element);
-                let problem = problems(&ledger, &elements, View::At(read), &must).into_iter().next();
-                check
-                    .note(index, problem.map(|problem| format!("a read at n{} {}", read.node, problem.text)));
+                let problem = problems(&ledger, &elements, View::At(read), &must)
+                    .into_iter()
+                    .next();
+                check.note(
+                    index,
+                    problem.map(|problem| format!("a read at n{} {}", read.node, problem.text)),
+                );
             }
         }
         vec![check]
@@ -75,20 +84,30 @@ impl Rules for OrSet {
 /// The additions and removals of each element.
 fn ledger<'a>(lives: &Lives, history: &'a [Operation]) -> Ledger<'a, u64> {
     let asked = |_, op: &Operation| match op.action {
-        Action::AddElement(element) => {
-            Some(Asked { makes: Some(element), names: 1..=1, removes: Removes::Merged(element) })
-        }
-        Action::RemoveElement(element) => {
-            Some(Asked { makes: None, names: 0..=0, removes: Removes::Under(element) })
-        }
+        Action::AddElement(element) => Some(Asked {
+            makes: Some(element),
+            names: 1..=1,
+            removes: Removes::Merged(element),
+        }),
+        Action::RemoveElement(element) => Some(Asked {
+            makes: None,
+            names: 0..=0,
+            removes: Removes::Under(element),
+        }),
         _ => None,
     };
     Ledger::new(lives, history, asked, shows)
 }
 
-#[expect(clippy::trivially_copy_pass_by_ref, reason = "a ledger passes its keys by reference")]
+#[expect(
+    clippy::trivially_copy_pass_by_ref,
+    reason = "a ledger passes its keys by reference"
+)]
 fn shows(read: &Operation, element: &u64) -> bool {
-    read.elements().unwrap_or_default().iter().any(|shown| element_of(shown) == Some(*element))
+    read.elements()
+        .unwrap_or_default()
+        .iter()
+        .any(|shown| element_of(shown) == Some(*element))
 }
 
 /// Stands for every value that is not a number, and that no client can have added.
@@ -117,7 +136,10 @@ fn problems(
     for (element, _) in ledger.keys() {
         if shown.contains(element) {
             if !ledger.may_show(element, view) {
-                problem(BACK, format!("shows {element}, although removes had seen every add of it"));
+                problem(
+                    BACK,
+                    format!("shows {element}, although removes had seen every add of it"),
+                );
             }
         } else if must(element) {
             let why = "an add of it was acknowledged, and no remove had seen it";
@@ -125,8 +147,11 @@ fn problems(
         }
     }
     if let Some(stranger) = shown.iter().find(|element| !ledger.knows(element)) {
-        let what =
-            if *stranger == NO_NUMBER { "a value that is no number".into() } else { stranger.to_string() };
+        let what = if *stranger == NO_NUMBER {
+            "a value that is no number".into()
+        } else {
+            stranger.to_string()
+        };
         problem(STRANGE, format!("shows {what}, which was never added"));
     }
     problems

@@ -42,7 +42,11 @@ impl Rules for Queue {
             return Action::Enqueue(generator.next_number());
         }
         generator.taken += 1;
-        if generator.delivery == Delivery::AtMostOnce { Action::Dequeue } else { Action::Reserve }
+        if generator.delivery == Delivery::AtMostOnce {
+            Action::Dequeue
+        } else {
+            Action::Reserve
+        }
     }
 
     fn draw_for(&self, client: &LastRead, generator: &mut Generator) -> Action {
@@ -64,7 +68,13 @@ impl Rules for Queue {
             Action::Acknowledge(job) => (vec![worker, ("job", (*job).into())], ReplyShape::Add),
             _ => return None,
         };
-        Some((Request::Custom { kind: action.name().into(), fields: Value::map(fields) }, shape))
+        Some((
+            Request::Custom {
+                kind: action.name().into(),
+                fields: Value::map(fields),
+            },
+            shape,
+        ))
     }
 
     fn judge(&self, lives: &Lives, history: &[Operation]) -> Finding {
@@ -83,7 +93,11 @@ impl Rules for Queue {
         if delivery == Delivery::AtMostOnce && found.is_useless() {
             kinds.push(NEARLY_ALL);
         }
-        let proofs: Vec<Proof> = errors.iter().flat_map(|(_, proofs)| *proofs).cloned().collect();
+        let proofs: Vec<Proof> = errors
+            .iter()
+            .flat_map(|(_, proofs)| *proofs)
+            .cloned()
+            .collect();
         let details = json!({
             "acknowledged-count": found.accepted,
             "done-count": found.done,
@@ -102,10 +116,18 @@ impl Rules for Queue {
         } else {
             Validity::of(kinds.is_empty())
         };
-        let blamed = proofs.iter().flat_map(|proof| &proof.operations).copied().collect();
+        let blamed = proofs
+            .iter()
+            .flat_map(|proof| &proof.operations)
+            .copied()
+            .collect();
         let sentence = Some(found.sentence(proofs.first()));
-        let finding =
-            Finding { blamed, proofs, kinds, ..Finding::new("workload", validity, details, sentence) };
+        let finding = Finding {
+            blamed,
+            proofs,
+            kinds,
+            ..Finding::new("workload", validity, details, sentence)
+        };
         finding.unless(doubt.filter(|_| delivery != Delivery::AtMostOnce))
     }
 
@@ -151,7 +173,11 @@ impl Jobs {
             Action::Reserve => self.finished.extend(jobs.iter().filter_map(element_of)),
             Action::Recover => {
                 let finished = jobs.iter().filter_map(element_of).collect();
-                *self = Self { finished, may_have_more: true, miscount: 0 };
+                *self = Self {
+                    finished,
+                    may_have_more: true,
+                    miscount: 0,
+                };
             }
             Action::Acknowledge(job) => self.finished.retain(|finished| finished != job),
             Action::Dequeue => self.may_have_more = !jobs.is_empty(),
@@ -189,14 +215,18 @@ impl Found {
         let mut found = Self::default();
         let mut done: BTreeMap<u64, Vec<usize>> = BTreeMap::new();
         for (index, (op, client)) in with_last_reads(history).enumerate() {
-            let Outcome::Ok(reply) = &op.outcome else { continue };
+            let Outcome::Ok(reply) = &op.outcome else {
+                continue;
+            };
             for job in jobs(reply) {
                 match element_of(job) {
                     // The worker remembers that it has done this job.
-                    Some(job) if op.action == Action::Recover && client.jobs.finished.contains(&job) => {}
+                    Some(job)
+                        if op.action == Action::Recover && client.jobs.finished.contains(&job) => {}
                     Some(job) => done.entry(job).or_default().push(index),
                     None => {
-                        let sentence = format!("n{} handed out {job}, which nobody had enqueued", op.node);
+                        let sentence =
+                            format!("n{} handed out {job}, which nobody had enqueued", op.node);
                         found.nowhere.push(Proof::of(sentence, vec![index]));
                     }
                 }
@@ -204,13 +234,17 @@ impl Found {
         }
         let emptied = history.iter().rposition(|op| op.is_final && is_empty(op));
         for (index, op) in history.iter().enumerate() {
-            let Action::Enqueue(job) = op.action else { continue };
+            let Action::Enqueue(job) = op.action else {
+                continue;
+            };
             let times = done.remove(&job).unwrap_or_default();
             found.count(op, index, job, &times, emptied, history);
         }
         for (job, times) in done {
-            let sentence =
-                format!("n{} handed out job {job}, which nobody had enqueued", history[times[0]].node);
+            let sentence = format!(
+                "n{} handed out job {job}, which nobody had enqueued",
+                history[times[0]].node
+            );
             found.nowhere.push(Proof::of(sentence, times));
         }
         found
@@ -234,16 +268,24 @@ impl Found {
             } else {
                 format!("n{one_node} and n{other_node} both handed out job {job}")
             };
-            self.twice.push(Proof::of(sentence, vec![index, *one, *other]));
+            self.twice
+                .push(Proof::of(sentence, vec![index, *one, *other]));
         }
         match (&op.outcome, times) {
             (Outcome::Fail(_), [first, ..]) => {
-                let sentence = format!("n{} refused job {job}, but n{} handed it out", op.node, node(*first));
+                let sentence = format!(
+                    "n{} refused job {job}, but n{} handed it out",
+                    op.node,
+                    node(*first)
+                );
                 self.nowhere.push(Proof::of(sentence, vec![index, *first]));
             }
             (Outcome::Ok(_), []) => {
                 let sentence = format!("n{} acknowledged job {job}, but nobody got it", op.node);
-                self.lost.push(Proof::of(sentence, [index].into_iter().chain(emptied).collect()));
+                self.lost.push(Proof::of(
+                    sentence,
+                    [index].into_iter().chain(emptied).collect(),
+                ));
             }
             (Outcome::Ok(_), [first, ..]) => {
                 self.done += 1;
@@ -262,15 +304,27 @@ impl Found {
         let missing = format!("{} missing", counted(self.lost.len(), "job"));
         let finals = || history.iter().filter(|op| op.is_final);
         if let Some(unread) = finals().find(|op| op.action == Action::Recover && !op.is_ok()) {
-            return Some(format!("{missing}, but a worker at n{} could not read its own list", unread.node));
+            return Some(format!(
+                "{missing}, but a worker at n{} could not read its own list",
+                unread.node
+            ));
         }
         if !finals().any(is_empty) {
-            return Some(format!("{missing}, but the queue was not emptied at the end"));
+            return Some(format!(
+                "{missing}, but the queue was not emptied at the end"
+            ));
         }
         // An answer with a job may have been lost after the job was removed.
-        let unanswered = history.iter().filter(|op| op.action == Action::Dequeue && op.is_unknown()).count();
-        (self.lost.len() <= unanswered)
-            .then(|| format!("{missing}, but {} to take a job got no answer", counted(unanswered, "request")))
+        let unanswered = history
+            .iter()
+            .filter(|op| op.action == Action::Dequeue && op.is_unknown())
+            .count();
+        (self.lost.len() <= unanswered).then(|| {
+            format!(
+                "{missing}, but {} to take a job got no answer",
+                counted(unanswered, "request")
+            )
+        })
     }
 
     /// True if the queue delivers hardly anything.
@@ -280,10 +334,15 @@ impl Found {
 
     /// The numbers of anomalies, also of those that the promise allows, and the first error.
     fn sentence(&self, first: Option<&Proof>) -> String {
-        let counts = [(&self.nowhere, "from nowhere"), (&self.twice, "done twice"), (&self.lost, "lost")];
+        let counts = [
+            (&self.nowhere, "from nowhere"),
+            (&self.twice, "done twice"),
+            (&self.lost, "lost"),
+        ];
         let counts = counts.iter().filter(|(found, _)| !found.is_empty());
-        let counts: Vec<_> =
-            counts.map(|(found, words)| format!("{} {words}", counted(found.len(), "job"))).collect();
+        let counts: Vec<_> = counts
+            .map(|(found, words)| format!("{} {words}", counted(found.len(), "job")))
+            .collect();
         match first {
             Some(first) => format!("{}; {}", counts.join(", "), first.sentence),
             None if self.accepted == 0 => "no job was enqueued".into(),
@@ -295,5 +354,6 @@ impl Found {
 
 /// True if the operation found the queue empty.
 fn is_empty(op: &Operation) -> bool {
-    op.action == Action::Dequeue && matches!(&op.outcome, Outcome::Ok(reply) if jobs(reply).is_empty())
+    op.action == Action::Dequeue
+        && matches!(&op.outcome, Outcome::Ok(reply) if jobs(reply).is_empty())
 }

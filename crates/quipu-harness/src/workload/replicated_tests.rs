@@ -45,7 +45,10 @@ impl History {
     /// Kills and restarts the node, and lets two seconds pass.
     pub(crate) fn dies(mut self, node: u16) -> Self {
         let at = self.now();
-        self.faults.extend([(at, Fault::Kill(vec![node])), (at, Fault::Restart(vec![node]))]);
+        self.faults.extend([
+            (at, Fault::Kill(vec![node])),
+            (at, Fault::Restart(vec![node])),
+        ]);
         self
     }
 
@@ -55,25 +58,45 @@ impl History {
     }
 
     fn checked(&self, workload: Workload) -> Checked {
-        let options = Options { workload, node_count: 2, concurrency: 2, ..Options::default() };
+        let options = Options {
+            workload,
+            node_count: 2,
+            concurrency: 2,
+            ..Options::default()
+        };
         check(&options, &self.operations, &self.faults)
     }
 
     pub(crate) fn assert_valid(&self, workload: Workload) {
         let finding = self.checked(workload).workload().clone();
-        assert_eq!((finding.validity, finding.kinds), (Validity::Valid, vec![]), "{:?}", finding.sentence);
+        assert_eq!(
+            (finding.validity, finding.kinds),
+            (Validity::Valid, vec![]),
+            "{:?}",
+            finding.sentence
+        );
     }
 
     pub(crate) fn assert_wrong(&self, workload: Workload, kind: &str) {
         let finding = self.checked(workload).workload().clone();
         assert_eq!(finding.validity, Validity::Invalid);
-        assert!(finding.kinds.iter().any(|found| found.contains(kind)), "{:?}", finding.kinds);
+        assert!(
+            finding.kinds.iter().any(|found| found.contains(kind)),
+            "{:?}",
+            finding.kinds
+        );
     }
 
     /// True if every read shows the changes that its own node acknowledged.
     fn own_changes_are_shown(&self, workload: Workload) -> bool {
         let checked = self.checked(workload);
-        checked.reads.iter().find(|check| check.name == "own-changes").unwrap().violations == 0
+        checked
+            .reads
+            .iter()
+            .find(|check| check.name == "own-changes")
+            .unwrap()
+            .violations
+            == 0
     }
 }
 
@@ -91,31 +114,57 @@ fn done() -> Outcome {
 
 fn changed(added: &[&str], removed: &[&str]) -> Outcome {
     let names = |names: &[&str]| names.iter().map(|name| Arc::from(*name)).collect();
-    let change = Change { kind: ChangeKind::Add, added: names(added), removed: names(removed) };
+    let change = Change {
+        kind: ChangeKind::Add,
+        added: names(added),
+        removed: names(removed),
+    };
     Outcome::Ok(Reply::Changed(change))
 }
 
 fn elements(elements: &[u64]) -> Reply {
-    Reply::Elements(elements.iter().map(|element| Value::from(*element)).collect())
+    Reply::Elements(
+        elements
+            .iter()
+            .map(|element| Value::from(*element))
+            .collect(),
+    )
 }
 
 #[test]
 fn an_element_is_there_exactly_if_an_add_of_it_was_not_seen_by_a_remove() {
     let (add, remove) = (Action::AddElement(1), Action::RemoveElement(1));
     let added = || History::default().then(0, add.clone(), changed(&["a"], &[]));
-    added().ends(1, elements(&[1])).assert_valid(Workload::OrSet);
-    added().ends(1, elements(&[])).assert_wrong(Workload::OrSet, "add is lost");
-    added().ends(0, elements(&[1])).ends(1, elements(&[])).assert_wrong(Workload::OrSet, "differ");
+    added()
+        .ends(1, elements(&[1]))
+        .assert_valid(Workload::OrSet);
+    added()
+        .ends(1, elements(&[]))
+        .assert_wrong(Workload::OrSet, "add is lost");
+    added()
+        .ends(0, elements(&[1]))
+        .ends(1, elements(&[]))
+        .assert_wrong(Workload::OrSet, "differ");
     let removed = |seen: &[&str]| added().then(1, remove.clone(), changed(&[], seen));
-    removed(&["a"]).ends(1, elements(&[])).assert_valid(Workload::OrSet);
-    removed(&["a"]).ends(1, elements(&[1])).assert_wrong(Workload::OrSet, "came back");
-    removed(&[]).ends(1, elements(&[1])).assert_valid(Workload::OrSet);
-    removed(&[]).ends(1, elements(&[])).assert_wrong(Workload::OrSet, "add is lost");
+    removed(&["a"])
+        .ends(1, elements(&[]))
+        .assert_valid(Workload::OrSet);
+    removed(&["a"])
+        .ends(1, elements(&[1]))
+        .assert_wrong(Workload::OrSet, "came back");
+    removed(&[])
+        .ends(1, elements(&[1]))
+        .assert_valid(Workload::OrSet);
+    removed(&[])
+        .ends(1, elements(&[]))
+        .assert_wrong(Workload::OrSet, "add is lost");
     added()
         .then(1, add.clone(), changed(&["a"], &[]))
         .ends(0, elements(&[1]))
         .assert_wrong(Workload::OrSet, "same name");
-    added().ends(0, elements(&[1, 2])).assert_wrong(Workload::OrSet, "was never added");
+    added()
+        .ends(0, elements(&[1, 2]))
+        .assert_wrong(Workload::OrSet, "was never added");
 }
 
 /// Redis-compatible servers name no changes.
@@ -123,13 +172,25 @@ fn an_element_is_there_exactly_if_an_add_of_it_was_not_seen_by_a_remove() {
 fn a_removal_without_names_takes_what_its_node_had_and_perhaps_the_rest() {
     let removed_at = |node| {
         let added = History::default().then(0, Action::AddElement(1), done());
-        added.then(node, Action::RemoveElement(1), done()).then(1, Action::AddElement(2), done())
+        added
+            .then(node, Action::RemoveElement(1), done())
+            .then(1, Action::AddElement(2), done())
     };
-    removed_at(0).ends(0, elements(&[2])).assert_valid(Workload::OrSet);
-    removed_at(0).ends(0, elements(&[1, 2])).assert_wrong(Workload::OrSet, "came back");
-    removed_at(1).ends(0, elements(&[2])).assert_valid(Workload::OrSet);
-    removed_at(1).ends(0, elements(&[1, 2])).assert_valid(Workload::OrSet);
-    removed_at(1).ends(0, elements(&[1])).assert_wrong(Workload::OrSet, "add is lost");
+    removed_at(0)
+        .ends(0, elements(&[2]))
+        .assert_valid(Workload::OrSet);
+    removed_at(0)
+        .ends(0, elements(&[1, 2]))
+        .assert_wrong(Workload::OrSet, "came back");
+    removed_at(1)
+        .ends(0, elements(&[2]))
+        .assert_valid(Workload::OrSet);
+    removed_at(1)
+        .ends(0, elements(&[1, 2]))
+        .assert_valid(Workload::OrSet);
+    removed_at(1)
+        .ends(0, elements(&[1]))
+        .assert_wrong(Workload::OrSet, "add is lost");
 }
 
 #[test]
@@ -137,13 +198,25 @@ fn what_had_no_answer_may_have_happened_to_a_set_or_not() {
     let (add, remove) = (Action::AddElement(1), Action::RemoveElement(1));
     let added = || History::default().then(0, add.clone(), changed(&["a"], &[]));
     for shown in [elements(&[1]), elements(&[])] {
-        added().then(1, remove.clone(), lost()).ends(1, shown.clone()).assert_valid(Workload::OrSet);
-        History::default().then(0, add.clone(), lost()).ends(1, shown.clone()).assert_valid(Workload::OrSet);
+        added()
+            .then(1, remove.clone(), lost())
+            .ends(1, shown.clone())
+            .assert_valid(Workload::OrSet);
+        History::default()
+            .then(0, add.clone(), lost())
+            .ends(1, shown.clone())
+            .assert_valid(Workload::OrSet);
         // The add without an answer replaced "a" by "b", and the remove saw only "b".
-        let replaced = added().then(0, add.clone(), lost()).then(1, remove.clone(), changed(&[], &["b"]));
+        let replaced =
+            added()
+                .then(0, add.clone(), lost())
+                .then(1, remove.clone(), changed(&[], &["b"]));
         replaced.ends(1, shown).assert_valid(Workload::OrSet);
     }
-    added().then(0, add.clone(), lost()).ends(1, elements(&[])).assert_wrong(Workload::OrSet, "add is lost");
+    added()
+        .then(0, add.clone(), lost())
+        .ends(1, elements(&[]))
+        .assert_wrong(Workload::OrSet, "add is lost");
     History::default()
         .then(0, add, refused())
         .ends(1, elements(&[1]))
@@ -160,13 +233,22 @@ fn a_set_names_what_it_has_made_and_all_that_it_removes() {
         .ends(0, elements(&[1]))
         .assert_wrong(workload, "does not name the new change");
     let removed = |node, seen: &[&str]| added().then(node, remove.clone(), changed(&[], seen));
-    removed(0, &[]).ends(0, elements(&[1])).assert_wrong(workload, "was incomplete");
-    removed(1, &[]).ends(0, elements(&[1])).assert_valid(workload);
-    removed(1, &["b"]).ends(0, elements(&[1])).assert_wrong(workload, "cannot have been present");
+    removed(0, &[])
+        .ends(0, elements(&[1]))
+        .assert_wrong(workload, "was incomplete");
+    removed(1, &[])
+        .ends(0, elements(&[1]))
+        .assert_valid(workload);
+    removed(1, &["b"])
+        .ends(0, elements(&[1]))
+        .assert_wrong(workload, "cannot have been present");
     // A node must also remove what it has shown, unless somebody else may have removed it meanwhile, or the node died.
     let shown = || added().then(1, Action::Read, Outcome::Ok(elements(&[1])));
-    let leaves =
-        |history: History| history.then(1, remove.clone(), changed(&[], &[])).ends(0, elements(&[1]));
+    let leaves = |history: History| {
+        history
+            .then(1, remove.clone(), changed(&[], &[]))
+            .ends(0, elements(&[1]))
+    };
     leaves(shown()).assert_wrong(workload, "was incomplete");
     leaves(shown().dies(1)).assert_valid(workload);
     leaves(shown().then(0, remove.clone(), lost())).assert_valid(workload);
@@ -176,7 +258,11 @@ fn a_set_names_what_it_has_made_and_all_that_it_removes() {
 fn doubt_ends_with_the_life_of_the_node_that_was_asked() {
     let (add, remove) = (Action::AddElement(1), Action::RemoveElement(1));
     let asked = || History::default().then(1, remove.clone(), lost());
-    let added = |history: History| history.then(0, add.clone(), changed(&["a"], &[])).ends(0, elements(&[]));
+    let added = |history: History| {
+        history
+            .then(0, add.clone(), changed(&["a"], &[]))
+            .ends(0, elements(&[]))
+    };
     added(asked()).assert_valid(Workload::OrSet);
     added(asked().dies(0)).assert_valid(Workload::OrSet);
     added(asked().dies(1)).assert_wrong(Workload::OrSet, "add is lost");
@@ -193,7 +279,10 @@ fn a_node_shows_what_it_has_acknowledged_itself() {
     let added = || History::default().then(0, add.clone(), changed(&["a"], &[]));
     assert!(read(0, added(), &[1]).own_changes_are_shown(Workload::OrSet));
     assert!(!read(0, added(), &[]).own_changes_are_shown(Workload::OrSet));
-    assert!(read(1, added(), &[]).own_changes_are_shown(Workload::OrSet), "it need not have arrived");
+    assert!(
+        read(1, added(), &[]).own_changes_are_shown(Workload::OrSet),
+        "it need not have arrived"
+    );
     let removed = || added().then(1, remove.clone(), changed(&[], &["a"]));
     assert!(!read(1, removed(), &[1]).own_changes_are_shown(Workload::OrSet));
     for shown in [&[1][..], &[]] {
@@ -206,34 +295,66 @@ fn a_node_shows_what_it_has_acknowledged_itself() {
 
 fn siblings(values: &[u64]) -> Reply {
     let values = values.iter().map(|value| Value::from(*value)).collect();
-    Reply::Siblings { values, context: Value::map([("n0@1", Value::Null)]) }
+    Reply::Siblings {
+        values,
+        context: Value::map([("n0@1", Value::Null)]),
+    }
 }
 
 #[test]
 fn a_value_is_replaced_by_those_alone_who_have_read_it() {
-    let write = |value| Action::Write { value, blind: false };
+    let write = |value| Action::Write {
+        value,
+        blind: false,
+    };
     let written = |shown: &[u64]| {
         History::default()
             .then(0, write(1), changed(&["a"], &[]))
             .then(1, Action::Read, Outcome::Ok(siblings(shown)))
             .then(1, write(2), changed(&["b"], &["a"]))
     };
-    written(&[1]).ends(0, siblings(&[2])).assert_valid(Workload::MvRegister);
-    written(&[1]).ends(0, siblings(&[1, 2])).assert_wrong(Workload::MvRegister, "came back");
-    written(&[]).ends(0, siblings(&[1, 2])).assert_valid(Workload::MvRegister);
-    written(&[]).ends(0, siblings(&[2])).assert_wrong(Workload::MvRegister, "write is lost");
-    written(&[]).ends(0, siblings(&[1, 2, 3])).assert_wrong(Workload::MvRegister, "was never written");
+    written(&[1])
+        .ends(0, siblings(&[2]))
+        .assert_valid(Workload::MvRegister);
+    written(&[1])
+        .ends(0, siblings(&[1, 2]))
+        .assert_wrong(Workload::MvRegister, "came back");
+    written(&[])
+        .ends(0, siblings(&[1, 2]))
+        .assert_valid(Workload::MvRegister);
+    written(&[])
+        .ends(0, siblings(&[2]))
+        .assert_wrong(Workload::MvRegister, "write is lost");
+    written(&[])
+        .ends(0, siblings(&[1, 2, 3]))
+        .assert_wrong(Workload::MvRegister, "was never written");
     // Without a context, the reply determines what was replaced.
     let blind = |outcome| {
-        let write = Action::Write { value: 2, blind: true };
+        let write = Action::Write {
+            value: 2,
+            blind: true,
+        };
         History::default()
-            .then(0, Action::Write { value: 1, blind: true }, changed(&["a"], &[]))
+            .then(
+                0,
+                Action::Write {
+                    value: 1,
+                    blind: true,
+                },
+                changed(&["a"], &[]),
+            )
             .then(1, write, outcome)
     };
-    blind(changed(&["b"], &["a"])).ends(0, siblings(&[2])).assert_valid(Workload::MvRegister);
-    blind(changed(&["b"], &[])).ends(0, siblings(&[2])).assert_wrong(Workload::MvRegister, "write is lost");
+    blind(changed(&["b"], &["a"]))
+        .ends(0, siblings(&[2]))
+        .assert_valid(Workload::MvRegister);
+    blind(changed(&["b"], &[]))
+        .ends(0, siblings(&[2]))
+        .assert_wrong(Workload::MvRegister, "write is lost");
     for shown in [&[1][..], &[2], &[1, 2]] {
-        blind(lost()).ends(0, siblings(shown)).assert_valid(Workload::MvRegister);
+        blind(lost())
+            .ends(0, siblings(shown))
+            .assert_valid(Workload::MvRegister);
     }
 }
 
@@ -247,12 +368,22 @@ fn a_write_without_a_context_replaces_what_its_node_had() {
         .then(0, write(2), changed(&["b"], &[]))
         .ends(0, kept.clone())
         .assert_wrong(workload, "was incomplete");
-    written().then(1, write(2), changed(&["b"], &[])).ends(0, kept.clone()).assert_valid(workload);
+    written()
+        .then(1, write(2), changed(&["b"], &[]))
+        .ends(0, kept.clone())
+        .assert_valid(workload);
     let read = written().then(1, Action::Read, Outcome::Ok(siblings(&[1])));
-    read.then(1, write(2), changed(&["b"], &[])).ends(0, kept).assert_wrong(workload, "was incomplete");
+    read.then(1, write(2), changed(&["b"], &[]))
+        .ends(0, kept)
+        .assert_wrong(workload, "was incomplete");
     // A write that left no trace replaced nothing.
-    written().then(1, write(2), lost()).ends(0, siblings(&[])).assert_wrong(workload, "write is lost");
-    let replaced = written().then(1, write(2), lost()).then(0, write(3), changed(&["c"], &["b"]));
+    written()
+        .then(1, write(2), lost())
+        .ends(0, siblings(&[]))
+        .assert_wrong(workload, "write is lost");
+    let replaced = written()
+        .then(1, write(2), lost())
+        .then(0, write(3), changed(&["c"], &["b"]));
     replaced.ends(0, siblings(&[3])).assert_valid(workload);
 }
 
@@ -261,18 +392,40 @@ fn nothing_is_sold_that_is_not_there() {
     let workload = Workload::BoundedCounter;
     let stocked = || History::default().then(0, Action::Add(3), done());
     let count = Reply::Counter;
-    stocked().then(1, Action::Add(-3), done()).ends(0, count(0)).assert_valid(workload);
-    stocked().then(1, Action::Add(-4), refused()).ends(0, count(3)).assert_valid(workload);
-    stocked().then(1, Action::Add(-3), done()).ends(0, count(3)).assert_wrong(workload, "not the sum");
-    let twice = stocked().then(1, Action::Add(-2), done()).then(0, Action::Add(-2), done());
-    twice.ends(0, count(-1)).assert_wrong(workload, "more was sold");
+    stocked()
+        .then(1, Action::Add(-3), done())
+        .ends(0, count(0))
+        .assert_valid(workload);
+    stocked()
+        .then(1, Action::Add(-4), refused())
+        .ends(0, count(3))
+        .assert_valid(workload);
+    stocked()
+        .then(1, Action::Add(-3), done())
+        .ends(0, count(3))
+        .assert_wrong(workload, "not the sum");
+    let twice = stocked()
+        .then(1, Action::Add(-2), done())
+        .then(0, Action::Add(-2), done());
+    twice
+        .ends(0, count(-1))
+        .assert_wrong(workload, "more was sold");
     // The sale came before the stock.
-    let early = History::default().then(1, Action::Add(-1), done()).then(0, Action::Add(1), done());
-    early.ends(0, count(0)).assert_wrong(workload, "more was sold");
-    let perhaps = History::default().then(0, Action::Add(1), lost()).then(1, Action::Add(-1), done());
+    let early = History::default()
+        .then(1, Action::Add(-1), done())
+        .then(0, Action::Add(1), done());
+    early
+        .ends(0, count(0))
+        .assert_wrong(workload, "more was sold");
+    let perhaps =
+        History::default()
+            .then(0, Action::Add(1), lost())
+            .then(1, Action::Add(-1), done());
     perhaps.ends(0, count(0)).assert_valid(workload);
     let negative = stocked().then(0, Action::Read, Outcome::Ok(count(-1)));
-    negative.ends(0, count(3)).assert_wrong(workload, "below zero");
+    negative
+        .ends(0, count(3))
+        .assert_wrong(workload, "below zero");
 }
 
 fn lines(quantity: u64) -> Reply {
@@ -284,22 +437,41 @@ fn lines(quantity: u64) -> Reply {
 fn quantities_add_up_and_the_largest_setting_counts() {
     let workload = Workload::Cart;
     let product = || String::from("tea");
-    let add = |quantity| Action::AddItem { product: product(), quantity };
-    let set = |quantity| Action::SetQuantity { product: product(), quantity };
-    let added =
-        || History::default().then(0, add(2), changed(&["a"], &[])).then(1, add(3), changed(&["b"], &[]));
+    let add = |quantity| Action::AddItem {
+        product: product(),
+        quantity,
+    };
+    let set = |quantity| Action::SetQuantity {
+        product: product(),
+        quantity,
+    };
+    let added = || {
+        History::default()
+            .then(0, add(2), changed(&["a"], &[]))
+            .then(1, add(3), changed(&["b"], &[]))
+    };
     added().ends(0, lines(5)).assert_valid(workload);
-    added().ends(0, lines(3)).assert_wrong(workload, "addition is lost");
+    added()
+        .ends(0, lines(3))
+        .assert_wrong(workload, "addition is lost");
     let removed = added().then(0, Action::RemoveItem(product()), changed(&[], &["a"]));
     removed.ends(0, lines(3)).assert_valid(workload);
     let ordered = || added().then(0, Action::Checkout, changed(&["o"], &["a", "b"]));
     ordered().ends(0, lines(0)).assert_valid(workload);
-    ordered().ends(0, lines(2)).assert_wrong(workload, "came back");
+    ordered()
+        .ends(0, lines(2))
+        .assert_wrong(workload, "came back");
     let settings = || {
-        added().then(0, set(4), changed(&["s"], &["a", "b"])).then(1, set(7), changed(&["t"], &["a", "b"]))
+        added().then(0, set(4), changed(&["s"], &["a", "b"])).then(
+            1,
+            set(7),
+            changed(&["t"], &["a", "b"]),
+        )
     };
     settings().ends(0, lines(7)).assert_valid(workload);
-    settings().ends(0, lines(11)).assert_wrong(workload, "counts twice");
+    settings()
+        .ends(0, lines(11))
+        .assert_wrong(workload, "counts twice");
     for quantity in [0, 2, 3, 5] {
         added()
             .then(0, Action::RemoveItem(product()), lost())
@@ -307,9 +479,15 @@ fn quantities_add_up_and_the_largest_setting_counts() {
             .assert_valid(workload);
     }
     for quantity in [5, 9] {
-        added().then(0, add(4), lost()).ends(0, lines(quantity)).assert_valid(workload);
+        added()
+            .then(0, add(4), lost())
+            .ends(0, lines(quantity))
+            .assert_valid(workload);
     }
-    added().then(0, add(4), lost()).ends(0, lines(7)).assert_wrong(workload, "no sum");
+    added()
+        .then(0, add(4), lost())
+        .ends(0, lines(7))
+        .assert_wrong(workload, "no sum");
     // An add that works by setting: the contributions that it names as replaced are removed together with it.
     let folded = added().then(0, add(1), changed(&["c"], &["a", "b"]));
     folded
@@ -321,7 +499,16 @@ fn quantities_add_up_and_the_largest_setting_counts() {
 #[test]
 fn none_of_a_product_is_as_good_as_no_line() {
     let none = Reply::Lines(Arc::new([(Arc::from("tea"), 0)].into()));
-    History::default().ends(0, none.clone()).ends(1, lines(0)).assert_valid(Workload::Cart);
-    let set = Action::SetQuantity { product: "tea".into(), quantity: 0 };
-    History::default().then(0, set, changed(&["a"], &[])).ends(0, none).assert_valid(Workload::Cart);
+    History::default()
+        .ends(0, none.clone())
+        .ends(1, lines(0))
+        .assert_valid(Workload::Cart);
+    let set = Action::SetQuantity {
+        product: "tea".into(),
+        quantity: 0,
+    };
+    History::default()
+        .then(0, set, changed(&["a"], &[]))
+        .ends(0, none)
+        .assert_valid(Workload::Cart);
 }

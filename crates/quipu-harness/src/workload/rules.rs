@@ -77,7 +77,10 @@ pub(crate) trait Rules {
 
     /// For each operation, true if a correct node may refuse it.
     fn refusable(&self, _lives: &Lives, history: &[Operation]) -> Vec<bool> {
-        history.iter().map(|op| self.may_refuse(&op.action)).collect()
+        history
+            .iter()
+            .map(|op| self.may_refuse(&op.action))
+            .collect()
     }
 
     /// True if a reply of this type may have the general form [`Reply::Custom`].
@@ -106,7 +109,11 @@ pub(crate) trait Rules {
     /// The outcome of an operation without a successful reply.
     fn error(&self, action: &Action, definite: bool, text: String) -> Outcome {
         let failed = self.trusts_errors() && (definite || self.is_harmless(action));
-        if failed { Outcome::Fail(text) } else { Outcome::Info(text) }
+        if failed {
+            Outcome::Fail(text)
+        } else {
+            Outcome::Info(text)
+        }
     }
 }
 

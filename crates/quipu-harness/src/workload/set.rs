@@ -36,7 +36,9 @@ impl Rules for GSet {
 
     fn request(&self, action: &Action, _: &LastRead) -> Option<(Request, ReplyShape)> {
         Some(match action {
-            Action::AddElement(element) => (Request::AddElement((*element).into()), ReplyShape::Add),
+            Action::AddElement(element) => {
+                (Request::AddElement((*element).into()), ReplyShape::Add)
+            }
             Action::Read => (Request::Read, ReplyShape::ReadElements),
             _ => return None,
         })
@@ -91,7 +93,11 @@ struct FinalRead<'a> {
 pub(super) fn judge(history: &[Operation]) -> Finding {
     let (elements, finals) = judged(history);
     let ids = |wanted: fn(&Element) -> bool| -> Vec<u64> {
-        elements.iter().filter(|(_, element)| wanted(element)).map(|(id, _)| *id).collect()
+        elements
+            .iter()
+            .filter(|(_, element)| wanted(element))
+            .map(|(id, _)| *id)
+            .collect()
     };
     let lost = ids(|element| element.missing || element.fate() == Fate::Lost);
     let refused = ids(|element| element.refused && element.last_present.is_some());
@@ -105,20 +111,37 @@ pub(super) fn judge(history: &[Operation]) -> Finding {
         })
         .collect();
     latencies.sort_unstable();
-    let short: Vec<_> = finals.iter().filter(|found| !found.missing.is_empty()).collect();
-    let strange_values = || finals.iter().flat_map(|found| found.strange.iter().copied());
+    let short: Vec<_> = finals
+        .iter()
+        .filter(|found| !found.missing.is_empty())
+        .collect();
+    let strange_values = || {
+        finals
+            .iter()
+            .flat_map(|found| found.strange.iter().copied())
+    };
     let mut strange: Vec<String> = strange_values().map(to_json).collect();
     strange.sort();
     strange.dedup();
     let told = [
-        (LOST, sentence(&lost, "lost").map(|text| text + &by_node(&short))),
+        (
+            LOST,
+            sentence(&lost, "lost").map(|text| text + &by_node(&short)),
+        ),
         (REFUSED, sentence(&refused, "refused but shown")),
         (STRANGE, sentence(&strange, "shown but never added")),
     ];
-    let (kinds, mut sentences): (Vec<_>, Vec<_>) =
-        told.into_iter().filter_map(|(kind, text)| Some((kind, text?))).unzip();
+    let (kinds, mut sentences): (Vec<_>, Vec<_>) = told
+        .into_iter()
+        .filter_map(|(kind, text)| Some((kind, text?)))
+        .unzip();
     // This explains the others.
-    let was_added = |value: &&Value| value.to_string().parse().is_ok_and(|id| find(&elements, id).is_some());
+    let was_added = |value: &&Value| {
+        value
+            .to_string()
+            .parse()
+            .is_ok_and(|id| find(&elements, id).is_some())
+    };
     if let Some(other_type) = strange_values().filter(was_added).find_map(other_type) {
         sentences.insert(0, other_type);
     }
@@ -156,7 +179,11 @@ pub(super) fn judge(history: &[Operation]) -> Finding {
 
 /// States how many elements are affected, if any, and names a few.
 fn sentence<T: std::fmt::Display>(elements: &[T], what: &str) -> Option<String> {
-    let examples: Vec<_> = elements.iter().take(EXAMPLES).map(ToString::to_string).collect();
+    let examples: Vec<_> = elements
+        .iter()
+        .take(EXAMPLES)
+        .map(ToString::to_string)
+        .collect();
     let examples = examples.join(", ");
     match elements.len() {
         0 => None,
@@ -190,11 +217,22 @@ fn by_node(short: &[&FinalRead<'_>]) -> String {
         let missing = most.entry(found.read.node).or_default();
         *missing = found.missing.len().max(*missing);
     }
-    let mut list: Vec<_> = most.iter().take(10).map(|(node, missing)| format!("n{node} {missing}")).collect();
+    let mut list: Vec<_> = most
+        .iter()
+        .take(10)
+        .map(|(node, missing)| format!("n{node} {missing}"))
+        .collect();
     if most.len() > list.len() {
-        list.push(format!("and {}", counted(most.len() - list.len(), "more node")));
+        list.push(format!(
+            "and {}",
+            counted(most.len() - list.len(), "more node")
+        ));
     }
-    if list.is_empty() { String::new() } else { format!("; missing in final reads: {}", list.join(", ")) }
+    if list.is_empty() {
+        String::new()
+    } else {
+        format!("; missing in final reads: {}", list.join(", "))
+    }
 }
 
 /// All elements in ascending order, and all final reads that were answered.
@@ -202,8 +240,10 @@ fn judged(history: &[Operation]) -> (Vec<(u64, Element)>, Vec<FinalRead<'_>>) {
     let mut elements: Vec<_> = attempts(history).into_iter().collect();
     let mut finals = Vec::new();
     // In order of invocation, because the last read decides.
-    let mut reads: Vec<_> =
-        history.iter().filter_map(|op| op.elements().map(|values| (op, values))).collect();
+    let mut reads: Vec<_> = history
+        .iter()
+        .filter_map(|op| op.elements().map(|values| (op, values)))
+        .collect();
     reads.sort_by_key(|(op, _)| op.invoked);
     for (read, values) in reads {
         let shown = reads::ids(values);
@@ -233,7 +273,12 @@ fn judged(history: &[Operation]) -> (Vec<(u64, Element)>, Vec<FinalRead<'_>>) {
                 element.is_some_and(|element| element.invoked <= read.completed)
             };
             let strange = values.iter().filter(|value| !is_known(value)).collect();
-            finals.push(FinalRead { read, shown: shown.len(), missing, strange });
+            finals.push(FinalRead {
+                read,
+                shown: shown.len(),
+                missing,
+                strange,
+            });
         }
     }
     (elements, finals)
@@ -278,8 +323,12 @@ impl Element {
         match (self.last_present, self.last_absent) {
             (Some(present), absent) if absent.is_none_or(|absent| absent < present) => {
                 let settled = absent.unwrap_or(Time::ZERO);
-                let latency = self.known.map_or(0, |known| settled.since(known).as_millis());
-                Fate::Stable { latency_ms: u64::try_from(latency).unwrap_or(u64::MAX) }
+                let latency = self
+                    .known
+                    .map_or(0, |known| settled.since(known).as_millis());
+                Fate::Stable {
+                    latency_ms: u64::try_from(latency).unwrap_or(u64::MAX),
+                }
             }
             (_, Some(absent)) if self.known.is_some_and(|known| known < absent) => Fate::Lost,
             _ => Fate::NeverRead,

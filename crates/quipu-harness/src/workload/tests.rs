@@ -34,7 +34,12 @@ fn counter(value: i128) -> Outcome {
 }
 
 fn shows(elements: &[u64]) -> Outcome {
-    Outcome::Ok(Reply::Elements(elements.iter().map(|element| Value::from(*element)).collect()))
+    Outcome::Ok(Reply::Elements(
+        elements
+            .iter()
+            .map(|element| Value::from(*element))
+            .collect(),
+    ))
 }
 
 fn last(mut read: Operation) -> Operation {
@@ -43,7 +48,13 @@ fn last(mut read: Operation) -> Operation {
 }
 
 fn options(workload: Workload, strict: bool) -> Options {
-    Options { workload, node_count: 2, concurrency: 2, strict, ..Options::default() }
+    Options {
+        workload,
+        node_count: 2,
+        concurrency: 2,
+        strict,
+        ..Options::default()
+    }
 }
 
 fn verdict(workload: Workload, history: &[Operation]) -> Validity {
@@ -52,8 +63,11 @@ fn verdict(workload: Workload, history: &[Operation]) -> Validity {
 
 fn violations(workload: Workload, history: &[Operation], name: &str) -> u64 {
     let checked = check(&options(workload, true), history, &[]);
-    let found =
-        checked.reads.iter().find(|check| check.name == name).expect("the check applies to the workload");
+    let found = checked
+        .reads
+        .iter()
+        .find(|check| check.name == name)
+        .expect("the check applies to the workload");
     if found.violations > 0 {
         assert_eq!(checked.verdict, Validity::Invalid, "strict counts it");
     }
@@ -64,18 +78,26 @@ fn violations(workload: Workload, history: &[Operation], name: &str) -> u64 {
 fn acceptable_sums_are_those_of_all_subsets() {
     let mut rng = Rng::new(1);
     for _ in 0..300 {
-        let deltas: Vec<i64> =
-            (0..rng.below(10)).map(|_| i64::try_from(rng.below(40)).unwrap() - 20).collect();
+        let deltas: Vec<i64> = (0..rng.below(10))
+            .map(|_| i64::try_from(rng.below(40)).unwrap() - 20)
+            .collect();
         let definite = i128::from(rng.below(100)) - 50;
         let sums = AcceptableSums::new(definite, &deltas);
         let oracle: std::collections::BTreeSet<i128> = (0..1u32 << deltas.len())
             .map(|subset| {
-                let chosen = deltas.iter().enumerate().filter(|(index, _)| subset >> index & 1 == 1);
+                let chosen = deltas
+                    .iter()
+                    .enumerate()
+                    .filter(|(index, _)| subset >> index & 1 == 1);
                 definite + chosen.map(|(_, delta)| i128::from(*delta)).sum::<i128>()
             })
             .collect();
         for value in definite - 450..=definite + 450 {
-            assert_eq!(sums.contains(value), oracle.contains(&value), "{value} of {definite} and {deltas:?}");
+            assert_eq!(
+                sums.contains(value),
+                oracle.contains(&value),
+                "{value} of {definite} and {deltas:?}"
+            );
         }
     }
 }
@@ -96,7 +118,10 @@ fn acceptable_sums_of_twenty_thousand_indeterminate_adds_are_found_at_once() {
 
 #[test]
 fn intervals_are_closed_and_have_gaps_between_them() {
-    assert_eq!(AcceptableSums::new(10, &[1, 1, 5]).intervals(), [(10, 12), (15, 17)]);
+    assert_eq!(
+        AcceptableSums::new(10, &[1, 1, 5]).intervals(),
+        [(10, 12), (15, 17)]
+    );
     assert_eq!(AcceptableSums::new(10, &[]).intervals(), [(10, 10)]);
 }
 
@@ -118,39 +143,77 @@ fn a_counter_may_show_an_indeterminate_add_or_not_but_nothing_else() {
 #[test]
 fn a_counter_proves_little_when_a_quarter_of_what_it_acknowledged_could_be_missing_unseen() {
     let judged = |in_doubt: &[i64], answer, shown| {
-        let mut history: Vec<_> =
-            in_doubt.iter().map(|delta| op(0, Action::Add(*delta), 2, 3, lost())).collect();
+        let mut history: Vec<_> = in_doubt
+            .iter()
+            .map(|delta| op(0, Action::Add(*delta), 2, 3, lost()))
+            .collect();
         for op in &mut history {
             op.answer = answer;
         }
         history.push(op(0, Action::Add(100), 0, 1, done()));
         history.push(last(op(1, Action::Read, 9, 10, counter(shown))));
-        (verdict(Workload::GCounter, &history), violations(Workload::GCounter, &history, "refusals"))
+        (
+            verdict(Workload::GCounter, &history),
+            violations(Workload::GCounter, &history, "refusals"),
+        )
     };
-    assert_eq!(judged(&[5, 5, 5, 5, 4], Answer::Missing, 100), (Validity::Valid, 0));
-    assert_eq!(judged(&[5, 5, 5, 5, 5], Answer::Missing, 100), (Validity::Unknown, 0));
+    assert_eq!(
+        judged(&[5, 5, 5, 5, 4], Answer::Missing, 100),
+        (Validity::Valid, 0)
+    );
+    assert_eq!(
+        judged(&[5, 5, 5, 5, 5], Answer::Missing, 100),
+        (Validity::Unknown, 0)
+    );
     // A few adds in doubt are normal in a short run.
-    assert_eq!(judged(&[25, 25, 25, 25], Answer::Missing, 100), (Validity::Valid, 0));
+    assert_eq!(
+        judged(&[25, 25, 25, 25], Answer::Missing, 100),
+        (Validity::Valid, 0)
+    );
     // The node refused the adds and did not count them, so nothing is in doubt.
-    assert_eq!(judged(&[5, 5, 5, 5, 5], Answer::Refusal(ErrorKind::Abort), 100), (Validity::Valid, 0));
-    assert_eq!(judged(&[5, 5, 5, 5, 5], Answer::Refusal(ErrorKind::Abort), 125), (Validity::Unknown, 1));
+    assert_eq!(
+        judged(&[5, 5, 5, 5, 5], Answer::Refusal(ErrorKind::Abort), 100),
+        (Validity::Valid, 0)
+    );
+    assert_eq!(
+        judged(&[5, 5, 5, 5, 5], Answer::Refusal(ErrorKind::Abort), 125),
+        (Validity::Unknown, 1)
+    );
 }
 
 #[test]
 fn a_wrong_sum_is_named_after_the_adds_that_explain_it() {
     let kind = |workload, adds: &[i64], finals: &[i128]| {
-        let adds = adds.iter().map(|delta| op(0, Action::Add(*delta), 0, 1, done()));
-        let finals = finals.iter().map(|value| last(op(1, Action::Read, 9, 10, counter(*value))));
-        check(&options(workload, false), &adds.chain(finals).collect::<Vec<_>>(), &[]).kinds[0]
+        let adds = adds
+            .iter()
+            .map(|delta| op(0, Action::Add(*delta), 0, 1, done()));
+        let finals = finals
+            .iter()
+            .map(|value| last(op(1, Action::Read, 9, 10, counter(*value))));
+        check(
+            &options(workload, false),
+            &adds.chain(finals).collect::<Vec<_>>(),
+            &[],
+        )
+        .kinds[0]
     };
-    assert!(kind(Workload::PnCounter, &[-5], &[0, 0]).contains("lost updates"), "too much, and yet lost");
-    assert!(kind(Workload::PnCounter, &[-5], &[-10]).contains("counted twice"), "too little, and yet twice");
+    assert!(
+        kind(Workload::PnCounter, &[-5], &[0, 0]).contains("lost updates"),
+        "too much, and yet lost"
+    );
+    assert!(
+        kind(Workload::PnCounter, &[-5], &[-10]).contains("counted twice"),
+        "too little, and yet twice"
+    );
     assert!(kind(Workload::GCounter, &[3, 4], &[7, 4]).contains("stale"));
     assert!(kind(Workload::GCounter, &[3, 4], &[11]).contains("counted twice"));
     assert!(kind(Workload::GCounter, &[3, 4], &[5]).contains("neither"));
     let either = kind(Workload::PnCounter, &[3, -3], &[3, 3]);
     assert!(either.contains("lost or counted twice"), "{either}");
-    for narrower in [kind(Workload::PnCounter, &[-3], &[0, 0]), kind(Workload::PnCounter, &[3], &[6])] {
+    for narrower in [
+        kind(Workload::PnCounter, &[-3], &[0, 0]),
+        kind(Workload::PnCounter, &[3], &[6]),
+    ] {
         assert_eq!(same_kind(&[narrower], either), Some(narrower));
         assert_eq!(same_kind(&[either], narrower), None);
     }
@@ -178,7 +241,10 @@ fn a_failed_add_counts_for_nothing() {
 
 #[test]
 fn a_kind_of_operation_that_never_succeeds_is_invalid_as_in_the_original() {
-    let history = [op(0, Action::Add(3), 0, 1, done()), last(op(1, Action::Read, 20_000, 25_000, lost()))];
+    let history = [
+        op(0, Action::Add(3), 0, 1, done()),
+        last(op(1, Action::Read, 20_000, 25_000, lost())),
+    ];
     assert_eq!(verdict(Workload::GCounter, &history), Validity::Invalid);
 }
 
@@ -188,12 +254,27 @@ fn a_few_refused_swaps_prove_nothing() {
         let swap = |at| {
             let outcome = Outcome::Fail("PreconditionFailed: another value".into());
             let answer = Answer::Refusal(ErrorKind::PreconditionFailed);
-            Operation { answer, ..op(0, Action::SwapKey { key: 0, from: 1, to: 2 }, at, at + 1, outcome) }
+            Operation {
+                answer,
+                ..op(
+                    0,
+                    Action::SwapKey {
+                        key: 0,
+                        from: 1,
+                        to: 2,
+                    },
+                    at,
+                    at + 1,
+                    outcome,
+                )
+            }
         };
         let written = Outcome::Ok(Reply::Kv(quipu_node::Answer::Written));
         let write = op(0, Action::WriteKey { key: 0, value: 3 }, 0, 1, written);
-        let history: Vec<_> =
-            [write].into_iter().chain((1..=count).map(|number| swap(number * 10))).collect();
+        let history: Vec<_> = [write]
+            .into_iter()
+            .chain((1..=count).map(|number| swap(number * 10)))
+            .collect();
         let checked = check(&options(Workload::LinKv, false), &history, &[]);
         (checked.verdict, checked.maelstrom)
     };
@@ -209,7 +290,10 @@ fn a_missing_final_read_counts_only_when_strict() {
         last(op(1, Action::Read, 20_000, 25_000, lost())),
     ];
     assert_eq!(verdict(Workload::GCounter, &history), Validity::Valid);
-    assert_eq!(violations(Workload::GCounter, &history, "final-reads-present"), 1);
+    assert_eq!(
+        violations(Workload::GCounter, &history, "final-reads-present"),
+        1
+    );
 }
 
 #[test]
@@ -228,16 +312,29 @@ fn a_read_above_everything_invoked_is_out_of_bounds() {
 
 #[test]
 fn a_node_must_show_what_it_acknowledged_itself_but_not_what_others_did() {
-    let read =
-        |node, shown| [op(0, Action::Add(2), 0, 1, done()), op(node, Action::Read, 5, 6, counter(shown))];
-    assert_eq!(violations(Workload::GCounter, &read(0, 0), "read-your-writes"), 1);
-    assert_eq!(violations(Workload::GCounter, &read(1, 0), "read-your-writes"), 0);
+    let read = |node, shown| {
+        [
+            op(0, Action::Add(2), 0, 1, done()),
+            op(node, Action::Read, 5, 6, counter(shown)),
+        ]
+    };
+    assert_eq!(
+        violations(Workload::GCounter, &read(0, 0), "read-your-writes"),
+        1
+    );
+    assert_eq!(
+        violations(Workload::GCounter, &read(1, 0), "read-your-writes"),
+        0
+    );
     let with_negative = [
         op(0, Action::Add(-2), 0, 1, done()),
         op(1, Action::Add(5), 0, 1, done()),
         op(0, Action::Read, 5, 6, counter(4)),
     ];
-    assert_eq!(violations(Workload::PnCounter, &with_negative, "read-your-writes"), 1);
+    assert_eq!(
+        violations(Workload::PnCounter, &with_negative, "read-your-writes"),
+        1
+    );
 }
 
 #[test]
@@ -253,7 +350,10 @@ fn a_grow_only_counter_never_goes_back_on_one_node() {
     // The second read is concurrent with the first, so it may have been served before it.
     assert_eq!(violations(Workload::GCounter, &reads(0, 3), "monotonic"), 0);
     let checked = check(&options(Workload::PnCounter, true), &reads(0, 5), &[]);
-    assert!(checked.reads.iter().all(|check| check.name != "monotonic"), "a PN-counter may well go back");
+    assert!(
+        checked.reads.iter().all(|check| check.name != "monotonic"),
+        "a PN-counter may well go back"
+    );
 }
 
 #[test]
@@ -266,8 +366,14 @@ fn an_acknowledged_element_that_the_last_reads_lack_is_lost() {
             op(1, Action::Read, 20, 21, shows(second)),
         ]
     };
-    assert_eq!(verdict(Workload::GSet, &history(&[0], &[0, 1])), Validity::Valid);
-    assert_eq!(verdict(Workload::GSet, &history(&[0, 1], &[1])), Validity::Invalid);
+    assert_eq!(
+        verdict(Workload::GSet, &history(&[0], &[0, 1])),
+        Validity::Valid
+    );
+    assert_eq!(
+        verdict(Workload::GSet, &history(&[0, 1], &[1])),
+        Validity::Invalid
+    );
 }
 
 #[test]
@@ -282,8 +388,19 @@ fn every_final_read_decides_in_whichever_order_they_were_asked() {
     };
     for (order, maelstrom) in [([0, 1], Validity::Invalid), ([1, 0], Validity::Valid)] {
         let checked = check(&options(Workload::GSet, false), &history(order), &[]);
-        assert_eq!((checked.verdict, checked.maelstrom), (Validity::Invalid, maelstrom));
-        assert!(checked.workload().sentence.as_ref().unwrap().contains("n1 1"), "it names the node");
+        assert_eq!(
+            (checked.verdict, checked.maelstrom),
+            (Validity::Invalid, maelstrom)
+        );
+        assert!(
+            checked
+                .workload()
+                .sentence
+                .as_ref()
+                .unwrap()
+                .contains("n1 1"),
+            "it names the node"
+        );
     }
 }
 
@@ -291,12 +408,19 @@ fn every_final_read_decides_in_whichever_order_they_were_asked() {
 fn final_reads_of_a_set_that_lack_elements_do_not_count_as_agreeing() {
     let added = op(0, Action::AddElement(1), 0, 1, done());
     let finals = |one: &[u64], other: &[u64]| {
-        [last(op(0, Action::Read, 8, 9, shows(one))), last(op(1, Action::Read, 8, 9, shows(other)))]
+        [
+            last(op(0, Action::Read, 8, 9, shows(one))),
+            last(op(1, Action::Read, 8, 9, shows(other))),
+        ]
     };
     let compared = |finals: [Operation; 2]| {
         let history = [vec![added.clone()], finals.into()].concat();
         let checked = check(&options(Workload::GSet, false), &history, &[]);
-        checked.reads.into_iter().find(|check| check.name == "final-reads-agree").map(|check| check.checked)
+        checked
+            .reads
+            .into_iter()
+            .find(|check| check.name == "final-reads-agree")
+            .map(|check| check.checked)
     };
     assert_eq!(compared(finals(&[1], &[1])), Some(1));
     assert_eq!(compared(finals(&[1], &[])), None);
@@ -305,9 +429,19 @@ fn final_reads_of_a_set_that_lack_elements_do_not_count_as_agreeing() {
 #[test]
 fn agreement_is_not_reported_if_a_wrong_final_read_of_a_counter_differs() {
     let read = |node, value| last(op(node, Action::Read, 8, 9, counter(value)));
-    let history = [op(0, Action::Add(4), 0, 1, done()), read(0, 4), read(1, 4), read(2, 0)];
+    let history = [
+        op(0, Action::Add(4), 0, 1, done()),
+        read(0, 4),
+        read(1, 4),
+        read(2, 0),
+    ];
     let checked = check(&options(Workload::GCounter, false), &history, &[]);
-    assert!(checked.reads.iter().all(|check| check.name != "final-reads-agree"));
+    assert!(
+        checked
+            .reads
+            .iter()
+            .all(|check| check.name != "final-reads-agree")
+    );
 }
 
 #[test]
@@ -315,7 +449,11 @@ fn what_was_refused_must_not_be_shown() {
     let mut refused = op(0, Action::Broadcast(1), 0, 1, Outcome::Fail("no".into()));
     refused.answer = Answer::Refusal(ErrorKind::Abort);
     let added = op(0, Action::Broadcast(0), 0, 1, done());
-    let history = [added, refused, last(op(1, Action::Read, 9, 10, shows(&[0, 1])))];
+    let history = [
+        added,
+        refused,
+        last(op(1, Action::Read, 9, 10, shows(&[0, 1]))),
+    ];
     assert_eq!(verdict(Workload::Broadcast, &history), Validity::Invalid);
     assert_eq!(violations(Workload::Broadcast, &history, "refusals"), 1);
 }
@@ -327,15 +465,40 @@ fn a_number_that_is_shown_as_text_has_another_type() {
         let added = op(0, Action::Broadcast(7), 0, 1, done());
         let history = [added, last(op(1, Action::Read, 9, 10, shows(values)))];
         let checked = check(&options(Workload::Broadcast, false), &history, &[]);
-        let bounds = checked.reads.into_iter().find(|check| check.name == "bounds").unwrap();
+        let bounds = checked
+            .reads
+            .into_iter()
+            .find(|check| check.name == "bounds")
+            .unwrap();
         let examples = bounds.examples.into_iter().map(|example| example.text);
-        (checked.findings.last().unwrap().sentence.clone().unwrap_or_default(), examples.collect::<Vec<_>>())
+        (
+            checked
+                .findings
+                .last()
+                .unwrap()
+                .sentence
+                .clone()
+                .unwrap_or_default(),
+            examples.collect::<Vec<_>>(),
+        )
     };
     let (sentence, examples) = told(&["7".into()]);
-    assert!(sentence.starts_with("reads show \"7\" instead of 7: the type differs; "), "{sentence}");
-    assert!(sentence.ends_with("1 element was shown but never added: \"7\""), "{sentence}");
-    assert_eq!(examples, ["n1 shows \"7\", which had not been added by then"]);
-    assert!(!told(&[Value::from(7_u64), "8".into()]).0.contains("type"), "nobody added 8");
+    assert!(
+        sentence.starts_with("reads show \"7\" instead of 7: the type differs; "),
+        "{sentence}"
+    );
+    assert!(
+        sentence.ends_with("1 element was shown but never added: \"7\""),
+        "{sentence}"
+    );
+    assert_eq!(
+        examples,
+        ["n1 shows \"7\", which had not been added by then"]
+    );
+    assert!(
+        !told(&[Value::from(7_u64), "8".into()]).0.contains("type"),
+        "nobody added 8"
+    );
     assert_eq!(told(&[Value::from(7_u64)]), (String::new(), Vec::new()));
 }
 
@@ -352,9 +515,16 @@ fn values_of_another_type_are_named_as_they_are() {
     let sentence = told(Workload::LinKv, Action::ReadKey(1), answer("4".into()));
     assert!(sentence.starts_with(text), "{sentence}");
     let sentence = told(Workload::LinKv, Action::ReadKey(1), answer("four".into()));
-    assert!(sentence.starts_with("a read shows \"four\", but clients write only integers; "), "{sentence}");
+    assert!(
+        sentence.starts_with("a read shows \"four\", but clients write only integers; "),
+        "{sentence}"
+    );
 
-    let read = |value| MicroOperation { kind: MicroKind::Read, key: 8_i64.into(), value };
+    let read = |value| MicroOperation {
+        kind: MicroKind::Read,
+        key: 8_i64.into(),
+        value,
+    };
     let transact = |workload, value| {
         let asked = Action::Transact(vec![read(Value::Null)]);
         told(workload, asked, Reply::Transacted([read(value)].into()))
@@ -363,19 +533,36 @@ fn values_of_another_type_are_named_as_they_are() {
     assert!(transact(Workload::TxnListAppend, Value::List(["4".into()].into())).starts_with(text));
 
     let logs = [("1".into(), vec![(0, "4".into())])].into_iter().collect();
-    let sentence = told(Workload::Kafka, Action::Poll, Reply::Log(LogReply::Polled(logs)));
+    let sentence = told(
+        Workload::Kafka,
+        Action::Poll,
+        Reply::Log(LogReply::Polled(logs)),
+    );
     assert!(sentence.starts_with(text), "{sentence}");
 }
 
 #[test]
 fn a_register_that_nobody_wrote_may_show_0_unless_every_read_counts() {
-    let read = |value| MicroOperation { kind: MicroKind::Read, key: 8_i64.into(), value };
+    let read = |value| MicroOperation {
+        kind: MicroKind::Read,
+        key: 8_i64.into(),
+        value,
+    };
     let verdict = |strict, value: Value| {
         let reply = Outcome::Ok(Reply::Transacted([read(value)].into()));
-        let history = [op(0, Action::Transact(vec![read(Value::Null)]), 0, 1, reply)];
+        let history = [op(
+            0,
+            Action::Transact(vec![read(Value::Null)]),
+            0,
+            1,
+            reply,
+        )];
         check(&options(Workload::TxnRwRegister, strict), &history, &[]).verdict
     };
-    assert_eq!([false, true].map(|strict| verdict(strict, Value::Null)), [Validity::Valid; 2]);
+    assert_eq!(
+        [false, true].map(|strict| verdict(strict, Value::Null)),
+        [Validity::Valid; 2]
+    );
     assert_eq!(
         [false, true].map(|strict| verdict(strict, 0_i64.into())),
         [Validity::Valid, Validity::Invalid]
@@ -385,12 +572,32 @@ fn a_register_that_nobody_wrote_may_show_0_unless_every_read_counts() {
 
 #[test]
 fn a_0_that_a_client_wrote_is_a_value() {
-    let write = MicroOperation { kind: MicroKind::Write, key: 8_i64.into(), value: 0_i64.into() };
-    let refused = op(0, Action::Transact(vec![write]), 0, 1, Outcome::Fail("no".into()));
-    let read = |value| MicroOperation { kind: MicroKind::Read, key: 8_i64.into(), value };
+    let write = MicroOperation {
+        kind: MicroKind::Write,
+        key: 8_i64.into(),
+        value: 0_i64.into(),
+    };
+    let refused = op(
+        0,
+        Action::Transact(vec![write]),
+        0,
+        1,
+        Outcome::Fail("no".into()),
+    );
+    let read = |value| MicroOperation {
+        kind: MicroKind::Read,
+        key: 8_i64.into(),
+        value,
+    };
     let reply = Outcome::Ok(Reply::Transacted([read(0_i64.into())].into()));
-    let history = [refused, op(0, Action::Transact(vec![read(Value::Null)]), 2, 3, reply)];
-    assert_eq!(verdict(Workload::TxnRwRegister, &history), Validity::Invalid);
+    let history = [
+        refused,
+        op(0, Action::Transact(vec![read(Value::Null)]), 2, 3, reply),
+    ];
+    assert_eq!(
+        verdict(Workload::TxnRwRegister, &history),
+        Validity::Invalid
+    );
 }
 
 #[test]
@@ -415,11 +622,20 @@ fn no_stable_element_at_all_is_unknown_rather_than_valid() {
 
 #[test]
 fn sets_are_checked_at_every_read() {
-    let foreign = [op(0, Action::AddElement(0), 5, 6, done()), op(1, Action::Read, 0, 1, shows(&[0]))];
+    let foreign = [
+        op(0, Action::AddElement(0), 5, 6, done()),
+        op(1, Action::Read, 0, 1, shows(&[0])),
+    ];
     assert_eq!(violations(Workload::GSet, &foreign, "bounds"), 1);
-    let twice = [op(0, Action::AddElement(0), 0, 1, done()), op(1, Action::Read, 5, 6, shows(&[0, 0]))];
+    let twice = [
+        op(0, Action::AddElement(0), 0, 1, done()),
+        op(1, Action::Read, 5, 6, shows(&[0, 0])),
+    ];
     assert_eq!(violations(Workload::GSet, &twice, "bounds"), 1);
-    let own = [op(0, Action::AddElement(0), 0, 1, done()), op(0, Action::Read, 5, 6, shows(&[]))];
+    let own = [
+        op(0, Action::AddElement(0), 0, 1, done()),
+        op(0, Action::Read, 5, 6, shows(&[])),
+    ];
     assert_eq!(violations(Workload::GSet, &own, "read-your-writes"), 1);
     let back = [
         op(1, Action::AddElement(0), 0, 1, done()),
@@ -428,32 +644,61 @@ fn sets_are_checked_at_every_read() {
     ];
     assert_eq!(violations(Workload::GSet, &back, "monotonic"), 1);
     // Also elements that nobody added.
-    let back = [op(0, Action::Read, 5, 6, shows(&[9, 3])), op(0, Action::Read, 7, 8, shows(&[3]))];
+    let back = [
+        op(0, Action::Read, 5, 6, shows(&[9, 3])),
+        op(0, Action::Read, 7, 8, shows(&[3])),
+    ];
     assert_eq!(violations(Workload::GSet, &back, "monotonic"), 1);
 }
 
 #[test]
 fn an_id_made_twice_is_invalid() {
     let id = |text: &str| Outcome::Ok(Reply::Id(Value::text(text)));
-    let history =
-        |second| [op(0, Action::Generate, 0, 1, id("a")), op(1, Action::Generate, 0, 1, id(second))];
+    let history = |second| {
+        [
+            op(0, Action::Generate, 0, 1, id("a")),
+            op(1, Action::Generate, 0, 1, id(second)),
+        ]
+    };
     assert_eq!(verdict(Workload::UniqueIds, &history("b")), Validity::Valid);
-    assert_eq!(verdict(Workload::UniqueIds, &history("a")), Validity::Invalid);
+    assert_eq!(
+        verdict(Workload::UniqueIds, &history("a")),
+        Validity::Invalid
+    );
 }
 
 #[test]
 fn an_echo_must_come_back_unchanged_and_come_at_all() {
     let echo = |outcome| {
         [
-            op(0, Action::Echo("hello".into()), 0, 1, Outcome::Ok(Reply::Echo(Value::text("hello")))),
+            op(
+                0,
+                Action::Echo("hello".into()),
+                0,
+                1,
+                Outcome::Ok(Reply::Echo(Value::text("hello"))),
+            ),
             op(0, Action::Echo("hello".into()), 2, 3, outcome),
         ]
     };
     let back = |text: &str| Outcome::Ok(Reply::Echo(Value::text(text)));
-    assert_eq!(verdict(Workload::Echo, &echo(back("hello"))), Validity::Valid);
-    assert_eq!(verdict(Workload::Echo, &echo(back("hullo"))), Validity::Invalid);
+    assert_eq!(
+        verdict(Workload::Echo, &echo(back("hello"))),
+        Validity::Valid
+    );
+    assert_eq!(
+        verdict(Workload::Echo, &echo(back("hullo"))),
+        Validity::Invalid
+    );
     let checked = check(&options(Workload::Echo, false), &echo(back("hullo")), &[]);
-    assert!(checked.workload().sentence.as_ref().unwrap().starts_with("1 echo is wrong, e.g. "));
+    assert!(
+        checked
+            .workload()
+            .sentence
+            .as_ref()
+            .unwrap()
+            .starts_with("1 echo is wrong, e.g. ")
+    );
     assert_eq!(verdict(Workload::Echo, &echo(lost())), Validity::Invalid);
 }
 
@@ -461,10 +706,19 @@ fn an_echo_must_come_back_unchanged_and_come_at_all() {
 fn the_availability_asked_for_must_be_reached() {
     let history = [
         op(0, Action::Generate, 0, 1, lost()),
-        op(0, Action::Generate, 2, 3, Outcome::Ok(Reply::Id(1i64.into()))),
+        op(
+            0,
+            Action::Generate,
+            2,
+            3,
+            Outcome::Ok(Reply::Id(1i64.into())),
+        ),
     ];
     let with = |availability| {
-        let options = Options { availability, ..options(Workload::UniqueIds, false) };
+        let options = Options {
+            availability,
+            ..options(Workload::UniqueIds, false)
+        };
         check(&options, &history, &[]).verdict
     };
     assert_eq!(with(None), Validity::Valid);
@@ -474,24 +728,56 @@ fn the_availability_asked_for_must_be_reached() {
 
 #[test]
 fn a_server_that_does_not_run_may_refuse_all_requests() {
-    let id = |at: u64| op(0, Action::Generate, at, at + 1, Outcome::Ok(Reply::Id(at.into())));
+    let id = |at: u64| {
+        op(
+            0,
+            Action::Generate,
+            at,
+            at + 1,
+            Outcome::Ok(Reply::Id(at.into())),
+        )
+    };
     let refused = |at| Operation {
         answer: Answer::Refusal(ErrorKind::TemporarilyUnavailable),
-        ..op(0, Action::Generate, at, at + 1, Outcome::Fail("connection refused".into()))
+        ..op(
+            0,
+            Action::Generate,
+            at,
+            at + 1,
+            Outcome::Fail("connection refused".into()),
+        )
     };
     let history: Vec<_> = [id(0)].into_iter().chain((10..60).map(refused)).collect();
-    let verdict =
-        |faults: &[(Time, Fault)]| check(&options(Workload::UniqueIds, true), &history, faults).verdict;
+    let verdict = |faults: &[(Time, Fault)]| {
+        check(&options(Workload::UniqueIds, true), &history, faults).verdict
+    };
     assert_eq!(verdict(&[]), Validity::Invalid);
     let killed = (Time::from_millis(5), Fault::Kill(vec![0]));
-    assert_eq!(verdict(&[killed, (Time::from_millis(100), Fault::Restart(vec![0]))]), Validity::Valid);
+    assert_eq!(
+        verdict(&[killed, (Time::from_millis(100), Fault::Restart(vec![0]))]),
+        Validity::Valid
+    );
 }
 
 #[test]
 fn a_node_that_exceeds_the_limit_on_messages_fails_the_run() {
-    let history = [op(0, Action::Add(4), 0, 1, done()), last(op(0, Action::Read, 8, 9, counter(4)))];
+    let history = [
+        op(0, Action::Add(4), 0, 1, done()),
+        last(op(0, Action::Read, 8, 9, counter(4))),
+    ];
     let mut checked = check(&options(Workload::GCounter, false), &history, &[]);
-    checked.heed(&[Mistake { node: "n1".into(), kind: MistakeKind::Flood, count: 1, examples: Vec::new() }]);
-    assert_eq!((checked.verdict, checked.maelstrom), (Validity::Invalid, Validity::Unknown));
-    assert_eq!(checked.broken_protocol(), Some("n1 sent messages without end"));
+    checked.heed(&[Mistake {
+        node: "n1".into(),
+        kind: MistakeKind::Flood,
+        count: 1,
+        examples: Vec::new(),
+    }]);
+    assert_eq!(
+        (checked.verdict, checked.maelstrom),
+        (Validity::Invalid, Validity::Unknown)
+    );
+    assert_eq!(
+        checked.broken_protocol(),
+        Some("n1 sent messages without end")
+    );
 }

@@ -35,16 +35,28 @@ impl Rules for Text {
         if draw >= 15 {
             return Action::Delete { at, length };
         }
-        let text: String = (0..length).filter_map(|_| character(generator.next_number())).collect();
+        let text: String = (0..length)
+            .filter_map(|_| character(generator.next_number()))
+            .collect();
         // All characters have been used.
-        if text.is_empty() { Action::Read } else { Action::Insert { at, text } }
+        if text.is_empty() {
+            Action::Read
+        } else {
+            Action::Insert { at, text }
+        }
     }
 
     fn request(&self, action: &Action, last_read: &LastRead) -> Option<(Request, ReplyShape)> {
         Some(match action {
             Action::Insert { at, text } => {
                 let position = last_read.position(*at);
-                (Request::Insert { position, text: text.as_str().into() }, ReplyShape::Insert)
+                (
+                    Request::Insert {
+                        position,
+                        text: text.as_str().into(),
+                    },
+                    ReplyShape::Insert,
+                )
             }
             Action::Delete { at, length } => {
                 let position = last_read.position(*at);
@@ -60,12 +72,26 @@ impl Rules for Text {
         let letters = Letters::new(lives, history);
         let is_deleted = |letter: &Letter| !letter.deleted_by.is_empty();
         let stays = |letter: &Letter| history[letter.op].is_ok() && !is_deleted(letter);
-        let expected: Vec<usize> = (0..letters.all.len()).filter(|id| stays(&letters.all[*id])).collect();
-        let problems =
-            |text: &String| letters.problems(text, Time::from_nanos(u64::MAX), expected.iter(), is_deleted);
+        let expected: Vec<usize> = (0..letters.all.len())
+            .filter(|id| stays(&letters.all[*id]))
+            .collect();
+        let problems = |text: &String| {
+            letters.problems(
+                text,
+                Time::from_nanos(u64::MAX),
+                expected.iter(),
+                is_deleted,
+            )
+        };
         let mut of_all = places::problems(lives, &letters);
         of_all.extend(order::problem(history));
-        finals::finding(history, |op| shown(op).map(String::from), |text| json!(text), problems, of_all)
+        finals::finding(
+            history,
+            |op| shown(op).map(String::from),
+            |text| json!(text),
+            problems,
+            of_all,
+        )
     }
 
     fn refusable(&self, lives: &Lives, history: &[Operation]) -> Vec<bool> {
@@ -75,8 +101,9 @@ impl Rules for Text {
     /// Checks that every read shows what its node acknowledged, and nothing that had not been inserted by then.
     fn check_reads(&self, lives: &Lives, history: &[Operation]) -> Vec<ReadCheck> {
         let letters = Letters::new(lives, history);
-        let mut acknowledged: Vec<usize> =
-            (0..letters.all.len()).filter(|id| history[letters.all[*id].op].is_ok()).collect();
+        let mut acknowledged: Vec<usize> = (0..letters.all.len())
+            .filter(|id| history[letters.all[*id].op].is_ok())
+            .collect();
         acknowledged.sort_by_key(|id| history[letters.all[*id].op].completed);
         let mut acknowledged = acknowledged.into_iter().peekable();
         // For each node, the characters that it acknowledged and that no client has asked to delete yet.
@@ -90,16 +117,26 @@ impl Rules for Text {
             }
             let own = own.entry(read.node).or_default();
             let deleted = |id: &usize, when: Time| {
-                letters.all[*id].deleted_by.iter().any(|deletion| history[*deletion].invoked <= when)
+                letters.all[*id]
+                    .deleted_by
+                    .iter()
+                    .any(|deletion| history[*deletion].invoked <= when)
             };
             own.retain(|id| !deleted(id, read.invoked));
             let deleted_here = |letter: &Letter| {
                 let mut deletions = letter.deleted_by.iter().map(|deletion| &history[*deletion]);
-                deletions.any(|deletion| deletion.node == read.node && deletion.completed < read.invoked)
+                deletions
+                    .any(|deletion| deletion.node == read.node && deletion.completed < read.invoked)
             };
             let expected = own.iter().filter(|id| !deleted(id, read.completed));
-            let problem = letters.problems(text, read.completed, expected, deleted_here).into_iter().next();
-            check.note(index, problem.map(|problem| format!("n{} {}", read.node, problem.text)));
+            let problem = letters
+                .problems(text, read.completed, expected, deleted_here)
+                .into_iter()
+                .next();
+            check.note(
+                index,
+                problem.map(|problem| format!("n{} {}", read.node, problem.text)),
+            );
         }
         vec![check]
     }

@@ -4,8 +4,8 @@ mod maelstrom;
 mod replication;
 
 use quipu_histories::transaction::{
-    self, Anomaly, Cause, ConsistencyModel, Cycle, Order, RepeatedWrite, Report, Transaction, check_lists,
-    check_registers, find_write_cycles,
+    self, Anomaly, Cause, ConsistencyModel, Cycle, Order, RepeatedWrite, Report, Transaction,
+    check_lists, check_registers, find_write_cycles,
 };
 use quipu_histories::{Completion, Operation as Judged};
 use quipu_maelstrom::ReplyShape;
@@ -31,23 +31,39 @@ pub(super) struct Transactions {
 
 impl Rules for Transactions {
     fn draw(&self, generator: &mut Generator) -> Action {
-        let Generator { rng, keys, txn_length_max, .. } = generator;
+        let Generator {
+            rng,
+            keys,
+            txn_length_max,
+            ..
+        } = generator;
         let length = 1 + rng.below(*txn_length_max);
         let draw = |_| {
             if rng.below(2) == 0 {
                 let (key, value) = keys.draw_write(rng);
-                MicroOperation { kind: self.change, key: key.into(), value: value.into() }
+                MicroOperation {
+                    kind: self.change,
+                    key: key.into(),
+                    value: value.into(),
+                }
             } else {
-                MicroOperation { kind: MicroKind::Read, key: keys.draw(rng).into(), value: Value::Null }
+                MicroOperation {
+                    kind: MicroKind::Read,
+                    key: keys.draw(rng).into(),
+                    value: Value::Null,
+                }
             }
         };
         Action::Transact((0..length).map(draw).collect())
     }
 
     fn request(&self, action: &Action, _: &LastRead) -> Option<(Request, ReplyShape)> {
-        let Action::Transact(operations) = action else { return None };
+        let Action::Transact(operations) = action else {
+            return None;
+        };
         let is_known = |operation: &MicroOperation| {
-            let is_number = |value: &Value| value.as_int().is_some_and(|int| i64::try_from(int).is_ok());
+            let is_number =
+                |value: &Value| value.as_int().is_some_and(|int| i64::try_from(int).is_ok());
             let is_read = operation.kind == MicroKind::Read;
             number(&operation.key).is_some()
                 && (is_read || operation.kind == self.change && is_number(&operation.value))
@@ -71,28 +87,50 @@ impl Rules for Transactions {
             let kinds = vec!["a reply does not repeat the operations of its request"];
             let details = json!({ "ops": [index] });
             let finding = Finding::new("workload", Validity::Invalid, details, Some(sentence));
-            return Finding { kinds, blamed: vec![index], wrong_reply: Some(index), ..finding };
+            return Finding {
+                kinds,
+                blamed: vec![index],
+                wrong_reply: Some(index),
+                ..finding
+            };
         }
         let models = lives.options().consistency_models.list();
         let reports = if self.change == MicroKind::Append {
-            let list = |value: &Value| value.as_list().unwrap_or_default().iter().map(integer).collect();
+            let list = |value: &Value| {
+                value
+                    .as_list()
+                    .unwrap_or_default()
+                    .iter()
+                    .map(integer)
+                    .collect()
+            };
             reports(models, history, list, check_lists)
         } else {
             let is_absent = is_absent(history);
-            reports(models, history, |value| (!is_absent(value)).then(|| integer(value)), check_registers)
+            reports(
+                models,
+                history,
+                |value| (!is_absent(value)).then(|| integer(value)),
+                check_registers,
+            )
         };
         match reports {
             Ok(reports) => {
                 let mut finding = finding(models, &reports, history);
                 let shown = history.iter().flat_map(shown);
-                finding.sentence = finding.sentence.map(|sentence| with_other_type(sentence, shown));
+                finding.sentence = finding
+                    .sentence
+                    .map(|sentence| with_other_type(sentence, shown));
                 finding.maelstrom = maelstrom::verdict(models, &reports, history, self.change);
                 finding
             }
             // Only a script written by hand does this.
-            Err(repeated) => {
-                Finding::new("workload", Validity::Unknown, json!({}), Some(repeated.to_string()))
-            }
+            Err(repeated) => Finding::new(
+                "workload",
+                Validity::Unknown,
+                json!({}),
+                Some(repeated.to_string()),
+            ),
         }
     }
 
@@ -101,7 +139,12 @@ impl Rules for Transactions {
         let is_absent = is_absent(history);
         for (index, op) in history.iter().enumerate() {
             for value in shown(op).filter(|value| is_absent(value)) {
-                let text = || format!("n{} shows 0 for an absent key, whose value is null", op.node);
+                let text = || {
+                    format!(
+                        "n{} shows 0 for an absent key, whose value is null",
+                        op.node
+                    )
+                };
                 check.note(index, (*value != Value::Null).then(text));
             }
         }
@@ -137,8 +180,11 @@ impl Transactions {
     /// Finds the cycles that show in transactions which read another's value after their own write.
     fn write_cycles(&self, options: &Options, history: &[Operation]) -> ReadCheck {
         let mut check = ReadCheck::new(WRITE_CYCLES);
-        let forbids = |model: &ConsistencyModel| model.forbids(Anomaly::Cycle(Cycle::G0, Order::Data));
-        if self.change == MicroKind::Append || !options.consistency_models.list().iter().any(forbids) {
+        let forbids =
+            |model: &ConsistencyModel| model.forbids(Anomaly::Cycle(Cycle::G0, Order::Data));
+        if self.change == MicroKind::Append
+            || !options.consistency_models.list().iter().any(forbids)
+        {
             return check;
         }
         let is_absent = is_absent(history);
@@ -166,9 +212,15 @@ fn reports<R>(
 /// The operations of a transaction with their results, or without if it did not succeed. `None` if the reply contains
 /// other operations than the request.
 pub(crate) fn results(op: &Operation) -> Option<&[MicroOperation]> {
-    let Action::Transact(asked) = &op.action else { return None };
-    let Outcome::Ok(reply) = &op.outcome else { return Some(asked) };
-    let Reply::Transacted(answered) = reply else { return None };
+    let Action::Transact(asked) = &op.action else {
+        return None;
+    };
+    let Outcome::Ok(reply) = &op.outcome else {
+        return Some(asked);
+    };
+    let Reply::Transacted(answered) = reply else {
+        return None;
+    };
     let is_same = |(asked, answered): (&MicroOperation, &MicroOperation)| {
         (asked.kind, &asked.key) == (answered.kind, &answered.key)
             && (asked.kind == MicroKind::Read || asked.value == answered.value)
@@ -180,8 +232,15 @@ pub(crate) fn results(op: &Operation) -> Option<&[MicroOperation]> {
 /// The values and elements that the reads of a transaction returned.
 fn shown(op: &Operation) -> impl Iterator<Item = &Value> {
     let answered = if op.is_ok() { results(op) } else { None };
-    let reads = answered.into_iter().flatten().filter(|operation| operation.kind == MicroKind::Read);
-    reads.flat_map(|read| read.value.as_list().unwrap_or(std::slice::from_ref(&read.value)))
+    let reads = answered
+        .into_iter()
+        .flatten()
+        .filter(|operation| operation.kind == MicroKind::Read);
+    reads.flat_map(|read| {
+        read.value
+            .as_list()
+            .unwrap_or(std::slice::from_ref(&read.value))
+    })
 }
 
 /// An operation in the form that the checkers read.
@@ -189,8 +248,14 @@ fn judged<R>(op: &Operation, read: impl Fn(&Value) -> R) -> Transaction<R> {
     let action = |operation: &MicroOperation| {
         let key = number(&operation.key).unwrap_or(u64::MAX);
         match operation.kind {
-            MicroKind::Read => transaction::Action::Read { key, result: read(&operation.value) },
-            _ => transaction::Action::Write { key, value: integer(&operation.value) },
+            MicroKind::Read => transaction::Action::Read {
+                key,
+                result: read(&operation.value),
+            },
+            _ => transaction::Action::Write {
+                key,
+                value: integer(&operation.value),
+            },
         }
     };
     Judged {
@@ -211,7 +276,10 @@ fn number(value: &Value) -> Option<u64> {
 
 /// The integer of a value. Anything else counts as one that no client has written.
 fn integer(value: &Value) -> i64 {
-    value.as_int().and_then(|int| i64::try_from(int).ok()).unwrap_or(-1)
+    value
+        .as_int()
+        .and_then(|int| i64::try_from(int).ok())
+        .unwrap_or(-1)
 }
 
 fn finding(models: &[ConsistencyModel], reports: &[Report], history: &[Operation]) -> Finding {
@@ -227,15 +295,20 @@ fn finding(models: &[ConsistencyModel], reports: &[Report], history: &[Operation
         None if !history.iter().any(Operation::is_ok) => {
             (Validity::Unknown, Some("no transaction succeeded".into()))
         }
-        None if reports.iter().any(|report| !report.is_complete) => {
-            (Validity::Unknown, Some("too many transactions depend on each other to check all".into()))
-        }
-        None if is_blank => {
-            (Validity::Unknown, Some("no read returned anything, so the node may ignore all writes".into()))
-        }
+        None if reports.iter().any(|report| !report.is_complete) => (
+            Validity::Unknown,
+            Some("too many transactions depend on each other to check all".into()),
+        ),
+        None if is_blank => (
+            Validity::Unknown,
+            Some("no read returned anything, so the node may ignore all writes".into()),
+        ),
         None => (Validity::Valid, None),
     };
-    let violated = models.iter().zip(reports).filter(|(_, report)| !report.findings.is_empty());
+    let violated = models
+        .iter()
+        .zip(reports)
+        .filter(|(_, report)| !report.findings.is_empty());
     let anomaly = |found: &&transaction::Finding| {
         let name = found.anomaly().to_string();
         json!({ "type": name, "ops": found.transactions(), "why": found.to_string() })
@@ -246,7 +319,10 @@ fn finding(models: &[ConsistencyModel], reports: &[Report], history: &[Operation
     });
     Finding {
         kinds: found.iter().map(|found| kind(found.anomaly())).collect(),
-        blamed: found.iter().flat_map(|found| found.transactions()).collect(),
+        blamed: found
+            .iter()
+            .flat_map(|found| found.transactions())
+            .collect(),
         proofs: found.iter().map(|found| proof(found)).collect(),
         ..Finding::new("workload", validity, details, sentence)
     }
@@ -257,9 +333,9 @@ fn finding(models: &[ConsistencyModel], reports: &[Report], history: &[Operation
 fn is_absent(history: &[Operation]) -> impl Fn(&Value) -> bool {
     let zero = Value::from(0_i64);
     let writes = |op: &Operation| match &op.action {
-        Action::Transact(asked) => {
-            asked.iter().any(|operation| operation.kind != MicroKind::Read && operation.value == zero)
-        }
+        Action::Transact(asked) => asked
+            .iter()
+            .any(|operation| operation.kind != MicroKind::Read && operation.value == zero),
         _ => false,
     };
     let is_written = history.iter().any(writes);
@@ -282,20 +358,37 @@ fn proof(found: &transaction::Finding) -> Proof {
             Cause::Session => "same client".into(),
             Cause::RealTime => "real time".into(),
         };
-        Link { from, label, words: cause.words(from + 1, (from + 1) % operations.len() + 1) }
+        Link {
+            from,
+            label,
+            words: cause.words(from + 1, (from + 1) % operations.len() + 1),
+        }
     };
     let links = match found {
-        transaction::Finding::Cycle { dependencies, .. } => {
-            dependencies.iter().enumerate().map(|(from, dependency)| link(from, &dependency.cause)).collect()
-        }
+        transaction::Finding::Cycle { dependencies, .. } => dependencies
+            .iter()
+            .enumerate()
+            .map(|(from, dependency)| link(from, &dependency.cause))
+            .collect(),
         transaction::Finding::AbortedRead { key, value, .. }
         | transaction::Finding::IntermediateRead { key, value, .. } => {
-            vec![link(1, &Cause::Read { key: *key, value: *value })]
+            vec![link(
+                1,
+                &Cause::Read {
+                    key: *key,
+                    value: *value,
+                },
+            )]
         }
         _ => Vec::new(),
     };
     let sentence = format!("{}: {found}", found.anomaly());
-    Proof { sentence, sources: Vec::new(), links, operations }
+    Proof {
+        sentence,
+        sources: Vec::new(),
+        links,
+        operations,
+    }
 }
 
 /// The anomaly in words, and where its transactions are.
@@ -303,11 +396,19 @@ fn sentence(found: &transaction::Finding, history: &[Operation]) -> String {
     let transactions = found.transactions();
     let places = transactions.iter().enumerate();
     let places = places.map(|(index, op)| format!("T{}: {}", index + 1, place(&history[*op])));
-    format!("{}: {found}; {}", found.anomaly(), places.collect::<Vec<_>>().join(", "))
+    format!(
+        "{}: {found}; {}",
+        found.anomaly(),
+        places.collect::<Vec<_>>().join(", ")
+    )
 }
 
 fn place(op: &Operation) -> String {
-    format!("n{} at {:.3} ms", op.node, op.invoked.as_secs_f64() * 1000.0)
+    format!(
+        "n{} at {:.3} ms",
+        op.node,
+        op.invoked.as_secs_f64() * 1000.0
+    )
 }
 
 /// The kind of failure.

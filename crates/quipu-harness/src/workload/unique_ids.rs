@@ -31,13 +31,18 @@ impl Rules for UniqueIds {
         }
         let twice: Vec<_> = times.iter().filter(|(_, count)| **count > 1).collect();
         let sentence = match twice.first() {
-            Some((id, count)) => {
-                Some(format!("{}, e.g. {id} ({count} times)", counted(twice.len(), "duplicate id")))
-            }
+            Some((id, count)) => Some(format!(
+                "{}, e.g. {id} ({count} times)",
+                counted(twice.len(), "duplicate id")
+            )),
             None => times.is_empty().then(|| "no id was generated".into()),
         };
         // Maelstrom calls a run without any id valid.
-        let validity = if times.is_empty() { Validity::Unknown } else { Validity::of(twice.is_empty()) };
+        let validity = if times.is_empty() {
+            Validity::Unknown
+        } else {
+            Validity::of(twice.is_empty())
+        };
         let details = json!({
             "attempted-count": history.len(),
             "acknowledged-count": times.values().sum::<u64>(),
@@ -49,7 +54,11 @@ impl Rules for UniqueIds {
         Finding {
             wrong_reply: history.iter().rposition(is_duplicate),
             maelstrom: Validity::of(twice.is_empty()),
-            kinds: if twice.is_empty() { vec![] } else { vec!["duplicate id"] },
+            kinds: if twice.is_empty() {
+                vec![]
+            } else {
+                vec!["duplicate id"]
+            },
             ..Finding::new("workload", validity, details, sentence)
         }
     }

@@ -20,45 +20,73 @@ pub fn check(options: &Options, history: &[Operation], faults: &[(Time, Fault)])
     let stats = Stats::of(history);
     let of_workload = rules.judge(&lives, history);
     let mut findings = vec![stats.finding(), stats::availability(options, &stats)];
-    findings.extend(stats::node_availability(&lives, history, || rules.refusable(&lives, history)));
+    findings.extend(stats::node_availability(&lives, history, || {
+        rules.refusable(&lives, history)
+    }));
     findings.push(of_workload);
     let mut reads = rules.check_reads(&lives, history);
-    reads.extend(reads::of_all_workloads(rules.has_final_reads(), &lives, history));
-    let worst = |of: fn(&Finding) -> Validity| findings.iter().map(of).max().unwrap_or(Validity::Unknown);
-    let (by_default, maelstrom) = (worst(|finding| finding.validity), worst(|finding| finding.maelstrom));
+    reads.extend(reads::of_all_workloads(
+        rules.has_final_reads(),
+        &lives,
+        history,
+    ));
+    let worst =
+        |of: fn(&Finding) -> Validity| findings.iter().map(of).max().unwrap_or(Validity::Unknown);
+    let (by_default, maelstrom) = (
+        worst(|finding| finding.validity),
+        worst(|finding| finding.maelstrom),
+    );
     let strict = Validity::of(reads.iter().all(|check| check.violations == 0));
-    let verdict = if options.strict { by_default.max(strict) } else { by_default };
+    let verdict = if options.strict {
+        by_default.max(strict)
+    } else {
+        by_default
+    };
     let kinds = kinds(options, &findings, &reads);
-    Checked { findings, reads, stats, maelstrom, verdict, kinds, causes: Vec::new(), goals: Vec::new() }
+    Checked {
+        findings,
+        reads,
+        stats,
+        maelstrom,
+        verdict,
+        kinds,
+        causes: Vec::new(),
+        goals: Vec::new(),
+    }
 }
 
 /// Names the failures, so that they can be counted by kind, and so that shrinking keeps the kind.
 fn kinds(options: &Options, findings: &[Finding], reads: &[ReadCheck]) -> Vec<&'static str> {
     let mut kinds = Vec::new();
-    for finding in findings.iter().filter(|finding| finding.validity == Validity::Invalid) {
+    for finding in findings
+        .iter()
+        .filter(|finding| finding.validity == Validity::Invalid)
+    {
         kinds.extend(&finding.kinds);
     }
     if options.strict {
-        kinds.extend(reads.iter().filter(|check| check.violations > 0).map(|check| match check.name {
-            "bounds" => "a read shows something that was never added",
-            "read-your-writes" => "a read lacks its own node's acknowledged writes",
-            "own-changes" => "a read does not match its own node's acknowledged changes",
-            "monotonic" => "a read shows an older state than an earlier read of the same node",
-            COMMITTED_OFFSETS => "a committed offset was never committed",
-            COMMITS_KEPT => "a node forgets committed offsets",
-            COMMITS_SHARED => "committed offsets do not reach the other nodes",
-            REPLICATION => "writes do not reach the other nodes",
-            CAS_REFUSALS => "a compare-and-swap is refused although the value matched",
-            RELEASED => "a released lock stays taken",
-            "refusals" => "a read shows a refused change",
-            "final-reads-agree" => "final reads differ",
-            "every-node-answers" => "a node never answers",
-            ABSENT_REGISTERS => "an absent register has a value",
-            WRITE_CYCLES => "transactions mixed their writes (G0)",
-            "well-formed-replies" => "a reply has the wrong form",
-            "requests-served" => "a node refuses nearly all requests",
-            _ => "a final read is missing",
-        }));
+        kinds.extend(reads.iter().filter(|check| check.violations > 0).map(
+            |check| match check.name {
+                "bounds" => "a read shows something that was never added",
+                "read-your-writes" => "a read lacks its own node's acknowledged writes",
+                "own-changes" => "a read does not match its own node's acknowledged changes",
+                "monotonic" => "a read shows an older state than an earlier read of the same node",
+                COMMITTED_OFFSETS => "a committed offset was never committed",
+                COMMITS_KEPT => "a node forgets committed offsets",
+                COMMITS_SHARED => "committed offsets do not reach the other nodes",
+                REPLICATION => "writes do not reach the other nodes",
+                CAS_REFUSALS => "a compare-and-swap is refused although the value matched",
+                RELEASED => "a released lock stays taken",
+                "refusals" => "a read shows a refused change",
+                "final-reads-agree" => "final reads differ",
+                "every-node-answers" => "a node never answers",
+                ABSENT_REGISTERS => "an absent register has a value",
+                WRITE_CYCLES => "transactions mixed their writes (G0)",
+                "well-formed-replies" => "a reply has the wrong form",
+                "requests-served" => "a node refuses nearly all requests",
+                _ => "a final read is missing",
+            },
+        ));
     }
     let mut seen = BTreeSet::new();
     kinds.retain(|kind| seen.insert(*kind));
@@ -68,5 +96,7 @@ fn kinds(options: &Options, findings: &[Finding], reads: &[ReadCheck]) -> Vec<&'
 /// The kind among `found` that equals `wanted` or is more specific.
 pub fn same_kind(found: &[&'static str], wanted: &str) -> Option<&'static str> {
     let exact = found.iter().find(|kind| **kind == wanted);
-    exact.or_else(|| found.iter().find(|kind| counter::is_narrower(kind, wanted))).copied()
+    exact
+        .or_else(|| found.iter().find(|kind| counter::is_narrower(kind, wanted)))
+        .copied()
 }

@@ -22,7 +22,10 @@ pub(crate) fn label(from: Endpoint, to: Endpoint, body: &str) -> String {
 }
 
 fn in_general(fields: &Body) -> String {
-    let kind = fields.get("type").and_then(Value::as_text).unwrap_or("(no type)");
+    let kind = fields
+        .get("type")
+        .and_then(Value::as_text)
+        .unwrap_or("(no type)");
     let said: Vec<(&str, Value)> = fields
         .iter()
         .filter(|(key, _)| !matches!(&***key, "type" | "msg_id" | "in_reply_to"))
@@ -31,7 +34,10 @@ fn in_general(fields: &Body) -> String {
     match &said[..] {
         [] => kind.to_owned(),
         [("txn", operations)] if let Some(operations) = MicroOperation::from_value(operations) => {
-            format!("{kind} {}", MicroOperation::describe(&operations, kind == "txn_ok"))
+            format!(
+                "{kind} {}",
+                MicroOperation::describe(&operations, kind == "txn_ok")
+            )
         }
         [(_, only)] => format!("{kind} {only}"),
         _ => format!("{kind} {}", Value::map(said)),
@@ -53,17 +59,55 @@ mod tests {
 
     #[test]
     fn messages_are_put_as_a_person_would() {
-        let (client, node, store) =
-            (Endpoint::Client(1), Endpoint::Node(0), Endpoint::Service(Service::SeqKv));
+        let (client, node, store) = (
+            Endpoint::Client(1),
+            Endpoint::Node(0),
+            Endpoint::Service(Service::SeqKv),
+        );
         let cases = [
-            (client, node, r#"{"type":"add","delta":3,"msg_id":1}"#, "add 3"),
+            (
+                client,
+                node,
+                r#"{"type":"add","delta":3,"msg_id":1}"#,
+                "add 3",
+            ),
             (client, node, r#"{"type":"read","msg_id":1}"#, "read"),
-            (node, client, r#"{"type":"read_ok","value":[1,2],"in_reply_to":1}"#, "read_ok [1, 2]"),
-            (node, store, r#"{"type":"cas","key":"total","from":5,"to":7,"msg_id":2}"#, "cas total 5 -> 7"),
-            (store, node, r#"{"type":"error","code":20,"text":"x","in_reply_to":2}"#, "key does not exist"),
-            (node, Endpoint::Node(1), r#"{"type":"gossip","a":1,"b":[2]}"#, "gossip {a: 1, b: [2]}"),
-            (client, node, r#"{"type":"txn","txn":[["r",1,null],["w",2,3]]}"#, "txn read 1, write 2 = 3"),
-            (node, client, r#"{"type":"txn_ok","txn":[["r",1,null]]}"#, "txn_ok read 1 = null"),
+            (
+                node,
+                client,
+                r#"{"type":"read_ok","value":[1,2],"in_reply_to":1}"#,
+                "read_ok [1, 2]",
+            ),
+            (
+                node,
+                store,
+                r#"{"type":"cas","key":"total","from":5,"to":7,"msg_id":2}"#,
+                "cas total 5 -> 7",
+            ),
+            (
+                store,
+                node,
+                r#"{"type":"error","code":20,"text":"x","in_reply_to":2}"#,
+                "key does not exist",
+            ),
+            (
+                node,
+                Endpoint::Node(1),
+                r#"{"type":"gossip","a":1,"b":[2]}"#,
+                "gossip {a: 1, b: [2]}",
+            ),
+            (
+                client,
+                node,
+                r#"{"type":"txn","txn":[["r",1,null],["w",2,3]]}"#,
+                "txn read 1, write 2 = 3",
+            ),
+            (
+                node,
+                client,
+                r#"{"type":"txn_ok","txn":[["r",1,null]]}"#,
+                "txn_ok read 1 = null",
+            ),
             (node, store, r#"{"what":1}"#, "(no type) 1"),
         ];
         for (from, to, body, expected) in cases {

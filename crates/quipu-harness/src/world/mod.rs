@@ -28,7 +28,14 @@ pub trait World {
     fn now(&self) -> Time;
 
     /// Sends a client's request. [`World::run_until`] returns the reply. `shape` is the form of a successful reply.
-    fn request(&mut self, client: u32, node: u16, msg_id: i64, request: &Request, shape: ReplyShape);
+    fn request(
+        &mut self,
+        client: u32,
+        node: u16,
+        msg_id: i64,
+        request: &Request,
+        shape: ReplyShape,
+    );
 
     /// Closes a client. Later replies to it have no recipient.
     fn close_client(&mut self, client: u32);

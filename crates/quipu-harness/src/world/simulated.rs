@@ -40,7 +40,9 @@ impl VirtualWorld {
     /// Creates a simulated cluster with properties that options of a test do not have, such as slow disks.
     pub fn with_config(config: SimConfig, seed: u64, make: &MakeNode) -> Self {
         let make = Arc::clone(make);
-        Self { sim: Sim::new(config, seed, Box::new(move || make())) }
+        Self {
+            sim: Sim::new(config, seed, Box::new(move || make())),
+        }
     }
 }
 
@@ -51,7 +53,10 @@ pub fn network_config(options: &Options, hop: Duration) -> NetworkConfig {
         LatencyDistribution::Uniform => Distribution::Uniform,
         LatencyDistribution::Exponential => Distribution::Exponential,
     };
-    let latency = Latency { mean: Duration::from_millis(options.latency), distribution };
+    let latency = Latency {
+        mean: Duration::from_millis(options.latency),
+        distribution,
+    };
     NetworkConfig {
         latency,
         loss: options.loss,
@@ -75,7 +80,14 @@ impl World for VirtualWorld {
         self.sim.now()
     }
 
-    fn request(&mut self, client: u32, node: u16, msg_id: i64, request: &Request, _shape: ReplyShape) {
+    fn request(
+        &mut self,
+        client: u32,
+        node: u16,
+        msg_id: i64,
+        request: &Request,
+        _shape: ReplyShape,
+    ) {
         self.sim.request(client, node, msg_id, request.clone());
     }
 
@@ -84,7 +96,12 @@ impl World for VirtualWorld {
 
     fn run_until(&mut self, until: Time) -> Option<Arrival> {
         let reply = self.sim.run_until(until)?;
-        Some(Arrival { client: reply.client, node: reply.node, msg_id: reply.msg_id, reply: Ok(reply.reply) })
+        Some(Arrival {
+            client: reply.client,
+            node: reply.node,
+            msg_id: reply.msg_id,
+            reply: Ok(reply.reply),
+        })
     }
 
     fn inject(&mut self, fault: &Fault) {
@@ -92,7 +109,13 @@ impl World for VirtualWorld {
     }
 
     fn send_as(&mut self, from: u16, to: u16, body: &str) {
-        self.sim.send_as(from, to, PeerMessage::Custom { content: Value::text(body) });
+        self.sim.send_as(
+            from,
+            to,
+            PeerMessage::Custom {
+                content: Value::text(body),
+            },
+        );
     }
 
     fn erase_disk(&mut self, node: u16) {
@@ -106,7 +129,10 @@ impl World for VirtualWorld {
     /// The bodies of nodes that speak JSON become labels, as those of child processes.
     fn take_trace(&mut self) -> Vec<TraceEvent> {
         let mut trace = self.sim.take_trace();
-        for event in trace.iter_mut().filter(|event| event.label.starts_with(JSON)) {
+        for event in trace
+            .iter_mut()
+            .filter(|event| event.label.starts_with(JSON))
+        {
             event.label = label(event.from, event.to, &event.label);
         }
         trace
@@ -116,9 +142,9 @@ impl World for VirtualWorld {
         let mut bodies = Bodies::default();
         for (id, message) in self.sim.take_messages() {
             match &message {
-                Message::Peer(PeerMessage::Custom { content: Value::Text(body) })
-                    if body.starts_with(JSON) =>
-                {
+                Message::Peer(PeerMessage::Custom {
+                    content: Value::Text(body),
+                }) if body.starts_with(JSON) => {
                     bodies.keep(id, body, true);
                 }
                 _ => bodies.keep(id, &body_of(&message).into(), false),
@@ -133,14 +159,19 @@ impl World for VirtualWorld {
         for late in self.sim.late_replies() {
             let node = format!("n{}", late.node);
             let kind = MistakeKind::LateReply;
-            let mistake =
-                mistakes.entry(late.node).or_insert(Mistake { node, kind, count: 0, examples: Vec::new() });
+            let mistake = mistakes.entry(late.node).or_insert(Mistake {
+                node,
+                kind,
+                count: 0,
+                examples: Vec::new(),
+            });
             mistake.count += 1;
             if mistake.examples.len() < 3 {
                 let late_by = late.late_by.as_secs_f64();
-                mistake
-                    .examples
-                    .push(format!("request {} of c{}, {late_by:.1} s late", late.msg_id, late.client));
+                mistake.examples.push(format!(
+                    "request {} of c{}, {late_by:.1} s late",
+                    late.msg_id, late.client
+                ));
             }
         }
         mistakes.into_values().collect()
@@ -155,8 +186,12 @@ fn body_of(message: &Message) -> String {
         Message::Request { msg_id, request } => return body_text(encode_request(request, *msg_id)),
         Message::Reply { msg_id, reply } => encode_reply(reply, *msg_id, &mut body),
         Message::Peer(message) => serde_json::to_writer(&mut body, message),
-        Message::Ask { question, request, .. } => encode_kv_request(request, number(question), &mut body),
-        Message::Answer { question, result, .. } => {
+        Message::Ask {
+            question, request, ..
+        } => encode_kv_request(request, number(question), &mut body),
+        Message::Answer {
+            question, result, ..
+        } => {
             return body_text(encode_answer(result, &number(question).into()));
         }
     };

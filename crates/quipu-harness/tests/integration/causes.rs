@@ -15,12 +15,18 @@ use quipu_harness::run::{simulate, world_seed};
 use quipu_harness::world::MakeNode;
 use quipu_node::nodes::{Fence, NodeKind, Settings};
 use quipu_node::{
-    Answer, Cx, Event, KvRequest, LogReply, LogRequest, MicroKind, MicroOperation, Node, NodeId, PeerMessage,
-    QuestionId, Reply, ReplyTo, Request, Service, Value,
+    Answer, Cx, Event, KvRequest, LogReply, LogRequest, MicroKind, MicroOperation, Node, NodeId,
+    PeerMessage, QuestionId, Reply, ReplyTo, Request, Service, Value,
 };
 
 fn counter() -> Options {
-    Options { node_count: 3, concurrency: 3, rate: 100.0, time_limit: 5, ..Options::default() }
+    Options {
+        node_count: 3,
+        concurrency: 3,
+        rate: 100.0,
+        time_limit: 5,
+        ..Options::default()
+    }
 }
 
 fn built_in(kind: NodeKind, change: impl FnOnce(&mut Settings)) -> MakeNode {
@@ -32,10 +38,17 @@ fn built_in(kind: NodeKind, change: impl FnOnce(&mut Settings)) -> MakeNode {
 /// The causes of each failed run among 20 seeds.
 fn causes(make: &MakeNode, options: &Options) -> Vec<Vec<Cause>> {
     let runs = (0..20).map(|seed| {
-        let options = Options { seed, ..options.clone() };
-        simulate(&options, &Plan::Random, world_seed(seed), make, true).unwrap().1
+        let options = Options {
+            seed,
+            ..options.clone()
+        };
+        simulate(&options, &Plan::Random, world_seed(seed), make, true)
+            .unwrap()
+            .1
     });
-    let failed: Vec<_> = runs.filter(|checked| checked.verdict == Validity::Invalid).collect();
+    let failed: Vec<_> = runs
+        .filter(|checked| checked.verdict == Validity::Invalid)
+        .collect();
     assert!(failed.len() >= 3, "only {} of 20 runs failed", failed.len());
     failed.into_iter().map(|checked| checked.causes).collect()
 }
@@ -46,7 +59,10 @@ fn all_are(make: &MakeNode, options: &Options, kind: CauseKind, lesson: &str) ->
     let first = |causes: Vec<Cause>| causes.into_iter().next().expect("a cause is found");
     let found: Vec<Cause> = found.into_iter().map(first).collect();
     for cause in &found {
-        assert!(cause.sure && cause.kind == kind && cause.lesson == lesson, "{cause:?}");
+        assert!(
+            cause.sure && cause.kind == kind && cause.lesson == lesson,
+            "{cause:?}"
+        );
     }
     found
 }
@@ -55,16 +71,34 @@ fn all_are(make: &MakeNode, options: &Options, kind: CauseKind, lesson: &str) ->
 fn a_read_of_an_old_state_is_named_with_what_it_lacked() {
     let cas = built_in(NodeKind::Cas, |_| {});
     let found = all_are(&cas, &counter(), CauseKind::StaleAnswer, "stale-reads");
-    assert!(found[0].sentence.contains("Stale read: seq-kv "), "{found:?}");
-    assert!(found.iter().all(|cause| cause.message.is_some() && cause.told_by.len() >= 4));
+    assert!(
+        found[0].sentence.contains("Stale read: seq-kv "),
+        "{found:?}"
+    );
+    assert!(
+        found
+            .iter()
+            .all(|cause| cause.message.is_some() && cause.told_by.len() >= 4)
+    );
     let identity = built_in(NodeKind::Cas, |settings| settings.fence = Fence::Identity);
     all_are(&identity, &counter(), CauseKind::StaleAnswer, "fences");
     let keys = built_in(NodeKind::Keys, |_| {});
     let found = all_are(&keys, &counter(), CauseKind::StaleAnswer, "key-per-node");
     assert!(found[0].sentence.contains(" for key total-n"), "{found:?}");
     // The answers for two concurrent reads are mixed in the trace.
-    all_are(&keys, &Options { concurrency: 6, ..counter() }, CauseKind::StaleAnswer, "key-per-node");
-    let adversary = Options { seq_kv: SeqKv::Adversary, ..counter() };
+    all_are(
+        &keys,
+        &Options {
+            concurrency: 6,
+            ..counter()
+        },
+        CauseKind::StaleAnswer,
+        "key-per-node",
+    );
+    let adversary = Options {
+        seq_kv: SeqKv::Adversary,
+        ..counter()
+    };
     all_are(&cas, &adversary, CauseKind::StaleAnswer, "stale-reads");
 }
 
@@ -83,7 +117,12 @@ fn an_overwritten_change_is_named_and_all_losses_add_up() {
         max_operations: Some(12),
         ..counter()
     };
-    all_are(&scripted(read_add_write), &small, CauseKind::LostUpdate, "lost-update");
+    all_are(
+        &scripted(read_add_write),
+        &small,
+        CauseKind::LostUpdate,
+        "lost-update",
+    );
 }
 
 /// Gossips its own count, and merges by the maximum of a size.
@@ -92,19 +131,34 @@ struct Maximum(BTreeMap<NodeId, i128>, fn(&i128) -> i128);
 impl Node for Maximum {
     fn step(&mut self, cx: &mut Cx<'_>, event: Event) {
         match event {
-            Event::Request { from, request: Request::Add(delta) } => {
+            Event::Request {
+                from,
+                request: Request::Add(delta),
+            } => {
                 let count = self.0.entry(cx.me().clone()).or_default();
                 *count += i128::from(delta);
                 let content = Value::List([Value::Int(*count)].into());
                 for peer in cx.peers().cloned().collect::<Vec<_>>() {
-                    cx.send(&peer, PeerMessage::Custom { content: content.clone() });
+                    cx.send(
+                        &peer,
+                        PeerMessage::Custom {
+                            content: content.clone(),
+                        },
+                    );
                 }
                 cx.reply(from, Reply::AddOk);
             }
             Event::Request { from, .. } => cx.reply(from, Reply::Counter(self.0.values().sum())),
-            Event::Peer { from, message: PeerMessage::Custom { content } } => {
+            Event::Peer {
+                from,
+                message: PeerMessage::Custom { content },
+            } => {
                 let known = self.0.entry(from).or_default();
-                *known = max_by_key(content.as_list().unwrap()[0].as_int().unwrap(), *known, self.1);
+                *known = max_by_key(
+                    content.as_list().unwrap()[0].as_int().unwrap(),
+                    *known,
+                    self.1,
+                );
             }
             _ => {}
         }
@@ -114,19 +168,35 @@ impl Node for Maximum {
 #[test]
 fn a_decrement_that_a_maximum_discards_is_named() {
     let make: MakeNode = Arc::new(|| Box::new(Maximum(BTreeMap::new(), |count| *count)));
-    let options = Options { workload: Workload::PnCounter, max_operations: Some(1), ..counter() };
+    let options = Options {
+        workload: Workload::PnCounter,
+        max_operations: Some(1),
+        ..counter()
+    };
     let found = all_are(&make, &options, CauseKind::TotalsMerged, "pn-counter");
-    assert!(found[0].sentence.starts_with("Decrement lost in a merge: "), "{found:?}");
+    assert!(
+        found[0].sentence.starts_with("Decrement lost in a merge: "),
+        "{found:?}"
+    );
 }
 
 #[test]
 fn a_merge_by_the_absolute_value_is_named_and_is_no_rounding_error() {
     let make: MakeNode = Arc::new(|| Box::new(Maximum(BTreeMap::new(), |count| count.abs())));
-    let options = Options { workload: Workload::PnCounter, max_operations: Some(20), ..counter() };
+    let options = Options {
+        workload: Workload::PnCounter,
+        max_operations: Some(20),
+        ..counter()
+    };
     let found = causes(&make, &options).concat();
-    assert!(found.iter().all(|cause| cause.kind != CauseKind::Rounding), "{found:?}");
     assert!(
-        found.iter().any(|cause| cause.sentence.starts_with("Older count kept in a merge: ")),
+        found.iter().all(|cause| cause.kind != CauseKind::Rounding),
+        "{found:?}"
+    );
+    assert!(
+        found
+            .iter()
+            .any(|cause| cause.sentence.starts_with("Older count kept in a merge: ")),
         "{found:?}"
     );
 }
@@ -138,23 +208,49 @@ fn an_add_that_was_carried_out_twice_is_named_with_the_lost_answer() {
         settings.blind_retry = true;
         settings.question_timeout = Duration::from_millis(300);
     });
-    let lossy_network = Options { loss: 0.02, ..counter() };
+    let lossy_network = Options {
+        loss: 0.02,
+        ..counter()
+    };
     let found = all_are(&retrying, &lossy_network, CauseKind::DoneTwice, "retries");
-    assert!(found.iter().any(|cause| cause.sentence.contains("the answer of seq-kv")), "{found:?}");
+    assert!(
+        found
+            .iter()
+            .any(|cause| cause.sentence.contains("the answer of seq-kv")),
+        "{found:?}"
+    );
 }
 
 #[test]
 fn what_a_killed_node_had_told_nobody_is_named() {
     let gossip = built_in(NodeKind::Gossip, |_| {});
-    let kills = Options { nemesis: vec![NemesisKind::Kill], nemesis_interval: 1.0, ..counter() };
+    let kills = Options {
+        nemesis: vec![NemesisKind::Kill],
+        nemesis_interval: 1.0,
+        ..counter()
+    };
     let found: Vec<Cause> = causes(&gossip, &kills).into_iter().flatten().collect();
-    assert!(found.iter().all(|cause| cause.kind == CauseKind::Forgotten), "{found:?}");
-    assert!(found.iter().filter(|cause| cause.sure).count() >= 3, "{found:?}");
-    let ids = Options { workload: Workload::GSet, ..kills };
+    assert!(
+        found.iter().all(|cause| cause.kind == CauseKind::Forgotten),
+        "{found:?}"
+    );
+    assert!(
+        found.iter().filter(|cause| cause.sure).count() >= 3,
+        "{found:?}"
+    );
+    let ids = Options {
+        workload: Workload::GSet,
+        ..kills
+    };
     let set = built_in(NodeKind::GSet, |_| {});
     let runs = (0..20).map(|seed| {
-        let options = Options { seed, ..ids.clone() };
-        simulate(&options, &Plan::Random, world_seed(seed), &set, true).unwrap().1
+        let options = Options {
+            seed,
+            ..ids.clone()
+        };
+        simulate(&options, &Plan::Random, world_seed(seed), &set, true)
+            .unwrap()
+            .1
     });
     // A run in which no add succeeded fails too, but has lost nothing.
     for checked in runs.filter(|checked| checked.workload().validity == Validity::Invalid) {
@@ -171,7 +267,9 @@ struct Alone {
 
 impl Node for Alone {
     fn step(&mut self, cx: &mut Cx<'_>, event: Event) {
-        let Event::Request { from, request } = event else { return };
+        let Event::Request { from, request } = event else {
+            return;
+        };
         let reply = match request {
             Request::Add(delta) => {
                 self.sum += delta;
@@ -188,15 +286,26 @@ impl Node for Alone {
 fn a_node_that_is_never_told_anything_is_named() {
     let make: MakeNode = Arc::new(|| Box::new(Alone { sum: 0, error: 0 }));
     let found = all_are(&make, &counter(), CauseKind::NeverTold, "g-counter");
-    assert!(found[0].sentence.contains("gossips too slowly or not at all"), "{found:?}");
+    assert!(
+        found[0]
+            .sentence
+            .contains("gossips too slowly or not at all"),
+        "{found:?}"
+    );
 }
 
 #[test]
 fn a_node_that_only_computes_wrongly_is_told_the_facts() {
     let make: MakeNode = Arc::new(|| Box::new(Alone { sum: 0, error: 1 }));
-    let one_node = Options { node_count: 1, concurrency: 1, ..counter() };
+    let one_node = Options {
+        node_count: 1,
+        concurrency: 1,
+        ..counter()
+    };
     for causes in causes(&make, &one_node) {
-        let [cause] = &causes[..] else { panic!("{causes:?}") };
+        let [cause] = &causes[..] else {
+            panic!("{causes:?}")
+        };
         assert_eq!((cause.kind, cause.sure), (CauseKind::Unexplained, false));
         assert!(cause.sentence.ends_with("from its own memory"), "{cause:?}");
     }
@@ -214,7 +323,11 @@ impl Node for GivesUp {
         let key = Value::from("sum");
         let (request, waiter) = match event {
             Event::Request { from, request } => {
-                let delta = if let Request::Add(delta) = request { Some(delta) } else { None };
+                let delta = if let Request::Add(delta) = request {
+                    Some(delta)
+                } else {
+                    None
+                };
                 (KvRequest::Read { key }, (from, delta, 0))
             }
             Event::Answer { question, result } => {
@@ -228,7 +341,12 @@ impl Node for GivesUp {
                     (None, sum) => return cx.reply(client, Reply::Counter(sum.unwrap())),
                     (Some(by), Some(sum)) => {
                         let (from, to) = (Value::Int(sum), Value::Int(sum + i128::from(by)));
-                        let swap = KvRequest::CompareAndSwap { key, from, to, create_if_not_exists: true };
+                        let swap = KvRequest::CompareAndSwap {
+                            key,
+                            from,
+                            to,
+                            create_if_not_exists: true,
+                        };
                         (swap, (client, delta, swaps + 1))
                     }
                     _ if is_swapped || swaps == 3 => return cx.reply(client, Reply::AddOk),
@@ -237,42 +355,81 @@ impl Node for GivesUp {
             }
             _ => return,
         };
-        self.waiting.insert(cx.ask(Service::LinKv, request, Duration::from_secs(1)), waiter);
+        self.waiting.insert(
+            cx.ask(Service::LinKv, request, Duration::from_secs(1)),
+            waiter,
+        );
     }
 }
 
 #[test]
 fn giving_up_after_three_swaps_marks_the_acknowledgement() {
     let make: MakeNode = Arc::new(|| Box::new(GivesUp::default()));
-    let options = Options { latency: 5, concurrency: 6, rate: 300.0, time_limit: 1, ..counter() };
-    let found = all_are(&make, &options, CauseKind::RefusalIgnored, "compare-and-swap");
+    let options = Options {
+        latency: 5,
+        concurrency: 6,
+        rate: 300.0,
+        time_limit: 1,
+        ..counter()
+    };
+    let found = all_are(
+        &make,
+        &options,
+        CauseKind::RefusalIgnored,
+        "compare-and-swap",
+    );
     assert!(
-        found.iter().any(|cause| cause.sentence.contains("refused all 3 compare-and-swaps")),
+        found
+            .iter()
+            .any(|cause| cause.sentence.contains("refused all 3 compare-and-swaps")),
         "{found:?}"
     );
 
     let (run, checked) = simulate(&options, &Plan::Random, world_seed(0), &make, true).unwrap();
-    let marked = run.trace.iter().find(|event| Some(event.id) == checked.causes[0].message).unwrap();
+    let marked = run
+        .trace
+        .iter()
+        .find(|event| Some(event.id) == checked.causes[0].message)
+        .unwrap();
     assert_eq!(marked.label, "add_ok");
 }
 
 #[test]
 fn a_register_read_from_an_old_state_is_explained() {
-    let options = Options { workload: Workload::LinKv, ..counter() };
+    let options = Options {
+        workload: Workload::LinKv,
+        ..counter()
+    };
     let mut found = causes(&built_in(NodeKind::StaleKv, |_| {}), &options).concat();
     found.retain(|cause| cause.kind != CauseKind::Unexplained);
     assert!(found.len() >= 3, "{found:?}");
     for cause in &found {
-        assert_eq!((cause.kind, cause.lesson), (CauseKind::StaleAnswer, "stale-reads"));
+        assert_eq!(
+            (cause.kind, cause.lesson),
+            (CauseKind::StaleAnswer, "stale-reads")
+        );
         assert!(cause.sentence.contains("Stale read: seq-kv "), "{cause:?}");
     }
 }
 
 #[test]
 fn a_message_that_another_node_overwrote_is_named() {
-    let options = Options { workload: Workload::Kafka, ..counter() };
-    let found = all_are(&built_in(NodeKind::LossyKafka, |_| {}), &options, CauseKind::LostUpdate, "logs");
-    assert!(found.iter().all(|cause| cause.sentence.contains(" is lost: n")), "{found:?}");
+    let options = Options {
+        workload: Workload::Kafka,
+        ..counter()
+    };
+    let found = all_are(
+        &built_in(NodeKind::LossyKafka, |_| {}),
+        &options,
+        CauseKind::LostUpdate,
+        "logs",
+    );
+    assert!(
+        found
+            .iter()
+            .all(|cause| cause.sentence.contains(" is lost: n")),
+        "{found:?}"
+    );
 }
 
 #[test]
@@ -282,12 +439,23 @@ fn anomalies_of_transactions_are_explained() {
         consistency_models: "read-committed".parse().unwrap(),
         ..counter()
     };
-    let kept = all_are(&built_in(NodeKind::DirtyTxn, |_| {}), &options, CauseKind::NotUndone, "transactions");
+    let kept = all_are(
+        &built_in(NodeKind::DirtyTxn, |_| {}),
+        &options,
+        CauseKind::NotUndone,
+        "transactions",
+    );
     assert!(kept[0].sentence.contains("but did not undo it"), "{kept:?}");
-    let options = Options { consistency_models: "strict-serializable".parse().unwrap(), ..options };
+    let options = Options {
+        consistency_models: "strict-serializable".parse().unwrap(),
+        ..options
+    };
     let old = causes(&built_in(NodeKind::StaleTxn, |_| {}), &options);
     for cause in old.iter().flatten() {
-        assert_eq!((cause.kind, cause.lesson), (CauseKind::StaleAnswer, "transactions"));
+        assert_eq!(
+            (cause.kind, cause.lesson),
+            (CauseKind::StaleAnswer, "transactions")
+        );
         assert!(cause.sentence.contains("Stale read: seq-kv "), "{cause:?}");
     }
     assert!(old.iter().all(|causes| !causes.is_empty()), "{old:?}");
@@ -303,7 +471,12 @@ struct Scripted {
 }
 
 fn scripted(script: Script) -> MakeNode {
-    Arc::new(move || Box::new(Scripted { script, waiting: BTreeMap::new() }))
+    Arc::new(move || {
+        Box::new(Scripted {
+            script,
+            waiting: BTreeMap::new(),
+        })
+    })
 }
 
 impl Node for Scripted {
@@ -312,7 +485,11 @@ impl Node for Scripted {
             Event::Request { from, request } => (from, request, Vec::new()),
             Event::Answer { question, result } => {
                 let (client, request, mut values) = self.waiting.remove(&question).unwrap();
-                values.push(if let Ok(Answer::Value(value)) = result { value } else { Value::Null });
+                values.push(if let Ok(Answer::Value(value)) = result {
+                    value
+                } else {
+                    Value::Null
+                });
                 (client, request, values)
             }
             _ => return,
@@ -333,7 +510,10 @@ fn read_add_write(me: &str, request: &Request, values: &[Value]) -> ControlFlow<
         (_, []) => Continue(KvRequest::Read { key: me.into() }),
         (Request::Add(delta), [count]) => {
             let value = Value::Int(count.as_int().unwrap_or(0) + i128::from(*delta));
-            Continue(KvRequest::Write { key: me.into(), value })
+            Continue(KvRequest::Write {
+                key: me.into(),
+                value,
+            })
         }
         (Request::Add(_), _) => Break(Reply::AddOk),
         (_, [count, ..]) => Break(Reply::Counter(count.as_int().unwrap_or(0))),
@@ -342,48 +522,107 @@ fn read_add_write(me: &str, request: &Request, values: &[Value]) -> ControlFlow<
 
 #[test]
 fn the_keys_that_a_read_left_out_are_named() {
-    let found = all_are(&scripted(read_add_write), &counter(), CauseKind::NeverTold, "key-per-node");
-    assert!(found.iter().all(|cause| cause.sentence.starts_with("Key not read: ")), "{found:?}");
+    let found = all_are(
+        &scripted(read_add_write),
+        &counter(),
+        CauseKind::NeverTold,
+        "key-per-node",
+    );
+    assert!(
+        found
+            .iter()
+            .all(|cause| cause.sentence.starts_with("Key not read: ")),
+        "{found:?}"
+    );
 }
 
 #[test]
 fn a_transaction_that_stores_each_write_at_once_causes_dirty_reads() {
     let write_through = scripted(|_, request, values| {
-        let Request::Transact(steps) = request else { unreachable!("the workload has only transactions") };
+        let Request::Transact(steps) = request else {
+            unreachable!("the workload has only transactions")
+        };
         let with_result = |(step, value): (&MicroOperation, &Value)| match step.kind {
-            MicroKind::Read => MicroOperation { value: value.clone(), ..step.clone() },
+            MicroKind::Read => MicroOperation {
+                value: value.clone(),
+                ..step.clone()
+            },
             _ => step.clone(),
         };
         match steps.get(values.len()).cloned() {
-            Some(MicroOperation { kind: MicroKind::Read, key, .. }) => Continue(KvRequest::Read { key }),
+            Some(MicroOperation {
+                kind: MicroKind::Read,
+                key,
+                ..
+            }) => Continue(KvRequest::Read { key }),
             Some(MicroOperation { key, value, .. }) => Continue(KvRequest::Write { key, value }),
-            None => Break(Reply::Transacted(steps.iter().zip(values).map(with_result).collect())),
+            None => Break(Reply::Transacted(
+                steps.iter().zip(values).map(with_result).collect(),
+            )),
         }
     });
-    let options = Options { latency: 5, time_limit: 3, ..Challenge::ReadCommitted.runs(0).swap_remove(0) };
-    let found = all_are(&write_through, &options, CauseKind::DirtyRead, "transactions");
-    assert!(found[0].sentence.contains("visible in lin-kv, although"), "{found:?}");
+    let options = Options {
+        latency: 5,
+        time_limit: 3,
+        ..Challenge::ReadCommitted.runs(0).swap_remove(0)
+    };
+    let found = all_are(
+        &write_through,
+        &options,
+        CauseKind::DirtyRead,
+        "transactions",
+    );
+    assert!(
+        found[0].sentence.contains("visible in lin-kv, although"),
+        "{found:?}"
+    );
 }
 
 #[test]
 fn a_commit_that_replaces_the_offsets_of_other_logs_is_named() {
     let script: Script = |_, request, values| match (request, values) {
         (Request::Log(LogRequest::CommitOffsets(offsets)), []) => {
-            let value = Value::map(offsets.iter().map(|(log, offset)| (&**log, Value::from(*offset))));
-            Continue(KvRequest::Write { key: "commits".into(), value })
+            let value = Value::map(
+                offsets
+                    .iter()
+                    .map(|(log, offset)| (&**log, Value::from(*offset))),
+            );
+            Continue(KvRequest::Write {
+                key: "commits".into(),
+                value,
+            })
         }
-        (_, []) => Continue(KvRequest::Read { key: "commits".into() }),
+        (_, []) => Continue(KvRequest::Read {
+            key: "commits".into(),
+        }),
         (Request::Log(LogRequest::ListCommittedOffsets(logs)), [offsets]) => {
-            let entry = |log: &Arc<str>| Some((log.clone(), offsets.get(log)?.as_int()?.try_into().ok()?));
-            Break(Reply::Log(LogReply::CommittedOffsets(logs.iter().filter_map(entry).collect())))
+            let entry =
+                |log: &Arc<str>| Some((log.clone(), offsets.get(log)?.as_int()?.try_into().ok()?));
+            Break(Reply::Log(LogReply::CommittedOffsets(
+                logs.iter().filter_map(entry).collect(),
+            )))
         }
         _ => Break(Reply::Log(LogReply::OffsetsCommitted)),
     };
     let (logs, commits) = (built_in(NodeKind::OwnedKafka, |_| {}), scripted(script));
-    let make: MakeNode = Arc::new(move || Box::new(SeparateCommits { logs: logs(), commits: commits() }));
-    let options = Options { time_limit: 3, rate: 200.0, ..Challenge::SingleNodeLog.runs(0).swap_remove(0) };
+    let make: MakeNode = Arc::new(move || {
+        Box::new(SeparateCommits {
+            logs: logs(),
+            commits: commits(),
+        })
+    });
+    let options = Options {
+        time_limit: 3,
+        rate: 200.0,
+        ..Challenge::SingleNodeLog.runs(0).swap_remove(0)
+    };
     let found = all_are(&make, &options, CauseKind::LostUpdate, "logs");
-    assert!(found[0].sentence.starts_with("Commit overwritten: key commits "), "{found:?}");
+    assert!(
+        found[0]
+            .sentence
+            .starts_with("Commit overwritten: key commits "),
+        "{found:?}"
+    );
 }
 
 /// Lets one node keep the logs in its memory, and another the committed offsets in a service.
@@ -396,7 +635,10 @@ impl Node for SeparateCommits {
     fn step(&mut self, cx: &mut Cx<'_>, event: Event) {
         use LogRequest::{CommitOffsets, ListCommittedOffsets};
         match &event {
-            Event::Request { request: Request::Log(CommitOffsets(_) | ListCommittedOffsets(_)), .. }
+            Event::Request {
+                request: Request::Log(CommitOffsets(_) | ListCommittedOffsets(_)),
+                ..
+            }
             | Event::Answer { .. } => self.commits.step(cx, event),
             _ => self.logs.step(cx, event),
         }

@@ -36,7 +36,9 @@ struct Situation {
 }
 
 fn parse<T: FromStr<Err: Debug>>(text: &str) -> T {
-    text.trim().parse().unwrap_or_else(|error| panic!("`{text}`: {error:?}"))
+    text.trim()
+        .parse()
+        .unwrap_or_else(|error| panic!("`{text}`: {error:?}"))
 }
 
 fn node<T: FromStr<Err: Debug>>(name: &str) -> T {
@@ -48,12 +50,24 @@ fn action(text: &str) -> Action {
         ["read"] => Action::Read,
         ["add", delta] => Action::Add(parse(delta)),
         ["add", "element", element] => Action::AddElement(parse(element)),
-        ["add", quantity, product] => Action::AddItem { product: product.into(), quantity: parse(quantity) },
+        ["add", quantity, product] => Action::AddItem {
+            product: product.into(),
+            quantity: parse(quantity),
+        },
         ["remove", "element", element] => Action::RemoveElement(parse(element)),
         ["remove", product] => Action::RemoveItem(product.into()),
-        ["write", value] => Action::Write { value: parse(value), blind: false },
-        ["insert", text, "at", at, "‰"] => Action::Insert { at: parse(at), text: text.into() },
-        ["delete", length, "at", at, "‰"] => Action::Delete { at: parse(at), length: parse(length) },
+        ["write", value] => Action::Write {
+            value: parse(value),
+            blind: false,
+        },
+        ["insert", text, "at", at, "‰"] => Action::Insert {
+            at: parse(at),
+            text: text.into(),
+        },
+        ["delete", length, "at", at, "‰"] => Action::Delete {
+            at: parse(at),
+            length: parse(length),
+        },
         _ => panic!("`{text}` is no operation"),
     }
 }
@@ -61,8 +75,17 @@ fn action(text: &str) -> Action {
 impl Situation {
     fn of(script: &str) -> Self {
         let (kind, settings) = (NodeKind::Echo, Settings::default());
-        let options = Options { strict: true, ..Options::default() };
-        let mut situation = Self { kind, settings, options, script: Script::default(), search: None };
+        let options = Options {
+            strict: true,
+            ..Options::default()
+        };
+        let mut situation = Self {
+            kind,
+            settings,
+            options,
+            script: Script::default(),
+            search: None,
+        };
         for line in script.lines() {
             match (line.split_once(" ms  "), line.split_once(": ")) {
                 (Some((at, event)), _) => situation.add(Duration::from_millis(parse(at)), event),
@@ -93,7 +116,11 @@ impl Situation {
 
     fn add(&mut self, at: Duration, event: &str) {
         if let Some((name, text)) = event.split_once(": ") {
-            let operation = ScriptedOperation { at, worker: node(name), action: action(text) };
+            let operation = ScriptedOperation {
+                at,
+                worker: node(name),
+                action: action(text),
+            };
             return self.script.operations.push(operation);
         }
         let fault = match event.split_once(' ') {
@@ -109,24 +136,48 @@ impl Situation {
     }
 
     fn tell(self) -> String {
-        let Self { kind, settings, options, script, search } = self;
+        let Self {
+            kind,
+            settings,
+            options,
+            script,
+            search,
+        } = self;
         if let Some(operations) = search {
             return counterexample(kind, &settings, options.node_count, operations);
         }
         let make: MakeNode = Arc::new(move || kind.build(&settings));
-        let (run, checked) = simulate(&options, &Plan::Script(script), 3, &make, true).expect("it runs");
+        let (run, checked) =
+            simulate(&options, &Plan::Script(script), 3, &make, true).expect("it runs");
         story::lines(&story::tell(&run, &checked)).join("\n") + "\n"
     }
 }
 
 /// The shortest wrong execution on a sequentially consistent store.
 fn counterexample(kind: NodeKind, settings: &Settings, nodes: u16, operations: usize) -> String {
-    let make = || kind.build(&Settings { attempts: 3, ..settings.clone() });
+    let make = || {
+        kind.build(&Settings {
+            attempts: 3,
+            ..settings.clone()
+        })
+    };
     // Swapping a sum for itself requires an existing sum.
     let held = (settings.fence == Fence::Identity).then_some(0);
     let (rule, property) = (Rule::Definition, Property::CompleteReads);
-    let searched = Searched { make: &make, rule, property, held, seeds: &[1] };
-    let bounds = Bounds { nodes: nodes.into(), operations, lose: 0, timers: 2, states: 5_000_000 };
+    let searched = Searched {
+        make: &make,
+        rule,
+        property,
+        held,
+        seeds: &[1],
+    };
+    let bounds = Bounds {
+        nodes: nodes.into(),
+        operations,
+        lose: 0,
+        timers: 2,
+        states: 5_000_000,
+    };
     match search(&searched, &bounds, &mut |_| ControlFlow::Continue(())) {
         Ok((Verdict::Wrong(found), _)) => found.to_string(),
         other => panic!("{kind} is not wrong: {other:?}"),

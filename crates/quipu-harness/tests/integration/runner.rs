@@ -36,7 +36,12 @@ impl World for Halting {
             Request::Read => Reply::Messages([].into()),
             _ => Reply::BroadcastOk,
         };
-        self.arrivals.push_back(Arrival { client, node, msg_id, reply: Ok(reply) });
+        self.arrivals.push_back(Arrival {
+            client,
+            node,
+            msg_id,
+            reply: Ok(reply),
+        });
     }
 
     fn close_client(&mut self, _: u32) {}
@@ -45,7 +50,11 @@ impl World for Halting {
         let arrival = self.arrivals.pop_front();
         if arrival.is_none() {
             self.steps += 1;
-            let halt = Duration::from_millis(if self.steps.is_multiple_of(50) { 200 } else { 0 });
+            let halt = Duration::from_millis(if self.steps.is_multiple_of(50) {
+                200
+            } else {
+                0
+            });
             self.now = self.now.max(until) + halt;
         }
         arrival
@@ -77,28 +86,61 @@ fn what_a_halt_has_kept_back_is_not_made_up_for() {
         time_limit: 1000,
         ..Options::default()
     };
-    let run =
-        run(&options, &Plan::Random, &mut Halting::default(), &mut |_| ControlFlow::Continue(())).unwrap();
-    let gaps = run.history.windows(2).map(|pair| pair[1].invoked.since(pair[0].invoked));
+    let run = run(
+        &options,
+        &Plan::Random,
+        &mut Halting::default(),
+        &mut |_| ControlFlow::Continue(()),
+    )
+    .unwrap();
+    let gaps = run
+        .history
+        .windows(2)
+        .map(|pair| pair[1].invoked.since(pair[0].invoked));
     let together = gaps.filter(|gap| *gap < Duration::from_micros(300)).count();
     let share = together as f64 / run.history.len() as f64;
-    assert!((0.012..0.018).contains(&share), "{share} of {}", run.history.len());
+    assert!(
+        (0.012..0.018).contains(&share),
+        "{share} of {}",
+        run.history.len()
+    );
 }
 
 /// A killed process does not remember its neighbours.
 #[test]
 fn a_node_that_starts_again_is_told_the_topology_again() {
-    let options =
-        Options { workload: Workload::Broadcast, node_count: 3, concurrency: 3, ..Options::default() };
-    let fault = |at, fault| TimedFault { at: Duration::from_secs(at), fault };
+    let options = Options {
+        workload: Workload::Broadcast,
+        node_count: 3,
+        concurrency: 3,
+        ..Options::default()
+    };
+    let fault = |at, fault| TimedFault {
+        at: Duration::from_secs(at),
+        fault,
+    };
     let faults = [
         fault(1, Fault::Kill(vec![1])),
         fault(2, Fault::Restart(vec![0, 1, 2])),
         fault(3, Fault::Restart(vec![0, 1, 2])),
     ];
-    let plan = Plan::Script(Script { faults: faults.into(), ..Script::default() });
+    let plan = Plan::Script(Script {
+        faults: faults.into(),
+        ..Script::default()
+    });
     let mut world = Halting::default();
-    run(&options, &plan, &mut world, &mut |_| ControlFlow::Continue(())).unwrap();
+    run(&options, &plan, &mut world, &mut |_| {
+        ControlFlow::Continue(())
+    })
+    .unwrap();
     let began = Time::ZERO;
-    assert_eq!(world.told, [(0, began), (1, began), (2, began), (1, Time::from_millis(2000))]);
+    assert_eq!(
+        world.told,
+        [
+            (0, began),
+            (1, began),
+            (2, began),
+            (1, Time::from_millis(2000))
+        ]
+    );
 }

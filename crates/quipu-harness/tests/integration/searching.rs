@@ -4,23 +4,39 @@
 use std::ops::ControlFlow;
 
 use quipu_harness::run::search::{
-    Bounds, Census, Counterexample, Property, Rule, Searched, Unsearchable, Verdict, search, unlucky_seed,
+    Bounds, Census, Counterexample, Property, Rule, Searched, Unsearchable, Verdict, search,
+    unlucky_seed,
 };
 use quipu_node::nodes::{BuiltIn, Fence, NodeKind, Remedy, Settings};
 
-const BOUNDS: Bounds = Bounds { nodes: 2, operations: 3, lose: 0, timers: 2, states: 5_000_000 };
+const BOUNDS: Bounds = Bounds {
+    nodes: 2,
+    operations: 3,
+    lose: 0,
+    timers: 2,
+    states: 5_000_000,
+};
 
 /// Settings with three attempts per loop.
 fn settings() -> Settings {
-    Settings { attempts: 3, ..Settings::default() }
+    Settings {
+        attempts: 3,
+        ..Settings::default()
+    }
 }
 
 fn fenced(fence: Fence) -> Settings {
-    Settings { fence, ..settings() }
+    Settings {
+        fence,
+        ..settings()
+    }
 }
 
 fn without(remedy: Remedy) -> Settings {
-    Settings { without: Some(remedy), ..settings() }
+    Settings {
+        without: Some(remedy),
+        ..settings()
+    }
 }
 
 fn try_search(
@@ -29,14 +45,28 @@ fn try_search(
     rule: Rule,
     bounds: Bounds,
 ) -> Result<(Verdict, Census), Unsearchable> {
-    let property = if kind == NodeKind::Chain { Property::Linearizable } else { Property::CompleteReads };
+    let property = if kind == NodeKind::Chain {
+        Property::Linearizable
+    } else {
+        Property::CompleteReads
+    };
     let make = || kind.build(settings);
     let seeds = [1, unlucky_seed()];
-    let seeds = if settings.fence == Fence::Random { &seeds[..] } else { &seeds[..1] };
+    let seeds = if settings.fence == Fence::Random {
+        &seeds[..]
+    } else {
+        &seeds[..1]
+    };
     // Swapping a sum for itself requires an existing sum.
     let held = (settings.fence == Fence::Identity).then_some(0);
     search(
-        &Searched { make: &make, rule, property, held, seeds },
+        &Searched {
+            make: &make,
+            rule,
+            property,
+            held,
+            seeds,
+        },
         &bounds,
         &mut |_| ControlFlow::Continue(()),
     )
@@ -52,13 +82,24 @@ fn assert_right(kind: NodeKind, settings: &Settings, rule: Rule, bounds: Bounds)
     let (verdict, census) = searched(kind, settings, rule, bounds);
     assert_eq!(verdict, Verdict::Right, "{kind} by {rule}");
     assert!(census.executions > 100 && census.reads > 10, "{census:?}");
-    assert!(census.cut < census.executions, "not all of them were cut: {census:?}");
-    assert_eq!(census.unanswered, 0, "every request is answered: {census:?}");
+    assert!(
+        census.cut < census.executions,
+        "not all of them were cut: {census:?}"
+    );
+    assert_eq!(
+        census.unanswered, 0,
+        "every request is answered: {census:?}"
+    );
     census
 }
 
 #[track_caller]
-fn counterexample(kind: NodeKind, settings: &Settings, rule: Rule, bounds: Bounds) -> Counterexample {
+fn counterexample(
+    kind: NodeKind,
+    settings: &Settings,
+    rule: Rule,
+    bounds: Bounds,
+) -> Counterexample {
     match searched(kind, settings, rule, bounds) {
         (Verdict::Wrong(found), _) => found,
         (verdict, census) => panic!("{kind} by {rule} is {verdict:?}: {census:?}"),
@@ -81,7 +122,11 @@ fn is_long() -> bool {
 /// number of executions, so none does by default.
 fn chain_bounds() -> Bounds {
     let timers = u8::from(is_long());
-    Bounds { timers, states: 50_000_000, ..BOUNDS }
+    Bounds {
+        timers,
+        states: 50_000_000,
+        ..BOUNDS
+    }
 }
 
 #[test]
@@ -89,21 +134,37 @@ fn chain_is_linearizable_on_every_sequentially_consistent_store() {
     for rule in [Rule::Definition, Rule::Maelstrom] {
         assert_right(NodeKind::Chain, &settings(), rule, chain_bounds());
         // Each node swaps for itself, so their swaps obstruct each other.
-        let census = assert_right(NodeKind::Chain, &without(Remedy::Helping), rule, chain_bounds());
+        let census = assert_right(
+            NodeKind::Chain,
+            &without(Remedy::Helping),
+            rule,
+            chain_bounds(),
+        );
         assert!(census.states > 4000, "{census:?}");
     }
 }
 
 #[test]
 fn chain_is_linearizable_with_three_nodes() {
-    let bounds = Bounds { nodes: 3, operations: 2, ..BOUNDS };
-    let settings = Settings { attempts: 1, ..settings() };
+    let bounds = Bounds {
+        nodes: 3,
+        operations: 2,
+        ..BOUNDS
+    };
+    let settings = Settings {
+        attempts: 1,
+        ..settings()
+    };
     assert_right(NodeKind::Chain, &settings, Rule::Definition, bounds);
 }
 
 #[test]
 fn chain_is_linearizable_when_an_answer_is_lost() {
-    let bounds = Bounds { operations: 2, lose: 1, ..chain_bounds() };
+    let bounds = Bounds {
+        operations: 2,
+        lose: 1,
+        ..chain_bounds()
+    };
     for rule in [Rule::Definition, Rule::Maelstrom] {
         assert_right(NodeKind::Chain, &settings(), rule, bounds);
     }
@@ -111,19 +172,52 @@ fn chain_is_linearizable_when_an_answer_is_lost() {
 
 #[test]
 fn chain_is_wrong_without_settling() {
-    let bounds = Bounds { operations: 2, lose: 1, ..chain_bounds() };
-    let found = counterexample(NodeKind::Chain, &without(Remedy::Settling), Rule::Maelstrom, bounds);
-    assert!(found.story.iter().any(|sentence| sentence.contains("gives up waiting")), "{found:#?}");
+    let bounds = Bounds {
+        operations: 2,
+        lose: 1,
+        ..chain_bounds()
+    };
+    let found = counterexample(
+        NodeKind::Chain,
+        &without(Remedy::Settling),
+        Rule::Maelstrom,
+        bounds,
+    );
+    assert!(
+        found
+            .story
+            .iter()
+            .any(|sentence| sentence.contains("gives up waiting")),
+        "{found:#?}"
+    );
 }
 
 #[test]
 fn versioned_is_linearizable_on_every_sequentially_consistent_store() {
-    let make = || BuiltIn::Versioned.build(&Settings { attempts: 2, ..settings() });
+    let make = || {
+        BuiltIn::Versioned.build(&Settings {
+            attempts: 2,
+            ..settings()
+        })
+    };
     for rule in [Rule::Definition, Rule::Maelstrom] {
-        for bounds in [BOUNDS, Bounds { operations: 2, lose: 1, ..BOUNDS }] {
-            let searched =
-                Searched { make: &make, rule, property: Property::Linearizable, held: None, seeds: &[1] };
-            let (verdict, census) = search(&searched, &bounds, &mut |_| ControlFlow::Continue(())).unwrap();
+        for bounds in [
+            BOUNDS,
+            Bounds {
+                operations: 2,
+                lose: 1,
+                ..BOUNDS
+            },
+        ] {
+            let searched = Searched {
+                make: &make,
+                rule,
+                property: Property::Linearizable,
+                held: None,
+                seeds: &[1],
+            };
+            let (verdict, census) =
+                search(&searched, &bounds, &mut |_| ControlFlow::Continue(())).unwrap();
             assert_eq!(verdict, Verdict::Right, "by {rule} with {bounds}");
             assert!(census.reads > 10 && census.unanswered == 0, "{census:?}");
         }
@@ -132,7 +226,10 @@ fn versioned_is_linearizable_on_every_sequentially_consistent_store() {
 
 #[test]
 fn slots_locks_and_fresh_values_are_right_on_maelstroms_store() {
-    let unfenced = Settings { fencing: false, ..settings() };
+    let unfenced = Settings {
+        fencing: false,
+        ..settings()
+    };
     for (kind, settings) in [
         (NodeKind::Slots, settings()),
         (NodeKind::Locked, settings()),
@@ -147,28 +244,64 @@ fn slots_locks_and_fresh_values_are_right_on_maelstroms_store() {
 #[test]
 fn slots_and_fenced_locks_are_right_on_maelstroms_store_when_an_answer_is_lost() {
     let bounds = Bounds { lose: 1, ..BOUNDS };
-    assert_right(NodeKind::Cas, &fenced(Fence::Fresh), Rule::Maelstrom, bounds);
+    assert_right(
+        NodeKind::Cas,
+        &fenced(Fence::Fresh),
+        Rule::Maelstrom,
+        bounds,
+    );
     // A lock takes ten messages, so its executions are long.
-    let kinds = if is_long() { &[NodeKind::Slots, NodeKind::Locked][..] } else { &[NodeKind::Slots] };
+    let kinds = if is_long() {
+        &[NodeKind::Slots, NodeKind::Locked][..]
+    } else {
+        &[NodeKind::Slots]
+    };
     for kind in kinds {
-        assert_right(*kind, &settings(), Rule::Maelstrom, Bounds { operations: 2, ..bounds });
+        assert_right(
+            *kind,
+            &settings(),
+            Rule::Maelstrom,
+            Bounds {
+                operations: 2,
+                ..bounds
+            },
+        );
     }
 }
 
 #[test]
 fn what_a_lost_answer_does_to_those_that_write_blindly() {
     let bounds = Bounds { lose: 1, ..BOUNDS };
-    let keys = counterexample(NodeKind::Keys, &fenced(Fence::Fresh), Rule::Maelstrom, bounds);
+    let keys = counterexample(
+        NodeKind::Keys,
+        &fenced(Fence::Fresh),
+        Rule::Maelstrom,
+        bounds,
+    );
     assert_eq!(keys.operations, 3, "{keys:#?}");
-    assert!(keys.story.iter().any(|sentence| sentence.contains("late: ")), "{keys:#?}");
-    let blind = Settings { blind_retry: true, ..fenced(Fence::Fresh) };
+    assert!(
+        keys.story
+            .iter()
+            .any(|sentence| sentence.contains("late: ")),
+        "{keys:#?}"
+    );
+    let blind = Settings {
+        blind_retry: true,
+        ..fenced(Fence::Fresh)
+    };
     let twice = counterexample(NodeKind::Cas, &blind, Rule::Maelstrom, bounds);
-    assert!(twice.complaint.ends_with("read 2; acceptable: 1"), "{twice:#?}");
+    assert!(
+        twice.complaint.ends_with("read 2; acceptable: 1"),
+        "{twice:#?}"
+    );
 }
 
 #[test]
 fn all_others_are_refuted_by_the_definition() {
-    let unfenced = Settings { fencing: false, ..settings() };
+    let unfenced = Settings {
+        fencing: false,
+        ..settings()
+    };
     for (kind, settings) in [
         (NodeKind::Lossy, settings()),
         (NodeKind::Cas, settings()),
@@ -192,7 +325,12 @@ fn the_classic_mistakes_are_refuted_on_maelstroms_store_too() {
     assert_wrong(NodeKind::Cas, &settings(), Rule::Maelstrom, 2);
     assert_wrong(NodeKind::Cas, &fenced(Fence::Identity), Rule::Maelstrom, 2);
     assert_wrong(NodeKind::Keys, &settings(), Rule::Maelstrom, 2);
-    assert_wrong(NodeKind::Slots, &without(Remedy::Barrier), Rule::Maelstrom, 2);
+    assert_wrong(
+        NodeKind::Slots,
+        &without(Remedy::Barrier),
+        Rule::Maelstrom,
+        2,
+    );
     // The first write of the constant, and of a random number that is drawn again later, still moves the node to a
     // newer state.
     assert_wrong(NodeKind::Cas, &fenced(Fence::Constant), Rule::Maelstrom, 3);
@@ -204,17 +342,43 @@ fn an_identity_swap_may_itself_run_in_the_past() {
     for rule in [Rule::Definition, Rule::Maelstrom] {
         let found = counterexample(NodeKind::Cas, &fenced(Fence::Identity), rule, BOUNDS);
         let swap = "cas counter 0 -> 0; the answer is cas_ok from an old state (0 of 1)";
-        assert!(found.story.iter().any(|sentence| sentence.contains(swap)), "{found:#?}");
+        assert!(
+            found.story.iter().any(|sentence| sentence.contains(swap)),
+            "{found:#?}"
+        );
     }
 }
 
 #[test]
 fn what_cannot_be_searched_is_refused() {
-    let refused = |kind, bounds| try_search(kind, &settings(), Rule::Maelstrom, bounds).expect_err("refused");
-    assert_eq!(refused(NodeKind::Gossip, BOUNDS), Unsearchable::NotOverAStore);
-    assert_eq!(refused(NodeKind::Cas, Bounds { nodes: 4, ..BOUNDS }), Unsearchable::Bounds);
-    assert_eq!(refused(NodeKind::Cas, Bounds { operations: 9, ..BOUNDS }), Unsearchable::Bounds);
-    let (verdict, census) =
-        searched(NodeKind::Chain, &settings(), Rule::Definition, Bounds { states: 1000, ..BOUNDS });
+    let refused =
+        |kind, bounds| try_search(kind, &settings(), Rule::Maelstrom, bounds).expect_err("refused");
+    assert_eq!(
+        refused(NodeKind::Gossip, BOUNDS),
+        Unsearchable::NotOverAStore
+    );
+    assert_eq!(
+        refused(NodeKind::Cas, Bounds { nodes: 4, ..BOUNDS }),
+        Unsearchable::Bounds
+    );
+    assert_eq!(
+        refused(
+            NodeKind::Cas,
+            Bounds {
+                operations: 9,
+                ..BOUNDS
+            }
+        ),
+        Unsearchable::Bounds
+    );
+    let (verdict, census) = searched(
+        NodeKind::Chain,
+        &settings(),
+        Rule::Definition,
+        Bounds {
+            states: 1000,
+            ..BOUNDS
+        },
+    );
     assert_eq!((verdict, census.states), (Verdict::GivenUp, 1000));
 }

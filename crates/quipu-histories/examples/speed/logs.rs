@@ -16,12 +16,17 @@ pub(crate) fn history(count: u64, clients: u32, scale: u64, seed: u64) -> Vec<Op
         history.push(Operation::ok(process, at, at + 1, action));
     };
     let rest = |logs: &[Vec<Message>], positions: &mut [usize; 10], most: usize| {
-        let polled = (0..).zip(logs).zip(positions).map(|((key, log), position)| {
-            let messages: Vec<_> = log[*position..].iter().take(most).copied().collect();
-            *position += messages.len();
-            (key, messages)
-        });
-        Action::Poll { messages: polled.collect() }
+        let polled = (0..)
+            .zip(logs)
+            .zip(positions)
+            .map(|((key, log), position)| {
+                let messages: Vec<_> = log[*position..].iter().take(most).copied().collect();
+                *position += messages.len();
+                (key, messages)
+            });
+        Action::Poll {
+            messages: polled.collect(),
+        }
     };
     for number in 0..count {
         let process = rng.u32(0..clients);
@@ -30,7 +35,14 @@ pub(crate) fn history(count: u64, clients: u32, scale: u64, seed: u64) -> Vec<Op
             let offset = scale * logs[key].len() as u64;
             let value = i64::try_from(number).unwrap_or(0);
             logs[key].push(Message { offset, value });
-            add(process, Action::Send { key: key as u64, value, offset: Some(offset) });
+            add(
+                process,
+                Action::Send {
+                    key: key as u64,
+                    value,
+                    offset: Some(offset),
+                },
+            );
         } else {
             add(process, rest(&logs, &mut positions[process as usize], 5));
         }

@@ -11,7 +11,9 @@ mod transactions;
 
 use std::time::Instant;
 
-use quipu_histories::transaction::{Action, ConsistencyModel, Report, check_lists, check_registers};
+use quipu_histories::transaction::{
+    Action, ConsistencyModel, Report, check_lists, check_registers,
+};
 use quipu_histories::{log, register};
 
 fn main() {
@@ -19,9 +21,11 @@ fn main() {
     if wanted == "seconds" {
         return print_seconds();
     }
-    for (name, time) in
-        [("logs", time_logs as fn()), ("transactions", time_transactions), ("registers", time_registers)]
-    {
+    for (name, time) in [
+        ("logs", time_logs as fn()),
+        ("transactions", time_transactions),
+        ("registers", time_registers),
+    ] {
         if name.starts_with(&wanted) {
             time();
         }
@@ -30,7 +34,14 @@ fn main() {
 
 /// Prints the time that each checker takes for an ordinary history.
 fn print_seconds() {
-    let load = registers::Load { operations: 10_000, keys: 100, clients: 10, values: 5, lost: 0.05, seed: 1 };
+    let load = registers::Load {
+        operations: 10_000,
+        keys: 100,
+        clients: 10,
+        values: 5,
+        lost: 0.05,
+        seed: 1,
+    };
     let registers = registers::history(&load);
     let lists = transactions::history(100_000, 10, 1, <[i64]>::to_vec);
     let logs = logs::history(100_000, 10, 1, 1);
@@ -40,25 +51,41 @@ fn print_seconds() {
         assert!(check() > 0, "the histories are not empty");
         begin.elapsed().as_secs_f64()
     };
-    println!("10,000 operations on 100 registers: {}", seconds(&|| register::check(&registers).len()));
+    println!(
+        "10,000 operations on 100 registers: {}",
+        seconds(&|| register::check(&registers).len())
+    );
     println!(
         "100,000 transactions over lists: {}",
         seconds(&|| check_lists(&lists, &model).unwrap_or_default().dependencies)
     );
-    println!("100,000 log operations: {}", seconds(&|| 1 + log::check(&logs).findings.len()));
+    println!(
+        "100,000 log operations: {}",
+        seconds(&|| 1 + log::check(&logs).findings.len())
+    );
 }
 
 fn time_registers() {
     // The last read returns the first value again.
-    let load =
-        registers::Load { operations: 10_000, keys: 1, clients: 10, values: i64::MAX, lost: 0.05, seed: 1 };
+    let load = registers::Load {
+        operations: 10_000,
+        keys: 1,
+        clients: 10,
+        values: i64::MAX,
+        lost: 0.05,
+        seed: 1,
+    };
     let mut history = registers::history(&load);
-    let reads =
-        || history.iter().filter(|operation| operation.is_ok()).map(|operation| operation.action.action);
+    let reads = || {
+        history
+            .iter()
+            .filter(|operation| operation.is_ok())
+            .map(|operation| operation.action.action)
+    };
     let old = reads().find(|action| matches!(action, register::Action::Read(Some(_))));
-    let last = history
-        .iter_mut()
-        .rfind(|operation| operation.is_ok() && matches!(operation.action.action, register::Action::Read(_)));
+    let last = history.iter_mut().rfind(|operation| {
+        operation.is_ok() && matches!(operation.action.action, register::Action::Read(_))
+    });
     if let (Some(old), Some(last)) = (old, last) {
         last.action.action = old;
     }
@@ -83,11 +110,21 @@ fn time_registers() {
         (100_000, 100, 10, 5, 0.1),
         (100_000, 1, 10, 5, 0.1),
     ] {
-        let history = registers::history(&registers::Load { operations, keys, clients, values, lost, seed });
+        let history = registers::history(&registers::Load {
+            operations,
+            keys,
+            clients,
+            values,
+            lost,
+            seed,
+        });
         let begin = Instant::now();
         let (verdicts, steps) = register::check_within(&history, register::STEPS_MAX);
         let taken = begin.elapsed();
-        let unknown = verdicts.values().filter(|verdict| **verdict == register::Verdict::Unknown).count();
+        let unknown = verdicts
+            .values()
+            .filter(|verdict| **verdict == register::Verdict::Unknown)
+            .count();
         println!(
             "registers: {operations} operations, {keys} keys, {clients} clients, {values} values, {lost} lost: \
              {taken:.1?}, {steps} steps, {unknown} unknown"
@@ -98,16 +135,29 @@ fn time_registers() {
 fn time_transactions() {
     // Each hundredth transaction misses the last element of each list.
     let mut history = transactions::history(100_000, 10, 1, <[i64]>::to_vec);
-    for action in history.iter_mut().step_by(100).flat_map(|transaction| &mut transaction.action) {
+    for action in history
+        .iter_mut()
+        .step_by(100)
+        .flat_map(|transaction| &mut transaction.action)
+    {
         if let Action::Read { result, .. } = action {
             result.pop();
         }
     }
-    for model in ["strict-serializable", "snapshot-isolation", "consistent-view"] {
-        let Ok(model) = model.parse::<ConsistencyModel>() else { continue };
+    for model in [
+        "strict-serializable",
+        "snapshot-isolation",
+        "consistent-view",
+    ] {
+        let Ok(model) = model.parse::<ConsistencyModel>() else {
+            continue;
+        };
         let begin = Instant::now();
         let report = check_lists(&history, &model).unwrap_or_default();
-        let (found, all) = (report.findings.len(), if report.is_complete { "all" } else { "not all" });
+        let (found, all) = (
+            report.findings.len(),
+            if report.is_complete { "all" } else { "not all" },
+        );
         println!(
             "lists: 1% old reads, {model}: {:.1?}, {found} findings, {all} groups searched",
             begin.elapsed()
@@ -119,7 +169,9 @@ fn time_transactions() {
         (100_000, 50, "strict-serializable"),
         (200_000, 10, "strict-serializable"),
     ] {
-        let Ok(model) = model.parse::<ConsistencyModel>() else { continue };
+        let Ok(model) = model.parse::<ConsistencyModel>() else {
+            continue;
+        };
         let print = |kind: &str, begin: Instant, report: Report| {
             println!(
                 "{kind}: {count} transactions, {clients} clients, {model}: {:.1?}, {} dependencies, {} findings",
@@ -130,15 +182,27 @@ fn time_transactions() {
         };
         let lists = transactions::history(count, clients, 1, <[i64]>::to_vec);
         let begin = Instant::now();
-        print("lists", begin, check_lists(&lists, &model).unwrap_or_default());
+        print(
+            "lists",
+            begin,
+            check_lists(&lists, &model).unwrap_or_default(),
+        );
         let registers = transactions::history(count, clients, 1, |list| list.last().copied());
         let begin = Instant::now();
-        print("registers", begin, check_registers(&registers, &model).unwrap_or_default());
+        print(
+            "registers",
+            begin,
+            check_registers(&registers, &model).unwrap_or_default(),
+        );
     }
 }
 
 fn time_logs() {
-    for (count, clients, scale) in [(100_000, 10, 1), (100_000, 10, 1_000_000_000), (200_000, 10, 1)] {
+    for (count, clients, scale) in [
+        (100_000, 10, 1),
+        (100_000, 10, 1_000_000_000),
+        (200_000, 10, 1),
+    ] {
         let history = logs::history(count, clients, scale, 1);
         let begin = Instant::now();
         let findings = log::check(&history).findings.len();

@@ -36,7 +36,8 @@ pub(crate) fn history(load: &Load) -> Vec<Operation<Access>> {
             3 => Action::Write(to),
             _ => Action::CompareAndSwap { from, to },
         };
-        let is_refused = matches!(action, Action::CompareAndSwap { from, .. } if *value != Some(from));
+        let is_refused =
+            matches!(action, Action::CompareAndSwap { from, .. } if *value != Some(from));
         let is_lost = rng.f64() < load.lost;
         if !(is_refused || is_lost && rng.bool()) {
             *value = match action {
@@ -50,7 +51,12 @@ pub(crate) fn history(load: &Load) -> Vec<Operation<Access>> {
             () => Completion::Ok(at + rng.u64(0..=width)),
         };
         let invoked = at - rng.u64(0..=width);
-        history.push(Operation { process: 0, invoked, completion, action: Access { key, action } });
+        history.push(Operation {
+            process: 0,
+            invoked,
+            completion,
+            action: Access { key, action },
+        });
     }
     history
 }

@@ -5,7 +5,12 @@ use quipu_histories::transaction::{Action, Transaction};
 
 /// A valid history of `count` transactions by `clients` clients. As in Maelstrom, clients use ten keys at a time, and a
 /// key retires after 16 writes. `show` makes the result of a read from the values written so far.
-pub(crate) fn history<R>(count: u64, clients: u64, seed: u64, show: fn(&[i64]) -> R) -> Vec<Transaction<R>> {
+pub(crate) fn history<R>(
+    count: u64,
+    clients: u64,
+    seed: u64,
+    show: fn(&[i64]) -> R,
+) -> Vec<Transaction<R>> {
     let mut rng = Rng::with_seed(seed);
     let mut keys: Vec<(u64, Vec<i64>)> = (0..10).map(|key| (key, Vec::new())).collect();
     let mut next_key = 10;
@@ -19,7 +24,10 @@ pub(crate) fn history<R>(count: u64, clients: u64, seed: u64, show: fn(&[i64]) -
             }
             let (key, list) = &mut keys[place];
             if rng.bool() {
-                return Action::Read { key: *key, result: show(list) };
+                return Action::Read {
+                    key: *key,
+                    result: show(list),
+                };
             }
             let value = list.last().map_or(1, |last| last + 1);
             list.push(value);
@@ -30,7 +38,12 @@ pub(crate) fn history<R>(count: u64, clients: u64, seed: u64, show: fn(&[i64]) -
         let (at, width) = (1_000_000 + 10 * number, 5 * clients);
         let process = u32::try_from(number).unwrap_or(0);
         let invoked = at - rng.u64(0..width);
-        history.push(Transaction::ok(process, invoked, at + rng.u64(0..width), action));
+        history.push(Transaction::ok(
+            process,
+            invoked,
+            at + rng.u64(0..width),
+            action,
+        ));
     }
     history
 }

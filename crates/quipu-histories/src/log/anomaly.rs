@@ -77,13 +77,21 @@ impl Finding {
     ///
     /// Only the order of offsets counts, so a history with negative ones can be checked with numbers in their place.
     pub fn words(&self, offset: impl Fn(u64) -> String) -> String {
-        Words { finding: self, offset: &offset }.to_string()
+        Words {
+            finding: self,
+            offset: &offset,
+        }
+        .to_string()
     }
 }
 
 impl fmt::Display for Finding {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        Words { finding: self, offset: &|offset| offset.to_string() }.fmt(f)
+        Words {
+            finding: self,
+            offset: &|offset| offset.to_string(),
+        }
+        .fmt(f)
     }
 }
 
@@ -95,28 +103,49 @@ struct Words<'a> {
 
 impl fmt::Display for Words<'_> {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let Finding { anomaly, key, messages, .. } = self.finding;
+        let Finding {
+            anomaly,
+            key,
+            messages,
+            ..
+        } = self.finding;
         let value = |number: usize| messages.get(number).map_or(0, |message| message.value);
-        let offset = |number: usize| (self.offset)(messages.get(number).map_or(0, |message| message.offset));
+        let offset =
+            |number: usize| (self.offset)(messages.get(number).map_or(0, |message| message.offset));
         let (first, second) = (value(0), value(1));
         let (from, to) = (offset(0), offset(1));
         match anomaly {
             Anomaly::InconsistentOffsets => {
-                write!(f, "offset {from} of log {key} had message {first} and also message {second}")
+                write!(
+                    f,
+                    "offset {from} of log {key} had message {first} and also message {second}"
+                )
             }
             Anomaly::Duplicate => {
-                write!(f, "message {first} was sent once, but log {key} has it at offsets {from} and {to}")
+                write!(
+                    f,
+                    "message {first} was sent once, but log {key} has it at offsets {from} and {to}"
+                )
             }
             Anomaly::LostWrite => write!(
                 f,
                 "message {first} got offset {from} of log {key}, but no poll returned it, although one returned offset {to}"
             ),
-            Anomaly::Unseen => write!(f, "message {first} was sent to log {key}, but no poll returned it"),
+            Anomaly::Unseen => write!(
+                f,
+                "message {first} was sent to log {key}, but no poll returned it"
+            ),
             Anomaly::FailedSend => {
-                write!(f, "a poll returned message {first} of log {key}, but its send had failed")
+                write!(
+                    f,
+                    "a poll returned message {first} of log {key}, but its send had failed"
+                )
             }
             Anomaly::UnsentMessage => {
-                write!(f, "a poll returned message {first} of log {key}, but nobody sent it")
+                write!(
+                    f,
+                    "a poll returned message {first} of log {key}, but nobody sent it"
+                )
             }
             Anomaly::NonmonotonicPoll => {
                 write!(
@@ -125,7 +154,10 @@ impl fmt::Display for Words<'_> {
                 )
             }
             Anomaly::InternalNonmonotonicPoll => {
-                write!(f, "a poll returned offset {from} of log {key}, and after it offset {to}")
+                write!(
+                    f,
+                    "a poll returned offset {from} of log {key}, and after it offset {to}"
+                )
             }
             Anomaly::PollSkip => write!(
                 f,
@@ -133,7 +165,11 @@ impl fmt::Display for Words<'_> {
                 value(2)
             ),
             Anomaly::InternalPollSkip => {
-                write!(f, "a poll returned offsets {from} and {to} of log {key} without message {}", value(2))
+                write!(
+                    f,
+                    "a poll returned offsets {from} and {to} of log {key} without message {}",
+                    value(2)
+                )
             }
             Anomaly::UncommittedOffset => write!(
                 f,

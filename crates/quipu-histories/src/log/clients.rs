@@ -12,13 +12,31 @@ struct Client {
     sent: BTreeMap<u64, Entry>,
 }
 
-pub(super) fn check(history: &[Operation<Action>], logs: &BTreeMap<u64, Log>, findings: &mut Vec<Finding>) {
+pub(super) fn check(
+    history: &[Operation<Action>],
+    logs: &BTreeMap<u64, Log>,
+    findings: &mut Vec<Finding>,
+) {
     let mut clients: BTreeMap<u32, Client> = BTreeMap::new();
-    for (number, operation) in history.iter().enumerate().filter(|(_, operation)| operation.is_ok()) {
+    for (number, operation) in history
+        .iter()
+        .enumerate()
+        .filter(|(_, operation)| operation.is_ok())
+    {
         let client = clients.entry(operation.process).or_default();
         match &operation.action {
-            Action::Send { key, value, offset: Some(offset) } => {
-                let entry = Entry { message: Message { offset: *offset, value: *value }, operation: number };
+            Action::Send {
+                key,
+                value,
+                offset: Some(offset),
+            } => {
+                let entry = Entry {
+                    message: Message {
+                        offset: *offset,
+                        value: *value,
+                    },
+                    operation: number,
+                };
                 let last = client.sent.insert(*key, entry);
                 if let Some(last) = last.filter(|last| last.message.offset >= *offset) {
                     findings.push(finding(Anomaly::NonmonotonicSend, *key, last, entry, None));
@@ -30,7 +48,9 @@ pub(super) fn check(history: &[Operation<Action>], logs: &BTreeMap<u64, Log>, fi
                 }
             }
             Action::Assign { keys, from_start } => {
-                client.polled.retain(|key, _| keys.contains(key) && !from_start);
+                client
+                    .polled
+                    .retain(|key, _| keys.contains(key) && !from_start);
             }
             _ => {}
         }
@@ -47,24 +67,48 @@ fn check_poll(
     findings: &mut Vec<Finding>,
 ) {
     for message in messages {
-        let entry = Entry { message: *message, operation };
-        let Some(last) = client.polled.insert(key, entry) else { continue };
+        let entry = Entry {
+            message: *message,
+            operation,
+        };
+        let Some(last) = client.polled.insert(key, entry) else {
+            continue;
+        };
         let is_internal = last.operation == operation;
         if message.offset <= last.message.offset {
-            let anomaly =
-                if is_internal { Anomaly::InternalNonmonotonicPoll } else { Anomaly::NonmonotonicPoll };
+            let anomaly = if is_internal {
+                Anomaly::InternalNonmonotonicPoll
+            } else {
+                Anomaly::NonmonotonicPoll
+            };
             findings.push(finding(anomaly, key, last, entry, None));
         } else if let Some(skipped) = log.between(Some(last.message.offset), message.offset) {
-            let anomaly = if is_internal { Anomaly::InternalPollSkip } else { Anomaly::PollSkip };
+            let anomaly = if is_internal {
+                Anomaly::InternalPollSkip
+            } else {
+                Anomaly::PollSkip
+            };
             findings.push(finding(anomaly, key, last, entry, Some(skipped)));
         }
     }
 }
 
-fn finding(anomaly: Anomaly, key: u64, first: Entry, second: Entry, skipped: Option<Entry>) -> Finding {
+fn finding(
+    anomaly: Anomaly,
+    key: u64,
+    first: Entry,
+    second: Entry,
+    skipped: Option<Entry>,
+) -> Finding {
     let entries = [first, second].into_iter().chain(skipped);
-    let (mut operations, messages): (Vec<usize>, Vec<Message>) =
-        entries.map(|entry| (entry.operation, entry.message)).unzip();
+    let (mut operations, messages): (Vec<usize>, Vec<Message>) = entries
+        .map(|entry| (entry.operation, entry.message))
+        .unzip();
     operations.dedup();
-    Finding { anomaly, key, operations, messages }
+    Finding {
+        anomaly,
+        key,
+        operations,
+        messages,
+    }
 }

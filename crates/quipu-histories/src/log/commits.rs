@@ -5,7 +5,11 @@ use std::collections::BTreeMap;
 use super::{Action, Anomaly, Finding, Log};
 use crate::{Completion, Operation};
 
-pub(super) fn check(history: &[Operation<Action>], logs: &BTreeMap<u64, Log>, findings: &mut Vec<Finding>) {
+pub(super) fn check(
+    history: &[Operation<Action>],
+    logs: &BTreeMap<u64, Log>,
+    findings: &mut Vec<Finding>,
+) {
     let commits = commits(history);
     for (number, operation) in history.iter().enumerate() {
         let (Action::ListCommittedOffsets { offsets }, Some(end)) =
@@ -31,10 +35,16 @@ pub(super) fn check(history: &[Operation<Action>], logs: &BTreeMap<u64, Log>, fi
 /// For each log, the invocations of its commits, each with the highest offset until then.
 fn commits(history: &[Operation<Action>]) -> BTreeMap<u64, Vec<(u64, u64)>> {
     let mut commits: BTreeMap<u64, Vec<(u64, u64)>> = BTreeMap::new();
-    for operation in history.iter().filter(|operation| operation.completion != Completion::Failed) {
+    for operation in history
+        .iter()
+        .filter(|operation| operation.completion != Completion::Failed)
+    {
         if let Action::CommitOffsets { offsets } = &operation.action {
             for (key, offset) in offsets {
-                commits.entry(*key).or_default().push((operation.invoked, *offset));
+                commits
+                    .entry(*key)
+                    .or_default()
+                    .push((operation.invoked, *offset));
             }
         }
     }

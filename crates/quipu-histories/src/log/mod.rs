@@ -136,20 +136,35 @@ pub fn check(history: &[Operation<Action>]) -> Report {
 
 fn collect(history: &[Operation<Action>]) -> BTreeMap<u64, Log> {
     let mut logs: BTreeMap<u64, Log> = BTreeMap::new();
-    for (operation, Operation { action, completion, .. }) in history.iter().enumerate() {
+    for (
+        operation,
+        Operation {
+            action, completion, ..
+        },
+    ) in history.iter().enumerate()
+    {
         match action {
             Action::Send { key, value, offset } => {
                 let log = logs.entry(*key).or_default();
                 log.sends.insert(*value, operation);
                 if let (Some(offset), Completion::Ok(_)) = (*offset, completion) {
-                    log.entries.push(Entry { message: Message { offset, value: *value }, operation });
+                    log.entries.push(Entry {
+                        message: Message {
+                            offset,
+                            value: *value,
+                        },
+                        operation,
+                    });
                 }
             }
             Action::Poll { messages } if matches!(completion, Completion::Ok(_)) => {
                 for (key, messages) in messages {
                     let log = logs.entry(*key).or_default();
                     for message in messages {
-                        let entry = Entry { message: *message, operation };
+                        let entry = Entry {
+                            message: *message,
+                            operation,
+                        };
                         log.entries.push(entry);
                         log.polled.entry(message.value).or_insert(operation);
                         log.last_polled = log.last_polled.max(Some(entry));
@@ -172,14 +187,26 @@ impl Log {
         let mut add = |anomaly, pair: &[Entry]| {
             let operations = pair.iter().map(|entry| entry.operation).collect();
             let messages = pair.iter().map(|entry| entry.message).collect();
-            findings.push(Finding { anomaly, key, operations, messages });
+            findings.push(Finding {
+                anomaly,
+                key,
+                operations,
+                messages,
+            });
         };
-        for pair in self.entries.windows(2).filter(|pair| pair[0].message.offset == pair[1].message.offset) {
+        for pair in self
+            .entries
+            .windows(2)
+            .filter(|pair| pair[0].message.offset == pair[1].message.offset)
+        {
             add(Anomaly::InconsistentOffsets, pair);
         }
         let mut by_value = self.entries.clone();
         by_value.sort_by_key(|entry| entry.message.value);
-        for pair in by_value.windows(2).filter(|pair| pair[0].message.value == pair[1].message.value) {
+        for pair in by_value
+            .windows(2)
+            .filter(|pair| pair[0].message.value == pair[1].message.value)
+        {
             add(Anomaly::Duplicate, pair);
         }
     }
@@ -187,32 +214,67 @@ impl Log {
     /// Checks that what was sent was polled, and the other way around.
     fn check_sends(&self, key: u64, history: &[Operation<Action>], findings: &mut Vec<Finding>) {
         for (value, send) in &self.sends {
-            let Action::Send { offset, .. } = history[*send].action else { continue };
+            let Action::Send { offset, .. } = history[*send].action else {
+                continue;
+            };
             let polled = self.polled.get(value);
-            let message = Message { offset: offset.unwrap_or(0), value: *value };
-            let later =
-                self.last_polled.filter(|last| offset.is_some_and(|offset| offset < last.message.offset));
+            let message = Message {
+                offset: offset.unwrap_or(0),
+                value: *value,
+            };
+            let later = self
+                .last_polled
+                .filter(|last| offset.is_some_and(|offset| offset < last.message.offset));
             let (anomaly, proof) = match (history[*send].completion, polled, later) {
-                (Completion::Failed, Some(poll), _) => {
-                    (Anomaly::FailedSend, Some(Entry { message, operation: *poll }))
-                }
+                (Completion::Failed, Some(poll), _) => (
+                    Anomaly::FailedSend,
+                    Some(Entry {
+                        message,
+                        operation: *poll,
+                    }),
+                ),
                 (Completion::Ok(_), None, Some(later)) => (Anomaly::LostWrite, Some(later)),
                 (Completion::Ok(_), None, None) => (Anomaly::Unseen, None),
                 _ => continue,
             };
-            let operations = [*send].into_iter().chain(proof.map(|entry| entry.operation)).collect();
-            let messages = [message].into_iter().chain(proof.map(|entry| entry.message)).collect();
-            findings.push(Finding { anomaly, key, operations, messages });
+            let operations = [*send]
+                .into_iter()
+                .chain(proof.map(|entry| entry.operation))
+                .collect();
+            let messages = [message]
+                .into_iter()
+                .chain(proof.map(|entry| entry.message))
+                .collect();
+            findings.push(Finding {
+                anomaly,
+                key,
+                operations,
+                messages,
+            });
         }
-        for entry in self.entries.iter().filter(|entry| !self.sends.contains_key(&entry.message.value)) {
+        for entry in self
+            .entries
+            .iter()
+            .filter(|entry| !self.sends.contains_key(&entry.message.value))
+        {
             let (operations, messages) = (vec![entry.operation], vec![entry.message]);
-            findings.push(Finding { anomaly: Anomaly::UnsentMessage, key, operations, messages });
+            findings.push(Finding {
+                anomaly: Anomaly::UnsentMessage,
+                key,
+                operations,
+                messages,
+            });
         }
     }
 
     /// The first known message between two offsets, or from the beginning.
     fn between(&self, before: Option<u64>, after: u64) -> Option<Entry> {
-        let next = self.entries.partition_point(|entry| Some(entry.message.offset) <= before);
-        self.entries.get(next).copied().filter(|entry| entry.message.offset < after)
+        let next = self
+            .entries
+            .partition_point(|entry| Some(entry.message.offset) <= before);
+        self.entries
+            .get(next)
+            .copied()
+            .filter(|entry| entry.message.offset < after)
     }
 }

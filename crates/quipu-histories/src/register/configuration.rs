@@ -28,16 +28,25 @@ impl Configuration {
         (self.state == other.state || other.state == State::Unseen)
             && other.available & !self.available == 0
             && self.required & !other.required == 0
-            && self.used.iter().all(|(pool, number)| *number <= other.used_of(*pool))
+            && self
+                .used
+                .iter()
+                .all(|(pool, number)| *number <= other.used_of(*pool))
     }
 
     /// A rank for the narrow search, which keeps the lowest ones.
     pub(super) fn rank(&self) -> (u32, u32) {
-        (self.used.iter().map(|(_, number)| number).sum(), self.required.count_ones())
+        (
+            self.used.iter().map(|(_, number)| number).sum(),
+            self.required.count_ones(),
+        )
     }
 
     pub(super) fn used_of(&self, pool: usize) -> u32 {
-        self.used.iter().find(|(other, _)| *other == pool).map_or(0, |(_, number)| *number)
+        self.used
+            .iter()
+            .find(|(other, _)| *other == pool)
+            .map_or(0, |(_, number)| *number)
     }
 }
 

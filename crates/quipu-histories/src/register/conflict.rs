@@ -14,13 +14,20 @@ use super::{Action, Violation};
 pub(super) fn explain(key: u64, tasks: &[Task], end: usize, steps_max: u64) -> Violation {
     let mut trace = Trace::new();
     let outcome = search::record(tasks, steps_max, &mut trace);
-    let failed_at = if let Outcome::Impossible { at } = outcome { at } else { end };
+    let failed_at = if let Outcome::Impossible { at } = outcome {
+        at
+    } else {
+        end
+    };
 
     let (mut core, is_minimal) = smallest(tasks, end, steps_max);
     core.sort_by_key(|number| (tasks[*number].invoked, *number));
     let blamed: Vec<Task> = core.iter().map(|number| tasks[*number]).collect();
-    let mut sources: Vec<usize> =
-        blamed.iter().filter_map(|task| source(task, tasks)).map(|source| source.index).collect();
+    let mut sources: Vec<usize> = blamed
+        .iter()
+        .filter_map(|task| source(task, tasks))
+        .map(|source| source.index)
+        .collect();
     sources.sort_unstable();
     sources.dedup();
     let operations: Vec<usize> = blamed.iter().map(|task| task.index).collect();
@@ -80,7 +87,13 @@ fn smallest(tasks: &[Task], end: usize, steps_max: u64) -> (Vec<usize>, bool) {
 
 /// The tasks up to a position, of which only `core` and `more` have to happen.
 fn left_out(tasks: &[Task], end: Option<u64>, core: &[usize], more: &[usize]) -> Vec<Task> {
-    let mut left: Vec<Task> = tasks.iter().map(|task| Task { is_required: false, ..*task }).collect();
+    let mut left: Vec<Task> = tasks
+        .iter()
+        .map(|task| Task {
+            is_required: false,
+            ..*task
+        })
+        .collect();
     for number in core.iter().chain(more) {
         left[*number].is_required = true;
     }
@@ -100,5 +113,8 @@ fn source<'a>(task: &Task, tasks: &'a [Task]) -> Option<&'a Task> {
             && other.action.leaves() == Some(value)
             && Some(other.invoked) <= task.completed
     };
-    tasks.iter().filter(is_source).max_by_key(|other| other.invoked)
+    tasks
+        .iter()
+        .filter(is_source)
+        .max_by_key(|other| other.invoked)
 }

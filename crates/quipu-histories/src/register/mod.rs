@@ -109,7 +109,10 @@ pub fn check(history: &[Operation<Access>]) -> BTreeMap<u64, Verdict> {
 ///
 /// A step is the comparison of two configurations, or the creation of one. The steps limit the memory, too: with n
 /// steps, there are at most √(2n) configurations at once.
-pub fn check_within(history: &[Operation<Access>], steps_max: u64) -> (BTreeMap<u64, Verdict>, u64) {
+pub fn check_within(
+    history: &[Operation<Access>],
+    steps_max: u64,
+) -> (BTreeMap<u64, Verdict>, u64) {
     let mut keys: BTreeMap<u64, Vec<Task>> = BTreeMap::new();
     for (index, operation) in history.iter().enumerate() {
         let tasks = keys.entry(operation.action.key).or_default();
@@ -152,7 +155,10 @@ fn task(index: usize, operation: &Operation<Access>) -> Option<Task> {
 
 impl Action {
     /// The value that the register must have for this action; nothing if any will do.
-    #[expect(clippy::option_option, reason = "the inner one is the content of a register")]
+    #[expect(
+        clippy::option_option,
+        reason = "the inner one is the content of a register"
+    )]
     const fn sees(self) -> Option<Option<i64>> {
         match self {
             Self::Read(value) => Some(value),

@@ -33,7 +33,15 @@ struct Entry {
 
 impl Trace {
     pub(super) fn new() -> Self {
-        Self { entries: vec![Entry { before: 0, task: usize::MAX, at: 0 }], at: 0, last: 0 }
+        Self {
+            entries: vec![Entry {
+                before: 0,
+                task: usize::MAX,
+                at: 0,
+            }],
+            at: 0,
+            last: 0,
+        }
     }
 
     /// Begins the next event; `last` is the entry of one of the configurations before it.
@@ -43,7 +51,11 @@ impl Trace {
 
     /// Adds a task that takes effect after the entry `before`. Returns the new entry.
     pub(super) fn push(&mut self, before: usize, task: usize) -> usize {
-        self.entries.push(Entry { before, task, at: self.at });
+        self.entries.push(Entry {
+            before,
+            task,
+            at: self.at,
+        });
         self.entries.len() - 1
     }
 
@@ -78,8 +90,14 @@ impl Trace {
             }
         }
         places.sort_unstable();
-        let step = |task: usize| Step { operation: tasks[task].index, value: tasks[task].action.leaves() };
-        places.into_iter().map(|(_, _, _, task)| step(task)).collect()
+        let step = |task: usize| Step {
+            operation: tasks[task].index,
+            value: tasks[task].action.leaves(),
+        };
+        places
+            .into_iter()
+            .map(|(_, _, _, task)| step(task))
+            .collect()
     }
 }
 
@@ -106,15 +124,22 @@ fn place(
     let first = changes.partition_point(|change| change.at < invoked);
     let is_write = |action| matches!(action, Action::Write(_));
     for gap in first..=changes.len() {
-        let value = gap.checked_sub(1).and_then(|before| tasks[changes[before].task].action.leaves());
-        let is_seen = seen_until.get(&value).is_some_and(|until| invoked <= *until);
+        let value = gap
+            .checked_sub(1)
+            .and_then(|before| tasks[changes[before].task].action.leaves());
+        let is_seen = seen_until
+            .get(&value)
+            .is_some_and(|until| invoked <= *until);
         if is_seen && action.leaves() == value && action.sees().is_none_or(|seen| seen == value) {
             return (gap, Place::During);
         }
         let next = changes.get(gap).filter(|next| next.at <= completed);
-        let is_unseen =
-            seen_until.get(&value).is_none_or(|until| *until < next.map_or(completed, |next| next.at));
-        if is_write(action) && (is_unseen || next.is_some_and(|next| is_write(tasks[next.task].action))) {
+        let is_unseen = seen_until
+            .get(&value)
+            .is_none_or(|until| *until < next.map_or(completed, |next| next.at));
+        if is_write(action)
+            && (is_unseen || next.is_some_and(|next| is_write(tasks[next.task].action)))
+        {
             return (gap, Place::Unseen);
         }
         if next.is_none() {

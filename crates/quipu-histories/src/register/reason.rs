@@ -45,17 +45,29 @@ pub enum Reason {
 impl Reason {
     /// Classifies a smallest contradiction. Its tasks are sorted by time of invocation.
     pub(super) fn of(tasks: &[Task]) -> Self {
-        let precedes = |a: &Task, b: &Task| a.completed.is_some_and(|completed| completed < b.invoked);
+        let precedes =
+            |a: &Task, b: &Task| a.completed.is_some_and(|completed| completed < b.invoked);
         match tasks {
-            [task] => Self::NeverWritten { seen_by: task.action },
-            [a, b] if precedes(a, b) && b.action.sees().is_some() => {
-                Self::Replaced { seen_by: b.action, newer: a.action }
-            }
-            [a, b] if a.action.is_swap() && b.action.is_swap() && a.action.sees() == b.action.sees() => {
-                Self::SwappedTwice { swaps: [a.action, b.action] }
+            [task] => Self::NeverWritten {
+                seen_by: task.action,
+            },
+            [a, b] if precedes(a, b) && b.action.sees().is_some() => Self::Replaced {
+                seen_by: b.action,
+                newer: a.action,
+            },
+            [a, b]
+                if a.action.is_swap()
+                    && b.action.is_swap()
+                    && a.action.sees() == b.action.sees() =>
+            {
+                Self::SwappedTwice {
+                    swaps: [a.action, b.action],
+                }
             }
             [a, b] if a.action.sees().is_some() && b.action.sees().is_some() => {
-                Self::NeitherFirst { overlapping: [a.action, b.action] }
+                Self::NeitherFirst {
+                    overlapping: [a.action, b.action],
+                }
             }
             [a, b, c]
                 if precedes(a, b)
@@ -63,9 +75,13 @@ impl Reason {
                     && c.action.sees() == Some(a.action.leaves())
                     && b.action.leaves() != a.action.leaves() =>
             {
-                Self::CameBack { sequence: [a.action, b.action, c.action] }
+                Self::CameBack {
+                    sequence: [a.action, b.action, c.action],
+                }
             }
-            _ => Self::NoOrder { actions: tasks.iter().map(|task| task.action).collect() },
+            _ => Self::NoOrder {
+                actions: tasks.iter().map(|task| task.action).collect(),
+            },
         }
     }
 }
@@ -92,26 +108,50 @@ impl fmt::Display for Reason {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
             Self::NeverWritten { seen_by } => {
-                write!(f, "{seen_by} succeeded, but {} before it ended", Missing(*seen_by))
+                write!(
+                    f,
+                    "{seen_by} succeeded, but {} before it ended",
+                    Missing(*seen_by)
+                )
             }
             Self::Replaced { seen_by, newer } => {
-                write!(f, "{seen_by} began after {newer} had ended, and {} afterwards", Missing(*seen_by))
+                write!(
+                    f,
+                    "{seen_by} began after {newer} had ended, and {} afterwards",
+                    Missing(*seen_by)
+                )
             }
             Self::SwappedTwice { swaps: [a, b] } => {
-                write!(f, "{a} and {b} both succeeded, but {} in between", Missing(*a))
+                write!(
+                    f,
+                    "{a} and {b} both succeeded, but {} in between",
+                    Missing(*a)
+                )
             }
-            Self::NeitherFirst { overlapping: [a, b] } => write!(
+            Self::NeitherFirst {
+                overlapping: [a, b],
+            } => write!(
                 f,
                 "{a} and {b} overlapped, and neither can come first: {} after {a}, and {} after {b}",
                 Missing(*b),
                 Missing(*a)
             ),
-            Self::CameBack { sequence: [a, b, c] } => {
-                write!(f, "{a}, {b} and {c} came one after the other, and {} again", Missing(*c))
+            Self::CameBack {
+                sequence: [a, b, c],
+            } => {
+                write!(
+                    f,
+                    "{a}, {b} and {c} came one after the other, and {} again",
+                    Missing(*c)
+                )
             }
             Self::NoOrder { actions } => {
                 let actions: Vec<_> = actions.iter().map(Action::to_string).collect();
-                write!(f, "no order explains these operations: {}", actions.join(", "))
+                write!(
+                    f,
+                    "no order explains these operations: {}",
+                    actions.join(", ")
+                )
             }
         }
     }

@@ -23,7 +23,12 @@ pub(super) enum Outcome {
 /// The search gives up after `steps_max` steps, or if more than 128 definite operations run at once.
 pub(super) fn run(tasks: &[Task], steps_max: u64) -> (Outcome, u64) {
     let mut steps = 0;
-    for scope in [Scope::Narrow(WIDTH), Scope::Generous, Scope::Narrow(8 * WIDTH), Scope::Full] {
+    for scope in [
+        Scope::Narrow(WIDTH),
+        Scope::Generous,
+        Scope::Narrow(8 * WIDTH),
+        Scope::Full,
+    ] {
         let (outcome, is_certain, taken) = run_within(tasks, scope, steps_max);
         steps += taken;
         if is_certain {
@@ -102,8 +107,13 @@ struct Search<'a> {
 
 impl<'a> Search<'a> {
     fn new(tasks: &'a [Task], scope: Scope, steps_max: u64, trace: Option<&'a mut Trace>) -> Self {
-        let first =
-            Configuration { state: State::Value(None), available: 0, required: 0, used: Vec::new(), last: 0 };
+        let first = Configuration {
+            state: State::Value(None),
+            available: 0,
+            required: 0,
+            used: Vec::new(),
+            last: 0,
+        };
         Self {
             tasks,
             slots: [0; 128],
@@ -127,7 +137,15 @@ impl<'a> Search<'a> {
         self.seen_until = seen_until(self.tasks, &events);
         let mut pool_of = BTreeMap::new();
         let mut slot_of = vec![0; self.tasks.len()];
-        for (at, Event { task, is_completion, .. }) in events.into_iter().enumerate() {
+        for (
+            at,
+            Event {
+                task,
+                is_completion,
+                ..
+            },
+        ) in events.into_iter().enumerate()
+        {
             if is_completion {
                 self.complete(slot_of[task], at);
                 if self.configurations.is_empty() && self.steps <= self.steps_max {
@@ -136,7 +154,10 @@ impl<'a> Search<'a> {
             } else if self.tasks[task].completed.is_none() {
                 let action = self.tasks[task].action;
                 let pool = *pool_of.entry(action).or_insert_with(|| {
-                    self.pools.push(Pool { action, tasks: VecDeque::new() });
+                    self.pools.push(Pool {
+                        action,
+                        tasks: VecDeque::new(),
+                    });
                     self.pools.len() - 1
                 });
                 self.pools[pool].tasks.push_back(task);
@@ -216,7 +237,8 @@ impl<'a> Search<'a> {
         for mut configuration in found {
             configuration.available &= !bit;
             configuration.required &= !bit;
-            if matches!(configuration.state, State::Value(value) if !self.is_seen_after(value, at)) {
+            if matches!(configuration.state, State::Value(value) if !self.is_seen_after(value, at))
+            {
                 configuration.state = State::Unseen;
                 self.settle(&mut configuration);
             }
@@ -229,16 +251,27 @@ impl<'a> Search<'a> {
         }
         self.configurations = after;
         self.retire();
-        for kind in [&mut self.busy, &mut self.reads, &mut self.writes, &mut self.swaps] {
+        for kind in [
+            &mut self.busy,
+            &mut self.reads,
+            &mut self.writes,
+            &mut self.swaps,
+        ] {
             *kind &= !bit;
         }
     }
 
     /// Removes the indeterminate operations that all configurations have used.
     fn retire(&mut self) {
-        let Some(first) = self.configurations.first() else { return };
+        let Some(first) = self.configurations.first() else {
+            return;
+        };
         for (pool, _) in first.used.clone() {
-            let used = self.configurations.iter().map(|configuration| configuration.used_of(pool)).min();
+            let used = self
+                .configurations
+                .iter()
+                .map(|configuration| configuration.used_of(pool))
+                .min();
             let used = used.unwrap_or(0);
             if used > 0 {
                 self.pools[pool].tasks.drain(..used as usize);
@@ -285,7 +318,8 @@ impl<'a> Search<'a> {
                 let action = self.action(other);
                 let is_required_swap = configuration.required & self.swaps & 1 << other != 0;
                 if self.is_possible(&configuration, action)
-                    && (is_required_swap || self.is_wanted(&configuration, action.leaves(), 1 << other))
+                    && (is_required_swap
+                        || self.is_wanted(&configuration, action.leaves(), 1 << other))
                 {
                     open.push_back(self.apply(&configuration, Choice::Slot(other)));
                 }
@@ -318,11 +352,17 @@ impl<'a> Search<'a> {
                     after.used.retain(|(other, _)| *other != pool);
                     after.used.push((pool, used + 1));
                 }
-                (self.pools[pool].tasks[used as usize], self.pools[pool].action)
+                (
+                    self.pools[pool].tasks[used as usize],
+                    self.pools[pool].action,
+                )
             }
         };
         after.state = State::Value(action.leaves());
-        if action.sees().is_none_or(|value| before.state != State::Value(value)) {
+        if action
+            .sees()
+            .is_none_or(|value| before.state != State::Value(value))
+        {
             // All other open writes may have happened just before.
             after.required &= !self.writes;
         }
@@ -356,7 +396,11 @@ impl<'a> Search<'a> {
     /// True if the generous search can write the value at any time.
     fn is_free(&self, value: Option<i64>) -> bool {
         self.scope == Scope::Generous
-            && value.is_some_and(|value| self.pools.iter().any(|pool| pool.action == Action::Write(value)))
+            && value.is_some_and(|value| {
+                self.pools
+                    .iter()
+                    .any(|pool| pool.action == Action::Write(value))
+            })
     }
 
     /// Adds a configuration unless another one covers it. Removes those that it covers.
@@ -383,7 +427,9 @@ impl<'a> Search<'a> {
     }
 
     fn is_possible(&self, configuration: &Configuration, action: Action) -> bool {
-        action.sees().is_none_or(|value| configuration.state == State::Value(value) || self.is_free(value))
+        action
+            .sees()
+            .is_none_or(|value| configuration.state == State::Value(value) || self.is_free(value))
     }
 
     fn is_left(&self, configuration: &Configuration, pool: usize) -> bool {
@@ -392,7 +438,8 @@ impl<'a> Search<'a> {
 
     /// True if an open operation other than those of `except` can use the value at once.
     fn is_wanted(&self, configuration: &Configuration, value: Option<i64>, except: u128) -> bool {
-        let waiting = configuration.required & self.reads | configuration.available & self.swaps & !except;
+        let waiting =
+            configuration.required & self.reads | configuration.available & self.swaps & !except;
         bits(waiting).any(|slot| self.action(slot).sees() == Some(value))
             || (0..self.pools.len()).any(|pool| {
                 self.pools[pool].action.sees() == Some(value) && self.is_left(configuration, pool)

@@ -20,7 +20,13 @@ fn tasks(rng: &mut Rng) -> Vec<Task> {
         let invoked = rng.u64(0..span);
         let is_lost = rng.u8(0..10) < lost && !matches!(action, Action::Read(_));
         let completed = (!is_lost).then(|| invoked + rng.u64(0..30));
-        Task { index, action, invoked, completed, is_required: completed.is_some() }
+        Task {
+            index,
+            action,
+            invoked,
+            completed,
+            is_required: completed.is_some(),
+        }
     };
     (0..length).map(task).collect()
 }
@@ -39,14 +45,26 @@ fn all_scopes_agree_where_they_are_certain() {
         let (full, is_certain, _) = run_within(&tasks, Scope::Full, STEPS_MAX);
         assert!(is_certain);
         assert_eq!(is_possible(run(&tasks, STEPS_MAX).0), is_possible(full));
-        let scopes = [Scope::Narrow(1), Scope::Narrow(2), Scope::Narrow(4), Scope::Generous];
+        let scopes = [
+            Scope::Narrow(1),
+            Scope::Narrow(2),
+            Scope::Narrow(4),
+            Scope::Generous,
+        ];
         for (scope, certain) in scopes.into_iter().zip(&mut certain) {
             let (outcome, is_certain, _) = run_within(&tasks, scope, STEPS_MAX);
             if is_certain {
-                assert_eq!(is_possible(outcome), is_possible(full), "{scope:?}: {tasks:#?}");
+                assert_eq!(
+                    is_possible(outcome),
+                    is_possible(full),
+                    "{scope:?}: {tasks:#?}"
+                );
                 certain[usize::from(is_possible(full))] += 1;
             }
         }
     }
-    assert!(certain.as_flattened().iter().all(|count| *count > 20), "each scope is useful: {certain:?}");
+    assert!(
+        certain.as_flattened().iter().all(|count| *count > 20),
+        "each scope is useful: {certain:?}"
+    );
 }

@@ -30,7 +30,11 @@ pub(super) struct Event {
 pub(super) fn events(tasks: &[Task]) -> Vec<Event> {
     let mut events = Vec::with_capacity(2 * tasks.len());
     for (number, task) in tasks.iter().enumerate() {
-        events.push(Event { position: task.invoked, is_completion: false, task: number });
+        events.push(Event {
+            position: task.invoked,
+            is_completion: false,
+            task: number,
+        });
         events.extend(task.completed.map(|completed| Event {
             position: completed.max(task.invoked),
             is_completion: true,
@@ -47,7 +51,11 @@ pub(super) fn seen_until(tasks: &[Task], events: &[Event]) -> BTreeMap<Option<i6
     for (at, event) in events.iter().enumerate() {
         let task = &tasks[event.task];
         if let Some(value) = task.action.sees() {
-            let until = if task.completed.is_some() { at } else { usize::MAX };
+            let until = if task.completed.is_some() {
+                at
+            } else {
+                usize::MAX
+            };
             let known = seen_until.entry(value).or_insert(until);
             *known = until.max(*known);
         }

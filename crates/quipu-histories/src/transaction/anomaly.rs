@@ -192,7 +192,13 @@ pub enum Finding {
 
 impl Cycle {
     /// All kinds, from the worst to the mildest.
-    pub const ALL: [Self; 5] = [Self::G0, Self::G1c, Self::GSingle, Self::GNonadjacent, Self::G2Item];
+    pub const ALL: [Self; 5] = [
+        Self::G0,
+        Self::G1c,
+        Self::GSingle,
+        Self::GNonadjacent,
+        Self::G2Item,
+    ];
 }
 
 impl Order {
@@ -203,8 +209,9 @@ impl Order {
 impl Anomaly {
     /// All anomalies.
     pub fn all() -> impl Iterator<Item = Self> {
-        let cycles =
-            Order::ALL.into_iter().flat_map(|order| Cycle::ALL.map(|cycle| Self::Cycle(cycle, order)));
+        let cycles = Order::ALL
+            .into_iter()
+            .flat_map(|order| Cycle::ALL.map(|cycle| Self::Cycle(cycle, order)));
         cycles.chain([
             Self::AbortedRead,
             Self::IntermediateRead,
@@ -239,9 +246,10 @@ impl Finding {
     /// The transactions involved, as indices into the history. The sentence calls the first one T1, and so on.
     pub fn transactions(&self) -> Vec<usize> {
         match self {
-            Self::Cycle { dependencies, .. } => {
-                dependencies.iter().map(|dependency| dependency.from).collect()
-            }
+            Self::Cycle { dependencies, .. } => dependencies
+                .iter()
+                .map(|dependency| dependency.from)
+                .collect(),
             Self::AbortedRead { transactions, .. }
             | Self::IntermediateRead { transactions, .. }
             | Self::DirtyUpdate { transactions, .. }
@@ -291,13 +299,22 @@ impl fmt::Display for Finding {
         match self {
             Self::Cycle { dependencies, .. } => fmt_cycle(dependencies, f),
             Self::AbortedRead { key, value, .. } => {
-                write!(f, "T1 read {value} from key {key}, but T2, which wrote it, had failed")
+                write!(
+                    f,
+                    "T1 read {value} from key {key}, but T2, which wrote it, had failed"
+                )
             }
             Self::IntermediateRead { key, value, .. } => {
-                write!(f, "T1 read {value} from key {key}, but T2 wrote to that key again after {value}")
+                write!(
+                    f,
+                    "T1 read {value} from key {key}, but T2 wrote to that key again after {value}"
+                )
             }
             Self::FutureRead { key, value, .. } => {
-                write!(f, "T1 read {value} from key {key} before it wrote {value} itself")
+                write!(
+                    f,
+                    "T1 read {value} from key {key} before it wrote {value} itself"
+                )
             }
             Self::UnwrittenRead { key, value, .. } => {
                 write!(f, "T1 read {value} from key {key}, but nobody wrote it")
@@ -307,24 +324,37 @@ impl fmt::Display for Finding {
                 "T1 read key {key} in its action {}, and the result contradicts its earlier actions",
                 action + 1
             ),
-            Self::DirtyUpdate { key, values: [failed, after], .. } => write!(
+            Self::DirtyUpdate {
+                key,
+                values: [failed, after],
+                ..
+            } => write!(
                 f,
                 "T1 failed, but the {failed} that it wrote to key {key} stayed, and T2 wrote {after} after it"
             ),
             Self::LostUpdate { transactions, key } => {
-                let names: Vec<_> = (1..=transactions.len()).map(|number| format!("T{number}")).collect();
+                let names: Vec<_> = (1..=transactions.len())
+                    .map(|number| format!("T{number}"))
+                    .collect();
                 write!(
                     f,
                     "{} read the same version of key {key}, and each of them replaced it",
                     names.join(", ")
                 )
             }
-            Self::IncompatibleOrder { key, values: [first, second], .. } => write!(
+            Self::IncompatibleOrder {
+                key,
+                values: [first, second],
+                ..
+            } => write!(
                 f,
                 "T1 read {first} from key {key} where T2 read {second}, so they saw the writes in different orders"
             ),
             Self::DuplicateElement { key, value, .. } => {
-                write!(f, "T1 read {value} twice from key {key}, but it was written once")
+                write!(
+                    f,
+                    "T1 read {value} twice from key {key}, but it was written once"
+                )
             }
         }
     }
@@ -337,8 +367,12 @@ impl Cause {
             Self::Overwrite { key, before, after } => {
                 format!("T{from} wrote {before} to key {key} before T{to} wrote {after}")
             }
-            Self::Read { key, value } => format!("T{from} wrote the {value} that T{to} read from key {key}"),
-            Self::Miss { key, value } => format!("T{from} read key {key} before T{to} wrote {value}"),
+            Self::Read { key, value } => {
+                format!("T{from} wrote the {value} that T{to} read from key {key}")
+            }
+            Self::Miss { key, value } => {
+                format!("T{from} read key {key} before T{to} wrote {value}")
+            }
             Self::Session => format!("T{from} preceded T{to} in the same process"),
             Self::RealTime => format!("T{from} had ended before T{to} began"),
         }
@@ -348,7 +382,19 @@ impl Cause {
 fn fmt_cycle(dependencies: &[Dependency], f: &mut fmt::Formatter<'_>) -> fmt::Result {
     let count = dependencies.len();
     for (number, dependency) in dependencies.iter().enumerate() {
-        write!(f, "{}, ", dependency.cause.words(number + 1, (number + 1) % count + 1))?;
+        write!(
+            f,
+            "{}, ",
+            dependency.cause.words(number + 1, (number + 1) % count + 1)
+        )?;
     }
-    write!(f, "so {} can come first", if count == 2 { "neither" } else { "none of them" })
+    write!(
+        f,
+        "so {} can come first",
+        if count == 2 {
+            "neither"
+        } else {
+            "none of them"
+        }
+    )
 }

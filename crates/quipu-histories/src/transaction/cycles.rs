@@ -15,20 +15,35 @@ const EDGES_MAX: usize = 1_000_000;
 /// Finds a cycle in each group of transactions that depend on each other: the worst that the model forbids, and of
 /// those a shortest one. Also returns false if a limit was reached and a cycle may have been missed.
 pub(super) fn find(graph: &Graph, model: &ConsistencyModel) -> (Vec<Finding>, bool) {
-    let Some(mildest) = model.cycles() else { return (Vec::new(), true) };
+    let Some(mildest) = model.cycles() else {
+        return (Vec::new(), true);
+    };
     let groups = groups(graph, Shape::of(mildest, model.order()).whole());
     let mut search = Search::new(graph);
     let mut findings = Vec::new();
     let mut is_complete = groups.len() <= GROUPS_MAX;
     for group in groups.into_iter().take(GROUPS_MAX) {
-        let orders = Order::ALL.into_iter().filter(|order| *order <= model.order());
+        let orders = Order::ALL
+            .into_iter()
+            .filter(|order| *order <= model.order());
         let mut kinds = orders.flat_map(|order| Cycle::ALL.map(|kind| (kind, order)));
         let mut was_limited = false;
         let found = kinds.find_map(|(kind, order)| {
-            let cycle = if kind <= mildest { search.shortest(&group, kind, order) } else { None };
+            let cycle = if kind <= mildest {
+                search.shortest(&group, kind, order)
+            } else {
+                None
+            };
             was_limited |= search.followed >= EDGES_MAX;
-            let dependencies = cycle?.into_iter().map(|edge| graph.dependency(edge)).collect();
-            Some(Finding::Cycle { kind, order, dependencies })
+            let dependencies = cycle?
+                .into_iter()
+                .map(|edge| graph.dependency(edge))
+                .collect();
+            Some(Finding::Cycle {
+                kind,
+                order,
+                dependencies,
+            })
         });
         is_complete &= found.is_some() || !was_limited;
         findings.extend(found);
@@ -57,12 +72,21 @@ impl Shape {
             Order::RealTime => Kind::Session as u8 | Kind::RealTime as u8,
         };
         let is_alternating = matches!(cycle, Cycle::GSingle | Cycle::GNonadjacent);
-        Self { first, rest: Walk { kinds: kinds | order, is_alternating } }
+        Self {
+            first,
+            rest: Walk {
+                kinds: kinds | order,
+                is_alternating,
+            },
+        }
     }
 
     /// All edges. A cycle of this kind is in one component of the graph with these edges.
     const fn whole(&self) -> Walk {
-        Walk { kinds: self.rest.kinds | self.first as u8, ..self.rest }
+        Walk {
+            kinds: self.rest.kinds | self.first as u8,
+            ..self.rest
+        }
     }
 }
 
@@ -73,7 +97,9 @@ fn groups(graph: &Graph, walk: Walk) -> Vec<Vec<u32>> {
     // Pairs of a component and a transaction in it.
     let mut members: Vec<(u32, u32)> = Vec::new();
     for (state, component) in (0..).zip(components) {
-        let Some(first) = first.get_mut(component as usize) else { continue };
+        let Some(first) = first.get_mut(component as usize) else {
+            continue;
+        };
         match *first {
             None => *first = Some(state / 2),
             Some(other) => members.extend([(component, other), (component, state / 2)]),
@@ -82,7 +108,9 @@ fn groups(graph: &Graph, walk: Walk) -> Vec<Vec<u32>> {
     members.sort_unstable();
     members.dedup();
     let groups = members.chunk_by(|(component, _), (next, _)| component == next);
-    groups.map(|group| group.iter().map(|(_, transaction)| *transaction).collect()).collect()
+    groups
+        .map(|group| group.iter().map(|(_, transaction)| *transaction).collect())
+        .collect()
 }
 
 /// How a search came to a state.
@@ -106,19 +134,31 @@ struct Search<'a> {
 impl<'a> Search<'a> {
     fn new(graph: &'a Graph) -> Self {
         let arrivals = vec![Arrival::default(); 2 * graph.count()];
-        Self { graph, components: Vec::new(), arrivals, searches: 0, followed: 0 }
+        Self {
+            graph,
+            components: Vec::new(),
+            arrivals,
+            searches: 0,
+            followed: 0,
+        }
     }
 
     /// A shortest cycle of a kind in a group, as edges.
     fn shortest(&mut self, group: &[u32], kind: Cycle, order: Order) -> Option<Vec<usize>> {
         let (graph, shape) = (self.graph, Shape::of(kind, order));
-        let components = match self.components.iter().position(|(known, _)| *known == (kind, order)) {
+        let components = match self
+            .components
+            .iter()
+            .position(|(known, _)| *known == (kind, order))
+        {
             Some(at) => self.components.swap_remove(at).1,
             None => graph.components(shape.whole()),
         };
         self.followed = 0;
         let mut best: Option<Vec<usize>> = None;
-        let edges = group.iter().flat_map(|transaction| graph.edges_from(*transaction));
+        let edges = group
+            .iter()
+            .flat_map(|transaction| graph.edges_from(*transaction));
         for (number, edge) in edges.filter(|(_, edge)| edge.kind == shape.first) {
             let begin = 2 * edge.from;
             let end = shape.whole().follow(begin, edge).unwrap_or(begin);
@@ -156,10 +196,18 @@ impl<'a> Search<'a> {
             }
             for (edge, next) in self.graph.edges_from(state / 2) {
                 self.followed += 1;
-                let Some(next) = walk.follow(state, next) else { continue };
+                let Some(next) = walk.follow(state, next) else {
+                    continue;
+                };
                 let arrival = &mut self.arrivals[next as usize];
-                if components[next as usize] == components[to as usize] && arrival.search != self.searches {
-                    *arrival = Arrival { search: self.searches, before: state, edge };
+                if components[next as usize] == components[to as usize]
+                    && arrival.search != self.searches
+                {
+                    *arrival = Arrival {
+                        search: self.searches,
+                        before: state,
+                        edge,
+                    };
                     open.push_back((next, length + 1));
                 }
             }

@@ -16,7 +16,9 @@ fn union(a: &Relation, b: &Relation) -> Relation {
 }
 
 fn then(a: &Relation, b: &Relation) -> Relation {
-    std::array::from_fn(|from| std::array::from_fn(|to| (0..6).any(|via| a[from][via] && b[via][to])))
+    std::array::from_fn(|from| {
+        std::array::from_fn(|to| (0..6).any(|via| a[from][via] && b[via][to]))
+    })
 }
 
 fn has_cycle(relation: &Relation) -> bool {
@@ -47,21 +49,31 @@ fn exists(cycle: Cycle, overwrite: &Relation, read: &Relation, miss: &Relation) 
 }
 
 fn is_cycle(dependencies: &[Dependency]) -> bool {
-    (0..dependencies.len()).all(|at| dependencies[at].to == dependencies[(at + 1) % dependencies.len()].from)
+    (0..dependencies.len())
+        .all(|at| dependencies[at].to == dependencies[(at + 1) % dependencies.len()].from)
 }
 
 #[test]
 fn the_worst_cycle_is_found_exactly_if_one_exists() {
     let mut rng = Rng::with_seed(1);
-    let names =
-        ["read-uncommitted", "read-committed", "consistent-view", "snapshot-isolation", "serializable"];
+    let names = [
+        "read-uncommitted",
+        "read-committed",
+        "consistent-view",
+        "snapshot-isolation",
+        "serializable",
+    ];
     let mut found = [0; 5];
     for _ in 0..4_000 {
         let (mut edges, mut relations) = (Edges::default(), [EMPTY; 3]);
         for _ in 0..rng.usize(2..12) {
             let (from, to, kind) = (rng.usize(0..6), rng.usize(0..6), rng.usize(0..3));
             let cause = match kind {
-                0 => Cause::Overwrite { key: 0, before: 0, after: 0 },
+                0 => Cause::Overwrite {
+                    key: 0,
+                    before: 0,
+                    after: 0,
+                },
                 1 => Cause::Read { key: 0, value: 0 },
                 _ => Cause::Miss { key: 0, value: 0 },
             };
@@ -69,22 +81,32 @@ fn the_worst_cycle_is_found_exactly_if_one_exists() {
             relations[kind][from][to] |= from != to;
         }
         let graph = edges.into_graph(6);
-        let worst =
-            Cycle::ALL.iter().position(|kind| exists(*kind, &relations[0], &relations[1], &relations[2]));
+        let worst = Cycle::ALL
+            .iter()
+            .position(|kind| exists(*kind, &relations[0], &relations[1], &relations[2]));
         for (level, name) in names.into_iter().enumerate() {
             let model: ConsistencyModel = name.parse().unwrap();
             let (findings, is_complete) = find(&graph, &model);
             assert!(is_complete);
             let kind = findings.iter().map(|finding| match finding {
-                Finding::Cycle { kind, order: Order::Data, dependencies } if is_cycle(dependencies) => *kind,
+                Finding::Cycle {
+                    kind,
+                    order: Order::Data,
+                    dependencies,
+                } if is_cycle(dependencies) => *kind,
                 other => panic!("{other:?}"),
             });
-            let expected = worst.filter(|worst| *worst <= level).map(|worst| Cycle::ALL[worst]);
+            let expected = worst
+                .filter(|worst| *worst <= level)
+                .map(|worst| Cycle::ALL[worst]);
             assert_eq!(kind.min(), expected, "{name}: {relations:?}");
         }
         if let Some(worst) = worst {
             found[worst] += 1;
         }
     }
-    assert!(found.into_iter().all(|count| count > 4), "each kind occurs: {found:?}");
+    assert!(
+        found.into_iter().all(|count| count > 4),
+        "each kind occurs: {found:?}"
+    );
 }

@@ -73,7 +73,12 @@ impl Edges {
                 Cause::Session => Kind::Session,
                 Cause::RealTime => Kind::RealTime,
             };
-            self.edges.push(Edge { from: small(from), to: small(to), cause: small(self.causes.len()), kind });
+            self.edges.push(Edge {
+                from: small(from),
+                to: small(to),
+                cause: small(self.causes.len()),
+                kind,
+            });
             self.causes.push(cause);
         }
     }
@@ -86,8 +91,9 @@ impl Edges {
         if order == Order::Data {
             return;
         }
-        let mut by_invocation: Vec<usize> =
-            (0..spans.len()).filter(|number| spans[*number].is_committed).collect();
+        let mut by_invocation: Vec<usize> = (0..spans.len())
+            .filter(|number| spans[*number].is_committed)
+            .collect();
         by_invocation.sort_by_key(|number| (spans[*number].process, spans[*number].invoked));
         let mut last: Option<usize> = None;
         for to in by_invocation.iter().copied() {
@@ -95,11 +101,19 @@ impl Edges {
                 self.add(from, to, Cause::Session);
             }
             // Nothing has to come after an indeterminate transaction.
-            last = if spans[to].completed.is_some() { Some(to) } else { last };
+            last = if spans[to].completed.is_some() {
+                Some(to)
+            } else {
+                last
+            };
         }
         if order == Order::RealTime {
             by_invocation.sort_by_key(|number| spans[*number].invoked);
-            for (from, span) in spans.iter().enumerate().filter(|(_, span)| span.is_committed) {
+            for (from, span) in spans
+                .iter()
+                .enumerate()
+                .filter(|(_, span)| span.is_committed)
+            {
                 let Some(end) = span.completed else { continue };
                 for to in direct_followers(&by_invocation, spans, Some(end)) {
                     self.add(from, to, Cause::RealTime);
@@ -124,7 +138,11 @@ impl Edges {
             edges[*at] = edge;
             *at += 1;
         }
-        Graph { edges, causes: self.causes, starts }
+        Graph {
+            edges,
+            causes: self.causes,
+            starts,
+        }
     }
 }
 
@@ -136,11 +154,14 @@ pub(super) fn direct_followers<'a>(
 ) -> impl Iterator<Item = usize> + 'a {
     let first = by_invocation.partition_point(|number| Some(spans[*number].invoked) <= end);
     let mut earliest_end = u64::MAX;
-    by_invocation[first..].iter().copied().take_while(move |number| {
-        let is_direct = spans[*number].invoked <= earliest_end;
-        earliest_end = earliest_end.min(spans[*number].completed.unwrap_or(u64::MAX));
-        is_direct
-    })
+    by_invocation[first..]
+        .iter()
+        .copied()
+        .take_while(move |number| {
+            let is_direct = spans[*number].invoked <= earliest_end;
+            earliest_end = earliest_end.min(spans[*number].completed.unwrap_or(u64::MAX));
+            is_direct
+        })
 }
 
 /// Converts an index to the size that the graph stores.
@@ -165,7 +186,11 @@ impl Graph {
     pub(super) fn dependency(&self, number: usize) -> Dependency {
         let edge = &self.edges[number];
         let cause = self.causes[edge.cause as usize];
-        Dependency { from: edge.from as usize, to: edge.to as usize, cause }
+        Dependency {
+            from: edge.from as usize,
+            to: edge.to as usize,
+            cause,
+        }
     }
 
     /// The number of edges.
@@ -202,7 +227,9 @@ impl Graph {
                 }
                 if next < self.starts[at / 2 + 1] {
                     path.push((state, next + 1));
-                    let Some(to) = walk.follow(state, &self.edges[next]) else { continue };
+                    let Some(to) = walk.follow(state, &self.edges[next]) else {
+                        continue;
+                    };
                     if lowest[to as usize] == 0 {
                         path.push((to, self.starts[to as usize / 2]));
                     } else if components[to as usize] > OPEN / 2 {

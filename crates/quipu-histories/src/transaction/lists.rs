@@ -25,12 +25,21 @@ struct List<'a> {
 
 /// All reads of successful transactions.
 fn reads(history: &[Transaction<Vec<i64>>]) -> impl Iterator<Item = (usize, usize, u64, &[i64])> {
-    let successful = history.iter().enumerate().filter(|(_, operation)| operation.is_ok());
+    let successful = history
+        .iter()
+        .enumerate()
+        .filter(|(_, operation)| operation.is_ok());
     successful.flat_map(|(transaction, operation)| {
-        operation.action.iter().enumerate().filter_map(move |(number, action)| match action {
-            Action::Read { key, result } => Some((transaction, number, *key, result.as_slice())),
-            Action::Write { .. } => None,
-        })
+        operation
+            .action
+            .iter()
+            .enumerate()
+            .filter_map(move |(number, action)| match action {
+                Action::Read { key, result } => {
+                    Some((transaction, number, *key, result.as_slice()))
+                }
+                Action::Write { .. } => None,
+            })
     })
 }
 
@@ -42,7 +51,13 @@ pub(super) fn infer(history: &[Transaction<Vec<i64>>], index: &mut Writes) -> Ev
             let next_writer = Vec::new();
             lists.insert(
                 key,
-                List { order, reader, is_distinct: true, next_writer, final_readers: Vec::new() },
+                List {
+                    order,
+                    reader,
+                    is_distinct: true,
+                    next_writer,
+                    final_readers: Vec::new(),
+                },
             );
         }
     }
@@ -54,7 +69,13 @@ pub(super) fn infer(history: &[Transaction<Vec<i64>>], index: &mut Writes) -> Ev
         list.infer_order(*key, index, &mut evidence);
     }
     for (transaction, number, key, elements) in reads(history) {
-        let read = Read { transaction, number, key, elements, actions: &history[transaction].action };
+        let read = Read {
+            transaction,
+            number,
+            key,
+            elements,
+            actions: &history[transaction].action,
+        };
         if let Some(list) = lists.get_mut(&key) {
             read.infer(list, index, &mut evidence);
         }
@@ -70,7 +91,11 @@ impl List<'_> {
         sorted.sort_unstable();
         if let Some(pair) = sorted.windows(2).find(|pair| pair[0] == pair[1]) {
             self.is_distinct = false;
-            let finding = Finding::DuplicateElement { transaction: self.reader, key, value: pair[0] };
+            let finding = Finding::DuplicateElement {
+                transaction: self.reader,
+                key,
+                value: pair[0],
+            };
             evidence.findings.push(finding);
         }
         let mut next = None;
@@ -84,7 +109,11 @@ impl List<'_> {
                 }),
                 Some(write) if index.is_committed[write.transaction] => {
                     if let (Some((later, at)), true) = (next, self.is_distinct) {
-                        let cause = Cause::Overwrite { key, before: *value, after: self.order[at] };
+                        let cause = Cause::Overwrite {
+                            key,
+                            before: *value,
+                            after: self.order[at],
+                        };
                         evidence.edges.add(write.transaction, later, cause);
                     }
                     next = Some((write.transaction, position));
@@ -119,17 +148,33 @@ struct Read<'a> {
 
 impl Read<'_> {
     fn infer(&self, list: &mut List<'_>, index: &Writes, evidence: &mut Evidence) {
-        let Self { transaction, key, elements, .. } = *self;
+        let Self {
+            transaction,
+            key,
+            elements,
+            ..
+        } = *self;
         if let Some(value) = self.appended_later().find(|value| elements.contains(value)) {
-            evidence.findings.push(Finding::FutureRead { transaction, key, value });
+            evidence.findings.push(Finding::FutureRead {
+                transaction,
+                key,
+                value,
+            });
             return;
         }
         if !self.agrees_with_earlier() {
-            evidence.findings.push(Finding::Internal { transaction, action: self.number, key });
+            evidence.findings.push(Finding::Internal {
+                transaction,
+                action: self.number,
+                key,
+            });
         }
         let known = &list.order[..elements.len()];
         if known != elements {
-            let differing = known.iter().zip(elements).find(|(known, element)| known != element);
+            let differing = known
+                .iter()
+                .zip(elements)
+                .find(|(known, element)| known != element);
             let (known, element) = differing.unwrap_or((&0, &0));
             evidence.findings.push(Finding::IncompatibleOrder {
                 transactions: [transaction, list.reader],
@@ -145,34 +190,54 @@ impl Read<'_> {
             list.final_readers.push(transaction);
         }
         let writer = |value: &&i64| index.get(key, **value).map(|write| write.transaction);
-        let foreign = elements.iter().rev().find(|value| writer(value) != Some(transaction));
+        let foreign = elements
+            .iter()
+            .rev()
+            .find(|value| writer(value) != Some(transaction));
         let last_writer = foreign.and_then(|value| {
             let write = index.get(key, *value)?;
             if write.is_replaced && elements.last() == Some(value) {
                 let transactions = [transaction, write.transaction];
-                evidence.findings.push(Finding::IntermediateRead { transactions, key, value: *value });
+                evidence.findings.push(Finding::IntermediateRead {
+                    transactions,
+                    key,
+                    value: *value,
+                });
             }
             let writer = index.committed(key, *value)?;
-            evidence.edges.add(writer, transaction, Cause::Read { key, value: *value });
+            evidence
+                .edges
+                .add(writer, transaction, Cause::Read { key, value: *value });
             Some(writer)
         });
         // After an intermediate read, the next writer is the last one again.
         if let Some((next, at)) =
             list.next_writer[elements.len()].filter(|(next, _)| Some(*next) != last_writer)
         {
-            evidence.edges.add(transaction, next, Cause::Miss { key, value: list.order[at] });
+            evidence.edges.add(
+                transaction,
+                next,
+                Cause::Miss {
+                    key,
+                    value: list.order[at],
+                },
+            );
         }
         if self.is_update() {
-            evidence.updates.push((key, elements.last().copied(), transaction));
+            evidence
+                .updates
+                .push((key, elements.last().copied(), transaction));
         }
     }
 
     /// The values that the transaction appends to the list after this read.
     fn appended_later(&self) -> impl Iterator<Item = i64> {
-        self.actions[self.number..].iter().filter_map(|action| match action {
-            Action::Write { key, value } if *key == self.key => Some(*value),
-            _ => None,
-        })
+        self.actions[self.number..]
+            .iter()
+            .filter_map(|action| match action {
+                Action::Write { key, value } if *key == self.key => Some(*value),
+                _ => None,
+            })
     }
 
     /// True if the result is what earlier actions of the transaction lead to.
@@ -193,7 +258,9 @@ impl Read<'_> {
 
     /// True if it is the first action on the list, and an append follows.
     fn is_update(&self) -> bool {
-        let is_first = self.actions[..self.number].iter().all(|action| action.key() != self.key);
+        let is_first = self.actions[..self.number]
+            .iter()
+            .all(|action| action.key() != self.key);
         is_first && self.appended_later().next().is_some()
     }
 }
@@ -203,23 +270,42 @@ fn link_unseen(lists: &mut BTreeMap<u64, List<'_>>, index: &Writes, evidence: &m
     // The writes come in the order of their keys, so one count at a time is enough.
     let (mut counted, mut count) = (None, 0);
     for ((key, value), write) in &index.by_value {
-        let Some(list) = lists.get(key).filter(|list| list.is_distinct) else { continue };
+        let Some(list) = lists.get(key).filter(|list| list.is_distinct) else {
+            continue;
+        };
         if write.is_seen || !index.is_committed[write.transaction] {
             continue;
         }
-        count = if counted.replace(*key) == Some(*key) { count + 1 } else { 1 };
+        count = if counted.replace(*key) == Some(*key) {
+            count + 1
+        } else {
+            1
+        };
         if count > UNSEEN_MAX {
             continue;
         }
         let (transaction, value) = (write.transaction, *value);
-        let newest =
-            list.order.iter().rev().find_map(|before| Some((index.committed(*key, *before)?, *before)));
+        let newest = list
+            .order
+            .iter()
+            .rev()
+            .find_map(|before| Some((index.committed(*key, *before)?, *before)));
         if let Some((writer, before)) = newest {
-            evidence.edges.add(writer, transaction, Cause::Overwrite { key: *key, before, after: value });
+            evidence.edges.add(
+                writer,
+                transaction,
+                Cause::Overwrite {
+                    key: *key,
+                    before,
+                    after: value,
+                },
+            );
         }
         if newest.is_none_or(|(writer, _)| writer != transaction) {
             for reader in &list.final_readers {
-                evidence.edges.add(*reader, transaction, Cause::Miss { key: *key, value });
+                evidence
+                    .edges
+                    .add(*reader, transaction, Cause::Miss { key: *key, value });
             }
         }
     }

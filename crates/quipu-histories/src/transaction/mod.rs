@@ -167,7 +167,9 @@ pub fn check_registers(
 /// assert_eq!(find_write_cycles(&history)?[0].anomaly().to_string(), "G0");
 /// # Ok::<(), Box<dyn std::error::Error>>(())
 /// ```
-pub fn find_write_cycles(history: &[Transaction<Option<i64>>]) -> Result<Vec<Finding>, RepeatedWrite> {
+pub fn find_write_cycles(
+    history: &[Transaction<Option<i64>>],
+) -> Result<Vec<Finding>, RepeatedWrite> {
     let mut writes = Writes::new(history)?;
     registers::see(history, &mut writes);
     let overwritten = registers::overwritten(history, &writes);
@@ -179,7 +181,10 @@ pub fn find_write_cycles(history: &[Transaction<Option<i64>>]) -> Result<Vec<Fin
     for (earlier, later, cause) in overwritten {
         edges.add(earlier, later, cause);
     }
-    let evidence = Evidence { edges, ..Evidence::default() };
+    let evidence = Evidence {
+        edges,
+        ..Evidence::default()
+    };
     Ok(judge(evidence, &spans, &ConsistencyModel::READ_UNCOMMITTED).findings)
 }
 
@@ -203,7 +208,11 @@ fn spans<R>(history: &[Transaction<R>], writes: &Writes) -> Vec<Span> {
 }
 
 fn judge(evidence: Evidence, spans: &[Span], model: &ConsistencyModel) -> Report {
-    let Evidence { mut edges, mut findings, updates } = evidence;
+    let Evidence {
+        mut edges,
+        mut findings,
+        updates,
+    } = evidence;
     findings.extend(lost_updates(updates));
     findings.retain(|finding| model.forbids(finding.anomaly()));
     edges.add_order(spans, model.order());
@@ -212,14 +221,21 @@ fn judge(evidence: Evidence, spans: &[Span], model: &ConsistencyModel) -> Report
     let is_explained = |cycle: &Finding| {
         let transactions = cycle.transactions();
         findings.iter().any(|finding| match finding {
-            Finding::LostUpdate { transactions: lost, .. } => {
-                transactions.iter().all(|one| lost.contains(one))
-            }
+            Finding::LostUpdate {
+                transactions: lost, ..
+            } => transactions.iter().all(|one| lost.contains(one)),
             _ => false,
         })
     };
-    let cycles: Vec<_> = cycles.into_iter().filter(|cycle| !is_explained(cycle)).collect();
-    let mut report = Report { dependencies: graph.size(), is_complete, ..Report::default() };
+    let cycles: Vec<_> = cycles
+        .into_iter()
+        .filter(|cycle| !is_explained(cycle))
+        .collect();
+    let mut report = Report {
+        dependencies: graph.size(),
+        is_complete,
+        ..Report::default()
+    };
     let mut counts = BTreeMap::new();
     for finding in findings.into_iter().chain(cycles) {
         let count = counts.entry(finding.anomaly()).or_insert(0);
@@ -237,9 +253,14 @@ fn lost_updates(mut updates: Vec<(u64, Option<i64>, usize)>) -> Vec<Finding> {
     updates.sort_unstable();
     let same_version =
         |a: &(u64, Option<i64>, usize), b: &(u64, Option<i64>, usize)| (a.0, a.1) == (b.0, b.1);
-    let lost = updates.chunk_by(same_version).filter(|group| group.len() > 1);
+    let lost = updates
+        .chunk_by(same_version)
+        .filter(|group| group.len() > 1);
     lost.map(|group| Finding::LostUpdate {
-        transactions: group.iter().map(|(_, _, transaction)| *transaction).collect(),
+        transactions: group
+            .iter()
+            .map(|(_, _, transaction)| *transaction)
+            .collect(),
         key: group[0].0,
     })
     .collect()
@@ -247,7 +268,11 @@ fn lost_updates(mut updates: Vec<(u64, Option<i64>, usize)>) -> Vec<Finding> {
 
 impl fmt::Display for RepeatedWrite {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(f, "{} was written to key {} twice, so the history cannot be judged", self.value, self.key)
+        write!(
+            f,
+            "{} was written to key {} twice, so the history cannot be judged",
+            self.value, self.key
+        )
     }
 }
 

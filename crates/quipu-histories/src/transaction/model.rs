@@ -39,14 +39,31 @@ pub struct ConsistencyModel {
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct UnknownModel(String);
 
-const fn model(name: &'static str, cycles: Cycle, order: Order, also: [bool; 2]) -> ConsistencyModel {
+const fn model(
+    name: &'static str,
+    cycles: Cycle,
+    order: Order,
+    also: [bool; 2],
+) -> ConsistencyModel {
     let [internal, lost_update] = also;
-    ConsistencyModel { name, cycles: Some(cycles), order, internal, lost_update }
+    ConsistencyModel {
+        name,
+        cycles: Some(cycles),
+        order,
+        internal,
+        lost_update,
+    }
 }
 
 /// The model of one operation at a time, which this checker does not judge.
 const fn single(name: &'static str) -> ConsistencyModel {
-    ConsistencyModel { name, cycles: None, order: Data, internal: false, lost_update: false }
+    ConsistencyModel {
+        name,
+        cycles: None,
+        order: Data,
+        internal: false,
+        lost_update: false,
+    }
 }
 
 const NEITHER: [bool; 2] = [false, false];
@@ -92,7 +109,12 @@ const MODELS: [ConsistencyModel; 54] = [
     model("PL-2.99", G2Item, Data, LOST_UPDATE),
     model("snapshot-isolation", GNonadjacent, Data, BOTH),
     model("PL-SI", GNonadjacent, Data, BOTH),
-    model("strong-session-snapshot-isolation", GNonadjacent, Session, BOTH),
+    model(
+        "strong-session-snapshot-isolation",
+        GNonadjacent,
+        Session,
+        BOTH,
+    ),
     model("strong-snapshot-isolation", GNonadjacent, RealTime, BOTH),
     model("serializable", G2Item, Data, BOTH),
     model("conflict-serializable", G2Item, Data, BOTH),
@@ -143,7 +165,9 @@ impl ConsistencyModel {
 
     /// All anomalies that violate the model.
     pub fn forbidden(&self) -> Vec<Anomaly> {
-        Anomaly::all().filter(|anomaly| self.forbids(*anomaly)).collect()
+        Anomaly::all()
+            .filter(|anomaly| self.forbids(*anomaly))
+            .collect()
     }
 
     /// True if a history with this anomaly violates the model.
@@ -166,7 +190,9 @@ impl FromStr for ConsistencyModel {
     type Err = UnknownModel;
 
     fn from_str(name: &str) -> Result<Self, UnknownModel> {
-        Self::all().find(|model| model.name == name).ok_or_else(|| UnknownModel(name.to_owned()))
+        Self::all()
+            .find(|model| model.name == name)
+            .ok_or_else(|| UnknownModel(name.to_owned()))
     }
 }
 
@@ -179,7 +205,12 @@ impl fmt::Display for ConsistencyModel {
 impl fmt::Display for UnknownModel {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let names: Vec<_> = ConsistencyModel::all().map(|model| model.name).collect();
-        write!(f, "unknown consistency model {:?}; known are {}", self.0, names.join(", "))
+        write!(
+            f,
+            "unknown consistency model {:?}; known are {}",
+            self.0,
+            names.join(", ")
+        )
     }
 }
 

@@ -35,7 +35,11 @@ struct Uses {
 pub(super) fn see(history: &[Transaction<Option<i64>>], index: &mut Writes) {
     for operation in history.iter().filter(|operation| operation.is_ok()) {
         for action in &operation.action {
-            if let Action::Read { key, result: Some(value) } = action {
+            if let Action::Read {
+                key,
+                result: Some(value),
+            } = action
+            {
                 index.see(*key, *value);
             }
         }
@@ -56,7 +60,9 @@ pub(super) fn infer(
         }
     }
     for (key, mut register) in registers {
-        register.writers.sort_by_key(|writer| spans[*writer].invoked);
+        register
+            .writers
+            .sort_by_key(|writer| spans[*writer].invoked);
         register.link(key, index, spans, order, &mut evidence);
     }
     evidence
@@ -69,19 +75,33 @@ pub(super) fn overwritten(
     index: &Writes,
 ) -> Vec<(usize, usize, Cause)> {
     let mut found = Vec::new();
-    for (transaction, operation) in history.iter().enumerate().filter(|(_, operation)| operation.is_ok()) {
+    for (transaction, operation) in history
+        .iter()
+        .enumerate()
+        .filter(|(_, operation)| operation.is_ok())
+    {
         let mut own = BTreeMap::new();
         for action in &operation.action {
             match (action, own.get(&action.key()).copied()) {
                 (&Action::Write { key, value }, _) => drop(own.insert(key, value)),
                 (Action::Read { .. }, None) => {}
                 (Action::Read { result: None, .. }, Some(_)) => return Vec::new(),
-                (&Action::Read { key, result: Some(after) }, Some(before)) => {
-                    let is_last = index.get(key, before).is_some_and(|write| !write.is_replaced);
-                    let other = index.committed(key, after).filter(|other| is_last && *other != transaction);
-                    found.extend(
-                        other.map(|other| (transaction, other, Cause::Overwrite { key, before, after })),
-                    );
+                (
+                    &Action::Read {
+                        key,
+                        result: Some(after),
+                    },
+                    Some(before),
+                ) => {
+                    let is_last = index
+                        .get(key, before)
+                        .is_some_and(|write| !write.is_replaced);
+                    let other = index
+                        .committed(key, after)
+                        .filter(|other| is_last && *other != transaction);
+                    found.extend(other.map(|other| {
+                        (transaction, other, Cause::Overwrite { key, before, after })
+                    }));
                 }
             }
         }
@@ -101,16 +121,29 @@ fn infer_one(
     let mut known: Vec<(u64, Option<i64>, bool)> = Vec::new();
     for (number, action) in operation.action.iter().enumerate() {
         let key = action.key();
-        let before = known.iter().position(|(other, ..)| *other == key).map(|place| known.swap_remove(place));
+        let before = known
+            .iter()
+            .position(|(other, ..)| *other == key)
+            .map(|place| known.swap_remove(place));
         match *action {
             Action::Read { .. } if !operation.is_ok() => known.extend(before),
             Action::Read { result, .. } => {
                 if before.is_some_and(|(_, value, _)| value != result) {
-                    evidence.findings.push(Finding::Internal { transaction, action: number, key });
+                    evidence.findings.push(Finding::Internal {
+                        transaction,
+                        action: number,
+                        key,
+                    });
                 }
-                let is_later = operation.action[number..].iter().any(|later| is_write(later, key, result));
+                let is_later = operation.action[number..]
+                    .iter()
+                    .any(|later| is_write(later, key, result));
                 if is_later && let Some(value) = result {
-                    evidence.findings.push(Finding::FutureRead { transaction, key, value });
+                    evidence.findings.push(Finding::FutureRead {
+                        transaction,
+                        key,
+                        value,
+                    });
                 } else if before.is_none_or(|(_, value, _)| value != result) {
                     see_one(transaction, key, result, index, registers, evidence);
                 }
@@ -121,12 +154,21 @@ fn infer_one(
                 match before {
                     Some((_, _, true)) => {}
                     Some((_, version, false)) => {
-                        register.versions.entry(version).or_default().updates.push((transaction, value));
+                        register
+                            .versions
+                            .entry(version)
+                            .or_default()
+                            .updates
+                            .push((transaction, value));
                         evidence.updates.push((key, version, transaction));
                     }
                     None => register.first.push((transaction, value)),
                 }
-                if register.values.pop_if(|(writer, _)| *writer == transaction).is_none() {
+                if register
+                    .values
+                    .pop_if(|(writer, _)| *writer == transaction)
+                    .is_none()
+                {
                     register.writers.push(transaction);
                 }
                 register.values.push((transaction, value));
@@ -149,36 +191,79 @@ fn see_one(
     registers: &mut BTreeMap<u64, Register>,
     evidence: &mut Evidence,
 ) {
-    let mut is_read =
-        || registers.entry(key).or_default().versions.entry(version).or_default().readers.push(transaction);
-    let Some(value) = version else { return is_read() };
+    let mut is_read = || {
+        registers
+            .entry(key)
+            .or_default()
+            .versions
+            .entry(version)
+            .or_default()
+            .readers
+            .push(transaction)
+    };
+    let Some(value) = version else {
+        return is_read();
+    };
     let Some(write) = index.get(key, value) else {
-        evidence.findings.push(Finding::UnwrittenRead { transaction, key, value });
+        evidence.findings.push(Finding::UnwrittenRead {
+            transaction,
+            key,
+            value,
+        });
         return;
     };
     let transactions = [transaction, write.transaction];
     if index.is_committed[write.transaction] {
         // Within one transaction, this is an internal anomaly.
         if write.is_replaced && write.transaction != transaction {
-            evidence.findings.push(Finding::IntermediateRead { transactions, key, value });
+            evidence.findings.push(Finding::IntermediateRead {
+                transactions,
+                key,
+                value,
+            });
         }
-        evidence.edges.add(write.transaction, transaction, Cause::Read { key, value });
+        evidence
+            .edges
+            .add(write.transaction, transaction, Cause::Read { key, value });
         is_read();
     } else {
-        evidence.findings.push(Finding::AbortedRead { transactions, key, value });
+        evidence.findings.push(Finding::AbortedRead {
+            transactions,
+            key,
+            value,
+        });
     }
 }
 
 impl Register {
     /// Links the readers and the writer of each version with the transactions that replaced it.
-    fn link(&self, key: u64, index: &Writes, spans: &[Span], order: Order, evidence: &mut Evidence) {
-        for (version, Uses { updates, .. }) in
-            self.versions.iter().filter(|(_, uses)| !uses.updates.is_empty())
+    fn link(
+        &self,
+        key: u64,
+        index: &Writes,
+        spans: &[Span],
+        order: Order,
+        evidence: &mut Evidence,
+    ) {
+        for (version, Uses { updates, .. }) in self
+            .versions
+            .iter()
+            .filter(|(_, uses)| !uses.updates.is_empty())
         {
             let Some(before) = *version else { continue };
-            let Some(writer) = index.committed(key, before) else { continue };
+            let Some(writer) = index.committed(key, before) else {
+                continue;
+            };
             for (transaction, after) in updates.iter().take(FOLLOWERS_MAX) {
-                evidence.edges.add(writer, *transaction, Cause::Overwrite { key, before, after: *after });
+                evidence.edges.add(
+                    writer,
+                    *transaction,
+                    Cause::Overwrite {
+                        key,
+                        before,
+                        after: *after,
+                    },
+                );
             }
         }
         for (version, Uses { readers, updates }) in &self.versions {
@@ -186,9 +271,17 @@ impl Register {
                 continue;
             }
             let writer = version.and_then(|value| index.committed(key, value));
-            let first = if version.is_none() { self.first.as_slice() } else { &[] };
-            let mut followers: Vec<(usize, i64)> =
-                updates.iter().chain(first).copied().take(FOLLOWERS_MAX).collect();
+            let first = if version.is_none() {
+                self.first.as_slice()
+            } else {
+                &[]
+            };
+            let mut followers: Vec<(usize, i64)> = updates
+                .iter()
+                .chain(first)
+                .copied()
+                .take(FOLLOWERS_MAX)
+                .collect();
             if order == Order::RealTime {
                 // The absent register precedes all writers.
                 let end = writer.map(|writer| spans[writer].completed);
@@ -198,9 +291,14 @@ impl Register {
                     followers.extend(later.map(|writer| self.values[index(writer)]));
                 }
             }
-            for (follower, value) in followers.into_iter().filter(|(follower, _)| Some(*follower) != writer) {
+            for (follower, value) in followers
+                .into_iter()
+                .filter(|(follower, _)| Some(*follower) != writer)
+            {
                 for reader in readers {
-                    evidence.edges.add(*reader, follower, Cause::Miss { key, value });
+                    evidence
+                        .edges
+                        .add(*reader, follower, Cause::Miss { key, value });
                 }
             }
         }

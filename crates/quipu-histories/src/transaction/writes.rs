@@ -29,21 +29,34 @@ impl Writes {
         for (transaction, operation) in history.iter().enumerate() {
             let mut last: Vec<u64> = Vec::new();
             for action in operation.action.iter().rev() {
-                let Action::Write { key, value } = *action else { continue };
+                let Action::Write { key, value } = *action else {
+                    continue;
+                };
                 let is_replaced = last.contains(&key);
                 if !is_replaced {
                     last.push(key);
                 }
-                let write = Write { transaction, is_replaced, is_seen: false };
+                let write = Write {
+                    transaction,
+                    is_replaced,
+                    is_seen: false,
+                };
                 if let Some(other) = by_value.insert((key, value), write) {
-                    return Err(RepeatedWrite { key, value, transactions: [other.transaction, transaction] });
+                    return Err(RepeatedWrite {
+                        key,
+                        value,
+                        transactions: [other.transaction, transaction],
+                    });
                 }
             }
         }
         Ok(Self {
             by_value,
             is_committed: history.iter().map(Transaction::is_ok).collect(),
-            is_failed: history.iter().map(|operation| operation.completion == Completion::Failed).collect(),
+            is_failed: history
+                .iter()
+                .map(|operation| operation.completion == Completion::Failed)
+                .collect(),
         })
     }
 
@@ -63,6 +76,8 @@ impl Writes {
 
     /// The transaction that wrote a value, if it is committed.
     pub(super) fn committed(&self, key: u64, value: i64) -> Option<usize> {
-        self.get(key, value).map(|write| write.transaction).filter(|writer| self.is_committed[*writer])
+        self.get(key, value)
+            .map(|write| write.transaction)
+            .filter(|writer| self.is_committed[*writer])
     }
 }

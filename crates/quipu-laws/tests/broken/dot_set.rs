@@ -69,14 +69,27 @@ impl<const MISTAKE: usize> DotSet<MISTAKE> {
     const IS: Mistake = MISTAKES[MISTAKE];
 
     fn next_dot(&self) -> Dot {
-        let mine = self.state.seen.iter().filter(|(replica, _)| *replica == self.replica);
-        (self.replica, mine.map(|(_, number)| *number).max().unwrap_or(0) + 1)
+        let mine = self
+            .state
+            .seen
+            .iter()
+            .filter(|(replica, _)| *replica == self.replica);
+        (
+            self.replica,
+            mine.map(|(_, number)| *number).max().unwrap_or(0) + 1,
+        )
     }
 
     fn has_seen(state: &State, dot: Dot) -> bool {
         match Self::IS {
-            Mistake::NoGaps => state.seen.iter().any(|seen| seen.0 == dot.0 && seen.1 >= dot.1),
-            Mistake::GreaterOrEqual => state.seen.iter().any(|seen| seen.0 == dot.0 && seen.1 > dot.1),
+            Mistake::NoGaps => state
+                .seen
+                .iter()
+                .any(|seen| seen.0 == dot.0 && seen.1 >= dot.1),
+            Mistake::GreaterOrEqual => state
+                .seen
+                .iter()
+                .any(|seen| seen.0 == dot.0 && seen.1 > dot.1),
             _ => state.seen.contains(&dot),
         }
     }
@@ -84,12 +97,18 @@ impl<const MISTAKE: usize> DotSet<MISTAKE> {
     fn join(&mut self, other: &State) {
         let ours = self.state.clone();
         let mut seen_here = ours.clone();
-        let elements: BTreeSet<u8> = ours.alive.keys().chain(other.alive.keys()).copied().collect();
+        let elements: BTreeSet<u8> = ours
+            .alive
+            .keys()
+            .chain(other.alive.keys())
+            .copied()
+            .collect();
         for element in elements {
             let nothing = BTreeSet::new();
             let mine = ours.alive.get(&element).unwrap_or(&nothing);
             let theirs = other.alive.get(&element).unwrap_or(&nothing);
-            let both = Self::IS == Mistake::KeepsWhatBothHave && !mine.is_empty() && !theirs.is_empty();
+            let both =
+                Self::IS == Mistake::KeepsWhatBothHave && !mine.is_empty() && !theirs.is_empty();
             let live = |dot: &Dot| match (mine.contains(dot), theirs.contains(dot)) {
                 (true, false) => both || !Self::has_seen(other, *dot),
                 (false, true) => both || !Self::has_seen(&seen_here, *dot),
@@ -110,7 +129,11 @@ impl<const MISTAKE: usize> DotSet<MISTAKE> {
 
     fn add(&mut self, element: u8) -> State {
         let dot = self.next_dot();
-        let replaced = self.state.alive.insert(element, BTreeSet::from([dot])).unwrap_or_default();
+        let replaced = self
+            .state
+            .alive
+            .insert(element, BTreeSet::from([dot]))
+            .unwrap_or_default();
         self.state.seen.insert(dot);
         let mut delta = State::default();
         delta.alive.insert(element, BTreeSet::from([dot]));
@@ -126,8 +149,19 @@ impl<const MISTAKE: usize> DotSet<MISTAKE> {
         }
         let claims_all = Self::IS == Mistake::RemoveClaimsAll;
         // Live dots stay alive at the receiver; removed ones do not.
-        let alive = if claims_all { self.state.alive.clone() } else { BTreeMap::new() };
-        State { alive, seen: if claims_all { self.state.seen.clone() } else { removed } }
+        let alive = if claims_all {
+            self.state.alive.clone()
+        } else {
+            BTreeMap::new()
+        };
+        State {
+            alive,
+            seen: if claims_all {
+                self.state.seen.clone()
+            } else {
+                removed
+            },
+        }
     }
 }
 
@@ -140,7 +174,10 @@ impl<const MISTAKE: usize> Subject for DotSet<MISTAKE> {
         if Self::IS == Mistake::SameNameAfterLoss {
             replica.incarnation = 1;
         }
-        Self { replica, state: State::default() }
+        Self {
+            replica,
+            state: State::default(),
+        }
     }
 
     fn alphabet() -> Vec<Operation> {
@@ -176,8 +213,14 @@ impl<const MISTAKE: usize> Subject for DotSet<MISTAKE> {
             Remove(_) => false,
         });
         let adds = past.iter().filter(|(id, _)| standing.contains(*id));
-        adds.filter_map(|(_, record)| if let Add(element) = record.operation { Some(element) } else { None })
-            .collect()
+        adds.filter_map(|(_, record)| {
+            if let Add(element) = record.operation {
+                Some(element)
+            } else {
+                None
+            }
+        })
+        .collect()
     }
 
     fn same(&self, other: &Self) -> bool {
@@ -194,9 +237,13 @@ impl<const MISTAKE: usize> Subject for DotSet<MISTAKE> {
 
     fn news_for(&self, other: &Self) -> Option<State> {
         let State { alive, seen } = &self.state;
-        let unknown =
-            |dots: &BTreeSet<Dot>| -> BTreeSet<Dot> { dots.difference(&other.state.seen).copied().collect() };
-        let mut news = State { alive: BTreeMap::new(), seen: unknown(seen) };
+        let unknown = |dots: &BTreeSet<Dot>| -> BTreeSet<Dot> {
+            dots.difference(&other.state.seen).copied().collect()
+        };
+        let mut news = State {
+            alive: BTreeMap::new(),
+            seen: unknown(seen),
+        };
         for (element, dots) in alive {
             let dots = unknown(dots);
             if !dots.is_empty() {
@@ -206,7 +253,8 @@ impl<const MISTAKE: usize> Subject for DotSet<MISTAKE> {
         if Self::IS != Mistake::NewsWithoutRemovals {
             let alive_here = |dot: &Dot| alive.values().any(|dots| dots.contains(dot));
             let there = other.state.alive.values().flatten().copied();
-            news.seen.extend(there.filter(|dot| seen.contains(dot) && !alive_here(dot)));
+            news.seen
+                .extend(there.filter(|dot| seen.contains(dot) && !alive_here(dot)));
         }
         Some(news)
     }

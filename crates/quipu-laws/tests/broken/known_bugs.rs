@@ -18,9 +18,21 @@ type With<const MISTAKE: usize> = DotSet<MISTAKE>;
 
 /// Checks that a type without a mistake passes.
 fn nothing_is_found<S: Subject>(restarts: u8) {
-    check::<S>(&Settings { executions: 200, ..Settings::default() }).expect("has no mistake");
-    exhaust::<S>(Bounds { restarts, ..Bounds::new(2, 2) }).expect("has no mistake");
-    exhaust::<S>(Bounds { kinds: 2, ..Bounds::new(3, 2) }).expect("has no mistake");
+    check::<S>(&Settings {
+        executions: 200,
+        ..Settings::default()
+    })
+    .expect("has no mistake");
+    exhaust::<S>(Bounds {
+        restarts,
+        ..Bounds::new(2, 2)
+    })
+    .expect("has no mistake");
+    exhaust::<S>(Bounds {
+        kinds: 2,
+        ..Bounds::new(3, 2)
+    })
+    .expect("has no mistake");
 }
 
 #[test]
@@ -63,10 +75,18 @@ fn a_remove_that_claims_all_its_sender_has_seen() {
 #[test]
 fn equal_ids_issued_twice_after_a_loss() {
     found_by_chance::<With<{ number(Mistake::SameNameAfterLoss) }>>(20);
-    let failure =
-        exhaust::<With<{ number(Mistake::SameNameAfterLoss) }>>(Bounds { restarts: 1, ..Bounds::new(2, 2) })
-            .unwrap_err();
-    assert!(failure.story.iter().any(|line| line.contains("loses everything")), "{failure}");
+    let failure = exhaust::<With<{ number(Mistake::SameNameAfterLoss) }>>(Bounds {
+        restarts: 1,
+        ..Bounds::new(2, 2)
+    })
+    .unwrap_err();
+    assert!(
+        failure
+            .story
+            .iter()
+            .any(|line| line.contains("loses everything")),
+        "{failure}"
+    );
 }
 
 #[test]

@@ -12,12 +12,24 @@ use quipu_laws::{Bounds, Law, Settings, Subject, check, exhaust};
 
 /// Checks that this number of random executions finds the mistake.
 fn found_by_chance<S: Subject>(executions: u64) {
-    let failure = check::<S>(&Settings { executions, ..Settings::default() }).expect_err("has a mistake");
-    assert_ne!(failure.law, Law::NoPanic, "found, but as a panic of the test's own: {failure}");
+    let failure = check::<S>(&Settings {
+        executions,
+        ..Settings::default()
+    })
+    .expect_err("has a mistake");
+    assert_ne!(
+        failure.law,
+        Law::NoPanic,
+        "found, but as a panic of the test's own: {failure}"
+    );
 }
 
 /// Checks that the exhaustive search over this number of operations and deliveries finds the mistake.
 fn found_by_search<S: Subject>(operations: u8, deliveries: u8) {
     let failure = exhaust::<S>(Bounds::new(operations, deliveries)).expect_err("has a mistake");
-    assert_ne!(failure.law, Law::NoPanic, "found, but as a panic of the test's own: {failure}");
+    assert_ne!(
+        failure.law,
+        Law::NoPanic,
+        "found, but as a panic of the test's own: {failure}"
+    );
 }

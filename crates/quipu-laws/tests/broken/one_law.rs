@@ -43,7 +43,12 @@ impl<const LAW: usize> Breaks<LAW> {
     const BROKEN: Law = LAWS[LAW];
 
     fn number_of(&self, replica: Replica) -> u8 {
-        self.dots.iter().filter(|dot| dot.0 == replica).map(|dot| dot.1).max().unwrap_or(0)
+        self.dots
+            .iter()
+            .filter(|dot| dot.0 == replica)
+            .map(|dot| dot.1)
+            .max()
+            .unwrap_or(0)
     }
 
     /// Keeps the first known mark, which differs between observers.
@@ -69,7 +74,11 @@ impl<const LAW: usize> Subject for Breaks<LAW> {
     const PULLS: bool = !matches!(Self::BROKEN, Law::Convergence);
 
     fn new(replica: Replica) -> Self {
-        Self { replica, dots: Dots::new(), mark: NO_MARK }
+        Self {
+            replica,
+            dots: Dots::new(),
+            mark: NO_MARK,
+        }
     }
 
     fn alphabet() -> Vec<()> {
@@ -78,7 +87,10 @@ impl<const LAW: usize> Subject for Breaks<LAW> {
 
     fn edit(&mut self, (): &()) -> Option<Dots> {
         let dot = (self.replica, self.number_of(self.replica) + 1);
-        assert!(Self::BROKEN != Law::NoPanic || dot.1 < 3, "three is too many");
+        assert!(
+            Self::BROKEN != Law::NoPanic || dot.1 < 3,
+            "three is too many"
+        );
         let delta = Dots::from([dot]);
         self.receive(&delta);
         match Self::BROKEN {
@@ -109,9 +121,15 @@ impl<const LAW: usize> Subject for Breaks<LAW> {
                 self.mark = self.mark.wrapping_add(1);
             }
             Law::EqualKnowledge => {
-                self.mark = self.mark.wrapping_add(1).max(other.mark.wrapping_add(1)).wrapping_sub(1);
+                self.mark = self
+                    .mark
+                    .wrapping_add(1)
+                    .max(other.mark.wrapping_add(1))
+                    .wrapping_sub(1);
             }
-            Law::BottomIsNeutral if other.dots.is_empty() && self.dots.len() > 1 => self.dots.clear(),
+            Law::BottomIsNeutral if other.dots.is_empty() && self.dots.len() > 1 => {
+                self.dots.clear()
+            }
             Law::Commutative => self.keep_first_mark(other.mark),
             Law::Associative => self.keep_stronger_mark(other.mark),
             _ => {}
@@ -122,17 +140,29 @@ impl<const LAW: usize> Subject for Breaks<LAW> {
     /// Returns nothing, so that only the laws can find the mistake, or too little, so that the specification finds
     /// it.
     fn view(&self) -> usize {
-        if Self::BROKEN == Law::Specification { self.dots.len().min(2) } else { 0 }
+        if Self::BROKEN == Law::Specification {
+            self.dots.len().min(2)
+        } else {
+            0
+        }
     }
 
     fn specification(past: Past<'_, ()>) -> usize {
-        if Self::BROKEN == Law::Specification { past.iter().count() } else { 0 }
+        if Self::BROKEN == Law::Specification {
+            past.iter().count()
+        } else {
+            0
+        }
     }
 
     /// An oracle that only counts to two.
     fn as_the_oracle_says(&self) -> Result<(), String> {
         let wrong = Self::BROKEN == Law::Oracle && self.dots.len() > 2;
-        if wrong { Err("two, says the oracle".into()) } else { Ok(()) }
+        if wrong {
+            Err("two, says the oracle".into())
+        } else {
+            Ok(())
+        }
     }
 
     fn same(&self, other: &Self) -> bool {
@@ -140,7 +170,11 @@ impl<const LAW: usize> Subject for Breaks<LAW> {
     }
 
     fn recode(&self) -> Result<Self, String> {
-        if Self::BROKEN == Law::Recode { Err("no such encoding".into()) } else { Ok(self.clone()) }
+        if Self::BROKEN == Law::Recode {
+            Err("no such encoding".into())
+        } else {
+            Ok(self.clone())
+        }
     }
 
     fn news_for(&self, other: &Self) -> Option<Dots> {
@@ -156,13 +190,21 @@ impl<const LAW: usize> Subject for Breaks<LAW> {
     }
 
     fn own_laws(&self, _: &Self) -> Result<(), String> {
-        if Self::BROKEN == Law::OfItsOwn { Err("no two states are alike".into()) } else { Ok(()) }
+        if Self::BROKEN == Law::OfItsOwn {
+            Err("no two states are alike".into())
+        } else {
+            Ok(())
+        }
     }
 }
 
 /// The failure that these steps find within a hundred executions.
 fn failure<const LAW: usize>(weights: Weights) -> Failure {
-    let settings = Settings { weights, executions: 100, ..Settings::default() };
+    let settings = Settings {
+        weights,
+        executions: 100,
+        ..Settings::default()
+    };
     check::<Breaks<LAW>>(&settings).expect_err("breaks a law")
 }
 
@@ -191,7 +233,10 @@ fn edits() -> Weights {
 #[test]
 fn each_law_of_steps_finds_what_breaks_it() {
     assert_found::<0>(Weights::default());
-    assert_found::<1>(Weights { deliver: 4, ..edits() });
+    assert_found::<1>(Weights {
+        deliver: 4,
+        ..edits()
+    });
     assert_found::<2>(Weights::default());
     assert_found::<3>(Weights::default());
     assert_found::<4>(Weights::default());
@@ -220,8 +265,12 @@ fn each_law_of_the_end_finds_what_breaks_it() {
 
 #[test]
 fn the_laws_on_states_can_be_left_out() {
-    let settings =
-        Settings { weights: edits(), laws_on_states: false, executions: 10, ..Settings::default() };
+    let settings = Settings {
+        weights: edits(),
+        laws_on_states: false,
+        executions: 10,
+        ..Settings::default()
+    };
     check::<Breaks<15>>(&settings).expect("a law of its own is a law of two states");
 }
 
@@ -230,16 +279,29 @@ fn a_failure_tells_a_short_story() {
     let story = failure::<0>(Weights::default()).to_string();
     let lines: Vec<&str> = story.lines().collect();
     assert_eq!(lines[0], "broken: a replica shows what its history says");
-    assert!(lines[1].starts_with("  it shows 2, its history says 3"), "{story}");
+    assert!(
+        lines[1].starts_with("  it shows 2, its history says 3"),
+        "{story}"
+    );
     // Three operations must meet somewhere; three edits of one replica are the shortest way.
-    assert!(lines[2].starts_with("after these steps (3, shrunk from "), "{story}");
-    assert!(lines.last().unwrap().contains("QUIPU_LAWS_SEED="), "{story}");
+    assert!(
+        lines[2].starts_with("after these steps (3, shrunk from "),
+        "{story}"
+    );
+    assert!(
+        lines.last().unwrap().contains("QUIPU_LAWS_SEED="),
+        "{story}"
+    );
 }
 
 #[test]
 fn the_seed_of_a_failure_leads_there_again() {
     let first = failure::<0>(Weights::default());
-    let settings = Settings { seed: first.seed.unwrap(), executions: 1, ..Settings::default() };
+    let settings = Settings {
+        seed: first.seed.unwrap(),
+        executions: 1,
+        ..Settings::default()
+    };
     let again = check::<Breaks<0>>(&settings).unwrap_err();
     assert_eq!((again.story, again.detail), (first.story, first.detail));
 }

@@ -22,9 +22,17 @@ impl<const DROPS: bool> Register<DROPS> {
     fn join(&mut self, other: &Siblings) {
         self.state.replaced.extend(&other.replaced);
         self.state.alive.extend(&other.alive);
-        self.state.alive.retain(|write| !self.state.replaced.contains(write));
+        self.state
+            .alive
+            .retain(|write| !self.state.replaced.contains(write));
         if DROPS {
-            let newest = self.state.alive.iter().map(|(number, ..)| *number).max().unwrap_or(0);
+            let newest = self
+                .state
+                .alive
+                .iter()
+                .map(|(number, ..)| *number)
+                .max()
+                .unwrap_or(0);
             self.state.alive.retain(|(number, ..)| *number == newest);
         }
     }
@@ -36,7 +44,10 @@ impl<const DROPS: bool> Subject for Register<DROPS> {
     type View = Vec<u8>;
 
     fn new(replica: Replica) -> Self {
-        Self { replica, state: Siblings::default() }
+        Self {
+            replica,
+            state: Siblings::default(),
+        }
     }
 
     fn alphabet() -> Vec<u8> {
@@ -45,9 +56,18 @@ impl<const DROPS: bool> Subject for Register<DROPS> {
 
     fn edit(&mut self, value: &u8) -> Option<Siblings> {
         let Siblings { alive, replaced } = &self.state;
-        let number = alive.iter().chain(replaced).map(|(number, ..)| *number).max().unwrap_or(0) + 1;
+        let number = alive
+            .iter()
+            .chain(replaced)
+            .map(|(number, ..)| *number)
+            .max()
+            .unwrap_or(0)
+            + 1;
         let write = BTreeSet::from([(number, self.replica, *value)]);
-        let delta = Siblings { replaced: alive.clone(), alive: write };
+        let delta = Siblings {
+            replaced: alive.clone(),
+            alive: write,
+        };
         self.join(&delta);
         Some(delta)
     }
@@ -117,7 +137,10 @@ impl<const MERGE: usize, const WRAPS: bool> Subject for Tally<MERGE, WRAPS> {
     type View = u64;
 
     fn new(replica: Replica) -> Self {
-        Self { replica, counts: std::collections::BTreeMap::new() }
+        Self {
+            replica,
+            counts: std::collections::BTreeMap::new(),
+        }
     }
 
     fn alphabet() -> Vec<u8> {
@@ -138,7 +161,10 @@ impl<const MERGE: usize, const WRAPS: bool> Subject for Tally<MERGE, WRAPS> {
     }
 
     fn pull(&mut self, other: &Self) {
-        other.counts.iter().for_each(|(replica, count)| self.take(*replica, *count));
+        other
+            .counts
+            .iter()
+            .for_each(|(replica, count)| self.take(*replica, *count));
     }
 
     fn view(&self) -> u64 {
@@ -146,7 +172,9 @@ impl<const MERGE: usize, const WRAPS: bool> Subject for Tally<MERGE, WRAPS> {
     }
 
     fn specification(past: Past<'_, u8>) -> u64 {
-        past.iter().map(|(_, record)| u64::from(record.operation)).sum()
+        past.iter()
+            .map(|(_, record)| u64::from(record.operation))
+            .sum()
     }
 
     fn stands_for(history: &History<u8>, id: OperationId, _: &(Replica, u8)) -> Operations {

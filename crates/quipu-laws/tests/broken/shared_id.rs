@@ -18,7 +18,10 @@ impl<const STRICT: bool> Subject for Log<STRICT> {
     type View = Vec<u8>;
 
     fn new(replica: Replica) -> Self {
-        Self { replica, entries: BTreeSet::new() }
+        Self {
+            replica,
+            entries: BTreeSet::new(),
+        }
     }
 
     fn alphabet() -> Vec<u8> {
@@ -26,7 +29,12 @@ impl<const STRICT: bool> Subject for Log<STRICT> {
     }
 
     fn edit(&mut self, content: &u8) -> Option<Self::Delta> {
-        let last = self.entries.iter().filter(|entry| entry.0 == self.replica).map(|entry| entry.1).max();
+        let last = self
+            .entries
+            .iter()
+            .filter(|entry| entry.0 == self.replica)
+            .map(|entry| entry.1)
+            .max();
         let entry = (self.replica, last.unwrap_or(0) + 1, *content);
         self.entries.insert(entry);
         Some(entry)
@@ -57,7 +65,11 @@ impl<const STRICT: bool> Subject for Log<STRICT> {
     }
 
     fn recode(&self) -> Result<Self, String> {
-        let names: BTreeSet<_> = self.entries.iter().map(|(replica, number, _)| (replica, number)).collect();
+        let names: BTreeSet<_> = self
+            .entries
+            .iter()
+            .map(|(replica, number, _)| (replica, number))
+            .collect();
         if STRICT && names.len() < self.entries.len() {
             return Err("two entries of one name".into());
         }
@@ -66,19 +78,32 @@ impl<const STRICT: bool> Subject for Log<STRICT> {
 }
 
 fn shared_ids() -> Settings {
-    Settings { weights: Weights::shared_ids(), executions: 100, ..Settings::default() }
+    Settings {
+        weights: Weights::shared_ids(),
+        executions: 100,
+        ..Settings::default()
+    }
 }
 
 #[test]
 fn a_decoder_that_refuses_what_a_join_accepts_is_found_by_shared_ids_alone() {
-    let alone = Settings { executions: 200, ..Settings::default() };
+    let alone = Settings {
+        executions: 200,
+        ..Settings::default()
+    };
     check::<Log<true>>(&alone).expect("right as long as ids are used once");
-    exhaust::<Log<true>>(Bounds { restarts: 1, ..Bounds::new(2, 2) })
-        .expect("right as long as ids are used once");
+    exhaust::<Log<true>>(Bounds {
+        restarts: 1,
+        ..Bounds::new(2, 2)
+    })
+    .expect("right as long as ids are used once");
     let failure = check::<Log<true>>(&shared_ids()).expect_err("two entries of one name");
     assert_eq!(failure.law, Law::ReadBack, "{failure}");
     assert!(
-        failure.story.iter().any(|step| step.contains("its id") || step.contains("same id")),
+        failure
+            .story
+            .iter()
+            .any(|step| step.contains("its id") || step.contains("same id")),
         "{failure}"
     );
     assert!(failure.story.len() <= 5, "{failure}");

@@ -34,7 +34,15 @@ impl Lateness {
         for _ in 0..BISECTIONS {
             // The geometric mean, rounded up to a tenth of a second.
             let quiet_time = (10.0 * (fails.max(0.1) * needed).sqrt()).ceil() / 10.0;
-            if passes(subject, &Options { quiet_time, ..options.clone() }, &Plan::Random, seed) {
+            if passes(
+                subject,
+                &Options {
+                    quiet_time,
+                    ..options.clone()
+                },
+                &Plan::Random,
+                seed,
+            ) {
                 needed = quiet_time;
             } else {
                 fails = quiet_time;
@@ -43,19 +51,29 @@ impl Lateness {
 
         let deadline = options.quiet_time;
         let sentence = format!("Correct, but too slow: {}.", facts(needed, deadline));
-        Some(Self { needed, deadline, sentence })
+        Some(Self {
+            needed,
+            deadline,
+            sentence,
+        })
     }
 
     /// The missed deadline as one of several reasons why a task is not solved.
     pub(super) fn reason(&self) -> String {
-        format!("The node is too slow: {}.", facts(self.needed, self.deadline))
+        format!(
+            "The node is too slow: {}.",
+            facts(self.needed, self.deadline)
+        )
     }
 
     /// The cause of the run's failure.
     pub(super) fn cause(&self) -> Cause {
         Cause {
             kind: CauseKind::NeverTold,
-            sentence: format!("the result is correct, but too slow: {}", facts(self.needed, self.deadline)),
+            sentence: format!(
+                "the result is correct, but too slow: {}",
+                facts(self.needed, self.deadline)
+            ),
             sure: true,
             lesson: "gossip",
             operation: None,
@@ -74,7 +92,10 @@ fn facts(needed: f64, deadline: f64) -> String {
 
 /// The options with a quiet time that is long enough for a slow node.
 pub(super) fn patient(options: &Options) -> Options {
-    Options { quiet_time: PATIENCE.max(options.quiet_time), ..options.clone() }
+    Options {
+        quiet_time: PATIENCE.max(options.quiet_time),
+        ..options.clone()
+    }
 }
 
 /// True if a failed run is valid with a longer quiet time.
@@ -86,6 +107,8 @@ pub(super) fn passes_later(subject: &Subject, options: &Options, plan: &Plan, se
 }
 
 fn passes(subject: &Subject, options: &Options, plan: &Plan, seed: u64) -> bool {
-    let run = subject.run(options, plan, seed, false).inspect_err(|_| subject.forget_error());
+    let run = subject
+        .run(options, plan, seed, false)
+        .inspect_err(|_| subject.forget_error());
     run.is_ok_and(|(_, checked)| checked.verdict == Validity::Valid)
 }

@@ -34,7 +34,10 @@ pub(super) fn unmet(stage: &Stage<'_>, merges: &[Merge]) -> Result<Vec<String>, 
     }
     let scene = stage.play(stage.cluster(LATENCY), |player| {
         let mut now = 100.0;
-        merges.iter().flat_map(|merge| merge.check(player, &mut now)).collect()
+        merges
+            .iter()
+            .flat_map(|merge| merge.check(player, &mut now))
+            .collect()
     });
     match scene {
         Err(_) if merges.iter().all(|merge| merge.optional) => Ok(Vec::new()),
@@ -50,7 +53,11 @@ impl Merge {
                 "The laws of `{name}` cannot be checked. The node must answer the request `combine` with `combine_ok` \
                  and the merged `value`, as the starting code does."
             );
-            return if self.optional { Vec::new() } else { vec![reason] };
+            return if self.optional {
+                Vec::new()
+            } else {
+                vec![reason]
+            };
         };
 
         let laws = [
@@ -58,11 +65,17 @@ impl Merge {
             ("commutative", results.not_commutative(&self.values)),
             ("associative", results.not_associative(&self.values)),
         ];
-        let broken = laws.into_iter().filter_map(|(law, example)| Some((law, example?)));
-        let mut reasons: Vec<_> =
-            broken.map(|(law, example)| format!("The merge of `{name}` is not {law}: {example}.")).collect();
+        let broken = laws
+            .into_iter()
+            .filter_map(|(law, example)| Some((law, example?)));
+        let mut reasons: Vec<_> = broken
+            .map(|(law, example)| format!("The merge of `{name}` is not {law}: {example}."))
+            .collect();
 
-        let missed = self.examples.iter().find(|[a, b, expected]| results.of(a, b) != expected);
+        let missed = self
+            .examples
+            .iter()
+            .find(|[a, b, expected]| results.of(a, b) != expected);
         if let Some([a, b, expected]) = missed.filter(|_| reasons.is_empty()) {
             let result = results.of(a, b);
             reasons.push(format!(
@@ -83,7 +96,9 @@ impl Merge {
         for (a, b) in pairs(&self.values) {
             let merged = results.of(a, b);
             nested.extend(
-                self.values.iter().flat_map(|c| [(merged.clone(), c.clone()), (c.clone(), merged.clone())]),
+                self.values
+                    .iter()
+                    .flat_map(|c| [(merged.clone(), c.clone()), (c.clone(), merged.clone())]),
             );
         }
         results.ask(&self.name, nested, player, now)?;
@@ -92,7 +107,9 @@ impl Merge {
 }
 
 fn pairs(values: &[Json]) -> impl Iterator<Item = (&Json, &Json)> {
-    values.iter().flat_map(move |a| values.iter().map(move |b| (a, b)))
+    values
+        .iter()
+        .flat_map(move |a| values.iter().map(move |b| (a, b)))
 }
 
 /// The results of one merge function, by the text of its arguments.
@@ -112,26 +129,34 @@ impl Results {
             let key = (a.to_string(), b.to_string());
             if !self.0.contains_key(&key) {
                 let request = json!({ "type": "combine", "field": field, "a": a, "b": b });
-                clients.entry(key).or_insert_with(|| player.request(*now, 0, request));
+                clients
+                    .entry(key)
+                    .or_insert_with(|| player.request(*now, 0, request));
             }
         }
 
         *now += 200.0;
         let recording = player.run_until(*now);
         for (key, client) in clients {
-            let reply = Some(recording.answer(client)).filter(|reply| reply["type"] == "combine_ok")?;
+            let reply =
+                Some(recording.answer(client)).filter(|reply| reply["type"] == "combine_ok")?;
             self.0.insert(key, reply.get("value")?.clone());
         }
         Some(())
     }
 
     fn of(&self, a: &Json, b: &Json) -> &Json {
-        self.0.get(&(a.to_string(), b.to_string())).unwrap_or(&Json::Null)
+        self.0
+            .get(&(a.to_string(), b.to_string()))
+            .unwrap_or(&Json::Null)
     }
 
     fn not_idempotent(&self, values: &[Json]) -> Option<String> {
         let a = values.iter().find(|a| self.of(a, a) != *a)?;
-        Some(format!("with a = `{a}`, `merge(a, a)` is `{}`", self.of(a, a)))
+        Some(format!(
+            "with a = `{a}`, `merge(a, a)` is `{}`",
+            self.of(a, a)
+        ))
     }
 
     fn not_commutative(&self, values: &[Json]) -> Option<String> {
@@ -146,8 +171,9 @@ impl Results {
     }
 
     fn not_associative(&self, values: &[Json]) -> Option<String> {
-        let mut triples: Vec<_> =
-            pairs(values).flat_map(|(a, b)| values.iter().map(move |c| (a, b, c))).collect();
+        let mut triples: Vec<_> = pairs(values)
+            .flat_map(|(a, b)| values.iter().map(move |c| (a, b, c)))
+            .collect();
         // Three different values make the clearest example.
         triples.sort_by_key(|(a, b, c)| a == b || b == c || a == c);
         triples.into_iter().find_map(|(a, b, c)| {

@@ -26,7 +26,9 @@ pub(super) fn update_after_uptime(stage: &Stage<'_>) -> Result<Option<String>, B
         reader
     })?;
 
-    let is_complete = (0..).zip(times).all(|(index, _)| shows(workload, recording.answer(reader), index));
+    let is_complete = (0..)
+        .zip(times)
+        .all(|(index, _)| shows(workload, recording.answer(reader), index));
     Ok((!is_complete).then(|| {
         format!(
             "After {UPTIME} seconds, n0 loses one of its own updates. Look for a number that grows with every message, \
@@ -77,8 +79,10 @@ pub(super) fn concurrent_settings(stage: &Stage<'_>) -> Result<Option<String>, B
         reads
     })?;
 
-    let quantities: Vec<_> =
-        reads.into_iter().map(|client| shown(recording.answer(client))["tea"].clone()).collect();
+    let quantities: Vec<_> = reads
+        .into_iter()
+        .map(|client| shown(recording.answer(client))["tea"].clone())
+        .collect();
     // Nodes that still disagree are slow or wrong, which the test runs report.
     let is_settled = quantities.windows(2).all(|pair| pair[0] == pair[1]);
     Ok(quantities.first().filter(|quantity| is_settled && **quantity != 5).map(|quantity| {

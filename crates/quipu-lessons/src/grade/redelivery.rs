@@ -37,19 +37,35 @@ pub(super) fn changed_read(stage: &Stage<'_>, old: Old) -> Result<Option<String>
 
         let mut deliveries = Vec::new();
         for message in messages.old {
-            let (Endpoint::Node(from), Endpoint::Node(to)) = (message.from, message.to) else { continue };
-            player.schedule(at, Action::Send { from, to, body: message.text.clone() });
+            let (Endpoint::Node(from), Endpoint::Node(to)) = (message.from, message.to) else {
+                continue;
+            };
+            player.schedule(
+                at,
+                Action::Send {
+                    from,
+                    to,
+                    body: message.text.clone(),
+                },
+            );
             deliveries.push((player.request(at + READ_AFTER, to, read()), message));
             at += SPACING;
         }
 
         let recording = player.run_until(at + 1000.0);
-        let reads =
-            deliveries.into_iter().map(|(client, message)| (shown(recording.answer(client)), message));
-        let (after, message) = reads.into_iter().find(|(after, _)| !after.is_null() && *after != before)?;
+        let reads = deliveries
+            .into_iter()
+            .map(|(client, message)| (shown(recording.answer(client)), message));
+        let (after, message) = reads
+            .into_iter()
+            .find(|(after, _)| !after.is_null() && *after != before)?;
         Some((before, after, message))
     });
-    let fault = if old == Old::Duplicate { "arrive twice" } else { "arrive late" };
+    let fault = if old == Old::Duplicate {
+        "arrive twice"
+    } else {
+        "arrive late"
+    };
     let (found, _) = scene.map_err(|error| Broken(format!("when messages {fault}, {error}")))?;
 
     Ok(found.map(|(before, after, Message { from, to, body, .. })| {
@@ -76,7 +92,10 @@ struct Converged {
 /// Updates each node in two rounds, and returns the time at which all show the same. For delayed messages, the links
 /// are cut during the first round. `None` if the nodes do not converge, which other checks report.
 fn converge(stage: &Stage<'_>, player: &mut Player<'_>, old: Old) -> Option<(f64, Converged)> {
-    let (workload, round) = (stage.options.workload, 1000.0 * stage.options.quiet_time.max(3.0));
+    let (workload, round) = (
+        stage.options.workload,
+        1000.0 * stage.options.quiet_time.max(3.0),
+    );
     if old == Old::Delayed {
         stage.links(player, 0.0, Action::Cut);
         stage.links(player, round, Action::Heal);
@@ -99,10 +118,15 @@ fn converge(stage: &Stage<'_>, player: &mut Player<'_>, old: Old) -> Option<(f64
     let reads = stage.read_all(player, 2.0 * round + 200.0);
     let end = 2.0 * round + 1200.0;
     let recording = player.run_until(end);
-    let is_done =
-        |client: &u32| recording.answer(*client)["type"].as_str().is_some_and(|kind| kind != "error");
-    let values: BTreeSet<_> =
-        reads.iter().map(|client| shown(recording.answer(*client)).to_string()).collect();
+    let is_done = |client: &u32| {
+        recording.answer(*client)["type"]
+            .as_str()
+            .is_some_and(|kind| kind != "error")
+    };
+    let values: BTreeSet<_> = reads
+        .iter()
+        .map(|client| shown(recording.answer(*client)).to_string())
+        .collect();
     if !updates.iter().chain(&reads).all(is_done) || values.len() > 1 {
         return None;
     }
@@ -110,13 +134,25 @@ fn converge(stage: &Stage<'_>, player: &mut Player<'_>, old: Old) -> Option<(f64
     let mut seen = BTreeSet::new();
     let messages: Vec<_> = recording
         .between_nodes()
-        .filter(|message| if old == Old::Delayed { message.is_lost } else { message.arrived.is_some() })
+        .filter(|message| {
+            if old == Old::Delayed {
+                message.is_lost
+            } else {
+                message.arrived.is_some()
+            }
+        })
         .filter(|message| seen.insert((message.from, message.to, message.body.to_string())))
         .collect();
     // The newest come first: repeating them tests idempotence alone.
-    let sample = messages.iter().rev().step_by(messages.len().div_ceil(MESSAGES_MAX).max(1));
+    let sample = messages
+        .iter()
+        .rev()
+        .step_by(messages.len().div_ceil(MESSAGES_MAX).max(1));
     Some((
         end,
-        Converged { old: sample.map(|message| (*message).clone()).collect(), reader: *reads.first()? },
+        Converged {
+            old: sample.map(|message| (*message).clone()).collect(),
+            reader: *reads.first()?,
+        },
     ))
 }

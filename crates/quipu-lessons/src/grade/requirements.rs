@@ -51,16 +51,29 @@ pub(super) fn unmet(stage: &Stage<'_>, rules: &Rules) -> Result<Vec<String>, Bro
     let options = &rules.options;
     let implied = [
         (Requirement::SeparateMemory, true),
-        (Requirement::LossRecovery, options.nemesis.contains(&NemesisKind::Partition) || options.loss > 0.0),
-        (Requirement::Duplicates, !stage.has_stores() || options.duplicate > 0.0),
+        (
+            Requirement::LossRecovery,
+            options.nemesis.contains(&NemesisKind::Partition) || options.loss > 0.0,
+        ),
+        (
+            Requirement::Duplicates,
+            !stage.has_stores() || options.duplicate > 0.0,
+        ),
         (Requirement::Reordering, !stage.has_stores()),
     ];
-    let implied = implied.into_iter().filter(|(_, applies)| *applies && options.node_count > 1);
-    let mut all: BTreeSet<_> = implied.map(|(name, _)| name).chain(rules.requires.iter().copied()).collect();
+    let implied = implied
+        .into_iter()
+        .filter(|(_, applies)| *applies && options.node_count > 1);
+    let mut all: BTreeSet<_> = implied
+        .map(|(name, _)| name)
+        .chain(rules.requires.iter().copied())
+        .collect();
 
     let mut reasons = Vec::new();
     while let Some(requirement) = all.pop_first() {
-        let Some(reason) = requirement.check(stage)? else { continue };
+        let Some(reason) = requirement.check(stage)? else {
+            continue;
+        };
         reasons.push(reason);
         // The same mistake usually fails both.
         if requirement == Requirement::Duplicates {
@@ -146,8 +159,11 @@ fn visibility(
 
     let mut sights = Vec::new();
     for (reader, client) in stage.nodes().zip(reads) {
-        let sight =
-            |writer| Sight { reader, writer, sees: shows(workload, recording.answer(client), writer) };
+        let sight = |writer| Sight {
+            reader,
+            writer,
+            sees: shows(workload, recording.answer(client), writer),
+        };
         sights.extend(stage.nodes().filter(|writer| *writer != reader).map(sight));
     }
     Ok(sights)
@@ -158,7 +174,9 @@ fn shared_memory(stage: &Stage<'_>) -> Reason {
         stage.links(player, 0.0, Action::Cut);
         stage.cut_stores(player);
     };
-    let leak = visibility(stage, &isolate, 1.0)?.into_iter().find(|sight| sight.sees);
+    let leak = visibility(stage, &isolate, 1.0)?
+        .into_iter()
+        .find(|sight| sight.sees);
     Ok(leak.map(|Sight { reader, writer, .. }| {
         format!(
             "n{reader} shows an update of n{writer}, although all links are cut. The nodes share memory or files, which \
@@ -181,9 +199,15 @@ fn never_seen(
 ) -> Result<Option<Sight>, Broken> {
     let missing_after = |seconds| {
         let sights = visibility(stage, faults, healed + seconds)?;
-        Ok(sights.into_iter().find(|sight| relevant(sight) && !sight.sees))
+        Ok(sights
+            .into_iter()
+            .find(|sight| relevant(sight) && !sight.sees))
     };
-    if missing_after(RECOVERY)?.is_some() { missing_after(SLOW_RECOVERY) } else { Ok(None) }
+    if missing_after(RECOVERY)?.is_some() {
+        missing_after(SLOW_RECOVERY)
+    } else {
+        Ok(None)
+    }
 }
 
 fn unrepeated_message(stage: &Stage<'_>) -> Reason {
@@ -211,7 +235,12 @@ fn unforwarded_update(stage: &Stage<'_>) -> Reason {
 
 fn early_acknowledgement(stage: &Stage<'_>) -> Reason {
     // Competing adds take many round trips, and a read can overtake them.
-    let load = Load { adds: (12, 0.0), reads: (12, 11.0), is_cut: false, due: Due::Own };
+    let load = Load {
+        adds: (12, 0.0),
+        reads: (12, 11.0),
+        is_cut: false,
+        due: Due::Own,
+    };
     if let Some(read) = load.missed_add(stage, stage.cluster(5.0))? {
         return Ok(Some(format!(
             "{read}. In this run, twelve adds arrived at once. Acknowledge an add only when every later read on this \
@@ -223,7 +252,12 @@ fn early_acknowledgement(stage: &Stage<'_>) -> Reason {
     let mut cluster = stage.cluster(5.0);
     cluster.network.latency.distribution = Distribution::Exponential;
     let pause = 1000.0 * (stage.options.quiet_time + 10.0);
-    let load = Load { adds: (120, 25.0), reads: (2, pause), is_cut: false, due: Due::All };
+    let load = Load {
+        adds: (120, 25.0),
+        reads: (2, pause),
+        is_cut: false,
+        due: Due::All,
+    };
     Ok(load.missed_add(stage, cluster)?.map(|read| {
         format!(
             "{read}. In this run, requests overtook each other on their way to the store. Wait for the answer to a \
@@ -235,16 +269,28 @@ fn early_acknowledgement(stage: &Stage<'_>) -> Reason {
 fn stale_read(stage: &Stage<'_>) -> Reason {
     // With links between the nodes, a message can be as fast as the client's next request.
     for is_cut in [false, true] {
-        let load = Load { adds: (6, 101.0), reads: (100, 7.0), is_cut, due: Due::All };
+        let load = Load {
+            adds: (6, 101.0),
+            reads: (100, 7.0),
+            is_cut,
+            due: Due::All,
+        };
         if let Some(read) = load.missed_add(stage, stage.cluster(1.0))? {
-            return Ok(Some(format!("{read}. A read must also include the adds of other nodes.")));
+            return Ok(Some(format!(
+                "{read}. A read must also include the adds of other nodes."
+            )));
         }
     }
 
     // If a read does not wait for its fence, it overtakes it half of the time.
     let mut cluster = stage.cluster(5.0);
     cluster.network.latency.distribution = Distribution::Uniform;
-    let load = Load { adds: (60, 200.0), reads: (80, 150.0), is_cut: false, due: Due::All };
+    let load = Load {
+        adds: (60, 200.0),
+        reads: (80, 150.0),
+        is_cut: false,
+        due: Due::All,
+    };
     Ok(load.missed_add(stage, cluster)?.map(|read| {
         format!(
             "{read}. In this run, requests overtook each other on their way to the store. A write makes a read current \
@@ -278,16 +324,17 @@ impl Load {
             if self.is_cut {
                 stage.links(player, 0.0, Action::Cut);
             }
-            let [adds, reads] = [(self.adds, add(1)), (self.reads, read())].map(|((count, every), body)| {
-                let request = |turn: u16| {
-                    player.request(
-                        100.0 + every * f64::from(turn),
-                        turn % stage.options.node_count,
-                        body.clone(),
-                    )
-                };
-                (0..count).map(request).collect::<Vec<_>>()
-            });
+            let [adds, reads] =
+                [(self.adds, add(1)), (self.reads, read())].map(|((count, every), body)| {
+                    let request = |turn: u16| {
+                        player.request(
+                            100.0 + every * f64::from(turn),
+                            turn % stage.options.node_count,
+                            body.clone(),
+                        )
+                    };
+                    (0..count).map(request).collect::<Vec<_>>()
+                });
             player.run_until(1500.0 + self.reads.1 * f64::from(self.reads.0));
             (adds, reads)
         })?;
@@ -297,7 +344,11 @@ impl Load {
             .filter(|reply| reply.body["type"] == "add_ok")
             .filter_map(|reply| Some((reply.from, reply.arrived?)))
             .collect();
-        let whose = if self.due == Due::Own { "its own" } else { "the" };
+        let whose = if self.due == Due::Own {
+            "its own"
+        } else {
+            "the"
+        };
         Ok(reads.into_iter().find_map(|client| {
             let (request, value) = (recording.request(client)?, recording.answer(client)["value"].as_f64()?);
             let is_due = |node| self.due == Due::All || node == request.to;
@@ -326,7 +377,10 @@ fn idle_messages(stage: &Stage<'_>) -> Reason {
                 player.request(100.0, 0, add(1));
             }
             let recording = player.run_until(IDLE_AFTER + 1000.0 * f64::from(seconds));
-            recording.between_nodes().filter(|message| message.sent > IDLE_AFTER).count()
+            recording
+                .between_nodes()
+                .filter(|message| message.sent > IDLE_AFTER)
+                .count()
         })?;
 
         let usual = per_tick * usize::from(ticks);

@@ -59,9 +59,18 @@ impl Rules {
 
     /// Reads the rules from the content of a `task.json`.
     pub fn from_json(definition: &Json) -> Result<Self, RulesError> {
-        let Definition { options, requires, merges, trials } =
-            Definition::deserialize(definition).map_err(RulesError::new)?;
-        Ok(Self { options: parse_options(&options.to_string())?, requires, merges, trials })
+        let Definition {
+            options,
+            requires,
+            merges,
+            trials,
+        } = Definition::deserialize(definition).map_err(RulesError::new)?;
+        Ok(Self {
+            options: parse_options(&options.to_string())?,
+            requires,
+            merges,
+            trials,
+        })
     }
 
     /// Describes the test runs: see [`conditions`].
@@ -75,8 +84,14 @@ impl Rules {
 /// The defaults are those of `quipu explore`. As on the command line, a strict test is thorough, so each of its runs
 /// has the partition that it promises.
 pub fn parse_options(given: &str) -> Result<Options, RulesError> {
-    let given: serde_json::Map<String, Json> = serde_json::from_str(given).map_err(RulesError::new)?;
-    let mut all = json!(Options { node_count: 3, rate: 100.0, time_limit: 20, ..Options::default() });
+    let given: serde_json::Map<String, Json> =
+        serde_json::from_str(given).map_err(RulesError::new)?;
+    let mut all = json!(Options {
+        node_count: 3,
+        rate: 100.0,
+        time_limit: 20,
+        ..Options::default()
+    });
     for (name, value) in &given {
         let unknown = || RulesError(format!("there is no option `{name}`"));
         *all.get_mut(snake_case(name)).ok_or_else(unknown)? = value.clone();
@@ -103,24 +118,52 @@ fn snake_case(name: &str) -> String {
 pub fn conditions(options: &Options) -> String {
     let has = |kind| options.nemesis.contains(&kind);
     let faults = [
-        (has(NemesisKind::Partition), "links between nodes are cut".to_owned()),
-        (has(NemesisKind::NoStore), "no node can reach a store".into()),
-        (has(NemesisKind::StorePartition), "nodes are cut off from the stores".into()),
+        (
+            has(NemesisKind::Partition),
+            "links between nodes are cut".to_owned(),
+        ),
+        (
+            has(NemesisKind::NoStore),
+            "no node can reach a store".into(),
+        ),
+        (
+            has(NemesisKind::StorePartition),
+            "nodes are cut off from the stores".into(),
+        ),
         (has(NemesisKind::Kill), "nodes are stopped".into()),
         (has(NemesisKind::Pause), "nodes are paused".into()),
         (has(NemesisKind::Slow), "the network slows down".into()),
-        (options.latency_dist != LatencyDistribution::Constant, "messages overtake each other".into()),
-        (options.duplicate > 0.0, format!("{:.0} % of messages arrive twice", 100.0 * options.duplicate)),
-        (options.loss > 0.0, format!("{:.0} % of messages are lost", 100.0 * options.loss)),
+        (
+            options.latency_dist != LatencyDistribution::Constant,
+            "messages overtake each other".into(),
+        ),
+        (
+            options.duplicate > 0.0,
+            format!(
+                "{:.0} % of messages arrive twice",
+                100.0 * options.duplicate
+            ),
+        ),
+        (
+            options.loss > 0.0,
+            format!("{:.0} % of messages are lost", 100.0 * options.loss),
+        ),
     ];
-    let faults: Vec<_> = faults.into_iter().filter_map(|(happens, words)| happens.then_some(words)).collect();
+    let faults: Vec<_> = faults
+        .into_iter()
+        .filter_map(|(happens, words)| happens.then_some(words))
+        .collect();
     let faults = match faults.split_last() {
         None => "There are no faults".into(),
         Some((last, [])) => format!("Meanwhile, {last}"),
         Some((last, others)) => format!("Meanwhile, {} and {last}", others.join(", ")),
     };
 
-    let about = if options.time_spread > 0.0 { "about " } else { "" };
+    let about = if options.time_spread > 0.0 {
+        "about "
+    } else {
+        ""
+    };
     format!(
         "{}, {} requests per second for {about}{}. {faults}. Deadline: {} after the load, every node must show all updates.",
         counted(options.node_count, "node"),
@@ -138,17 +181,27 @@ mod tests {
 
     #[test]
     fn options_have_the_defaults_of_an_exploration() {
-        let given = r#"{"workload": "or-set", "nemesis": ["partition"], "timeLimit": 3, "strict": true}"#;
+        let given =
+            r#"{"workload": "or-set", "nemesis": ["partition"], "timeLimit": 3, "strict": true}"#;
         let options = parse_options(given).unwrap();
-        assert_eq!((options.workload, options.nemesis), (Workload::OrSet, vec![NemesisKind::Partition]));
-        assert_eq!((options.node_count, options.concurrency, options.time_limit), (3, 6, 3));
+        assert_eq!(
+            (options.workload, options.nemesis),
+            (Workload::OrSet, vec![NemesisKind::Partition])
+        );
+        assert_eq!(
+            (options.node_count, options.concurrency, options.time_limit),
+            (3, 6, 3)
+        );
         assert!(options.thorough);
     }
 
     #[test]
     fn invalid_rules_are_named() {
         let problem = |definition| Rules::parse(definition).unwrap_err().to_string();
-        assert_eq!(problem(r#"{"options": {"nodes": 3}}"#), "there is no option `nodes`");
+        assert_eq!(
+            problem(r#"{"options": {"nodes": 3}}"#),
+            "there is no option `nodes`"
+        );
         assert!(problem(r#"{"options": {"workload": "g-counte"}}"#).contains("g-counte"));
         assert!(problem(r#"{"options": {"loss": 2}}"#).contains("--loss"));
         assert!(problem(r#"{"options": {}, "requires": ["luck"]}"#).contains("luck"));
@@ -156,8 +209,7 @@ mod tests {
 
     #[test]
     fn the_conditions_name_each_fault_and_the_deadline() {
-        let given =
-            r#"{"timeLimit": 3, "quietTime": 0.1, "nemesis": ["partition"], "duplicate": 0.1, "loss": 0.05}"#;
+        let given = r#"{"timeLimit": 3, "quietTime": 0.1, "nemesis": ["partition"], "duplicate": 0.1, "loss": 0.05}"#;
         assert_eq!(
             conditions(&parse_options(given).unwrap()),
             "3 nodes, 100 requests per second for 3 seconds. Meanwhile, links between nodes are cut, 10 % of \

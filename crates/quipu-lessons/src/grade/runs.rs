@@ -86,12 +86,25 @@ pub fn test(
     let seed = world_seed(options.seed);
     let (run, mut checked) = subject.run(options, &Plan::Random, seed, true)?;
     let valid = checked.verdict == Validity::Valid;
-    let late = if valid { None } else { Lateness::of(subject, options, seed) };
+    let late = if valid {
+        None
+    } else {
+        Lateness::of(subject, options, seed)
+    };
     blame_deadline(&mut checked, late.as_ref());
 
     let told = tell(&run, &checked);
-    let shown = if told.len() <= SENTENCES_MAX { &told[..] } else { &[] };
-    let labels = RunLabels { node: &subject.label, command, is_virtual: true, files };
+    let shown = if told.len() <= SENTENCES_MAX {
+        &told[..]
+    } else {
+        &[]
+    };
+    let labels = RunLabels {
+        node: &subject.label,
+        command,
+        is_virtual: true,
+        files,
+    };
     Ok(Explained {
         valid,
         verdict: checked.verdict.sentence(),
@@ -105,10 +118,18 @@ pub fn test(
 
 /// Runs the seeds from that of the options on. With `may_be_slow`, failed runs are repeated with a longer quiet time,
 /// until one of them fails again.
-pub fn many(subject: &Subject, options: &Options, seeds: u64, may_be_slow: bool) -> Result<Explored, Broken> {
+pub fn many(
+    subject: &Subject,
+    options: &Options,
+    seeds: u64,
+    may_be_slow: bool,
+) -> Result<Explored, Broken> {
     let mut explored = Explored::default();
     for seed in (0..seeds).map(|offset| options.seed.wrapping_add(offset)) {
-        let options = Options { seed, ..options.clone() };
+        let options = Options {
+            seed,
+            ..options.clone()
+        };
         explored.done += 1;
         if seed_passes(subject, &options)? {
             continue;
@@ -156,15 +177,29 @@ pub fn shortest(
     }
     let late = Lateness::of(subject, options, seed);
     let Some(kind) = checked.kinds.first().copied() else {
-        return Ok(Some(failure(subject, options, options.seed, (run, checked), late, None)));
+        return Ok(Some(failure(
+            subject,
+            options,
+            options.seed,
+            (run, checked),
+            late,
+            None,
+        )));
     };
 
-    let failing = Failing { options: options.clone(), script: run.script(), world_seed: seed, kind };
+    let failing = Failing {
+        options: options.clone(),
+        script: run.script(),
+        world_seed: seed,
+        kind,
+    };
     let short = shrunk(subject, failing, watch);
     let plan = Plan::Script(short.script.clone());
     let patient = patient(options);
     // A node can be both wrong and slow. Its shortest run must show that it is wrong.
-    if late.is_none() && *options != patient && passes_later(subject, &short.options, &plan, short.world_seed)
+    if late.is_none()
+        && *options != patient
+        && passes_later(subject, &short.options, &plan, short.world_seed)
     {
         return shortest(subject, &patient, watch);
     }
@@ -174,18 +209,34 @@ pub fn shortest(
     Ok(Some(if again.1.verdict == Validity::Valid {
         failure(subject, options, options.seed, (run, checked), late, None)
     } else {
-        failure(subject, &short.options, options.seed, again, late, Some(&short))
+        failure(
+            subject,
+            &short.options,
+            options.seed,
+            again,
+            late,
+            Some(&short),
+        )
     }))
 }
 
-fn shrunk(subject: &Subject, failing: Failing, watch: &mut dyn FnMut(Effort) -> ControlFlow<()>) -> Failing {
+fn shrunk(
+    subject: &Subject,
+    failing: Failing,
+    watch: &mut dyn FnMut(Effort) -> ControlFlow<()>,
+) -> Failing {
     let mut operations = 0;
     let mut watch = |failing: &Failing, effort| {
         operations += failing.script.operations.len();
         subject.flow()?;
-        if operations > SHRINK_OPERATIONS { ControlFlow::Break(()) } else { watch(effort) }
+        if operations > SHRINK_OPERATIONS {
+            ControlFlow::Break(())
+        } else {
+            watch(effort)
+        }
     };
-    let attempt = |options: &Options, plan: &Plan, seed| subject.run(options, plan, seed, false).ok();
+    let attempt =
+        |options: &Options, plan: &Plan, seed| subject.run(options, plan, seed, false).ok();
     match subject.make() {
         Some(make) => shrink(failing, make, SHRINK_RUNS, &mut watch).0,
         None => shrink_program(failing, &attempt, PROGRAM_SHRINK_RUNS, &mut watch).0,
@@ -208,9 +259,20 @@ fn failure(
 
     shorten(&mut run, &checked);
     let told = tell(&run, &checked);
-    let labels = RunLabels { node: &subject.label, command: "", is_virtual: true, files: &[] };
+    let labels = RunLabels {
+        node: &subject.label,
+        command: "",
+        is_virtual: true,
+        files: &[],
+    };
     let page = page::render(&PageData::from_run(options, labels, &run, &checked, &told));
-    Failure { seed, late, summary, story: lines(&run, &checked, told, &readings.unwrap_or_default()), page }
+    Failure {
+        seed,
+        late,
+        summary,
+        story: lines(&run, &checked, told, &readings.unwrap_or_default()),
+        page,
+    }
 }
 
 /// Replaces the causes of a late run. They describe messages that had only not been sent yet.

@@ -99,7 +99,10 @@ impl Recording {
 
     /// The reply that has reached a client in time.
     pub fn reply(&self, client: u32) -> Option<&Message> {
-        let (request, reply) = (self.request(client)?, self.messages.get(*self.replies.get(&client)?)?);
+        let (request, reply) = (
+            self.request(client)?,
+            self.messages.get(*self.replies.get(&client)?)?,
+        );
         let is_in_time = reply.sent - request.arrived? <= 1000.0 * REPLY_WITHIN.as_secs_f64();
         (is_in_time && reply.arrived.is_some()).then_some(reply)
     }
@@ -112,7 +115,9 @@ impl Recording {
     /// The messages between nodes.
     pub fn between_nodes(&self) -> impl DoubleEndedIterator<Item = &Message> {
         let is_peer = |end: Endpoint| matches!(end, Endpoint::Node(_));
-        self.messages.iter().filter(move |message| is_peer(message.from) && is_peer(message.to))
+        self.messages
+            .iter()
+            .filter(move |message| is_peer(message.from) && is_peer(message.to))
     }
 
     fn sent(&mut self, event: &TraceEvent, at: f64, bodies: &Bodies) {
@@ -148,9 +153,22 @@ impl Recording {
 
 /// The cluster of a scene. Its messages do not wait for each other, so that each action happens on time.
 pub fn cluster(node_count: u16, latency: f64, seed: u64) -> Cluster {
-    let latency = Latency { mean: duration(latency), ..Latency::default() };
-    let network = NetworkConfig { latency, apart: true, ..NetworkConfig::default() };
-    Cluster { node_count, network, seq_kv: SeqKv::Maelstrom, seed, trace: true }
+    let latency = Latency {
+        mean: duration(latency),
+        ..Latency::default()
+    };
+    let network = NetworkConfig {
+        latency,
+        apart: true,
+        ..NetworkConfig::default()
+    };
+    Cluster {
+        node_count,
+        network,
+        seq_kv: SeqKv::Maelstrom,
+        seed,
+        trace: true,
+    }
 }
 
 /// Starts a cluster and lets `direct` play on it. Returns its result and the recording.
@@ -166,11 +184,21 @@ pub fn play<T>(
         // A program has exchanged `init` by now.
         world.take_trace();
         let (began, recording) = (world.now(), Recording::default());
-        let mut player = Player { world, began, cuts: Vec::new(), script: Vec::new(), clients: 0, recording };
+        let mut player = Player {
+            world,
+            began,
+            cuts: Vec::new(),
+            script: Vec::new(),
+            clients: 0,
+            recording,
+        };
         let result = direct(&mut player);
 
         let mistakes = player.world.finish();
-        match mistakes.iter().find(|mistake| mistake.kind == MistakeKind::Exited) {
+        match mistakes
+            .iter()
+            .find(|mistake| mistake.kind == MistakeKind::Exited)
+        {
             Some(exit) => Err(Broken(exit.to_string())),
             None => Ok((result, player.recording)),
         }
@@ -190,7 +218,9 @@ pub struct Player<'a> {
 
 impl std::fmt::Debug for Player<'_> {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
-        f.debug_struct("Player").field("script", &self.script).finish_non_exhaustive()
+        f.debug_struct("Player")
+            .field("script", &self.script)
+            .finish_non_exhaustive()
     }
 }
 
@@ -210,8 +240,11 @@ impl Player<'_> {
 
     /// Runs the script up to a time, and returns the recording so far.
     pub fn run_until(&mut self, until: f64) -> &Recording {
-        self.script.sort_by(|(one, _), (other, _)| one.total_cmp(other));
-        let later = self.script.split_off(self.script.partition_point(|(at, _)| *at <= until));
+        self.script
+            .sort_by(|(one, _), (other, _)| one.total_cmp(other));
+        let later = self
+            .script
+            .split_off(self.script.partition_point(|(at, _)| *at <= until));
         for (at, action) in std::mem::replace(&mut self.script, later) {
             self.wait(at);
             self.act(action);
@@ -229,7 +262,8 @@ impl Player<'_> {
         match action {
             // The recording has each reply as it was sent, so the world's check of its shape is not used.
             Action::Request { client, node, body } => {
-                self.world.request(client, node, 1, &request_of(&body), ReplyShape::Add);
+                self.world
+                    .request(client, node, 1, &request_of(&body), ReplyShape::Add);
             }
             Action::Send { from, to, body } => self.world.send_as(from, to, &body),
             Action::Cut(link) => {
@@ -241,7 +275,10 @@ impl Player<'_> {
                 // A world heals all links at once.
                 self.world.inject(&Fault::Heal);
                 self.world.inject(&Fault::StoreHeal);
-                self.cuts.clone().into_iter().for_each(|cut| self.block(cut));
+                self.cuts
+                    .clone()
+                    .into_iter()
+                    .for_each(|cut| self.block(cut));
             }
             Action::Kill(node) => self.world.inject(&Fault::Kill(vec![node])),
             Action::Restart(node) => self.world.inject(&Fault::Restart(vec![node])),
@@ -252,7 +289,8 @@ impl Player<'_> {
         match link {
             Link::Nodes(one, other) => {
                 for (receiver, sender) in [(one, other), (other, one)] {
-                    self.world.inject(&Fault::Partition(Partition::one_way(receiver, sender)));
+                    self.world
+                        .inject(&Fault::Partition(Partition::one_way(receiver, sender)));
                 }
             }
             Link::Stores(node) => self.world.inject(&Fault::StorePartition(vec![node])),
@@ -286,8 +324,20 @@ fn request_of(body: &Json) -> Request {
         let encoded = encode_request(request, 0);
         fields.keys().all(|name| encoded.contains_key(name))
     };
-    decode_request(&text).request.ok().filter(is_complete).unwrap_or_else(|| {
-        let kind = fields.remove("type").as_ref().and_then(Value::as_text).unwrap_or_default().into();
-        Request::Custom { kind, fields: Value::Map(Arc::new(fields)) }
-    })
+    decode_request(&text)
+        .request
+        .ok()
+        .filter(is_complete)
+        .unwrap_or_else(|| {
+            let kind = fields
+                .remove("type")
+                .as_ref()
+                .and_then(Value::as_text)
+                .unwrap_or_default()
+                .into();
+            Request::Custom {
+                kind,
+                fields: Value::Map(Arc::new(fields)),
+            }
+        })
 }

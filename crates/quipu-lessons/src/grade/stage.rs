@@ -41,7 +41,11 @@ pub(super) struct Stage<'a> {
 }
 
 impl<'a> Stage<'a> {
-    pub(super) const fn new(subject: &'a Subject, options: &'a Options, on_scene: &'a dyn Fn(u64)) -> Self {
+    pub(super) const fn new(
+        subject: &'a Subject,
+        options: &'a Options,
+        on_scene: &'a dyn Fn(u64),
+    ) -> Self {
         Self {
             subject,
             options,
@@ -87,18 +91,24 @@ impl<'a> Stage<'a> {
 
     /// Cuts or heals all links between nodes.
     pub(super) fn links(&self, player: &mut Player<'_>, at: f64, action: fn(Link) -> Action) {
-        for (one, other) in self.nodes().flat_map(|other| (0..other).map(move |one| (one, other))) {
+        for (one, other) in self
+            .nodes()
+            .flat_map(|other| (0..other).map(move |one| (one, other)))
+        {
             player.schedule(at, action(Link::Nodes(one, other)));
         }
     }
 
     pub(super) fn cut_stores(&self, player: &mut Player<'_>) {
-        self.nodes().for_each(|node| player.schedule(0.0, Action::Cut(Link::Stores(node))));
+        self.nodes()
+            .for_each(|node| player.schedule(0.0, Action::Cut(Link::Stores(node))));
     }
 
     /// Schedules a read on each node, and returns the clients.
     pub(super) fn read_all(&self, player: &mut Player<'_>, at: f64) -> Vec<u32> {
-        self.nodes().map(|node| player.request(at, node, read())).collect()
+        self.nodes()
+            .map(|node| player.request(at, node, read()))
+            .collect()
     }
 }
 
@@ -120,7 +130,9 @@ pub(super) fn amounts_in(value: &Json) -> Vec<i64> {
     let text = value.to_string();
     let numbers = text.split(|letter: char| !letter.is_ascii_digit() && letter != '.');
     let integers = numbers.filter_map(|number| number.trim_end_matches(".0").parse::<i64>().ok());
-    integers.filter(|number| (1..UNIT << ADDS_MAX).contains(number) && number % UNIT == 0).collect()
+    integers
+        .filter(|number| (1..UNIT << ADDS_MAX).contains(number) && number % UNIT == 0)
+        .collect()
 }
 
 /// True if a sum of deltas contains all adds of another one.
@@ -140,14 +152,28 @@ pub(super) struct Call<'a> {
 
 /// The requests to stores in the order of sending.
 pub(super) fn calls(recording: &Recording) -> Vec<Call<'_>> {
-    let answers = recording.messages.iter().filter(|message| matches!(message.from, Endpoint::Service(_)));
-    let answers: BTreeMap<_, _> = answers.map(|answer| ((answer.to, answer.number), &answer.body)).collect();
+    let answers = recording
+        .messages
+        .iter()
+        .filter(|message| matches!(message.from, Endpoint::Service(_)));
+    let answers: BTreeMap<_, _> = answers
+        .map(|answer| ((answer.to, answer.number), &answer.body))
+        .collect();
     let calls = recording.messages.iter().filter_map(|message| {
         let (Endpoint::Node(node), Endpoint::Service(service)) = (message.from, message.to) else {
             return None;
         };
-        let answer = answers.get(&(message.from, message.number)).copied().unwrap_or(&Json::Null);
-        Some(Call { node, service, at: message.sent, body: &message.body, answer })
+        let answer = answers
+            .get(&(message.from, message.number))
+            .copied()
+            .unwrap_or(&Json::Null);
+        Some(Call {
+            node,
+            service,
+            at: message.sent,
+            body: &message.body,
+            answer,
+        })
     });
     calls.collect()
 }

@@ -59,18 +59,35 @@ pub(super) fn lines(
     });
     let is_guilty = |sentence: &Sentence| match message {
         Some(message) => sentence.messages.contains(&message),
-        None => wrong.is_some_and(|(at, verb)| sentence.at == Some(at) && sentence.text.contains(verb)),
+        None => {
+            wrong.is_some_and(|(at, verb)| sentence.at == Some(at) && sentence.text.contains(verb))
+        }
     };
     let mut at = 0.0;
     let mut lines = Vec::new();
     for sentence in told {
-        at = sentence.at.map_or(at, |moment| 1000.0 * moment.as_secs_f64());
+        at = sentence
+            .at
+            .map_or(at, |moment| 1000.0 * moment.as_secs_f64());
         let guilty = is_guilty(&sentence);
-        let messages = sentence.messages.iter().filter_map(|id| arrow(run, *id, readings)).collect();
-        lines.push(Line { at, text: sentence.text, guilty, messages });
+        let messages = sentence
+            .messages
+            .iter()
+            .filter_map(|id| arrow(run, *id, readings))
+            .collect();
+        lines.push(Line {
+            at,
+            text: sentence.text,
+            guilty,
+            messages,
+        });
     }
     if let Some(cause) = cause {
-        let label = if cause.sure { "Cause" } else { "Possible cause" };
+        let label = if cause.sure {
+            "Cause"
+        } else {
+            "Possible cause"
+        };
         lines.push(Line {
             at,
             text: format!("{label}: {}.", cause.sentence),
@@ -102,10 +119,29 @@ fn wrong_answer<'a>(run: &'a Run, checked: &Checked) -> Option<&'a Operation> {
         return None;
     }
     let finding = checked.workload();
-    let is_wrong = |op: &&Operation| op.is_final && op.is_ok() && finding.wrong_finals.contains(&op.process);
-    let found = checked.reads.iter().flat_map(|check| &check.examples).map(|example| example.operation);
-    let unserved = checked.findings.iter().flat_map(|finding| &finding.blamed).copied();
-    let known = finding.blamed.iter().copied().chain(unserved).chain(found).next();
-    let found = run.history.iter().find(is_wrong).or_else(|| run.history.get(known?));
+    let is_wrong =
+        |op: &&Operation| op.is_final && op.is_ok() && finding.wrong_finals.contains(&op.process);
+    let found = checked
+        .reads
+        .iter()
+        .flat_map(|check| &check.examples)
+        .map(|example| example.operation);
+    let unserved = checked
+        .findings
+        .iter()
+        .flat_map(|finding| &finding.blamed)
+        .copied();
+    let known = finding
+        .blamed
+        .iter()
+        .copied()
+        .chain(unserved)
+        .chain(found)
+        .next();
+    let found = run
+        .history
+        .iter()
+        .find(is_wrong)
+        .or_else(|| run.history.get(known?));
     found.or_else(|| run.history.iter().rfind(|op| op.is_ok()))
 }

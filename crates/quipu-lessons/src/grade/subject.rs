@@ -61,7 +61,9 @@ pub struct Cluster {
 
 impl fmt::Debug for Subject {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.debug_struct("Subject").field("label", &self.label).finish_non_exhaustive()
+        f.debug_struct("Subject")
+            .field("label", &self.label)
+            .finish_non_exhaustive()
     }
 }
 
@@ -79,13 +81,23 @@ impl Subject {
         error: fn() -> Option<String>,
         forget: fn(),
     ) -> Self {
-        Self { label: label.into(), nodes: Nodes::Simulated { make, error, forget } }
+        Self {
+            label: label.into(),
+            nodes: Nodes::Simulated {
+                make,
+                error,
+                forget,
+            },
+        }
     }
 
     /// A program in lock step.
     #[cfg(not(target_family = "wasm"))]
     pub fn program(program: Program) -> Self {
-        Self { label: "your node".into(), nodes: Nodes::Program(program) }
+        Self {
+            label: "your node".into(),
+            nodes: Nodes::Program(program),
+        }
     }
 
     /// The constructor of a node in the simulator. `None` for a program.
@@ -123,9 +135,16 @@ impl Subject {
         trace: bool,
     ) -> Result<(Run, Checked), Broken> {
         let network = network_config(options, Duration::from_secs_f64(options.hop / 1000.0));
-        let cluster =
-            Cluster { node_count: options.node_count, network, seq_kv: options.seq_kv, seed, trace };
-        let run = self.with_world(cluster, |world| run(options, plan, world, &mut |_| self.flow()))?;
+        let cluster = Cluster {
+            node_count: options.node_count,
+            network,
+            seq_kv: options.seq_kv,
+            seed,
+            trace,
+        };
+        let run = self.with_world(cluster, |world| {
+            run(options, plan, world, &mut |_| self.flow())
+        })?;
         let run = run.map_err(|error| Broken(error.to_string()))?;
 
         let mut checked = judge(options, &run);
@@ -144,9 +163,21 @@ impl Subject {
     ) -> Result<T, Broken> {
         match &self.nodes {
             Nodes::Simulated { make, error, .. } => {
-                let Cluster { node_count: nodes, network, seq_kv, seed, trace } = cluster;
+                let Cluster {
+                    node_count: nodes,
+                    network,
+                    seq_kv,
+                    seed,
+                    trace,
+                } = cluster;
                 let seq_kv = seq_kv_model(seq_kv);
-                let config = SimConfig { nodes, network, seq_kv, trace, ..SimConfig::default() };
+                let config = SimConfig {
+                    nodes,
+                    network,
+                    seq_kv,
+                    trace,
+                    ..SimConfig::default()
+                };
                 let result = act(&mut VirtualWorld::with_config(config, seed, make));
                 error().map_or(Ok(result), |error| Err(Broken(error)))
             }
@@ -167,7 +198,10 @@ fn in_lock_step<T>(
     use quipu_harness::world::process::{NodeNames, ProcessConfig};
 
     let scratch = Scratch::create().map_err(|error| {
-        Broken(format!("cannot write to {}: {error}; set TMPDIR", std::env::temp_dir().display()))
+        Broken(format!(
+            "cannot write to {}: {error}; set TMPDIR",
+            std::env::temp_dir().display()
+        ))
     })?;
     let config = ProcessConfig {
         launch: program.clone(),

@@ -36,11 +36,19 @@ const OF_COUNTERS: [(&str, Experiment); 12] = [
 pub(super) fn of(stage: &Stage<'_>) -> Vec<&'static str> {
     match stage.options.workload {
         Workload::GCounter | Workload::PnCounter => {
-            let used = OF_COUNTERS.iter().filter(|(_, is_used)| is_used(stage) == Ok(true));
+            let used = OF_COUNTERS
+                .iter()
+                .filter(|(_, is_used)| is_used(stage) == Ok(true));
             used.map(|(name, _)| *name).collect()
         }
         Workload::OrSet => {
-            let name = |grows| if grows { "tombstones" } else { "causal-context" };
+            let name = |grows| {
+                if grows {
+                    "tombstones"
+                } else {
+                    "causal-context"
+                }
+            };
             grows_with_removals(stage).map(name).into_iter().collect()
         }
         Workload::Text if orders_like_rga(stage) == Some(true) => vec!["rga"],
@@ -54,13 +62,20 @@ fn grows_with_removals(stage: &Stage<'_>) -> Option<bool> {
         let scene = stage.play(stage.cluster(LATENCY), |player| {
             for index in 0..2 * removals {
                 let kind = if index % 2 == 0 { "add" } else { "remove" };
-                player.request(100.0 + 20.0 * f64::from(index), 0, json!({ "type": kind, "element": 1 }));
+                player.request(
+                    100.0 + 20.0 * f64::from(index),
+                    0,
+                    json!({ "type": kind, "element": 1 }),
+                );
             }
             player.run_until(6000.0);
         });
         let ((), recording) = scene.ok()?;
-        let last = recording.between_nodes().rfind(|message| message.from == Endpoint::Node(0))?;
-        (last.sent > 4000.0 && last.body.as_object()?.len() > 1).then(|| last.body.to_string().len())
+        let last = recording
+            .between_nodes()
+            .rfind(|message| message.from == Endpoint::Node(0))?;
+        (last.sent > 4000.0 && last.body.as_object()?.len() > 1)
+            .then(|| last.body.to_string().len())
     };
     let (few, many) = (10, 50);
     Some(size(many)? >= size(few)? + usize::from(many - few))
@@ -73,16 +88,22 @@ fn orders_like_rga(stage: &Stage<'_>) -> Option<bool> {
         let scene = stage.play(stage.cluster(LATENCY), |player| {
             stage.links(player, 0.0, Action::Cut);
             for (index, text) in (0..).zip("axbycz".chars()) {
-                let insert = json!({ "type": "insert", "position": step * (index / 2), "text": text });
+                let insert =
+                    json!({ "type": "insert", "position": step * (index / 2), "text": text });
                 player.request(100.0 + 50.0 * f64::from(index), index % 2, insert);
             }
             stage.links(player, 500.0, Action::Heal);
             let reader = player.request(5000.0, 0, read());
-            player.run_until(5100.0).answer(reader)["text"].as_str().map(str::to_owned)
+            player.run_until(5100.0).answer(reader)["text"]
+                .as_str()
+                .map(str::to_owned)
         });
         scene.ok()?.0
     };
     let (forwards, backwards) = (merged(1)?, merged(0)?);
-    let ages = backwards.replace('x', "a").replace('y', "b").replace('z', "c");
+    let ages = backwards
+        .replace('x', "a")
+        .replace('y', "b")
+        .replace('z', "c");
     Some(matches!(&*forwards, "abcxyz" | "xyzabc") && ages == "ccbbaa")
 }

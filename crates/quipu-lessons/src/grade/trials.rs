@@ -56,19 +56,43 @@ struct Measured {
 }
 
 /// Runs the trials. Returns the goals that they miss, and their measurements.
-pub(super) fn run(stage: &Stage<'_>, trials: &[Trial]) -> Result<(Vec<String>, Option<Table>), Broken> {
-    let mut table =
-        Table::new(["counter", "answered", "median add", "distinct numbers", "store calls", "prints"]);
+pub(super) fn run(
+    stage: &Stage<'_>,
+    trials: &[Trial],
+) -> Result<(Vec<String>, Option<Table>), Broken> {
+    let mut table = Table::new([
+        "counter",
+        "answered",
+        "median add",
+        "distinct numbers",
+        "store calls",
+        "prints",
+    ]);
     let mut unmet = Vec::new();
     for trial in trials {
         let measured = trial.measure(stage)?;
-        unmet.extend(trial.missed_goals(&measured).iter().map(|goal| format!("`{}`: {goal}.", trial.name)));
+        unmet.extend(
+            trial
+                .missed_goals(&measured)
+                .iter()
+                .map(|goal| format!("`{}`: {goal}.", trial.name)),
+        );
 
-        let Measured { latencies, numbers, calls, prints, .. } = measured;
+        let Measured {
+            latencies,
+            numbers,
+            calls,
+            prints,
+            ..
+        } = measured;
         table.row([
             trial.name.clone(),
             format!("{} of {}", latencies.len(), trial.times.len()),
-            if latencies.is_empty() { "none".into() } else { format!("{:.0} ms", median(latencies)) },
+            if latencies.is_empty() {
+                "none".into()
+            } else {
+                format!("{:.0} ms", median(latencies))
+            },
             numbers.len().to_string(),
             calls.to_string(),
             prints.to_string(),
@@ -80,25 +104,33 @@ pub(super) fn run(stage: &Stage<'_>, trials: &[Trial]) -> Result<(Vec<String>, O
 impl Trial {
     fn measure(&self, stage: &Stage<'_>) -> Result<Measured, Broken> {
         let read_at = self.times.iter().copied().fold(0.0, f64::max) + QUIET;
-        let ((initial, adds, reads), recording) = stage.play(stage.cluster(self.latency), |player| {
-            if self.without_stores {
-                stage.cut_stores(player);
-            }
-            let add = json!({ "type": "add", "counter": self.name, "delta": 1 });
-            let read = json!({ "type": "read", "counter": self.name });
-            let initial = player.request(FIRST_READ, 0, read.clone());
-            let adds = self.times.iter().zip(stage.nodes().cycle());
-            let adds: Vec<_> = adds.map(|(at, node)| player.request(*at, node, add.clone())).collect();
-            let reads: Vec<_> =
-                stage.nodes().map(|node| player.request(read_at, node, read.clone())).collect();
-            player.run_until(read_at + 1000.0);
-            (initial, adds, reads)
-        })?;
+        let ((initial, adds, reads), recording) =
+            stage.play(stage.cluster(self.latency), |player| {
+                if self.without_stores {
+                    stage.cut_stores(player);
+                }
+                let add = json!({ "type": "add", "counter": self.name, "delta": 1 });
+                let read = json!({ "type": "read", "counter": self.name });
+                let initial = player.request(FIRST_READ, 0, read.clone());
+                let adds = self.times.iter().zip(stage.nodes().cycle());
+                let adds: Vec<_> = adds
+                    .map(|(at, node)| player.request(*at, node, add.clone()))
+                    .collect();
+                let reads: Vec<_> = stage
+                    .nodes()
+                    .map(|node| player.request(read_at, node, read.clone()))
+                    .collect();
+                player.run_until(read_at + 1000.0);
+                (initial, adds, reads)
+            })?;
 
-        let answered: Vec<_> =
-            adds.into_iter().filter(|client| recording.answer(*client)["type"] == "add_ok").collect();
-        let latency =
-            |client: &u32| Some(recording.reply(*client)?.arrived? - recording.request(*client)?.sent);
+        let answered: Vec<_> = adds
+            .into_iter()
+            .filter(|client| recording.answer(*client)["type"] == "add_ok")
+            .collect();
+        let latency = |client: &u32| {
+            Some(recording.reply(*client)?.arrived? - recording.request(*client)?.sent)
+        };
         let value = |client: &u32| recording.answer(*client)["value"].as_u64();
         let calls = calls(&recording);
         Ok(Measured {
@@ -117,19 +149,30 @@ impl Trial {
     fn missed_goals(&self, measured: &Measured) -> Vec<String> {
         let (adds, answered) = (self.times.len(), measured.latencies.len());
         if answered < adds {
-            let circumstance = if self.without_stores { " while no node could reach a store" } else { "" };
-            return vec![format!("{answered} of {adds} adds were answered{circumstance}, and all must be")];
+            let circumstance = if self.without_stores {
+                " while no node could reach a store"
+            } else {
+                ""
+            };
+            return vec![format!(
+                "{answered} of {adds} adds were answered{circumstance}, and all must be"
+            )];
         }
 
         let mut missed = Vec::new();
         if measured.initial != Some(0) {
             missed.push("a read before the first add did not return 0".to_owned());
         }
-        if let Some((node, read)) =
-            measured.reads.iter().enumerate().find(|(_, read)| **read != Some(adds as u64))
+        if let Some((node, read)) = measured
+            .reads
+            .iter()
+            .enumerate()
+            .find(|(_, read)| **read != Some(adds as u64))
         {
             let read = read.map_or_else(|| "no number".into(), |read| read.to_string());
-            missed.push(format!("after {adds} adds, a read on n{node} returned {read}"));
+            missed.push(format!(
+                "after {adds} adds, a read on n{node} returned {read}"
+            ));
         }
         if self.numbered && !measured.numbers.iter().copied().eq(1..=adds as u64) {
             let numbers = counted(measured.numbers.len(), "distinct number");
@@ -139,11 +182,15 @@ impl Trial {
         }
         let latency = median(measured.latencies.clone());
         if let Some(limit) = self.median_ms.filter(|limit| latency > *limit) {
-            missed.push(format!("the median add took {latency:.0} ms, and the limit is {limit} ms"));
+            missed.push(format!(
+                "the median add took {latency:.0} ms, and the limit is {limit} ms"
+            ));
         }
         if self.prints_once && measured.prints != adds {
             let times = counted(measured.prints, "time");
-            missed.push(format!("{adds} adds printed {times}, but each must print exactly once"));
+            missed.push(format!(
+                "{adds} adds printed {times}, but each must print exactly once"
+            ));
         }
         missed
     }

@@ -38,8 +38,15 @@ pub(super) fn removal(workload: Workload, index: u16) -> Option<Json> {
 /// The data in the reply to a read, in a form that is equal for equal states. Null if the read has failed.
 pub(super) fn shown(reply: &Json) -> Json {
     let fields = ["value", "values", "lines"].map(|name| &reply[name]);
-    let data = fields.into_iter().find(|data| !data.is_null()).unwrap_or(&reply["text"]);
-    let mut data = if reply["type"] == "read_ok" { data.clone() } else { Json::Null };
+    let data = fields
+        .into_iter()
+        .find(|data| !data.is_null())
+        .unwrap_or(&reply["text"]);
+    let mut data = if reply["type"] == "read_ok" {
+        data.clone()
+    } else {
+        Json::Null
+    };
     if let Json::Array(items) = &mut data {
         items.sort_by_cached_key(ToString::to_string);
     }
@@ -50,10 +57,12 @@ pub(super) fn shown(reply: &Json) -> Json {
 pub(super) fn shows(workload: Workload, reply: &Json, index: u16) -> bool {
     let (data, digits) = (shown(reply), index.to_string());
     match (workload, &data) {
-        (Workload::OrSet, Json::Array(elements)) => {
-            elements.iter().any(|element| element.to_string().trim_matches('"') == digits)
-        }
+        (Workload::OrSet, Json::Array(elements)) => elements
+            .iter()
+            .any(|element| element.to_string().trim_matches('"') == digits),
         (Workload::Text, Json::String(text)) => text.contains(&digits),
-        _ => amounts_in(&data).into_iter().any(|sum| contains(sum, amount(index))),
+        _ => amounts_in(&data)
+            .into_iter()
+            .any(|sum| contains(sum, amount(index))),
     }
 }

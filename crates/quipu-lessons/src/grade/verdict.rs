@@ -49,25 +49,42 @@ impl Grade {
 
     /// The grade as text for a terminal. The verdict comes last, where it stays visible.
     pub fn lines(&self) -> Vec<String> {
-        let (runs, scenes) = (counted(self.runs, "run"), counted(self.scenes, "scripted scene"));
+        let (runs, scenes) = (
+            counted(self.runs, "run"),
+            counted(self.scenes, "scripted scene"),
+        );
         let table = self.table.iter().flat_map(table_lines).collect();
         let (details, verdict) = match &self.verdict {
-            Verdict::Solved { .. } => (Vec::new(), format!("Solved: correct in {runs} and {scenes}.")),
+            Verdict::Solved { .. } => (
+                Vec::new(),
+                format!("Solved: correct in {runs} and {scenes}."),
+            ),
             Verdict::Unmet(reasons) => (
                 bullets(reasons),
-                format!("Not solved yet: {runs} found no wrong result, but the task asks for more."),
+                format!(
+                    "Not solved yet: {runs} found no wrong result, but the task asks for more."
+                ),
             ),
-            Verdict::TooSlow(late) => {
-                (Vec::new(), format!("{} With more time, it passes {runs}.", late.sentence))
-            }
-            Verdict::Wrong(failure) => (failure_lines(failure), format!("Wrong: run {} fails.", self.runs)),
-            Verdict::Broken(error) => {
-                (error.lines().map(str::to_owned).collect(), "The node does not run.".into())
-            }
+            Verdict::TooSlow(late) => (
+                Vec::new(),
+                format!("{} With more time, it passes {runs}.", late.sentence),
+            ),
+            Verdict::Wrong(failure) => (
+                failure_lines(failure),
+                format!("Wrong: run {} fails.", self.runs),
+            ),
+            Verdict::Broken(error) => (
+                error.lines().map(str::to_owned).collect(),
+                "The node does not run.".into(),
+            ),
             Verdict::Interrupted => (Vec::new(), format!("Interrupted after {runs}.")),
         };
         let paragraphs = [table, details, bullets(&self.unmet), vec![verdict]];
-        paragraphs.into_iter().filter(|lines| !lines.is_empty()).collect::<Vec<_>>().join(&String::new())
+        paragraphs
+            .into_iter()
+            .filter(|lines| !lines.is_empty())
+            .collect::<Vec<_>>()
+            .join(&String::new())
     }
 }
 
@@ -92,7 +109,10 @@ fn table_lines(table: &Table) -> Vec<String> {
     let rows = || std::iter::once(&table.head).chain(&table.rows);
     let width = |column: usize| rows().map(|row| row[column].len()).max().unwrap_or(0);
     let line = |row: &Vec<String>| {
-        let cells = row.iter().enumerate().map(|(column, cell)| format!("{cell:<0$}", width(column)));
+        let cells = row
+            .iter()
+            .enumerate()
+            .map(|(column, cell)| format!("{cell:<0$}", width(column)));
         cells.collect::<Vec<_>>().join("  ").trim_end().to_owned()
     };
     rows().map(line).collect()

@@ -29,21 +29,32 @@ pub struct Reading {
 
 /// Makes the first cause in `checked` name the message at which the run goes wrong, if there is such a message. `run`
 /// is the complete, traced run of `failing`. Returns the values of the nodes, as far as they can be probed.
-pub fn mark_culprit(failing: &Failing, make: &MakeNode, run: &Run, checked: &mut Checked) -> Vec<Reading> {
+pub fn mark_culprit(
+    failing: &Failing,
+    make: &MakeNode,
+    run: &Run,
+    checked: &mut Checked,
+) -> Vec<Reading> {
     if run.history.len() > Past::BITS as usize {
         return Vec::new();
     }
     let values = probe::values(failing, make, run);
     // An unexplained cause marks only the wrong reply.
     let is_explained = |cause: &Cause| cause.kind != CauseKind::Unexplained;
-    let is_marked =
-        checked.causes.first().is_some_and(|cause| is_explained(cause) && cause.message.is_some());
+    let is_marked = checked
+        .causes
+        .first()
+        .is_some_and(|cause| is_explained(cause) && cause.message.is_some());
     let ends_wrong = checked.workload().validity == Validity::Invalid;
     if !is_marked && (ends_wrong || checked.reads.iter().any(|check| check.violations > 0)) {
         let walk = Walk::through(&failing.options, run, &values);
         if let Some(cause) = walk.wrong_step() {
             checked.causes.insert(0, cause);
-        } else if let Some(cause) = checked.causes.first_mut().filter(|cause| is_explained(cause)) {
+        } else if let Some(cause) = checked
+            .causes
+            .first_mut()
+            .filter(|cause| is_explained(cause))
+        {
             // The cause is a change that never left its node.
             cause.message = cause.requests.first().map(|(_, request)| *request);
         } else if ends_wrong {
@@ -51,7 +62,10 @@ pub fn mark_culprit(failing: &Failing, make: &MakeNode, run: &Run, checked: &mut
         }
     }
     let reading = |(event, value): (&TraceEvent, Option<Reply>)| {
-        Some(Reading { message: event.id, value: shown(&value?) })
+        Some(Reading {
+            message: event.id,
+            value: shown(&value?),
+        })
     };
     run.trace.iter().zip(values).filter_map(reading).collect()
 }
@@ -84,7 +98,13 @@ struct Replica<'a> {
 impl<'a> Walk<'a> {
     fn through(options: &'a Options, run: &'a Run, values: &'a [Option<Reply>]) -> Self {
         let nodes = vec![Replica::default(); options.node_count.into()];
-        let mut walk = Self { options, run, nodes, messages: Vec::new(), requests: Vec::new() };
+        let mut walk = Self {
+            options,
+            run,
+            nodes,
+            messages: Vec::new(),
+            requests: Vec::new(),
+        };
         for (index, (event, value)) in run.trace.iter().zip(values).enumerate() {
             match (&event.kind, event.to) {
                 (TraceKind::Sent, _) => walk.send(event),
@@ -125,17 +145,26 @@ impl<'a> Walk<'a> {
     }
 
     fn past_of(&self, message: u64) -> Past {
-        self.messages.iter().rfind(|(id, _)| *id == message).map_or(0, |(_, past)| *past)
+        self.messages
+            .iter()
+            .rfind(|(id, _)| *id == message)
+            .map_or(0, |(_, past)| *past)
     }
 
     /// The operations of a set, with their indices.
     fn operations(&self, past: Past) -> impl Iterator<Item = (usize, &'a Operation)> + use<'a> {
-        self.run.history.iter().enumerate().filter(move |(index, _)| past >> index & 1 == 1)
+        self.run
+            .history
+            .iter()
+            .enumerate()
+            .filter(move |(index, _)| past >> index & 1 == 1)
     }
 
     /// The operations of a set that are not reads.
     fn changes(&self, past: Past) -> Past {
-        let changes = self.operations(past).filter(|(_, op)| op.action != Action::Read);
+        let changes = self
+            .operations(past)
+            .filter(|(_, op)| op.action != Action::Read);
         changes.fold(0, |all, (index, _)| all | 1 << index)
     }
 
@@ -163,8 +192,10 @@ impl<'a> Walk<'a> {
                 format!("{shows}, but the sum of the adds it could have heard about is {sums}")
             }
             (Validity::Invalid, None) => {
-                let problem =
-                    finding.sentence.as_deref().and_then(|text| text.strip_prefix("the final read at "));
+                let problem = finding
+                    .sentence
+                    .as_deref()
+                    .and_then(|text| text.strip_prefix("the final read at "));
                 problem.map_or_else(
                     || format!("{shows}, which is wrong"),
                     |problem| format!("a read at {problem}"),
@@ -188,35 +219,72 @@ impl<'a> Walk<'a> {
 
     /// The earliest delivery from which on a node stays wrong.
     fn wrong_step(&self) -> Option<Cause> {
-        let wrong = self.nodes.iter().filter_map(|node| node.wrong_since.as_ref());
+        let wrong = self
+            .nodes
+            .iter()
+            .filter_map(|node| node.wrong_since.as_ref());
         let (index, error) = wrong.min_by_key(|(index, _)| *index)?;
-        Some(self.cause(CauseKind::LostUpdate, "laws", self.run.trace[*index].id, error.clone()))
+        Some(self.cause(
+            CauseKind::LostUpdate,
+            "laws",
+            self.run.trace[*index].id,
+            error.clone(),
+        ))
     }
 
     /// An acknowledged change that never reached a final read. Marks the first lost message that would have carried it
     /// there, or else the change itself.
     fn missed_change(&self) -> Option<Cause> {
-        let mut readers = self.run.history.iter().filter(|op| op.is_final && op.is_ok());
+        let mut readers = self
+            .run
+            .history
+            .iter()
+            .filter(|op| op.is_final && op.is_ok());
         let (reader, (index, change)) = readers.find_map(|read| {
             let missed = self.changes(!self.nodes[usize::from(read.node)].past);
-            Some((read.node, self.operations(missed).find(|(_, op)| op.is_ok())?))
+            Some((
+                read.node,
+                self.operations(missed).find(|(_, op)| op.is_ok())?,
+            ))
         })?;
         let lost = self.run.trace.iter().find(|event| {
-            let is_lost = matches!(event.kind, TraceKind::Lost(_)) && event.to == Endpoint::Node(reader);
+            let is_lost =
+                matches!(event.kind, TraceKind::Lost(_)) && event.to == Endpoint::Node(reader);
             is_lost && self.past_of(event.id) >> index & 1 == 1
         });
         let (kind, message, why) = match lost {
-            Some(lost) => (CauseKind::MessageLost, lost.id, "a message was lost, and no later one arrived"),
-            None => (CauseKind::NeverTold, *self.requests.get(index)?, "no later message reached it"),
+            Some(lost) => (
+                CauseKind::MessageLost,
+                lost.id,
+                "a message was lost, and no later one arrived",
+            ),
+            None => (
+                CauseKind::NeverTold,
+                *self.requests.get(index)?,
+                "no later message reached it",
+            ),
         };
-        let sentence = format!("n{reader} never received n{}'s {}: {why}", change.node, change.action.name());
+        let sentence = format!(
+            "n{reader} never received n{}'s {}: {why}",
+            change.node,
+            change.action.name()
+        );
         Some(self.cause(kind, "gossip", message, sentence))
     }
 
     /// A cause that is told by the marked message and by all requests.
-    fn cause(&self, kind: CauseKind, lesson: &'static str, message: u64, sentence: String) -> Cause {
-        let with_clients =
-            self.run.trace.iter().filter(|event| event.from.is_client() || event.to.is_client());
+    fn cause(
+        &self,
+        kind: CauseKind,
+        lesson: &'static str,
+        message: u64,
+        sentence: String,
+    ) -> Cause {
+        let with_clients = self
+            .run
+            .trace
+            .iter()
+            .filter(|event| event.from.is_client() || event.to.is_client());
         Cause {
             kind,
             sentence,
@@ -224,7 +292,10 @@ impl<'a> Walk<'a> {
             lesson,
             operation: None,
             message: Some(message),
-            told_by: with_clients.map(|event| event.id).chain([message]).collect(),
+            told_by: with_clients
+                .map(|event| event.id)
+                .chain([message])
+                .collect(),
             requests: self.requests.iter().copied().enumerate().collect(),
         }
     }
@@ -250,13 +321,29 @@ mod tests {
             quiet_time: 1.0,
             ..Options::default()
         };
-        let failing = Lab::quiet(None).shortest(node, &options, seed).unwrap().unwrap();
+        let failing = Lab::quiet(None)
+            .shortest(node, &options, seed)
+            .unwrap()
+            .unwrap();
         let plan = Plan::Script(failing.script.clone());
-        let (run, mut checked) =
-            simulate(&failing.options, &plan, failing.world_seed, &node.make, true).unwrap();
+        let (run, mut checked) = simulate(
+            &failing.options,
+            &plan,
+            failing.world_seed,
+            &node.make,
+            true,
+        )
+        .unwrap();
         mark_culprit(&failing, &node.make, &run, &mut checked);
-        let cause = checked.causes.first().unwrap_or_else(|| panic!("seed {seed}: no cause"));
-        let sent = run.trace.iter().find(|event| Some(event.id) == cause.message).unwrap();
+        let cause = checked
+            .causes
+            .first()
+            .unwrap_or_else(|| panic!("seed {seed}: no cause"));
+        let sent = run
+            .trace
+            .iter()
+            .find(|event| Some(event.id) == cause.message)
+            .unwrap();
         (sent.clone(), cause.sentence.clone())
     }
 
@@ -264,19 +351,33 @@ mod tests {
     fn the_merge_that_loses_an_update_is_marked() {
         let maximum = Specimen::telling("", || Told::in_rounds(OneNumber::default(), ROUND));
         let last_writer = Specimen::telling("", || Told::in_rounds(LastWriter::default(), ROUND));
-        for (node, workload) in [(maximum, Workload::GCounter), (last_writer, Workload::MvRegister)] {
+        for (node, workload) in [
+            (maximum, Workload::GCounter),
+            (last_writer, Workload::MvRegister),
+        ] {
             for seed in 0..3 {
                 let (sent, sentence) = culprit(&node, workload, seed);
-                assert!(!sent.from.is_client() && !sent.to.is_client(), "{workload}, seed {seed}: {sent:?}");
-                assert!(sentence.contains(&sent.to.to_string()), "{workload}, seed {seed}: {sentence}");
+                assert!(
+                    !sent.from.is_client() && !sent.to.is_client(),
+                    "{workload}, seed {seed}: {sent:?}"
+                );
+                assert!(
+                    sentence.contains(&sent.to.to_string()),
+                    "{workload}, seed {seed}: {sentence}"
+                );
             }
         }
     }
 
     #[test]
     fn an_add_that_never_leaves_its_node_is_marked() {
-        let silent = Specimen::telling("", || Told::in_rounds(OneNumber::default(), ROUND * 100_000));
+        let silent = Specimen::telling("", || {
+            Told::in_rounds(OneNumber::default(), ROUND * 100_000)
+        });
         let (sent, _) = culprit(&silent, Workload::GCounter, 0);
-        assert!(sent.from.is_client() && sent.label.starts_with("add"), "{sent:?}");
+        assert!(
+            sent.from.is_client() && sent.label.starts_with("add"),
+            "{sent:?}"
+        );
     }
 }

@@ -10,7 +10,8 @@ use quipu_harness::run::shrink::Failing;
 use quipu_harness::run::simulate;
 use quipu_harness::world::MakeNode;
 use quipu_node::{
-    Cx, Effect, Event, Identity, Node, NodeId, REPLY_WITHIN, Reply, ReplyTo, Request, Rng, Seat, Time,
+    Cx, Effect, Event, Identity, Node, NodeId, REPLY_WITHIN, Reply, ReplyTo, Request, Rng, Seat,
+    Time,
 };
 use quipu_sim::{Endpoint, TraceEvent, TraceKind};
 
@@ -19,25 +20,36 @@ use quipu_sim::{Endpoint, TraceEvent, TraceKind};
 pub(super) fn values(failing: &Failing, make: &MakeNode, run: &Run) -> Vec<Option<Reply>> {
     let mut probes = probes(failing, make, run).unwrap_or_default();
     let value = |event: &TraceEvent| {
-        let Endpoint::Node(_) = event.to else { return None };
+        let Endpoint::Node(_) = event.to else {
+            return None;
+        };
         if !matches!(event.kind, TraceKind::Received | TraceKind::Duplicated) {
             return None;
         }
         let node = event.to.to_string();
-        let index = probes.iter().position(|probe| probe.at == event.at && probe.node.as_str() == node)?;
+        let index = probes
+            .iter()
+            .position(|probe| probe.at == event.at && probe.node.as_str() == node)?;
         probes.remove(index).reply
     };
     run.trace.iter().map(value).collect()
 }
 
 fn probes(failing: &Failing, make: &MakeNode, run: &Run) -> Option<Vec<Probe>> {
-    if run.trace.iter().any(|event| matches!(event.to, Endpoint::Service(_))) {
+    if run
+        .trace
+        .iter()
+        .any(|event| matches!(event.to, Endpoint::Service(_)))
+    {
         return None;
     }
     let log = Arc::new(Mutex::new(Vec::new()));
     let (make, shared) = (Arc::clone(make), Arc::clone(&log));
     let probed: MakeNode = Arc::new(move || {
-        Box::new(Probed { node: Shared(Arc::new(Mutex::new(make()))), log: Arc::clone(&shared) })
+        Box::new(Probed {
+            node: Shared(Arc::new(Mutex::new(make()))),
+            log: Arc::clone(&shared),
+        })
     });
     let plan = Plan::Script(failing.script.clone());
     let (again, _) = simulate(&failing.options, &plan, failing.world_seed, &probed, true).ok()?;
@@ -63,7 +75,11 @@ impl Node for Probed {
         let is_delivery = matches!(event, Event::Request { .. } | Event::Peer { .. });
         self.node.step(cx, event);
         if is_delivery {
-            let probe = Probe { node: cx.me().clone(), at: cx.now(), reply: self.read(cx) };
+            let probe = Probe {
+                node: cx.me().clone(),
+                at: cx.now(),
+                reply: self.read(cx),
+            };
             lock(&self.log).push(probe);
         }
     }
@@ -71,13 +87,31 @@ impl Node for Probed {
 
 impl Probed {
     fn read(&self, cx: &Cx<'_>) -> Option<Reply> {
-        let identity = Identity { me: cx.me().clone(), nodes: Arc::clone(cx.nodes()), boot: cx.boot() };
+        let identity = Identity {
+            me: cx.me().clone(),
+            nodes: Arc::clone(cx.nodes()),
+            boot: cx.boot(),
+        };
         let mut seat = Seat::new(Box::new(self.node.clone()), identity, Rng::new(0));
-        let from = ReplyTo { client: "probe".into(), msg_id: 0, deadline: cx.now() + REPLY_WITHIN };
+        let from = ReplyTo {
+            client: "probe".into(),
+            msg_id: 0,
+            deadline: cx.now() + REPLY_WITHIN,
+        };
         let mut effects = Vec::new();
-        seat.step(cx.now(), Event::Request { from: from.clone(), request: Request::Read }, &mut effects);
+        seat.step(
+            cx.now(),
+            Event::Request {
+                from: from.clone(),
+                request: Request::Read,
+            },
+            &mut effects,
+        );
         effects.into_iter().find_map(|effect| match effect {
-            Effect::Reply { reply: Reply::Error { .. }, .. } => None,
+            Effect::Reply {
+                reply: Reply::Error { .. },
+                ..
+            } => None,
             Effect::Reply { to, reply } if to == from => Some(reply),
             _ => None,
         })

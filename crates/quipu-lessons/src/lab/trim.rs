@@ -27,7 +27,10 @@ pub fn shorten(run: &mut Run, checked: &Checked) {
 }
 
 fn remove(run: &mut Run, repeats: bool, keep: Option<u64>) -> usize {
-    let first = run.history.first().map_or(run.began, |operation| operation.invoked);
+    let first = run
+        .history
+        .first()
+        .map_or(run.began, |operation| operation.invoked);
     let mut out: BTreeSet<u64> = BTreeSet::new();
     let mut told: BTreeMap<(Endpoint, Endpoint), String> = BTreeMap::new();
     for event in run.trace.iter().filter(|event| is_between_nodes(event)) {
@@ -47,11 +50,15 @@ fn remove(run: &mut Run, repeats: bool, keep: Option<u64>) -> usize {
             _ => {}
         }
     }
-    run.trace.retain(|event| !(is_between_nodes(event) && out.contains(&event.id)));
+    run.trace
+        .retain(|event| !(is_between_nodes(event) && out.contains(&event.id)));
     out.len()
 }
 
 /// True for messages between nodes, and for events of a node itself.
 fn is_between_nodes(event: &TraceEvent) -> bool {
-    matches!((event.from, event.to), (Endpoint::Node(_), Endpoint::Node(_)))
+    matches!(
+        (event.from, event.to),
+        (Endpoint::Node(_), Endpoint::Node(_))
+    )
 }

@@ -44,7 +44,10 @@ pub(crate) fn give(lab: &Lab<'_>) -> Result<Report, LessonError> {
     let mut remedy = vec![Block::Story(new_name)];
     remedy.extend(contest.remedy_blocks());
     let mut claims = contest.claims();
-    claims.push(Claim::new("an add is lost under the old id, and none under a new id", lost && !kept));
+    claims.push(Claim::new(
+        "an add is lost under the old id, and none under a new id",
+        lost && !kept,
+    ));
     Ok(Report {
         problem: vec![
             "A node loses its newest changes, because it crashed before they reached the disk, or because \
@@ -102,14 +105,19 @@ fn restored(new_name: bool) -> Result<(Story, bool), LessonError> {
     let id = |incarnation| ReplicaId::new(NodeName::new("n0"), incarnation);
     let failed = |error: quipu_crdt::Overflow| LessonError(error.to_string());
     let mut sketch = Sketch::new();
-    let (mut at_0, mut at_1) = (Causal::<OrSet<&str>>::default(), Causal::<OrSet<&str>>::default());
+    let (mut at_0, mut at_1) = (
+        Causal::<OrSet<&str>>::default(),
+        Causal::<OrSet<&str>>::default(),
+    );
     let first = at_0.add(id(1), "a").map_err(failed)?;
     sketch.asks(0, "add a", &format!("ok: {}", names(&first)));
     at_1.join(&first);
     sketch.tells(0, 1, &names(&first), &shown(&at_1));
     at_0 = Causal::default();
     sketch.restarts(0, "is restored to its initial state");
-    let second = at_0.add(id(if new_name { 2 } else { 1 }), "b").map_err(failed)?;
+    let second = at_0
+        .add(id(if new_name { 2 } else { 1 }), "b")
+        .map_err(failed)?;
     sketch.asks(0, "add b", &format!("ok: {}", names(&second)));
     at_1.join(&second);
     sketch.tells(0, 1, &names(&second), &shown(&at_1));
@@ -125,13 +133,22 @@ fn restored(new_name: bool) -> Result<(Story, bool), LessonError> {
         sketch.asks(1, "read", &shown(&at_1));
         sketch.note("Result: nothing is lost.");
     }
-    let title =
-        if new_name { "The same schedule with a new id after the loss" } else { "Restored with the old id" };
+    let title = if new_name {
+        "The same schedule with a new id after the loss"
+    } else {
+        "Restored with the old id"
+    };
     Ok((sketch.story(title), lost))
 }
 
 fn names(delta: &Causal<OrSet<&str>>) -> String {
-    delta.store().dots().dots().map(|dot| dot.to_string()).collect::<Vec<_>>().join(", ")
+    delta
+        .store()
+        .dots()
+        .dots()
+        .map(|dot| dot.to_string())
+        .collect::<Vec<_>>()
+        .join(", ")
 }
 
 fn shown(set: &Causal<OrSet<&str>>) -> String {

@@ -26,8 +26,9 @@ pub(crate) fn give(lab: &Lab<'_>) -> Result<Report, LessonError> {
         nemesis_interval: 2.0,
         ..challenge()
     };
-    let toy =
-        |label: &str, carts| Specimen::telling(label, move || Told::at_once(ToyCart::new(carts), ROUND));
+    let toy = |label: &str, carts| {
+        Specimen::telling(label, move || Told::at_once(ToyCart::new(carts), ROUND))
+    };
     let carts = [
         toy("newer cart wins", Carts::Replaced),
         toy("union of both carts", Carts::United),
@@ -38,7 +39,11 @@ pub(crate) fn give(lab: &Lab<'_>) -> Result<Report, LessonError> {
     let (mut stories, mut measured, mut verdicts) = (Vec::new(), Vec::new(), Vec::new());
     for cart in &carts {
         measured.push(Measured::of(lab, cart, &options, seeds)?);
-        let (story, checked) = tell(cart, &schedule, &format!("Two phones, one cart: {}", cart.label))?;
+        let (story, checked) = tell(
+            cart,
+            &schedule,
+            &format!("Two phones, one cart: {}", cart.label),
+        )?;
         let verdict = match checked.kinds.first() {
             Some(kind) => format!("wrong: {kind}"),
             None => "right".into(),
@@ -50,14 +55,24 @@ pub(crate) fn give(lab: &Lab<'_>) -> Result<Report, LessonError> {
     let [replaced, united, right] = &measured[..] else {
         return Err(LessonError("three carts are measured".into()));
     };
-    let fails_as = |index: usize, word: &str| verdicts[index].kinds.iter().any(|kind| kind.contains(word));
+    let fails_as =
+        |index: usize, word: &str| verdicts[index].kinds.iter().any(|kind| kind.contains(word));
     let claims = vec![
         Claim::happens(&replaced.rate),
         Claim::happens(&united.rate),
         Claim::never(&right.rate),
-        Claim::new("on this schedule, `newer cart wins` loses an addition", fails_as(0, "lost")),
-        Claim::new("on this schedule, the union restores a removed item", fails_as(1, "came back")),
-        Claim::new("on this schedule, the library's cart is correct", verdicts[2].verdict == Validity::Valid),
+        Claim::new(
+            "on this schedule, `newer cart wins` loses an addition",
+            fails_as(0, "lost"),
+        ),
+        Claim::new(
+            "on this schedule, the union restores a removed item",
+            fails_as(1, "came back"),
+        ),
+        Claim::new(
+            "on this schedule, the library's cart is correct",
+            verdicts[2].verdict == Validity::Valid,
+        ),
     ];
     let mut failure = vec![Block::text(format!(
         "There are two naive ways to merge carts: the cart that was saved later replaces the other, or the \
@@ -125,8 +140,15 @@ fn idea() -> Vec<String> {
 /// Both phones have two milk and then lose contact. One removes the milk and adds tea and eggs. The other adds one
 /// more milk and a bread.
 fn two_phones() -> Failing {
-    let at = |worker, millis, action| ScriptedOperation { at: Duration::from_millis(millis), worker, action };
-    let add = |product: &str, quantity| Action::AddItem { product: product.into(), quantity };
+    let at = |worker, millis, action| ScriptedOperation {
+        at: Duration::from_millis(millis),
+        worker,
+        action,
+    };
+    let add = |product: &str, quantity| Action::AddItem {
+        product: product.into(),
+        quantity,
+    };
     let operations = vec![
         at(0, 50, add("milk", 2)),
         at(0, 500, Action::RemoveItem("milk".into())),
@@ -136,7 +158,10 @@ fn two_phones() -> Failing {
         at(0, 580, add("eggs", 6)),
     ];
     let cut = Fault::Partition(Partition::isolating(&[0], 2));
-    let faults = vec![TimedFault { at: Duration::from_millis(450), fault: cut }];
+    let faults = vec![TimedFault {
+        at: Duration::from_millis(450),
+        fault: cut,
+    }];
     let options = Options {
         workload: Workload::Cart,
         node_count: 2,
@@ -147,7 +172,11 @@ fn two_phones() -> Failing {
     };
     Failing {
         options,
-        script: Script { operations, faults, final_reads: vec![0, 1] },
+        script: Script {
+            operations,
+            faults,
+            final_reads: vec![0, 1],
+        },
         world_seed: world_seed(0),
         kind: "two phones",
     }
@@ -155,7 +184,13 @@ fn two_phones() -> Failing {
 
 fn finals(node: &Specimen, schedule: &Failing) -> Result<String, LessonError> {
     let plan = Plan::Script(schedule.script.clone());
-    let (run, _) = simulate(&schedule.options, &plan, schedule.world_seed, &node.make, false)?;
+    let (run, _) = simulate(
+        &schedule.options,
+        &plan,
+        schedule.world_seed,
+        &node.make,
+        false,
+    )?;
     let finals = run.history.iter().filter(|op| op.is_final);
     let mut shown: Vec<String> = finals.map(|op| op.outcome.to_string()).collect();
     shown.dedup();

@@ -11,7 +11,10 @@ use crate::specimen::Specimen;
 
 pub(crate) fn give(lab: &Lab<'_>) -> Result<Report, LessonError> {
     let seeds = lab.seeds(60);
-    let options = Options { seq_kv: SeqKv::Adversary, ..challenge() };
+    let options = Options {
+        seq_kv: SeqKv::Adversary,
+        ..challenge()
+    };
     let untagged = Specimen::built_in(NodeKind::Chain, "--without barrier", |settings| {
         settings.without = Some(Remedy::Barrier);
     });
@@ -20,7 +23,11 @@ pub(crate) fn give(lab: &Lab<'_>) -> Result<Report, LessonError> {
     let mut table = Table::new(["store", "failed tests", "messages per operation"]);
     let mut claims = contest.claims();
     for store in [SeqKv::Maelstrom, SeqKv::Strict, SeqKv::Adversary] {
-        let options = Options { seq_kv: store, strict: true, ..options.clone() };
+        let options = Options {
+            seq_kv: store,
+            strict: true,
+            ..options.clone()
+        };
         let measured = Measured::of(lab, &chain, &options, seeds)?;
         let each = format!("{:.1}", measured.found.messages_per_operation());
         table.row([store.to_string(), measured.rate.figures(), each]);
@@ -34,7 +41,9 @@ pub(crate) fn give(lab: &Lab<'_>) -> Result<Report, LessonError> {
     ))];
     failure.extend(contest.failure_blocks());
     let mut remedy = contest.remedy_blocks();
-    remedy.push(Block::text("The chain with every single read checked (`--strict`), on three stores:"));
+    remedy.push(Block::text(
+        "The chain with every single read checked (`--strict`), on three stores:",
+    ));
     remedy.push(Block::Table(table));
     Ok(Report {
         problem: vec![

@@ -10,7 +10,11 @@ use crate::specimen::Specimen;
 
 pub(crate) fn give(lab: &Lab<'_>) -> Result<Report, LessonError> {
     let (options, seeds) = (challenge(), lab.seeds(80));
-    let fenced = |kind| Specimen::built_in(kind, "--fence fresh", |settings| settings.fence = Fence::Fresh);
+    let fenced = |kind| {
+        Specimen::built_in(kind, "--fence fresh", |settings| {
+            settings.fence = Fence::Fresh
+        })
+    };
     let (lossy, cas) = (fenced(NodeKind::Lossy), fenced(NodeKind::Cas));
     let contest = Contest::run(lab, &lossy, &cas, &options, seeds)?;
     let bare = Measured::of(lab, &Specimen::plain(NodeKind::Cas), &options, seeds)?;
@@ -23,11 +27,22 @@ pub(crate) fn give(lab: &Lab<'_>) -> Result<Report, LessonError> {
             .map(|(_, count)| *count)
             .sum::<u64>()
     };
-    let mut table = Table::new(["counter", "failed tests", "with lost updates", "messages per operation"]);
+    let mut table = Table::new([
+        "counter",
+        "failed tests",
+        "with lost updates",
+        "messages per operation",
+    ]);
     for (name, measured) in [
-        ("read, add, write; fresh value before reads", &contest.failing),
+        (
+            "read, add, write; fresh value before reads",
+            &contest.failing,
+        ),
         ("compare-and-swap, plain reads", &bare),
-        ("compare-and-swap, fresh value before reads", &contest.remedy),
+        (
+            "compare-and-swap, fresh value before reads",
+            &contest.remedy,
+        ),
     ] {
         table.row([
             name.into(),

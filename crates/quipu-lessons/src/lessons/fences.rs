@@ -11,15 +11,26 @@ use crate::specimen::Specimen;
 
 pub(crate) fn give(lab: &Lab<'_>) -> Result<Report, LessonError> {
     let (kind, seeds) = (challenge(), lab.seeds(40));
-    let hostile = Options { seq_kv: SeqKv::Adversary, ..kind.clone() };
-    let fresh = Specimen::built_in(NodeKind::Cas, "--fence fresh", |settings| settings.fence = Fence::Fresh);
+    let hostile = Options {
+        seq_kv: SeqKv::Adversary,
+        ..kind.clone()
+    };
+    let fresh = Specimen::built_in(NodeKind::Cas, "--fence fresh", |settings| {
+        settings.fence = Fence::Fresh
+    });
     let chain = Specimen::plain(NodeKind::Chain);
     let contest = Contest::run(lab, &fresh, &chain, &hostile, seeds)?;
     let mut table = Table::new(["counter", "on Maelstrom's store", "on the worst-case store"]);
     let mut rates: Vec<(Rate, Rate)> = Vec::new();
-    let identity =
-        Specimen::built_in(NodeKind::Cas, "--fence identity", |settings| settings.fence = Fence::Identity);
-    for node in [&identity, &Specimen::plain(NodeKind::Locked), &fresh, &chain] {
+    let identity = Specimen::built_in(NodeKind::Cas, "--fence identity", |settings| {
+        settings.fence = Fence::Identity
+    });
+    for node in [
+        &identity,
+        &Specimen::plain(NodeKind::Locked),
+        &fresh,
+        &chain,
+    ] {
         let here = Measured::of(lab, node, &kind, seeds)?.rate;
         let there = Measured::of(lab, node, &hostile, seeds)?.rate;
         table.row([node.label.clone(), here.figures(), there.figures()]);
@@ -32,18 +43,27 @@ pub(crate) fn give(lab: &Lab<'_>) -> Result<Report, LessonError> {
         described(&hostile)
     ))];
     failure.extend(contest.failure_blocks());
-    failure.push(Block::text("All three on both stores, and the chain of the next lesson:"));
+    failure.push(Block::text(
+        "All three on both stores, and the chain of the next lesson:",
+    ));
     failure.push(Block::Table(table));
     let mut claims = contest.claims();
-    let [(swapped, _), (locked, locked_hostile), (written, written_hostile), _] = &rates[..] else {
+    let [
+        (swapped, _),
+        (locked, locked_hostile),
+        (written, written_hostile),
+        _,
+    ] = &rates[..]
+    else {
         return Err(LessonError("four counters are measured".into()));
     };
     claims.push(Claim::happens(swapped));
     claims.push(Claim::never(locked));
     claims.push(Claim::never(written));
-    claims.push(Claim::new("lock and fresh write fail on the worst-case store", {
-        locked_hostile.hits > 0 && written_hostile.hits > 0
-    }));
+    claims.push(Claim::new(
+        "lock and fresh write fail on the worst-case store",
+        { locked_hostile.hits > 0 && written_hostile.hits > 0 },
+    ));
     Ok(Report {
         problem: vec![
             "On *Maelstrom's* store, a node that has just changed the store has seen the newest state. So a \

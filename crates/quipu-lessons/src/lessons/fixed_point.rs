@@ -20,19 +20,31 @@ const AMOUNTS: u16 = 20;
 
 pub(crate) fn give(lab: &Lab<'_>) -> Result<Report, LessonError> {
     let seeds = lab.seeds(1000);
-    let differ = lab.count("float sums: runs with replicas that differ", seeds, |seed| {
-        let orders = orders(seed);
-        let sums = orders.each_ref().map(|order| float_sum(order));
-        sums.iter().any(|sum| sum.to_bits() != sums[0].to_bits())
-    });
-    let wrong = lab.count("float sums: runs with a replica that differs from the exact sum", seeds, |seed| {
-        let orders = orders(seed);
-        let exact = exact_sum(&orders[0]);
-        orders.iter().any(|order| float_sum(order).to_bits() != (exact as f64 / 100.0).to_bits())
-    });
+    let differ = lab.count(
+        "float sums: runs with replicas that differ",
+        seeds,
+        |seed| {
+            let orders = orders(seed);
+            let sums = orders.each_ref().map(|order| float_sum(order));
+            sums.iter().any(|sum| sum.to_bits() != sums[0].to_bits())
+        },
+    );
+    let wrong = lab.count(
+        "float sums: runs with a replica that differs from the exact sum",
+        seeds,
+        |seed| {
+            let orders = orders(seed);
+            let exact = exact_sum(&orders[0]);
+            orders
+                .iter()
+                .any(|order| float_sum(order).to_bits() != (exact as f64 / 100.0).to_bits())
+        },
+    );
     let mut overflow = None;
-    let fixed =
-        lab.count("fixed point: runs with a replica that differs from the exact sum", seeds, |seed| {
+    let fixed = lab.count(
+        "fixed point: runs with a replica that differs from the exact sum",
+        seeds,
+        |seed| {
             let orders = orders(seed);
             let exact = exact_sum(&orders[0]);
             orders.iter().any(|order| match joined(order) {
@@ -42,7 +54,8 @@ pub(crate) fn give(lab: &Lab<'_>) -> Result<Report, LessonError> {
                     true
                 }
             })
-        });
+        },
+    );
     if let Some(error) = overflow {
         return Err(error);
     }
@@ -54,7 +67,9 @@ pub(crate) fn give(lab: &Lab<'_>) -> Result<Report, LessonError> {
             Block::text("The payments added as 64-bit floats:"),
             Block::Rate(differ.clone()),
             Block::Rate(wrong.clone()),
-            Block::text("The smallest example, found by trying all triples of multiples of 0.1 below 1:"),
+            Block::text(
+                "The smallest example, found by trying all triples of multiples of 0.1 below 1:",
+            ),
             Block::Story(picture),
         ],
         idea: idea(),
@@ -84,7 +99,11 @@ pub(crate) fn give(lab: &Lab<'_>) -> Result<Report, LessonError> {
                 ),
             ),
         ],
-        claims: vec![Claim::happens(&differ), Claim::happens(&wrong), Claim::never(&fixed)],
+        claims: vec![
+            Claim::happens(&differ),
+            Claim::happens(&wrong),
+            Claim::never(&fixed),
+        ],
     })
 }
 
@@ -117,8 +136,9 @@ type Payment = (u16, i64);
 /// The payments in the order in which each replica receives them.
 fn orders(seed: u64) -> [Vec<Payment>; REPLICAS] {
     let mut rng = Rng::new(seed);
-    let mut payments: Vec<Payment> =
-        (0..AMOUNTS).map(|payer| (payer, cents(1 + rng.below(10_000)))).collect();
+    let mut payments: Vec<Payment> = (0..AMOUNTS)
+        .map(|payer| (payer, cents(1 + rng.below(10_000))))
+        .collect();
     std::array::from_fn(|_| {
         rng.shuffle(&mut payments);
         payments.clone()
@@ -134,7 +154,9 @@ fn exact_sum(payments: &[Payment]) -> i64 {
 }
 
 fn float_sum(payments: &[Payment]) -> f64 {
-    payments.iter().fold(0.0, |sum, (_, cents)| sum + *cents as f64 / 100.0)
+    payments
+        .iter()
+        .fold(0.0, |sum, (_, cents)| sum + *cents as f64 / 100.0)
 }
 
 /// The sum of a replica that receives the payments in this order, each as the delta of its payer.
@@ -151,11 +173,15 @@ fn joined(payments: &[Payment]) -> Result<Amount<Eur>, Overflow> {
 /// Three multiples of 0.1 whose float sum depends on the order; first in the order of counting.
 fn smallest() -> [Payment; 3] {
     let tenths = || (1..10).map(|tenth| 10 * tenth);
-    let triples =
-        tenths().flat_map(|a| tenths().flat_map(move |b| tenths().map(move |c| [(0, a), (1, b), (2, c)])));
-    let depends =
-        |[a, b, c]: &[Payment; 3]| float_sum(&[*a, *b, *c]).to_bits() != float_sum(&[*c, *b, *a]).to_bits();
-    triples.into_iter().find(depends).unwrap_or([(0, 10), (1, 20), (2, 30)])
+    let triples = tenths()
+        .flat_map(|a| tenths().flat_map(move |b| tenths().map(move |c| [(0, a), (1, b), (2, c)])));
+    let depends = |[a, b, c]: &[Payment; 3]| {
+        float_sum(&[*a, *b, *c]).to_bits() != float_sum(&[*c, *b, *a]).to_bits()
+    };
+    triples
+        .into_iter()
+        .find(depends)
+        .unwrap_or([(0, 10), (1, 20), (2, 30)])
 }
 
 fn stories([a, b, c]: [Payment; 3]) -> Result<(Story, Story), LessonError> {
@@ -168,17 +194,27 @@ fn stories([a, b, c]: [Payment; 3]) -> Result<(Story, Story), LessonError> {
     }
     let sums = orders.map(|order| float_sum(&order));
     sketch.asks(0, "read", &sums[0].to_string());
-    let why = format!("n0 shows {} and n1 shows {} after the same payments", sums[0], sums[1]);
+    let why = format!(
+        "n0 shows {} and n1 shows {} after the same payments",
+        sums[0], sums[1]
+    );
     sketch.asks_wrongly(1, "read", &sums[1].to_string(), &why);
     let wrong = sketch.story("The same payments in two orders, as floats");
     let mut sketch = Sketch::new();
     for (node, order) in (0_u16..).zip(orders) {
         for (_, cents) in order {
-            sketch.asks(node, &format!("add {}", Amount::<Eur>::from_minor(cents.into())), "ok");
+            sketch.asks(
+                node,
+                &format!("add {}", Amount::<Eur>::from_minor(cents.into())),
+                "ok",
+            );
         }
         let sum = joined(&order).map_err(|error| LessonError(error.to_string()))?;
         sketch.asks(node, "read", &sum.to_string());
     }
     sketch.note("Result: the sum of integers does not depend on their order.");
-    Ok((wrong, sketch.story("The same payments in the same orders, in cents")))
+    Ok((
+        wrong,
+        sketch.story("The same payments in the same orders, in cents"),
+    ))
 }

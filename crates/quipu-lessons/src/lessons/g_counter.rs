@@ -16,7 +16,9 @@ pub(crate) fn give(lab: &Lab<'_>) -> Result<Report, LessonError> {
         ..challenge()
     };
     let deltas = Specimen::own("each add sent once", DeltasOnce::default);
-    let counter = Specimen::telling("state sent each round", || Told::in_rounds(PerNode::default(), ROUND));
+    let counter = Specimen::telling("state sent each round", || {
+        Told::in_rounds(PerNode::default(), ROUND)
+    });
     let contest = Contest::run(lab, &deltas, &counter, &options, lab.seeds(100))?;
     let mut failure = vec![Block::text(format!(
         "This node sends each add to its peers once, and adds every number that it receives. Test: {}, \
@@ -24,14 +26,20 @@ pub(crate) fn give(lab: &Lab<'_>) -> Result<Report, LessonError> {
         described(&options)
     ))];
     failure.extend(contest.failure_blocks());
-    let duplicated = Options { nemesis: Vec::new(), duplicate: 0.02, ..options.clone() };
+    let duplicated = Options {
+        nemesis: Vec::new(),
+        duplicate: 0.02,
+        ..options.clone()
+    };
     let twice = lab.explore(&deltas, &duplicated, lab.seeds(100))?;
     let twice = crate::figures::Rate::new(
         "each add sent once, 2 % of messages delivered twice: failed tests",
         twice.failures,
         twice.seeds,
     );
-    failure.push(Block::text("Messages that arrive twice are as harmful as lost ones:"));
+    failure.push(Block::text(
+        "Messages that arrive twice are as harmful as lost ones:",
+    ));
     failure.push(Block::Rate(twice.clone()));
     let mut claims = contest.claims();
     claims.push(crate::report::Claim::happens(&twice));

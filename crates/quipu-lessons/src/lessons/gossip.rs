@@ -20,8 +20,12 @@ const AFTER: [u64; 5] = [10, 50, 125, 250, 490];
 
 pub(crate) fn give(lab: &Lab<'_>) -> Result<Report, LessonError> {
     let seeds = lab.seeds(200);
-    let rounds = Specimen::telling("sent each round", || Told::in_rounds(PerNode::default(), TICK));
-    let pushed = Specimen::telling("sent at once and each round", || Told::at_once(PerNode::default(), TICK));
+    let rounds = Specimen::telling("sent each round", || {
+        Told::in_rounds(PerNode::default(), TICK)
+    });
+    let pushed = Specimen::telling("sent at once and each round", || {
+        Told::at_once(PerNode::default(), TICK)
+    });
     let mut table = Table::new([
         "time from add to read",
         "sent each round",
@@ -35,12 +39,20 @@ pub(crate) fn give(lab: &Lab<'_>) -> Result<Report, LessonError> {
             stale(lab, &pushed, 0.0, after, seeds)?,
             stale(lab, &pushed, 0.3, after, seeds)?,
         ];
-        table.row([format!("{after} ms"), row[0].figures(), row[1].figures(), row[2].figures()]);
+        table.row([
+            format!("{after} ms"),
+            row[0].figures(),
+            row[1].figures(),
+            row[2].figures(),
+        ]);
         at.push(row);
     }
     let schedule = shortest(&rounds, seeds)?;
     let told = |node: &Specimen, title: &str| -> Result<Option<Story>, LessonError> {
-        let told = schedule.as_ref().map(|schedule| tell(node, schedule, title)).transpose()?;
+        let told = schedule
+            .as_ref()
+            .map(|schedule| tell(node, schedule, title))
+            .transpose()?;
         Ok(told.map(|(story, _)| story))
     };
     let mut wrong = told(&rounds, "An add that another node does not show yet")?;
@@ -83,8 +95,14 @@ pub(crate) fn give(lab: &Lab<'_>) -> Result<Report, LessonError> {
             Claim::happens(&first[0]),
             Claim::never(&first[1]),
             Claim::new("one schedule shows a stale read", schedule.is_some()),
-            Claim::new("fewer reads are stale as time passes", at[0][0].share() > last[0].share()),
-            Claim::new("if messages are lost, changes wait for the next round", first[2].hits > 0),
+            Claim::new(
+                "fewer reads are stale as time passes",
+                at[0][0].share() > last[0].share(),
+            ),
+            Claim::new(
+                "if messages are lost, changes wait for the next round",
+                first[2].hits > 0,
+            ),
         ],
     })
 }
@@ -120,7 +138,10 @@ fn questions(at: &[[Rate; 3]]) -> Vec<Question> {
 
 /// The problem.
 fn problem() -> Vec<String> {
-    vec!["Nodes that gossip in rounds eventually show the same value. How long does this take?".into()]
+    vec![
+        "Nodes that gossip in rounds eventually show the same value. How long does this take?"
+            .into(),
+    ]
 }
 
 /// The idea.
@@ -136,8 +157,15 @@ fn idea() -> Vec<String> {
 
 /// An add on n0, and a read on n1 after a delay.
 fn schedule(seed: u64, loss: f64, after: u64) -> Failing {
-    let at = |worker, millis, action| ScriptedOperation { at: Duration::from_millis(millis), worker, action };
-    let operations = vec![at(0, BEGIN, Action::Add(1)), at(1, BEGIN + after, Action::Read)];
+    let at = |worker, millis, action| ScriptedOperation {
+        at: Duration::from_millis(millis),
+        worker,
+        action,
+    };
+    let operations = vec![
+        at(0, BEGIN, Action::Add(1)),
+        at(1, BEGIN + after, Action::Read),
+    ];
     Failing {
         options: Options {
             node_count: 2,
@@ -148,7 +176,11 @@ fn schedule(seed: u64, loss: f64, after: u64) -> Failing {
             seed,
             ..Options::default()
         },
-        script: Script { operations, faults: Vec::new(), final_reads: Vec::new() },
+        script: Script {
+            operations,
+            faults: Vec::new(),
+            final_reads: Vec::new(),
+        },
         world_seed: world_seed(seed),
         kind: "stale",
     }
@@ -156,18 +188,35 @@ fn schedule(seed: u64, loss: f64, after: u64) -> Failing {
 
 fn misses(node: &Specimen, schedule: &Failing) -> Result<bool, LessonError> {
     let plan = Plan::Script(schedule.script.clone());
-    let (run, _) = simulate(&schedule.options, &plan, schedule.world_seed, &node.make, false)?;
-    Ok(run.history.iter().any(|op| op.action == Action::Read && op.counter() == Some(0)))
+    let (run, _) = simulate(
+        &schedule.options,
+        &plan,
+        schedule.world_seed,
+        &node.make,
+        false,
+    )?;
+    Ok(run
+        .history
+        .iter()
+        .any(|op| op.action == Action::Read && op.counter() == Some(0)))
 }
 
-fn stale(lab: &Lab<'_>, node: &Specimen, loss: f64, after: u64, seeds: u64) -> Result<Rate, LessonError> {
+fn stale(
+    lab: &Lab<'_>,
+    node: &Specimen,
+    loss: f64,
+    after: u64,
+    seeds: u64,
+) -> Result<Rate, LessonError> {
     let mut problem = None;
     let what = format!("{}: reads that miss the add after {after} ms", node.label);
-    let rate = lab.count(what, seeds, |seed| match misses(node, &schedule(seed, loss, after)) {
-        Ok(missed) => missed,
-        Err(error) => {
-            problem = Some(error);
-            false
+    let rate = lab.count(what, seeds, |seed| {
+        match misses(node, &schedule(seed, loss, after)) {
+            Ok(missed) => missed,
+            Err(error) => {
+                problem = Some(error);
+                false
+            }
         }
     });
     problem.map_or(Ok(rate), Err)

@@ -9,7 +9,10 @@ use crate::specimen::Specimen;
 
 pub(crate) fn give(lab: &Lab<'_>) -> Result<Report, LessonError> {
     let (options, seeds) = (challenge(), lab.seeds(100));
-    let (keys, slots) = (Specimen::plain(NodeKind::Keys), Specimen::plain(NodeKind::Slots));
+    let (keys, slots) = (
+        Specimen::plain(NodeKind::Keys),
+        Specimen::plain(NodeKind::Slots),
+    );
     let contest = Contest::run(lab, &keys, &slots, &options, seeds)?;
     let cas = Measured::of(lab, &Specimen::plain(NodeKind::Cas), &options, seeds)?;
     let mut failure = vec![Block::text(format!(
@@ -17,16 +20,26 @@ pub(crate) fn give(lab: &Lab<'_>) -> Result<Report, LessonError> {
         described(&options)
     ))];
     failure.extend(contest.failure_blocks());
-    failure.push(Block::text("For comparison, one shared key with compare-and-swap and plain reads:"));
+    failure.push(Block::text(
+        "For comparison, one shared key with compare-and-swap and plain reads:",
+    ));
     failure.push(Block::Rate(cas.rate.clone()));
     let mut claims = contest.claims();
     claims.push(Claim::new(
         "one key per node fails less often than one shared key with plain reads",
         contest.failing.rate.share() < cas.rate.share(),
     ));
-    claims.push(Claim::new("no update is lost: every failure is a stale read", {
-        contest.failing.found.kinds.keys().all(|kind| kind.starts_with("stale"))
-    }));
+    claims.push(Claim::new(
+        "no update is lost: every failure is a stale read",
+        {
+            contest
+                .failing
+                .found
+                .kinds
+                .keys()
+                .all(|kind| kind.starts_with("stale"))
+        },
+    ));
     Ok(Report {
         problem: vec![
             "The store refuses a swap if another node has changed the key, so more writers cause more \

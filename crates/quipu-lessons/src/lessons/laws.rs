@@ -24,8 +24,12 @@ const JOINS: [(&str, Join); 4] = [
 ];
 
 const LAWS: [(&str, Holds); 3] = [
-    ("commutative", |join, [a, b, _]| same(join(a, b), join(b, a))),
-    ("associative", |join, [a, b, c]| same(join(join(a, b), c), join(a, join(b, c)))),
+    ("commutative", |join, [a, b, _]| {
+        same(join(a, b), join(b, a))
+    }),
+    ("associative", |join, [a, b, c]| {
+        same(join(join(a, b), c), join(a, join(b, c)))
+    }),
     ("idempotent", |join, [a, ..]| same(join(a, a), a)),
 ];
 
@@ -84,7 +88,10 @@ impl Subject for Counting {
 
     fn new(replica: Replica) -> Self {
         let name = NodeName::new(&format!("n{}", replica.node));
-        Self(GCounter::default(), ReplicaId::new(name, replica.incarnation.into()))
+        Self(
+            GCounter::default(),
+            ReplicaId::new(name, replica.incarnation.into()),
+        )
     }
 
     fn alphabet() -> Vec<()> {
@@ -120,11 +127,17 @@ impl Subject for Counting {
     }
 }
 
-#[expect(clippy::unnecessary_wraps, reason = "all lessons have this signature, and others can fail")]
+#[expect(
+    clippy::unnecessary_wraps,
+    reason = "all lessons have this signature, and others can fail"
+)]
 pub(crate) fn give(lab: &Lab<'_>) -> Result<Report, LessonError> {
     let seeds = lab.seeds(300);
     let (table, rates) = broken(lab, seeds);
-    let settings = Settings { executions: seeds, ..Settings::default() };
+    let settings = Settings {
+        executions: seeds,
+        ..Settings::default()
+    };
     let found = check::<Adding>(&settings).err();
     let report = check::<Counting>(&settings);
     let mut failure = vec![
@@ -142,7 +155,12 @@ pub(crate) fn give(lab: &Lab<'_>) -> Result<Report, LessonError> {
     if let Some(found) = &found {
         failure.push(Block::Story(Story {
             title: format!("Broken law: {}", found.law),
-            lines: found.story.iter().cloned().chain([format!("Result: {}.", found.detail)]).collect(),
+            lines: found
+                .story
+                .iter()
+                .cloned()
+                .chain([format!("Result: {}.", found.detail)])
+                .collect(),
             picture: None,
         }));
     }
@@ -152,12 +170,17 @@ pub(crate) fn give(lab: &Lab<'_>) -> Result<Report, LessonError> {
         "Merge by sum, with the \
         state sent twice",
     );
-    let (counting, right) =
-        twice(Counting::new(replica(0)), Counting::new(replica(1)), "The same schedule with a G-Counter");
+    let (counting, right) = twice(
+        Counting::new(replica(0)),
+        Counting::new(replica(1)),
+        "The same schedule with a G-Counter",
+    );
     failure.push(Block::Story(adding));
     let remedy = vec![
         Block::text(match &report {
-            Ok(report) => format!("A G-Counter in the same executions: {report}; no law is broken."),
+            Ok(report) => {
+                format!("A G-Counter in the same executions: {report}; no law is broken.")
+            }
             Err(failure) => format!("A G-Counter in the same executions: {failure}"),
         }),
         Block::Story(counting),
@@ -232,13 +255,19 @@ fn idea() -> Vec<String> {
 
 fn claims(rates: &[Vec<Rate>], found: bool, lawful: bool, told_twice: [bool; 2]) -> Vec<Claim> {
     let only = |join: usize, law: usize| {
-        rates[join].iter().enumerate().all(|(index, rate)| (rate.hits > 0) == (index == law))
+        rates[join]
+            .iter()
+            .enumerate()
+            .all(|(index, rate)| (rate.hits > 0) == (index == law))
     };
     vec![
         Claim::new("own value breaks only commutativity", only(0, 0)),
         Claim::new("mean breaks only associativity", only(1, 1)),
         Claim::new("sum breaks only idempotence", only(2, 2)),
-        Claim::new("maximum breaks no law", rates[3].iter().all(|rate| rate.hits == 0)),
+        Claim::new(
+            "maximum breaks no law",
+            rates[3].iter().all(|rate| rate.hits == 0),
+        ),
         Claim::new("the executions find the bug in the sum", found),
         Claim::new("the executions find no bug in a G-Counter", lawful),
         Claim::new(
@@ -250,7 +279,12 @@ fn claims(rates: &[Vec<Rate>], found: bool, lawful: bool, told_twice: [bool; 2])
 
 /// The rates at which each merge breaks each law.
 fn broken(lab: &Lab<'_>, seeds: u64) -> (Table, Vec<Vec<Rate>>) {
-    let mut table = Table::new(["merge", "not commutative", "not associative", "not idempotent"]);
+    let mut table = Table::new([
+        "merge",
+        "not commutative",
+        "not associative",
+        "not idempotent",
+    ]);
     let mut all = Vec::new();
     for (name, join) in JOINS {
         let rates: Vec<Rate> = LAWS
@@ -263,14 +297,22 @@ fn broken(lab: &Lab<'_>, seeds: u64) -> (Table, Vec<Vec<Rate>>) {
                 })
             })
             .collect();
-        table.row([name.into(), rates[0].figures(), rates[1].figures(), rates[2].figures()]);
+        table.row([
+            name.into(),
+            rates[0].figures(),
+            rates[1].figures(),
+            rates[2].figures(),
+        ]);
         all.push(rates);
     }
     (table, all)
 }
 
 const fn replica(node: u8) -> Replica {
-    Replica { node, incarnation: 1 }
+    Replica {
+        node,
+        incarnation: 1,
+    }
 }
 
 /// One replica adds and sends the change twice to another. True if the other then shows the correct sum.
@@ -283,14 +325,24 @@ where
     sketch.asks(0, "add 1", "ok");
     for _ in 0..2 {
         other.pull(&one);
-        sketch.tells(0, 1, &format!("state {:?}", one.view()), &format!("{:?}", other.view()));
+        sketch.tells(
+            0,
+            1,
+            &format!("state {:?}", one.view()),
+            &format!("{:?}", other.view()),
+        );
     }
     let (shown, added) = (format!("{:?}", other.view()), format!("{:?}", one.view()));
     if shown == added {
         sketch.asks(1, "read", &shown);
         sketch.note("Result: a state that was sent twice counts once.");
     } else {
-        sketch.asks_wrongly(1, "read", &shown, &format!("it shows {shown}; {added} was added"));
+        sketch.asks_wrongly(
+            1,
+            "read",
+            &shown,
+            &format!("it shows {shown}; {added} was added"),
+        );
     }
     (sketch.story(title), shown == added)
 }

@@ -9,11 +9,24 @@ use crate::report::{Block, Claim, Extension, Question, Report};
 use crate::specimen::Specimen;
 
 pub(crate) fn give(lab: &Lab<'_>) -> Result<Report, LessonError> {
-    let options = Options { workload: Workload::LinKv, time_limit: 5, ..challenge() };
+    let options = Options {
+        workload: Workload::LinKv,
+        time_limit: 5,
+        ..challenge()
+    };
     let seeds = lab.seeds(60);
     let stale = Specimen::plain(NodeKind::StaleKv);
-    let contest = Contest::run(lab, &stale, &Specimen::plain(NodeKind::LinKv), &options, seeds)?;
-    let one_server = Options { node_count: 1, ..options.clone() };
+    let contest = Contest::run(
+        lab,
+        &stale,
+        &Specimen::plain(NodeKind::LinKv),
+        &options,
+        seeds,
+    )?;
+    let one_server = Options {
+        node_count: 1,
+        ..options.clone()
+    };
     let mut alone = Measured::of(lab, &stale, &one_server, seeds)?;
     alone.rate.what = format!("{} with one server: failed tests", stale.label);
     let mut failure = vec![Block::text(format!(
@@ -23,7 +36,9 @@ pub(crate) fn give(lab: &Lab<'_>) -> Result<Report, LessonError> {
         load(&options)
     ))];
     failure.extend(contest.failure_blocks());
-    failure.push(Block::text("The same program passes every test if there is only one server:"));
+    failure.push(Block::text(
+        "The same program passes every test if there is only one server:",
+    ));
     failure.push(Block::Rate(alone.rate.clone()));
     let mut claims = contest.claims();
     claims.push(Claim::never(&alone.rate));
@@ -95,7 +110,10 @@ fn questions(contest: &Contest, alone: &Measured) -> Vec<Question> {
             format!(
                 "Little, if one server runs there: {} of {} tests failed with one server, and {} of {} with \
                  three. A server that did all the writes has seen all of them.",
-                alone.rate.hits, alone.rate.trials, contest.failing.rate.hits, contest.failing.rate.trials
+                alone.rate.hits,
+                alone.rate.trials,
+                contest.failing.rate.hits,
+                contest.failing.rate.trials
             ),
         ),
     ]

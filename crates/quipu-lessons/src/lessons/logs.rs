@@ -11,9 +11,16 @@ use crate::report::{Block, Claim, Question, Report};
 use crate::specimen::Specimen;
 
 pub(crate) fn give(lab: &Lab<'_>) -> Result<Report, LessonError> {
-    let options = Options { workload: Workload::Kafka, time_limit: 5, ..challenge() };
+    let options = Options {
+        workload: Workload::Kafka,
+        time_limit: 5,
+        ..challenge()
+    };
     let seeds = lab.seeds(40);
-    let (lossy, swapping) = (Specimen::plain(NodeKind::LossyKafka), Specimen::plain(NodeKind::Kafka));
+    let (lossy, swapping) = (
+        Specimen::plain(NodeKind::LossyKafka),
+        Specimen::plain(NodeKind::Kafka),
+    );
     let contest = Contest::run(lab, &lossy, &swapping, &options, seeds)?;
     let owned = Measured::of(lab, &Specimen::plain(NodeKind::OwnedKafka), &options, seeds)?;
     let mut failure = vec![Block::text(format!(

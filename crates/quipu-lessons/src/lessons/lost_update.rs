@@ -9,10 +9,16 @@ use crate::specimen::Specimen;
 
 pub(crate) fn give(lab: &Lab<'_>) -> Result<Report, LessonError> {
     let options = challenge();
-    let lossy =
-        Specimen::built_in(NodeKind::Lossy, "--fence fresh", |settings| settings.fence = Fence::Fresh);
+    let lossy = Specimen::built_in(NodeKind::Lossy, "--fence fresh", |settings| {
+        settings.fence = Fence::Fresh
+    });
     let chain = Specimen::plain(NodeKind::Chain);
-    let plain = Measured::of(lab, &Specimen::plain(NodeKind::Lossy), &options, lab.seeds(60))?;
+    let plain = Measured::of(
+        lab,
+        &Specimen::plain(NodeKind::Lossy),
+        &options,
+        lab.seeds(60),
+    )?;
     let contest = Contest::run(lab, &lossy, &chain, &options, lab.seeds(60))?;
     let wrong = contest.failing.wrong_finals();
     let adds = contest.failing.found.operations / contest.failing.found.seeds.max(1);
@@ -31,9 +37,10 @@ pub(crate) fn give(lab: &Lab<'_>) -> Result<Report, LessonError> {
     let mut claims = contest.claims();
     claims.push(Claim::happens(&plain.rate));
     let kinds = &contest.failing.found.kinds;
-    claims.push(Claim::new("with current reads, every failure is a lost update", {
-        !kinds.is_empty() && kinds.keys().all(|kind| kind.starts_with("lost"))
-    }));
+    claims.push(Claim::new(
+        "with current reads, every failure is a lost update",
+        { !kinds.is_empty() && kinds.keys().all(|kind| kind.starts_with("lost")) },
+    ));
     Ok(Report {
         problem: vec![
             "Several servers share a store, which keeps a counter under one key. A server answers `add` by \

@@ -9,9 +9,16 @@ use crate::specimen::Specimen;
 use crate::toys::{OneNumber, PerNode, ROUND, Told};
 
 pub(crate) fn give(lab: &Lab<'_>) -> Result<Report, LessonError> {
-    let options = Options { quiet_time: 1.0, ..challenge() };
-    let one = Specimen::telling("one shared number", || Told::at_once(OneNumber::default(), ROUND));
-    let each = Specimen::telling("one number per node", || Told::at_once(PerNode::default(), ROUND));
+    let options = Options {
+        quiet_time: 1.0,
+        ..challenge()
+    };
+    let one = Specimen::telling("one shared number", || {
+        Told::at_once(OneNumber::default(), ROUND)
+    });
+    let each = Specimen::telling("one number per node", || {
+        Told::at_once(PerNode::default(), ROUND)
+    });
     let contest = Contest::run(lab, &one, &each, &options, lab.seeds(80))?;
     let mut failure = vec![Block::text(format!(
         "Each node keeps the sum, sends it to the others after every add, and keeps the larger one. There \

@@ -10,8 +10,14 @@ use crate::specimen::Specimen;
 use crate::toys::{LastWriter, ROUND, Told};
 
 pub(crate) fn give(lab: &Lab<'_>) -> Result<Report, LessonError> {
-    let options = Options { workload: Workload::MvRegister, quiet_time: 1.0, ..challenge() };
-    let last = Specimen::telling("last writer wins", || Told::at_once(LastWriter::default(), ROUND));
+    let options = Options {
+        workload: Workload::MvRegister,
+        quiet_time: 1.0,
+        ..challenge()
+    };
+    let last = Specimen::telling("last writer wins", || {
+        Told::at_once(LastWriter::default(), ROUND)
+    });
     let register = Specimen::plain(NodeKind::MvRegister);
     let contest = Contest::run(lab, &last, &register, &options, lab.seeds(80))?;
     let writes = contest.failing.found.operations / contest.failing.found.seeds.max(1);

@@ -12,14 +12,27 @@ use crate::specimen::Specimen;
 pub(crate) fn give(lab: &Lab<'_>) -> Result<Report, LessonError> {
     let many = lab.seeds(2_000);
     let few = many.min(150);
-    let options = Options { time_limit: 20, nemesis: vec![NemesisKind::Partition], ..challenge() };
-    let random =
-        Specimen::built_in(NodeKind::Cas, "--fence random", |settings| settings.fence = Fence::Random);
+    let options = Options {
+        time_limit: 20,
+        nemesis: vec![NemesisKind::Partition],
+        ..challenge()
+    };
+    let random = Specimen::built_in(NodeKind::Cas, "--fence random", |settings| {
+        settings.fence = Fence::Random
+    });
     let gossip = Specimen::plain(NodeKind::Gossip);
     let keys = Specimen::plain(NodeKind::Keys);
     let contest = Contest::run(lab, &keys, &gossip, &options, few)?;
     let rare = Measured::of(lab, &random, &options, few)?;
-    let all = Measured::of(lab, &gossip, &Options { strict: true, ..options.clone() }, many)?;
+    let all = Measured::of(
+        lab,
+        &gossip,
+        &Options {
+            strict: true,
+            ..options.clone()
+        },
+        many,
+    )?;
     let three = (1.0 - contest.failing.rate.share()).powi(3);
     let mut failure = vec![Block::text(format!(
         "The official test of the challenge: {}, with partitions. The node `keys` is wrong, but it passes \
@@ -43,9 +56,10 @@ pub(crate) fn give(lab: &Lab<'_>) -> Result<Report, LessonError> {
     remedy.extend(all.blocks());
     let mut claims = contest.claims();
     claims.push(Claim::never(&all.rate));
-    claims.push(Claim::new("the random write fails far less often than plain reads", {
-        contest.failing.rate.exceeds(&rare.rate)
-    }));
+    claims.push(Claim::new(
+        "the random write fails far less often than plain reads",
+        { contest.failing.rate.exceeds(&rare.rate) },
+    ));
     Ok(Report {
         problem: vec!["Your node passes the test. Is it correct?".into()],
         failure,

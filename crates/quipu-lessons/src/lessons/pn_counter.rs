@@ -10,13 +10,22 @@ use crate::specimen::Specimen;
 use crate::toys::{Halves, PerNode, ROUND, Told};
 
 pub(crate) fn give(lab: &Lab<'_>) -> Result<Report, LessonError> {
-    let options = Options { workload: Workload::PnCounter, quiet_time: 1.0, ..challenge() };
+    let options = Options {
+        workload: Workload::PnCounter,
+        quiet_time: 1.0,
+        ..challenge()
+    };
     let seeds = lab.seeds(80);
-    let half = Specimen::telling("decrements not merged", || Told::at_once(Halves::new(false), ROUND));
-    let whole = Specimen::telling("both halves merged", || Told::at_once(Halves::new(true), ROUND));
+    let half = Specimen::telling("decrements not merged", || {
+        Told::at_once(Halves::new(false), ROUND)
+    });
+    let whole = Specimen::telling("both halves merged", || {
+        Told::at_once(Halves::new(true), ROUND)
+    });
     let contest = Contest::run(lab, &half, &whole, &options, seeds)?;
-    let single =
-        Specimen::telling("one number per node, also decreased", || Told::at_once(PerNode::default(), ROUND));
+    let single = Specimen::telling("one number per node, also decreased", || {
+        Told::at_once(PerNode::default(), ROUND)
+    });
     let single = Measured::of(lab, &single, &options, seeds)?;
     let built_in = Measured::of(lab, &Specimen::plain(NodeKind::Gossip), &options, seeds)?;
     let mut failure = vec![
@@ -34,7 +43,9 @@ pub(crate) fn give(lab: &Lab<'_>) -> Result<Report, LessonError> {
     ];
     failure.extend(contest.failure_blocks());
     let mut remedy = contest.remedy_blocks();
-    remedy.push(Block::text("The PN-Counter of the library, gossiped between the nodes:"));
+    remedy.push(Block::text(
+        "The PN-Counter of the library, gossiped between the nodes:",
+    ));
     remedy.extend(built_in.blocks());
     let mut claims = contest.claims();
     claims.push(Claim::happens(&single.rate));

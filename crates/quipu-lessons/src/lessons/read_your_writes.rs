@@ -16,7 +16,10 @@ struct Sessions {
     read_millis: f64,
 }
 
-#[expect(clippy::unnecessary_wraps, reason = "all lessons have this signature, and others can fail")]
+#[expect(
+    clippy::unnecessary_wraps,
+    reason = "all lessons have this signature, and others can fail"
+)]
 pub(crate) fn give(lab: &Lab<'_>) -> Result<Report, LessonError> {
     let seeds = lab.seeds(60);
     let (mut calm, mut cut) = (Vec::new(), Vec::new());
@@ -43,7 +46,10 @@ pub(crate) fn give(lab: &Lab<'_>) -> Result<Report, LessonError> {
         ]);
     }
     let any = &calm[0];
-    let (wrong, first) = told(Way::AnyNode, "An add at n1, and after its reply a read at n2");
+    let (wrong, first) = told(
+        Way::AnyNode,
+        "An add at n1, and after its reply a read at n2",
+    );
     let mut shown = vec![first];
     let mut right = Vec::new();
     for way in [Way::Token, Way::Synchronous, Way::Linearizable] {
@@ -62,10 +68,13 @@ pub(crate) fn give(lab: &Lab<'_>) -> Result<Report, LessonError> {
             Block::Story(wrong),
         ],
         idea: idea(),
-        remedy: [Block::text("All methods on the same seeds:"), Block::Table(table)]
-            .into_iter()
-            .chain(right)
-            .collect(),
+        remedy: [
+            Block::text("All methods on the same seeds:"),
+            Block::Table(table),
+        ]
+        .into_iter()
+        .chain(right)
+        .collect(),
         extension: None,
         questions: questions(&calm, &cut),
         claims: claims(&calm, &cut, &shown),
@@ -141,23 +150,29 @@ fn claims(calm: &[Sessions], cut: &[Sessions], shown: &[Option<i128>]) -> Vec<Cl
         "in a read at another node right after the add, the gossiped counter shows 0 and the others 1",
         shown == [Some(0), Some(1), Some(1), Some(1)],
     ));
-    claims.push(Claim::new("with sticky sessions, every request succeeds while a node is cut off", {
-        cut[1].answered.hits == cut[1].answered.trials
-    }));
+    claims.push(Claim::new(
+        "with sticky sessions, every request succeeds while a node is cut off",
+        { cut[1].answered.hits == cut[1].answered.trials },
+    ));
     claims.push(Claim::new(
         "with synchronous replication, some requests fail while a node is cut off",
         cut[3].answered.hits < cut[3].answered.trials,
     ));
-    claims.push(Claim::new("writes take longer with synchronous replication than with sticky sessions", {
-        calm[3].write_millis > calm[1].write_millis
-    }));
+    claims.push(Claim::new(
+        "writes take longer with synchronous replication than with sticky sessions",
+        { calm[3].write_millis > calm[1].write_millis },
+    ));
     claims
 }
 
 fn sessions(lab: &Lab<'_>, way: Way, cut_off: bool, seeds: u64) -> Sessions {
     let (mut asked, mut answered) = (0, 0);
     let (mut writes, mut reads) = (Vec::new(), Vec::new());
-    let when = if cut_off { " while one node is cut off" } else { "" };
+    let when = if cut_off {
+        " while one node is cut off"
+    } else {
+        ""
+    };
     let what = format!("{}{when}: sessions with a missing write", way.name());
     let violations = lab.count(what, seeds, |seed| {
         let session = Session::run(way, cut_off, seed);

@@ -13,7 +13,10 @@ use crate::specimen::Specimen;
 
 pub(crate) fn give(lab: &Lab<'_>) -> Result<Report, LessonError> {
     let (loss, seeds) = (0.01, lab.seeds(60));
-    let options = Options { loss, ..challenge() };
+    let options = Options {
+        loss,
+        ..challenge()
+    };
     let eager = |settings: &mut Settings| {
         settings.fence = Fence::Fresh;
         settings.blind_retry = true;
@@ -23,20 +26,38 @@ pub(crate) fn give(lab: &Lab<'_>) -> Result<Report, LessonError> {
     let blind = Specimen::built_in(NodeKind::Cas, flags, eager);
     let chain = Specimen::plain(NodeKind::Chain);
     let contest = Contest::run(lab, &blind, &chain, &options, seeds)?;
-    let honest = Specimen::built_in(NodeKind::Cas, "--fence fresh", |settings| settings.fence = Fence::Fresh);
-    let mut table = Table::new(["messages lost", "retried", "reported as unknown", "checked, then retried"]);
+    let honest = Specimen::built_in(NodeKind::Cas, "--fence fresh", |settings| {
+        settings.fence = Fence::Fresh
+    });
+    let mut table = Table::new([
+        "messages lost",
+        "retried",
+        "reported as unknown",
+        "checked, then retried",
+    ]);
     let mut claims = contest.claims();
     let mut rarely = String::new();
     for loss in [0.0, 0.001, 0.01] {
-        let options = Options { loss, ..options.clone() };
+        let options = Options {
+            loss,
+            ..options.clone()
+        };
         let rate = |node: &Specimen, does: &str| -> Result<Rate, LessonError> {
             let rate = Measured::of(lab, node, &options, seeds)?.rate;
-            Ok(Rate { what: format!("{does}, {} % lost: failed tests", 100.0 * loss), ..rate })
+            Ok(Rate {
+                what: format!("{does}, {} % lost: failed tests", 100.0 * loss),
+                ..rate
+            })
         };
         let blind = rate(&blind, "retried")?;
         let honest = rate(&honest, "reported as unknown")?;
         let settled = rate(&chain, "checked, then retried")?;
-        table.row([format!("{} %", 100.0 * loss), blind.figures(), honest.figures(), settled.figures()]);
+        table.row([
+            format!("{} %", 100.0 * loss),
+            blind.figures(),
+            honest.figures(),
+            settled.figures(),
+        ]);
         claims.extend([Claim::never(&honest), Claim::never(&settled)]);
         if loss == 0.0 {
             claims.push(Claim::never(&blind));

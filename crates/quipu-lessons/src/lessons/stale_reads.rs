@@ -11,9 +11,15 @@ use crate::specimen::Specimen;
 
 pub(crate) fn give(lab: &Lab<'_>) -> Result<Report, LessonError> {
     let (options, seeds) = (challenge(), lab.seeds(100));
-    let (cas, chain) = (Specimen::plain(NodeKind::Cas), Specimen::plain(NodeKind::Chain));
+    let (cas, chain) = (
+        Specimen::plain(NodeKind::Cas),
+        Specimen::plain(NodeKind::Chain),
+    );
     let contest = Contest::run(lab, &cas, &chain, &options, seeds)?;
-    let patient = Options { quiet_time: 1000.0, ..options.clone() };
+    let patient = Options {
+        quiet_time: 1000.0,
+        ..options.clone()
+    };
     let patient = Measured::of(lab, &cas, &patient, seeds)?;
     let (by_nodes, few, many) = by_nodes(lab, &cas, &options, seeds)?;
     let mut failure = vec![Block::text(format!(
@@ -28,14 +34,20 @@ pub(crate) fn give(lab: &Lab<'_>) -> Result<Report, LessonError> {
         1000, options.quiet_time
     )));
     failure.push(Block::Rate(patient.rate.clone()));
-    failure.push(Block::text("With more nodes, more tests fail, because more nodes can lag behind:"));
+    failure.push(Block::text(
+        "With more nodes, more tests fail, because more nodes can lag behind:",
+    ));
     failure.push(Block::Table(by_nodes));
     let mut claims = contest.claims();
     claims.push(Claim::new(
         "a longer quiet time makes no significant difference",
-        !contest.failing.rate.exceeds(&patient.rate) && !patient.rate.exceeds(&contest.failing.rate),
+        !contest.failing.rate.exceeds(&patient.rate)
+            && !patient.rate.exceeds(&contest.failing.rate),
     ));
-    claims.push(Claim::new("more nodes fail more often", many.share() > few.share()));
+    claims.push(Claim::new(
+        "more nodes fail more often",
+        many.share() > few.share(),
+    ));
     Ok(Report {
         problem: vec![
             "The store is sequentially consistent: there is a single order of all operations, and it \
@@ -98,7 +110,11 @@ fn by_nodes(
     let mut table = Table::new(["nodes", "failed tests"]);
     let mut rates = Vec::new();
     for count in [2_u16, 5, 10] {
-        let options = Options { node_count: count, concurrency: u32::from(count), ..options.clone() };
+        let options = Options {
+            node_count: count,
+            concurrency: u32::from(count),
+            ..options.clone()
+        };
         let rate = Measured::of(lab, node, &options, seeds)?.rate;
         table.row([count.to_string(), rate.figures()]);
         rates.push(rate);

@@ -15,7 +15,11 @@ use crate::specimen::Specimen;
 use orders::{ORDERS, Typing, runs, story, typed};
 
 pub(crate) fn give(lab: &Lab<'_>) -> Result<Report, LessonError> {
-    let options = Options { workload: Workload::Text, rate: 30.0, ..challenge() };
+    let options = Options {
+        workload: Workload::Text,
+        rate: 30.0,
+        ..challenge()
+    };
     let by_index = Specimen::built_in(NodeKind::Text, "--without origins", |settings| {
         settings.without = Some(Remedy::Origins);
     });
@@ -51,7 +55,10 @@ pub(crate) fn give(lab: &Lab<'_>) -> Result<Report, LessonError> {
         Claim::happens(&rates[0][0]),
         Claim::never(&rates[1][0]),
         Claim::happens(&rates[1][1]),
-        Claim::new("Fugue never interleaves words, however they are typed", whole(2) == 0),
+        Claim::new(
+            "Fugue never interleaves words, however they are typed",
+            whole(2) == 0,
+        ),
     ]);
     Ok(Report {
         problem: problem(),
@@ -68,7 +75,10 @@ fn questions(contest: &Contest, rates: &[Vec<Rate>]) -> Vec<Question> {
     let whole = |order: usize| rates[order].iter().map(|rate| rate.hits).sum::<u64>();
     let tried = |order: usize| rates[order].iter().map(|rate| rate.trials).sum::<u64>();
     let example = |order: usize, typing: Typing| {
-        (0..100).map(|seed| typed(order, typing, seed)).find(|text| runs(text) > 2).unwrap_or_default()
+        (0..100)
+            .map(|seed| typed(order, typing, seed))
+            .find(|text| runs(text) > 2)
+            .unwrap_or_default()
     };
     vec![
         Question::new(
@@ -131,7 +141,8 @@ fn in_latin(stories: [&mut Story; 2]) {
             if letter < '\u{3000}' {
                 return letter;
             }
-            let next = u8::try_from(names.len()).map_or('?', |count| char::from(b'A'.saturating_add(count)));
+            let next = u8::try_from(names.len())
+                .map_or('?', |count| char::from(b'A'.saturating_add(count)));
             *names.entry(letter).or_insert(next)
         };
         text.chars().map(&mut letter).collect()
@@ -144,7 +155,12 @@ fn in_latin(stories: [&mut Story; 2]) {
 
 /// The rate at which words typed at the same place are mixed, by algorithm and way of typing.
 fn interleaving(lab: &Lab<'_>, seeds: u64) -> (Table, Vec<Vec<Rate>>) {
-    let mut table = Table::new(["algorithm", "typed forwards", "typed backwards", "backwards in two halves"]);
+    let mut table = Table::new([
+        "algorithm",
+        "typed forwards",
+        "typed backwards",
+        "backwards in two halves",
+    ]);
     let mut all = Vec::new();
     for (order, name) in ORDERS.into_iter().enumerate() {
         let rates: Vec<Rate> = Typing::ALL
@@ -154,7 +170,12 @@ fn interleaving(lab: &Lab<'_>, seeds: u64) -> (Table, Vec<Vec<Rate>>) {
                 lab.count(what, seeds, |seed| runs(&typed(order, *typing, seed)) > 2)
             })
             .collect();
-        table.row([name.into(), rates[0].figures(), rates[1].figures(), rates[2].figures()]);
+        table.row([
+            name.into(),
+            rates[0].figures(),
+            rates[1].figures(),
+            rates[2].figures(),
+        ]);
         all.push(rates);
     }
     (table, all)

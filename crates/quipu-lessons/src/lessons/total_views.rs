@@ -53,12 +53,17 @@ pub(crate) fn give(lab: &Lab<'_>) -> Result<Report, LessonError> {
             }
         })
     };
-    let arrival = rate("counted on arrival: wrong windows", |it| it.by_arrival != it.truth);
-    let retried =
-        rate("counted by event time, repeated reports too: wrong windows", |it| it.retried != it.truth);
-    let windowed = rate("counted once by event time, late views separately: wrong windows", |it| {
-        it.windowed + it.late_in_window != it.truth
+    let arrival = rate("counted on arrival: wrong windows", |it| {
+        it.by_arrival != it.truth
     });
+    let retried = rate(
+        "counted by event time, repeated reports too: wrong windows",
+        |it| it.retried != it.truth,
+    );
+    let windowed = rate(
+        "counted once by event time, late views separately: wrong windows",
+        |it| it.windowed + it.late_in_window != it.truth,
+    );
     if let Some(error) = broken {
         return Err(error);
     }
@@ -72,8 +77,16 @@ pub(crate) fn give(lab: &Lab<'_>) -> Result<Report, LessonError> {
     let means = [total.0, total.1, total.2].map(|sum| percent(sum / seeds.max(1) as f64));
     let mut table = Table::new(["method", "wrong windows", "average error"]);
     table.row(["on arrival".into(), arrival.figures(), means[0].clone()]);
-    table.row(["by event time, repeated reports too".into(), retried.figures(), means[1].clone()]);
-    table.row(["by event time, each view once".into(), windowed.figures(), percent(total.3)]);
+    table.row([
+        "by event time, repeated reports too".into(),
+        retried.figures(),
+        means[1].clone(),
+    ]);
+    table.row([
+        "by event time, each view once".into(),
+        windowed.figures(),
+        percent(total.3),
+    ]);
     let (wrong_story, right_story) = stories()?;
     Ok(Report {
         problem: problem(),
@@ -97,11 +110,19 @@ pub(crate) fn give(lab: &Lab<'_>) -> Result<Report, LessonError> {
         ],
         extension: None,
         questions: questions(&arrival, &windowed, &means),
-        claims: vec![Claim::happens(&arrival), Claim::happens(&retried), Claim::never(&windowed)],
+        claims: vec![
+            Claim::happens(&arrival),
+            Claim::happens(&retried),
+            Claim::never(&windowed),
+        ],
     })
 }
 
-fn questions(arrival: &Rate, windowed: &Rate, [by_arrival, retried, late]: &[String; 3]) -> Vec<Question> {
+fn questions(
+    arrival: &Rate,
+    windowed: &Rate,
+    [by_arrival, retried, late]: &[String; 3],
+) -> Vec<Question> {
     vec![
         Question::new(
             "Event time or processing time?",
@@ -158,11 +179,24 @@ fn views(seed: u64) -> Vec<View> {
     let mut rng = Rng::new(seed);
     let mut views = Vec::new();
     for number in 0..EVENTS {
-        let (node, happened) = (u16::try_from(rng.below(NODES.into())).unwrap_or(0), rng.below(SPAN));
+        let (node, happened) = (
+            u16::try_from(rng.below(NODES.into())).unwrap_or(0),
+            rng.below(SPAN),
+        );
         let arrives = happened + rng.below(30);
-        views.push(View { node, number, happened, arrives });
+        views.push(View {
+            node,
+            number,
+            happened,
+            arrives,
+        });
         if rng.chance(0.05) {
-            views.push(View { node, number, happened, arrives: arrives + 1 + rng.below(5) });
+            views.push(View {
+                node,
+                number,
+                happened,
+                arrives: arrives + 1 + rng.below(5),
+            });
         }
     }
     views.sort_by_key(|view| (view.arrives, view.number));
@@ -177,8 +211,14 @@ fn stream(seed: u64) -> Result<Outcome, LessonError> {
     let from = SPAN - WINDOW * WIDTH;
     let mut nodes: Vec<Windowed> = vec![Windowed::default(); NODES.into()];
     let mut known: BTreeSet<u64> = BTreeSet::new();
-    let mut outcome =
-        Outcome { truth: 0, by_arrival: 0, retried: 0, windowed: 0, late: 0, late_in_window: 0 };
+    let mut outcome = Outcome {
+        truth: 0,
+        by_arrival: 0,
+        retried: 0,
+        windowed: 0,
+        late: 0,
+        late_in_window: 0,
+    };
     for view in views(seed) {
         let in_window = u128::from(view.happened >= from);
         outcome.by_arrival += u128::from((from..SPAN).contains(&view.arrives));
@@ -214,11 +254,17 @@ fn stories() -> Result<(Story, Story), LessonError> {
         shown += 1;
         wrong.asks(0, &format!("view at {happened} s"), &format!("ok: {shown}"));
         if index == 0 {
-            let added = counter.add(id, happened, 1, 60).map_err(|error| failed(&error))?;
+            let added = counter
+                .add(id, happened, 1, 60)
+                .map_err(|error| failed(&error))?;
             drop(added);
         }
         let value = counter.value(happened).map_err(|error| failed(&error))?;
-        right.asks(0, &format!("view #1 at {happened} s"), &format!("ok: {value}"));
+        right.asks(
+            0,
+            &format!("view #1 at {happened} s"),
+            &format!("ok: {value}"),
+        );
     }
     let value = counter.value(5).map_err(|error| failed(&error))?;
     let copy = Windowed::default().joined(&counter).joined(&counter);
@@ -235,5 +281,8 @@ fn stories() -> Result<(Story, Story), LessonError> {
     right.tells(0, 1, "buckets", &joined.to_string());
     right.asks(1, "read", &joined.to_string());
     right.note("Result: a repeated report and a repeated join count once.");
-    Ok((wrong.story("A report that is sent twice"), right.story("The same reports with numbers")))
+    Ok((
+        wrong.story("A report that is sent twice"),
+        right.story("The same reports with numbers"),
+    ))
 }

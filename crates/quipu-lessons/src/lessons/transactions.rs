@@ -13,11 +13,19 @@ use crate::specimen::Specimen;
 const MODELS: [&str; 3] = ["strict-serializable", "serializable", "read-committed"];
 
 /// The nodes in the table.
-const NODES: [NodeKind; 4] = [NodeKind::LinTxn, NodeKind::StaleTxn, NodeKind::Txn, NodeKind::DirtyTxn];
+const NODES: [NodeKind; 4] = [
+    NodeKind::LinTxn,
+    NodeKind::StaleTxn,
+    NodeKind::Txn,
+    NodeKind::DirtyTxn,
+];
 
 pub(crate) fn give(lab: &Lab<'_>) -> Result<Report, LessonError> {
     let options = of_model("serializable");
-    let (local, central) = (Specimen::plain(NodeKind::Txn), Specimen::plain(NodeKind::LinTxn));
+    let (local, central) = (
+        Specimen::plain(NodeKind::Txn),
+        Specimen::plain(NodeKind::LinTxn),
+    );
     let contest = Contest::run(lab, &local, &central, &options, lab.seeds(30))?;
     let rates = rates(lab, lab.seeds(15))?;
     let mut failure = vec![Block::text(format!(
@@ -54,14 +62,20 @@ pub(crate) fn give(lab: &Lab<'_>) -> Result<Report, LessonError> {
 
 fn of_model(model: &str) -> Options {
     let consistency_models = model.parse().unwrap_or_default();
-    Options { workload: Workload::TxnRwRegister, time_limit: 2, consistency_models, ..challenge() }
+    Options {
+        workload: Workload::TxnRwRegister,
+        time_limit: 2,
+        consistency_models,
+        ..challenge()
+    }
 }
 
 /// The failed tests of each node under each model.
 fn rates(lab: &Lab<'_>, seeds: u64) -> Result<Vec<[Rate; 3]>, LessonError> {
     let of_node = |kind| {
         let node = Specimen::plain(kind);
-        let rate = |model| Ok::<_, LessonError>(Measured::of(lab, &node, &of_model(model), seeds)?.rate);
+        let rate =
+            |model| Ok::<_, LessonError>(Measured::of(lab, &node, &of_model(model), seeds)?.rate);
         let [strict, serializable, committed] = MODELS;
         Ok([rate(strict)?, rate(serializable)?, rate(committed)?])
     };
@@ -80,12 +94,28 @@ fn table(rates: &[[Rate; 3]]) -> Table {
 
 /// Claims that each node keeps its promise, and no stronger one.
 fn models_differ(rates: &[[Rate; 3]]) -> Vec<Claim> {
-    let fails = |node: usize| rates.get(node).map(|rates| rates.each_ref().map(|rate| rate.hits > 0));
+    let fails = |node: usize| {
+        rates
+            .get(node)
+            .map(|rates| rates.each_ref().map(|rate| rate.hits > 0))
+    };
     [
-        ("`lin-txn` satisfies all three models", [false, false, false]),
-        ("`stale-txn` is serializable, but not strictly", [true, false, false]),
-        ("`txn` is read committed, but not serializable", [true, true, false]),
-        ("`dirty-txn` satisfies none of the three models", [true, true, true]),
+        (
+            "`lin-txn` satisfies all three models",
+            [false, false, false],
+        ),
+        (
+            "`stale-txn` is serializable, but not strictly",
+            [true, false, false],
+        ),
+        (
+            "`txn` is read committed, but not serializable",
+            [true, true, false],
+        ),
+        (
+            "`dirty-txn` satisfies none of the three models",
+            [true, true, true],
+        ),
     ]
     .into_iter()
     .enumerate()
@@ -118,10 +148,16 @@ fn idea() -> Vec<String> {
 
 /// The interview questions.
 fn questions(contest: &Contest, rates: &[[Rate; 3]]) -> Vec<Question> {
-    let percent =
-        |node: usize, model: usize| rates.get(node).map_or_else(String::new, |rates| rates[model].percent());
+    let percent = |node: usize, model: usize| {
+        rates
+            .get(node)
+            .map_or_else(String::new, |rates| rates[model].percent())
+    };
     let messages = |found: &quipu_harness::run::explore::Exploration| {
-        format!("{:.1}", found.server_messages as f64 / found.operations.max(1) as f64)
+        format!(
+            "{:.1}",
+            found.server_messages as f64 / found.operations.max(1) as f64
+        )
     };
     vec![
         Question::new(

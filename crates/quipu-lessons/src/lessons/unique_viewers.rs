@@ -23,22 +23,34 @@ struct Day {
     order_free: bool,
 }
 
-#[expect(clippy::unnecessary_wraps, reason = "all lessons have this signature, and others can fail")]
+#[expect(
+    clippy::unnecessary_wraps,
+    reason = "all lessons have this signature, and others can fail"
+)]
 pub(crate) fn give(lab: &Lab<'_>) -> Result<Report, LessonError> {
     let seeds = lab.seeds(200);
     let mut errors: Vec<f64> = Vec::new();
     let mut order_free = true;
-    let joined = lab.count("sketches merged: error above three standard errors", seeds, |seed| {
-        let day = day(seed, VIEWERS);
-        errors.push(error(day.joined, VIEWERS));
-        order_free &= day.order_free;
-        error(day.joined, VIEWERS).abs() > TOLERATED
-    });
-    let summed = lab.count("counts added: error above three standard errors", seeds, |seed| {
-        error(day(seed, VIEWERS).summed, VIEWERS).abs() > TOLERATED
-    });
-    let spread = (errors.iter().map(|error| error * error).sum::<f64>() / errors.len().max(1) as f64).sqrt();
-    let worst = errors.iter().fold(0.0_f64, |worst, error| worst.max(error.abs()));
+    let joined = lab.count(
+        "sketches merged: error above three standard errors",
+        seeds,
+        |seed| {
+            let day = day(seed, VIEWERS);
+            errors.push(error(day.joined, VIEWERS));
+            order_free &= day.order_free;
+            error(day.joined, VIEWERS).abs() > TOLERATED
+        },
+    );
+    let summed = lab.count(
+        "counts added: error above three standard errors",
+        seeds,
+        |seed| error(day(seed, VIEWERS).summed, VIEWERS).abs() > TOLERATED,
+    );
+    let spread =
+        (errors.iter().map(|error| error * error).sum::<f64>() / errors.len().max(1) as f64).sqrt();
+    let worst = errors
+        .iter()
+        .fold(0.0_f64, |worst, error| worst.max(error.abs()));
     let (table, within) = by_size((seeds / 4).max(5));
     let (wrong_story, right_story) = stories();
     Ok(Report {
@@ -53,7 +65,11 @@ pub(crate) fn give(lab: &Lab<'_>) -> Result<Report, LessonError> {
             Block::Story(wrong_story),
         ],
         idea: idea(),
-        remedy: vec![Block::Rate(joined.clone()), Block::Table(table), Block::Story(right_story)],
+        remedy: vec![
+            Block::Rate(joined.clone()),
+            Block::Table(table),
+            Block::Story(right_story),
+        ],
         extension: Some(extension()),
         questions: vec![
             Question::new(
@@ -83,20 +99,36 @@ pub(crate) fn give(lab: &Lab<'_>) -> Result<Report, LessonError> {
                 errors",
                 joined.share() < 0.05,
             ),
-            Claim::new("merging twice and in another order changes nothing", order_free),
-            Claim::new("every measured deviation is below twice the predicted one", within),
+            Claim::new(
+                "merging twice and in another order changes nothing",
+                order_free,
+            ),
+            Claim::new(
+                "every measured deviation is below twice the predicted one",
+                within,
+            ),
         ],
     })
 }
 
 /// The errors by number of viewers, and whether each deviation is close to the predicted one.
 fn by_size(few: u64) -> (Table, bool) {
-    let mut table = Table::new(["viewers", "standard deviation of the error", "largest error", "predicted"]);
+    let mut table = Table::new([
+        "viewers",
+        "standard deviation of the error",
+        "largest error",
+        "predicted",
+    ]);
     let mut within = true;
     for viewers in [10, 100, 1_000, 10_000, 100_000] {
-        let errors: Vec<f64> = (0..few).map(|seed| error(day(seed, viewers).joined, viewers)).collect();
-        let deviation = (errors.iter().map(|error| error * error).sum::<f64>() / errors.len() as f64).sqrt();
-        let worst = errors.iter().fold(0.0_f64, |worst, error| worst.max(error.abs()));
+        let errors: Vec<f64> = (0..few)
+            .map(|seed| error(day(seed, viewers).joined, viewers))
+            .collect();
+        let deviation =
+            (errors.iter().map(|error| error * error).sum::<f64>() / errors.len() as f64).sqrt();
+        let worst = errors
+            .iter()
+            .fold(0.0_f64, |worst, error| worst.max(error.abs()));
         within &= deviation < 2.0 * Sketched::STANDARD_ERROR;
         table.row([
             viewers.to_string(),
@@ -157,9 +189,16 @@ fn day(seed: u64, viewers: u64) -> Day {
         }
     }
     let forwards = sketches.iter().fold(Sketched::default(), Lattice::joined);
-    let backwards = sketches.iter().rev().fold(forwards.clone(), Lattice::joined);
+    let backwards = sketches
+        .iter()
+        .rev()
+        .fold(forwards.clone(), Lattice::joined);
     let order_free = forwards == backwards;
-    Day { summed: exact.iter().sum::<u64>() as f64, joined: forwards.estimate(), order_free }
+    Day {
+        summed: exact.iter().sum::<u64>() as f64,
+        joined: forwards.estimate(),
+        order_free,
+    }
 }
 
 fn error(estimate: f64, viewers: u64) -> f64 {

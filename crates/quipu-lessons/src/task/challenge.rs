@@ -33,10 +33,16 @@ pub const fn family(challenge: Challenge) -> &'static str {
         | Challenge::LowTrafficBroadcast => "broadcast",
         Challenge::Counter => "counter",
         Challenge::SingleNodeLog | Challenge::MultiNodeLog | Challenge::EfficientLog => "kafka",
-        Challenge::SingleNodeTransactions | Challenge::ReadUncommitted | Challenge::ReadCommitted => "txn",
+        Challenge::SingleNodeTransactions
+        | Challenge::ReadUncommitted
+        | Challenge::ReadCommitted => "txn",
     }
 }
 
 fn source(challenge: Challenge, stem: &str, language: Language) -> Option<&'static str> {
-    files::source(&format!("challenges/{}/{stem}.{}", family(challenge), language.extension()))
+    files::source(&format!(
+        "challenges/{}/{stem}.{}",
+        family(challenge),
+        language.extension()
+    ))
 }

@@ -16,13 +16,18 @@ pub enum Exercise {
 impl Exercise {
     /// Returns the tasks and then the challenges, in order.
     pub fn all() -> impl Iterator<Item = Self> {
-        super::all().iter().map(Self::Task).chain(Challenge::all().map(Self::Challenge))
+        super::all()
+            .iter()
+            .map(Self::Task)
+            .chain(Challenge::all().map(Self::Challenge))
     }
 
     /// Finds a task, a challenge, or the exercise of a lesson. `3` and `broadcast` name the first part of challenge 3.
     pub fn find(name: &str) -> Option<Self> {
         let name = name.trim_end_matches('/').to_lowercase();
-        let number: String = name.trim_start_matches("challenge").replace(['#', '-', '_', ' '], "");
+        let number: String = name
+            .trim_start_matches("challenge")
+            .replace(['#', '-', '_', ' '], "");
         let is_named = |known: &Challenge| {
             let id = known.to_string();
             id == number || id == format!("{number}a") || challenge::family(*known) == name
@@ -97,17 +102,36 @@ mod tests {
 
     #[test]
     fn exercises_are_found_as_people_name_them() {
-        let names = [("one-per-node", "maximum"), ("Challenge-3D", "3d"), ("#4", "4"), ("5", "5a")];
-        for (name, id) in names.into_iter().chain([("broadcast", "3a"), ("logs", "5b")]) {
-            assert_eq!(Exercise::find(name).map(Exercise::id).as_deref(), Some(id), "{name}");
+        let names = [
+            ("one-per-node", "maximum"),
+            ("Challenge-3D", "3d"),
+            ("#4", "4"),
+            ("5", "5a"),
+        ];
+        for (name, id) in names
+            .into_iter()
+            .chain([("broadcast", "3a"), ("logs", "5b")])
+        {
+            assert_eq!(
+                Exercise::find(name).map(Exercise::id).as_deref(),
+                Some(id),
+                "{name}"
+            );
         }
-        assert!(["", "7", "a", "challenge"].iter().all(|name| Exercise::find(name).is_none()));
+        assert!(
+            ["", "7", "a", "challenge"]
+                .iter()
+                .all(|name| Exercise::find(name).is_none())
+        );
     }
 
     #[test]
     fn every_lesson_has_an_exercise() {
         for lesson in crate::LESSONS {
-            assert_eq!(Exercise::find(lesson.name).map(Exercise::id).as_deref(), Some(lesson.exercise()));
+            assert_eq!(
+                Exercise::find(lesson.name).map(Exercise::id).as_deref(),
+                Some(lesson.exercise())
+            );
         }
     }
 }

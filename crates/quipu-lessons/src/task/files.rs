@@ -19,17 +19,22 @@ pub(super) fn source(path: &str) -> Option<&'static str> {
 
 /// Returns the sources below a directory, with paths relative to it.
 pub(super) fn sources_in(directory: &str) -> impl Iterator<Item = (&'static str, &'static str)> {
-    SOURCES
-        .iter()
-        .filter_map(move |(path, content)| Some((path.strip_prefix(directory)?.strip_prefix('/')?, *content)))
+    SOURCES.iter().filter_map(move |(path, content)| {
+        Some((path.strip_prefix(directory)?.strip_prefix('/')?, *content))
+    })
 }
 
 fn get(table: &[(&str, &'static str)], path: &str) -> Option<&'static str> {
-    table.iter().find(|(known, _)| *known == path).map(|(_, content)| *content)
+    table
+        .iter()
+        .find(|(known, _)| *known == path)
+        .map(|(_, content)| *content)
 }
 
 /// Returns the directories of all tasks.
 #[cfg(test)]
 pub(super) fn task_directories() -> impl Iterator<Item = &'static str> {
-    DEFINITIONS.iter().filter_map(|(path, _)| path.strip_prefix("tasks/")?.strip_suffix("/task.json"))
+    DEFINITIONS
+        .iter()
+        .filter_map(|(path, _)| path.strip_prefix("tasks/")?.strip_suffix("/task.json"))
 }

@@ -27,7 +27,13 @@ pub(crate) struct ToyCart {
 
 impl ToyCart {
     pub(crate) fn new(joined: Carts) -> Self {
-        Self { joined, me: "".into(), made: 0, version: (0, "".into()), lines: BTreeMap::new() }
+        Self {
+            joined,
+            me: "".into(),
+            made: 0,
+            version: (0, "".into()),
+            lines: BTreeMap::new(),
+        }
     }
 
     fn add(&mut self, product: Arc<str>, quantity: u64) -> Arc<str> {
@@ -65,20 +71,32 @@ impl Rule for ToyCart {
 
     fn request(&mut self, request: Request) -> Reply {
         let (kind, added, removed) = match request {
-            Request::AddItem { product, quantity } => {
-                (ChangeKind::AddItem, vec![self.add(product, quantity)], vec![])
-            }
+            Request::AddItem { product, quantity } => (
+                ChangeKind::AddItem,
+                vec![self.add(product, quantity)],
+                vec![],
+            ),
             Request::SetQuantity { product, quantity } => {
                 let removed = self.take(Some(&product));
-                (ChangeKind::SetQuantity, vec![self.add(product, quantity)], removed)
+                (
+                    ChangeKind::SetQuantity,
+                    vec![self.add(product, quantity)],
+                    removed,
+                )
             }
-            Request::RemoveItem(product) => (ChangeKind::RemoveItem, vec![], self.take(Some(&product))),
+            Request::RemoveItem(product) => {
+                (ChangeKind::RemoveItem, vec![], self.take(Some(&product)))
+            }
             Request::Checkout => (ChangeKind::Checkout, vec![], self.take(None)),
             Request::Read => return self.read(),
             other => return Reply::not_served(&other),
         };
         self.version = (self.version.0 + 1, Arc::clone(&self.me));
-        Reply::Changed(Change { kind, added: added.into(), removed: removed.into() })
+        Reply::Changed(Change {
+            kind,
+            added: added.into(),
+            removed: removed.into(),
+        })
     }
 
     fn tell(&self) -> Value {
@@ -86,7 +104,10 @@ impl Rule for ToyCart {
             let line = [Value::text(Arc::clone(product)), Value::from(*quantity)];
             (Arc::clone(name), Value::List(line.into()))
         };
-        let version = [Value::Int(self.version.0), Value::text(Arc::clone(&self.version.1))];
+        let version = [
+            Value::Int(self.version.0),
+            Value::text(Arc::clone(&self.version.1)),
+        ];
         Value::map([
             ("version", Value::List(version.into())),
             ("lines", Value::map(self.lines.iter().map(line))),
@@ -94,11 +115,14 @@ impl Rule for ToyCart {
     }
 
     fn hear(&mut self, told: &Value) {
-        let (Some(Value::List(version)), Some(Value::Map(lines))) = (told.get("version"), told.get("lines"))
+        let (Some(Value::List(version)), Some(Value::Map(lines))) =
+            (told.get("version"), told.get("lines"))
         else {
             return;
         };
-        let [Value::Int(number), Value::Text(author)] = &**version else { return };
+        let [Value::Int(number), Value::Text(author)] = &**version else {
+            return;
+        };
         let version = (*number, Arc::clone(author));
         if self.joined == Carts::Replaced {
             if version <= self.version {
@@ -111,8 +135,13 @@ impl Rule for ToyCart {
             if let Value::List(line) = line
                 && let [Value::Text(product), quantity] = &**line
             {
-                let quantity = quantity.as_int().and_then(|quantity| u64::try_from(quantity).ok());
-                self.lines.insert(Arc::clone(name), (Arc::clone(product), quantity.unwrap_or(0)));
+                let quantity = quantity
+                    .as_int()
+                    .and_then(|quantity| u64::try_from(quantity).ok());
+                self.lines.insert(
+                    Arc::clone(name),
+                    (Arc::clone(product), quantity.unwrap_or(0)),
+                );
             }
         }
     }

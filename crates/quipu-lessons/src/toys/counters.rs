@@ -46,7 +46,8 @@ impl PerNode {
     pub(crate) fn knows(&self, told: &Value) -> bool {
         let Value::Map(told) = told else { return false };
         let known = |node| self.counts.get(node).copied().unwrap_or(0);
-        told.iter().all(|(node, count)| count.as_int().is_some_and(|count| count <= known(node)))
+        told.iter()
+            .all(|(node, count)| count.as_int().is_some_and(|count| count <= known(node)))
     }
 }
 
@@ -68,7 +69,11 @@ impl Rule for PerNode {
     }
 
     fn tell(&self) -> Value {
-        Value::map(self.counts.iter().map(|(node, count)| (Arc::clone(node), Value::Int(*count))))
+        Value::map(
+            self.counts
+                .iter()
+                .map(|(node, count)| (Arc::clone(node), Value::Int(*count))),
+        )
     }
 
     fn hear(&mut self, told: &Value) {
@@ -86,7 +91,11 @@ pub(crate) struct Halves {
 
 impl Halves {
     pub(crate) fn new(joins_down: bool) -> Self {
-        Self { up: PerNode::default(), down: PerNode::default(), joins_down }
+        Self {
+            up: PerNode::default(),
+            down: PerNode::default(),
+            joins_down,
+        }
     }
 }
 

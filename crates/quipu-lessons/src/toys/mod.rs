@@ -48,18 +48,31 @@ pub(crate) struct Told<R> {
 impl<R: Rule> Told<R> {
     /// Creates a node that sends in rounds only.
     pub(crate) fn in_rounds(rule: R, round: Duration) -> Self {
-        Self { rule, round, at_once: false }
+        Self {
+            rule,
+            round,
+            at_once: false,
+        }
     }
 
     /// Creates a node that sends in rounds, and also at once after each change.
     pub(crate) fn at_once(rule: R, round: Duration) -> Self {
-        Self { rule, round, at_once: true }
+        Self {
+            rule,
+            round,
+            at_once: true,
+        }
     }
 
     fn tell(&self, cx: &mut Cx<'_>) {
         let content = self.rule.tell();
         for peer in cx.peers().cloned().collect::<Vec<_>>() {
-            cx.send(&peer, PeerMessage::Custom { content: content.clone() });
+            cx.send(
+                &peer,
+                PeerMessage::Custom {
+                    content: content.clone(),
+                },
+            );
         }
     }
 }
@@ -85,7 +98,10 @@ impl<R: Rule> Node for Told<R> {
                     self.tell(cx);
                 }
             }
-            Event::Peer { message: PeerMessage::Custom { content }, .. } => self.rule.hear(&content),
+            Event::Peer {
+                message: PeerMessage::Custom { content },
+                ..
+            } => self.rule.hear(&content),
             Event::Peer { .. } | Event::Answer { .. } | Event::Durable { .. } => {}
         }
     }

@@ -33,7 +33,11 @@ impl Rule for LastWriter {
                 self.number += 1;
                 self.author = Arc::clone(&self.me);
                 self.value = Some(value);
-                Reply::Changed(Change { kind: ChangeKind::Write, added: [self.name()].into(), removed })
+                Reply::Changed(Change {
+                    kind: ChangeKind::Write,
+                    added: [self.name()].into(),
+                    removed,
+                })
             }
             Request::Read => Reply::Siblings {
                 values: self.value.iter().cloned().collect(),
@@ -45,7 +49,14 @@ impl Rule for LastWriter {
 
     fn tell(&self) -> Value {
         let value = self.value.clone().unwrap_or(Value::Bool(false));
-        Value::List([Value::Int(self.number), Value::text(Arc::clone(&self.author)), value].into())
+        Value::List(
+            [
+                Value::Int(self.number),
+                Value::text(Arc::clone(&self.author)),
+                value,
+            ]
+            .into(),
+        )
     }
 
     fn hear(&mut self, told: &Value) {

@@ -28,7 +28,12 @@ impl Waiting {
     fn tell(&self, cx: &mut Cx<'_>) {
         let content = self.counts.tell();
         for peer in cx.peers().cloned().collect::<Vec<_>>() {
-            cx.send(&peer, PeerMessage::Custom { content: content.clone() });
+            cx.send(
+                &peer,
+                PeerMessage::Custom {
+                    content: content.clone(),
+                },
+            );
         }
     }
 
@@ -37,7 +42,13 @@ impl Waiting {
             Request::Add(delta) => {
                 self.counts.request(Request::Add(delta));
                 let token = self.counts.tell();
-                cx.reply(from, Reply::Custom { kind: "add_ok".into(), fields: token });
+                cx.reply(
+                    from,
+                    Reply::Custom {
+                        kind: "add_ok".into(),
+                        fields: token,
+                    },
+                );
                 self.tell(cx);
             }
             Request::Custom { kind, fields } if &*kind == READ_AFTER => {
@@ -79,7 +90,10 @@ impl Node for Waiting {
                 cx.set_timer(ROUND, timer);
             }
             Event::Request { from, request } => self.request(cx, from, request),
-            Event::Peer { message: PeerMessage::Custom { content }, .. } => self.counts.hear(&content),
+            Event::Peer {
+                message: PeerMessage::Custom { content },
+                ..
+            } => self.counts.hear(&content),
             _ => {}
         }
         self.serve(cx);
@@ -97,16 +111,25 @@ pub(crate) struct Sync {
 
 impl Sync {
     fn tell(&self, cx: &mut Cx<'_>, number: u64) {
-        let content = Value::map([("counts", self.counts.tell()), ("number", Value::from(number))]);
+        let content = Value::map([
+            ("counts", self.counts.tell()),
+            ("number", Value::from(number)),
+        ]);
         for peer in cx.peers().cloned().collect::<Vec<_>>() {
-            cx.send(&peer, PeerMessage::Custom { content: content.clone() });
+            cx.send(
+                &peer,
+                PeerMessage::Custom {
+                    content: content.clone(),
+                },
+            );
         }
     }
 
     fn add(&mut self, cx: &mut Cx<'_>, from: ReplyTo, delta: i64) {
         self.counts.request(Request::Add(delta));
         self.number += 1;
-        self.open.insert(self.number, (from, cx.peers().cloned().collect()));
+        self.open
+            .insert(self.number, (from, cx.peers().cloned().collect()));
         self.tell(cx, self.number);
         cx.set_timer(PATIENCE, Timer::Deadline(self.number));
     }
@@ -114,12 +137,18 @@ impl Sync {
     fn heard(&mut self, cx: &mut Cx<'_>, from: &NodeId, content: &Value) {
         if let Some(counts) = content.get("counts") {
             self.counts.hear(counts);
-            if let Some(number) = content.get("number").filter(|number| number.as_int() > Some(0)) {
+            if let Some(number) = content
+                .get("number")
+                .filter(|number| number.as_int() > Some(0))
+            {
                 let content = Value::map([("has", number.clone())]);
                 cx.send(from, PeerMessage::Custom { content });
             }
         }
-        let number = content.get("has").and_then(Value::as_int).and_then(|number| u64::try_from(number).ok());
+        let number = content
+            .get("has")
+            .and_then(Value::as_int)
+            .and_then(|number| u64::try_from(number).ok());
         if let Some(number) = number
             && let Some((_, missing)) = self.open.get_mut(&number)
         {
@@ -146,15 +175,24 @@ impl Node for Sync {
             }
             Event::Timer(Timer::Deadline(number)) => {
                 if let Some((client, _)) = self.open.remove(&number) {
-                    cx.reply(client, Reply::error(ErrorKind::Timeout, "not every node has the add yet"));
+                    cx.reply(
+                        client,
+                        Reply::error(ErrorKind::Timeout, "not every node has the add yet"),
+                    );
                 }
             }
-            Event::Request { from, request: Request::Add(delta) } => self.add(cx, from, delta),
+            Event::Request {
+                from,
+                request: Request::Add(delta),
+            } => self.add(cx, from, delta),
             Event::Request { from, request } => {
                 let reply = self.counts.request(request);
                 cx.reply(from, reply);
             }
-            Event::Peer { from, message: PeerMessage::Custom { content } } => self.heard(cx, &from, &content),
+            Event::Peer {
+                from,
+                message: PeerMessage::Custom { content },
+            } => self.heard(cx, &from, &content),
             _ => {}
         }
     }

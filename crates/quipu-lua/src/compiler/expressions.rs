@@ -26,7 +26,9 @@ impl Compiler<'_> {
     fn constant(&mut self, value: Value) -> usize {
         let is_same = |known: &Value| match (known, &value) {
             // Zero has two forms that are equal.
-            (Value::Number(one), Value::Number(other)) => one.get().to_bits() == other.get().to_bits(),
+            (Value::Number(one), Value::Number(other)) => {
+                one.get().to_bits() == other.get().to_bits()
+            }
             _ => known.is_same(&value),
         };
         let last = self.constants.len();
@@ -44,7 +46,10 @@ impl Compiler<'_> {
             return Ok(operand);
         }
         let to = self.take(1)?;
-        self.emit(Op::Constant { to, index: index as u32 });
+        self.emit(Op::Constant {
+            to,
+            index: index as u32,
+        });
         Ok(to.into())
     }
 
@@ -66,7 +71,9 @@ impl Compiler<'_> {
     fn operand(&mut self, expr: &Expr) -> Result<u16, Problem> {
         match expr {
             Expr::Local(local) if !local.needs_cell() => Ok(local.register.get().into()),
-            Expr::Single(inner) if !matches!(**inner, Expr::Varargs | Expr::Call(_)) => self.operand(inner),
+            Expr::Single(inner) if !matches!(**inner, Expr::Varargs | Expr::Call(_)) => {
+                self.operand(inner)
+            }
             _ => match self.constant_of(expr) {
                 Some(value) => self.constant_operand(value),
                 None => self.push(expr).map(u16::from),
@@ -99,7 +106,11 @@ impl Compiler<'_> {
             Expr::Table(fields, line) => return self.table(fields, *line),
             Expr::And(pair) | Expr::Or(pair) => {
                 let to = self.push(&pair.0)?;
-                let jump = self.emit(Op::If { at: to, is: matches!(expr, Expr::Or(_)), to: 0 });
+                let jump = self.emit(Op::If {
+                    at: to,
+                    is: matches!(expr, Expr::Or(_)),
+                    to: 0,
+                });
                 self.free = to;
                 self.push(&pair.1)?;
                 self.lead_here(&[jump]);
@@ -153,14 +164,22 @@ impl Compiler<'_> {
             Expr::Nil => _ = self.emit(Op::Nil { to, count: 1 }),
             Expr::Bool(value) => _ = self.emit(Op::Bool { to, value: *value }),
             _ => {
-                let index = self.constant_of(expr).map_or(0, |value| self.constant(value)) as u32;
+                let index = self
+                    .constant_of(expr)
+                    .map_or(0, |value| self.constant(value)) as u32;
                 self.emit(Op::Constant { to, index });
             }
         }
         Ok(())
     }
 
-    fn binary(&mut self, operator: Binary, pair: &(Expr, Expr), line: u32, to: u8) -> Result<(), Problem> {
+    fn binary(
+        &mut self,
+        operator: Binary,
+        pair: &(Expr, Expr),
+        line: u32,
+        to: u8,
+    ) -> Result<(), Problem> {
         if is_comparison(operator) {
             self.compare(operator, pair, line, true)?;
             let jump = self.emit(Op::Jump { to: 0 });
@@ -197,13 +216,25 @@ impl Compiler<'_> {
         self.push(rest)?;
         parts.push(rest);
         self.line = last_line;
-        (0..).zip(&parts).for_each(|(number, part)| self.describe(number, part));
-        self.emit(Op::Concat { to, from, count: parts.len() as u8 });
+        (0..)
+            .zip(&parts)
+            .for_each(|(number, part)| self.describe(number, part));
+        self.emit(Op::Concat {
+            to,
+            from,
+            count: parts.len() as u8,
+        });
         Ok(())
     }
 
     /// Emits a comparison. The instruction after it runs if the result is `is`.
-    fn compare(&mut self, operator: Binary, pair: &(Expr, Expr), line: u32, is: bool) -> Result<(), Problem> {
+    fn compare(
+        &mut self,
+        operator: Binary,
+        pair: &(Expr, Expr),
+        line: u32,
+        is: bool,
+    ) -> Result<(), Problem> {
         let free = self.free;
         let [x, y] = self.operands([&pair.0, &pair.1])?;
         self.free = free;
@@ -220,7 +251,12 @@ impl Compiler<'_> {
     }
 
     /// Adds jumps that are taken if the truth of a condition is `is`.
-    pub(super) fn jump(&mut self, condition: &Expr, is: bool, jumps: &mut Vec<usize>) -> Result<(), Problem> {
+    pub(super) fn jump(
+        &mut self,
+        condition: &Expr,
+        is: bool,
+        jumps: &mut Vec<usize>,
+    ) -> Result<(), Problem> {
         match condition {
             Expr::Unary(Unary::Not, inner, _) => self.jump(inner, !is, jumps)?,
             Expr::Single(inner) => self.jump(inner, is, jumps)?,
@@ -270,18 +306,35 @@ impl Compiler<'_> {
         let proto = compile_function(function, self.unit)?;
         self.protos.push(proto);
         let to = self.take(1)?;
-        self.emit(Op::Function { to, index: (self.protos.len() - 1) as u32 });
+        self.emit(Op::Function {
+            to,
+            index: (self.protos.len() - 1) as u32,
+        });
         Ok(to)
     }
 
     fn table(&mut self, fields: &[Field], line: u32) -> Result<u8, Problem> {
         self.line = line;
         let at = self.take(1)?;
-        let items = fields.iter().filter(|field| matches!(field, Field::Item(_))).count();
+        let items = fields
+            .iter()
+            .filter(|field| matches!(field, Field::Item(_)))
+            .count();
         let size = |count: usize| u16::try_from(count).unwrap_or(u16::MAX);
-        let is_open = matches!(fields.last(), Some(Field::Item(Expr::Call(_) | Expr::Varargs)));
-        let (listed, entries) = (size(items - usize::from(is_open)), size(fields.len() - items));
-        self.emit(Op::Table { to: at, list: listed, entries, is_open });
+        let is_open = matches!(
+            fields.last(),
+            Some(Field::Item(Expr::Call(_) | Expr::Varargs))
+        );
+        let (listed, entries) = (
+            size(items - usize::from(is_open)),
+            size(fields.len() - items),
+        );
+        self.emit(Op::Table {
+            to: at,
+            list: listed,
+            entries,
+            is_open,
+        });
         let (mut first, mut waiting) = (1, 0);
         for (number, field) in fields.iter().enumerate() {
             match field {
@@ -294,7 +347,11 @@ impl Compiler<'_> {
                 Field::Item(Expr::Call(_) | Expr::Varargs) if number + 1 == fields.len() => {
                     let Field::Item(last) = field else { continue };
                     self.push_open(last)?;
-                    self.emit(Op::Extend { at, count: ALL, first });
+                    self.emit(Op::Extend {
+                        at,
+                        count: ALL,
+                        first,
+                    });
                     waiting = 0;
                 }
                 Field::Item(value) => {
@@ -303,7 +360,11 @@ impl Compiler<'_> {
                 }
             }
             if waiting == BATCH || waiting > 0 && number + 1 == fields.len() {
-                self.emit(Op::Extend { at, count: waiting as u8, first });
+                self.emit(Op::Extend {
+                    at,
+                    count: waiting as u8,
+                    first,
+                });
                 first += waiting as u32;
                 (waiting, self.free) = (0, at + 1);
             }
@@ -325,8 +386,12 @@ impl Compiler<'_> {
 
     /// Computes a list of values in the next free registers. Returns their number, or [`ALL`].
     pub(super) fn push_all(&mut self, values: &[Expr]) -> Result<u8, Problem> {
-        let Some((last, others)) = values.split_last() else { return Ok(0) };
-        others.iter().try_for_each(|value| self.push(value).map(|_| ()))?;
+        let Some((last, others)) = values.split_last() else {
+            return Ok(0);
+        };
+        others
+            .iter()
+            .try_for_each(|value| self.push(value).map(|_| ()))?;
         if matches!(last, Expr::Call(_) | Expr::Varargs) {
             self.push_open(last)?;
             return Ok(ALL);
@@ -342,10 +407,15 @@ impl Compiler<'_> {
         for (number, value) in values.iter().enumerate() {
             let is_last = number + 1 == values.len();
             match (value, missing) {
-                (Expr::Call(call), Some(missing)) if is_last => _ = self.call(call, missing as u8)?,
+                (Expr::Call(call), Some(missing)) if is_last => {
+                    _ = self.call(call, missing as u8)?
+                }
                 (Expr::Varargs, Some(missing)) if is_last => {
                     let to = self.take(missing)?;
-                    self.emit(Op::Varargs { to, count: missing as u8 });
+                    self.emit(Op::Varargs {
+                        to,
+                        count: missing as u8,
+                    });
                 }
                 _ => _ = self.push(value)?,
             }
@@ -353,7 +423,10 @@ impl Compiler<'_> {
         let have = usize::from(self.free - first);
         if have < count {
             let to = self.take(count - have)?;
-            self.emit(Op::Nil { to, count: (count - have) as u8 });
+            self.emit(Op::Nil {
+                to,
+                count: (count - have) as u8,
+            });
         }
         self.free = first + count as u8;
         Ok(())
@@ -382,12 +455,22 @@ impl Compiler<'_> {
         };
         self.line = call.line;
         match &call.method {
-            Some(name) => self.names.push((self.here() as u32, 0, format!("method '{name}'"))),
+            Some(name) => self
+                .names
+                .push((self.here() as u32, 0, format!("method '{name}'"))),
             None => self.describe(0, &call.function),
         }
-        self.emit(Op::Call { at, arguments, results });
+        self.emit(Op::Call {
+            at,
+            arguments,
+            results,
+        });
         self.free = at;
-        self.take(if results == ALL { 1 } else { usize::from(results) })?;
+        self.take(if results == ALL {
+            1
+        } else {
+            usize::from(results)
+        })?;
         Ok(at)
     }
 
@@ -395,21 +478,28 @@ impl Compiler<'_> {
         if let ([target], [value]) = (targets, values) {
             return self.assign_one(target, value);
         }
-        let places = targets.iter().enumerate().map(|(number, target)| match target {
-            Expr::Index(pair, _) => {
-                let later = &targets[number + 1..];
-                Ok(Target::Element(
-                    self.part_of_target(&pair.0, later)?,
-                    self.part_of_target(&pair.1, later)?,
-                ))
-            }
-            _ => Ok(Target::Variable),
-        });
+        let places = targets
+            .iter()
+            .enumerate()
+            .map(|(number, target)| match target {
+                Expr::Index(pair, _) => {
+                    let later = &targets[number + 1..];
+                    Ok(Target::Element(
+                        self.part_of_target(&pair.0, later)?,
+                        self.part_of_target(&pair.1, later)?,
+                    ))
+                }
+                _ => Ok(Target::Variable),
+            });
         let places = places.collect::<Result<Vec<_>, Problem>>()?;
         let first = self.free;
         self.push_exactly(values, targets.len())?;
-        for ((value, place), target) in
-            (first..).zip(places).zip(targets).collect::<Vec<_>>().into_iter().rev()
+        for ((value, place), target) in (first..)
+            .zip(places)
+            .zip(targets)
+            .collect::<Vec<_>>()
+            .into_iter()
+            .rev()
         {
             self.put(target, &place, value.into())?;
         }
@@ -419,7 +509,12 @@ impl Compiler<'_> {
     /// Computes the table or the key of an element in a multiple assignment, unless it is a variable that is read
     /// late. The `later` targets are assigned before the element, so a variable among them is copied now.
     fn part_of_target(&mut self, part: &Expr, later: &[Expr]) -> Result<Option<u16>, Problem> {
-        let is_target = |local| later.iter().filter_map(cell_of).any(|other| Rc::ptr_eq(local, other));
+        let is_target = |local| {
+            later
+                .iter()
+                .filter_map(cell_of)
+                .any(|other| Rc::ptr_eq(local, other))
+        };
         if cell_of(part).is_some_and(|local| !is_target(local)) {
             return Ok(None);
         }
@@ -468,7 +563,12 @@ impl Compiler<'_> {
                 self.emit(Op::Set { x, y, z: value });
             }
             (Expr::Local(local), _) => self.store(&Rc::clone(local), value),
-            (Expr::Outer(index, _), _) => _ = self.emit(Op::SetOuter { index: *index, x: value }),
+            (Expr::Outer(index, _), _) => {
+                _ = self.emit(Op::SetOuter {
+                    index: *index,
+                    x: value,
+                })
+            }
             (Expr::Global(name), _) => {
                 let index = self.constant(self.unit.text(name.as_bytes())) as u32;
                 self.emit(Op::SetGlobal { x: value, index });

@@ -47,12 +47,20 @@ static NEXT_INDEX: Native = Native::special("ipairs", Kind::NextIndex(next_index
 
 #[inline]
 fn some_value<'a>(call: &'a Call<'_>, index: usize) -> Result<&'a Value, Error> {
-    if index < call.len() { Ok(call.get(index)) } else { Err(call.bad_argument(index, "value expected")) }
+    if index < call.len() {
+        Ok(call.get(index))
+    } else {
+        Err(call.bad_argument(index, "value expected"))
+    }
 }
 
 fn assert(call: &mut Call<'_>) -> Result<(), Error> {
     if !some_value(call, 0)?.is_true() {
-        let text = if call.get(1).is_nil() { b"assertion failed!".into() } else { call.bytes(1)? };
+        let text = if call.get(1).is_nil() {
+            b"assertion failed!".into()
+        } else {
+            call.bytes(1)?
+        };
         return Err(call.machine.fault_at(&text, 0));
     }
     for index in 0..call.len() {
@@ -62,11 +70,19 @@ fn assert(call: &mut Call<'_>) -> Result<(), Error> {
 }
 
 fn collectgarbage(call: &mut Call<'_>) -> Result<(), Error> {
-    let option = if call.get(0).is_nil() { b"collect".into() } else { call.bytes(0)? };
+    let option = if call.get(0).is_nil() {
+        b"collect".into()
+    } else {
+        call.bytes(0)?
+    };
     match &*option {
         b"count" => call.give(call.machine.memory() as f64 / 1024.0),
         b"collect" | b"step" => {
-            let result = if *option == *b"step" { Value::True } else { Value::from(0.0) };
+            let result = if *option == *b"step" {
+                Value::True
+            } else {
+                Value::from(0.0)
+            };
             call.machine.shared.meter.ask_for_collection();
             call.give(result);
         }
@@ -165,7 +181,10 @@ fn pairs(call: &mut Call<'_>) -> Result<(), Error> {
 }
 
 fn next(call: &mut Call<'_>) -> Result<(), Error> {
-    let entry = call.table(0)?.next(call.get(1)).map_err(|_| call.bare_error("invalid key to 'next'"))?;
+    let entry = call
+        .table(0)?
+        .next(call.get(1))
+        .map_err(|_| call.bare_error("invalid key to 'next'"))?;
     give_entry(call, entry)
 }
 
@@ -175,8 +194,13 @@ fn loadstring(call: &mut Call<'_>) -> Result<(), Error> {
         call.give(Value::Nil);
         return call.give_text(b"binary chunks are not supported".to_vec());
     }
-    let name = if call.get(1).is_nil() { program.clone() } else { call.text(1)? };
-    let name = String::from_utf8_lossy(&name.bytes()[..name.bytes().len().min(MAX_NAME)]).into_owned();
+    let name = if call.get(1).is_nil() {
+        program.clone()
+    } else {
+        call.text(1)?
+    };
+    let name =
+        String::from_utf8_lossy(&name.bytes()[..name.bytes().len().min(MAX_NAME)]).into_owned();
     let name = match name.strip_prefix(['=', '@']) {
         Some(name) => name.to_owned(),
         None => match name.split_once('\n') {
@@ -245,7 +269,9 @@ fn tonumber(call: &mut Call<'_>) -> Result<(), Error> {
     let number = if base == 10 {
         some_value(call, 0)?.to_number()
     } else {
-        let base = u32::try_from(base).ok().filter(|base| (2..=36).contains(base));
+        let base = u32::try_from(base)
+            .ok()
+            .filter(|base| (2..=36).contains(base));
         let base = base.ok_or_else(|| call.bad_argument(1, "base out of range"))?;
         let text = call.bytes(0)?;
         call.spend(PARSING * text.len());
@@ -262,7 +288,10 @@ fn type_of(call: &mut Call<'_>) -> Result<(), Error> {
 
 fn unpack(call: &mut Call<'_>) -> Result<(), Error> {
     let table = call.table(0)?;
-    let (first, last) = (call.integer_or(1, 1)?, call.integer_or(2, table.len() as i64)?);
+    let (first, last) = (
+        call.integer_or(1, 1)?,
+        call.integer_or(2, table.len() as i64)?,
+    );
     if last.saturating_sub(first) >= MAX_RESULTS as i64 {
         return Err(call.error("too many results to unpack"));
     }
@@ -278,7 +307,10 @@ fn create(call: &mut Call<'_>) -> Result<(), Error> {
 }
 
 fn wrap(call: &mut Call<'_>) -> Result<(), Error> {
-    call.give(call.machine.bind([Value::Native(&WRAPPED), coroutine(call)?].into()));
+    call.give(
+        call.machine
+            .bind([Value::Native(&WRAPPED), coroutine(call)?].into()),
+    );
     Ok(())
 }
 
@@ -297,7 +329,9 @@ fn running(call: &mut Call<'_>) -> Result<(), Error> {
 }
 
 fn status(call: &mut Call<'_>) -> Result<(), Error> {
-    let Value::Thread(thread) = call.get(0) else { return Err(call.bad_argument(0, "coroutine expected")) };
+    let Value::Thread(thread) = call.get(0) else {
+        return Err(call.bad_argument(0, "coroutine expected"));
+    };
     let name = match thread.status.get() {
         Status::Suspended => "suspended",
         Status::Running => "running",

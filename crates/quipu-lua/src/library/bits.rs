@@ -5,7 +5,9 @@ use crate::native::{Call, Native};
 use crate::number::ROUNDER;
 
 pub(super) const FUNCTIONS: &[Native] = &[
-    Native::new("arshift", |call| shift(call, |x, by| ((x as i32) >> by) as u32)),
+    Native::new("arshift", |call| {
+        shift(call, |x, by| ((x as i32) >> by) as u32)
+    }),
     Native::new("band", |call| fold(call, |x, y| x & y)),
     Native::new("bnot", |call| apply(call, |x| !x)),
     Native::new("bor", |call| fold(call, |x, y| x | y)),
@@ -37,7 +39,8 @@ fn apply(call: &mut Call<'_>, compute: fn(u32) -> u32) -> Result<(), Error> {
 
 fn fold(call: &mut Call<'_>, compute: fn(u32, u32) -> u32) -> Result<(), Error> {
     let first = bits(call, 0)?;
-    let result = (1..call.len()).try_fold(first, |sum, index| Ok(compute(sum, bits(call, index)?)))?;
+    let result =
+        (1..call.len()).try_fold(first, |sum, index| Ok(compute(sum, bits(call, index)?)))?;
     give(call, result);
     Ok(())
 }
@@ -50,8 +53,16 @@ fn shift(call: &mut Call<'_>, compute: fn(u32, u32) -> u32) -> Result<(), Error>
 
 fn tohex(call: &mut Call<'_>) -> Result<(), Error> {
     let bits = bits(call, 0)?;
-    let digits = if call.len() > 1 { self::bits(call, 1)? as i32 } else { 8 };
+    let digits = if call.len() > 1 {
+        self::bits(call, 1)? as i32
+    } else {
+        8
+    };
     let count = digits.unsigned_abs().min(8) as usize;
-    let text = if digits < 0 { format!("{bits:08X}") } else { format!("{bits:08x}") };
+    let text = if digits < 0 {
+        format!("{bits:08X}")
+    } else {
+        format!("{bits:08x}")
+    };
     call.give_text(text.as_bytes()[8 - count..].to_vec())
 }

@@ -64,7 +64,11 @@ impl<'a> Class<'a> {
 
     /// Returns the work for testing a byte, in comparisons.
     pub(super) const fn size(self) -> usize {
-        if let Self::Set(set, _) = self { 1 + set.len() } else { 1 }
+        if let Self::Set(set, _) = self {
+            1 + set.len()
+        } else {
+            1
+        }
     }
 
     #[inline]
@@ -72,7 +76,9 @@ impl<'a> Class<'a> {
         match self {
             Self::Any => true,
             Self::Byte(own) => own == byte,
-            Self::Named(bit, is_complement) => (MEMBERSHIPS[usize::from(byte)] & bit == 0) == is_complement,
+            Self::Named(bit, is_complement) => {
+                (MEMBERSHIPS[usize::from(byte)] & bit == 0) == is_complement
+            }
             Self::Set(set, is_complement) => is_in_set(byte, set) != is_complement,
         }
     }
@@ -87,9 +93,9 @@ impl<'a> Class<'a> {
             Self::Set([own], true) if inside => memchr(*own, text),
             Self::Byte(own) => text.iter().position(|byte| (*byte == own) != inside),
             Self::Named(..) => text.iter().position(|byte| self.contains(*byte) != inside),
-            Self::Set(set, is_complement) => {
-                text.iter().position(|byte| (is_in_set(*byte, set) == is_complement) == inside)
-            }
+            Self::Set(set, is_complement) => text
+                .iter()
+                .position(|byte| (is_in_set(*byte, set) == is_complement) == inside),
         };
         found.unwrap_or(text.len())
     }

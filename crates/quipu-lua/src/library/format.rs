@@ -12,7 +12,10 @@ const LONG: usize = 100;
 
 /// The part of a format between `%` and the letter.
 #[derive(Default)]
-#[expect(clippy::struct_excessive_bools, reason = "each is a letter of the format")]
+#[expect(
+    clippy::struct_excessive_bools,
+    reason = "each is a letter of the format"
+)]
 struct Options {
     is_left: bool,
     has_plus: bool,
@@ -26,7 +29,8 @@ struct Options {
 pub(super) fn format(call: &mut Call<'_>) -> Result<(), Error> {
     let format = call.text(0)?;
     call.spend(PARSING * format.bytes().len());
-    let (mut rest, mut result, mut argument) = (format.bytes(), call.machine.shared.meter.buffer(), 0);
+    let (mut rest, mut result, mut argument) =
+        (format.bytes(), call.machine.shared.meter.buffer(), 0);
     while let [byte, after @ ..] = rest {
         rest = after;
         if *byte != b'%' {
@@ -108,7 +112,11 @@ fn convert(
             // C ends the text at a zero.
             let end = match options.precision {
                 None if text.len() >= LONG => text.len(),
-                most => text.iter().take(most.unwrap_or(LONG)).take_while(|byte| **byte != 0).count(),
+                most => text
+                    .iter()
+                    .take(most.unwrap_or(LONG))
+                    .take_while(|byte| **byte != 0)
+                    .count(),
             };
             out.extend_from_slice(&text[..end]);
         }
@@ -174,7 +182,14 @@ impl Options {
             b'x' => out.extend(format!("{integer:x}").bytes()),
             _ => out.extend(format!("{integer:X}").bytes()),
         }
-        insert(out, begin, b'0', self.precision.unwrap_or(0).saturating_sub(out.len() - begin));
+        insert(
+            out,
+            begin,
+            b'0',
+            self.precision
+                .unwrap_or(0)
+                .saturating_sub(out.len() - begin),
+        );
     }
 
     /// Appends a number that is not negative.

@@ -22,7 +22,10 @@ pub(super) const DEEPEST: i64 = 1000;
 
 /// The settings of `cjson`, with its defaults.
 #[derive(Clone, Copy)]
-#[expect(clippy::struct_excessive_bools, reason = "each is a function of the library")]
+#[expect(
+    clippy::struct_excessive_bools,
+    reason = "each is a function of the library"
+)]
 pub(crate) struct Settings {
     /// Tables with too many holes become objects.
     converts_sparse: bool,
@@ -80,7 +83,13 @@ impl Settings {
     }
 
     fn write(self, table: &Table) {
-        let numbers = [self.ratio, self.safe, self.encode_depth, self.decode_depth, self.digits];
+        let numbers = [
+            self.ratio,
+            self.safe,
+            self.encode_depth,
+            self.decode_depth,
+            self.digits,
+        ];
         let flags = [
             self.converts_sparse,
             self.writes_infinite,
@@ -88,9 +97,13 @@ impl Settings {
             self.reads_infinite,
             self.keeps_buffer,
         ];
-        let values =
-            numbers.map(|number| Value::from(number as f64)).into_iter().chain(flags.map(Value::from));
-        (1..).zip(values).for_each(|(index, value)| table.set(&Value::from_index(index), value));
+        let values = numbers
+            .map(|number| Value::from(number as f64))
+            .into_iter()
+            .chain(flags.map(Value::from));
+        (1..)
+            .zip(values)
+            .for_each(|(index, value)| table.set(&Value::from_index(index), value));
     }
 }
 
@@ -106,7 +119,9 @@ impl Instances {
     /// Returns the settings for a call.
     #[inline]
     fn take(&mut self) -> Settings {
-        self.chosen.take().map_or(self.first, |table| Settings::read(&table))
+        self.chosen
+            .take()
+            .map_or(self.first, |table| Settings::read(&table))
     }
 }
 
@@ -116,15 +131,21 @@ pub(super) const FUNCTIONS: &[Native] = &[
         configure(call, |call, own| switch(call, &mut own.reads_infinite))
     }),
     Native::new("decode_max_depth", |call| {
-        configure(call, |call, own| number(call, 0, &mut own.decode_depth, 1..=INT))
+        configure(call, |call, own| {
+            number(call, 0, &mut own.decode_depth, 1..=INT)
+        })
     }),
     Native::new("encode", encode),
-    Native::new("encode_invalid_numbers", |call| configure(call, invalid_numbers)),
+    Native::new("encode_invalid_numbers", |call| {
+        configure(call, invalid_numbers)
+    }),
     Native::new("encode_keep_buffer", |call| {
         configure(call, |call, own| switch(call, &mut own.keeps_buffer))
     }),
     Native::new("encode_max_depth", |call| {
-        configure(call, |call, own| number(call, 0, &mut own.encode_depth, 1..=INT))
+        configure(call, |call, own| {
+            number(call, 0, &mut own.encode_depth, 1..=INT)
+        })
     }),
     Native::new("encode_number_precision", |call| {
         configure(call, |call, own| number(call, 0, &mut own.digits, 1..=14))
@@ -187,9 +208,10 @@ fn switch(call: &mut Call<'_>, value: &mut bool) -> Result<(), Error> {
             b"on" => true,
             b"off" => false,
             other => {
-                return Err(
-                    call.bad_argument(0, &format!("invalid option '{}'", String::from_utf8_lossy(other)))
-                );
+                return Err(call.bad_argument(
+                    0,
+                    &format!("invalid option '{}'", String::from_utf8_lossy(other)),
+                ));
             }
         },
     };
@@ -216,7 +238,13 @@ fn decode(call: &mut Call<'_>) -> Result<(), Error> {
     if matches!(text.bytes(), [0, ..] | [_, 0, ..]) {
         return Err(call.error("JSON parser does not support UTF-16 or UTF-32"));
     }
-    call.start(async move { Ok(smallvec![Reader::new(text.bytes(), &settings, maker).document().await?]) })
+    call.start(async move {
+        Ok(smallvec![
+            Reader::new(text.bytes(), &settings, maker)
+                .document()
+                .await?
+        ])
+    })
 }
 
 fn encode(call: &mut Call<'_>) -> Result<(), Error> {
@@ -226,7 +254,11 @@ fn encode(call: &mut Call<'_>) -> Result<(), Error> {
     }
     let value = call.get(0).clone();
     call.start(async move {
-        let mut writer = Writer { settings, bytes: maker.0.buffer(), maker };
+        let mut writer = Writer {
+            settings,
+            bytes: maker.0.buffer(),
+            maker,
+        };
         writer.value(&value, 0).await?;
         Ok(smallvec![writer.maker.finish(writer.bytes)?])
     })
@@ -294,7 +326,14 @@ impl Writer {
                 12 => self.bytes.extend(b"\\f"),
                 b'\r' => self.bytes.extend(b"\\r"),
                 0..=31 | 127 => {
-                    self.bytes.extend([b'\\', b'u', b'0', b'0', digit(byte >> 4), digit(byte & 15)]);
+                    self.bytes.extend([
+                        b'\\',
+                        b'u',
+                        b'0',
+                        b'0',
+                        digit(byte >> 4),
+                        digit(byte & 15),
+                    ]);
                 }
                 _ => self.bytes.push(*byte),
             }
@@ -303,14 +342,17 @@ impl Writer {
 
     async fn table(&mut self, table: &Table, depth: i64) -> Result<(), Problem> {
         if depth > self.settings.encode_depth.min(DEEPEST) {
-            return Err(Problem::Raised(format!("Cannot serialise, excessive nesting ({depth})")));
+            return Err(Problem::Raised(format!(
+                "Cannot serialise, excessive nesting ({depth})"
+            )));
         }
         self.maker.work(TABLE_STEPS).await;
         let length = self.length(table)?;
         if length > 0 {
             for index in 1..=length {
                 self.bytes.push(if index == 1 { b'[' } else { b',' });
-                self.value(&table.get(&Value::from(index as f64)), depth).await?;
+                self.value(&table.get(&Value::from(index as f64)), depth)
+                    .await?;
             }
             self.bytes.push(b']');
             return Ok(());
@@ -339,8 +381,15 @@ impl Writer {
     /// Returns the length of the array that a table becomes, or 0 if it becomes an object.
     fn length(&self, table: &Table) -> Result<i64, Problem> {
         // An index beyond 32 bits, such as a time in milliseconds, makes the table an object, as in Redis.
-        let Some(most) = largest_index(table).filter(|(most, _)| *most <= INT) else { return Ok(0) };
-        let Settings { converts_sparse, ratio, safe, .. } = self.settings;
+        let Some(most) = largest_index(table).filter(|(most, _)| *most <= INT) else {
+            return Ok(0);
+        };
+        let Settings {
+            converts_sparse,
+            ratio,
+            safe,
+            ..
+        } = self.settings;
         if ratio > 0 && most.0 > most.1.saturating_mul(ratio) && most.0 > safe {
             if converts_sparse {
                 return Ok(0);
@@ -356,10 +405,12 @@ pub(super) fn largest_index(table: &Table) -> Option<(i64, i64)> {
     if table.has_fields() {
         return None;
     }
-    table.entries().try_fold((0, 0), |(most, count), (key, _)| match key.number() {
-        Some(number) if number >= 1.0 && floor(number) == number => {
-            Some((i64::max(most, number as i64), count + 1))
-        }
-        _ => None,
-    })
+    table
+        .entries()
+        .try_fold((0, 0), |(most, count), (key, _)| match key.number() {
+            Some(number) if number >= 1.0 && floor(number) == number => {
+                Some((i64::max(most, number as i64), count + 1))
+            }
+            _ => None,
+        })
 }

@@ -29,7 +29,13 @@ pub(super) struct Reader<'a> {
 
 impl<'a> Reader<'a> {
     pub(super) const fn new(text: &'a [u8], settings: &'a Settings, maker: Maker) -> Self {
-        Self { text, at: 0, begin: 0, settings, maker }
+        Self {
+            text,
+            at: 0,
+            begin: 0,
+            settings,
+            maker,
+        }
     }
 
     pub(super) async fn document(&mut self) -> Result<Value, Problem> {
@@ -56,7 +62,10 @@ impl<'a> Reader<'a> {
             Token::End => "T_END",
             Token::Error(name) => name,
         };
-        Problem::Raised(format!("Expected {wanted} but found {name} at character {}", self.begin + 1))
+        Problem::Raised(format!(
+            "Expected {wanted} but found {name} at character {}",
+            self.begin + 1
+        ))
     }
 
     async fn value(&mut self, token: Token, depth: i64) -> Result<Value, Problem> {
@@ -133,7 +142,10 @@ impl<'a> Reader<'a> {
 
     fn token(&mut self) -> Token {
         let rest = &self.text[self.at..];
-        self.at += rest.iter().take_while(|byte| matches!(byte, b' ' | b'\t' | b'\n' | b'\r')).count();
+        self.at += rest
+            .iter()
+            .take_while(|byte| matches!(byte, b' ' | b'\t' | b'\n' | b'\r'))
+            .count();
         self.begin = self.at;
         let rest = &self.text[self.at..];
         match rest.first() {
@@ -159,11 +171,14 @@ impl<'a> Reader<'a> {
     /// Reads the longest text that is a number.
     fn number(&mut self) -> Token {
         let rest = &self.text[self.at..];
-        let is_part = |byte: &&u8| byte.is_ascii_alphanumeric() || matches!(byte, b'.' | b'+' | b'-');
+        let is_part =
+            |byte: &&u8| byte.is_ascii_alphanumeric() || matches!(byte, b'.' | b'+' | b'-');
         let most = rest.iter().take(64).take_while(is_part).count();
         for length in (1..=most).rev() {
             let text = &rest[..length];
-            let is_plain = text.iter().all(|byte| !byte.is_ascii_alphabetic() || matches!(byte, b'e' | b'E'));
+            let is_plain = text
+                .iter()
+                .all(|byte| !byte.is_ascii_alphabetic() || matches!(byte, b'e' | b'E'));
             if (is_plain || self.settings.reads_infinite)
                 && let Some(number) = parse_number(text)
             {
@@ -183,7 +198,10 @@ impl<'a> Reader<'a> {
         self.at += 1;
         loop {
             let rest = &self.text[self.at..];
-            let plain = rest.iter().position(|byte| matches!(byte, b'"' | b'\\')).unwrap_or(rest.len());
+            let plain = rest
+                .iter()
+                .position(|byte| matches!(byte, b'"' | b'\\'))
+                .unwrap_or(rest.len());
             self.at += plain;
             // A string without escapes needs no buffer.
             if text.is_empty() && rest.get(plain) == Some(&b'"') {
@@ -234,7 +252,10 @@ impl<'a> Reader<'a> {
     /// Reads a letter written as `\u` and four digits, or as two of them.
     fn unicode(&mut self) -> Option<char> {
         let unit = |at: usize| {
-            let digits = self.text.get(at + 2..at + 6).filter(|_| self.text[at..].starts_with(b"\\u"))?;
+            let digits = self
+                .text
+                .get(at + 2..at + 6)
+                .filter(|_| self.text[at..].starts_with(b"\\u"))?;
             u16::from_str_radix(std::str::from_utf8(digits).ok()?, 16).ok()
         };
         let units = [unit(self.at)?, unit(self.at + 6).unwrap_or(0)];

@@ -27,7 +27,9 @@ pub(super) const FUNCTIONS: &[Native] = &[
     Native::new("floor", |call| apply(call, floor)),
     Native::new("fmod", |call| apply_two(call, |x, y| x % y)),
     Native::new("frexp", frexp),
-    Native::new("ldexp", |call| apply_two(call, |x, exponent| libm::ldexp(x, exponent as i32))),
+    Native::new("ldexp", |call| {
+        apply_two(call, |x, exponent| libm::ldexp(x, exponent as i32))
+    }),
     Native::new("log", |call| apply(call, f64::ln)),
     Native::new("log10", |call| apply(call, f64::log10)),
     Native::new("max", |call| choose(call, |best, next| next > best)),
@@ -80,7 +82,14 @@ fn modf(call: &mut Call<'_>) -> Result<(), Error> {
     let number = call.number(0)?;
     let whole = number.trunc();
     call.give(whole);
-    call.give((if number.is_infinite() { 0.0 } else { number - whole }).copysign(number));
+    call.give(
+        (if number.is_infinite() {
+            0.0
+        } else {
+            number - whole
+        })
+        .copysign(number),
+    );
     Ok(())
 }
 

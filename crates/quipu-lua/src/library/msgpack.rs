@@ -39,7 +39,9 @@ fn pack(call: &mut Call<'_>) -> Result<(), Error> {
     if call.is_empty() {
         return Err(call.error("bad argument #0 to 'pack' (MessagePack pack needs input.)"));
     }
-    let values: Values = (0..call.len()).map(|index| call.get(index).clone()).collect();
+    let values: Values = (0..call.len())
+        .map(|index| call.get(index).clone())
+        .collect();
     let maker = call.maker();
     call.start(async move {
         let mut bytes = maker.0.buffer();
@@ -50,7 +52,12 @@ fn pack(call: &mut Call<'_>) -> Result<(), Error> {
     })
 }
 
-async fn write(maker: &Maker, value: &Value, out: &mut Vec<u8>, depth: usize) -> Result<(), Problem> {
+async fn write(
+    maker: &Maker,
+    value: &Value,
+    out: &mut Vec<u8>,
+    depth: usize,
+) -> Result<(), Problem> {
     match value {
         Value::False => out.push(0xc2),
         Value::True => out.push(0xc3),
@@ -65,7 +72,9 @@ async fn write(maker: &Maker, value: &Value, out: &mut Vec<u8>, depth: usize) ->
             }
             maker.append(out, text.bytes())?;
         }
-        Value::Table(table) if depth < DEEPEST => Box::pin(write_table(maker, table, out, depth)).await?,
+        Value::Table(table) if depth < DEEPEST => {
+            Box::pin(write_table(maker, table, out, depth)).await?
+        }
         _ => out.push(0xc0),
     }
     maker.work(VALUE_STEPS).await;
@@ -99,7 +108,12 @@ fn write_number(number: f64, out: &mut Vec<u8>) {
     }
 }
 
-async fn write_table(maker: &Maker, table: &Table, out: &mut Vec<u8>, depth: usize) -> Result<(), Problem> {
+async fn write_table(
+    maker: &Maker,
+    table: &Table,
+    out: &mut Vec<u8>,
+    depth: usize,
+) -> Result<(), Problem> {
     maker.work(TABLE_STEPS).await;
     let length = largest_index(table).filter(|(most, count)| most == count);
     if let Some((length, _)) = length {
@@ -109,7 +123,13 @@ async fn write_table(maker: &Maker, table: &Table, out: &mut Vec<u8>, depth: usi
             _ => write_head(0xdd, &(length as u32).to_be_bytes(), out),
         }
         for index in 1..=length {
-            write(maker, &table.get(&Value::from(index as f64)), out, depth + 1).await?;
+            write(
+                maker,
+                &table.get(&Value::from(index as f64)),
+                out,
+                depth + 1,
+            )
+            .await?;
         }
         return Ok(());
     }
@@ -130,12 +150,14 @@ fn unpack(call: &mut Call<'_>, limit: i64, offset: i64) -> Result<(), Error> {
     let text = call.text(0)?;
     let length = text.bytes().len();
     if limit < 0 || offset < 0 {
-        return Err(
-            call.error(&format!("Invalid request to unpack with offset of {offset} and limit of {length}."))
-        );
+        return Err(call.error(&format!(
+            "Invalid request to unpack with offset of {offset} and limit of {length}."
+        )));
     }
     if offset as usize > length {
-        return Err(call.error(&format!("Start offset {offset} greater than input length {length}.")));
+        return Err(call.error(&format!(
+            "Start offset {offset} greater than input length {length}."
+        )));
     }
     let maker = call.maker();
     call.start(async move {
@@ -169,7 +191,10 @@ impl Reader<'_> {
 
     /// Reads a number of some bytes, the highest first.
     fn unsigned(&mut self, size: usize) -> Result<u64, Problem> {
-        Ok(self.take(size)?.iter().fold(0, |sum, byte| sum << 8 | u64::from(*byte)))
+        Ok(self
+            .take(size)?
+            .iter()
+            .fold(0, |sum, byte| sum << 8 | u64::from(*byte)))
     }
 
     fn signed(&mut self, size: usize) -> Result<f64, Problem> {
@@ -198,7 +223,12 @@ impl Reader<'_> {
             0xcc..=0xcf => Value::from(self.unsigned(1 << (kind - 0xcc))? as f64),
             0xd0..=0xd3 => Value::from(self.signed(1 << (kind - 0xd0))?),
             0xc4..=0xc6 | 0xd9..=0xdb => {
-                let size = 1 << if kind < 0xd0 { kind - 0xc4 } else { kind - 0xd9 };
+                let size = 1
+                    << if kind < 0xd0 {
+                        kind - 0xc4
+                    } else {
+                        kind - 0xd9
+                    };
                 let length = self.unsigned(size)?;
                 self.text(length)?
             }

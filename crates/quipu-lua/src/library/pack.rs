@@ -12,8 +12,11 @@ const LARGEST: usize = 32;
 /// The steps for a letter of a format.
 const LETTER_STEPS: usize = 4;
 
-pub(super) const FUNCTIONS: &[Native] =
-    &[Native::new("pack", pack), Native::new("size", size), Native::new("unpack", unpack)];
+pub(super) const FUNCTIONS: &[Native] = &[
+    Native::new("pack", pack),
+    Native::new("size", size),
+    Native::new("unpack", unpack),
+];
 
 /// Reads a format, and knows its byte order and alignment so far.
 struct Format<'a> {
@@ -33,14 +36,25 @@ struct Item {
 impl<'a> Format<'a> {
     fn new(call: &Call<'_>, text: &'a [u8]) -> Self {
         call.spend(PARSING * text.len());
-        Self { rest: text, is_big: false, alignment: 1 }
+        Self {
+            rest: text,
+            is_big: false,
+            alignment: 1,
+        }
     }
 
     fn number(&mut self) -> Option<usize> {
-        let digits = self.rest.iter().take_while(|byte| byte.is_ascii_digit()).count();
+        let digits = self
+            .rest
+            .iter()
+            .take_while(|byte| byte.is_ascii_digit())
+            .count();
         let (number, rest) = self.rest.split_at(digits);
         self.rest = rest;
-        let add = |sum: usize, digit: &u8| sum.saturating_mul(10).saturating_add(usize::from(digit - b'0'));
+        let add = |sum: usize, digit: &u8| {
+            sum.saturating_mul(10)
+                .saturating_add(usize::from(digit - b'0'))
+        };
         (digits > 0).then(|| number.iter().fold(0, add))
     }
 
@@ -59,7 +73,9 @@ impl<'a> Format<'a> {
                 b'!' => {
                     let alignment = self.number().unwrap_or(8);
                     if !alignment.is_power_of_two() {
-                        return Err(call.error(&format!("alignment {alignment} is not a power of 2")));
+                        return Err(
+                            call.error(&format!("alignment {alignment} is not a power of 2"))
+                        );
                     }
                     self.alignment = alignment;
                     continue;
@@ -77,11 +93,25 @@ impl<'a> Format<'a> {
                 }
             };
             if matches!(letter, b'i' | b'I') && size > LARGEST {
-                return Err(call.error(&format!("integral size {size} is larger than limit of {LARGEST}")));
+                return Err(call.error(&format!(
+                    "integral size {size} is larger than limit of {LARGEST}"
+                )));
             }
-            let unit = if matches!(letter, b'c' | b's') { 0 } else { size.min(self.alignment) };
-            let padding = if unit > 1 { (unit - (at & (unit - 1))) & (unit - 1) } else { 0 };
-            return Ok(Some(Item { letter: *letter, size, padding }));
+            let unit = if matches!(letter, b'c' | b's') {
+                0
+            } else {
+                size.min(self.alignment)
+            };
+            let padding = if unit > 1 {
+                (unit - (at & (unit - 1))) & (unit - 1)
+            } else {
+                0
+            };
+            return Ok(Some(Item {
+                letter: *letter,
+                size,
+                padding,
+            }));
         }
         Ok(None)
     }
@@ -97,7 +127,12 @@ impl<'a> Format<'a> {
 fn pack(call: &mut Call<'_>) -> Result<(), Error> {
     let text = call.text(0)?;
     let (mut format, mut bytes, mut argument) = (Format::new(call, text.bytes()), Vec::new(), 1);
-    while let Some(Item { letter, size, padding }) = format.next(call, bytes.len())? {
+    while let Some(Item {
+        letter,
+        size,
+        padding,
+    }) = format.next(call, bytes.len())?
+    {
         bytes.resize(bytes.len() + padding, 0);
         let value = match letter {
             b'x' => {
@@ -110,7 +145,9 @@ fn pack(call: &mut Call<'_>) -> Result<(), Error> {
                 let text = call.text(argument)?;
                 let size = if size == 0 { text.bytes().len() } else { size };
                 let part = text.bytes().get(..size);
-                let mut part = part.ok_or_else(|| call.bad_argument(argument, "string too short"))?.to_vec();
+                let mut part = part
+                    .ok_or_else(|| call.bad_argument(argument, "string too short"))?
+                    .to_vec();
                 part.extend((letter == b's').then_some(0));
                 part
             }
@@ -130,7 +167,12 @@ fn pack(call: &mut Call<'_>) -> Result<(), Error> {
 fn size(call: &mut Call<'_>) -> Result<(), Error> {
     let text = call.text(0)?;
     let (mut format, mut total) = (Format::new(call, text.bytes()), 0_usize);
-    while let Some(Item { letter, size, padding }) = format.next(call, total)? {
+    while let Some(Item {
+        letter,
+        size,
+        padding,
+    }) = format.next(call, total)?
+    {
         if letter == b's' {
             return Err(call.bad_argument(0, "variable-size format 's'"));
         }
@@ -150,7 +192,12 @@ fn unpack(call: &mut Call<'_>) -> Result<(), Error> {
     };
     let (mut format, data) = (Format::new(call, text.bytes()), data.bytes());
     let mut values = Vec::new();
-    while let Some(Item { letter, mut size, padding }) = format.next(call, at)? {
+    while let Some(Item {
+        letter,
+        mut size,
+        padding,
+    }) = format.next(call, at)?
+    {
         if values.len() >= MAX_RESULTS {
             return Err(call.error("stack overflow (too many results)"));
         }
@@ -193,7 +240,10 @@ fn unpack(call: &mut Call<'_>) -> Result<(), Error> {
 fn number(letter: u8, mut bytes: Vec<u8>) -> f64 {
     let size = bytes.len().min(8);
     bytes.resize(8, 0);
-    let bits = bytes.iter().rev().fold(0, |sum, byte| sum << 8 | u64::from(*byte));
+    let bits = bytes
+        .iter()
+        .rev()
+        .fold(0, |sum, byte| sum << 8 | u64::from(*byte));
     match letter {
         b'f' => f32::from_bits(bits as u32).into(),
         b'd' => f64::from_bits(bits),

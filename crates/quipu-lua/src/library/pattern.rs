@@ -69,9 +69,18 @@ pub(super) struct Matcher<'a> {
 impl<'a> Matcher<'a> {
     /// Prepares a search. `has_anchor` is false if a leading `^` has no meaning.
     #[inline]
-    pub(super) fn new(text: &'a [u8], pattern: &'a [u8], has_anchor: bool, maker: &'a Maker) -> Self {
+    pub(super) fn new(
+        text: &'a [u8],
+        pattern: &'a [u8],
+        has_anchor: bool,
+        maker: &'a Maker,
+    ) -> Self {
         let is_anchored = has_anchor && pattern.first() == Some(&b'^');
-        let leading = if is_anchored { None } else { leading_class(pattern, maker) };
+        let leading = if is_anchored {
+            None
+        } else {
+            leading_class(pattern, maker)
+        };
         let (captures, retries) = (SmallVec::new(), SmallVec::new());
         Self {
             text,
@@ -108,7 +117,10 @@ impl<'a> Matcher<'a> {
     }
 
     /// Does the same, unless it needs a pause.
-    pub(super) fn try_search(&mut self, at: usize) -> Result<Poll<Option<(usize, usize)>>, Problem> {
+    pub(super) fn try_search(
+        &mut self,
+        at: usize,
+    ) -> Result<Poll<Option<(usize, usize)>>, Problem> {
         self.begin = at;
         Ok(self.advance()?.map(|end| end.map(|end| (self.begin, end))))
     }
@@ -159,7 +171,9 @@ impl<'a> Matcher<'a> {
 
     fn has_back_reference(&self) -> bool {
         self.maker.0.count(self.pattern.len() / 4);
-        self.pattern.windows(2).any(|pair| matches!(pair, [b'%', b'0'..=b'9']))
+        self.pattern
+            .windows(2)
+            .any(|pair| matches!(pair, [b'%', b'0'..=b'9']))
     }
 
     /// Passes on the captures of a match, or the whole match if there are none.
@@ -171,7 +185,10 @@ impl<'a> Matcher<'a> {
     ) -> Result<(), Problem> {
         for index in 0..self.captures.len().max(1) {
             give(match self.capture(index, begin, end)? {
-                Capture::Text(text) => self.maker.reserve(text.len()).map(|()| self.maker.text(text))?,
+                Capture::Text(text) => self
+                    .maker
+                    .reserve(text.len())
+                    .map(|()| self.maker.text(text))?,
                 Capture::Position(at) => Value::from_index(at),
             });
         }
@@ -180,7 +197,12 @@ impl<'a> Matcher<'a> {
 
     /// Returns one of those, counted from 0.
     #[inline]
-    pub(super) fn capture(&self, index: usize, begin: usize, end: usize) -> Result<Capture<'a>, Problem> {
+    pub(super) fn capture(
+        &self,
+        index: usize,
+        begin: usize,
+        end: usize,
+    ) -> Result<Capture<'a>, Problem> {
         match self.captures.get(index) {
             None if index == 0 => Ok(Capture::Text(&self.text[begin..end])),
             None => Err("invalid capture index".into()),
@@ -272,7 +294,11 @@ impl<'a> Matcher<'a> {
     /// Skips the bytes from `s` on that fit a class, or those that do not. Returns the position after them,
     /// and false if it has stopped early because there are many.
     fn scan(&self, s: usize, class: Class<'_>, fitting: bool) -> (usize, bool) {
-        let most = if class.size() == 1 { CHUNK } else { 1 + CHUNK / class.size() };
+        let most = if class.size() == 1 {
+            CHUNK
+        } else {
+            1 + CHUNK / class.size()
+        };
         let rest = &self.text[s..self.text.len().min(s + most)];
         let count = class.count(rest, fitting);
         self.maker.0.count((count + 1) * class.size() / 4);
@@ -289,7 +315,10 @@ impl<'a> Matcher<'a> {
     }
 
     fn close(&mut self, s: usize) -> Result<(), Problem> {
-        let open = self.captures.iter().rposition(|(_, length)| *length == OPEN);
+        let open = self
+            .captures
+            .iter()
+            .rposition(|(_, length)| *length == OPEN);
         let open = open.ok_or("invalid pattern capture")?;
         self.captures[open].1 = s - self.captures[open].0;
         self.retries.push(Retry::Close(open));
@@ -334,7 +363,9 @@ impl<'a> Matcher<'a> {
 
     /// Matches the text of an earlier capture.
     fn repeated(&self, s: usize, digit: u8) -> Found {
-        let capture = usize::from(digit).checked_sub(usize::from(b'1')).and_then(|at| self.captures.get(at));
+        let capture = usize::from(digit)
+            .checked_sub(usize::from(b'1'))
+            .and_then(|at| self.captures.get(at));
         let (begin, length) = match capture {
             Some((_, POSITION)) => return Ok(None),
             Some((begin, length)) if *length != OPEN => (*begin, *length),
@@ -356,8 +387,14 @@ impl<'a> Matcher<'a> {
 /// Returns the class with which a pattern begins, as in `%d` or `(.-):`, and the byte after it.
 #[inline]
 fn leading_class<'a>(pattern: &'a [u8], maker: &Maker) -> Option<(Class<'a>, Option<u8>)> {
-    let p = pattern.iter().take(CAPTURES).position(|byte| *byte != b'(')?;
-    if matches!(pattern[p..], [b'$'] | [b')', ..] | [b'%', b'b' | b'f' | b'0'..=b'9', ..]) {
+    let p = pattern
+        .iter()
+        .take(CAPTURES)
+        .position(|byte| *byte != b'(')?;
+    if matches!(
+        pattern[p..],
+        [b'$'] | [b')', ..] | [b'%', b'b' | b'f' | b'0'..=b'9', ..]
+    ) {
         return None;
     }
     let end = end_of_class(pattern, p, maker).ok()?;
@@ -370,7 +407,9 @@ fn end_of_class(pattern: &[u8], p: usize, maker: &Maker) -> Result<usize, Proble
     match pattern[p..] {
         [b'%'] => Err("malformed pattern (ends with '%')".into()),
         [b'%', ..] => Ok(p + 2),
-        [b'[', ..] => end_of_set(pattern, p, maker).ok_or_else(|| "malformed pattern (missing ']')".into()),
+        [b'[', ..] => {
+            end_of_set(pattern, p, maker).ok_or_else(|| "malformed pattern (missing ']')".into())
+        }
         _ => Ok(p + 1),
     }
 }

@@ -13,7 +13,10 @@ pub(super) struct Sorter {
 impl Sorter {
     /// Prepares to sort the first elements of a list.
     pub(super) const fn new(length: usize) -> Self {
-        Self { begin: length / 2, end: length }
+        Self {
+            begin: length / 2,
+            end: length,
+        }
     }
 
     /// Sorts until the meter is tired. Returns true if the list is sorted.
@@ -37,7 +40,10 @@ fn sift_down(heap: &mut [Value], mut at: usize) {
     while let mut child = 2 * at + 1
         && child < heap.len()
     {
-        child += usize::from(heap.get(child + 1).is_some_and(|right| is_less(&heap[child], right)));
+        child += usize::from(
+            heap.get(child + 1)
+                .is_some_and(|right| is_less(&heap[child], right)),
+        );
         if !is_less(&heap[at], &heap[child]) {
             return;
         }

@@ -68,7 +68,10 @@ fn byte(call: &mut Call<'_>) -> Result<(), Error> {
 fn char(call: &mut Call<'_>) -> Result<(), Error> {
     let mut text = call.machine.shared.meter.buffer();
     for index in 0..call.len() {
-        text.push(u8::try_from(call.integer(index)?).map_err(|_| call.bad_argument(index, "invalid value"))?);
+        text.push(
+            u8::try_from(call.integer(index)?)
+                .map_err(|_| call.bad_argument(index, "invalid value"))?,
+        );
     }
     call.give_text(text)
 }
@@ -104,9 +107,15 @@ fn transform(call: &mut Call<'_>, change: fn(&mut [u8])) -> Result<(), Error> {
 }
 
 fn rep(call: &mut Call<'_>) -> Result<(), Error> {
-    let (text, count) = (call.text(0)?, usize::try_from(call.integer(1)?).unwrap_or(0));
+    let (text, count) = (
+        call.text(0)?,
+        usize::try_from(call.integer(1)?).unwrap_or(0),
+    );
     call.reserve(text.bytes().len().saturating_mul(count))?;
-    call.give_text(text.bytes().repeat(if text.bytes().is_empty() { 0 } else { count }))
+    call.give_text(
+        text.bytes()
+            .repeat(if text.bytes().is_empty() { 0 } else { count }),
+    )
 }
 
 fn sub(call: &mut Call<'_>) -> Result<(), Error> {
@@ -114,14 +123,19 @@ fn sub(call: &mut Call<'_>) -> Result<(), Error> {
     let length = text.bytes().len();
     let first = position(call.integer(1)?, length).max(1);
     let last = position(call.integer_or(2, -1)?, length).min(length as i64);
-    let part = if first > last { &[][..] } else { &text.bytes()[(first - 1) as usize..last as usize] };
+    let part = if first > last {
+        &[][..]
+    } else {
+        &text.bytes()[(first - 1) as usize..last as usize]
+    };
     call.give_bytes(part)
 }
 
 fn find(call: &mut Call<'_>) -> Result<(), Error> {
     let (text, pattern, maker) = (call.text(0)?, call.text(1)?, call.maker());
     call.spend(PARSING * pattern.bytes().len());
-    let is_plain = call.get(3).is_true() || !pattern.bytes().iter().any(|byte| SPECIAL.contains(byte));
+    let is_plain =
+        call.get(3).is_true() || !pattern.bytes().iter().any(|byte| SPECIAL.contains(byte));
     let first = (position(call.integer_or(2, 1)?, text.bytes().len()).max(1) - 1) as usize;
     let first = first.min(text.bytes().len());
     if !is_plain {
@@ -131,19 +145,28 @@ fn find(call: &mut Call<'_>) -> Result<(), Error> {
         let Some(at) = find_plain(&maker, text.bytes(), pattern.bytes(), first).await else {
             return Ok(smallvec![Value::Nil]);
         };
-        Ok(smallvec![Value::from_index(at + 1), Value::from_index(at + pattern.bytes().len())])
+        Ok(smallvec![
+            Value::from_index(at + 1),
+            Value::from_index(at + pattern.bytes().len())
+        ])
     })
 }
 
 /// Finds a text in another one.
 async fn find_plain(maker: &Maker, text: &[u8], wanted: &[u8], mut at: usize) -> Option<usize> {
-    let Some(first) = wanted.first() else { return Some(at) };
+    let Some(first) = wanted.first() else {
+        return Some(at);
+    };
     let last = text.len().checked_sub(wanted.len())?;
     while at <= last {
         let chunk = &text[at..=last.min(at + CHUNK)];
         let skipped = memchr(*first, chunk).unwrap_or(chunk.len());
         at += skipped;
-        let same = wanted.iter().zip(&text[at..]).take_while(|(one, other)| one == other).count();
+        let same = wanted
+            .iter()
+            .zip(&text[at..])
+            .take_while(|(one, other)| one == other)
+            .count();
         maker.work(1 + skipped / 64 + same / 8).await;
         if same == wanted.len() {
             return Some(at);
@@ -177,7 +200,10 @@ fn search_from(call: &mut Call<'_>, first: usize, wanted: Wanted) -> Result<(), 
     maker.0.count(MATCH_STEPS);
     // Nearly all searches end without a pause, and need no task. The others begin again as one.
     let mut matcher = Matcher::new(text.bytes(), pattern.bytes(), has_anchor, &maker);
-    if let Poll::Ready(found) = matcher.try_search(first).map_err(|problem| call.failure(problem))? {
+    if let Poll::Ready(found) = matcher
+        .try_search(first)
+        .map_err(|problem| call.failure(problem))?
+    {
         return wanted
             .give(&matcher, found, &mut |value| call.give(value))
             .map_err(|problem| call.failure(problem));
@@ -205,7 +231,9 @@ impl Wanted {
         };
         match self {
             Self::Captures => {}
-            Self::Next(cursor) => cursor.with_list(|list| list[0].set(Value::from_index(end.max(begin + 1)))),
+            Self::Next(cursor) => {
+                cursor.with_list(|list| list[0].set(Value::from_index(end.max(begin + 1))))
+            }
             Self::Positions => {
                 give(Value::from_index(begin + 1));
                 give(Value::from_index(end));
@@ -223,7 +251,15 @@ fn gmatch(call: &mut Call<'_>) -> Result<(), Error> {
     let (text, pattern, cursor) = (call.text(0)?, call.text(1)?, call.maker().table(1, 0));
     cursor.push(Value::from(0.0));
     call.give(
-        call.machine.bind([Value::Native(&NEXT_MATCH), text.into(), pattern.into(), cursor.into()].into()),
+        call.machine.bind(
+            [
+                Value::Native(&NEXT_MATCH),
+                text.into(),
+                pattern.into(),
+                cursor.into(),
+            ]
+            .into(),
+        ),
     );
     Ok(())
 }
@@ -232,7 +268,9 @@ fn gmatch(call: &mut Call<'_>) -> Result<(), Error> {
 /// moves.
 fn next_match(call: &mut Call<'_>) -> Result<(), Error> {
     let cursor = call.table(2)?;
-    let Some(first) = cursor.with_list(|list| list[0].take().number()) else { return Ok(()) };
+    let Some(first) = cursor.with_list(|list| list[0].take().number()) else {
+        return Ok(());
+    };
     search_from(call, first as usize, Wanted::Next(cursor))
 }
 
@@ -250,15 +288,30 @@ pub(super) fn gsub(call: &mut Call<'_>) -> Result<(), Error> {
         let mut matcher = Matcher::new(text, pattern.bytes(), true, &maker);
         let (mut result, mut at, mut copied, mut count) = (maker.0.buffer(), 0, 0, 0);
         while count < most {
-            let Some((begin, end)) = matcher.search(at).await? else { break };
+            let Some((begin, end)) = matcher.search(at).await? else {
+                break;
+            };
             count += 1;
             maker.append(&mut result, &text[copied..begin])?;
             if let Value::Text(template) = &replacement {
-                replace(&maker, template.bytes(), &matcher, (begin, end), &mut result).await?;
+                replace(
+                    &maker,
+                    template.bytes(),
+                    &matcher,
+                    (begin, end),
+                    &mut result,
+                )
+                .await?;
             } else {
                 let mut captures = Values::new();
                 matcher.give_captures(begin, end, &mut |value| captures.push(value))?;
-                let value = maker.call(&replacement, &mut captures, result.capacity() + matcher.size()).await;
+                let value = maker
+                    .call(
+                        &replacement,
+                        &mut captures,
+                        result.capacity() + matcher.size(),
+                    )
+                    .await;
                 maker.work(MATCH_STEPS + steps_to_show(&value)).await;
                 match value.to_bytes() {
                     Some(bytes) => maker.append(&mut result, &bytes)?,
@@ -297,10 +350,12 @@ async fn replace(
             [] => return Ok(()),
             [_] => return maker.append(result, &[0]),
             [_, b'0', ..] => maker.append(result, &matcher.text[begin..end])?,
-            [_, digit @ b'1'..=b'9', ..] => match matcher.capture(usize::from(digit - b'1'), begin, end)? {
-                Capture::Text(text) => maker.append(result, text)?,
-                Capture::Position(at) => maker.append(result, at.to_string().as_bytes())?,
-            },
+            [_, digit @ b'1'..=b'9', ..] => {
+                match matcher.capture(usize::from(digit - b'1'), begin, end)? {
+                    Capture::Text(text) => maker.append(result, text)?,
+                    Capture::Position(at) => maker.append(result, at.to_string().as_bytes())?,
+                }
+            }
             [_, other, ..] => result.push(other),
         }
         replacement = &replacement[plain + 2..];

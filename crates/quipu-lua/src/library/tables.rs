@@ -24,8 +24,15 @@ pub(super) const FUNCTIONS: &[Native] = &[
 
 fn concat(call: &mut Call<'_>) -> Result<(), Error> {
     let table = call.table(0)?;
-    let separator = if call.get(1).is_nil() { None } else { Some(call.text(1)?) };
-    let (first, last) = (call.integer_or(2, 1)?, call.integer_or(3, table.len() as i64)?);
+    let separator = if call.get(1).is_nil() {
+        None
+    } else {
+        Some(call.text(1)?)
+    };
+    let (first, last) = (
+        call.integer_or(2, 1)?,
+        call.integer_or(3, table.len() as i64)?,
+    );
     let maker = call.maker();
     call.start(async move {
         let mut text = maker.0.buffer();
@@ -37,7 +44,10 @@ fn concat(call: &mut Call<'_>) -> Result<(), Error> {
                     "invalid value ({kind}) at index {index} in table for 'concat'"
                 )));
             };
-            let separator = separator.as_ref().filter(|_| index < last).map_or(&[][..], |text| text.bytes());
+            let separator = separator
+                .as_ref()
+                .filter(|_| index < last)
+                .map_or(&[][..], |text| text.bytes());
             maker.append(&mut text, &part)?;
             maker.append(&mut text, separator)?;
             maker.work(1 + steps_to_show(&value)).await;
@@ -78,7 +88,10 @@ fn insert(call: &mut Call<'_>) -> Result<(), Error> {
 
 /// Copies an element that can be outside the array. A few keys can give a table any length, so this has a limit.
 fn copy_element(call: &Call<'_>, table: &Table, from: i64, to: i64) -> Result<(), Error> {
-    table.set(&Value::from(to as f64), table.get(&Value::from(from as f64)));
+    table.set(
+        &Value::from(to as f64),
+        table.get(&Value::from(from as f64)),
+    );
     call.machine.shared.meter.count(COPY_STEPS);
     call.check_time()
 }
@@ -108,8 +121,9 @@ fn remove(call: &mut Call<'_>) -> Result<(), Error> {
 
 fn maxn(call: &mut Call<'_>) -> Result<(), Error> {
     let table = call.table(0)?;
-    let most =
-        table.entries().fold(0.0_f64, |most, (key, _)| key.number().map_or(most, |number| most.max(number)));
+    let most = table.entries().fold(0.0_f64, |most, (key, _)| {
+        key.number().map_or(most, |number| most.max(number))
+    });
     call.give(most);
     Ok(())
 }
@@ -123,15 +137,21 @@ pub(super) fn length_to_sort(call: &mut Call<'_>) -> Result<(), Error> {
     if table.is_fixed() && table.len() > 1 {
         return Err(call.bare_error("Attempt to modify a readonly table"));
     }
-    if !matches!(call.get(1), Value::Nil | Value::Function(_) | Value::Native(_)) {
+    if !matches!(
+        call.get(1),
+        Value::Nil | Value::Function(_) | Value::Native(_)
+    ) {
         let kind = call.get(1).type_name();
         return Err(call.bad_argument(1, &format!("function expected, got {kind}")));
     }
     let (length, maker) = (table.len(), call.maker());
     let is_plain = |list: &mut [Value]| {
-        let Some(list) = list.get(..length) else { return false };
+        let Some(list) = list.get(..length) else {
+            return false;
+        };
         maker.0.count(length);
-        list.iter().all(|value| value.number().is_some_and(is_ordered))
+        list.iter()
+            .all(|value| value.number().is_some_and(is_ordered))
             || list.iter().all(|value| matches!(value, Value::Text(_)))
     };
     if !call.get(1).is_nil() || !table.with_list(is_plain) {

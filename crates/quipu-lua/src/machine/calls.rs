@@ -49,15 +49,34 @@ impl Machine {
     ) -> Result<(), Error> {
         if let Some(closure) = self.thread.stack[at].take_function() {
             if !closure.proto.is_bound {
-                return self.enter(closure, at, count, Then::Store { to: at, count: results });
+                return self.enter(
+                    closure,
+                    at,
+                    count,
+                    Then::Store {
+                        to: at,
+                        count: results,
+                    },
+                );
             }
             count = self.unbind(&closure, at, count);
         }
         match self.thread.stack[at] {
-            Value::Native(native @ Native { kind: Kind::Plain(_) | Kind::Host(_), .. }) => {
-                self.call_plain(host, native, at, count, results)
-            }
-            _ => self.call(host, at, count, Then::Store { to: at, count: results }),
+            Value::Native(
+                native @ Native {
+                    kind: Kind::Plain(_) | Kind::Host(_),
+                    ..
+                },
+            ) => self.call_plain(host, native, at, count, results),
+            _ => self.call(
+                host,
+                at,
+                count,
+                Then::Store {
+                    to: at,
+                    count: results,
+                },
+            ),
         }
     }
 
@@ -72,15 +91,34 @@ impl Machine {
         count: usize,
         wanted: u8,
     ) -> Result<(), Error> {
-        let mut call =
-            Call { machine: self, name: native.name, first: at + 1, count, results: 0, paused: None };
+        let mut call = Call {
+            machine: self,
+            name: native.name,
+            first: at + 1,
+            count,
+            results: 0,
+            paused: None,
+        };
         let result = native.run(host, &mut call);
-        let Call { results, paused, .. } = call;
+        let Call {
+            results, paused, ..
+        } = call;
         self.shared.meter.count(NATIVE_STEPS + count + results);
         result?;
         if let Some(task) = paused {
-            let then = Then::Store { to: at, count: wanted };
-            return self.wait(host, Box::new(Paused { task, at, count, then }));
+            let then = Then::Store {
+                to: at,
+                count: wanted,
+            };
+            return self.wait(
+                host,
+                Box::new(Paused {
+                    task,
+                    at,
+                    count,
+                    then,
+                }),
+            );
         }
         self.store(at + 1 + count, results, at, wanted);
         Ok(())
@@ -90,10 +128,22 @@ impl Machine {
     #[inline]
     fn called(&self, at: u8, arguments: u8) -> (usize, usize) {
         let at = self.thread.frame().base + usize::from(at);
-        (at, if arguments == ALL { self.top - at - 1 } else { arguments.into() })
+        (
+            at,
+            if arguments == ALL {
+                self.top - at - 1
+            } else {
+                arguments.into()
+            },
+        )
     }
 
-    pub(super) fn tail_call(&mut self, host: &mut dyn Host, at: u8, arguments: u8) -> Result<(), Error> {
+    pub(super) fn tail_call(
+        &mut self,
+        host: &mut dyn Host,
+        at: u8,
+        arguments: u8,
+    ) -> Result<(), Error> {
         let (at, count) = self.called(at, arguments);
         // Functions of this crate are no replacement: errors show the line of their caller.
         let closure = match &self.thread.stack[at] {
@@ -126,9 +176,18 @@ impl Machine {
     /// Makes room for the registers of a call. Returns the position of the first, and the number of
     /// additional arguments.
     #[inline(always)]
-    fn place_registers(&mut self, proto: &Proto, at: usize, count: usize) -> Result<(usize, usize), Error> {
+    fn place_registers(
+        &mut self,
+        proto: &Proto,
+        at: usize,
+        count: usize,
+    ) -> Result<(usize, usize), Error> {
         let parameters = usize::from(proto.parameters);
-        let rest = if count == parameters { 0 } else { self.adjust(at, count, proto) };
+        let rest = if count == parameters {
+            0
+        } else {
+            self.adjust(at, count, proto)
+        };
         let base = at + 1 + if rest > 0 { count } else { 0 };
         let end = base + usize::from(proto.registers);
         if self.thread.frames.len() > CALLS || end > STACK {
@@ -162,8 +221,12 @@ impl Machine {
     /// Replaces a bound function by its captures. Returns the new number of arguments.
     fn unbind(&mut self, closure: &Closure, at: usize, count: usize) -> usize {
         let added = closure.captures.len() - 1;
-        (at + 1..at + 1 + count).rev().for_each(|from| self.thread.shift(from, from + added));
-        (at..).zip(&closure.captures).for_each(|(to, value)| self.thread.write(to, value.clone()));
+        (at + 1..at + 1 + count)
+            .rev()
+            .for_each(|from| self.thread.shift(from, from + added));
+        (at..)
+            .zip(&closure.captures)
+            .for_each(|(to, value)| self.thread.write(to, value.clone()));
         count + added
     }
 
@@ -237,16 +300,27 @@ impl Machine {
         mut paused: Box<Paused>,
     ) -> Result<(), Error> {
         let mut call = self.begin_native("", paused.at, paused.count, &paused.then);
-        let outcome = call.poll(&mut paused.task).map(|has_ended| has_ended.then_some(call.results));
+        let outcome = call
+            .poll(&mut paused.task)
+            .map(|has_ended| has_ended.then_some(call.results));
         self.hides_place = false;
-        let Some(outcome) = outcome.transpose() else { return self.wait(host, paused) };
-        self.end_native(host, (paused.at, paused.count, paused.then), outcome.map(|results| (results, None)))
+        let Some(outcome) = outcome.transpose() else {
+            return self.wait(host, paused);
+        };
+        self.end_native(
+            host,
+            (paused.at, paused.count, paused.then),
+            outcome.map(|results| (results, None)),
+        )
     }
 
     /// Begins the call that a task has asked for. Without one, the meter is tired, and the task continues
     /// after the pause.
     fn wait(&mut self, host: &mut dyn Host, paused: Box<Paused>) -> Result<(), Error> {
-        let (at, mut mailbox) = (paused.at + 1 + paused.count, self.shared.meter.mailbox.borrow_mut());
+        let (at, mut mailbox) = (
+            paused.at + 1 + paused.count,
+            self.shared.meter.mailbox.borrow_mut(),
+        );
         let Some(count) = mailbox.len().checked_sub(1) else {
             self.paused = Some(paused);
             return Ok(());
@@ -259,9 +333,22 @@ impl Machine {
     }
 
     #[inline]
-    fn begin_native(&mut self, name: &'static str, at: usize, count: usize, then: &Then) -> Call<'_> {
+    fn begin_native(
+        &mut self,
+        name: &'static str,
+        at: usize,
+        count: usize,
+        then: &Then,
+    ) -> Call<'_> {
         self.hides_place = matches!(then, Then::Protected(_));
-        Call { machine: self, name, first: at + 1, count, results: 0, paused: None }
+        Call {
+            machine: self,
+            name,
+            first: at + 1,
+            count,
+            results: 0,
+            paused: None,
+        }
     }
 
     /// Uses the outcome of a function of Rust: the number of its results, or the task that will give them.
@@ -279,7 +366,15 @@ impl Machine {
                 self.shared.meter.count(results);
                 self.finish(host, at + 1 + count, results, then)
             }
-            Ok((_, Some(task))) => self.wait(host, Box::new(Paused { task, at, count, then })),
+            Ok((_, Some(task))) => self.wait(
+                host,
+                Box::new(Paused {
+                    task,
+                    at,
+                    count,
+                    then,
+                }),
+            ),
             Err(error) => self.fail(host, then, error),
         }
     }
@@ -309,16 +404,29 @@ impl Machine {
     }
 
     #[inline(always)]
-    pub(super) fn give_back(&mut self, host: &mut dyn Host, at: u8, count: u8) -> Result<(), Error> {
-        let Frame { base, to, wanted, .. } = *self.thread.frame();
+    pub(super) fn give_back(
+        &mut self,
+        host: &mut dyn Host,
+        at: u8,
+        count: u8,
+    ) -> Result<(), Error> {
+        let Frame {
+            base, to, wanted, ..
+        } = *self.thread.frame();
         let from = base + usize::from(at);
-        let count = if count == ALL { self.top - from } else { count.into() };
+        let count = if count == ALL {
+            self.top - from
+        } else {
+            count.into()
+        };
         if wanted != OTHER_USE {
             self.thread.pop();
             self.store(from, count, to, wanted as u8);
             return Ok(());
         }
-        self.thread.leave().map_or(Ok(()), |then| self.finish(host, from, count, then))
+        self.thread
+            .leave()
+            .map_or(Ok(()), |then| self.finish(host, from, count, then))
     }
 
     /// Uses the results of a call.
@@ -339,14 +447,22 @@ impl Machine {
                     self.decide(count > 0 && self.thread.stack[from].is_true(), is);
                     return Ok(());
                 }
-                Then::Concat { to, from: first, count: parts } => {
+                Then::Concat {
+                    to,
+                    from: first,
+                    count: parts,
+                } => {
                     let at = self.thread.frame().base + usize::from(first + parts - 1);
                     self.store(from, count, at, 1);
                     return self.concat(host, to, first, parts);
                 }
                 Then::Ignore => return Ok(()),
                 Then::Task(paused) => {
-                    let result = if count > 0 { self.thread.stack[from].take() } else { Value::Nil };
+                    let result = if count > 0 {
+                        self.thread.stack[from].take()
+                    } else {
+                        Value::Nil
+                    };
                     self.shared.meter.mailbox.borrow_mut().push(result);
                     self.paused = Some(paused);
                     return Ok(());
@@ -359,7 +475,11 @@ impl Machine {
                 }
                 Then::Handled(protection) => {
                     let at = protection.at;
-                    let value = if count > 0 { self.thread.stack[from].take() } else { Value::Nil };
+                    let value = if count > 0 {
+                        self.thread.stack[from].take()
+                    } else {
+                        Value::Nil
+                    };
                     self.thread.write(at, Value::False);
                     self.thread.write(at + 1, value);
                     (from, count, then) = (at, 2, protection.then);
@@ -389,7 +509,11 @@ impl Machine {
             wanted.into()
         };
         for index in 0..wanted {
-            let value = if index < count { self.thread.stack[from + index].take() } else { Value::Nil };
+            let value = if index < count {
+                self.thread.stack[from + index].take()
+            } else {
+                Value::Nil
+            };
             self.thread.write(to + index, value);
         }
     }
@@ -397,7 +521,14 @@ impl Machine {
     /// Ends a thread with its results.
     fn end(&mut self, host: &mut dyn Host, from: usize, count: usize) -> Result<(), Error> {
         let Some(parent) = self.parents.pop() else {
-            self.results.extend(self.thread.stack.iter_mut().skip(from).take(count).map(Value::take));
+            self.results.extend(
+                self.thread
+                    .stack
+                    .iter_mut()
+                    .skip(from)
+                    .take(count)
+                    .map(Value::take),
+            );
             self.is_over = true;
             return Ok(());
         };
@@ -420,7 +551,13 @@ impl Machine {
         from: usize,
         count: usize,
     ) -> Result<(), Error> {
-        let Parent { mut thread, child, at, then, is_wrapped } = parent;
+        let Parent {
+            mut thread,
+            child,
+            at,
+            then,
+            is_wrapped,
+        } = parent;
         self.shared.meter.count(count);
         thread.write(at, Value::True);
         self.thread.send(from, count, &mut thread, at + 1);
@@ -454,9 +591,16 @@ impl Machine {
                 return self.fail(host, then, error);
             }
         };
-        let thread = child.thread.take().filter(|_| self.parents.len() < COROUTINES);
+        let thread = child
+            .thread
+            .take()
+            .filter(|_| self.parents.len() < COROUTINES);
         let Some(mut thread) = thread else {
-            let state = if child.status.get() == Status::Dead { "dead" } else { "non-suspended" };
+            let state = if child.status.get() == Status::Dead {
+                "dead"
+            } else {
+                "non-suspended"
+            };
             let text = format!("cannot resume {state} coroutine");
             if is_wrapped {
                 let error = Error::new(self.maker().text(text.as_bytes()));
@@ -473,18 +617,34 @@ impl Machine {
         child.status.set(Status::Running);
         self.shared.meter.count(count);
         let (waiting_at, waiting) = thread.waiting.take().unwrap_or((0, Then::End));
-        self.thread.send(at + 2, count - 1, &mut thread, waiting_at + 1);
+        self.thread
+            .send(at + 2, count - 1, &mut thread, waiting_at + 1);
         self.switch(&mut thread);
-        self.parents.push(Parent { thread, child, at, then, is_wrapped });
+        self.parents.push(Parent {
+            thread,
+            child,
+            at,
+            then,
+            is_wrapped,
+        });
         if matches!(waiting, Then::End) {
             return self.call(host, waiting_at, count - 1, waiting);
         }
         self.finish(host, waiting_at + 1, count - 1, waiting)
     }
 
-    fn suspend(&mut self, host: &mut dyn Host, at: usize, count: usize, then: Then) -> Result<(), Error> {
+    fn suspend(
+        &mut self,
+        host: &mut dyn Host,
+        at: usize,
+        count: usize,
+        then: Then,
+    ) -> Result<(), Error> {
         let Some(parent) = self.parents.pop() else {
-            let error = Error::new(self.maker().text(b"attempt to yield across metamethod/C-call boundary"));
+            let error = Error::new(
+                self.maker()
+                    .text(b"attempt to yield across metamethod/C-call boundary"),
+            );
             return self.fail(host, then, error);
         };
         self.thread.waiting = Some((at, then));
@@ -501,7 +661,10 @@ impl Machine {
             thread: RefCell::new(Some(Box::new(thread))),
             status: Cell::new(Status::Suspended),
             round: Cell::new(0),
-            size: Charge::new(size_of::<Coroutine>() + size_of::<Thread>(), &self.shared.meter),
+            size: Charge::new(
+                size_of::<Coroutine>() + size_of::<Thread>(),
+                &self.shared.meter,
+            ),
         });
         self.shared.meter.add_coroutine(&coroutine);
         Value::Thread(coroutine)
@@ -516,16 +679,32 @@ impl Machine {
         if count == 0 {
             self.thread.write(at + 1, Value::Nil);
         }
-        let then = Then::Protected(Box::new(Protection { at, handler: Value::Nil, then }));
+        let then = Then::Protected(Box::new(Protection {
+            at,
+            handler: Value::Nil,
+            then,
+        }));
         (at + 1, count.saturating_sub(1), then)
     }
 
-    fn protect_with(&self, at: usize, count: usize, then: Then) -> Result<Option<Prepared>, (Then, Error)> {
+    fn protect_with(
+        &self,
+        at: usize,
+        count: usize,
+        then: Then,
+    ) -> Result<Option<Prepared>, (Then, Error)> {
         if count < 2 {
-            return Err((then, self.fault_at(b"bad argument #2 to 'xpcall' (value expected)", 0)));
+            return Err((
+                then,
+                self.fault_at(b"bad argument #2 to 'xpcall' (value expected)", 0),
+            ));
         }
         let handler = self.thread.stack[at + 2].clone();
-        Ok(Some((at + 1, 0, Then::Protected(Box::new(Protection { at, handler, then })))))
+        Ok(Some((
+            at + 1,
+            0,
+            Then::Protected(Box::new(Protection { at, handler, then })),
+        )))
     }
 
     /// Prepares `tostring`, which can call a metamethod.
@@ -537,7 +716,10 @@ impl Machine {
         then: Then,
     ) -> Result<Result<Option<Prepared>, (Then, Error)>, Error> {
         if count == 0 {
-            return Ok(Err((then, self.fault_at(b"bad argument #1 to 'tostring' (value expected)", 0))));
+            return Ok(Err((
+                then,
+                self.fault_at(b"bad argument #1 to 'tostring' (value expected)", 0),
+            )));
         }
         let value = self.thread.stack[at + 1].clone();
         let function = self.event(&value, Event::ToString);

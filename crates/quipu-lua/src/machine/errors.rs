@@ -25,12 +25,20 @@ struct Content {
 impl Error {
     /// Creates an error with a value, as `error` does.
     pub fn new(value: Value) -> Self {
-        Self(Box::new(Content { value, place: None, end: None }))
+        Self(Box::new(Content {
+            value,
+            place: None,
+            end: None,
+        }))
     }
 
     /// Creates an error that ends the program, whatever `pcall` it uses.
     pub fn end(reason: &'static str) -> Self {
-        Self(Box::new(Content { value: Value::Nil, place: None, end: Some(reason) }))
+        Self(Box::new(Content {
+            value: Value::Nil,
+            place: None,
+            end: Some(reason),
+        }))
     }
 
     /// Creates the error that ends a program at its memory limit.
@@ -45,7 +53,10 @@ impl Error {
 
     /// Returns the name of the program and the line that raised the error.
     pub fn place(&self) -> Option<(&str, u32)> {
-        self.0.place.as_ref().map(|(source, line)| (&**source, *line))
+        self.0
+            .place
+            .as_ref()
+            .map(|(source, line)| (&**source, *line))
     }
 
     /// Returns the reason, if the program could not catch the error.
@@ -93,21 +104,35 @@ impl Machine {
     /// Returns true if the latest instruction calls a method.
     pub(crate) fn is_method(&self) -> bool {
         let frame = self.thread.frame();
-        frame.closure.proto.name(frame.pc.saturating_sub(1), 0).starts_with("method")
+        frame
+            .closure
+            .proto
+            .name(frame.pc.saturating_sub(1), 0)
+            .starts_with("method")
     }
 
     /// Returns an error with the position of a function of the program: the innermost one, or one of its callers.
     pub(crate) fn fault_at(&self, text: &[u8], level: usize) -> Error {
-        self.shared.meter.count(ERROR_STEPS + self.thread.frames.len() / 4);
+        self.shared
+            .meter
+            .count(ERROR_STEPS + self.thread.frames.len() / 4);
         let place = self.thread.place(level).filter(|_| !self.hides_place);
-        let place = place.map(|(source, line)| format!("{source}:{line}: ")).unwrap_or_default();
-        Error::new(Value::Text(Text::new(&[place.as_bytes(), text].concat(), &self.shared.meter)))
+        let place = place
+            .map(|(source, line)| format!("{source}:{line}: "))
+            .unwrap_or_default();
+        Error::new(Value::Text(Text::new(
+            &[place.as_bytes(), text].concat(),
+            &self.shared.meter,
+        )))
     }
 
     /// Returns the error about an operand of the latest instruction.
     pub(super) fn wrong_operand(&self, action: &str, operand: u8, value: &Value) -> Error {
         let frame = self.thread.frame();
-        let name = frame.closure.proto.name(frame.pc.saturating_sub(1), operand);
+        let name = frame
+            .closure
+            .proto
+            .name(frame.pc.saturating_sub(1), operand);
         let kind = value.type_name();
         if name.is_empty() {
             return self.fault(&format!("attempt to {action} a {kind} value"));
@@ -119,10 +144,15 @@ impl Machine {
     pub(super) fn recover(&mut self, host: &mut dyn Host, mut error: Error) -> Result<(), Error> {
         if error.0.place.is_none() {
             self.shared.meter.count(self.thread.frames.len() / 4);
-            error.0.place = self.thread.place(0).map(|(source, line)| (Rc::clone(source), line));
+            error.0.place = self
+                .thread
+                .place(0)
+                .map(|(source, line)| (Rc::clone(source), line));
         }
         while error.0.end.is_none() && !self.is_over {
-            let Some(then) = self.thread.leave() else { break };
+            let Some(then) = self.thread.leave() else {
+                break;
+            };
             match self.fail(host, then, error) {
                 Ok(()) => return Ok(()),
                 Err(same) => error = same,
@@ -133,7 +163,12 @@ impl Machine {
     }
 
     /// Passes an error to the `pcall` for which a call was made. Returns the error if there is none.
-    pub(super) fn fail(&mut self, host: &mut dyn Host, then: Then, mut error: Error) -> Result<(), Error> {
+    pub(super) fn fail(
+        &mut self,
+        host: &mut dyn Host,
+        then: Then,
+        mut error: Error,
+    ) -> Result<(), Error> {
         if error.0.end.is_some() {
             return Err(error);
         }

@@ -33,20 +33,37 @@ pub(super) fn run(thread: &mut Thread, shared: &Shared, fuel: &mut i64) -> Optio
         let (frame, stack) = thread.frame_and_stack();
         let (closure, proto) = (&*frame.closure, &*frame.closure.proto);
         let registers = &mut stack[frame.base..frame.base + usize::from(proto.registers)];
-        let mut call =
-            Activation { registers, closure, proto, code: &proto.code, pc: frame.pc, fuel: *fuel, shared };
+        let mut call = Activation {
+            registers,
+            closure,
+            proto,
+            code: &proto.code,
+            pc: frame.pc,
+            fuel: *fuel,
+            shared,
+        };
         call.run();
         (frame.pc, *fuel) = (call.pc, call.fuel);
         if call.fuel < 0 {
             return None;
         }
         // The most frequent calls and returns need none of the machine's checks.
-        let Frame { base, to, wanted, .. } = *frame;
+        let Frame {
+            base, to, wanted, ..
+        } = *frame;
         match call.code[call.pc - 1] {
-            Op::Call { at, arguments, results } => {
+            Op::Call {
+                at,
+                arguments,
+                results,
+            } => {
                 let to = base + usize::from(at);
                 let Some(closure) = thread.take_callee(to, arguments) else {
-                    return Some(Op::Call { at, arguments, results });
+                    return Some(Op::Call {
+                        at,
+                        arguments,
+                        results,
+                    });
                 };
                 thread.push(closure, to + 1, 0, Then::Store { to, count: results });
             }
@@ -96,7 +113,9 @@ impl Activation<'_> {
                 Op::If { at, is, to } => self.jump_if(self.register(at).is_true() == is, to),
                 Op::Equal { x, y, is } => self.equal(x, y, is)?,
                 Op::Less { x, y, is } => self.decide((self.number(x)? < self.number(y)?) == is),
-                Op::LessEqual { x, y, is } => self.decide((self.number(x)? <= self.number(y)?) == is),
+                Op::LessEqual { x, y, is } => {
+                    self.decide((self.number(x)? <= self.number(y)?) == is)
+                }
                 Op::ForNext { at, to } => self.for_next(at, to),
                 Op::ForCall { at, results } => self.for_call(at, results)?,
                 Op::ForTest { at, to } => self.for_test(at, to),
@@ -237,7 +256,11 @@ impl Activation<'_> {
     #[inline(always)]
     fn get(&mut self, x: u16, y: u16) -> Option<Value> {
         let (object, key) = (self.operand(x), self.operand(y));
-        let mut value = if let Value::Table(table) = object { table.get_directly(key) } else { Value::Nil };
+        let mut value = if let Value::Table(table) = object {
+            table.get_directly(key)
+        } else {
+            Value::Nil
+        };
         if value.is_nil() {
             value.set(self.shared.inherited(object, key)?);
             self.check_time();
@@ -268,7 +291,11 @@ impl Activation<'_> {
         }
         let (key, value) = (self.operand(y), self.operand(z));
         if !table.replace_directly(key, value) {
-            if table.has_meta() && !table.event(self.shared.names.event(Event::NewIndex)).is_nil() {
+            if table.has_meta()
+                && !table
+                    .event(self.shared.names.event(Event::NewIndex))
+                    .is_nil()
+            {
                 return None;
             }
             table.try_set(key, value.clone()).ok()?;
@@ -279,12 +306,20 @@ impl Activation<'_> {
 
     #[inline(always)]
     fn for_next(&mut self, at: u8, to: u32) {
-        if let [Value::Number(counter), Value::Number(limit), Value::Number(step), visible] =
-            &mut self.registers[usize::from(at)..usize::from(at) + 4]
+        if let [
+            Value::Number(counter),
+            Value::Number(limit),
+            Value::Number(step),
+            visible,
+        ] = &mut self.registers[usize::from(at)..usize::from(at) + 4]
         {
             let next = counter.get() + step.get();
             *counter = next.into();
-            let (low, high) = if step.get() > 0.0 { (next, limit.get()) } else { (limit.get(), next) };
+            let (low, high) = if step.get() > 0.0 {
+                (next, limit.get())
+            } else {
+                (limit.get(), next)
+            };
             if low <= high {
                 visible.set(next.into());
                 self.pc = to as usize;
@@ -295,13 +330,20 @@ impl Activation<'_> {
     /// Steps the iterators of `ipairs` and `pairs` without a call.
     #[inline(always)]
     fn for_call(&mut self, at: u8, results: u8) -> Done {
-        let [Value::Native(iterator), Value::Table(table), control, key, value] =
-            &mut self.registers[usize::from(at)..usize::from(at) + 5]
+        let [
+            Value::Native(iterator),
+            Value::Table(table),
+            control,
+            key,
+            value,
+        ] = &mut self.registers[usize::from(at)..usize::from(at) + 5]
         else {
             return None;
         };
         let entry = match iterator.kind {
-            Kind::NextIndex(_) if results <= 2 => control.number().map(|index| table.next_index(index)),
+            Kind::NextIndex(_) if results <= 2 => {
+                control.number().map(|index| table.next_index(index))
+            }
             Kind::Next(_) if results <= 2 => table.next(control).ok(),
             _ => None,
         };

@@ -47,9 +47,19 @@ pub(crate) struct Names {
 impl Names {
     pub(super) fn new(meter: &Rc<Meter>) -> Self {
         let all = Table::new(0, 0, meter);
-        let intern = |names: &[&str]| names.iter().map(|name| all.intern(name.as_bytes())).collect();
+        let intern = |names: &[&str]| {
+            names
+                .iter()
+                .map(|name| all.intern(name.as_bytes()))
+                .collect()
+        };
         let letters = (0..=u8::MAX).map(|byte| all.intern(&[byte])).collect();
-        Self { events: intern(&EVENTS), types: intern(&Value::TYPES), letters, all }
+        Self {
+            events: intern(&EVENTS),
+            types: intern(&Value::TYPES),
+            letters,
+            all,
+        }
     }
 
     /// Returns the text that has only this byte.

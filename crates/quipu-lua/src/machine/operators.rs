@@ -17,7 +17,11 @@ pub(super) fn modulo(x: f64, y: f64) -> f64 {
 #[inline]
 pub(super) fn power(x: f64, y: f64) -> f64 {
     // The square of a number with at most 26 significant bits is exact.
-    if y == 2.0 && x.to_bits().trailing_zeros() >= 27 { x * x } else { x.powf(y) }
+    if y == 2.0 && x.to_bits().trailing_zeros() >= 27 {
+        x * x
+    } else {
+        x.powf(y)
+    }
 }
 
 impl Machine {
@@ -42,16 +46,31 @@ impl Machine {
         }
         let function = self.binary_event(&left, &right, event);
         if function.is_nil() {
-            let (operand, wrong) = if left.to_number().is_none() { (0, &left) } else { (1, &right) };
+            let (operand, wrong) = if left.to_number().is_none() {
+                (0, &left)
+            } else {
+                (1, &right)
+            };
             return Err(self.wrong_operand("perform arithmetic on", operand, wrong));
         }
         let to = self.thread.frame().base + usize::from(to);
-        self.call_event(host, function, left, right, None, Then::Store { to, count: 1 })
+        self.call_event(
+            host,
+            function,
+            left,
+            right,
+            None,
+            Then::Store { to, count: 1 },
+        )
     }
 
     fn binary_event(&self, left: &Value, right: &Value, event: Event) -> Value {
         let function = self.event(left, event);
-        if function.is_nil() { self.event(right, event) } else { function }
+        if function.is_nil() {
+            self.event(right, event)
+        } else {
+            function
+        }
     }
 
     /// Joins the values of several registers, beginning with the last two.
@@ -65,19 +84,29 @@ impl Machine {
         while count > 1 {
             let first = self.thread.frame().base + usize::from(from);
             let parts = &self.thread.stack[first..first + usize::from(count)];
-            let joined =
-                parts.iter().rev().take_while(|part| matches!(part, Value::Text(_) | Value::Number(_)));
+            let joined = parts
+                .iter()
+                .rev()
+                .take_while(|part| matches!(part, Value::Text(_) | Value::Number(_)));
             let joined = joined.count();
             if joined < 2 {
                 return self.concat_others(host, to, from, count);
             }
             let parts = &parts[parts.len() - joined..];
-            let length = |part: &Value| if let Value::Text(text) = part { text.bytes().len() } else { 24 };
+            let length = |part: &Value| {
+                if let Value::Text(text) = part {
+                    text.bytes().len()
+                } else {
+                    24
+                }
+            };
             let size = parts.iter().map(length).sum();
             if !self.shared.meter.has_room(size) {
                 return Err(Error::out_of_memory());
             }
-            self.shared.meter.count(parts.iter().map(steps_to_show).sum());
+            self.shared
+                .meter
+                .count(parts.iter().map(steps_to_show).sum());
             let mut text = self.shared.meter.buffer();
             text.reserve_exact(size);
             for part in parts {
@@ -93,25 +122,53 @@ impl Machine {
     }
 
     /// Joins the last two values with a metamethod.
-    fn concat_others(&mut self, host: &mut dyn Host, to: u8, from: u8, count: u8) -> Result<(), Error> {
+    fn concat_others(
+        &mut self,
+        host: &mut dyn Host,
+        to: u8,
+        from: u8,
+        count: u8,
+    ) -> Result<(), Error> {
         let last = from + count - 1;
         let (left, right) = (self.register(last - 1).clone(), self.register(last).clone());
         let function = self.binary_event(&left, &right, Event::Concat);
         if function.is_nil() {
             let is_left = !matches!(left, Value::Text(_) | Value::Number(_));
-            let (operand, wrong) = if is_left { (count - 2, &left) } else { (count - 1, &right) };
+            let (operand, wrong) = if is_left {
+                (count - 2, &left)
+            } else {
+                (count - 1, &right)
+            };
             return Err(self.wrong_operand("concatenate", operand, wrong));
         }
-        self.call_event(host, function, left, right, None, Then::Concat { to, from, count: count - 1 })
+        self.call_event(
+            host,
+            function,
+            left,
+            right,
+            None,
+            Then::Concat {
+                to,
+                from,
+                count: count - 1,
+            },
+        )
     }
 
     /// Skips the next instruction unless a comparison has the wanted result.
     pub(super) fn decide(&mut self, result: bool, is: bool) {
-        self.thread.jump(self.thread.frame().pc + usize::from(result != is));
+        self.thread
+            .jump(self.thread.frame().pc + usize::from(result != is));
     }
 
     /// Compares two tables that have metatables.
-    pub(super) fn equal(&mut self, host: &mut dyn Host, x: u16, y: u16, is: bool) -> Result<(), Error> {
+    pub(super) fn equal(
+        &mut self,
+        host: &mut dyn Host,
+        x: u16,
+        y: u16,
+        is: bool,
+    ) -> Result<(), Error> {
         let (left, right) = (self.operand(x), self.operand(y));
         let is_same = left.is_same(right);
         let function = self.event(left, Event::Eq);
@@ -133,7 +190,11 @@ impl Machine {
         is: bool,
     ) -> Result<(), Error> {
         if let (Value::Text(left), Value::Text(right)) = (self.operand(x), self.operand(y)) {
-            let holds = if event == Event::Lt { Ordering::is_lt } else { Ordering::is_le };
+            let holds = if event == Event::Lt {
+                Ordering::is_lt
+            } else {
+                Ordering::is_le
+            };
             self.decide(holds(left.compare(right)), is);
             return Ok(());
         }

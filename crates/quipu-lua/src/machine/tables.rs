@@ -33,7 +33,9 @@ impl Shared {
         let index = self.names.event(Event::Index);
         match (object, key) {
             (Value::Table(table), Value::Text(key)) => table.inherited(key, index, SHORT_CHAIN),
-            (Value::Text(_), Value::Text(key)) => self.strings.inherited_through(key, index, SHORT_CHAIN),
+            (Value::Text(_), Value::Text(key)) => {
+                self.strings.inherited_through(key, index, SHORT_CHAIN)
+            }
             (Value::Table(table), _) => {
                 Some(table.get(key)).filter(|value| !value.is_nil() || !table.has_meta())
             }
@@ -48,12 +50,25 @@ impl Machine {
         self.put(at, Value::Variable(variable));
     }
 
-    pub(super) fn get_global(&mut self, host: &mut dyn Host, to: u8, index: u32) -> Result<(), Error> {
-        let (table, key) = (Value::Table(self.shared.globals.clone()), self.constant(index).clone());
+    pub(super) fn get_global(
+        &mut self,
+        host: &mut dyn Host,
+        to: u8,
+        index: u32,
+    ) -> Result<(), Error> {
+        let (table, key) = (
+            Value::Table(self.shared.globals.clone()),
+            self.constant(index).clone(),
+        );
         self.get_from(host, to, table, key)
     }
 
-    pub(super) fn set_global(&mut self, host: &mut dyn Host, x: u16, index: u32) -> Result<(), Error> {
+    pub(super) fn set_global(
+        &mut self,
+        host: &mut dyn Host,
+        x: u16,
+        index: u32,
+    ) -> Result<(), Error> {
         let (key, value) = (self.constant(index).clone(), self.operand(x).clone());
         self.set_in(host, Value::Table(self.shared.globals.clone()), key, value)
     }
@@ -63,19 +78,35 @@ impl Machine {
         self.get_from(host, to, table, key)
     }
 
-    pub(super) fn method(&mut self, host: &mut dyn Host, to: u8, x: u16, y: u16) -> Result<(), Error> {
+    pub(super) fn method(
+        &mut self,
+        host: &mut dyn Host,
+        to: u8,
+        x: u16,
+        y: u16,
+    ) -> Result<(), Error> {
         let (object, key) = (self.operand(x).clone(), self.operand(y).clone());
         self.put(to + 1, object.clone());
         self.get_from(host, to, object, key)
     }
 
     /// Reads an element, with metamethods.
-    fn get_from(&mut self, host: &mut dyn Host, to: u8, mut object: Value, key: Value) -> Result<(), Error> {
+    fn get_from(
+        &mut self,
+        host: &mut dyn Host,
+        to: u8,
+        mut object: Value,
+        key: Value,
+    ) -> Result<(), Error> {
         for _ in 0..CHAIN {
             let event = match &object {
                 Value::Table(table) => {
                     let value = table.get(&key);
-                    let event = if value.is_nil() { self.event(&object, Event::Index) } else { Value::Nil };
+                    let event = if value.is_nil() {
+                        self.event(&object, Event::Index)
+                    } else {
+                        Value::Nil
+                    };
                     if event.is_nil() {
                         self.put(to, value);
                         return Ok(());
@@ -88,7 +119,14 @@ impl Machine {
                 Value::Nil => return Err(self.wrong_operand("index", 0, &object)),
                 Value::Function(_) | Value::Native(_) => {
                     let to = self.thread.frame().base + usize::from(to);
-                    return self.call_event(host, event, object, key, None, Then::Store { to, count: 1 });
+                    return self.call_event(
+                        host,
+                        event,
+                        object,
+                        key,
+                        None,
+                        Then::Store { to, count: 1 },
+                    );
                 }
                 other => object = other,
             }
@@ -98,7 +136,11 @@ impl Machine {
     }
 
     pub(super) fn set(&mut self, host: &mut dyn Host, x: u16, y: u16, z: u16) -> Result<(), Error> {
-        let (table, key, value) = (self.operand(x).clone(), self.operand(y).clone(), self.operand(z).clone());
+        let (table, key, value) = (
+            self.operand(x).clone(),
+            self.operand(y).clone(),
+            self.operand(z).clone(),
+        );
         self.set_in(host, table, key, value)
     }
 
@@ -147,14 +189,19 @@ impl Machine {
     }
 
     pub(super) fn new_table(&mut self, to: u8, list: u16, entries: u16, is_open: bool) {
-        let table = Table::for_constructor(list.into(), is_open, entries.into(), &self.shared.meter);
+        let table =
+            Table::for_constructor(list.into(), is_open, entries.into(), &self.shared.meter);
         self.put(to, Value::Table(table));
     }
 
     /// Adds the values after a new table to its list.
     pub(super) fn extend(&mut self, at: u8, count: u8, first: u32) {
         let at = self.thread.frame().base + usize::from(at);
-        let end = if count == ALL { self.top } else { at + 1 + usize::from(count) };
+        let end = if count == ALL {
+            self.top
+        } else {
+            at + 1 + usize::from(count)
+        };
         if let [Value::Table(table), values @ ..] = &mut self.thread.stack[at..end] {
             table.extend(first as usize, values);
         }
@@ -173,12 +220,17 @@ impl Machine {
 
     pub(super) fn varargs(&mut self, to: u8, count: u8) {
         let to = self.thread.frame().base + usize::from(to);
-        let Frame { base, rest: have, .. } = *self.thread.frame();
+        let Frame {
+            base, rest: have, ..
+        } = *self.thread.frame();
         let wanted = if count == ALL { have } else { count.into() };
         self.shared.meter.count(wanted / 2);
         for index in 0..wanted {
-            let value =
-                if index < have { self.thread.stack[base - have + index].clone() } else { Value::Nil };
+            let value = if index < have {
+                self.thread.stack[base - have + index].clone()
+            } else {
+                Value::Nil
+            };
             self.thread.write(to + index, value);
         }
         if count == ALL {
@@ -189,7 +241,9 @@ impl Machine {
     /// Creates the table `arg`, with the additional arguments and their number.
     #[inline(never)]
     pub(super) fn rest(&mut self, to: u8) {
-        let Frame { base, rest: count, .. } = *self.thread.frame();
+        let Frame {
+            base, rest: count, ..
+        } = *self.thread.frame();
         let table = Table::for_constructor(0, true, 1, &self.shared.meter);
         // A function that has this table does not use `...`.
         table.extend(1, &mut self.thread.stack[base - count..base]);
@@ -203,7 +257,11 @@ impl Machine {
                 .to_number()
                 .ok_or_else(|| self.fault(&format!("'for' {name} must be a number")))
         };
-        let (first, limit, step) = (bound(0, "initial value")?, bound(1, "limit")?, bound(2, "step")?);
+        let (first, limit, step) = (
+            bound(0, "initial value")?,
+            bound(1, "limit")?,
+            bound(2, "step")?,
+        );
         self.put(at, Value::from(first - step));
         self.put(at + 1, limit.into());
         self.put(at + 2, step.into());
@@ -212,10 +270,17 @@ impl Machine {
     }
 
     #[inline(never)]
-    pub(super) fn for_call(&mut self, host: &mut dyn Host, at: u8, results: u8) -> Result<(), Error> {
+    pub(super) fn for_call(
+        &mut self,
+        host: &mut dyn Host,
+        at: u8,
+        results: u8,
+    ) -> Result<(), Error> {
         let first = self.thread.frame().base + usize::from(at);
         let (state, call) = self.thread.stack[first..first + 6].split_at_mut(3);
-        call.iter_mut().zip(state).for_each(|(copy, value)| copy.set(value.clone()));
+        call.iter_mut()
+            .zip(state)
+            .for_each(|(copy, value)| copy.set(value.clone()));
         self.call_at(host, at + 3, 2, results)
     }
 }

@@ -61,7 +61,9 @@ impl Parser<'_> {
         let mut left = self.unary()?;
         for length in 0.. {
             let Token::Sign(sign) = self.token else { break };
-            let Some((operator, _, after)) = operator(sign).filter(|(_, before, _)| *before > limit) else {
+            let Some((operator, _, after)) =
+                operator(sign).filter(|(_, before, _)| *before > limit)
+            else {
                 break;
             };
             self.check_length(length)?;
@@ -79,7 +81,11 @@ impl Parser<'_> {
     }
 
     fn check_length(&self, length: usize) -> Result<(), Problem> {
-        if length < LONGEST { Ok(()) } else { Err(self.lexer.problem("chunk has too many syntax levels")) }
+        if length < LONGEST {
+            Ok(())
+        } else {
+            Err(self.lexer.problem("chunk has too many syntax levels"))
+        }
     }
 
     fn unary(&mut self) -> Result<Expr, Problem> {
@@ -106,7 +112,9 @@ impl Parser<'_> {
             Token::Sign("false") => Expr::Bool(false),
             Token::Sign("...") => {
                 if !self.scope().has_varargs {
-                    return Err(self.lexer.problem("cannot use '...' outside a vararg function"));
+                    return Err(self
+                        .lexer
+                        .problem("cannot use '...' outside a vararg function"));
                 }
                 self.scope().uses_varargs = true;
                 Expr::Varargs
@@ -158,11 +166,21 @@ impl Parser<'_> {
                     self.advance()?;
                     let method = Some(self.name()?);
                     let arguments = self.arguments()?;
-                    Expr::Call(Box::new(Call { function: value, method, arguments, line }))
+                    Expr::Call(Box::new(Call {
+                        function: value,
+                        method,
+                        arguments,
+                        line,
+                    }))
                 }
                 Token::Sign("(" | "{") | Token::Text(_) => {
                     let arguments = self.arguments()?;
-                    Expr::Call(Box::new(Call { function: value, method: None, arguments, line }))
+                    Expr::Call(Box::new(Call {
+                        function: value,
+                        method: None,
+                        arguments,
+                        line,
+                    }))
                 }
                 _ => break,
             };
@@ -181,7 +199,9 @@ impl Parser<'_> {
             Token::Sign("{") => Ok(vec![self.table()?]),
             Token::Sign("(") => {
                 if self.line != self.lexer.line {
-                    return Err(self.lexer.problem("ambiguous syntax (function call x new statement)"));
+                    return Err(self
+                        .lexer
+                        .problem("ambiguous syntax (function call x new statement)"));
                 }
                 let line = self.lexer.line;
                 self.advance()?;
@@ -246,7 +266,9 @@ impl Parser<'_> {
             }
         }
         self.expect(")")?;
-        parameters.iter().try_for_each(|local| self.declare(local))?;
+        parameters
+            .iter()
+            .try_for_each(|local| self.declare(local))?;
         let rest = self.scope().has_varargs.then(|| Local::new(&"arg".into()));
         if let Some(rest) = &rest {
             self.declare(rest)?;
@@ -254,9 +276,22 @@ impl Parser<'_> {
         let body = self.block()?;
         let last_line = self.lexer.line;
         self.close("end", "function", line)?;
-        let Scope { captures, has_varargs, uses_varargs, .. } = self.scopes.pop().unwrap_or_default();
+        let Scope {
+            captures,
+            has_varargs,
+            uses_varargs,
+            ..
+        } = self.scopes.pop().unwrap_or_default();
         let rest = rest.map(|local| (local, !uses_varargs));
         let captures = captures.into_iter().map(|(_, source)| source).collect();
-        Ok(Function { parameters, has_varargs, rest, body, captures, line, last_line })
+        Ok(Function {
+            parameters,
+            has_varargs,
+            rest,
+            body,
+            captures,
+            line,
+            last_line,
+        })
     }
 }

@@ -28,7 +28,12 @@ pub(super) struct Node {
 }
 
 impl Node {
-    const UNUSED: Self = Self { key: f64::NAN, value: Value::Nil, next: END, previous: END };
+    const UNUSED: Self = Self {
+        key: f64::NAN,
+        value: Value::Nil,
+        next: END,
+        previous: END,
+    };
 
     pub(super) const fn is_used(&self) -> bool {
         !self.key.is_nan()
@@ -40,7 +45,11 @@ impl Nodes {
     pub(super) fn new(keys: usize) -> Self {
         let size = keys.next_power_of_two();
         let all = (0..size).map(|_| Node::UNUSED).collect();
-        Self { all, free_end: size, divisor: (size as u32 - 1) | 1 }
+        Self {
+            all,
+            free_end: size,
+            divisor: (size as u32 - 1) | 1,
+        }
     }
 
     /// Adds a key that is missing. Unless it [reuses](Self::can_reuse) a node, there must be an unused one.
@@ -79,7 +88,9 @@ impl Nodes {
     /// Drops the values without a deep recursion.
     #[inline(never)]
     pub(super) fn release(self, meter: &Meter) {
-        self.into_vec().into_iter().for_each(|node| meter.release(node.value));
+        self.into_vec()
+            .into_iter()
+            .for_each(|node| meter.release(node.value));
     }
 
     pub(super) fn all(&self) -> &[Node] {
@@ -121,7 +132,9 @@ impl Nodes {
 
     /// Returns the last unused node.
     fn take_free(&mut self) -> usize {
-        let free = self.all[..self.free_end].iter().rposition(|node| !node.is_used());
+        let free = self.all[..self.free_end]
+            .iter()
+            .rposition(|node| !node.is_used());
         debug_assert!(free.is_some(), "a full table is rehashed");
         self.free_end = free.unwrap_or(0);
         self.free_end

@@ -43,7 +43,12 @@ pub(super) struct Parts {
 impl Parts {
     /// Creates parts with memory for some elements and entries, and with the sizes of the array and the hash part.
     #[inline(always)]
-    pub(super) fn new(list: usize, entries: usize, (array, hash): (usize, usize), meter: &Meter) -> Self {
+    pub(super) fn new(
+        list: usize,
+        entries: usize,
+        (array, hash): (usize, usize),
+        meter: &Meter,
+    ) -> Self {
         let size = list * size_of::<Value>() + entries * size_of::<(Value, Value)>();
         meter.grow(size);
         Self {
@@ -67,7 +72,9 @@ impl Parts {
         let size = self.list.capacity() * size_of::<Value>()
             + self.entries.capacity() * size_of::<(Value, Value)>()
             + self.nodes.as_ref().map_or(0, |nodes| nodes.bytes())
-            + self.index.as_ref().map_or(0, |index| 5 * index.capacity() + size_of::<HashTable<u32>>());
+            + self.index.as_ref().map_or(0, |index| {
+                5 * index.capacity() + size_of::<HashTable<u32>>()
+            });
         if size > self.size {
             meter.grow(size - self.size);
         } else {
@@ -95,7 +102,12 @@ impl Parts {
 
     /// Sets the value of a key, and returns the old one.
     #[inline]
-    pub(super) fn set(&mut self, key: &Value, value: Value, meter: &Meter) -> Result<Value, BadKey> {
+    pub(super) fn set(
+        &mut self,
+        key: &Value,
+        value: Value,
+        meter: &Meter,
+    ) -> Result<Value, BadKey> {
         match key {
             Value::Number(number) => match position(number.get()) {
                 at if at < self.array_size as usize => Ok(self.set_element(at, value, meter)),
@@ -120,7 +132,11 @@ impl Parts {
     #[inline(never)]
     fn change_element(&mut self, at: usize, value: Value, meter: &Meter) -> Value {
         if value.is_nil() && at + 1 >= self.list.len() {
-            return if at < self.list.len() { self.list.pop().unwrap_or_default() } else { Value::Nil };
+            return if at < self.list.len() {
+                self.list.pop().unwrap_or_default()
+            } else {
+                Value::Nil
+            };
         }
         self.has_holes |= value.is_nil();
         if at >= self.list.len() {
@@ -231,7 +247,14 @@ impl Parts {
             self.index = Some(Box::new(HashTable::with_capacity(self.entries.capacity())));
             self.measure(meter);
         }
-        let Self { index: Some(index), entries, .. } = self else { return };
+        let Self {
+            index: Some(index),
+            entries,
+            ..
+        } = self
+        else {
+            return;
+        };
         let hash_at = |at: &u32| hash(&entries[*at as usize].0, meter);
         for at in index.len() as u32..entries.len() as u32 {
             index.insert_unique(hash_at(&at), at, hash_at);
@@ -253,7 +276,9 @@ impl Parts {
     pub(super) fn get(&self, key: &Value, meter: &Meter) -> &Value {
         match key {
             Value::Number(number) => self.number(number.get(), meter),
-            _ => self.find(key, meter).map_or(&Value::Nil, |at| &self.entries[at].1),
+            _ => self
+                .find(key, meter)
+                .map_or(&Value::Nil, |at| &self.entries[at].1),
         }
     }
 
@@ -262,14 +287,20 @@ impl Parts {
     pub(super) fn number(&self, key: f64, meter: &Meter) -> &Value {
         match (self.list.get(position(key)), &self.nodes) {
             (Some(element), _) => element,
-            (None, Some(nodes)) => nodes.find(key, meter).map_or(&Value::Nil, |at| &nodes.all()[at].value),
+            (None, Some(nodes)) => nodes
+                .find(key, meter)
+                .map_or(&Value::Nil, |at| &nodes.all()[at].value),
             (None, None) => &Value::Nil,
         }
     }
 
     #[inline(always)]
     pub(super) fn field(&self, key: &Text) -> &Value {
-        if let Some(at) = self.find_text(key) { &self.entries[at].1 } else { &Value::Nil }
+        if let Some(at) = self.find_text(key) {
+            &self.entries[at].1
+        } else {
+            &Value::Nil
+        }
     }
 
     /// Returns the value of the text with these bytes.
@@ -305,9 +336,9 @@ impl Parts {
 
     fn search_text(&self, key: &Text) -> Option<usize> {
         let hash = key.hash();
-        let is_key =
-            |known: &Value| matches!(known, Value::Text(text) if text.hash() == hash && text.is_same(key));
-        self.position_of(|| spread(hash), is_key).inspect(|at| key.set_hint(*at))
+        let is_key = |known: &Value| matches!(known, Value::Text(text) if text.hash() == hash && text.is_same(key));
+        self.position_of(|| spread(hash), is_key)
+            .inspect(|at| key.set_hint(*at))
     }
 
     #[inline(never)]
@@ -316,11 +347,15 @@ impl Parts {
     }
 
     #[inline]
-    fn position_of(&self, hash: impl Fn() -> u64, is_key: impl Fn(&Value) -> bool) -> Option<usize> {
+    fn position_of(
+        &self,
+        hash: impl Fn() -> u64,
+        is_key: impl Fn(&Value) -> bool,
+    ) -> Option<usize> {
         match &self.index {
-            Some(index) => {
-                index.find(hash(), |at| is_key(&self.entries[*at as usize].0)).map(|at| *at as usize)
-            }
+            Some(index) => index
+                .find(hash(), |at| is_key(&self.entries[*at as usize].0))
+                .map(|at| *at as usize),
             None => self.entries.iter().position(|(known, _)| is_key(known)),
         }
     }
@@ -388,7 +423,11 @@ impl Parts {
 pub(super) fn position(number: f64) -> usize {
     // A cast would also handle overflow and NaN, in several more instructions.
     let index = (number + ROUNDER).to_bits() as u32;
-    if f64::from(index) == number { (index as usize).wrapping_sub(1) } else { usize::MAX }
+    if f64::from(index) == number {
+        (index as usize).wrapping_sub(1)
+    } else {
+        usize::MAX
+    }
 }
 
 /// Returns the bit of a key in the filter of a table.

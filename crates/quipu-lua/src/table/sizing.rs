@@ -47,14 +47,22 @@ impl Census {
 /// Returns the size of an array or a hash part for this many keys.
 #[inline]
 pub(super) const fn size_for(keys: usize) -> usize {
-    if keys == 0 { 0 } else { keys.next_power_of_two() }
+    if keys == 0 {
+        0
+    } else {
+        keys.next_power_of_two()
+    }
 }
 
 /// Returns the size of the array for a constructor with this many listed values. Lua keeps
 /// only the four highest bits of the number, and rounds up.
 #[inline]
 pub(super) const fn rounded(items: usize) -> usize {
-    if items < 16 { items } else { items.next_multiple_of(1 << (items.ilog2() - 3)) }
+    if items < 16 {
+        items
+    } else {
+        items.next_multiple_of(1 << (items.ilog2() - 3))
+    }
 }
 
 impl Parts {
@@ -76,7 +84,12 @@ impl Parts {
         let (mut census, mut keys) = (Census::default(), 0);
         if self.has_holes {
             meter.count(self.list.len() / 2);
-            for (at, _) in self.list.iter().enumerate().filter(|(_, value)| !value.is_nil()) {
+            for (at, _) in self
+                .list
+                .iter()
+                .enumerate()
+                .filter(|(_, value)| !value.is_nil())
+            {
                 census.add(at);
                 keys += 1;
             }
@@ -91,7 +104,11 @@ impl Parts {
         census.add(number.map_or(usize::MAX, position));
 
         let ((array_size, in_array), others) = (census.best_array(), self.live_entries());
-        self.resize(array_size, size_for(others + keys + 1 - in_array) - others, meter);
+        self.resize(
+            array_size,
+            size_for(others + keys + 1 - in_array) - others,
+            meter,
+        );
     }
 
     /// Lengthens the array for a constructor. The hash part keeps its size.
@@ -107,7 +124,10 @@ impl Parts {
 
     /// Moves each number to the part in which it now belongs. `room` is that of a hash part without numbers.
     fn resize(&mut self, array_size: usize, room: usize, meter: &Meter) {
-        let nodes = self.nodes.take().map_or_else(Vec::new, |nodes| nodes.into_vec());
+        let nodes = self
+            .nodes
+            .take()
+            .map_or_else(Vec::new, |nodes| nodes.into_vec());
         let cut = self.list.split_off(array_size.min(self.list.len()));
         meter.count(nodes.len() + cut.len());
         if array_size < self.array_size as usize {
@@ -116,7 +136,10 @@ impl Parts {
         (self.array_size, self.room) = (array_size as u32, room as u32);
 
         // The order of insertion decides the order of the nodes.
-        for (index, value) in (array_size + 1..).zip(cut).filter(|(_, value)| !value.is_nil()) {
+        for (index, value) in (array_size + 1..)
+            .zip(cut)
+            .filter(|(_, value)| !value.is_nil())
+        {
             self.add_node(index as f64, value, meter);
         }
         for Node { key, value, .. } in nodes.into_iter().rev().filter(|node| !node.value.is_nil()) {
@@ -141,7 +164,11 @@ impl Parts {
         if length < size && !self.has_holes {
             return length;
         }
-        let has_element = |index: usize| self.list.get(index - 1).is_some_and(|value| !value.is_nil());
+        let has_element = |index: usize| {
+            self.list
+                .get(index - 1)
+                .is_some_and(|value| !value.is_nil())
+        };
         if size > 0 && !has_element(size) {
             return bisect(0, size, has_element);
         }
@@ -165,7 +192,11 @@ impl Parts {
 fn bisect(mut low: usize, mut high: usize, has_value: impl Fn(usize) -> bool) -> usize {
     while high - low > 1 {
         let middle = usize::midpoint(low, high);
-        if has_value(middle) { low = middle } else { high = middle }
+        if has_value(middle) {
+            low = middle
+        } else {
+            high = middle
+        }
     }
     low
 }

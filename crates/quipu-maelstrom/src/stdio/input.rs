@@ -33,7 +33,10 @@ impl Block {
 }
 
 /// Starts the reader. The channel closes when the input has ended; a last line without line feed counts.
-pub(super) fn read_in_background(input: impl Read + Send + 'static, clock: Clock) -> Receiver<Block> {
+pub(super) fn read_in_background(
+    input: impl Read + Send + 'static,
+    clock: Clock,
+) -> Receiver<Block> {
     let (sender, receiver) = sync_channel(BLOCKS_WAITING_MAX);
     thread::spawn(move || read(input, clock, &sender));
     receiver

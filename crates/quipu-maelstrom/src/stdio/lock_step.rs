@@ -28,20 +28,30 @@ where
     M: FnOnce(&Identity) -> Box<dyn Node>,
 {
     let mut lines = commands.lines();
-    let Some(line) = lines.next().transpose()? else { return Ok(()) };
+    let Some(line) = lines.next().transpose()? else {
+        return Ok(());
+    };
     let (seed, started, directory) = parse_start(&line).ok_or_else(|| unexpected(&line))?;
     env::set_current_dir(directory)?;
-    let mut session = if records_in.is_some() { session(seed).with_records() } else { session(seed) };
+    let mut session = if records_in.is_some() {
+        session(seed).with_records()
+    } else {
+        session(seed)
+    };
     let mut records = None;
     loop {
         let log = std::mem::take(session.log());
         let output = std::mem::take(session.output());
         // The node's clock starts at zero, as in real time.
-        let deadline = session.next_due().map(|due| started.saturating_add(due.as_nanos()));
+        let deadline = session
+            .next_due()
+            .map(|due| started.saturating_add(due.as_nanos()));
         answers.write_all(&answer(log.as_bytes(), &output, deadline))?;
         answers.flush()?;
 
-        let Some(line) = lines.next().transpose()? else { return Ok(()) };
+        let Some(line) = lines.next().transpose()? else {
+            return Ok(());
+        };
         let (time, message) = parse_step(&line).ok_or_else(|| unexpected(&line))?;
         let now = Time::from_nanos(time.saturating_sub(started));
         if let Some(message) = message {
@@ -54,7 +64,9 @@ where
         loop {
             session.advance(now);
             let batch = session.take_records();
-            let Some(file) = records.as_mut().filter(|_| !batch.is_empty()) else { break };
+            let Some(file) = records.as_mut().filter(|_| !batch.is_empty()) else {
+                break;
+            };
             file.append(&batch)?;
             session.synced(now);
         }
@@ -71,12 +83,15 @@ fn parse_start(line: &str) -> Option<(u64, u64, &str)> {
 /// Parses `step TIME` and `step TIME MESSAGE`.
 fn parse_step(line: &str) -> Option<(u64, Option<&str>)> {
     let rest = line.strip_prefix("step ")?;
-    let (time, message) = rest.split_once(' ').map_or((rest, None), |(time, message)| (time, Some(message)));
+    let (time, message) = rest
+        .split_once(' ')
+        .map_or((rest, None), |(time, message)| (time, Some(message)));
     Some((time.parse().ok()?, message))
 }
 
 fn unexpected(line: &str) -> io::Error {
-    let message = format!("QUIPU_LOCK_STEP is set, but this input is not a lock-step command: {line}");
+    let message =
+        format!("QUIPU_LOCK_STEP is set, but this input is not a lock-step command: {line}");
     io::Error::new(ErrorKind::InvalidData, message)
 }
 
@@ -89,7 +104,10 @@ fn answer(log: &[u8], output: &[u8], deadline: Option<u64>) -> Vec<u8> {
             answer.extend_from_slice(line);
         }
     }
-    let last = deadline.map_or_else(|| "wait\n".to_owned(), |deadline| format!("wait {deadline}\n"));
+    let last = deadline.map_or_else(
+        || "wait\n".to_owned(),
+        |deadline| format!("wait {deadline}\n"),
+    );
     answer.extend_from_slice(last.as_bytes());
     answer
 }
@@ -103,8 +121,7 @@ mod tests {
 
     use super::*;
 
-    const INIT: &str =
-        r#"{"src":"c0","dest":"n0","body":{"type":"init","msg_id":1,"node_id":"n0","node_ids":["n0"]}}"#;
+    const INIT: &str = r#"{"src":"c0","dest":"n0","body":{"type":"init","msg_id":1,"node_id":"n0","node_ids":["n0"]}}"#;
     const ADD: &str = r#"{"src":"c1","dest":"n0","body":{"type":"add","msg_id":2,"delta":1}}"#;
 
     async fn slow(call: Call, _: Request) -> Reply {
@@ -115,28 +132,66 @@ mod tests {
     fn converse(commands: &str) -> io::Result<String> {
         let make = |_: &Identity| -> Box<dyn Node> { Box::new(PerRequest::new(slow)) };
         let mut answers = Vec::new();
-        run(&mut commands.as_bytes(), &mut answers, |seed| Session::new(make, seed, false), None)?;
+        run(
+            &mut commands.as_bytes(),
+            &mut answers,
+            |seed| Session::new(make, seed, false),
+            None,
+        )?;
         Ok(String::from_utf8(answers).unwrap())
     }
 
     #[test]
     fn a_timer_becomes_a_deadline_on_the_simulators_clock() {
-        let commands = format!("start 1 1000 .\nstep 1000 {INIT}\nstep 2000 {ADD}\nstep 2499 ?\nstep 2500\n");
+        let commands =
+            format!("start 1 1000 .\nstep 1000 {INIT}\nstep 2000 {ADD}\nstep 2499 ?\nstep 2500\n");
         let answers = converse(&commands).unwrap();
-        let starts = ["wait", "out {", "wait", "wait 2500", "log input line 3", "wait 2500", "out {", "wait"];
+        let starts = [
+            "wait",
+            "out {",
+            "wait",
+            "wait 2500",
+            "log input line 3",
+            "wait 2500",
+            "out {",
+            "wait",
+        ];
         assert_eq!(answers.lines().count(), starts.len(), "{answers}");
-        assert!(answers.lines().zip(starts).all(|(line, start)| line.starts_with(start)), "{answers}");
+        assert!(
+            answers
+                .lines()
+                .zip(starts)
+                .all(|(line, start)| line.starts_with(start)),
+            "{answers}"
+        );
     }
 
     #[test]
     fn arbitrary_commands_end_without_a_panic() {
-        assert!(converse(INIT).unwrap_err().to_string().contains("not a lock-step command"));
-        let pieces = ["step ", "start ", "7", "18446744073709551615", " ", "\n", "-", INIT];
+        assert!(
+            converse(INIT)
+                .unwrap_err()
+                .to_string()
+                .contains("not a lock-step command")
+        );
+        let pieces = [
+            "step ",
+            "start ",
+            "7",
+            "18446744073709551615",
+            " ",
+            "\n",
+            "-",
+            INIT,
+        ];
         for seed in 0..500 {
             let mut rng = Rng::new(seed);
             let noise: String = (0..8).map(|_| pieces[rng.index(pieces.len())]).collect();
             let answers = converse(&format!("start 1 9 .\nstep {noise}"));
-            assert!(answers.is_err() || answers.is_ok_and(|text| text.ends_with("wait\n")), "seed {seed}");
+            assert!(
+                answers.is_err() || answers.is_ok_and(|text| text.ends_with("wait\n")),
+                "seed {seed}"
+            );
         }
     }
 }

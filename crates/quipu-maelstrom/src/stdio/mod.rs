@@ -65,9 +65,20 @@ pub fn serve_with(serving: &Serving, make: impl FnOnce(&Identity) -> Box<dyn Nod
     let session = |seed| Session::new(make, serving.seed.unwrap_or(seed), serving.seed.is_some());
     let records_in = serving.records_in.as_deref();
     let served = if lock_step::is_requested() {
-        lock_step::run(&mut io::stdin().lock(), &mut io::stdout().lock(), session, records_in)
+        lock_step::run(
+            &mut io::stdin().lock(),
+            &mut io::stdout().lock(),
+            session,
+            records_in,
+        )
     } else {
-        run_with(io::stdin(), io::stdout().lock(), io::stderr(), session(seed_of_process()), records_in)
+        run_with(
+            io::stdin(),
+            io::stdout().lock(),
+            io::stderr(),
+            session(seed_of_process()),
+            records_in,
+        )
     };
     match served {
         Ok(()) => ExitCode::SUCCESS,
@@ -113,8 +124,17 @@ where
 {
     let clock = Clock::start();
     let blocks = input::read_in_background(input, clock);
-    let mut session = if records_in.is_some() { session.with_records() } else { session };
-    let mut outside = Outside { output, log, records: None, clock };
+    let mut session = if records_in.is_some() {
+        session.with_records()
+    } else {
+        session
+    };
+    let mut outside = Outside {
+        output,
+        log,
+        records: None,
+        clock,
+    };
     let mut flushed = clock.now();
     loop {
         match next_block(&blocks, clock, &session) {
@@ -181,7 +201,9 @@ fn recover<M>(session: &mut Session<M>, folder: &Path) -> io::Result<Option<Reco
 where
     M: FnOnce(&Identity) -> Box<dyn Node>,
 {
-    let Some(node) = session.node() else { return Ok(None) };
+    let Some(node) = session.node() else {
+        return Ok(None);
+    };
     let (file, recovered) = RecordFile::open(folder, node)?;
     session.recover(recovered);
     Ok(Some(file))
@@ -232,7 +254,9 @@ struct Clock {
 impl Clock {
     #[expect(clippy::disallowed_methods, reason = "this world is the clock")]
     fn start() -> Self {
-        Self { origin: Instant::now() }
+        Self {
+            origin: Instant::now(),
+        }
     }
 
     fn now(self) -> Time {

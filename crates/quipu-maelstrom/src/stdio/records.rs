@@ -49,7 +49,9 @@ impl RecordFile {
         if sound < bytes.len() {
             let cut = OpenOptions::new().write(true).open(&path);
             cut.and_then(|file| file.set_len(sound as u64).and_then(|()| file.sync_all()))
-                .map_err(|error| explained(&path, "cannot be truncated to its intact part", &error))?;
+                .map_err(|error| {
+                    explained(&path, "cannot be truncated to its intact part", &error)
+                })?;
         }
         Ok((Self { path, file: None }, records))
     }
@@ -64,7 +66,10 @@ impl RecordFile {
         let file = match &mut self.file {
             Some(file) => file,
             none => {
-                let mut file = OpenOptions::new().append(true).create(true).open(&self.path)?;
+                let mut file = OpenOptions::new()
+                    .append(true)
+                    .create(true)
+                    .open(&self.path)?;
                 if file.metadata()?.len() == 0 {
                     file.write_all(FIRST_LINE)?;
                     // A new file survives a crash only once its directory is on the disk.
@@ -117,7 +122,9 @@ fn read(bytes: &[u8]) -> Result<(Vec<Record>, usize), String> {
         at += HEADER_BYTES + body.len();
     }
     match (at + 1..bytes.len()).find(|later| body_at(bytes, *later).is_some()) {
-        Some(later) => Err(format!("is damaged at byte {at}, but intact again from byte {later}")),
+        Some(later) => Err(format!(
+            "is damaged at byte {at}, but intact again from byte {later}"
+        )),
         None => Ok((records, at)),
     }
 }
@@ -133,7 +140,8 @@ fn body_at(bytes: &[u8], at: usize) -> Option<&[u8]> {
 fn records_of(mut body: &[u8]) -> Option<Vec<Record>> {
     let mut records = Vec::new();
     while let Some((length, rest)) = body.split_first_chunk::<4>() {
-        let (record, rest) = rest.split_at_checked(usize::try_from(u32::from_le_bytes(*length)).ok()?)?;
+        let (record, rest) =
+            rest.split_at_checked(usize::try_from(u32::from_le_bytes(*length)).ok()?)?;
         records.push(Record(record.to_vec()));
         body = rest;
     }
@@ -143,7 +151,11 @@ fn records_of(mut body: &[u8]) -> Option<Vec<Record>> {
 /// Converts a node's name for use in a file name. Characters other than letters and digits become their numbers.
 fn plain(node: &str) -> String {
     let spelt = |char: char| {
-        if char.is_ascii_alphanumeric() { char.to_string() } else { format!("_{:x}_", u32::from(char)) }
+        if char.is_ascii_alphanumeric() {
+            char.to_string()
+        } else {
+            format!("_{:x}_", u32::from(char))
+        }
     };
     node.chars().map(spelt).collect()
 }

@@ -9,7 +9,8 @@ struct Folder(PathBuf);
 
 impl Folder {
     fn new(test: &str) -> Self {
-        let path = std::env::temp_dir().join(format!("quipu-records-{test}-{}", std::process::id()));
+        let path =
+            std::env::temp_dir().join(format!("quipu-records-{test}-{}", std::process::id()));
         fs::create_dir_all(&path).expect("a temporary folder can be made");
         Self(path)
     }
@@ -40,7 +41,8 @@ fn written(folder: &Folder) -> Vec<Record> {
     assert_eq!(recovered, []);
     assert!(!folder.file().exists(), "nothing was to be written yet");
     file.append(&[record("a")]).expect("it can be written");
-    file.append(&[record(""), record("bcd")]).expect("it can be written");
+    file.append(&[record(""), record("bcd")])
+        .expect("it can be written");
     file.append(&[record("ef")]).expect("it can be written");
     ["a", "", "bcd", "ef"].map(record).into()
 }
@@ -71,7 +73,11 @@ fn a_write_that_was_cut_off_is_dropped_whole_and_the_next_one_stands_in_its_plac
         );
         file.append(&[record("new")]).expect("it can be written");
         let again = folder.open().expect("it is sound again").1;
-        assert_eq!(again, [recovered, vec![record("new")]].concat(), "cut at {length}");
+        assert_eq!(
+            again,
+            [recovered, vec![record("new")]].concat(),
+            "cut at {length}"
+        );
     }
 }
 
@@ -87,7 +93,10 @@ fn damage_before_the_end_is_an_error_that_says_what_to_do() {
         fs::write(folder.file(), &damaged).expect("it can be written");
         match folder.open() {
             Ok((_, recovered)) => {
-                assert!(at >= last_frame, "damage at {at} was taken for a broken end");
+                assert!(
+                    at >= last_frame,
+                    "damage at {at} was taken for a broken end"
+                );
                 assert_eq!(recovered.len(), 3);
             }
             Err(error) => {
@@ -96,7 +105,11 @@ fn damage_before_the_end_is_an_error_that_says_what_to_do() {
                     at < last_frame && text.contains("n1.records") && text.contains("remove it"),
                     "{text}"
                 );
-                assert_eq!(fs::read(folder.file()).expect("it is there"), damaged, "nothing was changed");
+                assert_eq!(
+                    fs::read(folder.file()).expect("it is there"),
+                    damaged,
+                    "nothing was changed"
+                );
             }
         }
     }

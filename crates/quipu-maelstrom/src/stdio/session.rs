@@ -18,8 +18,8 @@ use std::fmt::{Display, Write as _};
 use std::sync::Arc;
 
 use quipu_node::{
-    Effect, Event, Identity, KvError, Node, NodeId, OpenQuestions, QuestionId, REPLY_WITHIN, Record, Reply,
-    ReplyTo, Rng, Seat, Service, Time, Timer,
+    Effect, Event, Identity, KvError, Node, NodeId, OpenQuestions, QuestionId, REPLY_WITHIN,
+    Record, Reply, ReplyTo, Rng, Seat, Service, Time, Timer,
 };
 
 use crate::fields::{Frame, is_json};
@@ -63,7 +63,9 @@ impl<M: FnOnce(&Identity) -> Box<dyn Node>> Session<M> {
 
     /// The node's name, once `init` has arrived.
     pub fn node(&self) -> Option<&NodeId> {
-        self.running.as_ref().map(|running| &running.seat.identity().me)
+        self.running
+            .as_ref()
+            .map(|running| &running.seat.identity().me)
     }
 
     /// Sets the records that were durable before this start. Must be called after `init` and before the next line.
@@ -75,13 +77,18 @@ impl<M: FnOnce(&Identity) -> Box<dyn Node>> Session<M> {
 
     /// Takes the records that must be durable before any output is written. Call [`Session::synced`] once they are.
     pub fn take_records(&mut self) -> Vec<Record> {
-        self.running.as_mut().map(|running| std::mem::take(&mut running.records)).unwrap_or_default()
+        self.running
+            .as_mut()
+            .map(|running| std::mem::take(&mut running.records))
+            .unwrap_or_default()
     }
 
     /// Tells the node that all records taken so far are durable. In response, it may persist further ones.
     pub fn synced(&mut self, now: Time) {
         if let Some(running) = &mut self.running {
-            running.events.push_back(Event::Durable { records: running.persisted });
+            running.events.push_back(Event::Durable {
+                records: running.persisted,
+            });
             running.settle(now, &mut self.output, &mut self.log);
         }
     }
@@ -115,7 +122,10 @@ impl<M: FnOnce(&Identity) -> Box<dyn Node>> Session<M> {
 
     /// Returns true if there is output, log or records to write.
     pub fn has_output(&self) -> bool {
-        let has_records = self.running.as_ref().is_some_and(|running| !running.records.is_empty());
+        let has_records = self
+            .running
+            .as_ref()
+            .is_some_and(|running| !running.records.is_empty());
         !self.output.is_empty() || !self.log.is_empty() || has_records
     }
 
@@ -127,7 +137,11 @@ impl<M: FnOnce(&Identity) -> Box<dyn Node>> Session<M> {
     fn take_line(&mut self, arrived: Time, now: Time, line: &[u8]) -> Result<(), String> {
         let text = std::str::from_utf8(line).map_err(|error| format!("not UTF-8: {error}"))?;
         let frame = serde_json::from_str::<Frame<'_>>(text).map_err(|error| {
-            let what = if is_json(text) { "not a message" } else { "not JSON" };
+            let what = if is_json(text) {
+                "not a message"
+            } else {
+                "not JSON"
+            };
             format!("{what}: {error}")
         })?;
         match &mut self.running {
@@ -147,7 +161,10 @@ impl<M: FnOnce(&Identity) -> Box<dyn Node>> Session<M> {
                 let make = self.make.take().ok_or("a second `init`")?;
                 let mut running = Running::new(make, init, self.seed, self.mix_name);
                 running.keeps_records = self.keeps_records;
-                let ok = Reply::Custom { kind: "init_ok".into(), fields: quipu_node::Value::Null };
+                let ok = Reply::Custom {
+                    kind: "init_ok".into(),
+                    fields: quipu_node::Value::Null,
+                };
                 running.write_reply(&frame.src.0, msg_id, &ok, &mut self.output)?;
                 self.running = Some(running);
                 Ok(())
@@ -167,7 +184,9 @@ impl<M: FnOnce(&Identity) -> Box<dyn Node>> Session<M> {
 
 impl<M> std::fmt::Debug for Session<M> {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
-        f.debug_struct("Session").field("lines", &self.lines).finish_non_exhaustive()
+        f.debug_struct("Session")
+            .field("lines", &self.lines)
+            .finish_non_exhaustive()
     }
 }
 
@@ -196,13 +215,30 @@ struct Running {
 }
 
 impl Running {
-    fn new(make: impl FnOnce(&Identity) -> Box<dyn Node>, init: Init, seed: u64, mix_name: bool) -> Self {
-        let mut rng = Rng::new(if mix_name { mix(seed, init.node.as_str()) } else { seed });
+    fn new(
+        make: impl FnOnce(&Identity) -> Box<dyn Node>,
+        init: Init,
+        seed: u64,
+        mix_name: bool,
+    ) -> Self {
+        let mut rng = Rng::new(if mix_name {
+            mix(seed, init.node.as_str())
+        } else {
+            seed
+        });
         let boot = rng.next_u64() >> 1;
         // Below 2^52, so that every JSON library represents the number exactly.
         let question_base = rng.below(1 << 32).cast_signed() << 20;
-        let peers = init.nodes.iter().map(|node| (node.to_text(), node.clone())).collect();
-        let identity = Identity { me: init.node, nodes: init.nodes, boot };
+        let peers = init
+            .nodes
+            .iter()
+            .map(|node| (node.to_text(), node.clone()))
+            .collect();
+        let identity = Identity {
+            me: init.node,
+            nodes: init.nodes,
+            boot,
+        };
         let prefix = source(identity.me.as_str());
         let node = make(&identity);
         Self {
@@ -254,20 +290,30 @@ impl Running {
         if let Some(from) = self.peers.get(src) {
             let message = serde_json::from_str(body);
             let message = message.map_err(|error| format!("from {src}: {error}"))?;
-            return Ok(Some(Event::Peer { from: from.clone(), message }));
+            return Ok(Some(Event::Peer {
+                from: from.clone(),
+                message,
+            }));
         }
         if Service::from_name(src).is_some() {
-            let (msg_id, result) =
-                decode_answer(body).ok_or_else(|| format!("from {src}: not an answer to anything"))?;
+            let (msg_id, result) = decode_answer(body)
+                .ok_or_else(|| format!("from {src}: not an answer to anything"))?;
             let question = QuestionId(msg_id.wrapping_sub(self.question_base).cast_unsigned());
             // A question that is not open was answered before, has expired, or belongs to an earlier process.
-            return Ok(self.questions.remove(question).then_some(Event::Answer { question, result }));
+            return Ok(self
+                .questions
+                .remove(question)
+                .then_some(Event::Answer { question, result }));
         }
         let incoming = decode_request(body);
-        let msg_id = incoming.msg_id.ok_or_else(|| format!("from {src}: a request without `msg_id`"))?;
+        let msg_id = incoming
+            .msg_id
+            .ok_or_else(|| format!("from {src}: a request without `msg_id`"))?;
         let deadline = arrived + REPLY_WITHIN;
         if deadline < now {
-            return Err(format!("from {src}: request {msg_id} waited too long, not carried out"));
+            return Err(format!(
+                "from {src}: request {msg_id} waited too long, not carried out"
+            ));
         }
         match incoming.request {
             Ok(request) if request.kind() == "init" => {
@@ -275,7 +321,11 @@ impl Running {
                 Err(format!("from {src}: a second `init`"))
             }
             Ok(request) => {
-                let from = ReplyTo { client: src.into(), msg_id, deadline };
+                let from = ReplyTo {
+                    client: src.into(),
+                    msg_id,
+                    deadline,
+                };
                 Ok(Some(Event::Request { from, request }))
             }
             Err(malformed) => {
@@ -290,13 +340,17 @@ impl Running {
             let timer = self.timers.first_key_value().map(|(&(at, _), _)| at);
             let question = self.questions.next_deadline();
             let event = match (timer, question) {
-                (Some(at), other) if at <= now && other.is_none_or(|other| at <= other) => {
-                    self.timers.pop_first().map(|(_, timer)| Event::Timer(timer))
-                }
-                _ => self.questions.pop_expired(now).map(|question| Event::Answer {
-                    question,
-                    result: Err(KvError::Unknown("no answer in time".into())),
-                }),
+                (Some(at), other) if at <= now && other.is_none_or(|other| at <= other) => self
+                    .timers
+                    .pop_first()
+                    .map(|(_, timer)| Event::Timer(timer)),
+                _ => self
+                    .questions
+                    .pop_expired(now)
+                    .map(|question| Event::Answer {
+                        question,
+                        result: Err(KvError::Unknown("no answer in time".into())),
+                    }),
             };
             let Some(event) = event else { return };
             self.events.push_back(event);
@@ -306,7 +360,10 @@ impl Running {
 
     fn next_due(&self) -> Option<Time> {
         let timer = self.timers.first_key_value().map(|(&(at, _), _)| at);
-        timer.into_iter().chain(self.questions.next_deadline()).min()
+        timer
+            .into_iter()
+            .chain(self.questions.next_deadline())
+            .min()
     }
 
     /// Passes the waiting events to the node and carries out its effects, until no event is left.
@@ -322,7 +379,9 @@ impl Running {
             }
             self.effects = effects;
             if self.persisted > persisted && !self.keeps_records {
-                self.events.push_back(Event::Durable { records: self.persisted });
+                self.events.push_back(Event::Durable {
+                    records: self.persisted,
+                });
             }
         }
     }
@@ -339,15 +398,25 @@ impl Running {
                 if !self.peers.contains_key(to.as_str()) {
                     return Err(format!("message to {to}, which is no node of this cluster"));
                 }
-                write_line(out, &self.prefix, to.as_str(), |out| serde_json::to_writer(out, &message))?;
+                write_line(out, &self.prefix, to.as_str(), |out| {
+                    serde_json::to_writer(out, &message)
+                })?;
             }
             Effect::Reply { to, reply } => {
                 if to.deadline < now {
-                    return Err(format!("reply to request {} of {}: too late", to.msg_id, to.client));
+                    return Err(format!(
+                        "reply to request {} of {}: too late",
+                        to.msg_id, to.client
+                    ));
                 }
                 self.write_reply(&to.client, to.msg_id, &reply, out)?;
             }
-            Effect::Ask { question, service, request, timeout } => {
+            Effect::Ask {
+                question,
+                service,
+                request,
+                timeout,
+            } => {
                 self.questions.insert(question, now + timeout);
                 let msg_id = self.question_base.wrapping_add(question.0.cast_signed());
                 write_line(out, &self.prefix, service.name(), |out| {
@@ -362,8 +431,16 @@ impl Running {
         Ok(())
     }
 
-    fn write_reply(&self, client: &str, msg_id: i64, reply: &Reply, out: &mut Vec<u8>) -> Result<(), String> {
-        write_line(out, &self.prefix, client, |out| encode_reply(reply, msg_id, out))
+    fn write_reply(
+        &self,
+        client: &str,
+        msg_id: i64,
+        reply: &Reply,
+        out: &mut Vec<u8>,
+    ) -> Result<(), String> {
+        write_line(out, &self.prefix, client, |out| {
+            encode_reply(reply, msg_id, out)
+        })
     }
 }
 
@@ -381,10 +458,12 @@ fn write_line<E: Display>(
 ) -> Result<(), String> {
     let before = out.len();
     out.extend_from_slice(prefix);
-    let written = serde_json::to_writer(&mut *out, dest).map_err(|error| error.to_string()).and_then(|()| {
-        out.extend_from_slice(b",\"body\":");
-        body(out).map_err(|error| error.to_string())
-    });
+    let written = serde_json::to_writer(&mut *out, dest)
+        .map_err(|error| error.to_string())
+        .and_then(|()| {
+            out.extend_from_slice(b",\"body\":");
+            body(out).map_err(|error| error.to_string())
+        });
     match written {
         Ok(()) => out.extend_from_slice(b"}\n"),
         Err(_) => out.truncate(before),
@@ -394,7 +473,8 @@ fn write_line<E: Display>(
 
 /// Derives a different seed for each name, with FNV-1a.
 fn mix(seed: u64, name: &str) -> u64 {
-    name.bytes().fold(seed ^ 0xcbf2_9ce4_8422_2325, |hash, byte| {
-        (hash ^ u64::from(byte)).wrapping_mul(0x0000_0100_0000_01b3)
-    })
+    name.bytes()
+        .fold(seed ^ 0xcbf2_9ce4_8422_2325, |hash, byte| {
+            (hash ^ u64::from(byte)).wrapping_mul(0x0000_0100_0000_01b3)
+        })
 }

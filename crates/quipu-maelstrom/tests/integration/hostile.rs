@@ -85,12 +85,20 @@ fn body(rng: &mut Rng) -> Json {
     let mut body = json!({"type": *rng.pick(&kinds).unwrap()});
     for field in fields {
         if rng.chance(0.4) {
-            body[field] = if rng.chance(0.5) { json!(rng.below(30)) } else { content(rng) };
+            body[field] = if rng.chance(0.5) {
+                json!(rng.below(30))
+            } else {
+                content(rng)
+            };
         }
     }
     for field in ["msg_id", "in_reply_to"] {
         if rng.chance(0.7) {
-            body[field] = if rng.chance(0.9) { json!(rng.below(100)) } else { content(rng) };
+            body[field] = if rng.chance(0.9) {
+                json!(rng.below(100))
+            } else {
+                content(rng)
+            };
         }
     }
     body
@@ -98,22 +106,31 @@ fn body(rng: &mut Rng) -> Json {
 
 /// A line for n1: a new message, or an earlier one of the node, returned as an answer or as a peer's message.
 fn line(rng: &mut Rng, written: &[Json]) -> Vec<u8> {
-    let names = ["c1", "c2", "n0", "n1", "n2", "seq-kv", "lin-kv", "lin-tso", "", "n7"];
-    let mut message = json!({"id": 1, "src": *rng.pick(&names).unwrap(), "dest": "n1", "body": body(rng)});
+    let names = [
+        "c1", "c2", "n0", "n1", "n2", "seq-kv", "lin-kv", "lin-tso", "", "n7",
+    ];
+    let mut message =
+        json!({"id": 1, "src": *rng.pick(&names).unwrap(), "dest": "n1", "body": body(rng)});
     match rng.pick(written) {
         // Answer a question of the node, sometimes wrongly.
         Some(asked) if rng.chance(0.4) && SERVICES.contains(&asked["dest"].as_str().unwrap()) => {
             message["src"] = asked["dest"].clone();
             message["body"]["in_reply_to"] = asked["body"]["msg_id"].clone();
             if rng.chance(0.5) {
-                message["body"]["type"] = json!(format!("{}_ok", asked["body"]["type"].as_str().unwrap()));
+                message["body"]["type"] =
+                    json!(format!("{}_ok", asked["body"]["type"].as_str().unwrap()));
             }
         }
         // Return a message of the node as if a peer had sent it, with one field changed.
         Some(said) if rng.chance(0.3) => {
             message["src"] = json!(*rng.pick(&NODES).unwrap());
             message["body"] = said["body"].clone();
-            let keys: Vec<String> = message["body"].as_object().unwrap().keys().cloned().collect();
+            let keys: Vec<String> = message["body"]
+                .as_object()
+                .unwrap()
+                .keys()
+                .cloned()
+                .collect();
             message["body"][rng.pick(&keys).unwrap()] = content(rng);
         }
         _ => {}
@@ -135,7 +152,11 @@ fn torment(kind: BuiltIn, seed: u64) {
     let make = |_: &Identity| -> Box<dyn Node> { kind.build(&Settings::default()) };
     let mut session = Session::new(make, seed, false);
     let init = json!({"src": "c0", "dest": "n1", "body": {"type": "init", "msg_id": 1, "node_id": "n1", "node_ids": NODES}});
-    let mut known: BTreeSet<String> = NODES.into_iter().chain(SERVICES).map(str::to_owned).collect();
+    let mut known: BTreeSet<String> = NODES
+        .into_iter()
+        .chain(SERVICES)
+        .map(str::to_owned)
+        .collect();
     known.insert("c0".to_owned());
     let mut now = Time::ZERO;
     session.line(now, now, init.to_string().as_bytes());
@@ -155,7 +176,11 @@ fn torment(kind: BuiltIn, seed: u64) {
         session.log().clear();
         for line in text.lines() {
             let message = parse_line(line).unwrap_or_else(|error| panic!("{error}: {line}"));
-            assert!(known.contains(&*message.dest), "written to {}, who is unknown: {line}", message.dest);
+            assert!(
+                known.contains(&*message.dest),
+                "written to {}, who is unknown: {line}",
+                message.dest
+            );
             assert_eq!(&*message.src, "n1");
             written.push(serde_json::from_str(line).unwrap());
         }
@@ -164,7 +189,9 @@ fn torment(kind: BuiltIn, seed: u64) {
 
 #[test]
 fn whatever_lines_come_all_that_is_written_is_a_message_to_somebody_known() {
-    let chosen = std::env::var("QUIPU_SEED").ok().map(|seed| seed.parse().unwrap());
+    let chosen = std::env::var("QUIPU_SEED")
+        .ok()
+        .map(|seed| seed.parse().unwrap());
     for seed in chosen.map_or(0..SEEDS, |seed: u64| seed..seed + 1) {
         for kind in BuiltIn::all() {
             let run = catch_unwind(AssertUnwindSafe(|| torment(kind, seed)));

@@ -10,17 +10,19 @@ use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::sync::Arc;
 
 use quipu_maelstrom::{
-    Answer, Change, ChangeKind, ERROR_CODES, Identity, KvError, KvRequest, LogOffsets, LogReply, LogRequest,
-    Message, MicroKind, MicroOperation, Node, NodeId, PeerMessage, Reply, ReplyShape, Request, Rng, Service,
-    Session, Time, Value, body_text, check_reply, decode_answer, decode_init, decode_kv_request,
-    decode_request, encode_answer, encode_kv_request, encode_reply, encode_request, from_json, parse_line,
-    to_json,
+    Answer, Change, ChangeKind, ERROR_CODES, Identity, KvError, KvRequest, LogOffsets, LogReply,
+    LogRequest, Message, MicroKind, MicroOperation, Node, NodeId, PeerMessage, Reply, ReplyShape,
+    Request, Rng, Service, Session, Time, Value, body_text, check_reply, decode_answer,
+    decode_init, decode_kv_request, decode_request, encode_answer, encode_kv_request, encode_reply,
+    encode_request, from_json, parse_line, to_json,
 };
 
 const CASES: u64 = 3000;
 
 fn for_each_seed(case: impl Fn(&mut Rng)) {
-    let given = std::env::var("QUIPU_SEED").ok().map(|seed| seed.parse().expect("QUIPU_SEED is a number"));
+    let given = std::env::var("QUIPU_SEED")
+        .ok()
+        .map(|seed| seed.parse().expect("QUIPU_SEED is a number"));
     let seeds = given.map_or(0..CASES, |seed: u64| seed..seed + 1);
     for seed in seeds {
         if let Err(panic) = catch_unwind(AssertUnwindSafe(|| case(&mut Rng::new(seed)))) {
@@ -36,8 +38,12 @@ fn for_each_seed(case: impl Fn(&mut Rng)) {
 }
 
 fn text(rng: &mut Rng) -> String {
-    let alphabet = ['a', 'n', '1', '"', '\\', '\n', '\0', ' ', 'é', '漢', '🦀', '{', '\u{7f}', '\u{2028}'];
-    (0..rng.below(6)).map(|_| *rng.pick(&alphabet).unwrap()).collect()
+    let alphabet = [
+        'a', 'n', '1', '"', '\\', '\n', '\0', ' ', 'é', '漢', '🦀', '{', '\u{7f}', '\u{2028}',
+    ];
+    (0..rng.below(6))
+        .map(|_| *rng.pick(&alphabet).unwrap())
+        .collect()
 }
 
 fn int(rng: &mut Rng) -> i64 {
@@ -46,7 +52,9 @@ fn int(rng: &mut Rng) -> i64 {
 }
 
 fn long_integer(rng: &mut Rng) -> Value {
-    let digits: String = (0..rng.below(6)).map(|_| rng.next_u64().to_string()).collect();
+    let digits: String = (0..rng.below(6))
+        .map(|_| rng.next_u64().to_string())
+        .collect();
     let sign = if rng.chance(0.5) { "-" } else { "" };
     Value::integer(&format!("{sign}1{digits}")).unwrap()
 }
@@ -66,7 +74,11 @@ fn value(rng: &mut Rng, depth: u64) -> Value {
         5 => Value::from(&*text(rng)),
         6 => long_integer(rng),
         7 => Value::List((0..rng.below(4)).map(|_| value(rng, depth - 1)).collect()),
-        _ => Value::map((0..rng.below(4)).map(|_| (text(rng), value(rng, depth - 1))).collect::<Vec<_>>()),
+        _ => Value::map(
+            (0..rng.below(4))
+                .map(|_| (text(rng), value(rng, depth - 1)))
+                .collect::<Vec<_>>(),
+        ),
     }
 }
 
@@ -76,10 +88,17 @@ fn request(rng: &mut Rng) -> Request {
         0 => Request::Echo(value(rng, 3)),
         1 => Request::Generate,
         2 => {
-            let mut neighbours = || (0..rng.below(3)).map(|_| NodeId::new(text(rng))).collect::<Vec<_>>();
+            let mut neighbours = || {
+                (0..rng.below(3))
+                    .map(|_| NodeId::new(text(rng)))
+                    .collect::<Vec<_>>()
+            };
             let lists: Vec<_> = (0..3).map(|_| neighbours()).collect();
             Request::Topology(
-                lists.into_iter().map(|list| (NodeId::new(text(rng)), list)).collect::<BTreeMap<_, _>>(),
+                lists
+                    .into_iter()
+                    .map(|list| (NodeId::new(text(rng)), list))
+                    .collect::<BTreeMap<_, _>>(),
             )
         }
         3 => Request::Broadcast(value(rng, 3)),
@@ -87,9 +106,18 @@ fn request(rng: &mut Rng) -> Request {
         5 => Request::AddElement(value(rng, 3)),
         6 => Request::Read,
         7 => Request::RemoveElement(value(rng, 3)),
-        8 => Request::Write { value: value(rng, 3), context: rng.chance(0.5).then(|| value(rng, 2)) },
-        9 => Request::Insert { position: rng.next_u64(), text: text(rng).into() },
-        10 => Request::Delete { position: rng.below(9), length: rng.next_u64() },
+        8 => Request::Write {
+            value: value(rng, 3),
+            context: rng.chance(0.5).then(|| value(rng, 2)),
+        },
+        9 => Request::Insert {
+            position: rng.next_u64(),
+            text: text(rng).into(),
+        },
+        10 => Request::Delete {
+            position: rng.below(9),
+            length: rng.next_u64(),
+        },
         11 => {
             let (product, quantity) = quantity(rng);
             Request::AddItem { product, quantity }
@@ -100,11 +128,19 @@ fn request(rng: &mut Rng) -> Request {
         }
         13 => Request::RemoveItem(text(rng).into()),
         14 => Request::Checkout,
-        15 => Request::Kv(KvRequest::Write { key: value(rng, 2), value: value(rng, 2) }),
-        16 => Request::Log(LogRequest::Send { key: text(rng).into(), message: value(rng, 2) }),
+        15 => Request::Kv(KvRequest::Write {
+            key: value(rng, 2),
+            value: value(rng, 2),
+        }),
+        16 => Request::Log(LogRequest::Send {
+            key: text(rng).into(),
+            message: value(rng, 2),
+        }),
         17 => Request::Log(LogRequest::Poll(offsets(rng))),
         18 => Request::Log(LogRequest::CommitOffsets(offsets(rng))),
-        19 => Request::Log(LogRequest::ListCommittedOffsets(offsets(rng).into_keys().collect())),
+        19 => Request::Log(LogRequest::ListCommittedOffsets(
+            offsets(rng).into_keys().collect(),
+        )),
         20 => Request::Transact(operations(rng, MicroKind::Append)),
         _ => Request::Custom {
             kind: "transfer".into(),
@@ -114,14 +150,20 @@ fn request(rng: &mut Rng) -> Request {
 }
 
 fn offsets(rng: &mut Rng) -> LogOffsets {
-    (0..rng.below(3)).map(|_| (text(rng).into(), rng.next_u64())).collect()
+    (0..rng.below(3))
+        .map(|_| (text(rng).into(), rng.next_u64()))
+        .collect()
 }
 
 fn operations(rng: &mut Rng, change: MicroKind) -> Arc<[MicroOperation]> {
     let operation = |_| {
         let kind = *rng.pick(&[MicroKind::Read, change]).unwrap();
         let list = Value::List((0..rng.below(3)).map(|_| value(rng, 1)).collect());
-        MicroOperation { kind, key: value(rng, 1), value: list }
+        MicroOperation {
+            kind,
+            key: value(rng, 1),
+            value: list,
+        }
     };
     (0..3).map(operation).collect()
 }
@@ -140,40 +182,84 @@ fn reply(rng: &mut Rng) -> (ReplyShape, Reply) {
         6 => (ReplyShape::ReadMessages, Reply::Messages(items(rng))),
         7 => (ReplyShape::ReadElements, Reply::Elements(items(rng))),
         8 => {
-            let kind = *rng.pick(&[ChangeKind::Add, ChangeKind::Write, ChangeKind::Checkout]).unwrap();
-            let change = Change { kind, added: names(rng), removed: names(rng) };
+            let kind = *rng
+                .pick(&[ChangeKind::Add, ChangeKind::Write, ChangeKind::Checkout])
+                .unwrap();
+            let change = Change {
+                kind,
+                added: names(rng),
+                removed: names(rng),
+            };
             (ReplyShape::Changed(kind), Reply::Changed(change))
         }
-        9 => (ReplyShape::ReadSiblings, Reply::Siblings { values: items(rng), context: value(rng, 2) }),
+        9 => (
+            ReplyShape::ReadSiblings,
+            Reply::Siblings {
+                values: items(rng),
+                context: value(rng, 2),
+            },
+        ),
         10 => (ReplyShape::ReadText, Reply::Text(text(rng).into())),
         11 => {
-            let lines: BTreeMap<_, _> =
-                (0..rng.below(3)).map(|_| (text(rng).into(), rng.next_u64())).collect();
+            let lines: BTreeMap<_, _> = (0..rng.below(3))
+                .map(|_| (text(rng).into(), rng.next_u64()))
+                .collect();
             (ReplyShape::ReadLines, Reply::Lines(lines.into()))
         }
-        12 => (ReplyShape::Insert, Reply::Inserted { after: side(rng), before: side(rng) }),
+        12 => (
+            ReplyShape::Insert,
+            Reply::Inserted {
+                after: side(rng),
+                before: side(rng),
+            },
+        ),
         13 => (ReplyShape::Delete, Reply::Deleted(text(rng).into())),
         14 => (ReplyShape::ReadKey, Reply::Kv(Answer::Value(value(rng, 3)))),
         15 => (ReplyShape::Send, Reply::Log(LogReply::Sent(rng.next_u64()))),
         16 => {
-            let messages =
-                |rng: &mut Rng| (0..rng.below(3)).map(|_| (rng.next_u64(), value(rng, 2))).collect();
-            let logs = (0..rng.below(3)).map(|_| (text(rng).into(), messages(rng))).collect();
+            let messages = |rng: &mut Rng| {
+                (0..rng.below(3))
+                    .map(|_| (rng.next_u64(), value(rng, 2)))
+                    .collect()
+            };
+            let logs = (0..rng.below(3))
+                .map(|_| (text(rng).into(), messages(rng)))
+                .collect();
             (ReplyShape::Poll, Reply::Log(LogReply::Polled(logs)))
         }
-        17 => (ReplyShape::CommitOffsets, Reply::Log(LogReply::OffsetsCommitted)),
-        18 => (ReplyShape::ListCommittedOffsets, Reply::Log(LogReply::CommittedOffsets(offsets(rng)))),
-        19 => (ReplyShape::TransactLists, Reply::Transacted(operations(rng, MicroKind::Append))),
-        20 => (ReplyShape::TransactRegisters, Reply::Transacted(operations(rng, MicroKind::Write))),
-        _ => (ReplyShape::Add, Reply::error(rng.pick(&ERROR_CODES).unwrap().0, text(rng))),
+        17 => (
+            ReplyShape::CommitOffsets,
+            Reply::Log(LogReply::OffsetsCommitted),
+        ),
+        18 => (
+            ReplyShape::ListCommittedOffsets,
+            Reply::Log(LogReply::CommittedOffsets(offsets(rng))),
+        ),
+        19 => (
+            ReplyShape::TransactLists,
+            Reply::Transacted(operations(rng, MicroKind::Append)),
+        ),
+        20 => (
+            ReplyShape::TransactRegisters,
+            Reply::Transacted(operations(rng, MicroKind::Write)),
+        ),
+        _ => (
+            ReplyShape::Add,
+            Reply::error(rng.pick(&ERROR_CODES).unwrap().0, text(rng)),
+        ),
     }
 }
 
 fn question(rng: &mut Rng) -> (Service, KvRequest) {
-    let service = *rng.pick(&[Service::SeqKv, Service::LinKv, Service::LwwKv]).unwrap();
+    let service = *rng
+        .pick(&[Service::SeqKv, Service::LinKv, Service::LwwKv])
+        .unwrap();
     let request = match rng.below(4) {
         0 => KvRequest::Read { key: value(rng, 2) },
-        1 => KvRequest::Write { key: value(rng, 2), value: value(rng, 2) },
+        1 => KvRequest::Write {
+            key: value(rng, 2),
+            value: value(rng, 2),
+        },
         2 => KvRequest::CompareAndSwap {
             key: value(rng, 2),
             from: value(rng, 2),
@@ -198,7 +284,10 @@ fn answer(rng: &mut Rng) -> Result<Answer, KvError> {
 
 /// A body written by a node, as a harness reads it: through a whole line.
 fn through_a_line(body: &[u8]) -> Message {
-    let line = format!(r#"{{"src":"n0","dest":"c0","body":{}}}"#, std::str::from_utf8(body).unwrap());
+    let line = format!(
+        r#"{{"src":"n0","dest":"c0","body":{}}}"#,
+        std::str::from_utf8(body).unwrap()
+    );
     assert!(!line.contains('\n'), "one line: {line}");
     parse_line(&line).unwrap()
 }
@@ -209,7 +298,10 @@ fn what_is_written_is_read_back_the_same() {
         let msg_id = int(rng);
         let request = request(rng);
         let incoming = decode_request(&body_text(encode_request(&request, msg_id)));
-        assert_eq!((incoming.msg_id, incoming.request), (Some(msg_id), Ok(request)));
+        assert_eq!(
+            (incoming.msg_id, incoming.request),
+            (Some(msg_id), Ok(request))
+        );
 
         let (shape, reply) = reply(rng);
         let mut written = Vec::new();
@@ -221,7 +313,10 @@ fn what_is_written_is_read_back_the_same() {
         let (service, question) = question(rng);
         let mut written = Vec::new();
         encode_kv_request(&question, msg_id, &mut written).unwrap();
-        assert_eq!(decode_kv_request(service, &through_a_line(&written).body), Some(question));
+        assert_eq!(
+            decode_kv_request(service, &through_a_line(&written).body),
+            Some(question)
+        );
 
         let answer = answer(rng);
         let written = body_text(encode_answer(&answer, &msg_id.into()));
@@ -237,12 +332,17 @@ fn what_is_written_is_read_back_the_same() {
 
 /// A line that is nearly right: a good one with some bytes changed, cut, doubled or mixed with another.
 fn hostile_line(rng: &mut Rng) -> Vec<u8> {
-    let src = *rng.pick(&["c1", "n0", "n1", "seq-kv", "lin-tso", "", "x"]).unwrap();
+    let src = *rng
+        .pick(&["c1", "n0", "n1", "seq-kv", "lin-tso", "", "x"])
+        .unwrap();
     let body = match rng.below(4) {
         0 => body_text(encode_request(&request(rng), int(rng))),
         1 => body_text(encode_answer(&answer(rng), &int(rng).into())),
         2 => to_json(&value(rng, 4)),
-        _ => serde_json::to_string(&PeerMessage::Custom { content: value(rng, 3) }).unwrap(),
+        _ => serde_json::to_string(&PeerMessage::Custom {
+            content: value(rng, 3),
+        })
+        .unwrap(),
     };
     let mut line = format!(r#"{{"src":"{src}","dest":"n1","body":{body}}}"#).into_bytes();
     for _ in 0..rng.below(4) {
@@ -289,7 +389,11 @@ fn nothing_that_arrives_crashes_a_reader_and_the_session_goes_on() {
                     let _ = decode_kv_request(service, &message.body);
                 }
             }
-            let _ = (decode_request(&text), decode_answer(&text), decode_init(&text));
+            let _ = (
+                decode_request(&text),
+                decode_answer(&text),
+                decode_init(&text),
+            );
         }
         session.output().clear();
         session.line(
@@ -298,7 +402,10 @@ fn nothing_that_arrives_crashes_a_reader_and_the_session_goes_on() {
             br#"{"src":"c1","dest":"n1","body":{"type":"echo","echo":1,"msg_id":2}}"#,
         );
         let written = String::from_utf8(session.output().clone()).unwrap();
-        assert!(written.ends_with("{\"type\":\"echo_ok\",\"in_reply_to\":2,\"echo\":1}}\n"), "{written}");
+        assert!(
+            written.ends_with("{\"type\":\"echo_ok\",\"in_reply_to\":2,\"echo\":1}}\n"),
+            "{written}"
+        );
         for line in written.lines() {
             parse_line(line).unwrap();
         }

@@ -9,8 +9,7 @@ use std::time::Duration;
 
 use quipu_maelstrom::{Call, Identity, Node, PerRequest, Reply, Request, Session, run};
 
-const INIT: &str =
-    r#"{"src":"c0","dest":"n0","body":{"type":"init","msg_id":1,"node_id":"n0","node_ids":["n0"]}}"#;
+const INIT: &str = r#"{"src":"c0","dest":"n0","body":{"type":"init","msg_id":1,"node_id":"n0","node_ids":["n0"]}}"#;
 
 /// Input that arrives when the test sends it, and ends when the test drops the sender.
 struct Script(Receiver<Vec<u8>>, Vec<u8>);
@@ -33,7 +32,9 @@ struct Sink(Sender<String>);
 impl Write for Sink {
     fn write(&mut self, bytes: &[u8]) -> io::Result<usize> {
         let text = String::from_utf8(bytes.to_vec()).unwrap();
-        self.0.send(text).map_err(|_| io::Error::from(io::ErrorKind::BrokenPipe))?;
+        self.0
+            .send(text)
+            .map_err(|_| io::Error::from(io::ErrorKind::BrokenPipe))?;
         Ok(bytes.len())
     }
 
@@ -46,7 +47,11 @@ async fn pause_then_echo(call: Call, request: Request) -> Reply {
     match request {
         Request::Echo(payload) => {
             if let Some(millis) = payload.as_int() {
-                call.line.pause(Duration::from_millis(millis.unsigned_abs().try_into().unwrap_or(0))).await;
+                call.line
+                    .pause(Duration::from_millis(
+                        millis.unsigned_abs().try_into().unwrap_or(0),
+                    ))
+                    .await;
             }
             Reply::Echo(payload)
         }
@@ -54,18 +59,29 @@ async fn pause_then_echo(call: Call, request: Request) -> Reply {
     }
 }
 
-fn start() -> (Sender<Vec<u8>>, Receiver<String>, thread::JoinHandle<io::Result<()>>) {
+fn start() -> (
+    Sender<Vec<u8>>,
+    Receiver<String>,
+    thread::JoinHandle<io::Result<()>>,
+) {
     let (input, script) = channel();
     let (sink, output) = channel();
     let loop_thread = thread::spawn(move || {
         let make = |_: &Identity| Box::new(PerRequest::new(pause_then_echo)) as Box<dyn Node>;
-        run(Script(script, Vec::new()), Sink(sink), io::sink(), Session::new(make, 1, false))
+        run(
+            Script(script, Vec::new()),
+            Sink(sink),
+            io::sink(),
+            Session::new(make, 1, false),
+        )
     });
     (input, output, loop_thread)
 }
 
 fn echo(msg_id: usize, payload: &str) -> String {
-    format!(r#"{{"src":"c1","dest":"n0","body":{{"type":"echo","echo":{payload},"msg_id":{msg_id}}}}}"#)
+    format!(
+        r#"{{"src":"c1","dest":"n0","body":{{"type":"echo","echo":{payload},"msg_id":{msg_id}}}}}"#
+    )
 }
 
 #[test]
@@ -76,8 +92,13 @@ fn answers_come_without_further_input_and_the_end_of_input_is_a_clean_end() {
         output.recv().unwrap(),
         "{\"src\":\"n0\",\"dest\":\"c0\",\"body\":{\"type\":\"init_ok\",\"in_reply_to\":1}}\n"
     );
-    input.send(format!("{}\n", echo(2, "30")).into_bytes()).unwrap();
-    assert!(output.recv().unwrap().contains("\"in_reply_to\":2"), "the timer woke the loop");
+    input
+        .send(format!("{}\n", echo(2, "30")).into_bytes())
+        .unwrap();
+    assert!(
+        output.recv().unwrap().contains("\"in_reply_to\":2"),
+        "the timer woke the loop"
+    );
     drop(input);
     assert!(loop_thread.join().unwrap().is_ok());
 }
@@ -99,8 +120,12 @@ fn lines_may_come_in_pieces_and_the_last_needs_no_line_feed() {
 #[test]
 fn answers_to_lines_that_came_together_leave_together() {
     let (input, output, loop_thread) = start();
-    let requests: String = (2..302).map(|msg_id| echo(msg_id, "\"x\"") + "\n").collect();
-    input.send(format!("{INIT}\n{requests}").into_bytes()).unwrap();
+    let requests: String = (2..302)
+        .map(|msg_id| echo(msg_id, "\"x\"") + "\n")
+        .collect();
+    input
+        .send(format!("{INIT}\n{requests}").into_bytes())
+        .unwrap();
     drop(input);
     let writes: Vec<String> = output.iter().filter(|write| !write.is_empty()).collect();
     assert_eq!(writes.concat().lines().count(), 301);
@@ -115,8 +140,15 @@ impl Read for Flood {
     fn read(&mut self, buffer: &mut [u8]) -> io::Result<usize> {
         if self.0.is_empty() {
             buffer.fill(b'?');
-            buffer.iter_mut().step_by(1024).for_each(|byte| *byte = b'\n');
-            return Ok(if self.1.try_recv() == Err(TryRecvError::Disconnected) { 0 } else { buffer.len() });
+            buffer
+                .iter_mut()
+                .step_by(1024)
+                .for_each(|byte| *byte = b'\n');
+            return Ok(if self.1.try_recv() == Err(TryRecvError::Disconnected) {
+                0
+            } else {
+                buffer.len()
+            });
         }
         let count = self.0.len().min(buffer.len());
         buffer[..count].copy_from_slice(&self.0[..count]);
@@ -147,5 +179,8 @@ fn output_that_nobody_reads_any_more_ends_the_loop_with_an_error() {
     let (input, output, loop_thread) = start();
     drop(output);
     input.send(format!("{INIT}\n").into_bytes()).unwrap();
-    assert_eq!(loop_thread.join().unwrap().unwrap_err().kind(), io::ErrorKind::BrokenPipe);
+    assert_eq!(
+        loop_thread.join().unwrap().unwrap_err().kind(),
+        io::ErrorKind::BrokenPipe
+    );
 }

@@ -41,7 +41,10 @@ impl Link {
     pub(super) fn meet(&mut self, boot: u64, turn: impl FnOnce() -> u64) -> bool {
         let restarted = self.boot.is_some_and(|known| known != boot);
         if restarted {
-            *self = Self { forgot_at: turn(), ..Self::default() };
+            *self = Self {
+                forgot_at: turn(),
+                ..Self::default()
+            };
         }
         self.boot = Some(boot);
         restarted
@@ -80,7 +83,10 @@ impl Link {
     /// Records that the peer has answered. If a retry was planned and is still needed, it is due after a full span.
     pub(super) fn answered(&mut self, now: Time, retry_after: Duration) {
         self.failures = 0;
-        self.retry_at = self.retry_at.filter(|_| self.acked < self.sent).map(|_| now + retry_after);
+        self.retry_at = self
+            .retry_at
+            .filter(|_| self.acked < self.sent)
+            .map(|_| now + retry_after);
     }
 
     /// Schedules a receipt for `due`, merged with the pending one if possible. If there is a gap between the two,
@@ -142,7 +148,11 @@ mod tests {
         link.has(5, 7);
         assert_eq!(link.acked(), 0);
         link.has(0, 6);
-        assert_eq!(link.acked(), 0, "a state from before the restart was noticed is no ground to stand on");
+        assert_eq!(
+            link.acked(),
+            0,
+            "a state from before the restart was noticed is no ground to stand on"
+        );
         link.has(0, 7);
         assert_eq!(link.acked(), 7);
         assert!(!link.meet(8, || unreachable!("it was not restarted")));
@@ -151,7 +161,12 @@ mod tests {
 
     #[test]
     fn a_sign_of_life_puts_off_the_next_try_if_something_is_open_and_calls_it_off_if_not() {
-        let mut link = Link { sent: 3, failures: 2, retry_at: Some(Time::from_millis(5)), ..Link::default() };
+        let mut link = Link {
+            sent: 3,
+            failures: 2,
+            retry_at: Some(Time::from_millis(5)),
+            ..Link::default()
+        };
         link.has(0, 2);
         link.answered(Time::from_millis(100), Duration::from_millis(7));
         assert_eq!(
@@ -197,7 +212,11 @@ mod tests {
     fn receipts_for_different_lives_are_never_one() {
         let mut link = Link::default();
         link.owe(receipt(0, 3), Time::ZERO);
-        let other_life = Receipt { of: 2, base: 0, upto: 9 };
+        let other_life = Receipt {
+            of: 2,
+            base: 0,
+            upto: 9,
+        };
         assert_eq!(link.owe(other_life, Time::ZERO), Some(receipt(0, 3)));
     }
 }

@@ -38,7 +38,12 @@ pub(super) struct Source {
 
 impl<S: Lattice> DeltaLog<S> {
     pub(super) fn new(capacity: usize) -> Self {
-        Self { entries: VecDeque::new(), dropped: 0, sealed: 0, capacity: capacity.max(1) }
+        Self {
+            entries: VecDeque::new(),
+            dropped: 0,
+            sealed: 0,
+            capacity: capacity.max(1),
+        }
     }
 
     /// The number of the newest entry; 0 if the log was never written.
@@ -63,11 +68,20 @@ impl<S: Lattice> DeltaLog<S> {
     /// the number of pushes and not with the number of changes.
     pub(super) fn append(&mut self, source: Option<Source>, delta: &S) {
         let open = usize::try_from(self.head() - self.sealed).unwrap_or(usize::MAX);
-        if let Some(entry) = self.entries.iter_mut().rev().take(open).find(|entry| entry.source == source) {
+        if let Some(entry) = self
+            .entries
+            .iter_mut()
+            .rev()
+            .take(open)
+            .find(|entry| entry.source == source)
+        {
             entry.delta.join(delta);
             return;
         }
-        self.entries.push_back(Entry { source, delta: delta.clone() });
+        self.entries.push_back(Entry {
+            source,
+            delta: delta.clone(),
+        });
         if self.entries.len() > self.capacity {
             self.entries.pop_front();
             self.dropped += 1;
@@ -80,7 +94,12 @@ impl<S: Lattice> DeltaLog<S> {
     pub(super) fn since(&self, base: u64, known_by: Option<Source>) -> Option<S> {
         let skip = usize::try_from(base.checked_sub(self.dropped)?).ok()?;
         let lacking = |entry: &&Entry<S>| entry.source.is_none() || entry.source != known_by;
-        let mut deltas = self.entries.iter().skip(skip).filter(lacking).map(|entry| &entry.delta);
+        let mut deltas = self
+            .entries
+            .iter()
+            .skip(skip)
+            .filter(lacking)
+            .map(|entry| &entry.delta);
         // Most often there is one delta. It is cheaper to copy than to join.
         let first = deltas.next().cloned().unwrap_or_default();
         Some(deltas.fold(first, Lattice::joined))
@@ -130,7 +149,11 @@ mod tests {
         log.append(PEER, &set(&[2]));
         assert_eq!(log.since(0, PEER), Some(set(&[1])));
         assert_eq!(log.since(0, ITS_NEXT_LIFE), Some(set(&[1, 2])));
-        assert_eq!(log.since(0, None), Some(set(&[1, 2])), "own changes are nobody's");
+        assert_eq!(
+            log.since(0, None),
+            Some(set(&[1, 2])),
+            "own changes are nobody's"
+        );
     }
 
     #[test]

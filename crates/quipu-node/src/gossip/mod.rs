@@ -108,7 +108,10 @@ impl<S: Replicated> Gossip<S> {
             push_wanted: false,
             push_from: Time::ZERO,
             links_from: Time::ZERO,
-            rounds: Rounds { interval: settings.interval, ..Rounds::default() },
+            rounds: Rounds {
+                interval: settings.interval,
+                ..Rounds::default()
+            },
             flush_alarm: Alarm::default(),
             retry_alarm: Alarm::default(),
             round_alarm: Alarm::default(),
@@ -121,7 +124,11 @@ impl<S: Replicated> Gossip<S> {
         self.links = cx.nodes().iter().map(|_| Link::default()).collect();
         self.me = self.numbers.get(cx.me()).copied().unwrap_or(0);
         self.neighbours = self.settings.overlay.neighbours(self.me, cx.nodes(), None);
-        self.rounds.due = cx.now() + self.settings.interval.mul_f64(0.5 + 0.5 * cx.rng().fraction());
+        self.rounds.due = cx.now()
+            + self
+                .settings
+                .interval
+                .mul_f64(0.5 + 0.5 * cx.rng().fraction());
         if !recovered.is_bottom() {
             self.state.join(recovered);
             self.note(None, recovered);
@@ -133,7 +140,10 @@ impl<S: Replicated> Gossip<S> {
 
     /// Sets the topology that a client gave. Only [`Overlay::Given`] uses it.
     pub fn topology(&mut self, cx: &mut Cx<'_>, topology: &BTreeMap<NodeId, Vec<NodeId>>) {
-        self.neighbours = self.settings.overlay.neighbours(self.me, cx.nodes(), Some(topology));
+        self.neighbours = self
+            .settings
+            .overlay
+            .neighbours(self.me, cx.nodes(), Some(topology));
         for peer in &self.neighbours {
             // Deltas sent to a peer that was not a neighbour are not retried, so only acknowledged ones count as sent.
             self.links[*peer].sent = self.links[*peer].acked();
@@ -158,16 +168,35 @@ impl<S: Replicated> Gossip<S> {
     /// Handles a peer's message and returns what the state has gained, if anything. Messages of other protocols or from
     /// unknown nodes have no effect.
     pub fn peer(&mut self, cx: &mut Cx<'_>, from: &NodeId, message: PeerMessage) -> Option<S> {
-        let peer = self.numbers.get(from).copied().filter(|peer| *peer != self.me)?;
+        let peer = self
+            .numbers
+            .get(from)
+            .copied()
+            .filter(|peer| *peer != self.me)?;
         match message {
-            PeerMessage::GossipDelta { boot, base, upto, state, pull, receipt } => {
+            PeerMessage::GossipDelta {
+                boot,
+                base,
+                upto,
+                state,
+                pull,
+                receipt,
+            } => {
                 self.meet(peer, boot);
                 if let Some(receipt) = receipt {
                     self.on_receipt(cx, peer, receipt);
                 }
                 let state = S::from_wire(state)?;
                 let news = self.take_in(peer, &state);
-                self.owe(cx, peer, Receipt { of: boot, base, upto });
+                self.owe(
+                    cx,
+                    peer,
+                    Receipt {
+                        of: boot,
+                        base,
+                        upto,
+                    },
+                );
                 if pull {
                     self.answer_pull(cx, peer, &state);
                 }
@@ -178,9 +207,22 @@ impl<S: Replicated> Gossip<S> {
                 self.on_receipt(cx, peer, receipt);
                 None
             }
-            PeerMessage::GossipDigest { boot, upto, fingerprint } => {
+            PeerMessage::GossipDigest {
+                boot,
+                upto,
+                fingerprint,
+            } => {
                 self.meet(peer, boot);
-                self.on_digest(cx, peer, Receipt { of: boot, base: 0, upto }, fingerprint);
+                self.on_digest(
+                    cx,
+                    peer,
+                    Receipt {
+                        of: boot,
+                        base: 0,
+                        upto,
+                    },
+                    fingerprint,
+                );
                 None
             }
             PeerMessage::RightsWanted { .. }
@@ -249,7 +291,8 @@ impl<S: Replicated> Gossip<S> {
 
     fn on_receipt(&mut self, cx: &mut Cx<'_>, peer: usize, receipt: Receipt) {
         // Ignore receipts for an earlier incarnation of this node, and for positions that do not exist.
-        if receipt.of != cx.boot() || receipt.upto > self.log.head() || receipt.base > receipt.upto {
+        if receipt.of != cx.boot() || receipt.upto > self.log.head() || receipt.base > receipt.upto
+        {
             return;
         }
         let link = &mut self.links[peer];
@@ -299,7 +342,11 @@ impl<S: Replicated> Gossip<S> {
     /// the full state, with base 0.
     fn lacking(&self, peer: usize, base: u64) -> (u64, S) {
         let source = self.links[peer].as_source(peer);
-        let delta = if base == 0 { None } else { self.log.since(base, source) };
+        let delta = if base == 0 {
+            None
+        } else {
+            self.log.since(base, source)
+        };
         delta.map_or_else(|| (0, self.state.clone()), |delta| (base, delta))
     }
 
@@ -376,7 +423,10 @@ impl<S: Replicated> Gossip<S> {
     /// Runs or postpones one round of anti-entropy.
     fn round(&mut self, cx: &mut Cx<'_>) {
         let settings = self.settings;
-        let cut_off = self.neighbours.iter().any(|peer| self.links[*peer].failures > 0);
+        let cut_off = self
+            .neighbours
+            .iter()
+            .any(|peer| self.links[*peer].failures > 0);
         let moved = std::mem::take(&mut self.rounds.moved);
         // While deltas keep arriving, fingerprints differ only because some deltas are still under way.
         let put_off = moved && !cut_off && self.rounds.put_off < PUT_OFF;
@@ -395,7 +445,11 @@ impl<S: Replicated> Gossip<S> {
             (false, true) => settings.interval,
             (false, false) => (self.rounds.interval * 2).min(settings.interval * 4),
         };
-        self.rounds.due = cx.now() + self.rounds.interval.mul_f64(0.9 + 0.2 * cx.rng().fraction());
+        self.rounds.due = cx.now()
+            + self
+                .rounds
+                .interval
+                .mul_f64(0.9 + 0.2 * cx.rng().fraction());
     }
 
     fn send_digest(&mut self, cx: &mut Cx<'_>, peer: usize) {
@@ -424,8 +478,14 @@ impl<S: Replicated> Gossip<S> {
             link.retry_at.get_or_insert(retry_at);
             self.links_from = self.links_from.min(retry_at);
         }
-        let message =
-            PeerMessage::GossipDelta { boot: cx.boot(), base, upto, state: delta.into(), pull, receipt };
+        let message = PeerMessage::GossipDelta {
+            boot: cx.boot(),
+            base,
+            upto,
+            state: delta.into(),
+            pull,
+            receipt,
+        };
         send(cx, peer, message);
     }
 }
@@ -437,8 +497,16 @@ const FAR: Time = Time::from_nanos(u64::MAX);
 /// among all peers.
 fn choose_peer(cx: &mut Cx<'_>, links: &[Link], me: usize, head: u64) -> Option<usize> {
     let peers: Vec<usize> = (0..links.len()).filter(|peer| *peer != me).collect();
-    let answering: Vec<usize> = peers.iter().copied().filter(|peer| links[*peer].failures == 0).collect();
-    let behind: Vec<usize> = answering.iter().copied().filter(|peer| links[*peer].acked() < head).collect();
+    let answering: Vec<usize> = peers
+        .iter()
+        .copied()
+        .filter(|peer| links[*peer].failures == 0)
+        .collect();
+    let behind: Vec<usize> = answering
+        .iter()
+        .copied()
+        .filter(|peer| links[*peer].acked() < head)
+        .collect();
     let choice = if answering.is_empty() || cx.rng().chance(0.25) {
         peers
     } else if behind.is_empty() {

@@ -77,10 +77,13 @@ impl Overlay {
         given: Option<&BTreeMap<NodeId, Vec<NodeId>>>,
     ) -> Vec<usize> {
         let count = nodes.len();
-        match (self, given.and_then(|topology| topology.get(nodes.get(me)?))) {
-            (Self::Given, Some(names)) => {
-                (0..count).filter(|node| *node != me && names.contains(&nodes[*node])).collect()
-            }
+        match (
+            self,
+            given.and_then(|topology| topology.get(nodes.get(me)?)),
+        ) {
+            (Self::Given, Some(names)) => (0..count)
+                .filter(|node| *node != me && names.contains(&nodes[*node]))
+                .collect(),
             (Self::Tree(branches), _) => in_tree(me, branches.max(1), count),
             (Self::Star | Self::Given, _) => in_tree(me, count.max(1), count),
         }
@@ -113,7 +116,9 @@ impl FromStr for Overlay {
             ("star", _) => Ok(Self::Star),
             ("given", _) => Ok(Self::Given),
             (_, Some(Ok(branches))) if branches > 0 => Ok(Self::Tree(branches)),
-            _ => Err(format!("there is no overlay `{name}`; there are: star, given, tree2, tree3, ...")),
+            _ => Err(format!(
+                "there is no overlay `{name}`; there are: star, given, tree2, tree3, ..."
+            )),
         }
     }
 }
@@ -125,7 +130,12 @@ mod tests {
     #[test]
     fn neighbours_are_those_of_the_overlay() {
         let nodes: Vec<NodeId> = (0..7).map(|node| NodeId::new(format!("n{node}"))).collect();
-        let names = |numbers: &[usize]| numbers.iter().map(|node| nodes[*node].clone()).collect::<Vec<_>>();
+        let names = |numbers: &[usize]| {
+            numbers
+                .iter()
+                .map(|node| nodes[*node].clone())
+                .collect::<Vec<_>>()
+        };
         let mut stranger = names(&[3, 0, 6]);
         stranger.push(NodeId::new("c1"));
         let given = BTreeMap::from([(nodes[3].clone(), stranger), (nodes[4].clone(), Vec::new())]);
@@ -144,7 +154,11 @@ mod tests {
             (Overlay::Given, 4, &[]),
             (Overlay::Given, 5, &[0]),
         ] {
-            assert_eq!(overlay.neighbours(me, &nodes, Some(&given)), expected, "{overlay} {me}");
+            assert_eq!(
+                overlay.neighbours(me, &nodes, Some(&given)),
+                expected,
+                "{overlay} {me}"
+            );
         }
         assert_eq!(Overlay::Given.neighbours(3, &nodes, None), [0]);
         assert!(Overlay::Star.neighbours(0, &nodes[..1], None).is_empty());
@@ -152,12 +166,18 @@ mod tests {
 
     #[test]
     fn overlays_are_read_as_they_are_shown() {
-        for overlay in [Overlay::Star, Overlay::Given, Overlay::Tree(1), Overlay::Tree(12)] {
+        for overlay in [
+            Overlay::Star,
+            Overlay::Given,
+            Overlay::Tree(1),
+            Overlay::Tree(12),
+        ] {
             assert_eq!(overlay.to_string().parse(), Ok(overlay));
         }
         for name in ["", "tree", "tree0", "tree-1", "treee2", "ring"] {
             assert!(
-                name.parse::<Overlay>().is_err_and(|error| error.contains("star, given, tree2")),
+                name.parse::<Overlay>()
+                    .is_err_and(|error| error.contains("star, given, tree2")),
                 "{name}"
             );
         }

@@ -117,15 +117,28 @@ impl fmt::Display for GossipState {
             },
             Self::OrSet(set) => write!(f, "{}{}", few(set.iter()), Gone(&**set)),
             Self::MvRegister(register) => {
-                write!(f, "{}{}", few(register.siblings().map(|(_, value)| value)), Gone(&**register))
+                write!(
+                    f,
+                    "{}{}",
+                    few(register.siblings().map(|(_, value)| value)),
+                    Gone(&**register)
+                )
             }
             Self::Cart(cart) => {
                 let line = |(product, quantity): (&Arc<str>, u128)| format!("{quantity} {product}");
-                let order = cart.orders().map(|(dot, _)| format!("order of {}", dot.replica.node));
-                write!(f, "{}{}", few(cart.lines().map(line).chain(order)), Gone(&**cart))
+                let order = cart
+                    .orders()
+                    .map(|(dot, _)| format!("order of {}", dot.replica.node));
+                write!(
+                    f,
+                    "{}{}",
+                    few(cart.lines().map(line).chain(order)),
+                    Gone(&**cart)
+                )
             }
             Self::BoundedCounter(counter) => {
-                let holder = |(replica, rights): &(ReplicaId, u128)| format!("{} {rights}", replica.node);
+                let holder =
+                    |(replica, rights): &(ReplicaId, u128)| format!("{} {rights}", replica.node);
                 write!(f, "rights {}", few(counter.holders().iter().map(holder)))
             }
             // A delta whose insertions refer to characters outside of it shows no text.

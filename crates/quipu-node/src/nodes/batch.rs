@@ -27,7 +27,11 @@ impl Batch {
     /// Adds a request, or answers it at once if counters do not serve it.
     pub(super) fn push(&mut self, cx: &mut Cx<'_>, from: ReplyTo, request: &Request) {
         match request {
-            Request::Add(delta) => self.adds.push(Add { from, delta: *delta, dropped: None }),
+            Request::Add(delta) => self.adds.push(Add {
+                from,
+                delta: *delta,
+                dropped: None,
+            }),
             Request::Read => self.reads.push(from),
             other => cx.reply(from, Reply::not_served_by_counter(other)),
         }
@@ -36,7 +40,9 @@ impl Batch {
     /// The time at which the first request must be given up.
     pub(super) fn give_up_at(&self, settings: &Settings) -> Option<Time> {
         let adds = self.adds.iter().map(|add| add.from.deadline);
-        let first = adds.chain(self.reads.iter().map(|from| from.deadline)).min()?;
+        let first = adds
+            .chain(self.reads.iter().map(|from| from.deadline))
+            .min()?;
         Some(settings.give_up_at(first))
     }
 

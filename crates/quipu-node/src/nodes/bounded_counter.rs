@@ -29,7 +29,9 @@ pub struct BoundedCounterNode {
 impl BoundedCounterNode {
     /// Creates an empty stock.
     pub fn new(settings: &Settings) -> Self {
-        Self { stock: Replica::new(settings, Records::Own) }
+        Self {
+            stock: Replica::new(settings, Records::Own),
+        }
     }
 
     fn request(&mut self, cx: &mut Cx<'_>, request: &Request) -> Reply {
@@ -38,7 +40,9 @@ impl BoundedCounterNode {
                 Ok(_) => Reply::AddOk,
                 Err(error) => refuse(cx, self.stock.id(), &error),
             },
-            Request::Read => Reply::Counter(self.stock.state().value().try_into().unwrap_or(i128::MAX)),
+            Request::Read => {
+                Reply::Counter(self.stock.state().value().try_into().unwrap_or(i128::MAX))
+            }
             other => match Count::of_request(other) {
                 Some(count) => count.map_or_else(|error| error, |count| self.count(cx, count)),
                 None => Reply::not_served_by_counter(other),
@@ -51,28 +55,42 @@ impl BoundedCounterNode {
         let (me, amount) = (slot(cx.me(), key), delta.unsigned_abs());
         let changed = match delta {
             0 => Ok(()),
-            1.. => self.stock.change(cx, |stock, _| Ok(stock.increment(me, amount)?)).map(drop),
-            ..0 => self.stock.change(cx, |stock, _| stock.decrement(me, amount)).map(drop),
+            1.. => self
+                .stock
+                .change(cx, |stock, _| Ok(stock.increment(me, amount)?))
+                .map(drop),
+            ..0 => self
+                .stock
+                .change(cx, |stock, _| stock.decrement(me, amount))
+                .map(drop),
         };
         if let Err(mut error) = changed {
             if let RightsError::Insufficient(refusal) = &mut error {
-                refusal.elsewhere.retain(|(holder, _)| holder.incarnation == key);
+                refusal
+                    .elsewhere
+                    .retain(|(holder, _)| holder.incarnation == key);
             }
             return refuse(cx, me, &error);
         }
-        let rights = cx.nodes().iter().map(|node| self.stock.state().rights(slot(node, key)));
+        let rights = cx
+            .nodes()
+            .iter()
+            .map(|node| self.stock.state().rights(slot(node, key)));
         Reply::Counter(rights.sum::<u128>().try_into().unwrap_or(i128::MAX))
     }
 
     fn add(&mut self, cx: &mut Cx<'_>, delta: i64) -> Result<BoundedCounter, RightsError> {
         let amount = delta.unsigned_abs();
         if delta >= 0 {
-            return self.stock.change(cx, |stock, me| Ok(stock.increment(me, amount)?));
+            return self
+                .stock
+                .change(cx, |stock, me| Ok(stock.increment(me, amount)?));
         }
         if self.stock.state().rights(self.stock.id()) < amount.into() {
             self.inherit(cx);
         }
-        self.stock.change(cx, |stock, me| stock.decrement(me, amount))
+        self.stock
+            .change(cx, |stock, me| stock.decrement(me, amount))
     }
 
     /// Inherits the rights of earlier incarnations, including those that were transferred to them since.
@@ -89,12 +107,18 @@ impl BoundedCounterNode {
         if to.node.as_str() != from.as_str() || from == cx.me() || !cx.nodes().contains(from) {
             return;
         }
-        let mine = if is_slot(to) { slot(cx.me(), to.incarnation) } else { self.stock.id() };
+        let mine = if is_slot(to) {
+            slot(cx.me(), to.incarnation)
+        } else {
+            self.stock.id()
+        };
         let rights = self.stock.state().rights(mine);
         let amount = rights.min((rights / 2).max(asked.into()));
         let amount = u64::try_from(amount).unwrap_or(u64::MAX);
         // The amount is available, so this fails only if the numbers of this incarnation are exhausted.
-        let _ = self.stock.change(cx, |stock, _| stock.transfer(mine, to, amount));
+        let _ = self
+            .stock
+            .change(cx, |stock, _| stock.transfer(mine, to, amount));
     }
 }
 
@@ -104,7 +128,10 @@ fn refuse(cx: &mut Cx<'_>, replica: ReplicaId, error: &RightsError) -> Reply {
         RightsError::Insufficient(refusal) => {
             let nodes = cx.nodes().clone();
             let peer = |(holder, _): &(ReplicaId, u128)| {
-                nodes.iter().find(|node| node.as_str() == holder.node.as_str() && *node != cx.me()).cloned()
+                nodes
+                    .iter()
+                    .find(|node| node.as_str() == holder.node.as_str() && *node != cx.me())
+                    .cloned()
             };
             let holders: Vec<NodeId> = refusal.elsewhere.iter().filter_map(peer).collect();
             if let Some(holder) = cx.rng().pick(&holders) {
@@ -130,7 +157,10 @@ impl Node for BoundedCounterNode {
                 let reply = self.request(cx, &request);
                 cx.reply(from, reply);
             }
-            Event::Peer { from, message: PeerMessage::RightsWanted { replica, amount } } => {
+            Event::Peer {
+                from,
+                message: PeerMessage::RightsWanted { replica, amount },
+            } => {
                 self.give(cx, &from, replica, amount);
             }
             Event::Start { recovered } => {
@@ -152,17 +182,25 @@ pub(super) struct Unguarded {
 
 impl Unguarded {
     pub(super) fn new(settings: &Settings) -> Self {
-        Self { counter: Replica::new(settings, Records::Own) }
+        Self {
+            counter: Replica::new(settings, Records::Own),
+        }
     }
 
     fn request(&mut self, cx: &mut Cx<'_>, request: &Request) -> Reply {
         match request {
             Request::Add(delta) if self.counter.state().value() + i128::from(*delta) < 0 => {
                 let value = self.counter.state().value();
-                let text = format!("{} asked, but only {value} known to exist", delta.unsigned_abs());
+                let text = format!(
+                    "{} asked, but only {value} known to exist",
+                    delta.unsigned_abs()
+                );
                 Reply::error(ErrorKind::PreconditionFailed, text)
             }
-            Request::Add(delta) => match self.counter.change(cx, |counter, me| counter.add(me, *delta)) {
+            Request::Add(delta) => match self
+                .counter
+                .change(cx, |counter, me| counter.add(me, *delta))
+            {
                 Ok(_) => Reply::AddOk,
                 Err(overflow) => Reply::error(ErrorKind::Abort, overflow.to_string()),
             },

@@ -24,7 +24,9 @@ pub struct Broadcast {
 impl Broadcast {
     /// Creates a node without messages.
     pub fn new(settings: GossipSettings) -> Self {
-        Self { messages: Elements::new(settings) }
+        Self {
+            messages: Elements::new(settings),
+        }
     }
 }
 

@@ -75,13 +75,21 @@ impl BuiltIn {
         match self {
             Self::Kind(kind) => kind.summary(),
             Self::Leader => "a counter at the first node, which adds for all others",
-            Self::LeaderCas => "a counter at the first node, changed by compare-and-swap with back-off",
+            Self::LeaderCas => {
+                "a counter at the first node, changed by compare-and-swap with back-off"
+            }
             Self::LeaderLock => {
                 "a counter at the first node, changed under a lock with lease and fencing token"
             }
-            Self::LeaderLossy => "a counter at the first node, read and written back: loses updates",
-            Self::Quorum => "a counter at the first node, which acknowledges an add once a majority has it",
-            Self::FullState => "a gossiped counter whose nodes send their full state to random peers",
+            Self::LeaderLossy => {
+                "a counter at the first node, read and written back: loses updates"
+            }
+            Self::Quorum => {
+                "a counter at the first node, which acknowledges an add once a majority has it"
+            }
+            Self::FullState => {
+                "a gossiped counter whose nodes send their full state to random peers"
+            }
             Self::ReplicatedKafka => {
                 "logs with one owner each; messages and committed offsets spread by gossip"
             }
@@ -123,7 +131,8 @@ impl BuiltIn {
 
     /// Creates a node.
     pub fn build(self, settings: &Settings) -> Box<dyn Node> {
-        let leader = |conversation| Box::new(Leader::new(LeaderSettings::new(conversation, settings)));
+        let leader =
+            |conversation| Box::new(Leader::new(LeaderSettings::new(conversation, settings)));
         match self {
             Self::Kind(kind) => kind.build(settings),
             Self::Leader => leader(Conversation::Add),
@@ -131,7 +140,10 @@ impl BuiltIn {
             Self::LeaderLock => leader(Conversation::Lock),
             Self::LeaderLossy => leader(Conversation::Write),
             Self::Quorum => Box::new(Quorum::new(settings)),
-            Self::FullState => Box::new(FullState::new(settings.gossip.flush, settings.gossip.fanout)),
+            Self::FullState => Box::new(FullState::new(
+                settings.gossip.flush,
+                settings.gossip.fanout,
+            )),
             Self::ReplicatedKafka => Box::new(OwnedLogs::sharing_commits(settings)),
             Self::Versioned => Box::new(versioned(settings)),
         }

@@ -25,7 +25,10 @@ pub struct CartNode {
 impl CartNode {
     /// Creates an empty cart.
     pub fn new(settings: &Settings) -> Self {
-        Self { cart: Replica::new(settings, Records::Own), additions: settings.has(Remedy::Additions) }
+        Self {
+            cart: Replica::new(settings, Records::Own),
+            additions: settings.has(Remedy::Additions),
+        }
     }
 
     fn request(&mut self, cx: &mut Cx<'_>, request: Request) -> Reply {
@@ -35,7 +38,9 @@ impl CartNode {
                 self.set(cx, ChangeKind::SetQuantity, product, quantity)
             }
             Request::RemoveItem(product) => {
-                self.change(cx, ChangeKind::RemoveItem, |cart, writer| Ok(cart.remove(writer, &product)))
+                self.change(cx, ChangeKind::RemoveItem, |cart, writer| {
+                    Ok(cart.remove(writer, &product))
+                })
             }
             Request::Checkout => self.change(cx, ChangeKind::Checkout, Cart::checkout),
             Request::Read => return self.read(),
@@ -54,11 +59,15 @@ impl CartNode {
     fn add(&mut self, cx: &mut Cx<'_>, product: Arc<str>, quantity: u64) -> Result<Reply, Refused> {
         if !self.additions {
             let seen = self.cart.state().quantity(&product);
-            let sum = u64::try_from(seen).unwrap_or(u64::MAX).saturating_add(quantity);
+            let sum = u64::try_from(seen)
+                .unwrap_or(u64::MAX)
+                .saturating_add(quantity);
             return self.set(cx, ChangeKind::AddItem, product, sum);
         }
         let quantity = small(quantity)?;
-        self.change(cx, ChangeKind::AddItem, |cart, writer| cart.add(writer, product, quantity))
+        self.change(cx, ChangeKind::AddItem, |cart, writer| {
+            cart.add(writer, product, quantity)
+        })
     }
 
     fn set(
@@ -69,16 +78,24 @@ impl CartNode {
         quantity: u64,
     ) -> Result<Reply, Refused> {
         let quantity = small(quantity)?;
-        self.change(cx, kind, |cart, writer| cart.set_quantity(writer, product, quantity))
+        self.change(cx, kind, |cart, writer| {
+            cart.set_quantity(writer, product, quantity)
+        })
     }
 
     fn change(
         &mut self,
         cx: &mut Cx<'_>,
         kind: ChangeKind,
-        change: impl FnOnce(&mut Cart<Arc<str>>, &mut quipu_crdt::Writer<'_>) -> Result<Cart<Arc<str>>, CartError>,
+        change: impl FnOnce(
+            &mut Cart<Arc<str>>,
+            &mut quipu_crdt::Writer<'_>,
+        ) -> Result<Cart<Arc<str>>, CartError>,
     ) -> Result<Reply, Refused> {
-        let delta = self.cart.change(cx, |cart, me| cart.change(me, change)).map_err(Refused::Cart)?;
+        let delta = self
+            .cart
+            .change(cx, |cart, me| cart.change(me, change))
+            .map_err(Refused::Cart)?;
         Ok(Reply::Changed(change_of(kind, &delta)))
     }
 }
@@ -102,7 +119,10 @@ fn refusal(refused: Refused) -> Reply {
         Refused::Cart(error) => Reply::error(ErrorKind::Abort, error.to_string()),
         Refused::TooMany(quantity) => Reply::error(
             ErrorKind::Malformed,
-            format!("the quantity {quantity} is too large; the limit is {}", u32::MAX),
+            format!(
+                "the quantity {quantity} is too large; the limit is {}",
+                u32::MAX
+            ),
         ),
     }
 }

@@ -51,9 +51,16 @@ async fn add<K: Kv>(kv: &K, delta: i64, attempts: u32, blind_retry: bool) -> Res
         let sum = read_int_patiently(kv, KEY, attempts).await;
         let sum = sum.map_err(|error| Failure::after(error, unsettled))?;
         let Some(increased) = sum.checked_add(delta) else {
-            return Err(if unsettled { Failure::Unknown("overflow".into()) } else { Failure::Overflow });
+            return Err(if unsettled {
+                Failure::Unknown("overflow".into())
+            } else {
+                Failure::Overflow
+            });
         };
-        match kv.compare_and_swap(KEY, sum.into(), increased.into(), true).await {
+        match kv
+            .compare_and_swap(KEY, sum.into(), increased.into(), true)
+            .await
+        {
             Ok(()) => return Ok(()),
             Err(error @ (KvError::PreconditionFailed | KvError::KeyDoesNotExist)) => last = error,
             Err(error @ (KvError::Unknown(_) | KvError::Malformed(_))) if blind_retry => {

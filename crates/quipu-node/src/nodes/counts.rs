@@ -24,15 +24,25 @@ pub(super) const ALONE: u64 = u64::MAX;
 impl Count {
     /// The request of a client.
     pub fn to_request(self) -> Request {
-        let fields = Value::map([("key", Value::from(self.key)), ("delta", Value::from(self.delta))]);
-        Request::Custom { kind: KIND.into(), fields }
+        let fields = Value::map([
+            ("key", Value::from(self.key)),
+            ("delta", Value::from(self.delta)),
+        ]);
+        Request::Custom {
+            kind: KIND.into(),
+            fields,
+        }
     }
 
     /// The operation in a request. `None` if the request has another type, and an error if its fields are malformed.
     pub fn of_request(request: &Request) -> Option<Result<Self, Reply>> {
-        let Request::Custom { kind, fields } = request else { return None };
+        let Request::Custom { kind, fields } = request else {
+            return None;
+        };
         let field = |name: &str| fields.get(name).and_then(Value::as_int);
-        let key = field("key").and_then(|key| u32::try_from(key).ok()).map(u64::from);
+        let key = field("key")
+            .and_then(|key| u32::try_from(key).ok())
+            .map(u64::from);
         let delta = field("delta").and_then(|delta| i64::try_from(delta).ok());
         (**kind == *KIND).then(|| {
             let count = key.zip(delta).map(|(key, delta)| Self { key, delta });
@@ -44,15 +54,25 @@ impl Count {
     /// The operation in any request to a counter, with or without a key.
     pub(super) fn of_any(request: &Request) -> Result<Self, Reply> {
         match request {
-            Request::Add(delta) => Ok(Self { key: ALONE, delta: *delta }),
-            Request::Read => Ok(Self { key: ALONE, delta: 0 }),
-            other => Self::of_request(other).unwrap_or_else(|| Err(Reply::not_served_by_counter(other))),
+            Request::Add(delta) => Ok(Self {
+                key: ALONE,
+                delta: *delta,
+            }),
+            Request::Read => Ok(Self {
+                key: ALONE,
+                delta: 0,
+            }),
+            other => {
+                Self::of_request(other).unwrap_or_else(|| Err(Reply::not_served_by_counter(other)))
+            }
         }
     }
 
     /// The counter's new value, if the operation is allowed.
     pub(super) fn applied_to(self, value: i64) -> Option<i64> {
-        value.checked_add(self.delta).filter(|next| *next >= 0 || self.delta >= 0 || self.key == ALONE)
+        value
+            .checked_add(self.delta)
+            .filter(|next| *next >= 0 || self.delta >= 0 || self.key == ALONE)
     }
 }
 
@@ -75,10 +95,14 @@ impl Outcome {
         match self {
             Self::Done(_) if request_adds => Reply::AddOk,
             Self::Done(value) => Reply::Counter(value.into()),
-            Self::Empty => Reply::error(ErrorKind::PreconditionFailed, "the counter would leave its range"),
-            Self::Failed => {
-                Reply::error(ErrorKind::TemporarilyUnavailable, "not done in time, and not tried")
-            }
+            Self::Empty => Reply::error(
+                ErrorKind::PreconditionFailed,
+                "the counter would leave its range",
+            ),
+            Self::Failed => Reply::error(
+                ErrorKind::TemporarilyUnavailable,
+                "not done in time, and not tried",
+            ),
             Self::Unknown => Reply::error(ErrorKind::Crash, "no answer came in time"),
         }
     }
@@ -100,6 +124,8 @@ pub(super) const fn is_slot(replica: ReplicaId) -> bool {
 /// The value of the counter under a key.
 pub(super) fn value_of(state: &PnCounter, cx: &Cx<'_>, key: u64) -> i64 {
     let slots = cx.nodes().iter().map(|node| state.of(slot(node, key)));
-    let value: i128 = slots.map(|(added, taken)| i128::from(added) - i128::from(taken)).sum();
+    let value: i128 = slots
+        .map(|(added, taken)| i128::from(added) - i128::from(taken))
+        .sum();
     i64::try_from(value).unwrap_or(if value < 0 { i64::MIN } else { i64::MAX })
 }

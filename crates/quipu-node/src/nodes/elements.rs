@@ -18,18 +18,26 @@ pub(super) struct Elements {
 
 impl Elements {
     pub(super) fn new(settings: GossipSettings) -> Self {
-        Self { gossip: Gossip::new(settings), list: None }
+        Self {
+            gossip: Gossip::new(settings),
+            list: None,
+        }
     }
 
     /// Adds an element. The next `settle` sends it to the neighbours.
     pub(super) fn insert(&mut self, element: Value) {
-        let Ok(()) = self.gossip.update(|set| Ok::<_, Infallible>(set.insert(element)));
+        let Ok(()) = self
+            .gossip
+            .update(|set| Ok::<_, Infallible>(set.insert(element)));
         self.list = None;
     }
 
     /// All elements, in order.
     pub(super) fn list(&mut self) -> Arc<[Value]> {
-        Arc::clone(self.list.get_or_insert_with(|| self.gossip.state().iter().cloned().collect()))
+        Arc::clone(
+            self.list
+                .get_or_insert_with(|| self.gossip.state().iter().cloned().collect()),
+        )
     }
 
     /// Passes an event to gossip. Requests are ignored.

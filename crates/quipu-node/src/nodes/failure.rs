@@ -35,7 +35,11 @@ impl Failure {
             KvError::Refused(text) | KvError::Unknown(text) | KvError::Malformed(text) => text,
             other => other.text().into(),
         };
-        if unsettled { Self::Unknown(text) } else { Self::NotDone(text) }
+        if unsettled {
+            Self::Unknown(text)
+        } else {
+            Self::NotDone(text)
+        }
     }
 
     /// The same failure of a read. A read changes nothing, so it never has an unknown outcome.
@@ -79,11 +83,17 @@ pub(super) async fn read_patiently<K: Kv>(
 pub(super) fn int_of(key: &str, value: Option<&Value>) -> Result<i64, KvError> {
     let Some(value) = value else { return Ok(0) };
     let int = value.as_int().and_then(|int| i64::try_from(int).ok());
-    int.ok_or_else(|| KvError::Malformed(format!("`{key}` holds {value}, not a 64-bit integer").into()))
+    int.ok_or_else(|| {
+        KvError::Malformed(format!("`{key}` holds {value}, not a 64-bit integer").into())
+    })
 }
 
 /// Reads the integer under `key`, or 0 if there is no such key. Retries like [`read_patiently`].
-pub(super) async fn read_int_patiently<K: Kv>(kv: &K, key: &str, attempts: u32) -> Result<i64, KvError> {
+pub(super) async fn read_int_patiently<K: Kv>(
+    kv: &K,
+    key: &str,
+    attempts: u32,
+) -> Result<i64, KvError> {
     let value = read_patiently(kv, key, attempts).await?;
     int_of(key, value.as_ref())
 }

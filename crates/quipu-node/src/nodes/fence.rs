@@ -33,7 +33,13 @@ pub enum Fence {
 
 impl Fence {
     /// All fences.
-    pub const ALL: [Self; 5] = [Self::None, Self::Fresh, Self::Identity, Self::Constant, Self::Random];
+    pub const ALL: [Self; 5] = [
+        Self::None,
+        Self::Fresh,
+        Self::Identity,
+        Self::Constant,
+        Self::Random,
+    ];
 
     /// The name on the command line.
     pub const fn name(self) -> &'static str {
@@ -57,7 +63,11 @@ impl Fence {
         let value = match self {
             Self::None | Self::Identity => return Ok(()),
             // The boot number and 64 random bits make the value practically unique.
-            Self::Fresh => Value::text(format!("{:x}-{:x}", identity.boot, clock.random_below(u64::MAX))),
+            Self::Fresh => Value::text(format!(
+                "{:x}-{:x}",
+                identity.boot,
+                clock.random_below(u64::MAX)
+            )),
             Self::Constant => Value::Int(1),
             Self::Random => clock.random_below(100).into(),
         };
@@ -73,11 +83,16 @@ impl Fence {
     ) -> Result<Option<Value>, KvError> {
         let mut last = KvError::Refused("no attempt was allowed".into());
         for _ in 0..attempts {
-            let Some(value) = read_patiently(kv, key, attempts).await? else { return Ok(None) };
+            let Some(value) = read_patiently(kv, key, attempts).await? else {
+                return Ok(None);
+            };
             if self != Self::Identity {
                 return Ok(Some(value));
             }
-            match kv.compare_and_swap(key, value.clone(), value.clone(), false).await {
+            match kv
+                .compare_and_swap(key, value.clone(), value.clone(), false)
+                .await
+            {
                 Ok(()) => return Ok(Some(value)),
                 Err(error @ KvError::Refused(_)) => return Err(error),
                 Err(error) => last = error,
@@ -88,7 +103,12 @@ impl Fence {
 }
 
 /// Writes a value that may safely be written twice. Retries while no answer comes, with at most `attempts` attempts.
-async fn write_patiently<K: Kv>(kv: &K, key: &str, value: &Value, attempts: u32) -> Result<(), KvError> {
+async fn write_patiently<K: Kv>(
+    kv: &K,
+    key: &str,
+    value: &Value,
+    attempts: u32,
+) -> Result<(), KvError> {
     let mut last = KvError::Refused("no attempt was allowed".into());
     for _ in 0..attempts {
         match kv.write(key, value.clone()).await {

@@ -26,7 +26,12 @@ impl FullState {
     /// least 1 ms.
     pub fn new(interval: Duration, fanout: usize) -> Self {
         let interval = interval.max(Duration::from_millis(1));
-        Self { interval, fanout, state: PnCounter::default(), rounds: 0 }
+        Self {
+            interval,
+            fanout,
+            state: PnCounter::default(),
+            rounds: 0,
+        }
     }
 
     /// Checks, then changes. Two nodes that see the last piece both take it.
@@ -36,7 +41,9 @@ impl FullState {
             return Outcome::Done(before);
         }
         let me = slot(cx.me(), count.key);
-        let Some(after) = count.applied_to(before) else { return Outcome::Empty };
+        let Some(after) = count.applied_to(before) else {
+            return Outcome::Empty;
+        };
         if self.state.add(me, count.delta).is_err() {
             return Outcome::Empty;
         }
@@ -52,7 +59,14 @@ impl FullState {
             let (boot, state) = (cx.boot(), GossipState::Counter(self.state.clone()));
             cx.send(
                 peer,
-                PeerMessage::GossipDelta { boot, base: 0, upto: 0, state, pull: false, receipt: None },
+                PeerMessage::GossipDelta {
+                    boot,
+                    base: 0,
+                    upto: 0,
+                    state,
+                    pull: false,
+                    receipt: None,
+                },
             );
         }
         self.plan(cx);
@@ -79,16 +93,24 @@ impl Node for FullState {
             Event::Request { from, request } => {
                 let served = Count::of_any(&request).map(|count| self.serve(cx, count));
                 let adds = matches!(request, Request::Add(_));
-                cx.reply(from, served.map_or_else(|error| error, |outcome| outcome.to_reply(adds)));
+                cx.reply(
+                    from,
+                    served.map_or_else(|error| error, |outcome| outcome.to_reply(adds)),
+                );
             }
             Event::Peer {
-                message: PeerMessage::GossipDelta { state: GossipState::Counter(theirs), .. },
+                message:
+                    PeerMessage::GossipDelta {
+                        state: GossipState::Counter(theirs),
+                        ..
+                    },
                 ..
             } => {
                 self.state.join(&theirs);
             }
             Event::Timer(Timer::Round(round)) if round == self.rounds => self.round(cx),
-            Event::Peer { .. } | Event::Timer(_) | Event::Answer { .. } | Event::Durable { .. } => {}
+            Event::Peer { .. } | Event::Timer(_) | Event::Answer { .. } | Event::Durable { .. } => {
+            }
         }
     }
 }

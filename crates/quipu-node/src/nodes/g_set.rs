@@ -16,7 +16,9 @@ pub struct GSetNode {
 impl GSetNode {
     /// Creates an empty set.
     pub fn new(settings: GossipSettings) -> Self {
-        Self { elements: Elements::new(settings) }
+        Self {
+            elements: Elements::new(settings),
+        }
     }
 }
 

@@ -39,7 +39,11 @@ impl GossipCounter {
     pub fn new(settings: GossipCounterSettings) -> Self {
         // The boot number is known from `Event::Start` on, which comes first.
         let replica = ReplicaId::new(NodeName::new(""), 0);
-        Self { settings, gossip: Gossip::new(settings.gossip), replica }
+        Self {
+            settings,
+            gossip: Gossip::new(settings.gossip),
+            replica,
+        }
     }
 
     fn start(&mut self, cx: &mut Cx<'_>, recovered: &[Record]) {
@@ -73,8 +77,14 @@ impl GossipCounter {
             return Outcome::Done(before);
         }
         let me = slot(cx.me(), count.key);
-        let mut add = || self.gossip.update(|counter| counter.add(me, count.delta)).is_ok();
-        let Some(after) = count.applied_to(before).filter(|_| add()) else { return Outcome::Empty };
+        let mut add = || {
+            self.gossip
+                .update(|counter| counter.add(me, count.delta))
+                .is_ok()
+        };
+        let Some(after) = count.applied_to(before).filter(|_| add()) else {
+            return Outcome::Empty;
+        };
         cx.persist(encode(me, self.gossip.state().of(me)));
         Outcome::Done(after)
     }
@@ -111,13 +121,26 @@ impl Node for GossipCounter {
 /// Encodes a slot of this node: incarnation, added, taken; 8 bytes each, little-endian. Later records of an incarnation
 /// include earlier ones.
 pub(super) fn encode(replica: ReplicaId, (added, taken): (u64, u64)) -> Record {
-    Record([replica.incarnation, added, taken].iter().flat_map(|number| number.to_le_bytes()).collect())
+    Record(
+        [replica.incarnation, added, taken]
+            .iter()
+            .flat_map(|number| number.to_le_bytes())
+            .collect(),
+    )
 }
 
 /// Decodes a record. Returns `None` if [`encode`] did not create it.
 pub(super) fn decode(node: NodeName, record: &Record) -> Option<PnCounter> {
     let bytes: &[u8; 24] = record.0.as_slice().try_into().ok()?;
-    let number =
-        |at: usize| bytes[at..at + 8].iter().rev().fold(0, |number, byte| number << 8 | u64::from(*byte));
-    Some(PnCounter::of_slot(ReplicaId::new(node, number(0)), number(8), number(16)))
+    let number = |at: usize| {
+        bytes[at..at + 8]
+            .iter()
+            .rev()
+            .fold(0, |number, byte| number << 8 | u64::from(*byte))
+    };
+    Some(PnCounter::of_slot(
+        ReplicaId::new(node, number(0)),
+        number(8),
+        number(16),
+    ))
 }

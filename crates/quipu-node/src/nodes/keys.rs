@@ -13,7 +13,9 @@ use std::sync::Arc;
 use super::batch::Batch;
 use super::failure::{Failure, int_of, read_int_patiently};
 use super::settings::Settings;
-use crate::{Clock, Cx, Event, Identity, Kv, KvClient, Node, Reply, ReplyTo, Request, Talks, Value, all};
+use crate::{
+    Clock, Cx, Event, Identity, Kv, KvClient, Node, Reply, ReplyTo, Request, Talks, Value, all,
+};
 
 /// The counter with one key per node.
 #[derive(Debug)]
@@ -35,7 +37,12 @@ impl Keys {
     /// A node that has not started.
     pub fn new(settings: &Settings) -> Self {
         let settings = settings.clone();
-        Self { settings, waiting: Batch::default(), adding: false, talks: Talks::new() }
+        Self {
+            settings,
+            waiting: Batch::default(),
+            adding: false,
+            talks: Talks::new(),
+        }
     }
 
     fn start_add(&mut self, cx: &mut Cx<'_>) -> Option<Ended> {
@@ -45,7 +52,11 @@ impl Keys {
         let give_up_at = self.waiting.give_up_at(&self.settings)?;
         let mut batch = std::mem::take(&mut self.waiting);
         let key = key_of(cx.me().as_str());
-        let Settings { question_timeout, attempts, .. } = self.settings;
+        let Settings {
+            question_timeout,
+            attempts,
+            ..
+        } = self.settings;
         self.adding = true;
         self.talks.start(cx, |line| async move {
             let kv = KvClient::seq_kv(line, question_timeout).until(give_up_at);
@@ -69,7 +80,9 @@ impl Keys {
         let mut next = ended;
         while let Some(ended) = next.take() {
             match ended {
-                Ended::Read(from, sum) => cx.reply(from, sum.map_or_else(Reply::from, Reply::Counter)),
+                Ended::Read(from, sum) => {
+                    cx.reply(from, sum.map_or_else(Reply::from, Reply::Counter))
+                }
                 Ended::Added(mut batch, added) => {
                     batch.answer_adds(cx, &added);
                     self.adding = false;
@@ -83,7 +96,10 @@ impl Keys {
 impl Node for Keys {
     fn step(&mut self, cx: &mut Cx<'_>, event: Event) {
         let ended = match event {
-            Event::Request { from, request: Request::Read } => self.start_read(cx, from),
+            Event::Request {
+                from,
+                request: Request::Read,
+            } => self.start_read(cx, from),
             Event::Request { from, request } => {
                 self.waiting.push(cx, from, &request);
                 self.start_add(cx)
@@ -101,9 +117,13 @@ fn key_of(node: &str) -> String {
 }
 
 async fn add<K: Kv>(kv: &K, key: &str, batch: &mut Batch, attempts: u32) -> Result<i64, Failure> {
-    let total = read_int_patiently(kv, key, attempts).await.map_err(Failure::before_change)?;
+    let total = read_int_patiently(kv, key, attempts)
+        .await
+        .map_err(Failure::before_change)?;
     let increased = batch.apply(total, false);
-    kv.write(key, Value::from(increased)).await.map_err(Failure::of_change)?;
+    kv.write(key, Value::from(increased))
+        .await
+        .map_err(Failure::of_change)?;
     Ok(increased)
 }
 
@@ -113,12 +133,19 @@ async fn read<K: Kv, C: Clock>(
     identity: &Identity,
     settings: &Settings,
 ) -> Result<i128, Failure> {
-    let Settings { fence, attempts, .. } = *settings;
-    fence.raise(kv, clock, identity, attempts).await.map_err(Failure::before_change)?;
+    let Settings {
+        fence, attempts, ..
+    } = *settings;
+    fence
+        .raise(kv, clock, identity, attempts)
+        .await
+        .map_err(Failure::before_change)?;
     let totals = all(identity.nodes.iter().map(|node| async move {
         let key = key_of(node.as_str());
         int_of(&key, fence.read(kv, &key, attempts).await?.as_ref())
     }));
     let totals = totals.await.into_iter().map(|total| total.map(i128::from));
-    totals.sum::<Result<i128, _>>().map_err(Failure::before_change)
+    totals
+        .sum::<Result<i128, _>>()
+        .map_err(Failure::before_change)
 }

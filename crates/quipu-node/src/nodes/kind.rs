@@ -157,7 +157,9 @@ impl NodeKind {
         match self {
             Self::Echo => "returns the payload of each request",
             Self::UniqueIds => "unique identifiers, made without communication",
-            Self::Broadcast => "messages gossiped to all nodes over a star, a tree or the given topology",
+            Self::Broadcast => {
+                "messages gossiped to all nodes over a star, a tree or the given topology"
+            }
             Self::GSet => "a gossiped grow-only set",
             Self::OrSet => "a gossiped set with removal: an add wins over a concurrent remove",
             Self::MvRegister => {
@@ -171,20 +173,28 @@ impl NodeKind {
             }
             Self::Text => "a gossiped text that every node can edit",
             Self::LinKv => "registers by key in the linearizable store",
-            Self::StaleKv => "registers by key in the sequentially consistent store: reads may be stale",
+            Self::StaleKv => {
+                "registers by key in the sequentially consistent store: reads may be stale"
+            }
             Self::Kafka => "logs in the linearizable store, extended by compare-and-swap",
             Self::OwnedKafka => {
                 "logs with one owner each, which alone extends them; spread by gossip: fewer messages"
             }
-            Self::LossyKafka => "logs in the linearizable store, read and written back: loses messages",
-            Self::LinTxn => "strictly serializable transactions over one key of the linearizable store",
+            Self::LossyKafka => {
+                "logs in the linearizable store, read and written back: loses messages"
+            }
+            Self::LinTxn => {
+                "strictly serializable transactions over one key of the linearizable store"
+            }
             Self::StaleTxn => {
                 "transactions over one key of the sequentially consistent store: serializable, but reads may be stale"
             }
             Self::Txn => "gossiped registers: transactions are read committed, even in partitions",
             Self::DirtyTxn => "the same, but the writes of a refused transaction remain visible",
             Self::Lossy => "read, add, write: loses updates; wrong in 100 % of stock tests",
-            Self::Cas => "compare-and-swap loop, plain reads: stale final reads in about 66 % of stock tests",
+            Self::Cas => {
+                "compare-and-swap loop, plain reads: stale final reads in about 66 % of stock tests"
+            }
             Self::Keys => "a key per node, plain reads summed: stale in about 34 % of stock tests",
             Self::Locked => {
                 "a lock with lease and fencing token in the store: correct on Maelstrom's store, but slow"
@@ -195,9 +205,13 @@ impl NodeKind {
             Self::Chain => {
                 "one key whose values never repeat: linearizable on every sequentially consistent store"
             }
-            Self::Gossip => "a gossiped PN-counter: needs no store, and stays available in partitions",
+            Self::Gossip => {
+                "a gossiped PN-counter: needs no store, and stays available in partitions"
+            }
             Self::Store => "a counter in the replicated keyspace that `quipu serve` runs",
-            Self::StoreSet => "a set with removal in the replicated keyspace that `quipu serve` runs",
+            Self::StoreSet => {
+                "a set with removal in the replicated keyspace that `quipu serve` runs"
+            }
         }
     }
 
@@ -230,19 +244,24 @@ impl NodeKind {
 
     /// The nodes that serve a workload.
     pub fn serving(workload: &str) -> impl Iterator<Item = Self> {
-        Self::ALL.into_iter().filter(move |kind| kind.serves().contains(&workload))
+        Self::ALL
+            .into_iter()
+            .filter(move |kind| kind.serves().contains(&workload))
     }
 
     /// The node that serves a workload if none is chosen. Of the counters, this is the one that is correct on every
     /// sequentially consistent store. `None` if no node serves the workload.
     pub fn by_default(workload: &str) -> Option<Self> {
-        Self::serving(workload).find(|kind| *kind == Self::Chain).or_else(|| Self::serving(workload).next())
+        Self::serving(workload)
+            .find(|kind| *kind == Self::Chain)
+            .or_else(|| Self::serving(workload).next())
     }
 
     /// The parts of the node that can be left out with [`Settings::without`].
     pub const fn remedies(self) -> &'static [Remedy] {
         use Remedy::{
-            Additions, Barrier, Context, Escrow, Floors, Helping, Incarnation, Origins, Settling, Siblings,
+            Additions, Barrier, Context, Escrow, Floors, Helping, Incarnation, Origins, Settling,
+            Siblings,
         };
         match self {
             Self::Chain => &[Settling, Barrier, Incarnation, Helping],

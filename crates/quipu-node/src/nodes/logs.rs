@@ -18,8 +18,8 @@ use super::failure::{Failure, read_patiently};
 use super::per_request::{Call, PerRequest};
 use super::settings::Settings;
 use crate::{
-    Kv, KvClient, KvError, LogMessages, LogOffsets, LogReply, LogRequest, Node, Reply, Request, Service,
-    Value, all,
+    Kv, KvClient, KvError, LogMessages, LogOffsets, LogReply, LogRequest, Node, Reply, Request,
+    Service, Value, all,
 };
 
 /// Creates a node that keeps logs in the linearizable store. With `swaps`, it changes them by compare-and-swap;
@@ -27,16 +27,25 @@ use crate::{
 pub fn logs(settings: &Settings, swaps: bool) -> impl Node + use<> {
     let settings = settings.clone();
     PerRequest::new(move |call: Call, request| {
-        let store = Store { kv: settings.client(Service::LinKv, &call), attempts: settings.attempts, swaps };
+        let store = Store {
+            kv: settings.client(Service::LinKv, &call),
+            attempts: settings.attempts,
+            swaps,
+        };
         let tag = call.line.random_below(u64::MAX);
         async move {
-            let Request::Log(request) = request else { return Reply::not_served(&request) };
+            let Request::Log(request) = request else {
+                return Reply::not_served(&request);
+            };
             let served = match request {
-                LogRequest::Send { key, message } => store.send(&key, message, tag).await.map(LogReply::Sent),
-                LogRequest::Poll(offsets) => store.poll(&offsets).await.map(LogReply::Polled),
-                LogRequest::CommitOffsets(offsets) => {
-                    store.commit(&offsets).await.map(|()| LogReply::OffsetsCommitted)
+                LogRequest::Send { key, message } => {
+                    store.send(&key, message, tag).await.map(LogReply::Sent)
                 }
+                LogRequest::Poll(offsets) => store.poll(&offsets).await.map(LogReply::Polled),
+                LogRequest::CommitOffsets(offsets) => store
+                    .commit(&offsets)
+                    .await
+                    .map(|()| LogReply::OffsetsCommitted),
                 LogRequest::ListCommittedOffsets(keys) => {
                     store.committed(&keys).await.map(LogReply::CommittedOffsets)
                 }
@@ -70,7 +79,9 @@ impl Store {
     async fn poll(&self, offsets: &LogOffsets) -> Result<LogMessages, Failure> {
         let read = offsets.iter().map(|(key, from)| async move {
             let held = self.read(&log_key(key)).await?;
-            let messages = (0..).zip(list(held.as_ref())).filter(|(offset, _)| offset >= from);
+            let messages = (0..)
+                .zip(list(held.as_ref()))
+                .filter(|(offset, _)| offset >= from);
             let content = |entry: &Value| list(Some(entry)).first().cloned().unwrap_or(Value::Null);
             let messages = messages.map(|(offset, entry)| (offset, content(entry)));
             Ok((Arc::clone(key), messages.collect::<Vec<_>>()))
@@ -82,13 +93,19 @@ impl Store {
             return Err(failure.clone());
         }
         // A poll may leave out logs. So a lost answer about one of them does not hold up the others.
-        Ok(logs.into_iter().filter_map(Result::ok).filter(|(_, messages)| !messages.is_empty()).collect())
+        Ok(logs
+            .into_iter()
+            .filter_map(Result::ok)
+            .filter(|(_, messages)| !messages.is_empty())
+            .collect())
     }
 
     async fn commit(&self, offsets: &LogOffsets) -> Result<(), Failure> {
         let commit = offsets.iter().map(|(key, offset)| async move {
             let grow = |held: Option<&Value>| {
-                let is_higher = held.and_then(Value::as_int).is_none_or(|known| known < i128::from(*offset));
+                let is_higher = held
+                    .and_then(Value::as_int)
+                    .is_none_or(|known| known < i128::from(*offset));
                 (is_higher.then(|| (*offset).into()), ())
             };
             self.change(&commit_key(key), grow).await
@@ -118,7 +135,9 @@ impl Store {
     }
 
     async fn read(&self, key: &str) -> Result<Option<Value>, Failure> {
-        read_patiently(&self.kv, key, self.attempts).await.map_err(Failure::before_change)
+        read_patiently(&self.kv, key, self.attempts)
+            .await
+            .map_err(Failure::before_change)
     }
 
     /// Changes the value under `key`. `next` returns the new value and the result. It returns no new value if the held
@@ -134,9 +153,13 @@ impl Store {
             let held = read_patiently(&self.kv, key, self.attempts).await;
             let held = held.map_err(|error| Failure::after(error, unsettled))?;
             let (value, result) = next(held.as_ref());
-            let Some(value) = value else { return Ok(result) };
+            let Some(value) = value else {
+                return Ok(result);
+            };
             let changed = if self.swaps {
-                self.kv.compare_and_swap(key, held.unwrap_or(Value::Null), value, true).await
+                self.kv
+                    .compare_and_swap(key, held.unwrap_or(Value::Null), value, true)
+                    .await
             } else {
                 self.kv.write(key, value).await
             };

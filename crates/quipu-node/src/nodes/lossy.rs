@@ -34,9 +34,13 @@ pub fn lossy(settings: &Settings) -> impl Node + use<> {
 }
 
 async fn add<K: Kv>(kv: &K, delta: i64, attempts: u32) -> Result<(), Failure> {
-    let sum = read_int_patiently(kv, KEY, attempts).await.map_err(Failure::before_change)?;
+    let sum = read_int_patiently(kv, KEY, attempts)
+        .await
+        .map_err(Failure::before_change)?;
     let increased = sum.checked_add(delta).ok_or(Failure::Overflow)?;
-    kv.write(KEY, increased.into()).await.map_err(Failure::of_change)
+    kv.write(KEY, increased.into())
+        .await
+        .map_err(Failure::of_change)
 }
 
 /// Reads the sum with the fence from the settings.
@@ -46,7 +50,9 @@ pub(super) async fn read_fenced<K: Kv, C: Clock>(
     identity: &Identity,
     settings: &Settings,
 ) -> Result<i64, Failure> {
-    let Settings { fence, attempts, .. } = *settings;
+    let Settings {
+        fence, attempts, ..
+    } = *settings;
     let read = async {
         fence.raise(kv, clock, identity, attempts).await?;
         int_of(KEY, fence.read(kv, KEY, attempts).await?.as_ref())

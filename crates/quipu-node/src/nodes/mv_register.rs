@@ -28,12 +28,18 @@ pub struct MvRegisterNode {
 impl MvRegisterNode {
     /// Creates a register without values.
     pub fn new(settings: &Settings) -> Self {
-        Self { register: Replica::new(settings, Records::Own), siblings: settings.has(Remedy::Siblings) }
+        Self {
+            register: Replica::new(settings, Records::Own),
+            siblings: settings.has(Remedy::Siblings),
+        }
     }
 
     fn request(&mut self, cx: &mut Cx<'_>, request: Request) -> Reply {
         match request {
-            Request::Write { value, context: Some(context) } => match from_value(&context) {
+            Request::Write {
+                value,
+                context: Some(context),
+            } => match from_value(&context) {
                 Some(read) if self.siblings => self.write(cx, Some(&read), value),
                 Some(_) => self.write(cx, None, value),
                 None => Reply::error(
@@ -41,7 +47,10 @@ impl MvRegisterNode {
                     "the `context` of `write` must be the unchanged context of a read",
                 ),
             },
-            Request::Write { value, context: None } => self.write(cx, None, value),
+            Request::Write {
+                value,
+                context: None,
+            } => self.write(cx, None, value),
             Request::Read => {
                 let register = self.register.state();
                 Reply::Siblings {
@@ -88,16 +97,24 @@ fn to_value(context: &CausalContext) -> Value {
             _ => writes.push((replica, vec![number])),
         }
     }
-    Value::map(writes.into_iter().map(|(replica, numbers)| (replica, Value::List(numbers.into()))))
+    Value::map(
+        writes
+            .into_iter()
+            .map(|(replica, numbers)| (replica, Value::List(numbers.into()))),
+    )
 }
 
 /// Parses the context of a request. Returns `None` if it does not have the form that [`to_value`] creates.
 fn from_value(context: &Value) -> Option<ReadContext> {
-    let Value::Map(replicas) = context else { return None };
+    let Value::Map(replicas) = context else {
+        return None;
+    };
     let mut dots = CausalContext::default();
     for (replica, numbers) in replicas.iter() {
         let replica: ReplicaId = replica.parse().ok()?;
-        let Value::List(numbers) = numbers else { return None };
+        let Value::List(numbers) = numbers else {
+            return None;
+        };
         for number in numbers.iter() {
             let number = u64::try_from(number.as_int()?).ok()?;
             dots.insert(Dot::new(replica, number.try_into().ok()?));

@@ -25,14 +25,19 @@ pub struct OrSetNode {
 impl OrSetNode {
     /// Creates an empty set.
     pub fn new(settings: &Settings) -> Self {
-        Self { set: Replica::new(settings, Records::Own), contexts: settings.has(Remedy::Context) }
+        Self {
+            set: Replica::new(settings, Records::Own),
+            contexts: settings.has(Remedy::Context),
+        }
     }
 
     fn request(&mut self, cx: &mut Cx<'_>, request: Request) -> Reply {
         match request {
             Request::AddElement(element) => self.change(cx, ChangeKind::Add, element),
             Request::RemoveElement(element) => self.change(cx, ChangeKind::Remove, element),
-            Request::Read => Reply::Elements(self.set.state().value().into_iter().cloned().collect()),
+            Request::Read => {
+                Reply::Elements(self.set.state().value().into_iter().cloned().collect())
+            }
             other => Reply::not_served_by_set(&other),
         }
     }
@@ -57,7 +62,13 @@ impl Node for OrSetNode {
                 cx.reply(from, reply);
             }
             Event::Peer { from, message } if !self.contexts => {
-                self.set.step(cx, Event::Peer { from, message: without_removals(message) });
+                self.set.step(
+                    cx,
+                    Event::Peer {
+                        from,
+                        message: without_removals(message),
+                    },
+                );
             }
             other => self.set.step(cx, other),
         }
@@ -67,7 +78,11 @@ impl Node for OrSetNode {
 
 /// Drops the removals from a message and keeps its elements.
 fn without_removals(mut message: PeerMessage) -> PeerMessage {
-    if let PeerMessage::GossipDelta { state: GossipState::OrSet(set), .. } = &mut message {
+    if let PeerMessage::GossipDelta {
+        state: GossipState::OrSet(set),
+        ..
+    } = &mut message
+    {
         **set = Causal::from(set.store().clone());
     }
     message

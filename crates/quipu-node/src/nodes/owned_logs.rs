@@ -22,8 +22,8 @@ use quipu_crdt::GSet;
 use super::replica::{Records, Replica};
 use super::settings::Settings;
 use crate::{
-    Cx, ErrorKind, Event, LogMessages, LogOffsets, LogReply, LogRequest, Node, NodeId, PeerMessage, Reply,
-    ReplyTo, Request, Timer, Value,
+    Cx, ErrorKind, Event, LogMessages, LogOffsets, LogReply, LogRequest, Node, NodeId, PeerMessage,
+    Reply, ReplyTo, Request, Timer, Value,
 };
 
 /// The time after which a message is sent to the owner again.
@@ -72,7 +72,10 @@ impl OwnedLogs {
 
     /// Creates a node without messages that replicates committed offsets too.
     pub fn sharing_commits(settings: &Settings) -> Self {
-        Self { shares_commits: true, ..Self::new(settings) }
+        Self {
+            shares_commits: true,
+            ..Self::new(settings)
+        }
     }
 
     fn request(&mut self, cx: &mut Cx<'_>, from: ReplyTo, request: LogRequest) {
@@ -87,8 +90,9 @@ impl OwnedLogs {
                 for (key, offset) in offsets {
                     if self.raise_committed(Arc::clone(&key), offset) && self.shares_commits {
                         let entry = Value::List([Value::Text(key), offset.into()].into());
-                        let Ok(_) =
-                            self.entries.change(cx, |entries, _| Ok::<_, Infallible>(entries.insert(entry)));
+                        let Ok(_) = self
+                            .entries
+                            .change(cx, |entries, _| Ok::<_, Infallible>(entries.insert(entry)));
                     }
                 }
                 LogReply::OffsetsCommitted
@@ -103,7 +107,10 @@ impl OwnedLogs {
 
     /// Raises the committed offset of a log. Returns false if it was at least as high already.
     fn raise_committed(&mut self, key: Arc<str>, offset: u64) -> bool {
-        let is_higher = self.committed.get(&key).is_none_or(|committed| *committed < offset);
+        let is_higher = self
+            .committed
+            .get(&key)
+            .is_none_or(|committed| *committed < offset);
         if is_higher {
             self.committed.insert(key, offset);
         }
@@ -115,7 +122,9 @@ impl OwnedLogs {
         let messages = |(key, from): (Arc<str>, u64)| {
             let known = (0..).zip(self.logs.get(&key)?.range(from..));
             let next = known.take_while(|(distance, (offset, _))| *offset - from == *distance);
-            let next: Vec<_> = next.map(|(_, (offset, message))| (*offset, message.clone())).collect();
+            let next: Vec<_> = next
+                .map(|(_, (offset, message))| (*offset, message.clone()))
+                .collect();
             (!next.is_empty()).then_some((key, next))
         };
         offsets.into_iter().filter_map(messages).collect()
@@ -123,10 +132,15 @@ impl OwnedLogs {
 
     /// Sends a client's message to the owner of its log, or appends it if that is this node.
     fn pass_on(&mut self, cx: &mut Cx<'_>, count: u64) {
-        let Some((from, key, content)) = self.waiting.get(&count) else { return };
+        let Some((from, key, content)) = self.waiting.get(&count) else {
+            return;
+        };
         if cx.now() >= self.settings.give_up_at(from.deadline) {
             if let Some((from, ..)) = self.waiting.remove(&count) {
-                cx.reply(from, Reply::error(ErrorKind::Timeout, "the owner of the log did not answer"));
+                cx.reply(
+                    from,
+                    Reply::error(ErrorKind::Timeout, "the owner of the log did not answer"),
+                );
             }
             return;
         }
@@ -135,7 +149,15 @@ impl OwnedLogs {
         if owner == *cx.me() {
             self.append(cx, key, content, (boot, count));
         } else {
-            cx.send(&owner, PeerMessage::LogMessage { boot, count, key, content });
+            cx.send(
+                &owner,
+                PeerMessage::LogMessage {
+                    boot,
+                    count,
+                    key,
+                    content,
+                },
+            );
         }
         if self.waiting.contains_key(&count) {
             cx.set_timer(RESEND_AFTER, Timer::Deadline(count));
@@ -149,8 +171,16 @@ impl OwnedLogs {
         }
         let last = self.logs.get(&key).and_then(|log| log.last_key_value());
         let offset = last.map_or(0, |(last, _)| last.saturating_add(1));
-        let entry = Entry { key, offset, message, id }.into_value();
-        let Ok(made) = self.entries.change(cx, |entries, _| Ok::<_, Infallible>(entries.insert(entry)));
+        let entry = Entry {
+            key,
+            offset,
+            message,
+            id,
+        }
+        .into_value();
+        let Ok(made) = self
+            .entries
+            .change(cx, |entries, _| Ok::<_, Infallible>(entries.insert(entry)));
         self.learn(cx, &made);
     }
 
@@ -158,12 +188,20 @@ impl OwnedLogs {
     fn learn(&mut self, cx: &mut Cx<'_>, news: &GSet<Value>) {
         for entry in news {
             if let Some([Value::Text(key), offset]) = entry.as_list()
-                && let Some(offset) = offset.as_int().and_then(|offset| u64::try_from(offset).ok())
+                && let Some(offset) = offset
+                    .as_int()
+                    .and_then(|offset| u64::try_from(offset).ok())
             {
                 self.raise_committed(Arc::clone(key), offset);
             }
         }
-        for Entry { key, offset, message, id } in news.iter().filter_map(Entry::of) {
+        for Entry {
+            key,
+            offset,
+            message,
+            id,
+        } in news.iter().filter_map(Entry::of)
+        {
             self.logs.entry(key).or_default().insert(offset, message);
             self.placed.insert(id, offset);
             if id.0 == cx.boot()
@@ -178,9 +216,21 @@ impl OwnedLogs {
 impl Node for OwnedLogs {
     fn step(&mut self, cx: &mut Cx<'_>, event: Event) {
         match event {
-            Event::Request { from, request: Request::Log(request) } => self.request(cx, from, request),
+            Event::Request {
+                from,
+                request: Request::Log(request),
+            } => self.request(cx, from, request),
             Event::Request { from, request } => cx.reply(from, Reply::not_served(&request)),
-            Event::Peer { message: PeerMessage::LogMessage { boot, count, key, content }, .. } => {
+            Event::Peer {
+                message:
+                    PeerMessage::LogMessage {
+                        boot,
+                        count,
+                        key,
+                        content,
+                    },
+                ..
+            } => {
                 self.append(cx, key, content, (boot, count));
             }
             Event::Peer { from, message } => {
@@ -202,22 +252,47 @@ impl Node for OwnedLogs {
 
 /// The only node that appends to a log.
 fn owner<'a>(nodes: &'a [NodeId], key: &str) -> &'a NodeId {
-    let hash = key.bytes().fold(0_usize, |hash, byte| hash.wrapping_mul(31).wrapping_add(byte.into()));
+    let hash = key.bytes().fold(0_usize, |hash, byte| {
+        hash.wrapping_mul(31).wrapping_add(byte.into())
+    });
     &nodes[hash % nodes.len()]
 }
 
 impl Entry {
     fn into_value(self) -> Value {
-        let Self { key, offset, message, id } = self;
-        Value::List([Value::Text(key), offset.into(), message, id.0.into(), id.1.into()].into())
+        let Self {
+            key,
+            offset,
+            message,
+            id,
+        } = self;
+        Value::List(
+            [
+                Value::Text(key),
+                offset.into(),
+                message,
+                id.0.into(),
+                id.1.into(),
+            ]
+            .into(),
+        )
     }
 
     /// Reads an entry. Returns `None` if [`Entry::into_value`] did not create it.
     fn of(value: &Value) -> Option<Self> {
-        let Value::List(parts) = value else { return None };
-        let [Value::Text(key), offset, message, boot, count] = &**parts else { return None };
+        let Value::List(parts) = value else {
+            return None;
+        };
+        let [Value::Text(key), offset, message, boot, count] = &**parts else {
+            return None;
+        };
         let number = |value: &Value| u64::try_from(value.as_int()?).ok();
         let id = (number(boot)?, number(count)?);
-        Some(Self { key: Arc::clone(key), offset: number(offset)?, message: message.clone(), id })
+        Some(Self {
+            key: Arc::clone(key),
+            offset: number(offset)?,
+            message: message.clone(),
+            id,
+        })
     }
 }

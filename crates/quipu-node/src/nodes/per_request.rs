@@ -35,7 +35,10 @@ where
 {
     /// Creates a node that answers every request with `handler`.
     pub const fn new(handler: H) -> Self {
-        Self { handler, talks: Talks::new() }
+        Self {
+            handler,
+            talks: Talks::new(),
+        }
     }
 }
 
@@ -50,7 +53,14 @@ where
                 let identity = Arc::new(cx.identity.clone());
                 let handler = &self.handler;
                 self.talks.start(cx, |line| {
-                    let reply = handler(Call { line, identity, deadline: from.deadline }, request);
+                    let reply = handler(
+                        Call {
+                            line,
+                            identity,
+                            deadline: from.deadline,
+                        },
+                        request,
+                    );
                     async move { (from, reply.await) }
                 })
             }
@@ -66,6 +76,8 @@ where
 
 impl<H> fmt::Debug for PerRequest<H> {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.debug_struct("PerRequest").field("talks", &self.talks).finish_non_exhaustive()
+        f.debug_struct("PerRequest")
+            .field("talks", &self.talks)
+            .finish_non_exhaustive()
     }
 }

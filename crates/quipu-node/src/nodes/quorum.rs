@@ -75,11 +75,16 @@ impl Quorum {
         };
         self.started += 1;
         let op = self.started;
-        self.ops.insert(op, (from, count, matches!(request, Request::Add(_))));
+        self.ops
+            .insert(op, (from, count, matches!(request, Request::Add(_))));
         cx.set_timer(self.answer_within, Timer::Deadline(op));
         let Count { key, delta } = count;
         let leader = cx.nodes()[0].clone();
-        let message = if delta == 0 { Message::Read { op, key } } else { Message::Apply { op, key, delta } };
+        let message = if delta == 0 {
+            Message::Read { op, key }
+        } else {
+            Message::Apply { op, key, delta }
+        };
         self.tell(cx, &leader, message);
     }
 
@@ -125,9 +130,25 @@ impl Quorum {
         self.values.insert(key, value);
         self.position += 1;
         let position = self.position;
-        self.pending.insert(position, Entry { origin: origin.clone(), op, value, kept_by: Vec::new() });
+        self.pending.insert(
+            position,
+            Entry {
+                origin: origin.clone(),
+                op,
+                value,
+                kept_by: Vec::new(),
+            },
+        );
         for peer in cx.peers().cloned().collect::<Vec<_>>() {
-            cx.send(&peer, Message::Keep { op: position, key, delta }.to_message());
+            cx.send(
+                &peer,
+                Message::Keep {
+                    op: position,
+                    key,
+                    delta,
+                }
+                .to_message(),
+            );
         }
         cx.persist(encode(key, delta));
         self.written += 1;
@@ -135,12 +156,16 @@ impl Quorum {
     }
 
     fn kept(&mut self, cx: &mut Cx<'_>, position: u64, by: NodeId) {
-        let Some(entry) = self.pending.get_mut(&position) else { return };
+        let Some(entry) = self.pending.get_mut(&position) else {
+            return;
+        };
         if !entry.kept_by.contains(&by) {
             entry.kept_by.push(by);
         }
         if entry.kept_by.len() > cx.nodes().len() / 2
-            && let Some(Entry { origin, op, value, .. }) = self.pending.remove(&position)
+            && let Some(Entry {
+                origin, op, value, ..
+            }) = self.pending.remove(&position)
         {
             self.tell(cx, &origin, Message::Done { op, value });
         }
@@ -148,7 +173,11 @@ impl Quorum {
 
     /// Counts the leader among the nodes that have its durable changes.
     fn synced(&mut self, cx: &mut Cx<'_>, records: u64) {
-        while let Some(first) = self.unsynced.first_entry().filter(|first| *first.key() <= records) {
+        while let Some(first) = self
+            .unsynced
+            .first_entry()
+            .filter(|first| *first.key() <= records)
+        {
             let (position, me) = (first.remove(), cx.me().clone());
             self.kept(cx, position, me);
         }
@@ -167,13 +196,26 @@ impl Node for Quorum {
             Event::Start { recovered } => self.start(cx, &recovered),
             Event::Request { from, request } => self.request(cx, from, &request),
             Event::Peer { from, message } => {
-                if let Some(message) = Message::of_message(&message).filter(|_| cx.nodes().contains(&from)) {
+                if let Some(message) =
+                    Message::of_message(&message).filter(|_| cx.nodes().contains(&from))
+                {
                     self.hear(cx, &from, message);
                 }
             }
             Event::Timer(Timer::Deadline(op)) => {
-                let reads = self.ops.get(&op).is_some_and(|(_, count, _)| count.delta == 0);
-                self.end(cx, op, if reads { Outcome::Failed } else { Outcome::Unknown });
+                let reads = self
+                    .ops
+                    .get(&op)
+                    .is_some_and(|(_, count, _)| count.delta == 0);
+                self.end(
+                    cx,
+                    op,
+                    if reads {
+                        Outcome::Failed
+                    } else {
+                        Outcome::Unknown
+                    },
+                );
             }
             Event::Durable { records } => self.synced(cx, records),
             Event::Timer(_) | Event::Answer { .. } => {}

@@ -81,7 +81,10 @@ impl<S: Replicated + Serialize + DeserializeOwned> Replica<S> {
             Ok(made.clone())
         })?;
         if self.incarnations && !made.is_bottom() {
-            cx.persist(encode(id.incarnation, self.unrecorded.iter().chain([&made])));
+            cx.persist(encode(
+                id.incarnation,
+                self.unrecorded.iter().chain([&made]),
+            ));
             self.unrecorded.clear();
         }
         Ok(made)
@@ -100,7 +103,12 @@ impl<S: Replicated + Serialize + DeserializeOwned> Replica<S> {
     }
 
     /// Passes a peer's message to gossip, and returns what the state has gained, if anything.
-    pub(super) fn peer(&mut self, cx: &mut Cx<'_>, from: &NodeId, message: PeerMessage) -> Option<S> {
+    pub(super) fn peer(
+        &mut self,
+        cx: &mut Cx<'_>,
+        from: &NodeId,
+        message: PeerMessage,
+    ) -> Option<S> {
         let news = self.gossip.peer(cx, from, message)?;
         if self.records == Records::WithGround {
             match self.unrecorded.get_mut(APART - 1) {
@@ -139,17 +147,22 @@ const APART: usize = 8;
 const VERSION: u8 = 1;
 
 /// Writes the version, the incarnation, and the deltas one after the other.
-fn encode<'a, S: Serialize + 'a>(incarnation: u64, mut deltas: impl Iterator<Item = &'a S>) -> Record {
+fn encode<'a, S: Serialize + 'a>(
+    incarnation: u64,
+    mut deltas: impl Iterator<Item = &'a S>,
+) -> Record {
     // Serialising into memory cannot fail, because every type knows its length in advance.
     let head = postcard::to_allocvec(&(VERSION, incarnation));
-    let content =
-        head.and_then(|head| deltas.try_fold(head, |content, delta| postcard::to_extend(delta, content)));
+    let content = head.and_then(|head| {
+        deltas.try_fold(head, |content, delta| postcard::to_extend(delta, content))
+    });
     Record(content.expect("plain data can always be written"))
 }
 
 /// Decodes the incarnation and the joined deltas of a record. Returns `None` if [`encode`] did not create it.
 fn decode<S: Lattice + DeserializeOwned>(record: &Record) -> Option<(u64, S)> {
-    let ((version, incarnation), mut rest) = postcard::take_from_bytes::<(u8, u64)>(&record.0).ok()?;
+    let ((version, incarnation), mut rest) =
+        postcard::take_from_bytes::<(u8, u64)>(&record.0).ok()?;
     let mut state = S::default();
     while version == VERSION && !rest.is_empty() {
         let (delta, after) = postcard::take_from_bytes::<S>(rest).ok()?;
@@ -164,5 +177,9 @@ pub(super) fn change_of<S: DotStore>(kind: ChangeKind, delta: &Causal<S>) -> Cha
     let names = |dots: &CausalContext| dots.dots().map(|dot| dot.to_string().into()).collect();
     let made = delta.store().dots();
     let removed = delta.context().difference(&made);
-    Change { kind, added: names(&made), removed: names(&removed) }
+    Change {
+        kind,
+        added: names(&made),
+        removed: names(&removed),
+    }
 }

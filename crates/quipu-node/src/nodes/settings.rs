@@ -61,7 +61,8 @@ impl Settings {
 
     /// A client of a service, for one request. It stops in time for an answer to the request.
     pub(super) fn client(&self, service: Service, call: &Call) -> KvClient {
-        KvClient::new(call.line.clone(), service, self.question_timeout).until(self.give_up_at(call.deadline))
+        KvClient::new(call.line.clone(), service, self.question_timeout)
+            .until(self.give_up_at(call.deadline))
     }
 
     /// Returns true unless the remedy is left out.
@@ -158,9 +159,16 @@ impl FromStr for Remedy {
 pub struct UnknownName(String);
 
 impl UnknownName {
-    pub(super) fn new(what: &str, name: &str, known: impl IntoIterator<Item = &'static str>) -> Self {
+    pub(super) fn new(
+        what: &str,
+        name: &str,
+        known: impl IntoIterator<Item = &'static str>,
+    ) -> Self {
         let known: Vec<_> = known.into_iter().collect();
-        Self(format!("there is no {what} `{name}`; there are: {}", known.join(", ")))
+        Self(format!(
+            "there is no {what} `{name}`; there are: {}",
+            known.join(", ")
+        ))
     }
 }
 

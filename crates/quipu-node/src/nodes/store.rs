@@ -5,8 +5,8 @@ use std::time::Duration;
 
 use quipu_crdt::{NodeName, ReplicaId};
 use quipu_site::{
-    CausalBuffer, Effect, Hello, Input, MemoryWal, Now, Opened, Peer, Settings, Site, SteadyTime, Wal,
-    WallTime,
+    CausalBuffer, Effect, Hello, Input, MemoryWal, Now, Opened, Peer, Settings, Site, SteadyTime,
+    Wal, WallTime,
 };
 use quipu_store::{Database, Frame, Replies, Reply as Answer, Store, execute};
 
@@ -65,7 +65,12 @@ impl StoreNode {
         Self {
             serves,
             // The name is known from `Event::Start` on, which comes first.
-            site: open(ReplicaId::new(NodeName::new(""), 0), 0, &mut MemoryWal::default(), Vec::new()),
+            site: open(
+                ReplicaId::new(NodeName::new(""), 0),
+                0,
+                &mut MemoryWal::default(),
+                Vec::new(),
+            ),
             wal: MemoryWal::default(),
             persisted: 0,
             peers: Vec::new(),
@@ -80,8 +85,11 @@ impl StoreNode {
         let me = ReplicaId::new(NodeName::new(cx.me().as_str()), incarnation);
         self.site = open(me, cx.boot(), &mut self.wal, recovered);
         self.persisted = self.wal.frames.len();
-        let other =
-            |id: &NodeId| Other { id: id.clone(), name: NodeName::new(id.as_str()), incarnation: None };
+        let other = |id: &NodeId| Other {
+            id: id.clone(),
+            name: NodeName::new(id.as_str()),
+            incarnation: None,
+        };
         self.peers = cx.peers().map(other).collect();
         self.record(cx);
         self.send(cx, true);
@@ -128,12 +136,25 @@ impl StoreNode {
         let Ok(member) = postcard::to_allocvec(element) else {
             return Reply::error(ErrorKind::Malformed, "this element cannot be stored");
         };
-        let names =
-            |store: &Store| store.additions(SET, &member).iter().map(|dot| dot.to_string().into()).collect();
+        let names = |store: &Store| {
+            store
+                .additions(SET, &member)
+                .iter()
+                .map(|dot| dot.to_string().into())
+                .collect()
+        };
         let removed = names(&self.site.store);
-        let command: &[u8] = if kind == ChangeKind::Add { b"SADD" } else { b"SREM" };
+        let command: &[u8] = if kind == ChangeKind::Add {
+            b"SADD"
+        } else {
+            b"SREM"
+        };
         self.call(&[command, SET, &member]);
-        Reply::Changed(Change { kind, added: names(&self.site.store), removed })
+        Reply::Changed(Change {
+            kind,
+            added: names(&self.site.store),
+            removed,
+        })
     }
 
     fn members(&mut self) -> Reply {
@@ -148,8 +169,13 @@ impl StoreNode {
     }
 
     fn sum(&mut self) -> Reply {
-        let Answer::Bulk(sum) = self.call(&[b"GET", COUNTER]) else { return Reply::Counter(0) };
-        match std::str::from_utf8(&sum).ok().and_then(|sum| sum.parse().ok()) {
+        let Answer::Bulk(sum) = self.call(&[b"GET", COUNTER]) else {
+            return Reply::Counter(0);
+        };
+        match std::str::from_utf8(&sum)
+            .ok()
+            .and_then(|sum| sum.parse().ok())
+        {
             Some(sum) => Reply::Counter(sum),
             None => Reply::error(ErrorKind::Abort, "the counter is not an integer"),
         }
@@ -188,7 +214,8 @@ impl StoreNode {
     /// Passes an event to the site, and returns the messages that it sends.
     fn pass(&mut self, cx: &mut Cx<'_>, input: Input<'_>) -> Vec<Vec<u8>> {
         let mut effects = Vec::new();
-        self.site.step(input, &mut self.wal, clocks(cx), &mut effects);
+        self.site
+            .step(input, &mut self.wal, clocks(cx), &mut effects);
         self.persist(cx);
         let message = |effect| match effect {
             Effect::Send(_, message) => Some(message.into_vec()),
@@ -206,17 +233,27 @@ impl StoreNode {
             let name = self.peers[at].name;
             let messages = self.pass(cx, Input::Room(name, MESSAGE));
             if is_round || !self.site.peer(name).is_none_or(Peer::is_idle) {
-                let messages = messages.iter().map(|message| Value::text(to_hex(message))).collect();
-                let content = Value::map([("hello", hello.clone()), ("messages", Value::List(messages))]);
+                let messages = messages
+                    .iter()
+                    .map(|message| Value::text(to_hex(message)))
+                    .collect();
+                let content = Value::map([
+                    ("hello", hello.clone()),
+                    ("messages", Value::List(messages)),
+                ]);
                 cx.send(&self.peers[at].id, PeerMessage::Custom { content });
             }
         }
     }
 
     fn receive(&mut self, cx: &mut Cx<'_>, from: &NodeId, content: &Value) {
-        let hello = content.get("hello").and_then(Value::as_text).and_then(from_hex);
+        let hello = content
+            .get("hello")
+            .and_then(Value::as_text)
+            .and_then(from_hex);
         let hello = hello.and_then(|hello| Hello::decode(&hello).ok());
-        let (Some(hello), Some(other)) = (hello, self.peers.iter_mut().find(|other| other.id == *from))
+        let (Some(hello), Some(other)) =
+            (hello, self.peers.iter_mut().find(|other| other.id == *from))
         else {
             return;
         };
@@ -227,8 +264,14 @@ impl StoreNode {
             // Nodes have names of their own and the same cluster, so nothing speaks against the link.
             let _ = self.site.link(&hello);
         }
-        let Some(Value::List(messages)) = content.get("messages") else { return };
-        for message in messages.iter().filter_map(Value::as_text).filter_map(from_hex) {
+        let Some(Value::List(messages)) = content.get("messages") else {
+            return;
+        };
+        for message in messages
+            .iter()
+            .filter_map(Value::as_text)
+            .filter_map(from_hex)
+        {
             self.pass(cx, Input::Received(name, &message));
         }
     }
@@ -246,8 +289,18 @@ fn open(me: ReplicaId, seed: u64, wal: &mut MemoryWal, recovered: Vec<Record>) -
             wal.append(frame, SteadyTime::ZERO);
         }
     }
-    let settings = Settings { chunk: MESSAGE, ..Settings::new(me.node.as_str()) };
-    Site::open(Opened { waiting, ..Opened::from(store) }, settings, seed)
+    let settings = Settings {
+        chunk: MESSAGE,
+        ..Settings::new(me.node.as_str())
+    };
+    Site::open(
+        Opened {
+            waiting,
+            ..Opened::from(store)
+        },
+        settings,
+        seed,
+    )
 }
 
 impl Node for StoreNode {
@@ -256,7 +309,10 @@ impl Node for StoreNode {
         match event {
             Event::Start { recovered } => self.start(cx, recovered),
             Event::Request { from, request } => self.request(cx, from, &request),
-            Event::Peer { from, message: PeerMessage::Custom { content } } => {
+            Event::Peer {
+                from,
+                message: PeerMessage::Custom { content },
+            } => {
                 self.receive(cx, &from, &content);
             }
             Event::Timer(Timer::Flush(_)) => {
@@ -276,7 +332,10 @@ impl Node for StoreNode {
 
 fn clocks(cx: &Cx<'_>) -> Now {
     let millis = u64::try_from(cx.now().since(Time::ZERO).as_millis()).unwrap_or(u64::MAX);
-    Now { wall: WallTime(millis), steady: SteadyTime(millis) }
+    Now {
+        wall: WallTime(millis),
+        steady: SteadyTime(millis),
+    }
 }
 
 fn to_hex(bytes: &[u8]) -> String {
@@ -289,6 +348,11 @@ fn to_hex(bytes: &[u8]) -> String {
 }
 
 fn from_hex(text: &str) -> Option<Vec<u8>> {
-    let (pairs, []) = text.as_bytes().as_chunks::<2>() else { return None };
-    pairs.iter().map(|pair| u8::from_str_radix(std::str::from_utf8(pair).ok()?, 16).ok()).collect()
+    let (pairs, []) = text.as_bytes().as_chunks::<2>() else {
+        return None;
+    };
+    pairs
+        .iter()
+        .map(|pair| u8::from_str_radix(std::str::from_utf8(pair).ok()?, 16).ok())
+        .collect()
 }

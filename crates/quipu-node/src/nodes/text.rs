@@ -25,11 +25,17 @@ pub struct TextNode {
 impl TextNode {
     /// Creates an empty text.
     pub fn new(settings: &Settings) -> Self {
-        Self { text: Replica::new(settings, Records::WithGround), shown: None }
+        Self {
+            text: Replica::new(settings, Records::WithGround),
+            shown: None,
+        }
     }
 
     fn shown(&mut self) -> Arc<str> {
-        Arc::clone(self.shown.get_or_insert_with(|| self.text.state().to_string().into()))
+        Arc::clone(
+            self.shown
+                .get_or_insert_with(|| self.text.state().to_string().into()),
+        )
     }
 
     fn request(&mut self, cx: &mut Cx<'_>, request: &Request) -> Reply {
@@ -43,9 +49,14 @@ impl TextNode {
     }
 
     fn insert(&mut self, cx: &mut Cx<'_>, position: u64, text: &str) -> Result<Reply, TextError> {
-        self.text.change(cx, |state, me| state.insert(me, place(position), text))?;
+        self.text
+            .change(cx, |state, me| state.insert(me, place(position), text))?;
         self.shown = None;
-        Ok(inserted(self.shown().chars(), position, text.chars().count()))
+        Ok(inserted(
+            self.shown().chars(),
+            position,
+            text.chars().count(),
+        ))
     }
 
     fn delete(&mut self, cx: &mut Cx<'_>, position: u64, length: u64) -> Result<Reply, TextError> {
@@ -85,9 +96,18 @@ pub(super) fn count(number: u64) -> usize {
 }
 
 /// Returns the reply to an insertion of `length` characters. `shown` is the text after the insertion.
-pub(super) fn inserted(mut shown: impl Iterator<Item = char>, position: u64, length: usize) -> Reply {
-    let after = count(position).checked_sub(1).and_then(|index| shown.by_ref().nth(index));
-    Reply::Inserted { after, before: shown.nth(length) }
+pub(super) fn inserted(
+    mut shown: impl Iterator<Item = char>,
+    position: u64,
+    length: usize,
+) -> Reply {
+    let after = count(position)
+        .checked_sub(1)
+        .and_then(|index| shown.by_ref().nth(index));
+    Reply::Inserted {
+        after,
+        before: shown.nth(length),
+    }
 }
 
 /// Returns the reply to a deletion. `shown` is the text before the deletion.

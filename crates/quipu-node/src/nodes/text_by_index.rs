@@ -22,13 +22,17 @@ pub(super) struct TextByIndex {
 
 impl TextByIndex {
     pub(super) fn new(settings: &Settings) -> Self {
-        Self { edits: Replica::new(settings, Records::Own) }
+        Self {
+            edits: Replica::new(settings, Records::Own),
+        }
     }
 
     fn request(&mut self, cx: &mut Cx<'_>, request: &Request) -> Reply {
         let shown = self.replay();
         let (end, edit, insert) = match request {
-            Request::Insert { position, text } => (*position, Value::Text(text.clone()), Some(text)),
+            Request::Insert { position, text } => {
+                (*position, Value::Text(text.clone()), Some(text))
+            }
             Request::Delete { position, length } => {
                 (position.saturating_add(*length), Value::from(*length), None)
             }
@@ -51,9 +55,17 @@ impl TextByIndex {
 
     fn put(&mut self, cx: &mut Cx<'_>, position: u64, edit: Value) {
         let author = Value::from(self.edits.id().to_string().as_str());
-        let number = self.edits.state().iter().filter_map(number).max().map_or(1, |last| last + 1);
+        let number = self
+            .edits
+            .state()
+            .iter()
+            .filter_map(number)
+            .max()
+            .map_or(1, |last| last + 1);
         let entry = Value::List([Value::Int(number), author, Value::from(position), edit].into());
-        let Ok(_) = self.edits.change(cx, |edits, _| Ok::<_, Infallible>(edits.insert(entry)));
+        let Ok(_) = self
+            .edits
+            .change(cx, |edits, _| Ok::<_, Infallible>(edits.insert(entry)));
     }
 
     /// The text that results from all edits, in the order of their numbers.
@@ -61,12 +73,16 @@ impl TextByIndex {
         let mut shown: Vec<char> = Vec::new();
         for edit in self.edits.state() {
             let Value::List(parts) = edit else { continue };
-            let [_, _, Value::Int(position), edit] = &**parts else { continue };
+            let [_, _, Value::Int(position), edit] = &**parts else {
+                continue;
+            };
             let at = usize::try_from(*position).unwrap_or(0).min(shown.len());
             match edit {
                 Value::Text(text) => drop(shown.splice(at..at, text.chars())),
                 Value::Int(length) => {
-                    let end = at.saturating_add(usize::try_from(*length).unwrap_or(0)).min(shown.len());
+                    let end = at
+                        .saturating_add(usize::try_from(*length).unwrap_or(0))
+                        .min(shown.len());
                     shown.drain(at..end);
                 }
                 _ => {}

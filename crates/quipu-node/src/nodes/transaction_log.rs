@@ -32,17 +32,30 @@ const RECENT: Duration = Duration::from_millis(100);
 impl TransactionLog {
     /// Creates registers without values.
     pub fn new(settings: &Settings, checks_late: bool) -> Self {
-        Self { log: Replica::new(settings, Records::Own), checks_late }
+        Self {
+            log: Replica::new(settings, Records::Own),
+            checks_late,
+        }
     }
 
     fn transact(&mut self, cx: &mut Cx<'_>, operations: &[MicroOperation]) -> Reply {
-        let of_kind = |kind| operations.iter().filter(move |operation| operation.kind == kind);
+        let of_kind = |kind| {
+            operations
+                .iter()
+                .filter(move |operation| operation.kind == kind)
+        };
         if of_kind(MicroKind::Append).next().is_some() {
-            return Reply::error(ErrorKind::NotSupported, "this node has registers, not lists");
+            return Reply::error(
+                ErrorKind::NotSupported,
+                "this node has registers, not lists",
+            );
         }
-        let results = (0..operations.len()).map(|index| self.result(operations, index)).collect();
+        let results = (0..operations.len())
+            .map(|index| self.result(operations, index))
+            .collect();
         let writes: Vec<MicroOperation> = of_kind(MicroKind::Write).cloned().collect();
-        let has_conflict = self.checks_late && writes.iter().any(|write| self.is_contested(cx, &write.key));
+        let has_conflict =
+            self.checks_late && writes.iter().any(|write| self.is_contested(cx, &write.key));
         if !writes.is_empty()
             && let Err(full) = self.append(cx, &writes)
         {
@@ -67,24 +80,38 @@ impl TransactionLog {
             .iter()
             .rev()
             .find(|earlier| earlier.kind == MicroKind::Write && earlier.key == operation.key);
-        let value = own.map(|write| &write.value).or_else(|| Some(self.last_write(&operation.key)?.1));
-        MicroOperation { value: value.cloned().unwrap_or(Value::Null), ..operation.clone() }
+        let value = own
+            .map(|write| &write.value)
+            .or_else(|| Some(self.last_write(&operation.key)?.1));
+        MicroOperation {
+            value: value.cloned().unwrap_or(Value::Null),
+            ..operation.clone()
+        }
     }
 
     /// Adds a transaction to the log: `[milliseconds, counter, replica, writes]`.
     fn append(&mut self, cx: &mut Cx<'_>, writes: &[MicroOperation]) -> Result<(), CounterFull> {
         let now = millis(cx.now());
         self.log.change(cx, |log, me| {
-            let newest = log.iter().next_back().and_then(|transaction| match transaction.as_list()? {
-                [millis, counter, ..] => {
-                    Some((millis.as_int()?.try_into().ok()?, counter.as_int()?.try_into().ok()?))
-                }
-                _ => None,
-            });
+            let newest =
+                log.iter()
+                    .next_back()
+                    .and_then(|transaction| match transaction.as_list()? {
+                        [millis, counter, ..] => Some((
+                            millis.as_int()?.try_into().ok()?,
+                            counter.as_int()?.try_into().ok()?,
+                        )),
+                        _ => None,
+                    });
             let time = HybridClock::resume(newest.unwrap_or_default().into(), 0).tick(now)?;
-            let (replica, writes) = (Value::text(me.to_string()), MicroOperation::to_value(writes));
+            let (replica, writes) = (
+                Value::text(me.to_string()),
+                MicroOperation::to_value(writes),
+            );
             let counter = u64::from(time.counter);
-            Ok(log.insert(Value::List([time.millis.into(), counter.into(), replica, writes].into())))
+            Ok(log.insert(Value::List(
+                [time.millis.into(), counter.into(), replica, writes].into(),
+            )))
         })?;
         Ok(())
     }
@@ -94,16 +121,21 @@ impl TransactionLog {
         self.log.state().iter().rev().find_map(|transaction| {
             let transaction = transaction.as_list()?;
             let writes = transaction.last()?.as_list()?;
-            writes.iter().rev().find_map(|write| match write.as_list()? {
-                [_, written, value] if written == key => Some((transaction, value)),
-                _ => None,
-            })
+            writes
+                .iter()
+                .rev()
+                .find_map(|write| match write.as_list()? {
+                    [_, written, value] if written == key => Some((transaction, value)),
+                    _ => None,
+                })
         })
     }
 
     /// True if another node has just written the key.
     fn is_contested(&self, cx: &Cx<'_>, key: &Value) -> bool {
-        let Some(([at, _, replica, _], _)) = self.last_write(key) else { return false };
+        let Some(([at, _, replica, _], _)) = self.last_write(key) else {
+            return false;
+        };
         let recent = i128::from(millis(cx.now() - RECENT));
         at.as_int() > Some(recent) && replica.as_text() != Some(&self.log.id().to_string())
     }

@@ -13,7 +13,9 @@
 use super::failure::{Failure, read_patiently};
 use super::per_request::{Call, PerRequest};
 use super::settings::Settings;
-use crate::{ErrorKind, Kv, KvError, MicroKind, MicroOperation, Node, Reply, Request, Service, Value};
+use crate::{
+    ErrorKind, Kv, KvError, MicroKind, MicroOperation, Node, Reply, Request, Service, Value,
+};
 
 const KEY: &str = "database";
 
@@ -25,31 +27,49 @@ pub fn transactions(settings: &Settings, service: Service) -> impl Node + use<> 
         let attempts = settings.attempts;
         async move {
             match request {
-                Request::Transact(operations) => {
-                    transact(&kv, &operations, attempts).await.unwrap_or_else(Reply::from)
-                }
+                Request::Transact(operations) => transact(&kv, &operations, attempts)
+                    .await
+                    .unwrap_or_else(Reply::from),
                 other => Reply::not_served(&other),
             }
         }
     })
 }
 
-async fn transact<K: Kv>(kv: &K, operations: &[MicroOperation], attempts: u32) -> Result<Reply, Failure> {
+async fn transact<K: Kv>(
+    kv: &K,
+    operations: &[MicroOperation],
+    attempts: u32,
+) -> Result<Reply, Failure> {
     for _ in 0..attempts {
-        let before = read_patiently(kv, KEY, attempts).await.map_err(Failure::before_change)?;
+        let before = read_patiently(kv, KEY, attempts)
+            .await
+            .map_err(Failure::before_change)?;
         let before = before.unwrap_or(Value::Null);
         let mut database = Database::from_value(&before);
-        let results = operations.iter().map(|operation| database.execute(operation)).collect();
-        if operations.iter().all(|operation| operation.kind == MicroKind::Read) {
+        let results = operations
+            .iter()
+            .map(|operation| database.execute(operation))
+            .collect();
+        if operations
+            .iter()
+            .all(|operation| operation.kind == MicroKind::Read)
+        {
             return Ok(Reply::Transacted(results));
         }
-        match kv.compare_and_swap(KEY, before, database.into_value(), true).await {
+        match kv
+            .compare_and_swap(KEY, before, database.into_value(), true)
+            .await
+        {
             Ok(()) => return Ok(Reply::Transacted(results)),
             Err(KvError::PreconditionFailed | KvError::KeyDoesNotExist) => {}
             Err(error) => return Err(Failure::of_change(error)),
         }
     }
-    Ok(Reply::error(ErrorKind::TransactionConflict, "other transactions were always faster"))
+    Ok(Reply::error(
+        ErrorKind::TransactionConflict,
+        "other transactions were always faster",
+    ))
 }
 
 /// All lists and registers: pairs of key and value in the order of the keys, which can be of any type. In the store, they
@@ -81,7 +101,8 @@ impl Database {
 
     /// The index of a key, or the one where it belongs.
     fn place(&self, key: &Value) -> Result<usize, usize> {
-        self.0.binary_search_by(|pair| pair.as_list().and_then(<[Value]>::first).cmp(&Some(key)))
+        self.0
+            .binary_search_by(|pair| pair.as_list().and_then(<[Value]>::first).cmp(&Some(key)))
     }
 
     /// Executes an operation, and returns it with its result.
@@ -95,7 +116,11 @@ impl Database {
             }
             MicroKind::Write => self.insert(key, value),
             MicroKind::Append => {
-                let elements = known.and_then(Value::as_list).into_iter().flatten().cloned();
+                let elements = known
+                    .and_then(Value::as_list)
+                    .into_iter()
+                    .flatten()
+                    .cloned();
                 let longer = Value::List(elements.chain([value]).collect());
                 self.insert(key, longer);
             }

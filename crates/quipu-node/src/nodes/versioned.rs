@@ -71,7 +71,11 @@ pub fn versioned(settings: &Settings) -> impl Node + use<> {
         let current = epoch.load(Ordering::Relaxed);
         let session = format!("{}-{:x}-{current}", call.identity.me, call.identity.boot);
         let (previous, entry) = latest.get();
-        let mut entry = if previous == current { entry } else { Entry::default() };
+        let mut entry = if previous == current {
+            entry
+        } else {
+            Entry::default()
+        };
 
         // Requests run concurrently. Each entry includes the earlier ones, so a later request may overtake this one.
         entry.version += 1;
@@ -100,7 +104,12 @@ pub fn versioned(settings: &Settings) -> impl Node + use<> {
 }
 
 /// Writes `entry` to the store, and returns the counter's value in a map that includes it.
-async fn publish(kv: &impl Kv, session: &str, entry: Entry, attempts: u32) -> Result<i128, KvError> {
+async fn publish(
+    kv: &impl Kv,
+    session: &str,
+    entry: Entry,
+    attempts: u32,
+) -> Result<i128, KvError> {
     for _ in 0..attempts {
         // This read may be stale. The CAS below then fails.
         let old = match kv.read(KEY).await {
@@ -109,32 +118,51 @@ async fn publish(kv: &impl Kv, session: &str, entry: Entry, attempts: u32) -> Re
             Err(KvError::Unknown(_)) => continue,
             Err(_) => break, // The request's deadline has passed, or the store is broken.
         };
-        let mut entries = decode(&old).ok_or_else(|| KvError::Malformed(format!("{KEY} is {old}").into()))?;
+        let mut entries =
+            decode(&old).ok_or_else(|| KvError::Malformed(format!("{KEY} is {old}").into()))?;
 
         // An earlier attempt may have succeeded unnoticed, or a later request may have overtaken this one.
-        if entries.get(session).is_some_and(|stored| stored.version >= entry.version) {
+        if entries
+            .get(session)
+            .is_some_and(|stored| stored.version >= entry.version)
+        {
             return Ok(sum(&entries));
         }
 
         // A conflict and a timeout need the same handling: read again, and check the version.
         // With `true`, the CAS creates the key if it is missing.
         entries.insert(session.into(), entry);
-        if kv.compare_and_swap(KEY, old, encode(&entries), true).await.is_ok() {
+        if kv
+            .compare_and_swap(KEY, old, encode(&entries), true)
+            .await
+            .is_ok()
+        {
             return Ok(sum(&entries));
         }
     }
 
     // The error must be indefinite: a late CAS, or a concurrent request, may still put this add into the store.
-    Err(KvError::Unknown("the store did not confirm the request in time".into()))
+    Err(KvError::Unknown(
+        "the store did not confirm the request in time".into(),
+    ))
 }
 
 fn sum(entries: &Entries) -> i128 {
-    entries.values().map(|entry| entry.total).fold(0, i128::saturating_add)
+    entries
+        .values()
+        .map(|entry| entry.total)
+        .fold(0, i128::saturating_add)
 }
 
 fn encode(entries: &Entries) -> Value {
     Value::map(entries.iter().map(|(session, entry)| {
-        (session.clone(), Value::map([("version", entry.version.into()), ("total", entry.total.into())]))
+        (
+            session.clone(),
+            Value::map([
+                ("version", entry.version.into()),
+                ("total", entry.total.into()),
+            ]),
+        )
     }))
 }
 

@@ -63,7 +63,11 @@ impl<'de> Visitor<'de> for PairVisitor {
 
     fn visit_seq<A: SeqAccess<'de>>(self, mut pair: A) -> Result<Value, A::Error> {
         let kind: u8 = next(&mut pair)?;
-        let deeper = || self.0.checked_sub(1).ok_or_else(|| A::Error::custom("values are nested too deeply"));
+        let deeper = || {
+            self.0
+                .checked_sub(1)
+                .ok_or_else(|| A::Error::custom("values are nested too deeply"))
+        };
         let missing = || A::Error::custom("a value without content");
         Ok(match kind {
             0 => next(&mut pair).map(|()| Value::Null)?,
@@ -71,19 +75,29 @@ impl<'de> Visitor<'de> for PairVisitor {
             2 => Value::Int(next(&mut pair)?),
             3 => Value::Float(next(&mut pair)?),
             4 => Value::Text(next(&mut pair)?),
-            5 => pair.next_element_seed(ListSeed(deeper()?))?.ok_or_else(missing)?,
-            6 => pair.next_element_seed(MapSeed(deeper()?))?.ok_or_else(missing)?,
+            5 => pair
+                .next_element_seed(ListSeed(deeper()?))?
+                .ok_or_else(missing)?,
+            6 => pair
+                .next_element_seed(MapSeed(deeper()?))?
+                .ok_or_else(missing)?,
             7 => {
                 let digits: Arc<str> = next(&mut pair)?;
-                Value::integer(&digits).ok_or_else(|| A::Error::custom("text that is not an integer"))?
+                Value::integer(&digits)
+                    .ok_or_else(|| A::Error::custom("text that is not an integer"))?
             }
-            _ => return Err(A::Error::custom(format_args!("unknown type of value: {kind}"))),
+            _ => {
+                return Err(A::Error::custom(format_args!(
+                    "unknown type of value: {kind}"
+                )));
+            }
         })
     }
 }
 
 fn next<'de, T: Deserialize<'de>, A: SeqAccess<'de>>(pair: &mut A) -> Result<T, A::Error> {
-    pair.next_element()?.ok_or_else(|| A::Error::custom("a value without content"))
+    pair.next_element()?
+        .ok_or_else(|| A::Error::custom("a value without content"))
 }
 
 struct ListSeed(u8);
@@ -160,7 +174,10 @@ mod tests {
         ];
         all.iter().for_each(round_trip);
         round_trip(&Value::List(all.clone().into()));
-        round_trip(&Value::map([("a", Value::List(all.into())), ("", Value::Null)]));
+        round_trip(&Value::map([
+            ("a", Value::List(all.into())),
+            ("", Value::Null),
+        ]));
     }
 
     #[test]

@@ -51,14 +51,21 @@ impl Value {
         if let Ok(int) = digits.parse() {
             return Some(Self::Int(int));
         }
-        let (sign, significant) =
-            (&digits[..digits.len() - unsigned.len()], unsigned.trim_start_matches('0'));
+        let (sign, significant) = (
+            &digits[..digits.len() - unsigned.len()],
+            unsigned.trim_start_matches('0'),
+        );
         Some(Self::BigInt(format!("{sign}{significant}").into()))
     }
 
     /// Creates a map from entries.
     pub fn map<K: Into<Arc<str>>>(entries: impl IntoIterator<Item = (K, Value)>) -> Self {
-        Self::Map(Arc::new(entries.into_iter().map(|(key, value)| (key.into(), value)).collect()))
+        Self::Map(Arc::new(
+            entries
+                .into_iter()
+                .map(|(key, value)| (key.into(), value))
+                .collect(),
+        ))
     }
 
     /// The integer, if this is one of at most 128 bits.
@@ -124,7 +131,11 @@ impl Ord for Value {
 
 /// Compares large contents. Often they are the same one.
 fn compare<T: Ord + ?Sized>(a: &Arc<T>, b: &Arc<T>) -> Ordering {
-    if Arc::ptr_eq(a, b) { Ordering::Equal } else { a.cmp(b) }
+    if Arc::ptr_eq(a, b) {
+        Ordering::Equal
+    } else {
+        a.cmp(b)
+    }
 }
 
 impl PartialOrd for Value {
@@ -305,8 +316,13 @@ impl<'de> Visitor<'de> for ValueVisitor {
         while let Some((key, value)) = map.next_entry::<Arc<str>, Value>()? {
             entries.insert(key, value);
         }
-        let digits =
-            if entries.len() == 1 { entries.get(LONG_INTEGER).and_then(Value::as_text) } else { None };
-        Ok(digits.and_then(Value::integer).unwrap_or_else(|| Value::Map(Arc::new(entries))))
+        let digits = if entries.len() == 1 {
+            entries.get(LONG_INTEGER).and_then(Value::as_text)
+        } else {
+            None
+        };
+        Ok(digits
+            .and_then(Value::integer)
+            .unwrap_or_else(|| Value::Map(Arc::new(entries))))
     }
 }

@@ -4,8 +4,8 @@ use std::time::Duration;
 
 use quipu_node::nodes::{BuiltIn, Call, Fence, NodeKind, PerRequest, Remedy, Settings};
 use quipu_node::{
-    Answer, Effect, Event, Identity, Kv, KvClient, KvError, NodeId, OpenQuestions, QuestionId, Reply,
-    ReplyTo, Request, Rng, Seat, Service, Time, Value, all,
+    Answer, Effect, Event, Identity, Kv, KvClient, KvError, NodeId, OpenQuestions, QuestionId,
+    Reply, ReplyTo, Request, Rng, Seat, Service, Time, Value, all,
 };
 
 fn seat<H, F>(handler: H) -> Seat
@@ -14,13 +14,28 @@ where
     F: Future<Output = Reply> + Send + 'static,
 {
     let me = NodeId::new("n0");
-    let identity = Identity { me: me.clone(), nodes: [me].into(), boot: 1 };
+    let identity = Identity {
+        me: me.clone(),
+        nodes: [me].into(),
+        boot: 1,
+    };
     Seat::new(Box::new(PerRequest::new(handler)), identity, Rng::new(1))
 }
 
 fn ask(seat: &mut Seat, now: Time) -> Vec<Effect> {
-    let from = ReplyTo { client: "c1".into(), msg_id: 1, deadline: now + Duration::from_secs(4) };
-    step(seat, now, Event::Request { from, request: Request::Read })
+    let from = ReplyTo {
+        client: "c1".into(),
+        msg_id: 1,
+        deadline: now + Duration::from_secs(4),
+    };
+    step(
+        seat,
+        now,
+        Event::Request {
+            from,
+            request: Request::Read,
+        },
+    )
 }
 
 fn step(seat: &mut Seat, now: Time, event: Event) -> Vec<Effect> {
@@ -30,7 +45,10 @@ fn step(seat: &mut Seat, now: Time, event: Event) -> Vec<Effect> {
 }
 
 fn answer(question: u64, value: i64) -> Event {
-    Event::Answer { question: QuestionId(question), result: Ok(Answer::Value(value.into())) }
+    Event::Answer {
+        question: QuestionId(question),
+        result: Ok(Answer::Value(value.into())),
+    }
 }
 
 fn replies(effects: &[Effect]) -> Vec<Reply> {
@@ -46,7 +64,9 @@ fn questions_asked_side_by_side_go_out_together_and_may_be_answered_in_any_order
     let mut seat = seat(|call, _| async move {
         let kv = KvClient::seq_kv(call.line, Duration::from_secs(1));
         let read = all(["a", "b", "c"].map(|key| kv.read_int(key))).await;
-        let digits = read.into_iter().fold(0, |sum, digit| sum * 10 + i128::from(digit.unwrap()));
+        let digits = read
+            .into_iter()
+            .fold(0, |sum, digit| sum * 10 + i128::from(digit.unwrap()));
         Reply::Counter(digits)
     });
     assert_eq!(ask(&mut seat, Time::ZERO).len(), 3);
@@ -67,7 +87,10 @@ fn a_second_or_unknown_answer_is_ignored() {
     assert!(step(&mut seat, Time::ZERO, answer(99, 7)).is_empty());
     assert_eq!(step(&mut seat, Time::ZERO, answer(1, 1)).len(), 1);
     assert!(step(&mut seat, Time::ZERO, answer(1, 50)).is_empty());
-    assert_eq!(replies(&step(&mut seat, Time::ZERO, answer(2, 2))), [Reply::Counter(3)]);
+    assert_eq!(
+        replies(&step(&mut seat, Time::ZERO, answer(2, 2))),
+        [Reply::Counter(3)]
+    );
 }
 
 #[test]
@@ -77,10 +100,22 @@ fn a_pause_ends_with_its_own_timer_and_no_other() {
         Reply::AddOk
     });
     let effects = ask(&mut seat, Time::ZERO);
-    let [Effect::SetTimer { after, timer }] = effects.as_slice() else { panic!("{effects:?}") };
+    let [Effect::SetTimer { after, timer }] = effects.as_slice() else {
+        panic!("{effects:?}")
+    };
     assert_eq!(*after, Duration::from_millis(5));
-    assert!(step(&mut seat, Time::ZERO, Event::Timer(quipu_node::Timer::Retry(1))).is_empty());
-    assert_eq!(replies(&step(&mut seat, Time::from_millis(5), Event::Timer(*timer))), [Reply::AddOk]);
+    assert!(
+        step(
+            &mut seat,
+            Time::ZERO,
+            Event::Timer(quipu_node::Timer::Retry(1))
+        )
+        .is_empty()
+    );
+    assert_eq!(
+        replies(&step(&mut seat, Time::from_millis(5), Event::Timer(*timer))),
+        [Reply::AddOk]
+    );
 }
 
 #[test]
@@ -109,7 +144,10 @@ fn a_bounded_client_waits_no_longer_than_its_deadline_and_then_asks_nothing_more
         [Effect::Ask { timeout, .. }] => *timeout,
         other => panic!("{other:?}"),
     };
-    assert_eq!(timeouts(&ask(&mut seat, Time::from_millis(100))), Duration::from_millis(200));
+    assert_eq!(
+        timeouts(&ask(&mut seat, Time::from_millis(100))),
+        Duration::from_millis(200)
+    );
     let effects = step(&mut seat, Time::from_millis(300), answer(1, 1));
     assert_eq!(timeouts(&effects), Duration::from_millis(20));
 }
@@ -133,7 +171,10 @@ fn values_are_equal_by_type_and_value() {
     assert_ne!(Value::Int(1), Value::Float(1.0));
     assert_ne!(Value::Null, Value::Bool(false));
     let [one, two] = [("a", 1_i64), ("b", 2)].map(|(key, value)| (key, Value::from(value)));
-    assert_eq!(Value::map([one.clone(), two.clone()]), Value::map([two, one]));
+    assert_eq!(
+        Value::map([one.clone(), two.clone()]),
+        Value::map([two, one])
+    );
     assert_eq!(Value::Float(f64::NAN), Value::Float(f64::NAN));
 }
 
@@ -146,9 +187,14 @@ fn equal_seeds_draw_alike_and_a_fork_does_not_move_its_parent() {
         fork.next_u64();
     }
     assert_eq!(one.next_u64(), two.next_u64());
-    assert_eq!((Rng::new(1).below(0), Rng::new(1).pick::<u8>(&[])), (0, None));
+    assert_eq!(
+        (Rng::new(1).below(0), Rng::new(1).pick::<u8>(&[])),
+        (0, None)
+    );
     let mean = Duration::from_millis(10);
-    let draws: Vec<f64> = (0..10_000).map(|_| one.exponential(mean).as_secs_f64()).collect();
+    let draws: Vec<f64> = (0..10_000)
+        .map(|_| one.exponential(mean).as_secs_f64())
+        .collect();
     let average = draws.iter().sum::<f64>() / draws.len() as f64;
     assert!((0.0095..0.0105).contains(&average), "{average}");
 }
@@ -174,7 +220,10 @@ fn names_are_read_as_they_are_written_and_unknown_ones_list_the_known() {
         assert_eq!(Service::from_name(service.name()), Some(service));
     }
     let error = "chian".parse::<NodeKind>().unwrap_err().to_string();
-    assert!(error.contains("`chian`") && error.contains("slots, chain"), "{error}");
+    assert!(
+        error.contains("`chian`") && error.contains("slots, chain"),
+        "{error}"
+    );
 }
 
 #[test]

@@ -16,8 +16,9 @@ use quipu_crdt::{
 };
 use quipu_node::nodes::{BuiltIn, Fence, Remedy, Settings};
 use quipu_node::{
-    Answer, Effect, Event, GossipState, Identity, KvError, KvRequest, LogRequest, NodeId, OpenQuestions,
-    PeerMessage, QuestionId, REPLY_WITHIN, Receipt, Record, ReplyTo, Request, Rng, Seat, Time, Timer, Value,
+    Answer, Effect, Event, GossipState, Identity, KvError, KvRequest, LogRequest, NodeId,
+    OpenQuestions, PeerMessage, QuestionId, REPLY_WITHIN, Receipt, Record, ReplyTo, Request, Rng,
+    Seat, Time, Timer, Value,
 };
 
 const SEEDS: u64 = 150;
@@ -50,9 +51,14 @@ struct World {
 impl World {
     fn new(kind: BuiltIn, seed: u64) -> Self {
         let mut rng = Rng::new(seed);
-        let nodes: Arc<[NodeId]> = (0..=rng.below(4)).map(|node| NodeId::new(format!("n{node}"))).collect();
-        let identity =
-            Identity { me: nodes[rng.index(nodes.len())].clone(), nodes, boot: rng.next_u64() >> 1 };
+        let nodes: Arc<[NodeId]> = (0..=rng.below(4))
+            .map(|node| NodeId::new(format!("n{node}")))
+            .collect();
+        let identity = Identity {
+            me: nodes[rng.index(nodes.len())].clone(),
+            nodes,
+            boot: rng.next_u64() >> 1,
+        };
         let settings = settings(&mut rng);
         let seat = Seat::new(kind.build(&settings), identity, rng.fork());
         let mut world = Self {
@@ -70,7 +76,9 @@ impl World {
             requests: 0,
             records: 0,
         };
-        let recovered = (0..world.rng.below(4)).map(|_| record(&mut world.rng)).collect();
+        let recovered = (0..world.rng.below(4))
+            .map(|_| record(&mut world.rng))
+            .collect();
         world.step(Event::Start { recovered });
         world
     }
@@ -82,7 +90,9 @@ impl World {
                 4..=6 => self.peer(),
                 7 => Some(Event::Timer(timer(&mut self.rng))),
                 8 => self.forged_answer(),
-                9 => Some(Event::Durable { records: self.rng.next_u64() }),
+                9 => Some(Event::Durable {
+                    records: self.rng.next_u64(),
+                }),
                 _ => self.answer(),
             };
             if let Some(event) = event {
@@ -94,7 +104,11 @@ impl World {
             }
         }
         self.pass_time(self.now + 2 * REPLY_WITHIN);
-        assert!(self.unanswered.is_empty(), "never answered: {:?}", self.unanswered);
+        assert!(
+            self.unanswered.is_empty(),
+            "never answered: {:?}",
+            self.unanswered
+        );
     }
 
     /// Advances the time. Timers and timeouts on the way happen at their own times.
@@ -102,7 +116,9 @@ impl World {
         loop {
             let timer = self.timers.first_key_value().map(|(&(at, _), _)| at);
             let next = timer.into_iter().chain(self.open.next_deadline()).min();
-            let Some(at) = next.filter(|at| *at <= until) else { break };
+            let Some(at) = next.filter(|at| *at <= until) else {
+                break;
+            };
             self.wakes += 1;
             assert!(self.wakes < WAKES, "the node wakes itself without end");
             self.now = self.now.max(at);
@@ -111,7 +127,10 @@ impl World {
                 Event::Timer(timer)
             } else {
                 let question = self.open.pop_expired(self.now).expect("just seen");
-                Event::Answer { question, result: Err(KvError::Unknown("no answer in time".into())) }
+                Event::Answer {
+                    question,
+                    result: Err(KvError::Unknown("no answer in time".into())),
+                }
             };
             self.step(event);
         }
@@ -122,7 +141,11 @@ impl World {
         let mut effects = Vec::new();
         let mut records = 0;
         self.seat.step(self.now, event, &mut effects);
-        assert!(effects.len() < EFFECTS_PER_STEP, "{} effects in one step", effects.len());
+        assert!(
+            effects.len() < EFFECTS_PER_STEP,
+            "{} effects in one step",
+            effects.len()
+        );
         for effect in effects {
             match effect {
                 Effect::Reply { to, .. } => {
@@ -132,12 +155,21 @@ impl World {
                         to.msg_id
                     );
                     let late = self.now.since(to.deadline);
-                    assert!(late.is_zero(), "request {} was answered {late:?} late", to.msg_id);
+                    assert!(
+                        late.is_zero(),
+                        "request {} was answered {late:?} late",
+                        to.msg_id
+                    );
                 }
-                Effect::Ask { question, request, timeout, .. } => {
+                Effect::Ask {
+                    question,
+                    request,
+                    timeout,
+                    ..
+                } => {
                     self.open.insert(question, self.now + timeout);
-                    if let KvRequest::Write { value, .. } | KvRequest::CompareAndSwap { to: value, .. } =
-                        &request
+                    if let KvRequest::Write { value, .. }
+                    | KvRequest::CompareAndSwap { to: value, .. } = &request
                     {
                         self.stored.push(value.clone());
                     }
@@ -145,7 +177,8 @@ impl World {
                 }
                 Effect::SetTimer { after, timer } => {
                     self.timers_set += 1;
-                    self.timers.insert((self.now + after, self.timers_set), timer);
+                    self.timers
+                        .insert((self.now + after, self.timers_set), timer);
                 }
                 Effect::Send { to, message } => {
                     assert!(
@@ -159,7 +192,9 @@ impl World {
         }
         if records > 0 {
             self.records += records;
-            self.step(Event::Durable { records: self.records });
+            self.step(Event::Durable {
+                records: self.records,
+            });
         }
     }
 
@@ -167,20 +202,30 @@ impl World {
         let request = request(&mut self.rng);
         self.requests += 1;
         self.unanswered.insert(self.requests);
-        let from = ReplyTo { client: "c1".into(), msg_id: self.requests, deadline: self.now + REPLY_WITHIN };
+        let from = ReplyTo {
+            client: "c1".into(),
+            msg_id: self.requests,
+            deadline: self.now + REPLY_WITHIN,
+        };
         Event::Request { from, request }
     }
 
     /// An answer to an open question, of the right form or of any other.
     fn answer(&mut self) -> Option<Event> {
         let rng = &mut self.rng;
-        let (question, request) = self.asked.swap_remove(rng.index(self.asked.len().checked_sub(1)?));
+        let (question, request) = self
+            .asked
+            .swap_remove(rng.index(self.asked.len().checked_sub(1)?));
         if !self.open.remove(question) {
             return None;
         }
         let result = match (rng.below(10), request) {
             (0..=4, KvRequest::Read { .. }) => match rng.pick(&self.stored).cloned() {
-                Some(value) => Ok(Answer::Value(if rng.chance(0.3) { mutated(rng, &value) } else { value })),
+                Some(value) => Ok(Answer::Value(if rng.chance(0.3) {
+                    mutated(rng, &value)
+                } else {
+                    value
+                })),
                 None => Err(KvError::KeyDoesNotExist),
             },
             (0..=4, KvRequest::Write { .. }) => Ok(Answer::Written),
@@ -199,8 +244,11 @@ impl World {
 
     /// An answer to a question that was never asked or is no longer open. A real world would drop it.
     fn forged_answer(&mut self) -> Option<Event> {
-        let question =
-            QuestionId(if self.rng.chance(0.5) { self.rng.below(100) } else { self.rng.next_u64() });
+        let question = QuestionId(if self.rng.chance(0.5) {
+            self.rng.below(100)
+        } else {
+            self.rng.next_u64()
+        });
         let result = any_answer(&mut self.rng);
         (!self.open.is_open(question)).then_some(Event::Answer { question, result })
     }
@@ -234,19 +282,46 @@ fn settings(rng: &mut Rng) -> Settings {
         settings.gossip.flush = Duration::from_millis(rng.below(100));
         settings.gossip.fanout = rng.index(6);
         let overlays = ["star", "tree1", "tree3", "given"];
-        settings.gossip.overlay = rng.pick(&overlays).expect("not empty").parse().expect("an overlay");
+        settings.gossip.overlay = rng
+            .pick(&overlays)
+            .expect("not empty")
+            .parse()
+            .expect("an overlay");
     }
     settings
 }
 
 fn int(rng: &mut Rng) -> i128 {
-    let edges =
-        [0, 1, -1, i128::from(i64::MAX), i128::from(i64::MIN), i128::from(u64::MAX), i128::MAX, i128::MIN];
-    if rng.chance(0.5) { *rng.pick(&edges).expect("not empty") } else { i128::from(rng.below(20)) - 10 }
+    let edges = [
+        0,
+        1,
+        -1,
+        i128::from(i64::MAX),
+        i128::from(i64::MIN),
+        i128::from(u64::MAX),
+        i128::MAX,
+        i128::MIN,
+    ];
+    if rng.chance(0.5) {
+        *rng.pick(&edges).expect("not empty")
+    } else {
+        i128::from(rng.below(20)) - 10
+    }
 }
 
 fn number(rng: &mut Rng) -> u64 {
-    *rng.pick(&[0, 1, 2, 7, 1 << 61, (1 << 62) - 1, 1 << 62, u64::MAX - 1, u64::MAX]).expect("not empty")
+    *rng.pick(&[
+        0,
+        1,
+        2,
+        7,
+        1 << 61,
+        (1 << 62) - 1,
+        1 << 62,
+        u64::MAX - 1,
+        u64::MAX,
+    ])
+    .expect("not empty")
 }
 
 fn value(rng: &mut Rng, depth: u64) -> Value {
@@ -254,16 +329,22 @@ fn value(rng: &mut Rng, depth: u64) -> Value {
         0 => Value::Null,
         1 => Value::Bool(rng.chance(0.5)),
         2 => Value::Int(int(rng)),
-        3 => Value::Float(*rng.pick(&[0.0, -0.0, 0.5, f64::NAN, f64::INFINITY, 1e300]).expect("not empty")),
+        3 => Value::Float(
+            *rng.pick(&[0.0, -0.0, 0.5, f64::NAN, f64::INFINITY, 1e300])
+                .expect("not empty"),
+        ),
         4 => Value::text(
-            *rng.pick(&["", "free", "n0", "n1-1-1", "\u{0}", "€".repeat(40).as_str()]).expect("not empty"),
+            *rng.pick(&["", "free", "n0", "n1-1-1", "\u{0}", "€".repeat(40).as_str()])
+                .expect("not empty"),
         ),
         5 => Value::List((0..rng.below(3)).map(|_| value(rng, depth - 1)).collect()),
         _ => {
-            let names =
-                ["sum", "last", "tag", "total", "version", "boot", "value", "token", "holder", "n0", "n1"];
-            let entries =
-                (0..rng.below(6)).map(|_| (*rng.pick(&names).expect("not empty"), value(rng, depth - 1)));
+            let names = [
+                "sum", "last", "tag", "total", "version", "boot", "value", "token", "holder", "n0",
+                "n1",
+            ];
+            let entries = (0..rng.below(6))
+                .map(|_| (*rng.pick(&names).expect("not empty"), value(rng, depth - 1)));
             Value::map(entries.collect::<Vec<_>>())
         }
     }
@@ -271,7 +352,9 @@ fn value(rng: &mut Rng, depth: u64) -> Value {
 
 /// A stored value with one field replaced or removed, at any depth.
 fn mutated(rng: &mut Rng, stored: &Value) -> Value {
-    let Value::Map(entries) = stored else { return value(rng, 2) };
+    let Value::Map(entries) = stored else {
+        return value(rng, 2);
+    };
     let mut entries = BTreeMap::clone(entries);
     let keys: Vec<Arc<str>> = entries.keys().cloned().collect();
     if let Some(key) = rng.pick(&keys).cloned() {
@@ -289,35 +372,68 @@ fn mutated(rng: &mut Rng, stored: &Value) -> Value {
 
 fn request(rng: &mut Rng) -> Request {
     match rng.below(24) {
-        0..=3 => {
-            Request::Add(i64::try_from(int(rng).clamp(i64::MIN.into(), i64::MAX.into())).expect("clamped"))
-        }
+        0..=3 => Request::Add(
+            i64::try_from(int(rng).clamp(i64::MIN.into(), i64::MAX.into())).expect("clamped"),
+        ),
         4..=6 => Request::Read,
         7 => Request::AddElement(value(rng, 2)),
         8 => Request::Broadcast(value(rng, 2)),
-        9 if rng.chance(0.5) => Request::Custom { kind: "init".into(), fields: value(rng, 2) },
+        9 if rng.chance(0.5) => Request::Custom {
+            kind: "init".into(),
+            fields: value(rng, 2),
+        },
         9 => Request::Kv(KvRequest::Read { key: value(rng, 2) }),
         10 => {
             let name = |rng: &mut Rng| {
-                NodeId::new(*rng.pick(&["n0", "n1", "n2", "n9", "c1", ""]).expect("not empty"))
+                NodeId::new(
+                    *rng.pick(&["n0", "n1", "n2", "n9", "c1", ""])
+                        .expect("not empty"),
+                )
             };
             let entry = |rng: &mut Rng| (name(rng), (0..rng.below(4)).map(|_| name(rng)).collect());
             Request::Topology((0..rng.below(4)).map(|_| entry(rng)).collect())
         }
         11 => Request::RemoveElement(value(rng, 2)),
-        12 => Request::Write { value: value(rng, 2), context: None },
-        13 => Request::Write { value: value(rng, 1), context: Some(context(rng)) },
-        14 => Request::Insert { position: number(rng), text: "a€🦀".into() },
-        15 => Request::Delete { position: number(rng), length: number(rng) },
-        16 => Request::AddItem { product: "a".into(), quantity: number(rng) },
-        17 => Request::SetQuantity { product: "a".into(), quantity: number(rng) },
+        12 => Request::Write {
+            value: value(rng, 2),
+            context: None,
+        },
+        13 => Request::Write {
+            value: value(rng, 1),
+            context: Some(context(rng)),
+        },
+        14 => Request::Insert {
+            position: number(rng),
+            text: "a€🦀".into(),
+        },
+        15 => Request::Delete {
+            position: number(rng),
+            length: number(rng),
+        },
+        16 => Request::AddItem {
+            product: "a".into(),
+            quantity: number(rng),
+        },
+        17 => Request::SetQuantity {
+            product: "a".into(),
+            quantity: number(rng),
+        },
         18 => Request::RemoveItem("a".into()),
-        19 => Request::Log(LogRequest::Send { key: "a".into(), message: value(rng, 2) }),
+        19 => Request::Log(LogRequest::Send {
+            key: "a".into(),
+            message: value(rng, 2),
+        }),
         20 => Request::Log(LogRequest::Poll([("a".into(), number(rng))].into())),
-        21 => Request::Log(LogRequest::CommitOffsets([("a".into(), number(rng))].into())),
+        21 => Request::Log(LogRequest::CommitOffsets(
+            [("a".into(), number(rng))].into(),
+        )),
         22 => Request::Log(LogRequest::ListCommittedOffsets(["a".into()].into())),
         _ => rng
-            .pick(&[Request::Generate, Request::Echo(Value::Null), Request::Checkout])
+            .pick(&[
+                Request::Generate,
+                Request::Echo(Value::Null),
+                Request::Checkout,
+            ])
             .expect("not empty")
             .clone(),
     }
@@ -325,9 +441,17 @@ fn request(rng: &mut Rng) -> Request {
 
 /// A context that no read has returned, or a value that is not a context.
 fn context(rng: &mut Rng) -> Value {
-    let replica = *rng.pick(&["n0@1", "n1@0", "x@ffffffffffffffff", "n0"]).expect("not empty");
-    let numbers = (0..rng.below(4)).map(|_| Value::from(number(rng))).collect();
-    if rng.chance(0.2) { value(rng, 2) } else { Value::map([(replica, Value::List(numbers))]) }
+    let replica = *rng
+        .pick(&["n0@1", "n1@0", "x@ffffffffffffffff", "n0"])
+        .expect("not empty");
+    let numbers = (0..rng.below(4))
+        .map(|_| Value::from(number(rng)))
+        .collect();
+    if rng.chance(0.2) {
+        value(rng, 2)
+    } else {
+        Value::map([(replica, Value::List(numbers))])
+    }
 }
 
 fn any_answer(rng: &mut Rng) -> Result<Answer, KvError> {
@@ -345,7 +469,11 @@ fn any_answer(rng: &mut Rng) -> Result<Answer, KvError> {
 }
 
 fn timer(rng: &mut Rng) -> Timer {
-    let number = if rng.chance(0.5) { rng.below(20) } else { number(rng) };
+    let number = if rng.chance(0.5) {
+        rng.below(20)
+    } else {
+        number(rng)
+    };
     match rng.below(5) {
         0 => Timer::Talk(QuestionId(number | 1 << 40)),
         1 => Timer::Round(number),
@@ -358,15 +486,30 @@ fn timer(rng: &mut Rng) -> Timer {
 fn forged(rng: &mut Rng, own_boot: u64) -> PeerMessage {
     let boots = [0, 1, own_boot, u64::MAX];
     let boot = *rng.pick(&boots).expect("not empty");
-    let receipt = Receipt { of: *rng.pick(&boots).expect("not empty"), base: number(rng), upto: number(rng) };
+    let receipt = Receipt {
+        of: *rng.pick(&boots).expect("not empty"),
+        base: number(rng),
+        upto: number(rng),
+    };
     match rng.below(6) {
         0 => PeerMessage::GossipReceipt { boot, receipt },
-        1 => PeerMessage::GossipDigest { boot, upto: number(rng), fingerprint: rng.next_u64() >> 1 },
-        2 if rng.chance(0.5) => PeerMessage::Custom { content: value(rng, 2) },
-        2 if rng.chance(0.5) => PeerMessage::ChainLink { link: value(rng, 3) },
-        2 if rng.chance(0.5) => {
-            PeerMessage::LogMessage { boot, count: number(rng), key: "a".into(), content: value(rng, 2) }
-        }
+        1 => PeerMessage::GossipDigest {
+            boot,
+            upto: number(rng),
+            fingerprint: rng.next_u64() >> 1,
+        },
+        2 if rng.chance(0.5) => PeerMessage::Custom {
+            content: value(rng, 2),
+        },
+        2 if rng.chance(0.5) => PeerMessage::ChainLink {
+            link: value(rng, 3),
+        },
+        2 if rng.chance(0.5) => PeerMessage::LogMessage {
+            boot,
+            count: number(rng),
+            key: "a".into(),
+            content: value(rng, 2),
+        },
         2 => PeerMessage::ChainProposal {
             boot,
             count: number(rng),
@@ -375,7 +518,10 @@ fn forged(rng: &mut Rng, own_boot: u64) -> PeerMessage {
         },
         3 => {
             let name = NodeName::new(rng.pick(&["n0", "n1", "x"]).expect("not empty"));
-            PeerMessage::RightsWanted { replica: ReplicaId::new(name, boot), amount: number(rng) }
+            PeerMessage::RightsWanted {
+                replica: ReplicaId::new(name, boot),
+                amount: number(rng),
+            }
         }
         _ => PeerMessage::GossipDelta {
             boot,
@@ -394,7 +540,10 @@ fn state(rng: &mut Rng, own_boot: u64) -> GossipState {
         return GossipState::Elements((0..rng.below(3)).map(|_| value(rng, 2)).collect());
     }
     let name = NodeName::new(rng.pick(&["n0", "n1", "x"]).expect("not empty"));
-    let replica = ReplicaId::new(name, *rng.pick(&[0, own_boot, u64::MAX]).expect("not empty"));
+    let replica = ReplicaId::new(
+        name,
+        *rng.pick(&[0, own_boot, u64::MAX]).expect("not empty"),
+    );
     match rng.below(5) {
         0 => {
             // The replica has used all its numbers, and the context has a gap.
@@ -403,12 +552,16 @@ fn state(rng: &mut Rng, own_boot: u64) -> GossipState {
         }
         1 => {
             let mut register = Causal::<MvRegister<Value>>::default();
-            register.write(replica, value(rng, 1)).expect("a first write");
+            register
+                .write(replica, value(rng, 1))
+                .expect("a first write");
             return register.into();
         }
         2 => {
             let mut stock = BoundedCounter::default();
-            stock.increment(replica, number(rng)).expect("a first increment");
+            stock
+                .increment(replica, number(rng))
+                .expect("a first increment");
             return GossipState::BoundedCounter(stock);
         }
         _ => {}
@@ -417,7 +570,11 @@ fn state(rng: &mut Rng, own_boot: u64) -> GossipState {
     for _ in 0..rng.below(4) {
         let name = NodeName::new(rng.pick(&["n0", "n1", "x"]).expect("not empty"));
         let incarnation = *rng.pick(&[0, own_boot, u64::MAX]).expect("not empty");
-        counter.join(&PnCounter::of_slot(ReplicaId::new(name, incarnation), number(rng), number(rng)));
+        counter.join(&PnCounter::of_slot(
+            ReplicaId::new(name, incarnation),
+            number(rng),
+            number(rng),
+        ));
     }
     GossipState::Counter(counter)
 }
@@ -426,13 +583,21 @@ fn record(rng: &mut Rng) -> Record {
     let length = *rng.pick(&[0, 1, 23, 24, 24, 24, 25]).expect("not empty");
     Record(
         (0..length)
-            .map(|_| if rng.chance(0.5) { u8::MAX } else { rng.next_u64().to_le_bytes()[0] })
+            .map(|_| {
+                if rng.chance(0.5) {
+                    u8::MAX
+                } else {
+                    rng.next_u64().to_le_bytes()[0]
+                }
+            })
             .collect(),
     )
 }
 
 fn torment(kind: BuiltIn) {
-    let chosen = std::env::var("QUIPU_SEED").ok().map(|seed| seed.parse().expect("QUIPU_SEED is a number"));
+    let chosen = std::env::var("QUIPU_SEED")
+        .ok()
+        .map(|seed| seed.parse().expect("QUIPU_SEED is a number"));
     for seed in chosen.map_or(0..SEEDS, |seed| seed..seed + 1) {
         let run = catch_unwind(AssertUnwindSafe(|| World::new(kind, seed).run()));
         assert!(

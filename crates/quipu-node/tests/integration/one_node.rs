@@ -5,12 +5,18 @@ use std::time::Duration;
 
 use quipu_node::nodes::{NodeKind, Remedy, Settings};
 use quipu_node::{
-    Answer, Effect, ErrorKind, Event, Identity, KvError, KvRequest, NodeId, OpenQuestions, QuestionId,
-    REPLY_WITHIN, Reply, ReplyTo, Request, Rng, Seat, Time, Timer, Value,
+    Answer, Effect, ErrorKind, Event, Identity, KvError, KvRequest, NodeId, OpenQuestions,
+    QuestionId, REPLY_WITHIN, Reply, ReplyTo, Request, Rng, Seat, Time, Timer, Value,
 };
 
-const OVER_A_STORE: [NodeKind; 6] =
-    [NodeKind::Lossy, NodeKind::Cas, NodeKind::Keys, NodeKind::Locked, NodeKind::Slots, NodeKind::Chain];
+const OVER_A_STORE: [NodeKind; 6] = [
+    NodeKind::Lossy,
+    NodeKind::Cas,
+    NodeKind::Keys,
+    NodeKind::Locked,
+    NodeKind::Slots,
+    NodeKind::Chain,
+];
 
 /// The network's current treatment of questions about the counter's own key.
 #[derive(Clone, Copy, Debug, PartialEq)]
@@ -46,7 +52,11 @@ impl World {
     /// One node of a cluster. The others never answer it.
     fn of(me: &str, nodes: &[&str], kind: NodeKind, settings: &Settings) -> Self {
         let nodes = nodes.iter().map(|node| NodeId::new(*node)).collect();
-        let identity = Identity { me: NodeId::new(me), nodes, boot: 1 };
+        let identity = Identity {
+            me: NodeId::new(me),
+            nodes,
+            boot: 1,
+        };
         let mut world = Self {
             key: "",
             mood: Mood::Fair,
@@ -60,13 +70,19 @@ impl World {
             replies: BTreeMap::new(),
             requests: 0,
         };
-        world.step(Event::Start { recovered: Vec::new() });
+        world.step(Event::Start {
+            recovered: Vec::new(),
+        });
         world
     }
 
     fn request(&mut self, request: Request) {
         self.requests += 1;
-        let from = ReplyTo { client: "c1".into(), msg_id: self.requests, deadline: self.now + REPLY_WITHIN };
+        let from = ReplyTo {
+            client: "c1".into(),
+            msg_id: self.requests,
+            deadline: self.now + REPLY_WITHIN,
+        };
         self.step(Event::Request { from, request });
     }
 
@@ -86,10 +102,16 @@ impl World {
                     let earlier = self.replies.insert(to.msg_id, reply);
                     assert_eq!(earlier, None, "{} was answered twice", to.msg_id);
                 }
-                Effect::Ask { question, request, timeout, .. } => self.ask(question, &request, timeout),
+                Effect::Ask {
+                    question,
+                    request,
+                    timeout,
+                    ..
+                } => self.ask(question, &request, timeout),
                 Effect::SetTimer { after, timer } => {
                     self.timers_set += 1;
-                    self.timers.insert((self.now + after, self.timers_set), timer);
+                    self.timers
+                        .insert((self.now + after, self.timers_set), timer);
                 }
                 Effect::Send { .. } => {}
                 Effect::Persist(_) => panic!("no counter over a store persists"),
@@ -99,7 +121,11 @@ impl World {
 
     fn ask(&mut self, question: QuestionId, request: &KvRequest, timeout: Duration) {
         let swaps = matches!(request, KvRequest::CompareAndSwap { .. });
-        let mood = if self.concerns(request) { self.mood } else { Mood::Fair };
+        let mood = if self.concerns(request) {
+            self.mood
+        } else {
+            Mood::Fair
+        };
         let result = match mood {
             Mood::SwapTwice if swaps => {
                 self.mood = Mood::Silent;
@@ -126,14 +152,22 @@ impl World {
 
     fn serve(&mut self, request: &KvRequest) -> Result<Answer, KvError> {
         match request {
-            KvRequest::Read { key } => {
-                self.store.get(key).cloned().map(Answer::Value).ok_or(KvError::KeyDoesNotExist)
-            }
+            KvRequest::Read { key } => self
+                .store
+                .get(key)
+                .cloned()
+                .map(Answer::Value)
+                .ok_or(KvError::KeyDoesNotExist),
             KvRequest::Write { key, value } => {
                 self.store.insert(key.clone(), value.clone());
                 Ok(Answer::Written)
             }
-            KvRequest::CompareAndSwap { key, from, to, create_if_not_exists } => {
+            KvRequest::CompareAndSwap {
+                key,
+                from,
+                to,
+                create_if_not_exists,
+            } => {
                 match self.store.get(key) {
                     Some(there) if there != from => return Err(KvError::PreconditionFailed),
                     None if !create_if_not_exists => return Err(KvError::KeyDoesNotExist),
@@ -153,13 +187,18 @@ impl World {
         loop {
             let timer = self.timers.first_key_value().map(|(&(at, _), _)| at);
             let next = timer.into_iter().chain(self.open.next_deadline()).min();
-            let Some(at) = next.filter(|at| *at <= until) else { break };
+            let Some(at) = next.filter(|at| *at <= until) else {
+                break;
+            };
             self.now = at;
             let event = if timer == Some(at) {
                 Event::Timer(self.timers.pop_first().expect("just seen").1)
             } else {
                 let question = self.open.pop_expired(at).expect("just seen");
-                Event::Answer { question, result: Err(KvError::Unknown("no answer in time".into())) }
+                Event::Answer {
+                    question,
+                    result: Err(KvError::Unknown("no answer in time".into())),
+                }
             };
             self.step(event);
         }
@@ -195,20 +234,33 @@ fn an_add_whose_second_copy_was_refused_is_not_made_again_and_not_denied() {
             panic!("{kind}: {:?}", world.replies);
         };
         let adds = [(1, &world.replies[&2]), (10, &world.replies[&3])];
-        let acceptable = adds.iter().fold(vec![0], |sums, (delta, reply)| match reply {
-            Reply::AddOk => sums.iter().map(|sum| sum + delta).collect(),
-            Reply::Error { kind, .. } if kind.is_definite() => sums,
-            _ => sums.iter().flat_map(|sum| [*sum, sum + delta]).collect(),
-        });
-        assert!(acceptable.contains(&sum), "{kind} shows {sum}, and had answered {adds:?}");
-        assert_ne!(sum, 0, "{kind}: the swap was never made, which shows nothing");
+        let acceptable = adds
+            .iter()
+            .fold(vec![0], |sums, (delta, reply)| match reply {
+                Reply::AddOk => sums.iter().map(|sum| sum + delta).collect(),
+                Reply::Error { kind, .. } if kind.is_definite() => sums,
+                _ => sums.iter().flat_map(|sum| [*sum, sum + delta]).collect(),
+            });
+        assert!(
+            acceptable.contains(&sum),
+            "{kind} shows {sum}, and had answered {adds:?}"
+        );
+        assert_ne!(
+            sum, 0,
+            "{kind}: the swap was never made, which shows nothing"
+        );
     }
 }
 
 #[test]
 fn a_node_that_finds_nonsense_in_the_store_says_so() {
-    let map =
-        |fields: &[(&str, i128)]| Value::map(fields.iter().map(|(key, value)| (*key, Value::from(*value))));
+    let map = |fields: &[(&str, i128)]| {
+        Value::map(
+            fields
+                .iter()
+                .map(|(key, value)| (*key, Value::from(*value))),
+        )
+    };
     let nonsense = [
         Value::Null,
         Value::text("nonsense"),
@@ -217,14 +269,19 @@ fn a_node_that_finds_nonsense_in_the_store_says_so() {
         map(&[("total", 0), ("version", i128::from(u64::MAX)), ("boot", 1)]),
         map(&[("value", 1), ("token", -1)]),
     ];
-    let keys = ["counter", "chain", "lock", "slot-n0", "slot-n1", "total-n0", "total-n1"];
+    let keys = [
+        "counter", "chain", "lock", "slot-n0", "slot-n1", "total-n0", "total-n1",
+    ];
     for kind in OVER_A_STORE {
         for value in &nonsense {
             let mut world = World::of("n0", &["n0", "n1"], kind, &Settings::default());
             world.store = keys.map(|key| (Value::text(key), value.clone())).into();
             for request in [Request::Read, Request::Add(1), Request::Read] {
                 let reply = world.reply_to(request);
-                assert!(matches!(reply, Reply::Error { .. }), "{kind} finds {value} and answers {reply}");
+                assert!(
+                    matches!(reply, Reply::Error { .. }),
+                    "{kind} finds {value} and answers {reply}"
+                );
             }
         }
     }
@@ -239,7 +296,10 @@ fn an_add_beyond_64_bits_counts_exactly_or_is_refused_for_good() {
         assert_eq!(world.reply_to(Request::Add(i64::MAX)), Reply::AddOk);
         match world.reply_to(Request::Add(i64::MAX)) {
             Reply::AddOk if is_exact => {}
-            Reply::Error { kind: ErrorKind::Abort, .. } if !is_exact => {}
+            Reply::Error {
+                kind: ErrorKind::Abort,
+                ..
+            } if !is_exact => {}
             reply => panic!("{kind}: {reply}"),
         }
         assert_eq!(
@@ -252,16 +312,27 @@ fn an_add_beyond_64_bits_counts_exactly_or_is_refused_for_good() {
 
 #[test]
 fn without_floors_the_reads_of_slots_go_backwards_where_the_store_does() {
-    let slots = |me: &str, settings: &Settings| World::of(me, &["n0", "n1"], NodeKind::Slots, settings);
+    let slots =
+        |me: &str, settings: &Settings| World::of(me, &["n0", "n1"], NodeKind::Slots, settings);
     let mut writer = slots("n1", &Settings::default());
     writer.reply_to(Request::Add(5));
     let old = writer.store.clone();
     writer.reply_to(Request::Add(1));
     for (without, last) in [(None, 6), (Some(Remedy::Floors), 5)] {
-        let mut reader = slots("n0", &Settings { without, ..Settings::default() });
+        let mut reader = slots(
+            "n0",
+            &Settings {
+                without,
+                ..Settings::default()
+            },
+        );
         reader.store.extend(writer.store.clone());
         assert_eq!(reader.reply_to(Request::Read), Reply::Counter(6));
         reader.store.extend(old.clone());
-        assert_eq!(reader.reply_to(Request::Read), Reply::Counter(last), "without {without:?}");
+        assert_eq!(
+            reader.reply_to(Request::Read),
+            Reply::Counter(last),
+            "without {without:?}"
+        );
     }
 }

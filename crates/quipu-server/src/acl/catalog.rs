@@ -25,7 +25,11 @@ impl CatalogEntry {
     fn parse(line: &'static str) -> Self {
         let (name, categories) = line.split_once(' ').unwrap_or((line, ""));
         let categories = categories.split(' ').filter_map(category::find).sum();
-        Self { name, categories: category::with_speed(categories), spec: None }
+        Self {
+            name,
+            categories: category::with_speed(categories),
+            spec: None,
+        }
     }
 
     pub(super) fn is_container(&self) -> bool {
@@ -43,7 +47,11 @@ impl Catalog {
         };
         let mut entries: Vec<_> = specs.map(entry).collect();
         let mut places = vec![0; entries.len()];
-        entries.extend(include_str!("commands.txt").lines().map(CatalogEntry::parse));
+        entries.extend(
+            include_str!("commands.txt")
+                .lines()
+                .map(CatalogEntry::parse),
+        );
         entries.sort_by_key(|entry| entry.name);
         for (place, entry) in entries.iter().enumerate() {
             entry.spec.inspect(|spec| places[spec.id] = place);
@@ -53,14 +61,17 @@ impl Catalog {
 
     /// Returns the command or subcommand of a call. For an unknown subcommand, it returns the container.
     pub(crate) fn find(&self, call: &[&[u8]]) -> Option<&'static CommandSpec> {
-        let spec =
-            self.entries[self.place(call.first()?)?].spec.filter(|spec| !spec.has(flag::SUBCOMMAND))?;
+        let spec = self.entries[self.place(call.first()?)?]
+            .spec
+            .filter(|spec| !spec.has(flag::SUBCOMMAND))?;
         self.entries[self.place_of(spec, call)].spec.or(Some(spec))
     }
 
     /// Returns the names in a category, without those of missing commands. Missing subcommands are included.
     pub(crate) fn members(&self, category: &str) -> Option<Vec<&'static str>> {
-        let members = self.places_in(category::find(category)?).map(|place| &self.entries[place]);
+        let members = self
+            .places_in(category::find(category)?)
+            .map(|place| &self.entries[place]);
         Some(
             members
                 .filter(|entry| entry.spec.is_some() || entry.name.contains('|'))
@@ -80,13 +91,16 @@ impl Catalog {
     /// Returns the place of the command with this name. Case is ignored.
     pub(super) fn place(&self, name: &[u8]) -> Option<usize> {
         let name = || name.iter().map(u8::to_ascii_lowercase);
-        self.entries.binary_search_by(|entry| entry.name.bytes().cmp(name())).ok()
+        self.entries
+            .binary_search_by(|entry| entry.name.bytes().cmp(name()))
+            .ok()
     }
 
     /// Returns the place of a call's command, or that of its subcommand if `spec` is a container.
     pub(super) fn place_of(&self, spec: &CommandSpec, call: &[&[u8]]) -> usize {
         let name = call.get(1).filter(|_| spec.has(flag::CONTAINER));
-        let subcommand = name.and_then(|name| self.place(&[spec.name.as_bytes(), b"|", name].concat()));
+        let subcommand =
+            name.and_then(|name| self.place(&[spec.name.as_bytes(), b"|", name].concat()));
         subcommand.unwrap_or(self.places[spec.id])
     }
 
@@ -94,9 +108,16 @@ impl Catalog {
     pub(super) fn family(&self, place: usize) -> impl Iterator<Item = usize> {
         let container = &self.entries[place];
         let is_member = |at: &usize| {
-            self.entries[*at].name.strip_prefix(container.name).is_some_and(|rest| rest.starts_with('|'))
+            self.entries[*at]
+                .name
+                .strip_prefix(container.name)
+                .is_some_and(|rest| rest.starts_with('|'))
         };
-        let end = if container.is_container() { self.entries.len() } else { 0 };
+        let end = if container.is_container() {
+            self.entries.len()
+        } else {
+            0
+        };
         std::iter::once(place).chain((place + 1..end).filter(is_member))
     }
 }

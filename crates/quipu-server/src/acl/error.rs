@@ -23,7 +23,11 @@ impl fmt::Display for UserError {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
             Self::Unreadable(path, error) => {
-                write!(f, "Error loading ACLs, opening file '{}': {error}", path.display())
+                write!(
+                    f,
+                    "Error loading ACLs, opening file '{}': {error}",
+                    path.display()
+                )
             }
             Self::Invalid(problems) => f.write_str(&problems.concat()),
             Self::RangeMoved => f.write_str("the range has moved to another server"),

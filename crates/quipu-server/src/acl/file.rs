@@ -49,7 +49,11 @@ impl UserSource {
         }
         let is_silent = config.file.is_none() && config.users.is_empty();
         Ok(Self {
-            kind: if is_silent { UserSourceKind::None } else { UserSourceKind::Lines },
+            kind: if is_silent {
+                UserSourceKind::None
+            } else {
+                UserSourceKind::Lines
+            },
             name: "the `user` lines".to_owned(),
             text: config.users.clone(),
             users: parse(catalog, "`user` line", &config.users)?,
@@ -58,15 +62,25 @@ impl UserSource {
 
     pub(crate) fn file(catalog: &'static Catalog, path: &Path) -> Result<Self, UserError> {
         let name = path.display().to_string();
-        let text =
-            std::fs::read_to_string(path).map_err(|error| UserError::Unreadable(path.to_owned(), error))?;
+        let text = std::fs::read_to_string(path)
+            .map_err(|error| UserError::Unreadable(path.to_owned(), error))?;
         let users = parse(catalog, &name, text.trim_start_matches('\u{feff}'))?;
-        Ok(Self { kind: UserSourceKind::File, name: format!("`{name}`"), text, users })
+        Ok(Self {
+            kind: UserSourceKind::File,
+            name: format!("`{name}`"),
+            text,
+            users,
+        })
     }
 
     /// A text that has just been written, to be remembered.
     pub(crate) const fn saved(kind: UserSourceKind, text: String) -> Self {
-        Self { kind, name: String::new(), text, users: BTreeMap::new() }
+        Self {
+            kind,
+            name: String::new(),
+            text,
+            users: BTreeMap::new(),
+        }
     }
 
     fn hash(&self) -> String {
@@ -81,13 +95,22 @@ impl Applied {
 }
 
 /// Reads the lines of a file. Fails with the errors of all lines.
-fn parse(catalog: &'static Catalog, name: &str, text: &str) -> Result<BTreeMap<String, User>, UserError> {
+fn parse(
+    catalog: &'static Catalog,
+    name: &str,
+    text: &str,
+) -> Result<BTreeMap<String, User>, UserError> {
     let mut users = BTreeMap::new();
     let mut errors = Vec::new();
-    for (number, line) in (1..).zip(text.lines()).filter(|(_, line)| !line.trim().is_empty()) {
+    for (number, line) in (1..)
+        .zip(text.lines())
+        .filter(|(_, line)| !line.trim().is_empty())
+    {
         let words: Vec<&str> = line.split_ascii_whitespace().collect();
         let ["user", user, rules @ ..] = &words[..] else {
-            errors.push(format!("{name}:{number} should start with user keyword followed by the username. "));
+            errors.push(format!(
+                "{name}:{number} should start with user keyword followed by the username. "
+            ));
             continue;
         };
         let mut new = User::new(catalog);
@@ -95,15 +118,24 @@ fn parse(catalog: &'static Catalog, name: &str, text: &str) -> Result<BTreeMap<S
             errors.push(format!("{name}:{number}: {error}. "));
         }
         if users.insert((*user).to_owned(), new).is_some() {
-            errors.push(format!("WARNING: Duplicate user '{user}' found on line {number}. "));
+            errors.push(format!(
+                "WARNING: Duplicate user '{user}' found on line {number}. "
+            ));
         }
     }
-    if errors.is_empty() { Ok(users) } else { Err(UserError::Invalid(errors)) }
+    if errors.is_empty() {
+        Ok(users)
+    } else {
+        Err(UserError::Invalid(errors))
+    }
 }
 
 /// Returns a line for each user.
 pub(crate) fn text<'a>(users: impl Iterator<Item = (&'a String, &'a User)>) -> String {
-    users.map(|(name, user)| format!("user {name} {}\n", user.to_rules())).collect::<Vec<_>>().concat()
+    users
+        .map(|(name, user)| format!("user {name} {}\n", user.to_rules()))
+        .collect::<Vec<_>>()
+        .concat()
 }
 
 impl Users {
@@ -129,7 +161,9 @@ pub(crate) fn has_users(store: &Store) -> bool {
 
 /// Returns true if the cluster has read or written this text last.
 pub(crate) fn is_latest(store: &Store, source: &UserSource) -> bool {
-    store.reserved_field(LATEST).is_some_and(|known| *known == *source.hash().as_bytes())
+    store
+        .reserved_field(LATEST)
+        .is_some_and(|known| *known == *source.hash().as_bytes())
 }
 
 pub(crate) fn note_latest(store: &mut Store, source: &UserSource) {
@@ -139,18 +173,31 @@ pub(crate) fn note_latest(store: &mut Store, source: &UserSource) {
 pub(crate) fn applied_at(store: &Store, site: &str) -> Option<Applied> {
     let noted = noted(store, &[APPLIED, site.as_bytes()].concat())?;
     let (kind, hash) = noted.split_once(' ')?;
-    let kind = if kind == "lines" { UserSourceKind::Lines } else { UserSourceKind::File };
-    Some(Applied { kind, hash: hash.to_owned() })
+    let kind = if kind == "lines" {
+        UserSourceKind::Lines
+    } else {
+        UserSourceKind::File
+    };
+    Some(Applied {
+        kind,
+        hash: hash.to_owned(),
+    })
 }
 
 /// Notes the source of a site. A site that has never had users in its configuration writes nothing.
 pub(crate) fn note_applied(store: &mut Store, site: &str, source: &UserSource) {
     let kind = match source.kind {
         UserSourceKind::File => "file",
-        UserSourceKind::Lines if !source.text.is_empty() || applied_at(store, site).is_some() => "lines",
+        UserSourceKind::Lines if !source.text.is_empty() || applied_at(store, site).is_some() => {
+            "lines"
+        }
         UserSourceKind::Lines | UserSourceKind::None => return,
     };
-    note(store, &[APPLIED, site.as_bytes()].concat(), &format!("{kind} {}", source.hash()));
+    note(
+        store,
+        &[APPLIED, site.as_bytes()].concat(),
+        &format!("{kind} {}", source.hash()),
+    );
 }
 
 pub(crate) fn password_at(store: &Store, site: &str) -> Option<String> {
@@ -158,7 +205,11 @@ pub(crate) fn password_at(store: &Store, site: &str) -> Option<String> {
 }
 
 pub(crate) fn note_password(store: &mut Store, site: &str, password: &str) {
-    note(store, &[PASSWORD, site.as_bytes()].concat(), &user::hash(password.as_bytes()));
+    note(
+        store,
+        &[PASSWORD, site.as_bytes()].concat(),
+        &user::hash(password.as_bytes()),
+    );
 }
 
 fn noted(store: &Store, field: &[u8]) -> Option<String> {
@@ -178,12 +229,21 @@ mod tests {
 
     #[test]
     fn a_file_is_read_whole_or_not_at_all() {
-        let users = parse(catalog(), "f", "user alice on nopass ~* +@all\n\nuser default off\r\n").unwrap();
+        let users = parse(
+            catalog(),
+            "f",
+            "user alice on nopass ~* +@all\n\nuser default off\r\n",
+        )
+        .unwrap();
         assert_eq!(users.keys().collect::<Vec<_>>(), ["alice", "default"]);
-        let errors = parse(catalog(), "f", "user a on\nalice on\nuser a off\nuser b +nothing")
-            .err()
-            .unwrap()
-            .to_string();
+        let errors = parse(
+            catalog(),
+            "f",
+            "user a on\nalice on\nuser a off\nuser b +nothing",
+        )
+        .err()
+        .unwrap()
+        .to_string();
         for part in [
             "f:2 should start",
             "Duplicate user 'a' found on line 3",

@@ -45,7 +45,12 @@ struct DenialEntry {
 
 impl Default for DenialLog {
     fn default() -> Self {
-        Self { max_len: 128, entries: VecDeque::new(), next_id: 0, totals: [0; _] }
+        Self {
+            max_len: 128,
+            entries: VecDeque::new(),
+            next_id: 0,
+            totals: [0; _],
+        }
     }
 }
 

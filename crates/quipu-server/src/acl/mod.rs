@@ -69,8 +69,17 @@ pub(crate) struct Acl {
 
 impl Acl {
     pub(crate) fn new(catalog: &'static Catalog) -> Self {
-        let users = Arc::new(Users { catalog, by_name: BTreeMap::new() });
-        Self { users, is_on: false, log: DenialLog::default(), renames: Arc::default(), read: None }
+        let users = Arc::new(Users {
+            catalog,
+            by_name: BTreeMap::new(),
+        });
+        Self {
+            users,
+            is_on: false,
+            log: DenialLog::default(),
+            renames: Arc::default(),
+            read: None,
+        }
     }
 
     pub(crate) const fn users(&self) -> &Arc<Users> {
@@ -96,7 +105,9 @@ impl Acl {
         provisional: Option<&BTreeMap<String, User>>,
     ) {
         let catalog = self.catalog();
-        let users = provisional.cloned().unwrap_or_else(|| stored_users(catalog, store));
+        let users = provisional
+            .cloned()
+            .unwrap_or_else(|| stored_users(catalog, store));
         self.users = Arc::new(Users::new(catalog, users, config));
         self.is_on = self.users.iter().any(|(_, user)| !user.is_unlimited());
         self.read = Some(revision(store));
@@ -131,10 +142,17 @@ pub(crate) enum Occasion {
 impl Users {
     /// Returns the users of a site: those that are stored, and `default`.
     fn new(catalog: &'static Catalog, mut stored: BTreeMap<String, User>, config: &Config) -> Self {
-        let default = stored.entry(DEFAULT.to_owned()).or_insert_with(|| User::unlimited(catalog));
-        let passwords = [&config.password, &config.legacy.password].into_iter().flatten();
+        let default = stored
+            .entry(DEFAULT.to_owned())
+            .or_insert_with(|| User::unlimited(catalog));
+        let passwords = [&config.password, &config.legacy.password]
+            .into_iter()
+            .flatten();
         default.require_any_of(passwords, config.is_local());
-        Self { catalog, by_name: stored }
+        Self {
+            catalog,
+            by_name: stored,
+        }
     }
 
     pub(crate) fn get(&self, name: &str) -> Option<&User> {
@@ -156,7 +174,9 @@ impl Users {
     }
 
     pub(crate) fn accept(&self, name: &[u8], password: &[u8]) -> bool {
-        let user = std::str::from_utf8(name).ok().and_then(|name| self.get(name));
+        let user = std::str::from_utf8(name)
+            .ok()
+            .and_then(|name| self.get(name));
         user.is_some_and(|user| user.accepts(password))
     }
 
@@ -191,10 +211,17 @@ impl Users {
         if !spec.reads_by_pattern() {
             return None;
         }
-        let is_pattern = |pair: &&[&[u8]]| pair[0].eq_ignore_ascii_case(b"get") || pair[1].contains(&b'*');
-        let option = call.get(2..)?.windows(2).filter(is_pattern).find_map(|pair| {
-            ["BY", "GET"].into_iter().find(|option| pair[0].eq_ignore_ascii_case(option.as_bytes()))
-        })?;
+        let is_pattern =
+            |pair: &&[&[u8]]| pair[0].eq_ignore_ascii_case(b"get") || pair[1].contains(&b'*');
+        let option = call
+            .get(2..)?
+            .windows(2)
+            .filter(is_pattern)
+            .find_map(|pair| {
+                ["BY", "GET"]
+                    .into_iter()
+                    .find(|option| pair[0].eq_ignore_ascii_case(option.as_bytes()))
+            })?;
         let place = self.catalog.place_of(spec, call);
         (!self.get(user)?.reads_all(&Attempt { spec, place, call })).then_some(option)
     }
@@ -209,7 +236,15 @@ impl Guard for ScriptGuard {
             return Some(IN_SCRIPT.to_owned());
         }
         let (denial, name) = self.users.denial(user, command, args)?;
-        Some(denial_error(if is_blocking { Occasion::Sent } else { Occasion::Script }, denial, name))
+        Some(denial_error(
+            if is_blocking {
+                Occasion::Sent
+            } else {
+                Occasion::Script
+            },
+            denial,
+            name,
+        ))
     }
 
     fn allows(&self, user: &str, args: &[&[u8]]) -> Option<bool> {
@@ -236,7 +271,12 @@ pub(crate) fn stored_users(catalog: &'static Catalog, store: &Store) -> BTreeMap
         let name = std::str::from_utf8(field.strip_prefix(FIELD)?).ok()?;
         let mut user = User::new(catalog);
         // A later release can have rules that this one does not know. Such a user may do nothing here.
-        let _ = user.apply_all(&std::str::from_utf8(&rules).ok()?.split(' ').collect::<Vec<_>>());
+        let _ = user.apply_all(
+            &std::str::from_utf8(&rules)
+                .ok()?
+                .split(' ')
+                .collect::<Vec<_>>(),
+        );
         Some((name.to_owned(), user))
     });
     users.collect()
@@ -244,7 +284,11 @@ pub(crate) fn stored_users(catalog: &'static Catalog, store: &Store) -> BTreeMap
 
 pub(crate) fn store_user(store: &mut Store, name: &str, user: Option<&User>) {
     let rules = user.map(User::to_rules);
-    quipu_store::set_shared(store, &[FIELD, name.as_bytes()].concat(), rules.as_deref().map(str::as_bytes));
+    quipu_store::set_shared(
+        store,
+        &[FIELD, name.as_bytes()].concat(),
+        rules.as_deref().map(str::as_bytes),
+    );
 }
 
 /// Returns the error reply for a denial of the command `name`.
@@ -255,17 +299,27 @@ pub(crate) fn denial_error(occasion: Occasion, denial: Denial, name: &str) -> St
             let reason = match denial {
                 Denial::Command => "no permission to execute the command or subcommand",
                 Denial::Key(_) => "no permission to touch the specified keys",
-                Denial::Channel(_) => "no permission to access one of the channels used as arguments",
+                Denial::Channel(_) => {
+                    "no permission to access one of the channels used as arguments"
+                }
             };
             format!(
                 "NOPERM ACLs rules changed between the moment the transaction was accumulated and the EXEC call. This command \
                      is no longer allowed for the following reason: {reason}"
             )
         }
-        (_, Denial::Command) => format!("NOPERM this user has no permissions to run the '{name}' command"),
+        (_, Denial::Command) => {
+            format!("NOPERM this user has no permissions to run the '{name}' command")
+        }
         (_, Denial::Key(_) | Denial::Channel(_)) => {
-            let kind = if matches!(denial, Denial::Key(_)) { "keys" } else { "channels" };
-            format!("NOPERM this user has no permissions to access one of the {kind} used as arguments")
+            let kind = if matches!(denial, Denial::Key(_)) {
+                "keys"
+            } else {
+                "channels"
+            };
+            format!(
+                "NOPERM this user has no permissions to access one of the {kind} used as arguments"
+            )
         }
     }
 }
@@ -274,7 +328,9 @@ pub(crate) fn denial_error(occasion: Occasion, denial: Denial, name: &str) -> St
 fn in_script(denial: Denial) -> String {
     let reason = match denial {
         Denial::Command => "can't run this command or subcommand",
-        Denial::Key(_) => "can't access at least one of the keys mentioned in the command arguments",
+        Denial::Key(_) => {
+            "can't access at least one of the keys mentioned in the command arguments"
+        }
         Denial::Channel(_) => "can't publish to the channel mentioned in the command",
     };
     format!("ERR The user executing the script {reason}")

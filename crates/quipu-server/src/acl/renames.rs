@@ -37,13 +37,17 @@ impl Renames {
                 unknown.push(old.as_str());
                 continue;
             };
-            renames.changed.insert(old.to_ascii_lowercase().into(), None);
+            renames
+                .changed
+                .insert(old.to_ascii_lowercase().into(), None);
             if renames.command(catalog, new).is_some() {
                 let reason = "a new name is that of another command: choose one that is not in use";
                 return Err(StartError::Setting("rename-command".to_owned(), reason));
             }
             if !new.is_empty() {
-                renames.changed.insert(new.to_ascii_lowercase().into(), Some(command));
+                renames
+                    .changed
+                    .insert(new.to_ascii_lowercase().into(), Some(command));
             }
         }
         if !unknown.is_empty() {
@@ -61,7 +65,11 @@ impl Renames {
     }
 
     pub(crate) fn of(&self, name: &[u8]) -> Renaming {
-        match self.changed.iter().find(|(changed, _)| changed.eq_ignore_ascii_case(name)) {
+        match self
+            .changed
+            .iter()
+            .find(|(changed, _)| changed.eq_ignore_ascii_case(name))
+        {
             None => Renaming::Unchanged,
             Some((_, None)) => Renaming::Removed,
             Some((_, Some(usual))) => Renaming::To(usual),
@@ -94,8 +102,14 @@ mod tests {
 
     #[test]
     fn each_pair_applies_to_the_names_that_the_earlier_ones_have_left() {
-        let pairs =
-            [("GET", "tmp"), ("set", "get"), ("TMP", "Set"), ("Config", ""), ("config", "c"), ("no", "")];
+        let pairs = [
+            ("GET", "tmp"),
+            ("set", "get"),
+            ("TMP", "Set"),
+            ("Config", ""),
+            ("config", "c"),
+            ("no", ""),
+        ];
         let pairs = pairs.map(|(old, new)| (old.to_owned(), new.to_owned()));
         let mut notes = Vec::new();
         let renames = Renames::new(catalog(), &pairs, &mut notes).unwrap();
@@ -110,6 +124,13 @@ mod tests {
                 Renaming::Unchanged
             ]
         );
-        assert!(Renames::new(catalog(), &[("get".to_owned(), "DEL".to_owned())], &mut notes).is_err());
+        assert!(
+            Renames::new(
+                catalog(),
+                &[("get".to_owned(), "DEL".to_owned())],
+                &mut notes
+            )
+            .is_err()
+        );
     }
 }

@@ -35,17 +35,26 @@ impl CommandSet {
     fn set(&mut self, catalog: &Catalog, command: usize, is_allowed: bool) {
         for place in catalog.family(command) {
             let bit = 1 << (place % 64);
-            if is_allowed { self.0[place / 64] |= bit } else { self.0[place / 64] &= !bit }
+            if is_allowed {
+                self.0[place / 64] |= bit
+            } else {
+                self.0[place / 64] &= !bit
+            }
         }
     }
 
     fn set_category(&mut self, catalog: &Catalog, category: Categories, is_allowed: bool) {
-        catalog.places_in(category).for_each(|place| self.set(catalog, place, is_allowed));
+        catalog
+            .places_in(category)
+            .for_each(|place| self.set(catalog, place, is_allowed));
     }
 
     /// Returns how many commands of a category are in the set, and how many are not.
     fn count(&self, catalog: &Catalog, category: Categories) -> (usize, usize) {
-        let there = catalog.places_in(category).filter(|place| self.has(*place)).count();
+        let there = catalog
+            .places_in(category)
+            .filter(|place| self.has(*place))
+            .count();
         (there, catalog.places_in(category).count() - there)
     }
 }
@@ -84,8 +93,16 @@ impl Attempt<'_> {
     /// Returns the positions of the keys, each with the permissions that it needs.
     fn keys(&self) -> impl Iterator<Item = (usize, u8)> {
         let needs = |access, bits, permission| if access & bits == 0 { 0 } else { permission };
-        let keys = self.spec.accesses(&self.call[1..]).filter(|(_, access)| access & NOT_KEY == 0);
-        keys.map(move |(at, access)| (at + 1, needs(access, EXPOSES, READ) | needs(access, CHANGES, WRITE)))
+        let keys = self
+            .spec
+            .accesses(&self.call[1..])
+            .filter(|(_, access)| access & NOT_KEY == 0);
+        keys.map(move |(at, access)| {
+            (
+                at + 1,
+                needs(access, EXPOSES, READ) | needs(access, CHANGES, WRITE),
+            )
+        })
     }
 
     /// Returns the positions of the channels.
@@ -100,11 +117,21 @@ impl Attempt<'_> {
 
 impl Selector {
     pub(super) fn none() -> Self {
-        Self { commands: CommandSet::NONE, keys: Some(Vec::new()), channels: Some(Vec::new()), ..Self::all() }
+        Self {
+            commands: CommandSet::NONE,
+            keys: Some(Vec::new()),
+            channels: Some(Vec::new()),
+            ..Self::all()
+        }
     }
 
     pub(super) const fn all() -> Self {
-        Self { commands: CommandSet::ALL, arguments: BTreeMap::new(), keys: None, channels: None }
+        Self {
+            commands: CommandSet::ALL,
+            arguments: BTreeMap::new(),
+            keys: None,
+            channels: None,
+        }
     }
 
     /// Returns the reason for which a command is not allowed.
@@ -113,34 +140,51 @@ impl Selector {
         let first = call.get(1).copied().unwrap_or_default();
         let fits = |allowed: &String| first.eq_ignore_ascii_case(allowed.as_bytes());
         if !self.commands.has(*place)
-            && !self.arguments.get(place).is_some_and(|allowed| allowed.iter().any(fits))
+            && !self
+                .arguments
+                .get(place)
+                .is_some_and(|allowed| allowed.iter().any(fits))
         {
             return Some(Denial::Command);
         }
-        let key = attempt.keys().find(|(at, access)| !self.allows_key(call[*at], *access));
-        let is_denied =
-            |at: &usize| !self.allows_channel(call[*at], spec.channels == Some(ChannelArgs::Patterns));
-        key.map(|(at, _)| Denial::Key(at)).or_else(|| attempt.channels().find(is_denied).map(Denial::Channel))
+        let key = attempt
+            .keys()
+            .find(|(at, access)| !self.allows_key(call[*at], *access));
+        let is_denied = |at: &usize| {
+            !self.allows_channel(call[*at], spec.channels == Some(ChannelArgs::Patterns))
+        };
+        key.map(|(at, _)| Denial::Key(at))
+            .or_else(|| attempt.channels().find(is_denied).map(Denial::Channel))
     }
 
     fn allows_key(&self, key: &[u8], access: u8) -> bool {
         let fits = |(pattern, allowed): &(String, u8)| {
             allowed & access == access && quipu_store::fits(pattern.as_bytes(), key)
         };
-        self.keys.as_ref().is_none_or(|patterns| patterns.iter().any(fits))
+        self.keys
+            .as_ref()
+            .is_none_or(|patterns| patterns.iter().any(fits))
     }
 
     pub(super) fn reads_all(&self) -> bool {
         let is_all = |(pattern, allowed): &(String, u8)| pattern == "*" && allowed & READ > 0;
-        self.keys.as_ref().is_none_or(|patterns| patterns.iter().any(is_all))
+        self.keys
+            .as_ref()
+            .is_none_or(|patterns| patterns.iter().any(is_all))
     }
 
     /// Returns true if a channel is allowed, or a pattern of channels, which the selector must list.
     pub(super) fn allows_channel(&self, name: &[u8], is_pattern: bool) -> bool {
         let fits = |pattern: &String| {
-            if is_pattern { pattern.as_bytes() == name } else { quipu_store::fits(pattern.as_bytes(), name) }
+            if is_pattern {
+                pattern.as_bytes() == name
+            } else {
+                quipu_store::fits(pattern.as_bytes(), name)
+            }
         };
-        self.channels.as_ref().is_none_or(|patterns| patterns.iter().any(fits))
+        self.channels
+            .as_ref()
+            .is_none_or(|patterns| patterns.iter().any(fits))
     }
 
     /// Changes the permissions by a rule, such as `+get`, `-@admin`, `~key:*` or `&news`.
@@ -205,14 +249,25 @@ impl Selector {
     }
 
     /// Allows or forbids a command, a subcommand, or a category after `@`.
-    fn change(&mut self, catalog: &Catalog, name: &str, is_allowed: bool) -> Result<(), &'static str> {
+    fn change(
+        &mut self,
+        catalog: &Catalog,
+        name: &str,
+        is_allowed: bool,
+    ) -> Result<(), &'static str> {
         if let Some(name) = name.strip_prefix('@') {
-            self.commands.set_category(catalog, category::find(name).ok_or(UNKNOWN)?, is_allowed);
+            self.commands
+                .set_category(catalog, category::find(name).ok_or(UNKNOWN)?, is_allowed);
         } else if let Some(place) = catalog.place(name.as_bytes()) {
             self.commands.set(catalog, place, is_allowed);
-            catalog.family(place).for_each(|place| _ = self.arguments.remove(&place));
+            catalog
+                .family(place)
+                .for_each(|place| _ = self.arguments.remove(&place));
         } else {
-            let (command, argument) = name.rsplit_once('|').filter(|_| is_allowed).ok_or(UNKNOWN)?;
+            let (command, argument) = name
+                .rsplit_once('|')
+                .filter(|_| is_allowed)
+                .ok_or(UNKNOWN)?;
             let command = catalog.place(command.as_bytes()).ok_or(UNKNOWN)?;
             match &catalog.entries()[command] {
                 entry if entry.name.contains('|') => {
@@ -222,7 +277,10 @@ impl Selector {
                 entry if entry.is_container() => return Err(UNKNOWN),
                 _ => {
                     let arguments = self.arguments.entry(command).or_default();
-                    if arguments.iter().all(|known| !known.eq_ignore_ascii_case(argument)) {
+                    if arguments
+                        .iter()
+                        .all(|known| !known.eq_ignore_ascii_case(argument))
+                    {
                         arguments.push(argument.to_owned());
                     }
                 }
@@ -234,15 +292,27 @@ impl Selector {
     /// Returns the rules for commands. They begin with `+@all` or `-@all`, and name the best categories.
     pub(super) fn command_rules(&self, catalog: &Catalog) -> String {
         let has_future = self.commands.has(FUTURE);
-        let (all, sign) = if has_future { ("+@all", '-') } else { ("-@all", '+') };
+        let (all, sign) = if has_future {
+            ("+@all", '-')
+        } else {
+            ("-@all", '+')
+        };
         let mut rules = vec![all.to_owned()];
-        let mut shown = if has_future { CommandSet::ALL } else { CommandSet::NONE };
+        let mut shown = if has_future {
+            CommandSet::ALL
+        } else {
+            CommandSet::NONE
+        };
         let mut rest = self.commands.clone();
         let mut left: Vec<usize> = (0..category::NAMES.len()).collect();
         let best = |rest: &CommandSet, left: &[usize]| {
             let fitting = left.iter().filter_map(|category| {
                 let (there, missing) = rest.count(catalog, 1 << category);
-                let (same, other) = if has_future { (missing, there) } else { (there, missing) };
+                let (same, other) = if has_future {
+                    (missing, there)
+                } else {
+                    (there, missing)
+                };
                 (same > other).then_some((other, Reverse(same), *category))
             });
             fitting.min().map(|(.., category)| category)
@@ -257,9 +327,19 @@ impl Selector {
             let is_allowed = self.commands.has(place);
             if is_allowed != shown.has(place) {
                 shown.set(catalog, place, is_allowed);
-                rules.push(format!("{}{}", if is_allowed { '+' } else { '-' }, entry.name));
+                rules.push(format!(
+                    "{}{}",
+                    if is_allowed { '+' } else { '-' },
+                    entry.name
+                ));
             }
-            for argument in self.arguments.get(&place).into_iter().flatten().filter(|_| !is_allowed) {
+            for argument in self
+                .arguments
+                .get(&place)
+                .into_iter()
+                .flatten()
+                .filter(|_| !is_allowed)
+            {
                 rules.push(format!("+{}|{argument}", entry.name));
             }
         }
@@ -282,14 +362,29 @@ impl Selector {
     pub(super) fn channel_rules(&self) -> String {
         let show = |pattern: &String| format!("&{pattern}");
         let patterns = |patterns: &Vec<_>| patterns.iter().map(show).collect::<Vec<_>>().join(" ");
-        self.channels.as_ref().map_or_else(|| "&*".to_owned(), patterns)
+        self.channels
+            .as_ref()
+            .map_or_else(|| "&*".to_owned(), patterns)
     }
 
     /// Returns the rules that make this selector from an empty one.
     pub(super) fn to_rules(&self, catalog: &Catalog) -> String {
-        let reset = if self.channels.is_some() { "resetchannels" } else { "" };
-        let parts = [&self.key_rules(), reset, &self.channel_rules(), &self.command_rules(catalog)];
-        parts.into_iter().filter(|part| !part.is_empty()).collect::<Vec<_>>().join(" ")
+        let reset = if self.channels.is_some() {
+            "resetchannels"
+        } else {
+            ""
+        };
+        let parts = [
+            &self.key_rules(),
+            reset,
+            &self.channel_rules(),
+            &self.command_rules(catalog),
+        ];
+        parts
+            .into_iter()
+            .filter(|part| !part.is_empty())
+            .collect::<Vec<_>>()
+            .join(" ")
     }
 }
 
@@ -320,7 +415,11 @@ mod tests {
             ("PING k", &[]),
         ] {
             let call: Vec<&[u8]> = line.split(' ').map(str::as_bytes).collect();
-            let attempt = Attempt { spec: find(&call).unwrap(), place: 0, call: &call };
+            let attempt = Attempt {
+                spec: find(&call).unwrap(),
+                place: 0,
+                call: &call,
+            };
             assert_eq!(attempt.keys().collect::<Vec<_>>(), keys, "{line}");
         }
     }

@@ -6,8 +6,7 @@ use super::Catalog;
 use super::selector::{Attempt, Denial, Selector};
 use crate::net::resp::hex;
 
-const WRONG_HASH: &str =
-    "The password hash must be exactly 64 characters and contain only lowercase hexadecimal characters";
+const WRONG_HASH: &str = "The password hash must be exactly 64 characters and contain only lowercase hexadecimal characters";
 
 /// A user, described by rules as in Redis.
 #[derive(Clone)]
@@ -31,7 +30,11 @@ pub(super) fn hash(password: &[u8]) -> String {
 
 fn checked(hash: &str) -> Result<String, &'static str> {
     let is_digit = |byte: u8| byte.is_ascii_digit() || (b'a'..=b'f').contains(&byte);
-    if hash.len() == 64 && hash.bytes().all(is_digit) { Ok(hash.to_owned()) } else { Err(WRONG_HASH) }
+    if hash.len() == 64 && hash.bytes().all(is_digit) {
+        Ok(hash.to_owned())
+    } else {
+        Err(WRONG_HASH)
+    }
 }
 
 impl User {
@@ -50,13 +53,24 @@ impl User {
 
     /// Returns the user `default` as it is before anybody changes it.
     pub(crate) fn unlimited(catalog: &'static Catalog) -> Self {
-        Self { is_on: true, needs_no_password: true, selectors: vec![Selector::all()], ..Self::new(catalog) }
+        Self {
+            is_on: true,
+            needs_no_password: true,
+            selectors: vec![Selector::all()],
+            ..Self::new(catalog)
+        }
     }
 
     /// Gives a user without a password those of the site. Without any, only a local server admits it.
-    pub(super) fn require_any_of<'a>(&mut self, passwords: impl Iterator<Item = &'a String>, is_local: bool) {
+    pub(super) fn require_any_of<'a>(
+        &mut self,
+        passwords: impl Iterator<Item = &'a String>,
+        is_local: bool,
+    ) {
         if self.needs_no_password {
-            self.passwords = passwords.map(|password| hash(password.as_bytes())).collect();
+            self.passwords = passwords
+                .map(|password| hash(password.as_bytes()))
+                .collect();
             self.needs_no_password = self.passwords.is_empty();
             self.is_on &= !self.needs_no_password || is_local;
         }
@@ -91,7 +105,10 @@ impl User {
 
     /// Replaces all passwords by one, or by `nopass`.
     pub(crate) fn set_password(&mut self, password: Option<&str>) {
-        self.passwords = password.map(|password| hash(password.as_bytes())).into_iter().collect();
+        self.passwords = password
+            .map(|password| hash(password.as_bytes()))
+            .into_iter()
+            .collect();
         self.needs_no_password = password.is_none();
     }
 
@@ -126,7 +143,9 @@ impl User {
 
     /// Returns true if a selector allows the command, and to read all keys.
     pub(super) fn reads_all(&self, attempt: &Attempt<'_>) -> bool {
-        self.selectors.iter().any(|selector| selector.reads_all() && selector.denial(attempt).is_none())
+        self.selectors
+            .iter()
+            .any(|selector| selector.reads_all() && selector.denial(attempt).is_none())
     }
 
     /// Changes the user by all rules or none. Returns the text of the error.
@@ -153,7 +172,12 @@ impl User {
                 self.passwords.clear();
             }
             "clearselectors" => self.selectors.truncate(1),
-            "reset" => *self = Self { payload: Some("sanitize-payload"), ..Self::new(self.catalog) },
+            "reset" => {
+                *self = Self {
+                    payload: Some("sanitize-payload"),
+                    ..Self::new(self.catalog)
+                }
+            }
             _ => match rule.split_at_checked(1) {
                 Some((">", password)) => self.add_password(hash(password.as_bytes())),
                 Some(("#", hash)) => self.add_password(checked(hash)?),
@@ -162,7 +186,9 @@ impl User {
                 Some(("(", rules)) if rules.ends_with(')') => {
                     let mut selector = Selector::none();
                     let rules = rules[..rules.len() - 1].split_ascii_whitespace();
-                    rules.into_iter().try_for_each(|rule| selector.apply(self.catalog, rule))?;
+                    rules
+                        .into_iter()
+                        .try_for_each(|rule| selector.apply(self.catalog, rule))?;
                     self.selectors.push(selector);
                 }
                 _ => self.selectors[0].apply(self.catalog, rule)?,
@@ -180,15 +206,23 @@ impl User {
 
     fn remove_password(&mut self, hash: &str) -> Result<(), &'static str> {
         let at = self.passwords.iter().position(|known| known == hash);
-        self.passwords
-            .remove(at.ok_or("The password you are trying to remove from the user does not exist")?);
+        self.passwords.remove(
+            at.ok_or("The password you are trying to remove from the user does not exist")?,
+        );
         Ok(())
     }
 
     /// Returns the flags that `ACL GETUSER` shows.
     pub(crate) fn flags(&self) -> Vec<&'static str> {
         let password = self.needs_no_password.then_some("nopass");
-        [Some(if self.is_on { "on" } else { "off" }), password, self.payload].into_iter().flatten().collect()
+        [
+            Some(if self.is_on { "on" } else { "off" }),
+            password,
+            self.payload,
+        ]
+        .into_iter()
+        .flatten()
+        .collect()
     }
 
     pub(crate) fn passwords(&self) -> &[String] {
@@ -206,7 +240,9 @@ impl User {
     }
 
     pub(crate) fn allows_channel(&self, name: &[u8], is_pattern: bool) -> bool {
-        self.selectors.iter().any(|selector| selector.allows_channel(name, is_pattern))
+        self.selectors
+            .iter()
+            .any(|selector| selector.allows_channel(name, is_pattern))
     }
 
     pub(super) fn to_rules(&self) -> String {
@@ -214,7 +250,9 @@ impl User {
         rules.extend(self.passwords.iter().map(|hash| format!("#{hash}")));
         rules.push(self.selectors[0].to_rules(self.catalog));
         rules.extend(
-            self.selectors[1..].iter().map(|selector| format!("({})", selector.to_rules(self.catalog))),
+            self.selectors[1..]
+                .iter()
+                .map(|selector| format!("({})", selector.to_rules(self.catalog))),
         );
         rules.join(" ")
     }
@@ -228,14 +266,22 @@ fn joined(rules: &[&str]) -> Result<Vec<String>, String> {
         match open.take() {
             Some((first, text)) => {
                 let text = format!("{text} {rule}");
-                if rule.ends_with(')') { whole.push(text) } else { open = Some((first, text)) }
+                if rule.ends_with(')') {
+                    whole.push(text)
+                } else {
+                    open = Some((first, text))
+                }
             }
-            None if rule.starts_with('(') && !rule.ends_with(')') => open = Some((rule, (*rule).to_owned())),
+            None if rule.starts_with('(') && !rule.ends_with(')') => {
+                open = Some((rule, (*rule).to_owned()))
+            }
             None => whole.push((*rule).to_owned()),
         }
     }
     match open {
-        Some((first, _)) => Err(format!("Unmatched parenthesis in acl selector starting at '{first}'.")),
+        Some((first, _)) => Err(format!(
+            "Unmatched parenthesis in acl selector starting at '{first}'."
+        )),
         None => Ok(whole),
     }
 }
@@ -247,21 +293,34 @@ mod tests {
 
     fn user(rules: &str) -> User {
         let mut user = User::new(catalog());
-        user.apply_all(&rules.split(' ').collect::<Vec<_>>()).unwrap();
+        user.apply_all(&rules.split(' ').collect::<Vec<_>>())
+            .unwrap();
         user
     }
 
     #[test]
     fn users_are_shown_as_redis_shows_them() {
         for (rules, shown) in [
-            ("on nopass resetchannels &foo +@all", "on nopass resetchannels &foo +@all"),
+            (
+                "on nopass resetchannels &foo +@all",
+                "on nopass resetchannels &foo +@all",
+            ),
             ("allcommands allkeys &*", "off ~* &* +@all"),
-            ("+@all -client +client|id", "off resetchannels +@all -client +client|id"),
+            (
+                "+@all -client +client|id",
+                "off resetchannels +@all -client +client|id",
+            ),
             ("+@all -client|kill", "off resetchannels +@all -client|kill"),
             ("+memory|doctor +memory", "off resetchannels -@all +memory"),
             ("+acl +select|0", "off resetchannels -@all +acl +select|0"),
-            ("%R~foo %W~foo %RW~bar %R~baz", "off ~foo ~bar %R~baz resetchannels -@all"),
-            ("(~a +get )", "off resetchannels -@all (~a resetchannels -@all +get)"),
+            (
+                "%R~foo %W~foo %RW~bar %R~baz",
+                "off ~foo ~bar %R~baz resetchannels -@all",
+            ),
+            (
+                "(~a +get )",
+                "off resetchannels -@all (~a resetchannels -@all +get)",
+            ),
         ] {
             assert_eq!(user(rules).to_rules(), shown);
             assert_eq!(user(shown).selectors, user(rules).selectors);
@@ -286,12 +345,24 @@ mod tests {
                 "+config|get|a",
                 "Error in ACL SETUSER modifier '+config|get|a': Allowing first-arg of a subcommand is not supported",
             ),
-            ("+get|a|b", "Error in ACL SETUSER modifier '+get|a|b': Unknown command or category name in ACL"),
-            ("#12", &format!("Error in ACL SETUSER modifier '#12': {WRONG_HASH}")),
-            ("on (~a", "Unmatched parenthesis in acl selector starting at '(~a'."),
+            (
+                "+get|a|b",
+                "Error in ACL SETUSER modifier '+get|a|b': Unknown command or category name in ACL",
+            ),
+            (
+                "#12",
+                &format!("Error in ACL SETUSER modifier '#12': {WRONG_HASH}"),
+            ),
+            (
+                "on (~a",
+                "Unmatched parenthesis in acl selector starting at '(~a'.",
+            ),
         ] {
             let mut user = User::new(catalog());
-            assert_eq!(user.apply_all(&rules.split(' ').collect::<Vec<_>>()), Err(error.to_owned()));
+            assert_eq!(
+                user.apply_all(&rules.split(' ').collect::<Vec<_>>()),
+                Err(error.to_owned())
+            );
             assert_eq!(user.to_rules(), "off resetchannels -@all");
         }
     }

@@ -30,7 +30,11 @@ pub(super) enum Admission {
 #[expect(clippy::inline_always, reason = "each command passes here")]
 #[inline(always)]
 pub(super) fn admit(server: &mut Server, session: &Session, call: Routed<'_>) -> Result<Admission> {
-    let Routed { range, command, args } = call;
+    let Routed {
+        range,
+        command,
+        args,
+    } = call;
     if server.global.script.is_paused() && !command.has(flag::ALLOW_BUSY | flag::BESIDE_SCRIPTS) {
         let busy = server.global.script.busy(server.tunables.script_timeout);
         return Ok(busy.map_or(Admission::Wait, |busy| Admission::Refuse(busy.to_owned())));
@@ -43,7 +47,11 @@ pub(super) fn admit(server: &mut Server, session: &Session, call: Routed<'_>) ->
         return Ok(Admission::Refuse(error));
     }
     if let Err(error) = check(server, shard, session, call) {
-        return Ok(if has_new_room(server, range) { Admission::Wait } else { Admission::Refuse(error) });
+        return Ok(if has_new_room(server, range) {
+            Admission::Wait
+        } else {
+            Admission::Refuse(error)
+        });
     }
     if !command.has(flag::NO_AUTH)
         && let Some(error) = server.deny(session.client(), command, args, Occasion::Sent)
@@ -68,7 +76,12 @@ pub(super) fn admit(server: &mut Server, session: &Session, call: Routed<'_>) ->
 /// Makes the checks that all commands have in common, and returns the error of the first that fails.
 #[expect(clippy::inline_always, reason = "each command passes here")]
 #[inline(always)]
-fn check(server: &Server, shard: &Shard, session: &Session, call: Routed<'_>) -> Result<(), String> {
+fn check(
+    server: &Server,
+    shard: &Shard,
+    session: &Session,
+    call: Routed<'_>,
+) -> Result<(), String> {
     let Routed { command, args, .. } = call;
     command.check(&args[1..])?;
     session.check(command)?;
@@ -85,12 +98,20 @@ fn check(server: &Server, shard: &Shard, session: &Session, call: Routed<'_>) ->
     }
     let config = &server.global.config;
     if !command.is_store() && config.is_witness() {
-        return if is_for_witness(command) { Ok(()) } else { Err(WITNESS.to_owned()) };
+        return if is_for_witness(command) {
+            Ok(())
+        } else {
+            Err(WITNESS.to_owned())
+        };
     }
     if (command.is_store() || command.has(flag::NEEDS_DATA))
-        && shard.refusal(config, command.writes, command.grows).is_some()
+        && shard
+            .refusal(config, command.writes, command.grows)
+            .is_some()
     {
-        return shard.refusal_of_call(config, command, args).map_or(Ok(()), Err);
+        return shard
+            .refusal_of_call(config, command, args)
+            .map_or(Ok(()), Err);
     }
     Ok(())
 }
@@ -98,9 +119,10 @@ fn check(server: &Server, shard: &Shard, session: &Session, call: Routed<'_>) ->
 /// Returns true for a command about the connection or the server, and for those of Sentinel clients.
 #[cold]
 fn is_for_witness(command: &CommandSpec) -> bool {
-    const NAMES: &str =
-        "auth client command config echo hello info latency ping quit reset sentinel shutdown slowlog time";
-    NAMES.split(' ').any(|name| command.name.split('|').next() == Some(name))
+    const NAMES: &str = "auth client command config echo hello info latency ping quit reset sentinel shutdown slowlog time";
+    NAMES
+        .split(' ')
+        .any(|name| command.name.split('|').next() == Some(name))
 }
 
 /// Returns true if a command waits for a pause to end, the disk, the right time, or free memory.
@@ -112,13 +134,15 @@ fn is_paused(shard: &Shard, global: &Global, session: &Session, command: &Comman
     {
         return true;
     }
-    let is_write = command.writes || command.has(flag::RUNS_QUEUE) && session.transaction().may_write();
+    let is_write =
+        command.writes || command.has(flag::RUNS_QUEUE) && session.transaction().may_write();
     if shard.backlog.is_on() && is_write {
         // The commit ends the backlog, or asks the disk to sync.
         shard.request_commit();
         return true;
     }
-    global.pause.is_active() && (is_write || global.pause.is_for_all() && !command.has(flag::ALLOW_PAUSED))
+    global.pause.is_active()
+        && (is_write || global.pause.is_for_all() && !command.has(flag::ALLOW_PAUSED))
 }
 
 /// Returns true if a command must [wait](wait_for_room) because it can publish.
@@ -127,12 +151,17 @@ fn is_throttled(shard: &Shard, global: &Global, session: &Session, call: Routed<
     let Routed { command, args, .. } = call;
     let store = &shard.site.store;
     if command.has(flag::RUNS_QUEUE) {
-        session.transaction().commands().any(|(command, args)| may_publish(store, command, args))
+        session
+            .transaction()
+            .commands()
+            .any(|(command, args)| may_publish(store, command, args))
     } else if session.transaction().is_open() {
         false
     } else if let Some(message) = Publication::of_call(args) {
         let bypasses = !shard.feeds(global).any(Feed::holds_publishers)
-            && shard.links.bypasses_full_queues(message, shard.site.audience());
+            && shard
+                .links
+                .bypasses_full_queues(message, shard.site.audience());
         let pressure = global.broker.congestion().pressure();
         let is_forwarded = || shard.site.place_of_pubsub(args) != Place::Everywhere;
         pressure.is_full && !bypasses || pressure.is_overloaded_elsewhere && is_forwarded()
@@ -152,7 +181,10 @@ fn may_publish(store: &Store, command: &CommandSpec, args: &[impl AsRef<[u8]>]) 
     };
     let is_publish = |text: &[u8]| text.eq_ignore_ascii_case(b"publish");
     code.is_some_and(|code| code.windows(7).any(is_publish))
-        || args.iter().map(AsRef::as_ref).any(|arg| is_publish(arg) || arg.eq_ignore_ascii_case(b"spublish"))
+        || args
+            .iter()
+            .map(AsRef::as_ref)
+            .any(|arg| is_publish(arg) || arg.eq_ignore_ascii_case(b"spublish"))
 }
 
 /// Waits to retry a throttled command. A queue either drains or stalls, and each tick notices the latter.

@@ -61,7 +61,11 @@ enum ConnectionEnd {
 }
 
 /// Serves one client until it disconnects.
-pub(crate) async fn serve(server: ServerHandle, socket: Accepted, client: Rc<Client>) -> io::Result<()> {
+pub(crate) async fn serve(
+    server: ServerHandle,
+    socket: Accepted,
+    client: Rc<Client>,
+) -> io::Result<()> {
     let keepalive = server.borrow().tunables.tcp_keepalive;
     let acceptor = server.borrow().certificates.acceptor();
     let opened = tokio::select! {
@@ -72,8 +76,13 @@ pub(crate) async fn serve(server: ServerHandle, socket: Accepted, client: Rc<Cli
         opened.inspect_err(|error| server.borrow_mut().drop_unopened(&client, error))?;
     let mut session = Session::new(&server.borrow(), &client);
     let outgoing = Rc::new(Outgoing::new(writer, session.client()));
-    let mut connection =
-        Connection::new(&server, &mut session, &mut reader, &outgoing, Vec::with_capacity(INITIAL_INPUT));
+    let mut connection = Connection::new(
+        &server,
+        &mut session,
+        &mut reader,
+        &outgoing,
+        Vec::with_capacity(INITIAL_INPUT),
+    );
     let end = tokio::select! {
         end = isolate(connection.read_loop()) => end.unwrap_or_else(|| {
             server.borrow_mut().report_panic(&client);
@@ -87,16 +96,30 @@ pub(crate) async fn serve(server: ServerHandle, socket: Accepted, client: Rc<Cli
     drop(connection);
     session.close(&mut server.borrow_mut());
     let end = end?;
-    let Some(outgoing) = Rc::into_inner(outgoing) else { return Ok(()) };
+    let Some(outgoing) = Rc::into_inner(outgoing) else {
+        return Ok(());
+    };
     match end {
         ConnectionEnd::Left => outgoing.into_socket().close().await,
         ConnectionEnd::Link(hello) => {
             let transport = Transport::Socket(reader.session().copied());
-            handshake::accept(ShardHandle::first(&server), reader, outgoing.into_socket(), transport, hello)
-                .await?;
+            handshake::accept(
+                ShardHandle::first(&server),
+                reader,
+                outgoing.into_socket(),
+                transport,
+                hello,
+            )
+            .await?;
         }
         ConnectionEnd::Proxy => {
-            Box::pin(proxy::accept(server, reader, outgoing.into_socket(), &client.address)).await?;
+            Box::pin(proxy::accept(
+                server,
+                reader,
+                outgoing.into_socket(),
+                &client.address,
+            ))
+            .await?;
         }
     }
     Ok(())
@@ -108,7 +131,10 @@ pub(crate) async fn refuse(server: ServerHandle, socket: Accepted, error: &str) 
     let (mut reader, mut writer) = socket.open(acceptor, 0).await?;
     let mut input = Vec::with_capacity(INITIAL_INPUT);
     let first = async {
-        while input.len() < INITIAL_INPUT && first_message(&input).is_none() && input != proxy::GREETING {
+        while input.len() < INITIAL_INPUT
+            && first_message(&input).is_none()
+            && input != proxy::GREETING
+        {
             if reader.read_buf(&mut input).await? == 0 {
                 break;
             }
@@ -119,7 +145,14 @@ pub(crate) async fn refuse(server: ServerHandle, socket: Accepted, error: &str) 
     let _ = timeout(HELLO_TIMEOUT, first).await;
     if let Some(hello) = first_message(&input) {
         let transport = Transport::Socket(reader.session().copied());
-        return handshake::accept(ShardHandle::first(&server), reader, writer, transport, hello).await;
+        return handshake::accept(
+            ShardHandle::first(&server),
+            reader,
+            writer,
+            transport,
+            hello,
+        )
+        .await;
     }
     if input == proxy::GREETING {
         return Box::pin(proxy::accept(server, reader, writer, "proxy:0")).await;
@@ -148,7 +181,11 @@ impl<'a> Connection<'a> {
     ) -> Self {
         Self {
             server,
-            input: InputBuffer { reader, bytes, client: Rc::clone(session.client()) },
+            input: InputBuffer {
+                reader,
+                bytes,
+                client: Rc::clone(session.client()),
+            },
             session,
             outgoing,
         }
@@ -175,8 +212,10 @@ impl<'a> Connection<'a> {
                 continue;
             }
             if self.input.bytes.starts_with(b"GET /metrics ") {
-                self.outgoing
-                    .take(&mut prometheus::response(&mut self.server.borrow_mut(), self.session.client()));
+                self.outgoing.take(&mut prometheus::response(
+                    &mut self.server.borrow_mut(),
+                    self.session.client(),
+                ));
                 break;
             }
             if let Some(hello) = first_message(&self.input.bytes) {
@@ -198,7 +237,9 @@ impl<'a> Connection<'a> {
     /// Hands over a message and those behind it. Returns false if they exceed the client's output limit.
     fn deliver(&mut self, message: &Push) -> bool {
         let session = &mut *self.session;
-        let limit = session.client().reply_limit(self.server.borrow().global.config.max_memory);
+        let limit = session
+            .client()
+            .reply_limit(self.server.borrow().global.config.max_memory);
         session.out().set_limit(limit);
         session.deliver_from(message);
         if session.out().is_full() {
@@ -218,11 +259,15 @@ impl<'a> Connection<'a> {
             self.session.client().buffers.wait_for_evictions().await;
             let stop = {
                 let mut server = self.server.borrow_mut();
-                let limit = self.session.client().reply_limit(server.global.config.max_memory);
+                let limit = self
+                    .session
+                    .client()
+                    .reply_limit(server.global.config.max_memory);
                 self.session.out().set_limit(self.outgoing.room(limit));
                 self.session.collect_results(&mut server);
-                let (executed, stop) =
-                    self.input.lend(&mut done, &mut |input| execute(&mut server, self.session, input));
+                let (executed, stop) = self.input.lend(&mut done, &mut |input| {
+                    execute(&mut server, self.session, input)
+                });
                 self.session.send_forwarded(&mut server);
                 server.global.counters.input += executed as u64;
                 self.session.hand_over(&mut server, self.outgoing);
@@ -234,7 +279,8 @@ impl<'a> Connection<'a> {
             }
             match stop {
                 _ if self.session.out().is_full() => {
-                    self.session.abandon_forwarded(&mut self.server.borrow_mut());
+                    self.session
+                        .abandon_forwarded(&mut self.server.borrow_mut());
                     self.session.client().buffers.set_over_output_limit(true);
                     return Ok(None);
                 }
@@ -255,7 +301,10 @@ impl<'a> Connection<'a> {
                     // Clients whose input has arrived get their turn.
                     yield_now().await;
                     let mut server = self.server.borrow_mut();
-                    if self.session.continue_script(&mut server, range, &mut script) {
+                    if self
+                        .session
+                        .continue_script(&mut server, range, &mut script)
+                    {
                         self.session.hand_over(&mut server, self.outgoing);
                         break;
                     }
@@ -266,7 +315,9 @@ impl<'a> Connection<'a> {
                     wait_for_room(self.server).await;
                     self.set_time()?;
                 }
-                Stop::Wait(range, wait_for, millis) => self.reply_after(range, &wait_for, millis).await?,
+                Stop::Wait(range, wait_for, millis) => {
+                    self.reply_after(range, &wait_for, millis).await?
+                }
                 Stop::Saves(saves, sends) => {
                     if self.reply_after_saves(saves, sends).await? {
                         return Ok(None);
@@ -291,7 +342,11 @@ impl<'a> Connection<'a> {
         if self.outgoing.is_done() {
             return Ok(());
         }
-        let max = if self.session.is_authorized() { MAX_COMMAND } else { MAX_READ_AHEAD };
+        let max = if self.session.is_authorized() {
+            MAX_COMMAND
+        } else {
+            MAX_READ_AHEAD
+        };
         tokio::select! {
             sent = self.outgoing.finish() => sent,
             // A client that has ended its input may still read.
@@ -304,7 +359,8 @@ impl<'a> Connection<'a> {
         self.send_all().await?;
         if !self.session.can_collect(&self.server.borrow()) {
             let client = Rc::clone(self.session.client());
-            let may_read = !self.session.has_left() && self.input.bytes.len() < needed + MAX_READ_AHEAD;
+            let may_read =
+                !self.session.has_left() && self.input.bytes.len() < needed + MAX_READ_AHEAD;
             tokio::select! {
             biased;
             // The commands of a client that has left still run, as in Redis.
@@ -340,10 +396,15 @@ impl<'a> Connection<'a> {
         self.send_all().await?;
         let shard = &ShardHandle::new(self.server, range);
         let block = self.wait(shard, wait_for, millis).await?;
-        if let Some(millis) = shard.get().ok().and_then(|mut shard| wait_for.withdraw(&mut shard)) {
+        if let Some(millis) = shard
+            .get()
+            .ok()
+            .and_then(|mut shard| wait_for.withdraw(&mut shard))
+        {
             self.wait(shard, wait_for, millis).await?;
         }
-        self.session.answer(&mut self.server.borrow_mut(), range, wait_for, block);
+        self.session
+            .answer(&mut self.server.borrow_mut(), range, wait_for, block);
         Ok(())
     }
 
@@ -355,47 +416,74 @@ impl<'a> Connection<'a> {
         for (range, number) in saves {
             let shard = ShardHandle::new(self.server, range);
             // `CLIENT UNBLOCK` cannot end a save.
-            while shard.get().is_ok_and(|shard| !shard.saves.has_ended(number)) {
+            while shard
+                .get()
+                .is_ok_and(|shard| !shard.saves.has_ended(number))
+            {
                 self.wait(&shard, &WaitFor::Saved(number), 0).await?;
             }
-            files.push(shard.get().map_err(io::Error::from).and_then(|it| it.saves.open(it.directory())));
+            files.push(
+                shard
+                    .get()
+                    .map_err(io::Error::from)
+                    .and_then(|it| it.saves.open(it.directory())),
+            );
         }
         let file = match files.into_iter().collect::<io::Result<Vec<_>>>() {
             Ok(_) if !sends => Ok(None),
             Ok(mut files) if files.len() == 1 => Ok(files.pop()),
             Ok(files) => {
                 let directory = self.server.borrow().shards.first().directory().to_owned();
-                let (files, client) =
-                    (files.into_iter().map(|(file, _)| file).collect(), self.session.client().id);
-                spawn_blocking(move || export::joined(files, &directory, client)).await?.map(Some)
+                let (files, client) = (
+                    files.into_iter().map(|(file, _)| file).collect(),
+                    self.session.client().id,
+                );
+                spawn_blocking(move || export::joined(files, &directory, client))
+                    .await?
+                    .map(Some)
             }
             Err(error) => Err(error),
         };
         match file {
             Ok(Some((file, size))) => {
-                self.session.out().bytes.extend(format!("${size}\r\n").into_bytes());
+                self.session
+                    .out()
+                    .bytes
+                    .extend(format!("${size}\r\n").into_bytes());
                 return self.send_file(file).await.map(|()| true);
             }
             Ok(None) => self.session.out().status("OK"),
-            Err(error) => self.session.out().error(&format!("ERR cannot save: {error}")),
+            Err(error) => self
+                .session
+                .out()
+                .error(&format!("ERR cannot save: {error}")),
         }
         self.session.end_late_reply();
-        self.session.hand_over(&mut self.server.borrow_mut(), self.outgoing);
+        self.session
+            .hand_over(&mut self.server.borrow_mut(), self.outgoing);
         Ok(false)
     }
 
     /// Waits for a condition, the timeout or `CLIENT UNBLOCK`. Fails if the client disconnects.
-    async fn wait(&mut self, shard: &ShardHandle, wait_for: &WaitFor, millis: u64) -> io::Result<Block> {
+    async fn wait(
+        &mut self,
+        shard: &ShardHandle,
+        wait_for: &WaitFor,
+        millis: u64,
+    ) -> io::Result<Block> {
         let client = self.session.client();
-        let Ok((mut confirmed, mut progress)) =
-            shard.get().map(|shard| (shard.watch_confirmations(), shard.watch_progress()))
+        let Ok((mut confirmed, mut progress)) = shard
+            .get()
+            .map(|shard| (shard.watch_confirmations(), shard.watch_progress()))
         else {
             return Ok(client.set_block(Block::None));
         };
         // The progress of all clients would wake those that wait for elements too often.
         let needs_progress = !matches!(wait_for, WaitFor::Element(_));
         let is_over = || {
-            shard.with(|shard, global| wait_for.is_reached(shard, global)).unwrap_or(true)
+            shard
+                .with(|shard, global| wait_for.is_reached(shard, global))
+                .unwrap_or(true)
                 || matches!(client.block(), Block::TimedOut | Block::Failed)
         };
         let over = async {
@@ -424,7 +512,11 @@ impl<'a> Connection<'a> {
             self.outgoing.take(&mut self.session.out().bytes);
             self.send_all().await?;
             self.session.out().bytes.clear();
-            if Read::by_ref(&mut file).take(OUTPUT as u64).read_to_end(&mut self.session.out().bytes)? == 0 {
+            if Read::by_ref(&mut file)
+                .take(OUTPUT as u64)
+                .read_to_end(&mut self.session.out().bytes)?
+                == 0
+            {
                 return Ok(());
             }
         }
@@ -432,7 +524,12 @@ impl<'a> Connection<'a> {
 
     /// Sends the remaining replies and messages before a shutdown. Further input is discarded.
     async fn flush(&mut self) {
-        let Self { session, outgoing, input: InputBuffer { reader, .. }, .. } = self;
+        let Self {
+            session,
+            outgoing,
+            input: InputBuffer { reader, .. },
+            ..
+        } = self;
         let replies = async {
             outgoing.finish().await?;
             session.deliver_waiting();
@@ -448,7 +545,9 @@ impl<'a> Connection<'a> {
             pending().await
         };
         let sent = tokio::select! { sent = replies => sent, never = discard => never };
-        while sent.is_ok() && matches!(timeout(LINGER, reader.read(&mut input)).await, Ok(Ok(1..))) {}
+        while sent.is_ok() && matches!(timeout(LINGER, reader.read(&mut input)).await, Ok(Ok(1..)))
+        {
+        }
     }
 }
 
@@ -468,7 +567,9 @@ impl InputBuffer<'_> {
         let length = self.bytes.len();
         if length == self.bytes.capacity() && length >= MAX_READ_AHEAD {
             let more = next_capacity(length, needed) - length;
-            self.bytes.try_reserve_exact(more).map_err(|_| io::ErrorKind::OutOfMemory)?;
+            self.bytes
+                .try_reserve_exact(more)
+                .map_err(|_| io::ErrorKind::OutOfMemory)?;
         }
         let count = self.reader.read_buf(&mut self.bytes).await?;
         if self.bytes.len() == self.bytes.capacity() && self.bytes.len() < PIPELINE_INPUT {
@@ -481,9 +582,14 @@ impl InputBuffer<'_> {
     /// Charges the input to the client. A large buffer counts whole, because most of it can still be empty.
     fn note_size(&self) {
         let capacity = self.bytes.capacity();
-        self.client
-            .buffers
-            .set(Buffer::Input, if capacity > MAX_READ_AHEAD { capacity } else { self.bytes.len() });
+        self.client.buffers.set(
+            Buffer::Input,
+            if capacity > MAX_READ_AHEAD {
+                capacity
+            } else {
+                self.bytes.len()
+            },
+        );
     }
 
     /// Lets `execute` run the commands after the position `done`, and advances that position.
@@ -500,7 +606,9 @@ impl InputBuffer<'_> {
     /// Returns true if most of the input is one complete command with an argument that can be shared.
     #[cold]
     fn is_large_value(&self) -> bool {
-        let Request::Command(args, length) = parse(&self.bytes, true) else { return false };
+        let Request::Command(args, length) = parse(&self.bytes, true) else {
+            return false;
+        };
         length > self.bytes.len() / 2 && args.iter().any(|arg| arg.len() >= SharedBytes::MIN)
     }
 
@@ -531,7 +639,10 @@ impl InputBuffer<'_> {
     }
 
     async fn disconnected(&mut self) -> io::Error {
-        self.read_ahead(MAX_READ_AHEAD).await.err().unwrap_or(io::ErrorKind::UnexpectedEof.into())
+        self.read_ahead(MAX_READ_AHEAD)
+            .await
+            .err()
+            .unwrap_or(io::ErrorKind::UnexpectedEof.into())
     }
 
     fn remove(&mut self, length: usize) {
@@ -546,6 +657,10 @@ impl InputBuffer<'_> {
 /// The allocator keeps outgrown buffers for a while, so doubling would add up to the size of a value again. The
 /// steps are therefore few, and the last one is the largest. It has room for short arguments after the long one.
 fn next_capacity(length: usize, needed: usize) -> usize {
-    let step = if needed > length.saturating_mul(MAX_GROWTH) { needed / MAX_GROWTH } else { needed };
+    let step = if needed > length.saturating_mul(MAX_GROWTH) {
+        needed / MAX_GROWTH
+    } else {
+        needed
+    };
     (step + PIPELINE_INPUT).max(length + length / 4)
 }

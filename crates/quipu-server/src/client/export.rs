@@ -26,7 +26,12 @@ pub(super) fn without_keys(store: Option<&Store>) -> io::Result<Vec<u8>> {
 /// Joins the files of several shards into one without a name, and returns it with its size. It blocks.
 pub(super) fn joined(files: Vec<File>, directory: &Path, client: u64) -> io::Result<(File, u64)> {
     let path = directory.join(format!("export-{client}-unfinished"));
-    let file = File::options().read(true).write(true).create(true).truncate(true).open(&path)?;
+    let file = File::options()
+        .read(true)
+        .write(true)
+        .create(true)
+        .truncate(true)
+        .open(&path)?;
     fs::remove_file(path)?;
     let mut file = join(files, BufWriter::new(file))?.into_inner()?;
     let size = file.stream_position()?;

@@ -28,10 +28,15 @@ pub(super) fn choose_range(server: &Server, session: &Session, args: &[&[u8]]) -
         return first;
     }
     let previous = expected_range(server, session);
-    let (Some(command), Some(ranges)) = (commands::find(args), server.global.config.range(0)) else {
+    let (Some(command), Some(ranges)) = (commands::find(args), server.global.config.range(0))
+    else {
         return previous;
     };
-    match command.keys_of(args).first().map(|key| ranges.of_slot(slot(key)).number) {
+    match command
+        .keys_of(args)
+        .first()
+        .map(|key| ranges.of_slot(slot(key)).number)
+    {
         Some(range) if server.shards.holds(range) => range,
         None if !session.transaction().is_open() && command.routing != Routing::Previous => first,
         // The keys of another server are refused with a redirection.
@@ -43,7 +48,9 @@ pub(super) fn choose_range(server: &Server, session: &Session, args: &[&[u8]]) -
 /// is the first one, as for a new client. `EXEC` is then redirected by the check of its keys.
 #[inline]
 pub(super) fn expected_range(server: &Server, session: &Session) -> u16 {
-    session.previous_range(&server.shards).unwrap_or(server.shards.first().range())
+    session
+        .previous_range(&server.shards)
+        .unwrap_or(server.shards.first().range())
 }
 
 /// Calls a function that uses other shards, and then makes `range` that of the client's latest command again.
@@ -77,7 +84,11 @@ pub(super) fn in_each_shard<T>(
 
 /// Runs a command in all shards or in a chosen one, or refuses it. Returns false if it runs in `range`.
 pub(super) fn run(server: &mut Server, session: &mut Session, call: Routed<'_>) -> Result<bool> {
-    let Routed { range, command, args } = call;
+    let Routed {
+        range,
+        command,
+        args,
+    } = call;
     match command.routing {
         Routing::Only => session.out().error(
             "ERR this server holds several ranges of keys, and the command works for one (see --cores)",
@@ -119,19 +130,28 @@ pub(super) fn run(server: &mut Server, session: &mut Session, call: Routed<'_>) 
 /// Returns true if a command that changes all keys must run at the home of some shard.
 fn flushes_strong_keys(server: &Server, Routed { command, args, .. }: Routed<'_>) -> bool {
     let is_at_home = |Shard { site, .. }: &Shard| {
-        site.may_forward() && site.place(Database::STORED, command, &args[1..], true) != Place::Everywhere
+        site.may_forward()
+            && site.place(Database::STORED, command, &args[1..], true) != Place::Everywhere
     };
     command.is_store() && command.writes && server.shards.iter().any(is_at_home)
 }
 
 /// Returns the reply to a command that reads the keys of all shards, or `None` for any other.
-pub(super) fn read_keys(server: &mut Server, session: &mut Session, call: Routed<'_>) -> Option<Result> {
-    let Routed { range, command, args } = call;
+pub(super) fn read_keys(
+    server: &mut Server,
+    session: &mut Session,
+    call: Routed<'_>,
+) -> Option<Result> {
+    let Routed {
+        range,
+        command,
+        args,
+    } = call;
     let database = session.database();
     Some(match command.routing {
-        Routing::ByCursor => {
-            returning_to(server, session, range, |server, session| scan(server, session, &args[1..]))
-        }
+        Routing::ByCursor => returning_to(server, session, range, |server, session| {
+            scan(server, session, &args[1..])
+        }),
         Routing::CountKeys => {
             let counts = in_each_shard(server, session, range, |Shard { site, .. }, _| {
                 let database = site.store.database(database)?;
@@ -152,26 +172,49 @@ pub(super) fn read_keys(server: &mut Server, session: &mut Session, call: Routed
 
 /// Runs `SCAN`. It continues with the next shard when one has no more keys.
 fn scan(server: &mut Server, session: &mut Session, args: &[&[u8]]) -> Result {
-    let page =
-        |next: u64, keys: Vec<&[u8]>| Response::Array(vec![next.to_string().into(), Response::array(keys)]);
-    let cursor: u64 = String::from_utf8_lossy(args[0]).parse().map_err(|_| "ERR invalid cursor")?;
-    let mut rest =
-        server.shards.ranges().into_iter().skip_while(|range| u64::from(*range) < cursor >> CURSOR);
-    let Some(range) = rest.next() else { return Ok(page(0, Vec::new())) };
+    let page = |next: u64, keys: Vec<&[u8]>| {
+        Response::Array(vec![next.to_string().into(), Response::array(keys)])
+    };
+    let cursor: u64 = String::from_utf8_lossy(args[0])
+        .parse()
+        .map_err(|_| "ERR invalid cursor")?;
+    let mut rest = server
+        .shards
+        .ranges()
+        .into_iter()
+        .skip_while(|range| u64::from(*range) < cursor >> CURSOR);
+    let Some(range) = rest.next() else {
+        return Ok(page(0, Vec::new()));
+    };
     let first = u64::from(range) << CURSOR;
     let within = cursor.saturating_sub(first).to_string();
     let store = &session.use_shard(server, range)?.0.site.store;
     let database = store.database(session.database())?;
-    Ok(match scan_keys(store, database, &[&[within.as_bytes()], &args[1..]].concat())? {
-        (0, keys) => page(rest.next().map_or(0, |following| u64::from(following) << CURSOR), keys),
-        (next, keys) => page(first | next as u64, keys),
-    })
+    Ok(
+        match scan_keys(
+            store,
+            database,
+            &[&[within.as_bytes()], &args[1..]].concat(),
+        )? {
+            (0, keys) => page(
+                rest.next()
+                    .map_or(0, |following| u64::from(following) << CURSOR),
+                keys,
+            ),
+            (next, keys) => page(first | next as u64, keys),
+        },
+    )
 }
 
 /// Chooses a shard by its number of keys, so that each key is as likely as the others.
 fn random_range(server: &Server, database: usize) -> Option<u16> {
     let size = |shard: &Shard| shard.site.store.keys_in(database).0;
     let mut place = fastrand::usize(..server.shards.iter().map(size).sum::<usize>().max(1));
-    let is_chosen = |shard: &&Shard| place.checked_sub(size(shard)).map(|rest| place = rest).is_none();
+    let is_chosen = |shard: &&Shard| {
+        place
+            .checked_sub(size(shard))
+            .map(|rest| place = rest)
+            .is_none()
+    };
     server.shards.iter().find(is_chosen).map(Shard::range)
 }

@@ -25,7 +25,14 @@ pub(crate) struct EncodedReplies {
 impl EncodedReplies {
     /// Replaces the replies with an error if they have more than `max` bytes.
     pub(super) fn within(self, max: usize) -> Self {
-        if self.bytes.len() <= max { self } else { Self { bytes: too_large(), is_last: true } }
+        if self.bytes.len() <= max {
+            self
+        } else {
+            Self {
+                bytes: too_large(),
+                is_last: true,
+            }
+        }
     }
 }
 
@@ -46,7 +53,9 @@ pub(super) async fn execute(
     input: Vec<u8>,
 ) -> EncodedReplies {
     // Errors are those of sockets.
-    let end = Connection::new(server, session, &mut ReadEnd::Quiet, outgoing, input).run_commands().await;
+    let end = Connection::new(server, session, &mut ReadEnd::Quiet, outgoing, input)
+        .run_commands()
+        .await;
     let _ = outgoing.finish().await;
 
     let mut bytes = outgoing.take_sent();
@@ -57,5 +66,8 @@ pub(super) async fn execute(
         session.out().is_resp3 = true;
         bytes.extend(too_large());
     }
-    EncodedReplies { bytes, is_last: !matches!(end, Ok(Some(_))) }
+    EncodedReplies {
+        bytes,
+        is_last: !matches!(end, Ok(Some(_))),
+    }
 }

@@ -41,18 +41,26 @@ pub(crate) async fn listen(config: &Config) -> Result<(Vec<Listener>, u16), Star
     }
     if let Some(socket) = &config.unix_socket {
         let file = SocketFile::bind(socket).await;
-        all.push(Listener::Unix(file.map_err(|error| StartError::Data(socket.path.clone(), error))?));
+        all.push(Listener::Unix(
+            file.map_err(|error| StartError::Data(socket.path.clone(), error))?,
+        ));
     }
     Ok((all, port))
 }
 
 /// Listens on the ordinary port, or on the next free one.
 fn listen_plain(config: &Config) -> Result<(Vec<TcpListener>, u16), StartError> {
-    let last = if config.or_next_port { config.port.saturating_add(PORTS) } else { config.port };
+    let last = if config.or_next_port {
+        config.port.saturating_add(PORTS)
+    } else {
+        config.port
+    };
     let mut port = config.port;
     loop {
         match listen_on(&config.bind, port) {
-            Err(StartError::Listen(_, error)) if error.kind() == io::ErrorKind::AddrInUse && port < last => {
+            Err(StartError::Listen(_, error))
+                if error.kind() == io::ErrorKind::AddrInUse && port < last =>
+            {
                 port += 1;
             }
             other => return other,
@@ -88,7 +96,11 @@ fn check_overlap(address: SocketAddr) -> io::Result<()> {
         IpAddr::V6(_) => Ipv6Addr::UNSPECIFIED.into(),
     };
     // The probe never listens, so no client can reach it.
-    let probe = if other.is_ipv4() { TcpSocket::new_v4() } else { TcpSocket::new_v6() }?;
+    let probe = if other.is_ipv4() {
+        TcpSocket::new_v4()
+    } else {
+        TcpSocket::new_v6()
+    }?;
     if other.is_ipv6() {
         set_ipv6_v6only(&probe, true)?;
     }
@@ -101,7 +113,11 @@ fn check_overlap(address: SocketAddr) -> io::Result<()> {
 
 /// Opens a port. `::` also accepts IPv4, unless the server has IPv4 addresses, with which that would collide.
 fn bind(address: SocketAddr, has_ipv4: bool) -> io::Result<TcpListener> {
-    let socket = if address.is_ipv4() { TcpSocket::new_v4() } else { TcpSocket::new_v6() }?;
+    let socket = if address.is_ipv4() {
+        TcpSocket::new_v4()
+    } else {
+        TcpSocket::new_v6()
+    }?;
     if address.is_ipv6() && has_ipv4 {
         set_ipv6_v6only(&socket, true)?;
     }
@@ -117,11 +133,23 @@ pub(crate) async fn accept_all(server: ServerHandle, listener: Listener) {
                 let (socket, address) = accept(tcp).await;
                 let client = server.borrow_mut().admit(&socket, address);
                 let requires_tls = matches!(listener, Listener::Tls(_));
-                (if requires_tls { Accepted::Tls(socket) } else { Accepted::Tcp(socket) }, client)
+                (
+                    if requires_tls {
+                        Accepted::Tls(socket)
+                    } else {
+                        Accepted::Tcp(socket)
+                    },
+                    client,
+                )
             }
             Listener::Unix(file) => {
                 let socket = file.accept().await;
-                (Accepted::Unix(socket), server.borrow_mut().admit_local(&file.path().to_string_lossy()))
+                (
+                    Accepted::Unix(socket),
+                    server
+                        .borrow_mut()
+                        .admit_local(&file.path().to_string_lossy()),
+                )
             }
         };
         spawn_connection(Rc::clone(&server), socket, client);
@@ -129,7 +157,10 @@ pub(crate) async fn accept_all(server: ServerHandle, listener: Listener) {
 }
 
 /// Serves the connections from threads of this process, each as its user.
-pub(crate) async fn accept_own(server: ServerHandle, mut connections: Receiver<(UnixStream, String)>) {
+pub(crate) async fn accept_own(
+    server: ServerHandle,
+    mut connections: Receiver<(UnixStream, String)>,
+) {
     while let Some((socket, user)) = connections.recv().await {
         let client = Client::of_replication(&user, server.borrow().now());
         let client = {
@@ -141,7 +172,11 @@ pub(crate) async fn accept_own(server: ServerHandle, mut connections: Receiver<(
 }
 
 /// Serves a client that was admitted, or tells it the error.
-fn spawn_connection(server: ServerHandle, socket: Accepted, client: Result<Rc<Client>, &'static str>) {
+fn spawn_connection(
+    server: ServerHandle,
+    socket: Accepted,
+    client: Result<Rc<Client>, &'static str>,
+) {
     // An error of one client's connection has no effect on others.
     spawn_local(async move {
         match client {

@@ -47,7 +47,10 @@ pub(super) enum Stop {
 impl Stop {
     /// Returns the length of the input that is done after a command of a length.
     const fn taken(&self, length: usize) -> usize {
-        if matches!(self, Self::Retry(_) | Self::Throttle | Self::Drain | Self::DrainOrCarry) {
+        if matches!(
+            self,
+            Self::Retry(_) | Self::Throttle | Self::Drain | Self::DrainOrCarry
+        ) {
             0
         } else {
             length
@@ -74,7 +77,13 @@ pub(super) fn execute(server: &mut Server, session: &mut Session, input: &[u8]) 
             at += length;
         }
         if !server.shards.has_several() {
-            server.shards.first_mut().site.store.keys.find_cells(&batch.names);
+            server
+                .shards
+                .first_mut()
+                .site
+                .store
+                .keys
+                .find_cells(&batch.names);
         }
         for (index, (args, length)) in batch.commands().enumerate() {
             session.client().set_pending_input(input.len() - at);
@@ -84,7 +93,10 @@ pub(super) fn execute(server: &mut Server, session: &mut Session, input: &[u8]) 
             if length > server.tunables.max_bulk
                 && args.iter().any(|arg| arg.len() > server.tunables.max_bulk)
             {
-                return (at, refuse_input(session, "ERR Protocol error: invalid bulk length"));
+                return (
+                    at,
+                    refuse_input(session, "ERR Protocol error: invalid bulk length"),
+                );
             }
             if let Err(stop) = session.execute(server, args)
                 && let Err(stop) = carry(server, session, stop, args, &input[at..])
@@ -156,15 +168,20 @@ impl<'a> CommandBatch<'a> {
         let mut at = 0;
         while self.ends.len() < max && at < SHARE && input.get(at) == Some(&b'*') {
             let begin = self.args.len();
-            let Ok(length) = parse_array(&input[at..], is_authorized, |arg| self.args.push(arg)) else {
+            let Ok(length) = parse_array(&input[at..], is_authorized, |arg| self.args.push(arg))
+            else {
                 return;
             };
             self.ends.push((self.args.len(), length));
             self.names.push(match self.args[begin..] {
                 // `EVAL` and `FCALL` begin with the script and the number of keys.
-                [[b'e' | b'E', b'v' | b'V', ..] | [b'f' | b'F', b'c' | b'C', ..], _, _, key, ..] => {
-                    [key, &[]]
-                }
+                [
+                    [b'e' | b'E', b'v' | b'V', ..] | [b'f' | b'F', b'c' | b'C', ..],
+                    _,
+                    _,
+                    key,
+                    ..,
+                ] => [key, &[]],
                 // The score comes before the member.
                 [[b'z' | b'Z', ..], key, .., member] | [_, key, member, ..] => [key, member],
                 [_, key] => [key, &[]],
@@ -177,13 +194,19 @@ impl<'a> CommandBatch<'a> {
     /// Returns the arguments and the length of each command.
     fn commands(&self) -> impl Iterator<Item = (&[&'a [u8]], usize)> {
         let (args, mut begin) = (&self.args[..], 0);
-        self.ends.iter().map(move |&(end, length)| (&args[std::mem::replace(&mut begin, end)..end], length))
+        self.ends
+            .iter()
+            .map(move |&(end, length)| (&args[std::mem::replace(&mut begin, end)..end], length))
     }
 }
 
 /// Executes a line of text, or stops at input that is no complete command. Returns the length used.
 #[inline(never)]
-fn execute_other(server: &mut Server, session: &mut Session, input: &[u8]) -> (usize, Result<(), Stop>) {
+fn execute_other(
+    server: &mut Server,
+    session: &mut Session,
+    input: &[u8],
+) -> (usize, Result<(), Stop>) {
     match parse(input, session.is_authorized()) {
         Request::Partial(more) => (0, Err(Stop::Incomplete(more))),
         Request::Invalid(error) => (0, Err(refuse_input(session, &error))),
@@ -193,7 +216,9 @@ fn execute_other(server: &mut Server, session: &mut Session, input: &[u8]) -> (u
             let args = borrowed(&args);
             (
                 length,
-                session.execute(server, &args).or_else(|stop| carry(server, session, stop, &args, input)),
+                session
+                    .execute(server, &args)
+                    .or_else(|stop| carry(server, session, stop, &args, input)),
             )
         }
         Request::Command(args, length) => (length, session.execute(server, &args)),
@@ -201,6 +226,9 @@ fn execute_other(server: &mut Server, session: &mut Session, input: &[u8]) -> (u
 }
 
 fn is_http(args: &[Vec<u8>]) -> bool {
-    let is = |name: &str| args.first().is_some_and(|arg| arg.eq_ignore_ascii_case(name.as_bytes()));
+    let is = |name: &str| {
+        args.first()
+            .is_some_and(|arg| arg.eq_ignore_ascii_case(name.as_bytes()))
+    };
     is("post") || is("host:")
 }

@@ -61,8 +61,8 @@ impl Purpose {
     fn after(self, command: &CommandSpec) -> Self {
         match command.name {
             _ if self == Self::Data => Self::Data,
-            "auth" | "hello" | "info" | "ping" | "role" | "subscribe" | "psubscribe" | "unsubscribe"
-            | "punsubscribe" => self,
+            "auth" | "hello" | "info" | "ping" | "role" | "subscribe" | "psubscribe"
+            | "unsubscribe" | "punsubscribe" => self,
             name if name.starts_with("sentinel") => Self::Discovery,
             _ => Self::Data,
         }
@@ -77,7 +77,10 @@ struct HomeRequest {
 }
 
 /// The state of one connection. Its methods keep the client's line in `CLIENT LIST` up to date.
-#[expect(clippy::struct_excessive_bools, reason = "they do not depend on each other")]
+#[expect(
+    clippy::struct_excessive_bools,
+    reason = "they do not depend on each other"
+)]
 pub(crate) struct Session {
     client: Rc<Client>,
     out: Writer,
@@ -144,7 +147,10 @@ impl Session {
 
     /// Creates the session of a client over HTTP, which may not call commands without a reply.
     pub(crate) fn over_http(server: &Server, client: &Rc<Client>) -> Self {
-        Self { gets_messages: false, ..Self::new(server, client) }
+        Self {
+            gets_messages: false,
+            ..Self::new(server, client)
+        }
     }
 
     pub(crate) const fn client(&self) -> &Rc<Client> {
@@ -280,8 +286,14 @@ impl Session {
 
     /// Watches a key of the selected database. Fails with the error reply.
     pub(super) fn watch(&mut self, shard: &mut Shard, key: &[u8]) -> Result<(), &'static str> {
-        let name = shard.site.store.database(self.database)?.name_of(key).into_owned();
-        self.transaction.watch(shard.range(), &mut shard.site.store, name);
+        let name = shard
+            .site
+            .store
+            .database(self.database)?
+            .name_of(key)
+            .into_owned();
+        self.transaction
+            .watch(shard.range(), &mut shard.site.store, name);
         self.show_state();
         Ok(())
     }
@@ -297,7 +309,8 @@ impl Session {
         server: &mut Server,
         call: SubscriptionCall<'_>,
     ) -> commands::Result<()> {
-        self.subscriptions.change(server, call, self.transaction.is_running(), &mut self.out)?;
+        self.subscriptions
+            .change(server, call, self.transaction.is_running(), &mut self.out)?;
         self.has_messages = true;
         self.show_state();
         Ok(())
@@ -314,17 +327,28 @@ impl Session {
             return Err("NOPERM this user has no permissions to access the channel".to_owned());
         }
         // As in a transaction, no home is asked, so nothing waits.
-        let call = SubscriptionCall { kind: TopicKind::Channel, joins: true, names: &[channel] };
-        self.subscriptions.change(server, call, true, &mut Writer::default())?;
+        let call = SubscriptionCall {
+            kind: TopicKind::Channel,
+            joins: true,
+            names: &[channel],
+        };
+        self.subscriptions
+            .change(server, call, true, &mut Writer::default())?;
         self.show_state();
         Ok(())
     }
 
     /// Leaves a channel that [`Self::subscribe`] has joined.
     pub(crate) fn unsubscribe(&mut self, server: &mut Server, channel: &[u8]) {
-        let call = SubscriptionCall { kind: TopicKind::Channel, joins: false, names: &[channel] };
+        let call = SubscriptionCall {
+            kind: TopicKind::Channel,
+            joins: false,
+            names: &[channel],
+        };
         // Only joining can be refused.
-        let _ = self.subscriptions.change(server, call, true, &mut Writer::default());
+        let _ = self
+            .subscriptions
+            .change(server, call, true, &mut Writer::default());
         self.show_state();
     }
 
@@ -350,11 +374,13 @@ impl Session {
             return self.last;
         }
         let command = commands::find(args);
-        self.client.set_command(command.map_or("NULL", |command| command.name));
+        self.client
+            .set_command(command.map_or("NULL", |command| command.name));
         self.purpose = command.map_or(self.purpose, |command| self.purpose.after(command));
         // A command with subcommands may have another one next time.
-        self.last =
-            command.filter(|command| command.is_store() && !command.has(flag::CONTAINER | flag::SUBCOMMAND));
+        self.last = command.filter(|command| {
+            command.is_store() && !command.has(flag::CONTAINER | flag::SUBCOMMAND)
+        });
         self.spelling.clear();
         if self.last.is_some() {
             self.spelling.extend_from_slice(args[0]);
@@ -391,10 +417,17 @@ impl Session {
             outgoing.take(&mut self.out.bytes);
             outgoing.hold();
         }
-        self.dependencies.hold(&mut server.shards, &server.global.config, has_replies.then_some(outgoing));
+        self.dependencies.hold(
+            &mut server.shards,
+            &server.global.config,
+            has_replies.then_some(outgoing),
+        );
         if has_replies {
             outgoing.release();
-            server.global.clients.enforce_budget(server.global.config.max_memory);
+            server
+                .global
+                .clients
+                .enforce_budget(server.global.config.max_memory);
         }
     }
 
@@ -435,8 +468,9 @@ impl Session {
 
     /// Saves all shards, and replies when they are done. With `sends`, the client gets one file with all keys.
     pub(super) fn save_all(&mut self, shards: &mut Shards, sends: bool) {
-        let saves =
-            shards.iter_mut().map(|shard| (shard.range(), shard.saves.request(&mut shard.site.store)));
+        let saves = shards
+            .iter_mut()
+            .map(|shard| (shard.range(), shard.saves.request(&mut shard.site.store)));
         self.stop = Some(Stop::Saves(saves.collect(), sends));
     }
 
@@ -472,7 +506,8 @@ impl Session {
 
     /// Updates the state that `CLIENT LIST` shows.
     fn show_state(&self) {
-        let [names, patterns, shard_channels] = TopicKind::ALL.map(|kind| self.subscriptions.count(kind));
+        let [names, patterns, shard_channels] =
+            TopicKind::ALL.map(|kind| self.subscriptions.count(kind));
         let state = ClientState {
             names,
             patterns,
@@ -483,8 +518,12 @@ impl Session {
             database: self.database,
         };
         self.client.set_state(state);
-        self.client.buffers.set(Buffer::Transaction, self.transaction.bytes());
-        self.client.buffers.set(Buffer::Subscriptions, self.subscriptions.bytes());
+        self.client
+            .buffers
+            .set(Buffer::Transaction, self.transaction.bytes());
+        self.client
+            .buffers
+            .set(Buffer::Subscriptions, self.subscriptions.bytes());
     }
 
     /// Writes the messages that wait for the client. This happens before each command: a client that has just
@@ -524,7 +563,10 @@ impl Session {
         self.client.buffers.remove_message(message.size());
         match message {
             Push::Line(line) => self.out.bytes.extend_from_slice(line),
-            Push::Stale { keys, is_redirected } => {
+            Push::Stale {
+                keys,
+                is_redirected,
+            } => {
                 let start = self.out.bytes.len();
                 self.deliver_stale(keys.as_deref(), *is_redirected);
                 if !self.forwarded.is_empty() {
@@ -539,10 +581,16 @@ impl Session {
                 self.out.integer(i64::try_from(*client).unwrap_or(i64::MAX));
             }
             Push::NoRedirect(_) | Push::Rest => {}
-            Push::Published { is_sharded, pattern, channel, payload } => {
+            Push::Published {
+                is_sharded,
+                pattern,
+                channel,
+                payload,
+            } => {
                 let kind: &[u8] = if *is_sharded { b"smessage" } else { b"message" };
                 self.out.push(if pattern.is_some() { 4 } else { 3 });
-                self.out.bulk(if pattern.is_some() { b"pmessage" } else { kind });
+                self.out
+                    .bulk(if pattern.is_some() { b"pmessage" } else { kind });
                 if let Some(pattern) = pattern {
                     self.out.bulk(pattern);
                 }

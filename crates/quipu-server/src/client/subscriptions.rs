@@ -41,7 +41,12 @@ pub(super) struct Subscriptions {
 
 impl Subscriptions {
     pub(super) fn new(client: &Rc<Client>) -> Self {
-        Self { client: Rc::clone(client), topics: Default::default(), bytes: 0, has_deferred: false }
+        Self {
+            client: Rc::clone(client),
+            topics: Default::default(),
+            bytes: 0,
+            has_deferred: false,
+        }
     }
 
     /// Executes a call, and writes or defers its reply. A transaction cannot wait, so it asks no home.
@@ -57,7 +62,11 @@ impl Subscriptions {
             [] => self.topics[kind as usize].iter().cloned().collect(),
             names => names.iter().map(|name| name.to_vec()).collect(),
         };
-        let homes = if is_in_transaction { BTreeSet::new() } else { homes_to_ask(server, call, &names)? };
+        let homes = if is_in_transaction {
+            BTreeSet::new()
+        } else {
+            homes_to_ask(server, call, &names)?
+        };
         let start = out.bytes.len();
         if names.is_empty() {
             self.write_confirmation(call, None, out);
@@ -65,17 +74,26 @@ impl Subscriptions {
         let mut change = SubscriptionChange::default();
         for name in names {
             if joins {
-                server.shards.first().check_strength(&mut server.global, kind, &name);
+                server
+                    .shards
+                    .first()
+                    .check_strength(&mut server.global, kind, &name);
             }
             let is_changed = self.set(server, kind, &name, joins);
             self.write_confirmation(call, Some(&name), out);
-            change.topics.extend(is_changed.then_some((kind, name, joins)));
+            change
+                .topics
+                .extend(is_changed.then_some((kind, name, joins)));
         }
         let shard = server.shards.first_mut();
         for home in homes {
-            change
-                .barriers
-                .extend(shard.site.audience_mut().add_barrier(home).map(|barrier| (home, barrier)));
+            change.barriers.extend(
+                shard
+                    .site
+                    .audience_mut()
+                    .add_barrier(home)
+                    .map(|barrier| (home, barrier)),
+            );
             shard.requests.urgency(home).notify_one();
         }
         if self.has_deferred || !change.barriers.is_empty() {
@@ -120,7 +138,10 @@ impl Subscriptions {
         if self.has_deferred {
             self.defer(
                 server,
-                SubscriptionChange { reply: out.bytes.split_off(start), ..Default::default() },
+                SubscriptionChange {
+                    reply: out.bytes.split_off(start),
+                    ..Default::default()
+                },
             );
         }
     }
@@ -151,17 +172,33 @@ impl Subscriptions {
     /// Joins or leaves a topic, here and in the counts of all shards. Returns false if nothing changes.
     fn set(&mut self, server: &mut Server, kind: TopicKind, name: &[u8], joins: bool) -> bool {
         let topics = &mut self.topics[kind as usize];
-        let is_changed = if joins { topics.insert(name.to_vec()) } else { topics.remove(name) };
+        let is_changed = if joins {
+            topics.insert(name.to_vec())
+        } else {
+            topics.remove(name)
+        };
         if is_changed {
             // The client, the broker and each shard keep the name.
             let size = 3 * name.len() + 256;
-            self.bytes = if joins { self.bytes + size } else { self.bytes - size };
-            server.shards.iter_mut().for_each(|shard| shard.site.audience_mut().note(kind, name, joins));
+            self.bytes = if joins {
+                self.bytes + size
+            } else {
+                self.bytes - size
+            };
+            server
+                .shards
+                .iter_mut()
+                .for_each(|shard| shard.site.audience_mut().note(kind, name, joins));
         }
         is_changed
     }
 
-    fn write_confirmation(&self, call: SubscriptionCall<'_>, name: Option<&[u8]>, out: &mut Writer) {
+    fn write_confirmation(
+        &self,
+        call: SubscriptionCall<'_>,
+        name: Option<&[u8]>,
+        out: &mut Writer,
+    ) {
         let unsharded = self.count(TopicKind::Channel) + self.count(TopicKind::Pattern);
         let (prefix, count) = match call.kind {
             TopicKind::Channel => ("", unsharded),
@@ -169,7 +206,18 @@ impl Subscriptions {
             TopicKind::ShardChannel => ("s", self.count(TopicKind::ShardChannel)),
         };
         out.push(3);
-        out.bulk([prefix, if call.joins { "subscribe" } else { "unsubscribe" }].concat().as_bytes());
+        out.bulk(
+            [
+                prefix,
+                if call.joins {
+                    "subscribe"
+                } else {
+                    "unsubscribe"
+                },
+            ]
+            .concat()
+            .as_bytes(),
+        );
         match name {
             Some(name) => out.bulk(name),
             None => out.null(),
@@ -187,16 +235,26 @@ fn homes_to_ask(
     let shard = server.shards.first();
     let site = &shard.site;
     // The leader confirms for an elected home. Published messages are not relayed, so it must be linked.
-    let is_reachable = |home: &NodeName| home.as_str() != ELECTED && site.is_reachable(home.as_str());
+    let is_reachable =
+        |home: &NodeName| home.as_str() != ELECTED && site.is_reachable(home.as_str());
     let leader = shard.election.linked_leader();
     let resolve = |home: NodeName| leader.filter(|_| home.as_str() == ELECTED).unwrap_or(home);
     let mut homes = BTreeSet::new();
     for name in names {
         let TopicHomes { required, optional } = site.homes_of_topic(call.kind, name);
-        if let Some(home) = required.map(resolve).filter(|home| call.joins && !is_reachable(home)) {
+        if let Some(home) = required
+            .map(resolve)
+            .filter(|home| call.joins && !is_reachable(home))
+        {
             return Err(unreachable_home(home.as_str()).into());
         }
-        homes.extend(required.into_iter().chain(optional).map(resolve).filter(is_reachable));
+        homes.extend(
+            required
+                .into_iter()
+                .chain(optional)
+                .map(resolve)
+                .filter(is_reachable),
+        );
     }
     homes.remove(&site.name());
     Ok(homes)

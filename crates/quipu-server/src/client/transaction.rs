@@ -77,7 +77,11 @@ impl Transaction {
     }
 
     pub(super) fn commands(&self) -> std::slice::Iter<'_, Queued> {
-        if let TransactionStage::Queueing(queue) = &self.stage { queue.iter() } else { [].iter() }
+        if let TransactionStage::Queueing(queue) = &self.stage {
+            queue.iter()
+        } else {
+            [].iter()
+        }
     }
 
     /// Makes `EXEC` fail, if a transaction is open.
@@ -90,8 +94,14 @@ impl Transaction {
         self.commands().any(|(command, _)| command.writes)
     }
 
-    pub(super) fn push(&mut self, command: &'static CommandSpec, args: &[&[u8]]) -> Result<(), &'static str> {
-        let TransactionStage::Queueing(queue) = &mut self.stage else { return Ok(()) };
+    pub(super) fn push(
+        &mut self,
+        command: &'static CommandSpec,
+        args: &[&[u8]],
+    ) -> Result<(), &'static str> {
+        let TransactionStage::Queueing(queue) = &mut self.stage else {
+            return Ok(());
+        };
         if !queue.is_empty() && command.begins_batch(&args[1..]) {
             return Err("ERR QUIPU.FROM must be the first command of its transaction");
         }
@@ -121,7 +131,9 @@ impl Transaction {
 
     pub(super) fn unwatch(&mut self, shards: &mut Shards) {
         if let Some(shard) = shards.get_mut(self.range) {
-            self.watched.iter().for_each(|watched| shard.site.store.watches.unwatch(&watched.key));
+            self.watched
+                .iter()
+                .for_each(|watched| shard.site.store.watches.unwatch(&watched.key));
         }
         self.watched.clear();
         self.watched_bytes = 0;
@@ -145,9 +157,15 @@ impl Transaction {
     }
 
     pub(super) fn has_changed_key(&self, store: &Store) -> bool {
-        self.watched.iter().any(|Watched { key, changes, was_there }| {
-            store.watches.changes_of(key) != *changes || *was_there && !store.has(key)
-        })
+        self.watched.iter().any(
+            |Watched {
+                 key,
+                 changes,
+                 was_there,
+             }| {
+                store.watches.changes_of(key) != *changes || *was_there && !store.has(key)
+            },
+        )
     }
 }
 

@@ -11,8 +11,7 @@ use crate::net::resp::Writer;
 use crate::shard::{Global, Shard};
 
 /// The error for a command whose outcome is unknown.
-pub(super) const UNKNOWN: &str =
-    "TIMEOUT the home of this key does not answer: the command may have run, so check before you repeat it";
+pub(super) const UNKNOWN: &str = "TIMEOUT the home of this key does not answer: the command may have run, so check before you repeat it";
 
 /// The error for a command that no leader of an elected home has received.
 const NO_LEADER: &str = "LOADING the elected home has no leader that this site can reach: try again, or find the \
@@ -31,7 +30,11 @@ pub(crate) enum WaitFor {
     /// `wanted` other sites have the WAL up to `position`.
     Sites { wanted: i64, position: WalOffset },
     /// The WAL is on disk up to `position`: at this site if `here` is true, and at `sites` other ones.
-    Synced { here: bool, sites: usize, position: WalOffset },
+    Synced {
+        here: bool,
+        sites: usize,
+        position: WalOffset,
+    },
     /// This site has all changes of a version.
     Version(VersionVector),
 
@@ -47,7 +50,11 @@ impl WaitFor {
     pub(super) fn is_reached(&self, shard: &Shard, global: &Global) -> bool {
         match self {
             Self::Sites { wanted, position } => sites_with(shard, *position) >= *wanted,
-            Self::Synced { here, sites, position } => {
+            Self::Synced {
+                here,
+                sites,
+                position,
+            } => {
                 let (is_here, elsewhere) = synced(shard, *position);
                 (is_here || !here) && elsewhere >= *sites
             }
@@ -61,19 +68,26 @@ impl WaitFor {
     /// Returns true if the condition holds and there is a reply. A wait for an element can end without one.
     pub(super) fn has_reply(&self, shard: &Shard, global: &Global) -> bool {
         let is_empty = |number| shard.requests.answer(number) == Some(&Outcome::Reply(Vec::new()));
-        self.is_reached(shard, global) && !matches!(self, Self::Element(number) if is_empty(*number))
+        self.is_reached(shard, global)
+            && !matches!(self, Self::Element(number) if is_empty(*number))
     }
 
     /// Ends a wait for an element that has timed out. If the home may just have taken one for it, returns the
     /// time for which to wait for its answer, in milliseconds.
     pub(super) fn withdraw(&self, shard: &mut Shard) -> Option<u64> {
-        let Self::Element(number) = *self else { return None };
+        let Self::Element(number) = *self else {
+            return None;
+        };
         if shard.requests.answer(number).is_some() || !shard.site.end_waiting(number) {
             return None;
         }
         // A link tells the home.
         shard.notify_progress();
-        Some(if shard.site.awaits_elected_home(number) { LATE_ELECTED_ANSWER } else { LATE_ANSWER })
+        Some(if shard.site.awaits_elected_home(number) {
+            LATE_ELECTED_ANSWER
+        } else {
+            LATE_ANSWER
+        })
     }
 
     /// Writes the reply, once the condition holds or the time is over.
@@ -92,7 +106,9 @@ impl WaitFor {
             Self::Saved(_) => out.status("OK"),
             Self::Independent(progress) => out.status(&progress.final_status()),
             Self::Version(version) if knows(shard, version) => out.status("OK"),
-            Self::Version(_) => out.error("TIMEOUT this site does not have all changes of the token yet"),
+            Self::Version(_) => {
+                out.error("TIMEOUT this site does not have all changes of the token yet")
+            }
             // The outcome stays with the shard, for the case that it exceeds the client's output limit.
             Self::Element(number) => match shard.requests.answer(*number).map(reply_of) {
                 // The pop can still be committed, so an empty reply could be wrong.
@@ -111,11 +127,18 @@ fn knows(shard: &Shard, version: &VersionVector) -> bool {
 
 /// Returns whether this site has the WAL on disk up to a position, and how many other sites have.
 fn synced(shard: &Shard, position: WalOffset) -> (bool, usize) {
-    (shard.wal.synced() >= position, shard.site.syncs.count_peers(position.max(WalOffset(1))))
+    (
+        shard.wal.synced() >= position,
+        shard.site.syncs.count_peers(position.max(WalOffset(1))),
+    )
 }
 
 fn sites_with(shard: &Shard, position: WalOffset) -> i64 {
-    let there = shard.site.peers().filter(|(_, peer)| peer.known() >= position.max(WalOffset(1))).count();
+    let there = shard
+        .site
+        .peers()
+        .filter(|(_, peer)| peer.known() >= position.max(WalOffset(1)))
+        .count();
     i64::try_from(there).unwrap_or(i64::MAX)
 }
 

@@ -23,7 +23,11 @@ impl Holder {
     /// Returns the address of the server, as `host:port`.
     pub(crate) fn address(&self) -> String {
         let Self { host, port, .. } = self;
-        if host.contains(':') { format!("[{host}]:{port}") } else { format!("{host}:{port}") }
+        if host.contains(':') {
+            format!("[{host}]:{port}")
+        } else {
+            format!("{host}:{port}")
+        }
     }
 }
 
@@ -44,8 +48,14 @@ struct KnownHolder {
 
 impl Holders {
     pub(crate) fn update(&mut self, holder: Holder, is_near: bool, last_seen: Option<u64>) {
-        self.0.retain(|known| known.holder.address() != holder.address());
-        self.0.push(KnownHolder { holder, is_near, last_seen, is_suspect: false });
+        self.0
+            .retain(|known| known.holder.address() != holder.address());
+        self.0.push(KnownHolder {
+            holder,
+            is_near,
+            last_seen,
+            is_suspect: false,
+        });
         self.sort();
     }
 
@@ -59,16 +69,21 @@ impl Holders {
 
     fn sort(&mut self) {
         // Those on other machines are in the same order everywhere.
-        self.0.sort_by_key(|known| (known.is_suspect, !known.is_near, known.holder.address()));
+        self.0
+            .sort_by_key(|known| (known.is_suspect, !known.is_near, known.holder.address()));
     }
 
     pub(crate) fn forget_silent(&mut self, since: u64) {
-        self.0.retain(|known| known.last_seen.is_none_or(|last_seen| last_seen >= since));
+        self.0
+            .retain(|known| known.last_seen.is_none_or(|last_seen| last_seen >= since));
     }
 
     /// Treats all known servers as alive at this time.
     pub(crate) fn refresh(&mut self, now: u64) {
-        self.0.iter_mut().filter_map(|known| known.last_seen.as_mut()).for_each(|last_seen| *last_seen = now);
+        self.0
+            .iter_mut()
+            .filter_map(|known| known.last_seen.as_mut())
+            .for_each(|last_seen| *last_seen = now);
     }
 
     pub(crate) fn all(&self) -> impl Iterator<Item = &Holder> {
@@ -76,7 +91,8 @@ impl Holders {
     }
 
     pub(crate) fn holders(&self, range: u16) -> impl Iterator<Item = &Holder> {
-        self.all().filter(move |holder| holder.ranges.contains(&range))
+        self.all()
+            .filter(move |holder| holder.ranges.contains(&range))
     }
 }
 
@@ -85,22 +101,36 @@ mod tests {
     use super::*;
 
     fn holder(host: &str, ranges: &[u16]) -> Holder {
-        Holder { host: host.to_owned(), port: 7000, ranges: ranges.to_vec(), ..Holder::default() }
+        Holder {
+            host: host.to_owned(),
+            port: 7000,
+            ranges: ranges.to_vec(),
+            ..Holder::default()
+        }
     }
 
     #[test]
     fn a_near_server_comes_first_and_silent_ones_last_until_they_are_forgotten() {
         let mut map = Holders::default();
         let hosts = |map: &Holders, range| {
-            map.holders(range).map(|holder| &*holder.host).collect::<Vec<_>>().join(" ")
+            map.holders(range)
+                .map(|holder| &*holder.host)
+                .collect::<Vec<_>>()
+                .join(" ")
         };
         map.update(holder("oslo", &[1]), false, Some(5));
         map.update(holder("paris", &[1, 2]), true, Some(1));
         map.update(holder("berlin", &[0, 1]), false, Some(9));
         map.update(holder("tokyo", &[0]), false, None);
-        assert_eq!([hosts(&map, 0), hosts(&map, 1)], ["berlin tokyo", "paris berlin oslo"]);
+        assert_eq!(
+            [hosts(&map, 0), hosts(&map, 1)],
+            ["berlin tokyo", "paris berlin oslo"]
+        );
         map.suspect_silent(5);
-        assert_eq!([hosts(&map, 0), hosts(&map, 1)], ["berlin tokyo", "berlin oslo paris"]);
+        assert_eq!(
+            [hosts(&map, 0), hosts(&map, 1)],
+            ["berlin tokyo", "berlin oslo paris"]
+        );
         map.update(holder("paris", &[1, 2]), true, Some(2));
         assert_eq!(hosts(&map, 1), "paris berlin oslo");
         map.forget_silent(5);

@@ -67,7 +67,12 @@ impl Ranges {
         for place in 0..holding.processes.len() {
             let ranges = holding.held(&config.data, place);
             let tls_port = me.tls_port.map(|port| beside(port, place));
-            let neighbour = Holder { port: beside(me.port, place), tls_port, ranges, ..me.clone() };
+            let neighbour = Holder {
+                port: beside(me.port, place),
+                tls_port,
+                ranges,
+                ..me.clone()
+            };
             let is_silent = config.shared_log.is_none() || place == holding.place;
             if place != holding.place {
                 broker.add_route(neighbour.address());
@@ -86,7 +91,10 @@ impl Ranges {
     }
 
     pub(crate) const fn range(&self, number: u16) -> Range {
-        Range { number, count: self.me.count }
+        Range {
+            number,
+            count: self.me.count,
+        }
     }
 
     /// Returns true if the announcements of this server do not arrive.
@@ -100,7 +108,8 @@ impl Ranges {
         self.me.ranges = ranges;
         self.me.held = held;
         self.map.update(self.me.clone(), true, None);
-        self.map.forget_silent(self.echo.saturating_sub(FAILURE_TIMEOUT));
+        self.map
+            .forget_silent(self.echo.saturating_sub(FAILURE_TIMEOUT));
         // Texts and numbers can always be written.
         serde_json::to_vec(&self.me).unwrap_or_default()
     }
@@ -118,7 +127,8 @@ impl Ranges {
                 self.map.refresh(steady());
             }
             self.echo = steady();
-            self.map.suspect_silent(self.echo.saturating_sub(SUSPICION_TIMEOUT));
+            self.map
+                .suspect_silent(self.echo.saturating_sub(SUSPICION_TIMEOUT));
         } else {
             let is_near = holder.host == self.me.host;
             broker.add_route(holder.address());
@@ -129,7 +139,9 @@ impl Ranges {
 
     /// Returns true if the server at an address lives and does not have a range any more.
     pub(crate) fn has_left(&self, address: &str, range: u16) -> bool {
-        self.map.all().any(|holder| holder.address() == address && !holder.held.contains(&range))
+        self.map
+            .all()
+            .any(|holder| holder.address() == address && !holder.held.contains(&range))
     }
 
     /// Sends clients with keys of a range to another server.
@@ -148,7 +160,9 @@ impl Ranges {
     /// Gives up all ranges. Returns false if one has no other server, so that clients can only stay.
     pub(crate) fn leave(&mut self) -> bool {
         self.leaving = self.me.ranges.iter().copied().collect();
-        self.leaving.iter().all(|range| self.other_holder(*range).is_some())
+        self.leaving
+            .iter()
+            .all(|range| self.other_holder(*range).is_some())
     }
 
     pub(crate) const fn wanted(&self) -> &BTreeSet<u16> {
@@ -168,7 +182,10 @@ impl Ranges {
         if !can_move && wanted != held {
             return Err("the ranges can only move between servers with --shared-log");
         }
-        if held.iter().any(|range| !wanted.contains(range) && self.other_holder(*range).is_none()) {
+        if held
+            .iter()
+            .any(|range| !wanted.contains(range) && self.other_holder(*range).is_none())
+        {
             return Err("no other server holds one of these ranges: let another one take it first");
         }
         self.wanted = wanted.into_iter().collect();
@@ -193,6 +210,8 @@ impl Ranges {
 
     /// Returns the other servers of a range, in the order in which clients should try them.
     pub(crate) fn other_holders(&self, range: u16) -> impl Iterator<Item = &Holder> {
-        self.map.holders(range).filter(|holder| holder.address() != self.me.address())
+        self.map
+            .holders(range)
+            .filter(|holder| holder.address() != self.me.address())
     }
 }

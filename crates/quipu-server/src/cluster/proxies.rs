@@ -89,7 +89,10 @@ fn notify(key: Vec<u8>, readers: &BTreeSet<u64>, clients: &Clients) {
     let keys: Rc<[Vec<u8>]> = [key].into();
     for client in readers.iter().filter_map(|reader| clients.get(*reader)) {
         // A client that reads too slowly is disconnected.
-        client.send(Push::Stale { keys: Some(Rc::clone(&keys)), is_redirected: false });
+        client.send(Push::Stale {
+            keys: Some(Rc::clone(&keys)),
+            is_redirected: false,
+        });
     }
 }
 

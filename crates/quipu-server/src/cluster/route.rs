@@ -12,7 +12,8 @@ use crate::slots::{Range, slot};
 
 /// The errors for keys of several slots.
 pub(crate) const CROSS_SLOT: &str = "CROSSSLOT Keys in request don't hash to the same slot";
-pub(crate) const IN_SCRIPT: &str = "ERR Script attempted to access a non local key in a cluster node";
+pub(crate) const IN_SCRIPT: &str =
+    "ERR Script attempted to access a non local key in a cluster node";
 
 /// A server as clients see it.
 pub(crate) struct Node {
@@ -40,10 +41,15 @@ impl Ranges {
         if self.serves(range, holds(range)) {
             return None;
         }
-        Some(match self.other_holder(range).map(|holder| self.node(holder, client)) {
-            Some(Node { host, port, .. }) => format!("MOVED {slot} {host}:{port}"),
-            None => "CLUSTERDOWN Hash slot not served".to_owned(),
-        })
+        Some(
+            match self
+                .other_holder(range)
+                .map(|holder| self.node(holder, client))
+            {
+                Some(Node { host, port, .. }) => format!("MOVED {slot} {host}:{port}"),
+                None => "CLUSTERDOWN Hash slot not served".to_owned(),
+            },
+        )
     }
 
     /// Returns true if this server runs the commands of a range. `is_here` is true if it has the range's shard.
@@ -54,9 +60,16 @@ impl Ranges {
     }
 
     pub(crate) fn nodes(&self, client: &Client) -> Vec<(Range, Vec<Node>)> {
-        let nodes =
-            |range| self.map.holders(range).map(|holder| self.node(holder, client)).collect::<Vec<_>>();
-        let all = self.range(0).all().map(|range| (range, nodes(range.number)));
+        let nodes = |range| {
+            self.map
+                .holders(range)
+                .map(|holder| self.node(holder, client))
+                .collect::<Vec<_>>()
+        };
+        let all = self
+            .range(0)
+            .all()
+            .map(|range| (range, nodes(range.number)));
         all.filter(|(_, nodes)| !nodes.is_empty()).collect()
     }
 
@@ -68,7 +81,9 @@ impl Ranges {
         let reached = local.map(|local| local.ip().to_canonical().to_string());
         let is_known = holder.host != "0.0.0.0" && holder.host != "::";
         Node {
-            host: reached.filter(|_| !is_known).unwrap_or_else(|| holder.host.clone()),
+            host: reached
+                .filter(|_| !is_known)
+                .unwrap_or_else(|| holder.host.clone()),
             port: holder.tls_port.filter(|_| has_tls).unwrap_or(holder.port),
             id: id(holder),
             is_me: self.me.address() == holder.address(),

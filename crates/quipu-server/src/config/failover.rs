@@ -15,6 +15,10 @@ pub struct Failover {
 
 impl Default for Failover {
     fn default() -> Self {
-        Self { elects: false, role: None, after: 1000 }
+        Self {
+            elects: false,
+            role: None,
+            after: 1000,
+        }
     }
 }

@@ -53,7 +53,11 @@ impl Holding {
     }
 
     fn given(&self) -> String {
-        self.processes.iter().map(listed).collect::<Vec<_>>().join(" ")
+        self.processes
+            .iter()
+            .map(listed)
+            .collect::<Vec<_>>()
+            .join(" ")
     }
 }
 
@@ -63,7 +67,11 @@ fn path(data: &Path, place: usize) -> PathBuf {
 
 /// Writes numbers of ranges as `--hold` takes them.
 pub(crate) fn listed<'a>(ranges: impl IntoIterator<Item = &'a u16>) -> String {
-    ranges.into_iter().map(ToString::to_string).collect::<Vec<_>>().join(",")
+    ranges
+        .into_iter()
+        .map(ToString::to_string)
+        .collect::<Vec<_>>()
+        .join(",")
 }
 
 #[cfg(test)]
@@ -74,11 +82,21 @@ mod tests {
     fn moves_count_until_the_flags_change() {
         let data = std::env::temp_dir().join(format!("quipu-held-{}", std::process::id()));
         fs::create_dir_all(&data).unwrap();
-        let first = Holding { count: 6, processes: vec![vec![0, 1], vec![2]], place: 0 };
+        let first = Holding {
+            count: 6,
+            processes: vec![vec![0, 1], vec![2]],
+            place: 0,
+        };
         first.save(&data, &[0, 5]).unwrap();
         first.forget_earlier(&data);
-        assert_eq!([0, 1].map(|place| first.held(&data, place)), [vec![0, 5], vec![2]]);
-        let second = Holding { processes: vec![vec![0, 1], vec![5]], ..first };
+        assert_eq!(
+            [0, 1].map(|place| first.held(&data, place)),
+            [vec![0, 5], vec![2]]
+        );
+        let second = Holding {
+            processes: vec![vec![0, 1], vec![5]],
+            ..first
+        };
         assert_eq!(second.held(&data, 0), [0, 1]);
         second.forget_earlier(&data);
         assert_eq!(first.held(&data, 0), [0, 1]);

@@ -188,7 +188,10 @@ impl Config {
 
     /// Returns a range by its number, if the keys are sharded.
     pub(crate) fn range(&self, number: u16) -> Option<Range> {
-        self.ranges.as_ref().map(|holding| Range { number, count: holding.count })
+        self.ranges.as_ref().map(|holding| Range {
+            number,
+            count: holding.count,
+        })
     }
 
     /// Refuses settings that contradict each other, or leave the server open to other machines.
@@ -207,11 +210,13 @@ impl Config {
             return Err(StartError::Setting("fsync".to_owned(), reason));
         }
         if self.acl_file.is_some() && !self.users.is_empty() {
-            let reason = "users cannot be both here and in `aclfile`: move these lines to that file";
+            let reason =
+                "users cannot be both here and in `aclfile`: move these lines to that file";
             return Err(StartError::Setting("user".to_owned(), reason));
         }
         if self.has_only_unix_socket() && !(self.peers.is_empty() && self.ranges.is_none()) {
-            let reason = "0 with --unixsocket disables TCP, which --peer and --ranges need: choose a port";
+            let reason =
+                "0 with --unixsocket disables TCP, which --peer and --ranges need: choose a port";
             return Err(StartError::Setting("port".to_owned(), reason));
         }
         if self.is_read_replica() && (self.alone || self.previous_site == PreviousSite::Leaves) {
@@ -243,7 +248,11 @@ impl Config {
     /// Returns the site's role in elections. One that may lose its data directory would forget its votes.
     pub(crate) fn role(&self) -> Role {
         let is_durable = self.fsync != Fsync::SharedLog && !self.is_read_replica();
-        self.failover.role.unwrap_or(if is_durable { Role::Voter } else { Role::NonVoter })
+        self.failover.role.unwrap_or(if is_durable {
+            Role::Voter
+        } else {
+            Role::NonVoter
+        })
     }
 
     /// Returns true if the server only votes, and has no keys.
@@ -259,11 +268,16 @@ impl Config {
 
     /// Returns true if the server has no TCP port for clients. As in Redis, the port is then 0.
     pub const fn has_only_unix_socket(&self) -> bool {
-        self.unix_socket.is_some() && self.tls.port.is_none() && self.port == 0 && !self.or_next_port
+        self.unix_socket.is_some()
+            && self.tls.port.is_none()
+            && self.port == 0
+            && !self.or_next_port
     }
 
     pub(crate) fn is_read_replica(&self) -> bool {
-        self.shared_log.as_ref().is_some_and(|shared_log| shared_log.only_reads)
+        self.shared_log
+            .as_ref()
+            .is_some_and(|shared_log| shared_log.only_reads)
     }
 
     /// Returns true if the TLS port is the only one. As in Redis, the ordinary port is then 0.
@@ -280,8 +294,13 @@ impl Config {
     }
 
     pub(crate) fn address(&self, port: u16) -> String {
-        let host = self.bind.first().map_or_else(|| "127.0.0.1".to_owned(), ToString::to_string);
-        self.announce.clone().unwrap_or_else(|| format!("{host}:{port}"))
+        let host = self
+            .bind
+            .first()
+            .map_or_else(|| "127.0.0.1".to_owned(), ToString::to_string);
+        self.announce
+            .clone()
+            .unwrap_or_else(|| format!("{host}:{port}"))
     }
 }
 
@@ -362,7 +381,13 @@ mod tests {
 
     #[test]
     fn sizes_have_the_units_of_redis() {
-        assert_eq!(["0", "1k", "2kb", "3MB"].map(size), [Some(0), Some(1000), Some(2048), Some(3 << 20)]);
-        assert_eq!(["", "mb", "1x", "-1", "99999999999999999999"].map(size), [None; 5]);
+        assert_eq!(
+            ["0", "1k", "2kb", "3MB"].map(size),
+            [Some(0), Some(1000), Some(2048), Some(3 << 20)]
+        );
+        assert_eq!(
+            ["", "mb", "1x", "-1", "99999999999999999999"].map(size),
+            [None; 5]
+        );
     }
 }

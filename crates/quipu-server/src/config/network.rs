@@ -36,17 +36,28 @@ pub struct Tls {
 impl Tls {
     /// Returns the rule for certificates of clients.
     pub fn auth_clients(&self) -> TlsRule {
-        self.auth_clients.unwrap_or(if self.authorities().is_empty() { TlsRule::No } else { TlsRule::Yes })
+        self.auth_clients
+            .unwrap_or(if self.authorities().is_empty() {
+                TlsRule::No
+            } else {
+                TlsRule::Yes
+            })
     }
 
     /// Returns the file and the directory of the authorities, as far as they are set.
     pub(crate) fn authorities(&self) -> Vec<&Path> {
-        [&self.ca_cert_file, &self.ca_cert_dir].into_iter().filter_map(Option::as_deref).collect()
+        [&self.ca_cert_file, &self.ca_cert_dir]
+            .into_iter()
+            .filter_map(Option::as_deref)
+            .collect()
     }
 
     /// Returns the files of the certificate and the key for outgoing connections.
     pub(crate) fn client_identity(&self) -> Option<(&Path, &Path)> {
-        let own = self.client_cert_file.as_deref().zip(self.client_key_file.as_deref());
+        let own = self
+            .client_cert_file
+            .as_deref()
+            .zip(self.client_key_file.as_deref());
         own.or_else(|| self.cert_file.as_deref().zip(self.key_file.as_deref()))
     }
 }
@@ -78,7 +89,9 @@ impl FromStr for TlsRule {
 
     fn from_str(name: &str) -> Result<Self, Self::Err> {
         let all = [Self::Yes, Self::No, Self::Optional];
-        let found = all.into_iter().find(|rule| rule.name().eq_ignore_ascii_case(name));
+        let found = all
+            .into_iter()
+            .find(|rule| rule.name().eq_ignore_ascii_case(name));
         found.ok_or("argument must be one of the following: no, yes, optional")
     }
 }
@@ -108,7 +121,8 @@ pub struct Http {
 impl Http {
     /// Returns true if only programs on this machine can read and change the content over HTTP.
     pub(crate) fn is_local(&self) -> bool {
-        self.address.is_none_or(|address| address.ip().is_loopback())
+        self.address
+            .is_none_or(|address| address.ip().is_loopback())
     }
 }
 
@@ -131,7 +145,11 @@ impl SharedLog {
     /// Returns the address under which the members of the cluster know a site. It has also the one for
     /// connections, because a cluster can change between these and the shared log. Read replicas have none.
     pub(crate) fn address_of(&self, site: &str, direct: &str) -> String {
-        if self.only_reads { ON_SHARED_LOG.to_owned() } else { format!("{ON_SHARED_LOG}{direct}/{site}") }
+        if self.only_reads {
+            ON_SHARED_LOG.to_owned()
+        } else {
+            format!("{ON_SHARED_LOG}{direct}/{site}")
+        }
     }
 
     /// Returns an address as messages show it: only the name if the site uses a shared log.

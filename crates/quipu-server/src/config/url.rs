@@ -66,8 +66,12 @@ impl FromStr for ServerUrl {
         };
         let Some((scheme, rest)) = text.split_once("://") else {
             let is_path = text.starts_with('/') || text.starts_with("./");
-            return if is_path { Ok(Location::Unix(text.into())) } else { tcp(text).ok_or(EXPECTED) }
-                .map(plain);
+            return if is_path {
+                Ok(Location::Unix(text.into()))
+            } else {
+                tcp(text).ok_or(EXPECTED)
+            }
+            .map(plain);
         };
         // People paste passwords without encoding them, so the last `@` counts. As in redis-cli, a single
         // name before it is a password.
@@ -78,12 +82,22 @@ impl FromStr for ServerUrl {
         }
         let scheme = scheme.to_ascii_lowercase();
         let url = match &*scheme {
-            "unix" | "redis+unix" if rest.starts_with('/') => plain(Location::Unix(decode(rest)?.into())),
+            "unix" | "redis+unix" if rest.starts_with('/') => {
+                plain(Location::Unix(decode(rest)?.into()))
+            }
             "redis" | "rediss" | "valkey" | "valkeys" => {
                 let (host, path) = rest.split_once('/').unwrap_or((rest, ""));
                 let has_port = host.contains(':') && !host.ends_with(']');
-                let location = if has_port { tcp(host) } else { tcp(&format!("{host}:{DEFAULT_PORT}")) };
-                let database = if path.is_empty() { 0 } else { path.parse().map_err(|_| EXPECTED)? };
+                let location = if has_port {
+                    tcp(host)
+                } else {
+                    tcp(&format!("{host}:{DEFAULT_PORT}"))
+                };
+                let database = if path.is_empty() {
+                    0
+                } else {
+                    path.parse().map_err(|_| EXPECTED)?
+                };
                 Self {
                     uses_tls: matches!(&*scheme, "rediss" | "valkeys"),
                     database,
@@ -92,7 +106,11 @@ impl FromStr for ServerUrl {
             }
             _ => return Err(EXPECTED),
         };
-        Ok(Self { user: decode(user)?, password: decode(password)?, ..url })
+        Ok(Self {
+            user: decode(user)?,
+            password: decode(password)?,
+            ..url
+        })
     }
 }
 
@@ -105,7 +123,9 @@ fn tcp(address: &str) -> Option<Location> {
 
 fn decode(text: &str) -> Result<String, &'static str> {
     let decoded = percent_decode_str(text).decode_utf8();
-    decoded.map(Into::into).map_err(|_| "a percent-encoded part is not UTF-8: write `%` itself as %25")
+    decoded
+        .map(Into::into)
+        .map_err(|_| "a percent-encoded part is not UTF-8: write `%` itself as %25")
 }
 
 #[cfg(test)]
@@ -117,14 +137,32 @@ mod tests {
         for (text, read) in [
             (" localhost:7001", "localhost:7001 false   0"),
             ("redis://cache", "cache:6379 false   0"),
-            ("REDISS://ann:p%40ss@[::1]:6380/2", "[::1]:6380 true ann p@ss 2"),
-            ("valkeys://:a/b@c#d:e@[::1]/", "[::1]:6379 true  a/b@c#d:e 0"),
+            (
+                "REDISS://ann:p%40ss@[::1]:6380/2",
+                "[::1]:6380 true ann p@ss 2",
+            ),
+            (
+                "valkeys://:a/b@c#d:e@[::1]/",
+                "[::1]:6379 true  a/b@c#d:e 0",
+            ),
             ("redis://word@h:1", "h:1 false  word 0"),
-            ("unix://:word@/run/a%20b.sock", "/run/a b.sock false  word 0"),
+            (
+                "unix://:word@/run/a%20b.sock",
+                "/run/a b.sock false  word 0",
+            ),
             ("./quipu.sock", "./quipu.sock false   0"),
         ] {
-            let ServerUrl { location, uses_tls, user, password, database } = text.parse().unwrap();
-            assert_eq!(format!("{location} {uses_tls} {user} {password} {database}"), read);
+            let ServerUrl {
+                location,
+                uses_tls,
+                user,
+                password,
+                database,
+            } = text.parse().unwrap();
+            assert_eq!(
+                format!("{location} {uses_tls} {user} {password} {database}"),
+                read
+            );
         }
         for text in [
             "",
@@ -143,11 +181,18 @@ mod tests {
     #[test]
     fn no_text_before_the_last_at_sign_is_shown() {
         let mut random = fastrand::Rng::with_seed(1);
-        let parts = ["SECRET", ":", "@", "/", "%", "?", "#", "[", "]", "1", "é", "://", " "];
+        let parts = [
+            "SECRET", ":", "@", "/", "%", "?", "#", "[", "]", "1", "é", "://", " ",
+        ];
         for _ in 0..10_000 {
-            let login: String = (0..random.usize(..6)).map(|_| parts[random.usize(..parts.len())]).collect();
+            let login: String = (0..random.usize(..6))
+                .map(|_| parts[random.usize(..parts.len())])
+                .collect();
             let scheme = ["redis://", "rediss://", "unix://", "x"][random.usize(..4)];
-            let shown = format!("{:?}", format!("{scheme}{login}@host:1").parse::<ServerUrl>());
+            let shown = format!(
+                "{:?}",
+                format!("{scheme}{login}@host:1").parse::<ServerUrl>()
+            );
             assert!(!shown.contains("SECRET"), "{login}");
         }
     }

@@ -41,12 +41,15 @@ impl CallerHandle {
         job: impl AsyncFnOnce(&mut HttpClient) -> T + Send + 'static,
     ) -> impl Future<Output = oneshot::Receiver<T>> + Send {
         let (sender, result) = oneshot::channel();
-        let job: Job = Box::new(|caller| Box::pin(async move { _ = sender.send(job(caller).await) }));
+        let job: Job =
+            Box::new(|caller| Box::pin(async move { _ = sender.send(job(caller).await) }));
         self.0.send(job).map(|_| result)
     }
 
     pub(super) async fn run(&self, input: Vec<u8>) -> Vec<Reply> {
-        let replies = self.submit(async move |caller| caller.run(input).await).await;
+        let replies = self
+            .submit(async move |caller| caller.run(input).await)
+            .await;
         read_replies(&replies.await.unwrap_or_default())
     }
 
@@ -56,11 +59,15 @@ impl CallerHandle {
         job: impl AsyncFnOnce(&mut HttpClient) -> Result<T, Problem> + Send + 'static,
     ) -> impl Future<Output = Result<T, Problem>> + Send {
         let gone = |_| Err(Problem::of_reply("TIMEOUT the connection was closed"));
-        self.submit(job).flatten().map(move |result| result.unwrap_or_else(gone))
+        self.submit(job)
+            .flatten()
+            .map(move |result| result.unwrap_or_else(gone))
     }
 
     pub(super) async fn ask<T: Default + Send + 'static>(&self, query: fn(&mut Server) -> T) -> T {
-        let result = self.submit(async move |caller| query(&mut caller.server.borrow_mut())).await;
+        let result = self
+            .submit(async move |caller| query(&mut caller.server.borrow_mut()))
+            .await;
         result.await.unwrap_or_default()
     }
 }
@@ -78,7 +85,12 @@ impl HttpClient {
     pub(super) fn new(server: ServerHandle, client: &Rc<Client>) -> Self {
         let session = Session::over_http(&server.borrow(), client);
         let outgoing = in_memory::outgoing(client);
-        Self { server, session, must_finish: Rc::default(), outgoing }
+        Self {
+            server,
+            session,
+            must_finish: Rc::default(),
+            outgoing,
+        }
     }
 
     pub(super) async fn work(&mut self, mut jobs: mpsc::Receiver<Job>) {
@@ -102,7 +114,9 @@ impl HttpClient {
 
     /// Executes one command.
     pub(super) async fn call(&mut self, args: &[&[u8]]) -> Reply {
-        read_replies(&self.run(encode(args)).await).pop().unwrap_or(Reply::Null)
+        read_replies(&self.run(encode(args)).await)
+            .pop()
+            .unwrap_or(Reply::Null)
     }
 
     /// Executes encoded commands as a pipeline. The first error reply is a problem.
@@ -111,25 +125,54 @@ impl HttpClient {
         commands: [Vec<u8>; N],
     ) -> Result<[Reply; N], Problem> {
         let replies = read_replies(&self.run(commands.concat()).await);
-        if let Some(Reply::Error(error)) = replies.iter().find(|reply| matches!(reply, Reply::Error(_))) {
+        if let Some(Reply::Error(error)) = replies
+            .iter()
+            .find(|reply| matches!(reply, Reply::Error(_)))
+        {
             return Err(Problem::of_reply(error));
         }
-        replies.try_into().map_err(|_| Problem::of_reply("TIMEOUT the connection was closed"))
+        replies
+            .try_into()
+            .map_err(|_| Problem::of_reply("TIMEOUT the connection was closed"))
     }
 
     /// Executes commands, and returns their replies once they need not wait for the WAL any more.
     pub(super) async fn run(&mut self, input: Vec<u8>) -> Vec<u8> {
-        let Self { server, session, outgoing, .. } = self;
-        let mut replies = AnyRange { server, session, outgoing }.execute(input).await;
+        let Self {
+            server,
+            session,
+            outgoing,
+            ..
+        } = self;
+        let mut replies = AnyRange {
+            server,
+            session,
+            outgoing,
+        }
+        .execute(input)
+        .await;
 
         let server = &mut *self.server.borrow_mut();
-        let limit = self.session.client().reply_limit(server.global.config.max_memory);
-        if conversion_size(&replies) > limit.saturating_mul(2).clamp(MIN_CONVERSION, MAX_CONVERSION) {
+        let limit = self
+            .session
+            .client()
+            .reply_limit(server.global.config.max_memory);
+        if conversion_size(&replies)
+            > limit
+                .saturating_mul(2)
+                .clamp(MIN_CONVERSION, MAX_CONVERSION)
+        {
             replies = format!("-{TOO_LARGE_FOR_JSON}\r\n").into_bytes();
         }
         // The replies count until they have become a response.
-        self.session.client().buffers.set(Buffer::Output, replies.len());
-        server.global.clients.enforce_budget(server.global.config.max_memory);
+        self.session
+            .client()
+            .buffers
+            .set(Buffer::Output, replies.len());
+        server
+            .global
+            .clients
+            .enforce_budget(server.global.config.max_memory);
         replies
     }
 }

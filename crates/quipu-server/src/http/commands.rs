@@ -12,7 +12,10 @@ use crate::net::resp::encode;
 
 /// A command, such as `["INCR", "x"]`, or a list of commands.
 #[derive(Deserialize, JsonSchema)]
-#[serde(untagged, expecting = "expected a command such as [\"INCR\", \"x\"], or a list of commands")]
+#[serde(
+    untagged,
+    expecting = "expected a command such as [\"INCR\", \"x\"], or a list of commands"
+)]
 pub(super) enum Commands {
     One(Vec<Text>),
     Several(Vec<Vec<Text>>),
@@ -35,7 +38,8 @@ pub(super) enum Outcome {
 }
 
 pub(super) fn endpoint() -> Endpoint {
-    let about = "Execute a command, or a batch of commands. MULTI and EXEC make the batch a transaction.";
+    let about =
+        "Execute a command, or a batch of commands. MULTI and EXEC make the batch a transaction.";
     Endpoint::new(Method::POST, "/v1/commands", about, execute)
 }
 
@@ -47,22 +51,36 @@ async fn execute(call: HttpCall, commands: Commands) -> Result<Json<Results>, Pr
     };
     if is_empty {
         let cure = "send a command such as `[\"INCR\", \"x\"]`";
-        return Err(Problem::new(StatusCode::BAD_REQUEST, "a command is empty", cure));
+        return Err(Problem::new(
+            StatusCode::BAD_REQUEST,
+            "a command is empty",
+            cure,
+        ));
     }
     let several = match commands {
         Commands::One(args) => {
-            let reply = call.run(&args.iter().map(|arg| &arg.0[..]).collect::<Vec<_>>()).await?;
+            let reply = call
+                .run(&args.iter().map(|arg| &arg.0[..]).collect::<Vec<_>>())
+                .await?;
             return Ok(Json(Results::One(Outcome::Result(reply))));
         }
         Commands::Several(several) => several,
     };
     let input = several.iter().flat_map(|args| encode(args));
-    let mut results: Vec<Outcome> = call.caller.run(input.collect()).await.into_iter().map(outcome).collect();
+    let mut results: Vec<Outcome> = call
+        .caller
+        .run(input.collect())
+        .await
+        .into_iter()
+        .map(outcome)
+        .collect();
     if matches!(&results[..], [Outcome::Error(error)] if error == TOO_LARGE_FOR_JSON) {
         return Err(Problem::of_reply(TOO_LARGE_FOR_JSON));
     }
     // QUIT ends the list, for example.
-    results.resize_with(several.len(), || Outcome::Error("ERR this command was not executed".to_owned()));
+    results.resize_with(several.len(), || {
+        Outcome::Error("ERR this command was not executed".to_owned())
+    });
     Ok(Json(Results::Several(results)))
 }
 

@@ -22,40 +22,77 @@ const STOCK: &str = "/v1/stocks/{key}";
 
 const INCREMENT: &str = "Increment a counter. Concurrent increments at different sites all count. With an \
     Idempotency-Key header, a repeated request counts once.";
-const INCREMENT_FIELD: &str = "Increment a field. Concurrent increments at different sites all count.";
-const INCREMENT_SCORE: &str = "Increment a score. Concurrent increments at different sites all count.";
+const INCREMENT_FIELD: &str =
+    "Increment a field. Concurrent increments at different sites all count.";
+const INCREMENT_SCORE: &str =
+    "Increment a score. Concurrent increments at different sites all count.";
 const TAKE: &str = "Sell units of a stock (a bounded, escrow counter). The sites never oversell. With an \
     Idempotency-Key header, a repeated request sells nothing more.";
 
 pub(super) fn endpoints() -> Vec<Endpoint> {
     vec![
-        Endpoint::new(Method::GET, COUNTER, "Read a counter. A missing counter reads as 0.", read_counter),
+        Endpoint::new(
+            Method::GET,
+            COUNTER,
+            "Read a counter. A missing counter reads as 0.",
+            read_counter,
+        ),
         Endpoint::new(Method::POST, COUNTER, INCREMENT, increment),
         Endpoint::command(Method::DELETE, COUNTER, "Remove a counter.", "DEL"),
         Endpoint::new(Method::GET, STRING, "Read a string.", read_string),
         Endpoint::new(Method::PUT, STRING, "Write a string.", write_string),
         Endpoint::command(Method::DELETE, STRING, "Remove a string.", "DEL"),
         Endpoint::new(Method::GET, HASH, "Read all fields of a hash.", read_hash),
-        Endpoint::new(Method::PATCH, HASH, "Write some fields of a hash. Other fields are unchanged.", patch),
+        Endpoint::new(
+            Method::PATCH,
+            HASH,
+            "Write some fields of a hash. Other fields are unchanged.",
+            patch,
+        ),
         Endpoint::command(Method::DELETE, HASH, "Remove a hash.", "DEL"),
         Endpoint::new(Method::GET, FIELD, "Read a field.", read_field),
         Endpoint::new(Method::PUT, FIELD, "Write a field.", write_field),
         Endpoint::new(Method::POST, FIELD, INCREMENT_FIELD, increment_field),
         Endpoint::command(Method::DELETE, FIELD, "Remove a field.", "HDEL"),
-        Endpoint::new(Method::GET, SET, "Read all members of a set, such as a cart.", read_set),
+        Endpoint::new(
+            Method::GET,
+            SET,
+            "Read all members of a set, such as a cart.",
+            read_set,
+        ),
         Endpoint::new(Method::POST, SET, "Add members to a set.", add_members),
         Endpoint::command(Method::DELETE, SET, "Remove a set.", "DEL"),
-        Endpoint::new(Method::GET, MEMBER, "Check whether a set has a member.", contains),
+        Endpoint::new(
+            Method::GET,
+            MEMBER,
+            "Check whether a set has a member.",
+            contains,
+        ),
         Endpoint::command(Method::PUT, MEMBER, "Add a member.", "SADD"),
         Endpoint::command(Method::DELETE, MEMBER, "Remove a member.", "SREM"),
-        Endpoint::new(Method::GET, BOARD, "Read the top of a leaderboard (a sorted set).", read_top),
+        Endpoint::new(
+            Method::GET,
+            BOARD,
+            "Read the top of a leaderboard (a sorted set).",
+            read_top,
+        ),
         Endpoint::command(Method::DELETE, BOARD, "Remove a leaderboard.", "DEL"),
-        Endpoint::new(Method::GET, SCORE, "Read the rank and the score of a member.", read_score),
+        Endpoint::new(
+            Method::GET,
+            SCORE,
+            "Read the rank and the score of a member.",
+            read_score,
+        ),
         Endpoint::new(Method::PUT, SCORE, "Write a score.", write_score),
         Endpoint::new(Method::POST, SCORE, INCREMENT_SCORE, increment_score),
         Endpoint::command(Method::DELETE, SCORE, "Remove a member.", "ZREM"),
         Endpoint::new(Method::GET, STOCK, "Read a stock.", read_stock),
-        Endpoint::new(Method::POST, "/v1/stocks/{key}/add", "Add units to a stock.", add_units),
+        Endpoint::new(
+            Method::POST,
+            "/v1/stocks/{key}/add",
+            "Add units to a stock.",
+            add_units,
+        ),
         Endpoint::new(Method::POST, "/v1/stocks/{key}/take", TAKE, take_units),
         Endpoint::command(Method::DELETE, STOCK, "Remove a stock.", "DEL"),
     ]
@@ -81,16 +118,30 @@ async fn read_counter(call: HttpCall, _: Nothing) -> Result<Json<Total>, Problem
 
 async fn increment(call: HttpCall, input: Addition) -> Result<Json<Total>, Problem> {
     let by = input.by.unwrap_or_else(|| 1.into());
-    let Some(id) = call.id() else { return add(&call, ["INCRBY", "INCRBYFLOAT"], &by).await };
+    let Some(id) = call.id() else {
+        return add(&call, ["INCRBY", "INCRBYFLOAT"], &by).await;
+    };
     if !by.is_integer() {
         let detail = "with the header `Idempotency-Key`, only integers can be added";
-        return Err(Problem::new(StatusCode::BAD_REQUEST, detail, "send an integer, or omit the header"));
+        return Err(Problem::new(
+            StatusCode::BAD_REQUEST,
+            detail,
+            "send an integer, or omit the header",
+        ));
     }
-    total(&call.run_on_path("QUIPU.INCRBY", &[by.as_bytes(), b"ID", id]).await?)
+    total(
+        &call
+            .run_on_path("QUIPU.INCRBY", &[by.as_bytes(), b"ID", id])
+            .await?,
+    )
 }
 
 /// Adds with the command for integers if possible, and otherwise with the one for all numbers.
-async fn add(call: &HttpCall, [integers, decimals]: [&str; 2], by: &Number) -> Result<Json<Total>, Problem> {
+async fn add(
+    call: &HttpCall,
+    [integers, decimals]: [&str; 2],
+    by: &Number,
+) -> Result<Json<Total>, Problem> {
     if by.is_integer() {
         match call.run_on_path(integers, &[by.as_bytes()]).await {
             // The value can have decimals.
@@ -102,8 +153,13 @@ async fn add(call: &HttpCall, [integers, decimals]: [&str; 2], by: &Number) -> R
 }
 
 fn total(reply: &Reply) -> Result<Json<Total>, Problem> {
-    let value = if *reply == Reply::Null { Some(0.into()) } else { reply.number() };
-    let value = value.ok_or_else(|| Problem::of_reply("ERR value is not an integer or out of range"))?;
+    let value = if *reply == Reply::Null {
+        Some(0.into())
+    } else {
+        reply.number()
+    };
+    let value =
+        value.ok_or_else(|| Problem::of_reply("ERR value is not an integer or out of range"))?;
     Ok(Json(Total { value }))
 }
 
@@ -128,13 +184,20 @@ async fn read_string(call: HttpCall, _: Nothing) -> Result<Json<Shown>, Problem>
 
 /// Returns the value of a reply, or the problem that there is no such `what`.
 fn shown(reply: Reply, what: &str) -> Result<Json<Shown>, Problem> {
-    reply.text().map(|value| Json(Shown { value })).ok_or_else(|| Problem::missing(what))
+    reply
+        .text()
+        .map(|value| Json(Shown { value }))
+        .ok_or_else(|| Problem::missing(what))
 }
 
 async fn write_string(call: HttpCall, new: NewString) -> Result<Done, Problem> {
     let seconds = new.seconds.map(|seconds| seconds.to_string());
     let mut args = vec![b"SET", call.key(), &new.value.0];
-    args.extend(seconds.iter().flat_map(|seconds| [b"EX", seconds.as_bytes()]));
+    args.extend(
+        seconds
+            .iter()
+            .flat_map(|seconds| [b"EX", seconds.as_bytes()]),
+    );
     call.run(&args).await.map(|_| Done)
 }
 
@@ -154,8 +217,12 @@ struct NewField {
 
 async fn read_hash(call: HttpCall, _: Nothing) -> Result<Json<Fields>, Problem> {
     let pairs = call.run(&[b"HGETALL", call.key()]).await?.pairs();
-    let texts = pairs.into_iter().filter_map(|(name, value)| Some((name, value.text()?)));
-    Ok(Json(Fields { fields: Object(texts.collect()) }))
+    let texts = pairs
+        .into_iter()
+        .filter_map(|(name, value)| Some((name, value.text()?)));
+    Ok(Json(Fields {
+        fields: Object(texts.collect()),
+    }))
 }
 
 async fn patch(call: HttpCall, Fields { fields }: Fields) -> Result<Done, Problem> {
@@ -163,21 +230,36 @@ async fn patch(call: HttpCall, Fields { fields }: Fields) -> Result<Done, Proble
         return Ok(Done);
     }
     let mut args = vec![b"HSET", call.key()];
-    args.extend(fields.0.iter().flat_map(|(name, value)| [&name.0[..], &value.0]));
+    args.extend(
+        fields
+            .0
+            .iter()
+            .flat_map(|(name, value)| [&name.0[..], &value.0]),
+    );
     call.run(&args).await.map(|_| Done)
 }
 
 async fn read_field(call: HttpCall, _: Nothing) -> Result<Json<Shown>, Problem> {
-    shown(call.run(&[b"HGET", call.key(), call.member()]).await?, "field")
+    shown(
+        call.run(&[b"HGET", call.key(), call.member()]).await?,
+        "field",
+    )
 }
 
 async fn write_field(call: HttpCall, new: NewField) -> Result<Done, Problem> {
-    call.run(&[b"HSET", call.key(), call.member(), &new.value.0]).await.map(|_| Done)
+    call.run(&[b"HSET", call.key(), call.member(), &new.value.0])
+        .await
+        .map(|_| Done)
 }
 
 async fn increment_field(call: HttpCall, input: Addition) -> Result<Json<Total>, Problem> {
     call.refuse_id()?;
-    add(&call, ["HINCRBY", "HINCRBYFLOAT"], &input.by.unwrap_or_else(|| 1.into())).await
+    add(
+        &call,
+        ["HINCRBY", "HINCRBYFLOAT"],
+        &input.by.unwrap_or_else(|| 1.into()),
+    )
+    .await
 }
 
 /// Members of a set.
@@ -195,7 +277,9 @@ struct Contained {
 
 async fn read_set(call: HttpCall, _: Nothing) -> Result<Json<Members>, Problem> {
     let members = call.run(&[b"SMEMBERS", call.key()]).await?.parts();
-    Ok(Json(Members { members: members.into_iter().filter_map(Reply::text).collect() }))
+    Ok(Json(Members {
+        members: members.into_iter().filter_map(Reply::text).collect(),
+    }))
 }
 
 async fn add_members(call: HttpCall, Members { members }: Members) -> Result<Done, Problem> {
@@ -209,7 +293,9 @@ async fn add_members(call: HttpCall, Members { members }: Members) -> Result<Don
 
 async fn contains(call: HttpCall, _: Nothing) -> Result<Json<Contained>, Problem> {
     let reply = call.run(&[b"SISMEMBER", call.key(), call.member()]).await?;
-    Ok(Json(Contained { contained: reply == Reply::Integer(1) }))
+    Ok(Json(Contained {
+        contained: reply == Reply::Integer(1),
+    }))
 }
 
 /// Members of a leaderboard that are shown by default.
@@ -251,18 +337,33 @@ async fn read_top(call: HttpCall, part: RankRange) -> Result<Json<Top>, Problem>
     let mut members = Vec::new();
     if let Some(last) = part.top.unwrap_or(TOP).checked_sub(1) {
         let last = last.to_string();
-        members = entries(call.run(&[b"ZREVRANGE", call.key(), b"0", last.as_bytes(), b"WITHSCORES"]).await?);
+        members = entries(
+            call.run(&[
+                b"ZREVRANGE",
+                call.key(),
+                b"0",
+                last.as_bytes(),
+                b"WITHSCORES",
+            ])
+            .await?,
+        );
     }
-    let total = call.run(&[b"ZCARD", call.key()]).await?.number().unwrap_or_else(|| 0.into());
+    let total = call
+        .run(&[b"ZCARD", call.key()])
+        .await?
+        .number()
+        .unwrap_or_else(|| 0.into());
     Ok(Json(Top { members, total }))
 }
 
 /// Reads the reply of `ZREVRANGE`, which begins with the first rank.
 pub(super) fn entries(reply: Reply) -> Vec<Entry> {
     let entry = |(rank, pair): (usize, Reply)| match &mut pair.parts()[..] {
-        [Reply::Text(member), Reply::Double(score)] => {
-            Some(Entry { rank, member: std::mem::take(member), score: *score })
-        }
+        [Reply::Text(member), Reply::Double(score)] => Some(Entry {
+            rank,
+            member: std::mem::take(member),
+            score: *score,
+        }),
         _ => None,
     };
     (1..).zip(reply.parts()).filter_map(entry).collect()
@@ -274,20 +375,27 @@ async fn read_score(call: HttpCall, _: Nothing) -> Result<Json<Entry>, Problem> 
     match (rank, score) {
         (Reply::Integer(before), Reply::Double(score)) => {
             let rank = usize::try_from(before).unwrap_or_default() + 1;
-            Ok(Json(Entry { rank, member: Text(call.member().to_vec()), score }))
+            Ok(Json(Entry {
+                rank,
+                member: Text(call.member().to_vec()),
+                score,
+            }))
         }
         _ => Err(Problem::missing("member")),
     }
 }
 
 async fn write_score(call: HttpCall, new: NewScore) -> Result<Done, Problem> {
-    call.run(&[b"ZADD", call.key(), new.score.as_bytes(), call.member()]).await.map(|_| Done)
+    call.run(&[b"ZADD", call.key(), new.score.as_bytes(), call.member()])
+        .await
+        .map(|_| Done)
 }
 
 async fn increment_score(call: HttpCall, input: Addition) -> Result<Json<Entry>, Problem> {
     call.refuse_id()?;
     let by = input.by.unwrap_or_else(|| 1.into());
-    call.run(&[b"ZINCRBY", call.key(), by.as_bytes(), call.member()]).await?;
+    call.run(&[b"ZINCRBY", call.key(), by.as_bytes(), call.member()])
+        .await?;
     read_score(call, Nothing {}).await
 }
 
@@ -319,13 +427,35 @@ struct Stock {
 }
 
 async fn read_stock(call: HttpCall, _: Nothing) -> Result<Json<Stock>, Problem> {
-    let fields = call.run(&[b"QUIPU.STOCK", b"SHOW", call.key()]).await?.pairs();
-    let field = |name: &[u8]| fields.iter().find(|(field, _)| field.0 == name).map(|(_, value)| value);
-    let number = |name| field(name).and_then(Reply::number).unwrap_or_else(|| 0.into());
-    let others = field(b"others").cloned().map(Reply::pairs).unwrap_or_default();
-    let others = others.into_iter().filter_map(|(site, part)| Some((site, part.number()?)));
+    let fields = call
+        .run(&[b"QUIPU.STOCK", b"SHOW", call.key()])
+        .await?
+        .pairs();
+    let field = |name: &[u8]| {
+        fields
+            .iter()
+            .find(|(field, _)| field.0 == name)
+            .map(|(_, value)| value)
+    };
+    let number = |name| {
+        field(name)
+            .and_then(Reply::number)
+            .unwrap_or_else(|| 0.into())
+    };
+    let others = field(b"others")
+        .cloned()
+        .map(Reply::pairs)
+        .unwrap_or_default();
+    let others = others
+        .into_iter()
+        .filter_map(|(site, part)| Some((site, part.number()?)));
     let others = Object(others.collect());
-    Ok(Json(Stock { left: number(b"left"), here: number(b"here"), others, lost: number(b"lost") }))
+    Ok(Json(Stock {
+        left: number(b"left"),
+        here: number(b"here"),
+        others,
+        lost: number(b"lost"),
+    }))
 }
 
 async fn add_units(call: HttpCall, units: Pieces) -> Result<Json<Left>, Problem> {
@@ -337,13 +467,20 @@ async fn take_units(call: HttpCall, units: Pieces) -> Result<Json<Left>, Problem
     change_stock(&call, b"TAKE", units).await
 }
 
-async fn change_stock(call: &HttpCall, action: &[u8], units: Pieces) -> Result<Json<Left>, Problem> {
+async fn change_stock(
+    call: &HttpCall,
+    action: &[u8],
+    units: Pieces,
+) -> Result<Json<Left>, Problem> {
     let count = units.count.unwrap_or_else(|| 1.into());
     let mut args = vec![b"QUIPU.STOCK", action, call.key(), count.as_bytes()];
     args.extend(call.id().into_iter().flat_map(|id| [b"ID".as_slice(), id]));
     let reply = call.run(&args).await?;
-    reply.number().map(|left| Json(Left { left })).ok_or_else(|| {
-        let detail = "the sites have not agreed in time, and nothing was sold";
-        Problem::new(StatusCode::SERVICE_UNAVAILABLE, detail, "try again")
-    })
+    reply
+        .number()
+        .map(|left| Json(Left { left }))
+        .ok_or_else(|| {
+            let detail = "the sites have not agreed in time, and nothing was sold";
+            Problem::new(StatusCode::SERVICE_UNAVAILABLE, detail, "try again")
+        })
 }

@@ -56,18 +56,36 @@ impl HttpCall {
     /// Reads the parts of the path that have names in `template`.
     fn new(template: &str, request: &Request) -> Self {
         let both = template.split('/').zip(request.uri().path().split('/'));
-        let parts = both.filter(|(name, _)| name.starts_with('{')).map(|(_, part)| decode(part));
+        let parts = both
+            .filter(|(name, _)| name.starts_with('{'))
+            .map(|(_, part)| decode(part));
         Self {
-            caller: request.extensions().get::<CallerHandle>().cloned().expect("the connection adds it"),
+            caller: request
+                .extensions()
+                .get::<CallerHandle>()
+                .cloned()
+                .expect("the connection adds it"),
             parts: parts.collect(),
-            id: request.headers().get("idempotency-key").map(|id| id.as_bytes().to_vec()),
-            grant: request.extensions().get().cloned().expect("the connection adds it"),
+            id: request
+                .headers()
+                .get("idempotency-key")
+                .map(|id| id.as_bytes().to_vec()),
+            grant: request
+                .extensions()
+                .get()
+                .cloned()
+                .expect("the connection adds it"),
         }
     }
 
     /// Describes a request that has no path of its own.
     pub(super) const fn without_path(caller: CallerHandle, grant: Option<Arc<Grant>>) -> Self {
-        Self { caller, parts: Vec::new(), id: None, grant }
+        Self {
+            caller,
+            parts: Vec::new(),
+            id: None,
+            grant,
+        }
     }
 
     pub(super) fn id(&self) -> Option<&[u8]> {
@@ -81,7 +99,10 @@ impl HttpCall {
 
     /// Fails if the request has a token that lacks a right for a key.
     pub(super) fn require(&self, right: Right, key: &[u8]) -> Result<(), Problem> {
-        Ok(self.grant.as_ref().map_or(Ok(()), |grant| grant.require(right, key))?)
+        Ok(self
+            .grant
+            .as_ref()
+            .map_or(Ok(()), |grant| grant.require(right, key))?)
     }
 
     pub(super) fn key(&self) -> &[u8] {
@@ -99,13 +120,18 @@ impl HttpCall {
             return Ok(());
         }
         let detail = "this path does not support the header `Idempotency-Key`";
-        Err(Problem::new(StatusCode::BAD_REQUEST, detail, "use a counter (/v1/counters), or omit the header"))
+        Err(Problem::new(
+            StatusCode::BAD_REQUEST,
+            detail,
+            "use a counter (/v1/counters), or omit the header",
+        ))
     }
 
     /// Executes a command whose first arguments are the variable parts of the path.
     pub(super) async fn run_on_path(&self, name: &str, more: &[&[u8]]) -> Result<Reply, Problem> {
         let parts: Vec<_> = self.parts.iter().map(Vec::as_slice).collect();
-        self.run(&[&[name.as_bytes()], &parts[..], more].concat()).await
+        self.run(&[&[name.as_bytes()], &parts[..], more].concat())
+            .await
     }
 
     /// Executes a command, if the request's token permits it. An error reply is a problem.
@@ -208,9 +234,12 @@ impl Endpoint {
         about: &'static str,
         name: &'static str,
     ) -> Self {
-        Self::new(method, path, about, async move |call: HttpCall, _: Nothing| {
-            call.run_on_path(name, &[]).await.map(|_| Done)
-        })
+        Self::new(
+            method,
+            path,
+            about,
+            async move |call: HttpCall, _: Nothing| call.run_on_path(name, &[]).await.map(|_| Done),
+        )
     }
 
     async fn respond(&self, request: Request) -> Result<Response<Body>, Problem> {
@@ -220,10 +249,14 @@ impl Endpoint {
         if self.media.is_empty() {
             *response.status_mut() = StatusCode::NO_CONTENT;
         } else {
-            response.headers_mut().insert(CONTENT_TYPE, HeaderValue::from_static(self.media));
+            response
+                .headers_mut()
+                .insert(CONTENT_TYPE, HeaderValue::from_static(self.media));
         }
         for (name, value) in self.headers {
-            response.headers_mut().insert(*name, HeaderValue::from_static(value));
+            response
+                .headers_mut()
+                .insert(*name, HeaderValue::from_static(value));
         }
         Ok(response)
     }
@@ -235,7 +268,10 @@ fn parse_input<I: DeserializeOwned>(request: &Request) -> Result<I, Problem> {
         return serde_json::from_value(query(request.uri())).map_err(|error| invalid(&error));
     }
     // The connection has put the whole body into the extensions.
-    let body = request.extensions().get::<Bytes>().filter(|body| !body.trim_ascii().is_empty());
+    let body = request
+        .extensions()
+        .get::<Bytes>()
+        .filter(|body| !body.trim_ascii().is_empty());
     parse_json(body.map_or(b"{}", |body| body))
 }
 
@@ -244,17 +280,28 @@ pub(super) fn parse_json<I: DeserializeOwned>(body: &[u8]) -> Result<I, Problem>
 }
 
 fn invalid(error: &serde_json::Error) -> Problem {
-    Problem::new(StatusCode::BAD_REQUEST, error.to_string(), "/openapi.json describes the input")
+    Problem::new(
+        StatusCode::BAD_REQUEST,
+        error.to_string(),
+        "/openapi.json describes the input",
+    )
 }
 
 /// Returns the query as an object. A name that is repeated has a list of its values.
 fn query(uri: &Uri) -> Value {
     let mut map = Map::new();
-    for pair in uri.query().unwrap_or_default().split('&').filter(|pair| !pair.is_empty()) {
+    for pair in uri
+        .query()
+        .unwrap_or_default()
+        .split('&')
+        .filter(|pair| !pair.is_empty())
+    {
         let (name, value) = pair.split_once('=').unwrap_or((pair, ""));
         let name = String::from_utf8_lossy(&decode(&name.replace('+', " "))).into_owned();
         let value = decode(&value.replace('+', " "));
-        let digits = str::from_utf8(&value).ok().and_then(|text| text.parse::<u64>().ok());
+        let digits = str::from_utf8(&value)
+            .ok()
+            .and_then(|text| text.parse::<u64>().ok());
         let value = match digits.filter(|number| number.to_string().as_bytes() == value) {
             Some(number) => number.into(),
             None => serde_json::to_value(Text(value)).unwrap_or_default(),
@@ -277,22 +324,37 @@ pub(super) fn decode(text: &str) -> Vec<u8> {
 pub(super) fn router(endpoints: &[Endpoint]) -> Router {
     let mut router = Router::new();
     for endpoint in endpoints {
-        let Ok(filter) = MethodFilter::try_from(endpoint.method.clone()) else { continue };
+        let Ok(filter) = MethodFilter::try_from(endpoint.method.clone()) else {
+            continue;
+        };
         let shared = Arc::new(endpoint.clone());
         let respond = move |request: Request| async move {
-            shared.respond(request).await.unwrap_or_else(Problem::into_response)
+            shared
+                .respond(request)
+                .await
+                .unwrap_or_else(Problem::into_response)
         };
         router = router.route(endpoint.path, on(filter, respond));
     }
     let missing = |uri: Uri| async move {
         let detail = format!("there is no path `{}`", uri.path());
-        Problem::new(StatusCode::NOT_FOUND, detail, "/openapi.json lists all paths; `/` in a key is `%2F`")
+        Problem::new(
+            StatusCode::NOT_FOUND,
+            detail,
+            "/openapi.json lists all paths; `/` in a key is `%2F`",
+        )
     };
     let wrong_method = |method: Method, uri: Uri| async move {
         let detail = format!("`{}` has no {method}", uri.path());
-        Problem::new(StatusCode::METHOD_NOT_ALLOWED, detail, "use one of the methods in the header `Allow`")
+        Problem::new(
+            StatusCode::METHOD_NOT_ALLOWED,
+            detail,
+            "use one of the methods in the header `Allow`",
+        )
     };
-    router.fallback(missing).method_not_allowed_fallback(wrong_method)
+    router
+        .fallback(missing)
+        .method_not_allowed_fallback(wrong_method)
 }
 
 #[cfg(test)]
@@ -303,7 +365,10 @@ mod tests {
     fn a_query_can_have_any_bytes() {
         let query = |text: &str| query(&format!("/?{text}").parse().unwrap()).to_string();
         assert_eq!(query("key=a%2Fb+c&top=10"), r#"{"key":"a/b c","top":10}"#);
-        assert_eq!(query("key=%FF&key=007"), r#"{"key":[{"base64":"/w=="},"007"]}"#);
+        assert_eq!(
+            query("key=%FF&key=007"),
+            r#"{"key":[{"base64":"/w=="},"007"]}"#
+        );
         assert_eq!(query(""), "{}");
     }
 }

@@ -65,7 +65,10 @@ impl Keys {
     pub(super) fn subjects(self) -> BTreeSet<Subject> {
         let values = self.key.into_iter().map(|key| Subject::Value(key.0));
         let states = self.state.into_iter().map(|key| Subject::State(key.0));
-        let presences = self.presence.into_iter().map(|key| Subject::Presence(key.0));
+        let presences = self
+            .presence
+            .into_iter()
+            .map(|key| Subject::Presence(key.0));
         values.chain(states).chain(presences).collect()
     }
 
@@ -73,7 +76,11 @@ impl Keys {
     pub(super) async fn for_socket(self, call: &HttpCall) -> Result<Interest, Problem> {
         if !self.prefix.is_empty() || self.cursors.is_some() {
             let detail = "a socket has no `prefix` or `cursors`";
-            return Err(Problem::new(StatusCode::BAD_REQUEST, detail, "use /v1/events"));
+            return Err(Problem::new(
+                StatusCode::BAD_REQUEST,
+                detail,
+                "use /v1/events",
+            ));
         }
         check(call, &self).await?;
         self.into_interest()
@@ -81,16 +88,29 @@ impl Keys {
 
     fn into_interest(mut self) -> Result<Interest, Problem> {
         let name = |name: &Text| random_name(&name.0).map(str::to_owned);
-        let client = if self.presence.is_empty() { String::new() } else { name(&self.client)? };
+        let client = if self.presence.is_empty() {
+            String::new()
+        } else {
+            name(&self.client)?
+        };
         let sources: Vec<String> = self.source.iter().map(name).collect::<Result<_, _>>()?;
 
         let mut known = self.cursors.take().unwrap_or_default();
-        let mut cursor_of =
-            |key: &Text| Some((key.0.clone(), known.remove(str::from_utf8(&key.0).ok()?)?.into()));
+        let mut cursor_of = |key: &Text| {
+            Some((
+                key.0.clone(),
+                known.remove(str::from_utf8(&key.0).ok()?)?.into(),
+            ))
+        };
         let cursors = self.state.iter().filter_map(&mut cursor_of).collect();
 
         let sources = (!sources.is_empty()).then_some(sources);
-        Ok(Interest { subjects: self.subjects(), sources, client, cursors })
+        Ok(Interest {
+            subjects: self.subjects(),
+            sources,
+            client,
+            cursors,
+        })
     }
 }
 
@@ -121,18 +141,23 @@ impl Answer for EventStream {
     type Content = AnyEvent;
 
     fn body(self) -> Body {
-        let Self { mut events, updates } = self;
+        let Self {
+            mut events,
+            updates,
+        } = self;
         Body::from_stream(poll_fn(move |cx| {
             let _owned = &updates;
-            events.poll_recv(cx).map(|event| event.map(Ok::<_, Infallible>))
+            events
+                .poll_recv(cx)
+                .map(|event| event.map(Ok::<_, Infallible>))
         }))
     }
 }
 
 pub(super) fn endpoints() -> [Endpoint; 2] {
-    let about =
-        "Watch keys with server-sent events: first their current values, then each change at any site.";
-    let with_body = "Watch keys that are listed in the body, because they are too many for an address.";
+    let about = "Watch keys with server-sent events: first their current values, then each change at any site.";
+    let with_body =
+        "Watch keys that are listed in the body, because they are too many for an address.";
     [(Method::GET, about), (Method::POST, with_body)]
         .map(|(method, about)| Endpoint::new(method, "/v1/events", about, begin))
 }
@@ -140,7 +165,11 @@ pub(super) fn endpoints() -> [Endpoint; 2] {
 async fn begin(call: HttpCall, mut keys: Keys) -> Result<EventStream, Problem> {
     if keys.key.len() + keys.prefix.len() + keys.state.len() + keys.presence.len() == 0 {
         let cure = "add `?key=KEY` or `?prefix=PREFIX`";
-        return Err(Problem::new(StatusCode::BAD_REQUEST, "no keys are named", cure));
+        return Err(Problem::new(
+            StatusCode::BAD_REQUEST,
+            "no keys are named",
+            cure,
+        ));
     }
     check(&call, &keys).await?;
 
@@ -157,13 +186,19 @@ async fn begin(call: HttpCall, mut keys: Keys) -> Result<EventStream, Problem> {
     watch.prefixes = keys.prefix.drain(..).map(|prefix| prefix.0).collect();
 
     // The queue has room, and `check` has counted the keys.
-    let _ = updates.try_send(WatchUpdate::Add(keys.into_interest()?, oneshot::channel().0));
+    let _ = updates.try_send(WatchUpdate::Add(
+        keys.into_interest()?,
+        oneshot::channel().0,
+    ));
     drop(start(&call.caller, watch).await?);
     Ok(EventStream { events, updates })
 }
 
 /// Starts a watch, which occupies the caller. The receiver completes when the watch has ended.
-pub(super) async fn start(caller: &CallerHandle, watch: Watch) -> Result<oneshot::Receiver<()>, Problem> {
+pub(super) async fn start(
+    caller: &CallerHandle,
+    watch: Watch,
+) -> Result<oneshot::Receiver<()>, Problem> {
     let (admit, admitted) = oneshot::channel();
     let job = caller.submit(async |caller| match watch.admit(caller) {
         Ok(watcher) => {
@@ -180,11 +215,19 @@ pub(super) async fn start(caller: &CallerHandle, watch: Watch) -> Result<oneshot
 /// Refuses a request as a whole. A key that a token may not read gets an event instead, because a page has
 /// one stream for all its keys.
 async fn check(call: &HttpCall, keys: &Keys) -> Result<(), Problem> {
-    let Keys { key, prefix, source, state, presence, .. } = keys;
+    let Keys {
+        key,
+        prefix,
+        source,
+        state,
+        presence,
+        ..
+    } = keys;
     let count = key.len() + prefix.len() + state.len() + presence.len();
     let has_token = call.grant().is_some();
     if source.len() > MAX_SOURCES || has_token && count > MAX_KEYS {
-        let detail = format!("a stream may have {MAX_SOURCES} sources, and with a token {MAX_KEYS} keys");
+        let detail =
+            format!("a stream may have {MAX_SOURCES} sources, and with a token {MAX_KEYS} keys");
         return Err(Problem::new(StatusCode::BAD_REQUEST, detail, "name fewer"));
     }
     if let Some(grant) = call.grant().filter(|_| count >= KEYS_PER_REQUEST) {
@@ -199,7 +242,9 @@ async fn check(call: &HttpCall, keys: &Keys) -> Result<(), Problem> {
     if !prefix.is_empty() {
         call.run(&[b"SCAN", b"0", b"COUNT", b"1"]).await?;
         let prefixes = prefix.clone();
-        call.caller.perform(async move |caller| require_prefixes(&caller.server.borrow(), &prefixes)).await?;
+        call.caller
+            .perform(async move |caller| require_prefixes(&caller.server.borrow(), &prefixes))
+            .await?;
     }
     for key in key.iter().chain(state).filter(|_| !has_token) {
         call.run(&[b"TYPE", &key.0]).await?;

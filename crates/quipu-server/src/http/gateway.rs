@@ -44,14 +44,24 @@ impl Gateway {
     pub(super) async fn respond(&self, request: Request) -> Response<Body> {
         let origin = request.headers().get(ORIGIN).cloned();
         let has_body = request.method() != Method::HEAD;
-        let mut response = self.route(request).await.unwrap_or_else(Problem::into_response);
+        let mut response = self
+            .route(request)
+            .await
+            .unwrap_or_else(Problem::into_response);
 
         let buffers = &self.client.buffers;
         buffers.set(Buffer::Input, 0);
         buffers.set(Buffer::Output, 0);
         // A stream has no size, but may have counted its first event already.
         let size = usize::try_from(response.body().size_hint().lower()).unwrap_or(0);
-        buffers.set(Buffer::Response, if has_body { buffers.get(Buffer::Response) + size } else { 0 });
+        buffers.set(
+            Buffer::Response,
+            if has_body {
+                buffers.get(Buffer::Response) + size
+            } else {
+                0
+            },
+        );
 
         self.rules.add_headers(origin, response.headers_mut());
         self.count_error(&response);
@@ -72,11 +82,16 @@ impl Gateway {
         let Clearance { grant, max_body } = self.admit(&request).await?;
 
         let (mut head, body) = request.into_parts();
-        head.extensions.insert(read_body(body, max_body, self.timeout, &self.client.buffers).await?);
+        head.extensions
+            .insert(read_body(body, max_body, self.timeout, &self.client.buffers).await?);
         head.extensions.insert(grant);
         head.extensions.insert(self.caller.clone());
 
-        let Ok(response) = self.router.clone().call(Request::from_parts(head, Body::empty())).await;
+        let Ok(response) = self
+            .router
+            .clone()
+            .call(Request::from_parts(head, Body::empty()))
+            .await;
         Ok(response)
     }
 }

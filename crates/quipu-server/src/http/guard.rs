@@ -11,7 +11,8 @@ use axum::extract::Request;
 use axum::http::header::{
     ACCESS_CONTROL_ALLOW_CREDENTIALS, ACCESS_CONTROL_ALLOW_HEADERS, ACCESS_CONTROL_ALLOW_METHODS,
     ACCESS_CONTROL_ALLOW_ORIGIN, ACCESS_CONTROL_EXPOSE_HEADERS, ACCESS_CONTROL_MAX_AGE,
-    ACCESS_CONTROL_REQUEST_METHOD, AUTHORIZATION, CACHE_CONTROL, HOST, ORIGIN, VARY, X_CONTENT_TYPE_OPTIONS,
+    ACCESS_CONTROL_REQUEST_METHOD, AUTHORIZATION, CACHE_CONTROL, HOST, ORIGIN, VARY,
+    X_CONTENT_TYPE_OPTIONS,
 };
 use axum::http::uri::Authority;
 use axum::http::{HeaderMap, HeaderName, HeaderValue, Method, StatusCode};
@@ -30,14 +31,23 @@ use crate::net::resp::encode;
 const OPEN: [&str; 3] = ["/health", "/openapi.json", "/ready"];
 
 /// The headers of every response.
-const ALWAYS: [(HeaderName, &str); 3] =
-    [(CACHE_CONTROL, "no-store"), (VARY, "Origin"), (X_CONTENT_TYPE_OPTIONS, "nosniff")];
+const ALWAYS: [(HeaderName, &str); 3] = [
+    (CACHE_CONTROL, "no-store"),
+    (VARY, "Origin"),
+    (X_CONTENT_TYPE_OPTIONS, "nosniff"),
+];
 
 /// The headers of a response to a page of another origin that may use the server.
 const TO_PAGES: [(HeaderName, &str); 5] = [
     (ACCESS_CONTROL_ALLOW_CREDENTIALS, "true"),
-    (ACCESS_CONTROL_ALLOW_HEADERS, "Authorization, Content-Type, Idempotency-Key, Last-Event-ID"),
-    (ACCESS_CONTROL_ALLOW_METHODS, "DELETE, GET, PATCH, POST, PUT"),
+    (
+        ACCESS_CONTROL_ALLOW_HEADERS,
+        "Authorization, Content-Type, Idempotency-Key, Last-Event-ID",
+    ),
+    (
+        ACCESS_CONTROL_ALLOW_METHODS,
+        "DELETE, GET, PATCH, POST, PUT",
+    ),
     (ACCESS_CONTROL_EXPOSE_HEADERS, "Retry-After"),
     (ACCESS_CONTROL_MAX_AGE, "600"),
 ];
@@ -75,7 +85,11 @@ const MIN_BODY_LIMIT: usize = 64 << 10;
 
 impl Rules {
     /// Checks a request, and logs in.
-    pub(super) async fn admit(&self, request: &Request, caller: &CallerHandle) -> Result<Clearance, Problem> {
+    pub(super) async fn admit(
+        &self,
+        request: &Request,
+        caller: &CallerHandle,
+    ) -> Result<Clearance, Problem> {
         self.check_origin(request)?;
         let (headers, host) = (request.headers(), host_of(request));
         if OPEN.contains(&request.uri().path()) {
@@ -87,17 +101,27 @@ impl Rules {
         let needs_name = if self.is_for_metrics {
             self.is_local
         } else {
-            let command = headers.get(AUTHORIZATION).map(|header| login(header.as_bytes())).transpose()?;
-            let login = caller.submit(async |caller| caller.log_in(command.unwrap_or_default()).await).await;
+            let command = headers
+                .get(AUTHORIZATION)
+                .map(|header| login(header.as_bytes()))
+                .transpose()?;
+            let login = caller
+                .submit(async |caller| caller.log_in(command.unwrap_or_default()).await)
+                .await;
             login.await.map_err(|_| Problem::no_password())??
         };
-        if needs_name && !self.token_secrets.is_empty() && request.uri().path().starts_with("/v1/") {
+        if needs_name && !self.token_secrets.is_empty() && request.uri().path().starts_with("/v1/")
+        {
             // Tokens would restrict nobody if a page could leave its own out.
             return Err(Problem::of_reply(
                 "BADTOKEN the request has no token in the form of a JWT, and this server has no password",
             ));
         }
-        let is_named = || self.origins.iter().any(|origin| origin.ends_with(&format!("://{host}")));
+        let is_named = || {
+            self.origins
+                .iter()
+                .any(|origin| origin.ends_with(&format!("://{host}")))
+        };
         if !needs_name || is_safe(host) || is_named() {
             return Ok(Clearance::default());
         }
@@ -110,9 +134,12 @@ impl Rules {
 
     /// Refuses a page of another origin, unless that is allowed.
     pub(super) fn check_origin(&self, request: &Request) -> Result<(), Problem> {
-        let Some(origin) = text(request.headers(), &ORIGIN) else { return Ok(()) };
-        let is_own =
-            origin.split_once("://").is_some_and(|(_, name)| name.eq_ignore_ascii_case(host_of(request)));
+        let Some(origin) = text(request.headers(), &ORIGIN) else {
+            return Ok(());
+        };
+        let is_own = origin
+            .split_once("://")
+            .is_some_and(|(_, name)| name.eq_ignore_ascii_case(host_of(request)));
         if is_own || self.allows(origin) {
             return Ok(());
         }
@@ -125,7 +152,8 @@ impl Rules {
 
     /// Returns the token in the header `Authorization` or in the query, since `EventSource` sends no headers.
     fn token_in<'a>(&self, request: &'a Request) -> Option<&'a str> {
-        let header = text(request.headers(), &AUTHORIZATION).and_then(|header| header.split_once(' '));
+        let header =
+            text(request.headers(), &AUTHORIZATION).and_then(|header| header.split_once(' '));
         let bearer = header.filter(|(scheme, _)| scheme.eq_ignore_ascii_case("bearer"));
         let mut query = request.uri().query().unwrap_or_default().split('&');
         let in_query = query.find_map(|pair| pair.strip_prefix("token="));
@@ -133,9 +161,10 @@ impl Rules {
             (true, _) => None,
             // A password can have any form.
             (false, true) => in_query.filter(|token| is_token(token)),
-            (false, false) => {
-                bearer.map(|(_, token)| token.trim()).filter(|token| is_token(token)).or(in_query)
-            }
+            (false, false) => bearer
+                .map(|(_, token)| token.trim())
+                .filter(|token| is_token(token))
+                .or(in_query),
         }
     }
 
@@ -146,10 +175,16 @@ impl Rules {
         request: &Request,
         caller: &CallerHandle,
     ) -> Result<Clearance, Problem> {
-        let grant = Arc::new(Grant::verify(token, &self.token_secrets, clock::wall() / 1000)?);
+        let grant = Arc::new(Grant::verify(
+            token,
+            &self.token_secrets,
+            clock::wall() / 1000,
+        )?);
         let path = request.uri().path();
         if !path.starts_with("/v1/") || path == "/v1/commands" {
-            return Err(Problem::of_reply("NOPERM the token does not allow this path"));
+            return Err(Problem::of_reply(
+                "NOPERM the token does not allow this path",
+            ));
         }
 
         let is_prepaid = request.extensions().get::<Prepaid>().is_some();
@@ -161,19 +196,29 @@ impl Rules {
             caller.session.reset(server);
             caller.session.out().is_resp3 = true;
             caller.session.log_in(DEFAULT.to_owned());
-            let max_body = max_key_size(server).saturating_mul(BODY_PER_KEY_SIZE).max(MIN_BODY_LIMIT);
-            Ok(Clearance { grant: Some(grant), max_body: Some(max_body) })
+            let max_body = max_key_size(server)
+                .saturating_mul(BODY_PER_KEY_SIZE)
+                .max(MIN_BODY_LIMIT);
+            Ok(Clearance {
+                grant: Some(grant),
+                max_body: Some(max_body),
+            })
         });
         clearance.await
     }
 
     fn allows(&self, origin: &str) -> bool {
-        self.origins.iter().any(|allowed| allowed.eq_ignore_ascii_case(origin))
+        self.origins
+            .iter()
+            .any(|allowed| allowed.eq_ignore_ascii_case(origin))
     }
 
     /// Returns true for a CORS preflight, with which a browser asks whether a page may send a request.
     pub(super) fn is_preflight(request: &Request) -> bool {
-        request.method() == Method::OPTIONS && request.headers().contains_key(ACCESS_CONTROL_REQUEST_METHOD)
+        request.method() == Method::OPTIONS
+            && request
+                .headers()
+                .contains_key(ACCESS_CONTROL_REQUEST_METHOD)
     }
 
     pub(super) fn add_headers(&self, origin: Option<HeaderValue>, headers: &mut HeaderMap) {
@@ -181,7 +226,8 @@ impl Rules {
             headers.insert(name, HeaderValue::from_static(value));
         };
         ALWAYS.iter().for_each(&mut add);
-        if let Some(origin) = origin.filter(|origin| origin.to_str().is_ok_and(|origin| self.allows(origin)))
+        if let Some(origin) =
+            origin.filter(|origin| origin.to_str().is_ok_and(|origin| self.allows(origin)))
         {
             TO_PAGES.iter().for_each(&mut add);
             headers.insert(ACCESS_CONTROL_ALLOW_ORIGIN, origin);
@@ -191,16 +237,22 @@ impl Rules {
 
 fn host_of(request: &Request) -> &str {
     let authority = || request.uri().authority().map(Authority::as_str);
-    text(request.headers(), &HOST).or_else(authority).unwrap_or_default()
+    text(request.headers(), &HOST)
+        .or_else(authority)
+        .unwrap_or_default()
 }
 
 fn text<'a>(headers: &'a HeaderMap, name: &HeaderName) -> Option<&'a str> {
-    headers.get(name).map(|value| value.to_str().unwrap_or_default())
+    headers
+        .get(name)
+        .map(|value| value.to_str().unwrap_or_default())
 }
 
 /// Returns true for a host that no name server can decide about: an address, or `localhost`.
 fn is_safe(host: &str) -> bool {
-    let name = host.rsplit_once(':').filter(|(_, port)| port.bytes().all(|byte| byte.is_ascii_digit()));
+    let name = host
+        .rsplit_once(':')
+        .filter(|(_, port)| port.bytes().all(|byte| byte.is_ascii_digit()));
     let name = name.map_or(host, |(name, _)| name).to_ascii_lowercase();
     let address = name.trim_start_matches('[').trim_end_matches(']');
     name == "localhost" || name.ends_with(".localhost") || address.parse::<IpAddr>().is_ok()
@@ -209,10 +261,18 @@ fn is_safe(host: &str) -> bool {
 /// Returns the login command for a header: `Bearer PASSWORD`, or `Basic` with a user and a password.
 fn login(header: &[u8]) -> Result<Vec<u8>, Problem> {
     let invalid = || {
-        let detail = "the header `Authorization` is neither `Bearer PASSWORD` nor Basic authentication";
-        Problem::new(StatusCode::UNAUTHORIZED, detail, "use `Authorization: Bearer PASSWORD`")
+        let detail =
+            "the header `Authorization` is neither `Bearer PASSWORD` nor Basic authentication";
+        Problem::new(
+            StatusCode::UNAUTHORIZED,
+            detail,
+            "use `Authorization: Bearer PASSWORD`",
+        )
     };
-    let space = header.iter().position(|byte| *byte == b' ').ok_or_else(invalid)?;
+    let space = header
+        .iter()
+        .position(|byte| *byte == b' ')
+        .ok_or_else(invalid)?;
     let (scheme, value) = header.split_at(space);
     let value = value.trim_ascii();
     if scheme.eq_ignore_ascii_case(b"bearer") {
@@ -222,8 +282,15 @@ fn login(header: &[u8]) -> Result<Vec<u8>, Problem> {
         return Err(invalid());
     }
     let pair = STANDARD.decode(value).map_err(|_| invalid())?;
-    let colon = pair.iter().position(|byte| *byte == b':').ok_or_else(invalid)?;
-    let user = if colon == 0 { b"default" } else { &pair[..colon] };
+    let colon = pair
+        .iter()
+        .position(|byte| *byte == b':')
+        .ok_or_else(invalid)?;
+    let user = if colon == 0 {
+        b"default"
+    } else {
+        &pair[..colon]
+    };
     Ok(encode(&[&b"AUTH"[..], user, &pair[colon + 1..]]))
 }
 
@@ -233,14 +300,24 @@ mod tests {
 
     #[test]
     fn only_names_that_no_page_controls_are_safe() {
-        for host in
-            ["localhost", "LOCALHOST:8080", "app.localhost", "127.0.0.1:80", "[::1]:80", "[::1]", "10.0.0.7"]
-        {
+        for host in [
+            "localhost",
+            "LOCALHOST:8080",
+            "app.localhost",
+            "127.0.0.1:80",
+            "[::1]:80",
+            "[::1]",
+            "10.0.0.7",
+        ] {
             assert!(is_safe(host), "{host}");
         }
-        for host in
-            ["", "evil.example", "localhost.evil.example:80", "127.0.0.1.evil.example", "notlocalhost"]
-        {
+        for host in [
+            "",
+            "evil.example",
+            "localhost.evil.example:80",
+            "127.0.0.1.evil.example",
+            "notlocalhost",
+        ] {
             assert!(!is_safe(host), "{host}");
         }
     }
@@ -248,8 +325,12 @@ mod tests {
     #[test]
     fn both_forms_of_a_password_are_read() {
         let auth = encode(&["AUTH", "default", "sesame"]);
-        for header in ["Bearer sesame", "bearer  sesame", "Basic ZGVmYXVsdDpzZXNhbWU=", "basic OnNlc2FtZQ=="]
-        {
+        for header in [
+            "Bearer sesame",
+            "bearer  sesame",
+            "Basic ZGVmYXVsdDpzZXNhbWU=",
+            "basic OnNlc2FtZQ==",
+        ] {
             assert_eq!(login(header.as_bytes()).unwrap(), auth, "{header}");
         }
         for header in ["sesame", "Digest x", "Basic !", "Basic c2VzYW1l"] {

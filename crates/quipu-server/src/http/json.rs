@@ -19,7 +19,10 @@ pub(super) struct Text(pub(super) Vec<u8>);
 /// The forms of a text. A number is taken as its digits.
 #[derive(serde::Deserialize, JsonSchema)]
 #[schemars(rename = "Text")]
-#[serde(untagged, expecting = "expected a string, a number, or {\"base64\": \"…\"}")]
+#[serde(
+    untagged,
+    expecting = "expected a string, a number, or {\"base64\": \"…\"}"
+)]
 enum TextForm {
     Text(String),
     #[schemars(skip)]
@@ -75,7 +78,10 @@ impl Serialize for Base64 {
 impl<'de> Deserialize<'de> for Base64 {
     fn deserialize<D: Deserializer<'de>>(deserializer: D) -> Result<Self, D::Error> {
         let invalid = |error| D::Error::custom(format!("expected bytes in base64: {error}"));
-        STANDARD.decode(String::deserialize(deserializer)?).map(Self).map_err(invalid)
+        STANDARD
+            .decode(String::deserialize(deserializer)?)
+            .map(Self)
+            .map_err(invalid)
     }
 }
 
@@ -96,7 +102,10 @@ enum NumberForm {
 impl Number {
     /// Returns the number that these digits spell.
     pub(super) fn parse(digits: &str) -> Option<Self> {
-        digits.parse::<f64>().is_ok_and(f64::is_finite).then(|| Self(digits.to_owned()))
+        digits
+            .parse::<f64>()
+            .is_ok_and(f64::is_finite)
+            .then(|| Self(digits.to_owned()))
     }
 
     pub(super) fn as_bytes(&self) -> &[u8] {
@@ -145,7 +154,10 @@ pub(super) struct Score(pub(super) f64);
 
 impl Serialize for Score {
     fn serialize<S: Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
-        #[expect(clippy::cast_possible_truncation, reason = "the number is small enough")]
+        #[expect(
+            clippy::cast_possible_truncation,
+            reason = "the number is small enough"
+        )]
         if !self.0.is_finite() {
             serializer.serialize_str(&self.0.to_string())
         } else if self.0.fract() == 0.0 && self.0.abs() <= MAX_SAFE_INTEGER as f64 {
@@ -163,7 +175,11 @@ pub(super) struct Object<T>(pub(super) Vec<(Text, T)>);
 
 impl<T: Serialize> Serialize for Object<T> {
     fn serialize<S: Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
-        if self.0.iter().all(|(name, _)| str::from_utf8(&name.0).is_ok()) {
+        if self
+            .0
+            .iter()
+            .all(|(name, _)| str::from_utf8(&name.0).is_ok())
+        {
             serializer.collect_map(self.0.iter().map(|(name, value)| (name, value)))
         } else {
             serializer.collect_seq(&self.0)
@@ -180,9 +196,10 @@ impl<'de> Deserialize<'de> for Object<Text> {
             Pairs(Vec<(Text, Text)>),
         }
         Ok(Self(match ObjectForm::deserialize(deserializer)? {
-            ObjectForm::Object(map) => {
-                map.into_iter().map(|(name, value)| (Text(name.into()), value)).collect()
-            }
+            ObjectForm::Object(map) => map
+                .into_iter()
+                .map(|(name, value)| (Text(name.into()), value))
+                .collect(),
             ObjectForm::Pairs(pairs) => pairs,
         }))
     }
@@ -223,7 +240,9 @@ pub(super) fn read_replies(mut bytes: &[u8]) -> Vec<Reply> {
             Some(_) if is_message => {}
             Some(reply) => replies.push(reply),
             None => {
-                replies.push(Reply::Error("ERR the reply is nested too deeply".to_owned()));
+                replies.push(Reply::Error(
+                    "ERR the reply is nested too deeply".to_owned(),
+                ));
                 break;
             }
         }
@@ -242,7 +261,11 @@ fn next(bytes: &mut &[u8], depth: usize) -> Option<Reply> {
     *bytes = rest;
     let text = str::from_utf8(content).unwrap_or_default();
     let length = text.parse::<usize>().ok();
-    let mut parts = |count: usize| (0..count).map(|_| next(bytes, depth + 1)).collect::<Option<Vec<_>>>();
+    let mut parts = |count: usize| {
+        (0..count)
+            .map(|_| next(bytes, depth + 1))
+            .collect::<Option<Vec<_>>>()
+    };
     Some(match (mark, length) {
         (b'#', _) => Reply::Integer((text == "t").into()),
         (b'+' | b'(', _) => Reply::Text(Text(content.to_vec())),
@@ -252,7 +275,9 @@ fn next(bytes: &mut &[u8], depth: usize) -> Option<Reply> {
         (b'$' | b'=', Some(length)) => {
             let value = rest.get(..length)?;
             *bytes = rest.get(length + 2..)?;
-            Reply::Text(Text(value[if *mark == b'=' { "txt:".len() } else { 0 }..].to_vec()))
+            Reply::Text(Text(
+                value[if *mark == b'=' { "txt:".len() } else { 0 }..].to_vec(),
+            ))
         }
         (b'*' | b'~' | b'>', Some(length)) => Reply::List(parts(length)?),
         (b'%', Some(pairs)) => {
@@ -280,18 +305,31 @@ impl Reply {
 
     /// Returns the byte string, if it is one.
     pub(super) fn text(self) -> Option<Text> {
-        if let Self::Text(text) = self { Some(text) } else { None }
+        if let Self::Text(text) = self {
+            Some(text)
+        } else {
+            None
+        }
     }
 
     /// Returns the names and values of a map.
     pub(super) fn pairs(self) -> Vec<(Text, Self)> {
-        let Self::Map(pairs) = self else { return Vec::new() };
-        pairs.into_iter().filter_map(|(name, value)| Some((name.text()?, value))).collect()
+        let Self::Map(pairs) = self else {
+            return Vec::new();
+        };
+        pairs
+            .into_iter()
+            .filter_map(|(name, value)| Some((name.text()?, value)))
+            .collect()
     }
 
     /// Returns the parts of a list.
     pub(super) fn parts(self) -> Vec<Self> {
-        if let Self::List(parts) = self { parts } else { Vec::new() }
+        if let Self::List(parts) = self {
+            parts
+        } else {
+            Vec::new()
+        }
     }
 }
 
@@ -332,35 +370,54 @@ mod tests {
             ("9007199254740993", "\"9007199254740993\""),
             ("0.25", "0.25"),
             ("0.10000000000000001", "\"0.10000000000000001\""),
-            ("123456789012345678901234567890.5", "\"123456789012345678901234567890.5\""),
+            (
+                "123456789012345678901234567890.5",
+                "\"123456789012345678901234567890.5\"",
+            ),
         ] {
             let number = Number::parse(digits).unwrap();
             assert_eq!(to_string(&number).unwrap(), json);
             assert_eq!(from_str::<Number>(json).unwrap(), number);
         }
         assert!(from_str::<Number>("\"seven\"").is_err());
-        let scores = [2.0, 0.1, 1e300, f64::INFINITY].map(|score| to_string(&Score(score)).unwrap());
+        let scores =
+            [2.0, 0.1, 1e300, f64::INFINITY].map(|score| to_string(&Score(score)).unwrap());
         assert_eq!(scores, ["2", "0.1", "1e+300", "\"inf\""]);
     }
 
     #[test]
     fn bytes_survive() {
-        for (bytes, json) in [(&b"a/\xc3\xa9"[..], "\"a/é\""), (b"\xff\0", "{\"base64\":\"/wA=\"}")] {
+        for (bytes, json) in [
+            (&b"a/\xc3\xa9"[..], "\"a/é\""),
+            (b"\xff\0", "{\"base64\":\"/wA=\"}"),
+        ] {
             assert_eq!(to_string(&Text(bytes.to_vec())).unwrap(), json);
             assert_eq!(from_str::<Text>(json).unwrap(), Text(bytes.to_vec()));
         }
         let object = |name: &[u8]| Object(vec![(Text(name.to_vec()), Text(b"v".to_vec()))]);
         assert_eq!(to_string(&object(b"f")).unwrap(), r#"{"f":"v"}"#);
-        assert_eq!(to_string(&object(b"\xff")).unwrap(), r#"[[{"base64":"/w=="},"v"]]"#);
-        assert_eq!(from_str::<Object<Text>>(r#"[[{"base64":"/w=="},"v"]]"#).unwrap(), object(b"\xff"));
+        assert_eq!(
+            to_string(&object(b"\xff")).unwrap(),
+            r#"[[{"base64":"/w=="},"v"]]"#
+        );
+        assert_eq!(
+            from_str::<Object<Text>>(r#"[[{"base64":"/w=="},"v"]]"#).unwrap(),
+            object(b"\xff")
+        );
     }
 
     #[test]
     fn replies_become_json() {
         for (reply, json) in [
             ("+OK\r\n:7\r\n$2\r\na\"\r\n_\r\n", r#"["OK",7,"a\"",null]"#),
-            (":9007199254740993\r\n,1.5\r\n,inf\r\n", r#"["9007199254740993",1.5,"inf"]"#),
-            (">2\r\n+message\r\n+x\r\n-ERR no\r\n", r#"[{"error":"ERR no"}]"#),
+            (
+                ":9007199254740993\r\n,1.5\r\n,inf\r\n",
+                r#"["9007199254740993",1.5,"inf"]"#,
+            ),
+            (
+                ">2\r\n+message\r\n+x\r\n-ERR no\r\n",
+                r#"[{"error":"ERR no"}]"#,
+            ),
             ("%1\r\n$1\r\nf\r\n*2\r\n:1\r\n~0\r\n", r#"[{"f":[1,[]]}]"#),
             ("%1\r\n:1\r\n:2\r\n=6\r\ntxt:ab\r\n", r#"[[[1,2]],"ab"]"#),
         ] {

@@ -152,7 +152,8 @@ impl HttpListener {
         let limit = Duration::from_secs(server.borrow().tunables.http_timeout.into());
         // Without it, responses are only slower.
         let _ = socket.set_nodelay(true);
-        let Ok(Ok((reader, writer))) = timeout(limit, open(socket, acceptor, is_encrypted)).await else {
+        let Ok(Ok((reader, writer))) = timeout(limit, open(socket, acceptor, is_encrypted)).await
+        else {
             return server.borrow_mut().global.clients.remove(&client);
         };
         let (handle, jobs) = CallerHandle::channel();
@@ -194,7 +195,10 @@ async fn serve_connection(reader: ReadEnd, writer: TimedWriter<'_>, gateway: &Ga
         }
 
         // Browsers apply no CORS to a WebSocket, so this check is the only one.
-        let handshake = gateway.rules.check_origin(&request).and_then(|()| socket::handshake(&request));
+        let handshake = gateway
+            .rules
+            .check_origin(&request)
+            .and_then(|()| socket::handshake(&request));
         let response = match handshake {
             Ok((response, headers)) => {
                 socket_headers.set(Some(headers));
@@ -225,10 +229,17 @@ pub fn serve_router(listener: std::net::TcpListener, router: Router) -> Result<(
             let (socket, _) = accept(&listener).await;
             let router = router.clone();
             spawn(async move {
-                let respond = |request: Request| -> Responding { Box::pin(router.clone().call(request)) };
+                let respond =
+                    |request: Request| -> Responding { Box::pin(router.clone().call(request)) };
                 let (reader, writer) = plain(socket);
                 let buffers = Buffers::default();
-                converse(reader, TimedWriter::new(writer, TIMEOUT, &buffers), TIMEOUT, &respond).await;
+                converse(
+                    reader,
+                    TimedWriter::new(writer, TIMEOUT, &buffers),
+                    TIMEOUT,
+                    &respond,
+                )
+                .await;
             });
         }
     }))
@@ -246,7 +257,10 @@ async fn converse<'a>(
 ) -> (Join<ReadEnd, TimedWriter<'a>>, Vec<u8>) {
     let mut builder = http1::Builder::new();
     // Without `writev`, hyper copies a response into a buffer of up to twice its size, which no limit counts.
-    builder.timer(TokioTimer::new()).header_read_timeout(timeout).writev(true);
+    builder
+        .timer(TokioTimer::new())
+        .header_read_timeout(timeout)
+        .writev(true);
     let service = service_fn(|request: hyper::Request<Incoming>| respond(request.map(Body::new)));
     let mut connection = builder.serve_connection(TokioIo::new(join(reader, writer)), service);
 

@@ -55,7 +55,10 @@ fn describe(endpoints: &[Endpoint]) -> Value {
 }
 
 fn operation(endpoint: &Endpoint, generator: &mut SchemaGenerator) -> Value {
-    let parts = endpoint.path.split('/').filter_map(|part| part.strip_prefix('{')?.strip_suffix('}'));
+    let parts = endpoint
+        .path
+        .split('/')
+        .filter_map(|part| part.strip_prefix('{')?.strip_suffix('}'));
     let parts = parts
         .map(|name| json!({ "name": name, "in": "path", "required": true, "schema": { "type": "string" } }));
     let mut parameters: Vec<Value> = parts.collect();
@@ -68,12 +71,17 @@ fn operation(endpoint: &Endpoint, generator: &mut SchemaGenerator) -> Value {
     if endpoint.method == "GET" {
         parameters.extend(query(&input));
     } else if input.get("properties").is_some() || input.get("anyOf").is_some() {
-        operation["requestBody"] = json!({ "content": { "application/json": { "schema": input } } });
+        operation["requestBody"] =
+            json!({ "content": { "application/json": { "schema": input } } });
     }
     if !parameters.is_empty() {
         operation["parameters"] = parameters.into();
     }
-    let status = if endpoint.media.is_empty() { "204" } else { "200" };
+    let status = if endpoint.media.is_empty() {
+        "204"
+    } else {
+        "200"
+    };
     operation["responses"][status] = json!({ "description": "Done." });
     if !endpoint.media.is_empty() {
         let schema = (endpoint.output)(generator);
@@ -84,12 +92,19 @@ fn operation(endpoint: &Endpoint, generator: &mut SchemaGenerator) -> Value {
 
 /// Returns a parameter of the query for each field of the input.
 fn query(input: &Schema) -> impl Iterator<Item = Value> {
-    let fields = input.get("properties").and_then(Value::as_object).into_iter().flatten();
+    let fields = input
+        .get("properties")
+        .and_then(Value::as_object)
+        .into_iter()
+        .flatten();
     fields.map(|(name, schema)| json!({ "name": name, "in": "query", "schema": schema }))
 }
 
 /// Returns a name that no other operation has, for generated clients: `get_v1_counters_key`.
 fn id(endpoint: &Endpoint) -> String {
-    let path = endpoint.path.replace(['{', '}'], "").replace(['/', '.'], "_");
+    let path = endpoint
+        .path
+        .replace(['{', '}'], "")
+        .replace(['/', '.'], "_");
     format!("{}{path}", endpoint.method.as_str().to_ascii_lowercase())
 }

@@ -23,10 +23,19 @@ pub(super) enum Effect {
 }
 
 const COMMANDS: [(Effect, &str); 4] = [
-    (Effect::Reads, "GET HGET HGETALL SISMEMBER SMEMBERS ZCARD ZREVRANGE ZREVRANK ZSCORE"),
-    (Effect::Keeps, "DECR DECRBY DEL HDEL INCR INCRBY INCRBYFLOAT SREM ZREM"),
+    (
+        Effect::Reads,
+        "GET HGET HGETALL SISMEMBER SMEMBERS ZCARD ZREVRANGE ZREVRANK ZSCORE",
+    ),
+    (
+        Effect::Keeps,
+        "DECR DECRBY DEL HDEL INCR INCRBY INCRBYFLOAT SREM ZREM",
+    ),
     (Effect::Replaces, "SET"),
-    (Effect::Adds, "HINCRBY HINCRBYFLOAT HSET QUIPU.INCRBY SADD ZADD ZINCRBY"),
+    (
+        Effect::Adds,
+        "HINCRBY HINCRBYFLOAT HSET QUIPU.INCRBY SADD ZADD ZINCRBY",
+    ),
 ];
 
 /// The estimated memory of a field or a member beside its bytes.
@@ -34,9 +43,13 @@ const ENTRY: usize = 40;
 
 /// Returns the effect and the key of a command, if it is on the list.
 pub(super) fn effect_of<'a>(args: &[&'a [u8]]) -> Option<(Effect, &'a [u8])> {
-    let [name, key, rest @ ..] = args else { return None };
+    let [name, key, rest @ ..] = args else {
+        return None;
+    };
     let is_named = |known: &str| name.eq_ignore_ascii_case(known.as_bytes());
-    let (effect, _) = COMMANDS.iter().find(|(_, names)| names.split(' ').any(is_named))?;
+    let (effect, _) = COMMANDS
+        .iter()
+        .find(|(_, names)| names.split(' ').any(is_named))?;
     (!is_named("DEL") || rest.is_empty()).then_some((*effect, key))
 }
 
@@ -49,12 +62,20 @@ pub(super) struct Permits<'a> {
 
 impl<'a> Permits<'a> {
     pub(super) const fn new(grant: &'a Grant) -> Self {
-        Self { grant, added: Vec::new() }
+        Self {
+            grant,
+            added: Vec::new(),
+        }
     }
 
     /// Checks the right for a command, and the rate and the size of its key. Fails with an error reply.
-    pub(super) async fn check(&mut self, caller: &mut HttpClient, args: &[&[u8]]) -> Result<(), String> {
-        let (effect, key) = effect_of(args).ok_or("NOPERM the token does not allow this command")?;
+    pub(super) async fn check(
+        &mut self,
+        caller: &mut HttpClient,
+        args: &[&[u8]],
+    ) -> Result<(), String> {
+        let (effect, key) =
+            effect_of(args).ok_or("NOPERM the token does not allow this command")?;
         if effect == Effect::Reads {
             return self.grant.require(Right::Read, key);
         }
@@ -65,7 +86,11 @@ impl<'a> Permits<'a> {
         }
         let added = size;
         if effect == Effect::Adds {
-            let earlier = self.added.iter().filter(|(other, _)| other == key).map(|(_, size)| size);
+            let earlier = self
+                .added
+                .iter()
+                .filter(|(other, _)| other == key)
+                .map(|(_, size)| size);
             size += earlier.sum::<usize>();
             match caller.call(&[b"MEMORY", b"USAGE", key]).await {
                 Reply::Integer(used) => size += usize::try_from(used).unwrap_or(0),
@@ -75,7 +100,9 @@ impl<'a> Permits<'a> {
         }
         let limit = max_key_size(&caller.server.borrow());
         if size > limit {
-            return Err(format!("TOOLARGE the key would take about {size} bytes, and the limit is {limit}"));
+            return Err(format!(
+                "TOOLARGE the key would take about {size} bytes, and the limit is {limit}"
+            ));
         }
         self.added.push((key.to_vec(), added));
         Ok(())
@@ -86,19 +113,31 @@ impl<'a> Permits<'a> {
 pub(super) fn admit_write(server: &mut Server, grant: &Grant, key: &[u8]) -> Result<(), String> {
     grant.require(Right::Write, key)?;
     let rate = server.tunables.http_key_rate;
-    if server.quotas.spend(Account::Key(key.to_vec()), 1, rate, clock::steady()) {
+    if server
+        .quotas
+        .spend(Account::Key(key.to_vec()), 1, rate, clock::steady())
+    {
         return Ok(());
     }
-    Err(format!("RATELIMIT the key gets more than {rate} writes per second (http-key-rate)"))
+    Err(format!(
+        "RATELIMIT the key gets more than {rate} writes per second (http-key-rate)"
+    ))
 }
 
 /// Counts a request against the client's rate.
 pub(super) fn admit_request(server: &mut Server, grant: &Grant) -> Result<(), Problem> {
     let rate = server.tunables.http_client_rate;
-    if server.quotas.spend(Account::Client(grant.client().to_owned()), 1, rate, clock::steady()) {
+    if server.quotas.spend(
+        Account::Client(grant.client().to_owned()),
+        1,
+        rate,
+        clock::steady(),
+    ) {
         return Ok(());
     }
-    let error = format!("RATELIMIT the client sends more than {rate} requests per second (http-client-rate)");
+    let error = format!(
+        "RATELIMIT the client sends more than {rate} requests per second (http-client-rate)"
+    );
     Err(Problem::of_reply(&error))
 }
 
@@ -107,12 +146,20 @@ pub(super) fn admit_request(server: &mut Server, grant: &Grant) -> Result<(), Pr
 /// Refusing them would starve a busy client: each retry would use up the credit for its own admission.
 pub(super) fn charge_requests(server: &mut Server, grant: &Grant, count: u64) {
     let rate = server.tunables.http_client_rate;
-    server.quotas.charge(Account::Client(grant.client().to_owned()), count, rate, clock::steady());
+    server.quotas.charge(
+        Account::Client(grant.client().to_owned()),
+        count,
+        rate,
+        clock::steady(),
+    );
 }
 
 /// Returns the size up to which a key may grow, in bytes.
 pub(super) fn max_key_size(server: &Server) -> usize {
     // Commands take their numbers as signed integers.
     let unlimited = isize::MAX.unsigned_abs();
-    usize::try_from(server.tunables.http_max_key_size).ok().filter(|size| *size > 0).unwrap_or(unlimited)
+    usize::try_from(server.tunables.http_max_key_size)
+        .ok()
+        .filter(|size| *size > 0)
+        .unwrap_or(unlimited)
 }

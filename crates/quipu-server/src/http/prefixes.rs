@@ -9,7 +9,9 @@ use crate::slots::{hash_tag, slot};
 
 /// Fails if another server can have a key with one of the prefixes. The stream would miss it silently.
 pub(super) fn require_prefixes(server: &Server, prefixes: &[Text]) -> Result<(), Problem> {
-    let Some(ranges) = &server.ranges else { return Ok(()) };
+    let Some(ranges) = &server.ranges else {
+        return Ok(());
+    };
     let is_served = |range: u16| ranges.serves(range, server.shards.holds(range));
     let is_here = |prefix: &Text| match hash_tag(&prefix.0) {
         Some(_) => is_served(ranges.range(0).of_slot(slot(&prefix.0)).number),

@@ -27,7 +27,8 @@ const PREFIX: &[u8] = b"quipu:presence:";
 const MAX_MESSAGE: usize = 4 << 10;
 
 pub(super) fn endpoint() -> Endpoint {
-    let about = "Tell the clients that watch the presence at a key about this client. Nothing is stored.";
+    let about =
+        "Tell the clients that watch the presence at a key about this client. Nothing is stored.";
     Endpoint::new(Method::POST, "/v1/presence/{key}", about, publish)
 }
 
@@ -65,18 +66,31 @@ enum PresenceNews {
 
 async fn publish(
     call: HttpCall,
-    Announcement { client, number, value }: Announcement,
+    Announcement {
+        client,
+        number,
+        value,
+    }: Announcement,
 ) -> Result<Done, Problem> {
     call.require(Right::Read, call.key())?;
     random_name(client.as_bytes())?;
     let user = call.grant().and_then(|grant| grant.claims().user.clone());
     let news = PresenceNews::Value { number, value };
-    let message =
-        json!(PresenceEvent { presence: Text(call.key().to_vec()), client, user, news }).to_string();
+    let message = json!(PresenceEvent {
+        presence: Text(call.key().to_vec()),
+        client,
+        user,
+        news
+    })
+    .to_string();
     if message.len() > MAX_MESSAGE {
-        return Err(Problem::of_reply(&format!("TOOLARGE a presence may take {MAX_MESSAGE} bytes")));
+        return Err(Problem::of_reply(&format!(
+            "TOOLARGE a presence may take {MAX_MESSAGE} bytes"
+        )));
     }
-    call.run_unchecked(&[b"PUBLISH", &channel_of(call.key()), message.as_bytes()]).await.map(|_| Done)
+    call.run_unchecked(&[b"PUBLISH", &channel_of(call.key()), message.as_bytes()])
+        .await
+        .map(|_| Done)
 }
 
 fn channel_of(key: &[u8]) -> Vec<u8> {
@@ -85,7 +99,9 @@ fn channel_of(key: &[u8]) -> Vec<u8> {
 
 /// Returns a message as the data of an event. Any Redis client can publish, so it may be something else.
 pub(super) fn data_of(message: &[u8]) -> Option<&str> {
-    str::from_utf8(message).ok().filter(|text| text.starts_with('{') && !text.contains(['\r', '\n']))
+    str::from_utf8(message)
+        .ok()
+        .filter(|text| text.starts_with('{') && !text.contains(['\r', '\n']))
 }
 
 /// The presence of a page at a key while its stream is open. Dropping it announces the end.
@@ -107,8 +123,12 @@ impl Attendance {
         let server = &mut *caller.server.borrow_mut();
         caller.session.subscribe(server, &channel_of(key))?;
         let user = grant.and_then(|grant| grant.claims().user.clone());
-        let attendance =
-            Self { server: Rc::clone(&caller.server), key: key.into(), client: client.into(), user };
+        let attendance = Self {
+            server: Rc::clone(&caller.server),
+            key: key.into(),
+            client: client.into(),
+            user,
+        };
         server.quotas.open_stream(attendance.account());
         attendance.announce(server, PresenceNews::Joined { joined: true });
         Ok(attendance)
@@ -116,24 +136,45 @@ impl Attendance {
 
     /// Ends the presence while the stream goes on.
     pub(super) fn end(self, caller: &mut HttpClient) {
-        caller.session.unsubscribe(&mut caller.server.borrow_mut(), &channel_of(&self.key));
+        caller
+            .session
+            .unsubscribe(&mut caller.server.borrow_mut(), &channel_of(&self.key));
     }
 
     pub(super) fn announce_again(&self) {
-        self.announce(&mut self.server.borrow_mut(), PresenceNews::Joined { joined: true });
+        self.announce(
+            &mut self.server.borrow_mut(),
+            PresenceNews::Joined { joined: true },
+        );
     }
 
     fn account(&self) -> Account {
-        Account::Presence { user: self.user.clone(), client: self.client.clone(), key: self.key.clone() }
+        Account::Presence {
+            user: self.user.clone(),
+            client: self.client.clone(),
+            key: self.key.clone(),
+        }
     }
 
     fn announce(&self, server: &mut Server, news: PresenceNews) {
         let (client, user) = (self.client.clone(), self.user.clone());
-        let message =
-            json!(PresenceEvent { presence: Text(self.key.clone()), client, user, news }).to_string();
+        let message = json!(PresenceEvent {
+            presence: Text(self.key.clone()),
+            client,
+            user,
+            news
+        })
+        .to_string();
         let (channel, payload) = (&channel_of(&self.key), message.as_bytes());
         let shard = server.shards.first_mut();
-        shard.publish(&mut server.global, Publication { kind: TopicKind::Channel, channel, payload });
+        shard.publish(
+            &mut server.global,
+            Publication {
+                kind: TopicKind::Channel,
+                channel,
+                payload,
+            },
+        );
         shard.request_commit();
     }
 }

@@ -26,16 +26,22 @@ pub(super) struct Problem {
     code: Option<String>,
 }
 
-pub(super) const TOO_LARGE_FOR_JSON: &str = "ERR the reply is too large for JSON: all commands were executed";
+pub(super) const TOO_LARGE_FOR_JSON: &str =
+    "ERR the reply is too large for JSON: all commands were executed";
 
 const PASSWORD: &str =
     "send the password: `Authorization: Bearer PASSWORD`, or use `curl -u default:PASSWORD`";
-const NO_NUMBER: &str = "send a number, and GET the key to see whether it holds one; DELETE it to start over";
+const NO_NUMBER: &str =
+    "send a number, and GET the key to see whether it holds one; DELETE it to start over";
 const OF_REDIS: &str = "correct the command; see the Redis documentation";
 
 /// The status and the cure for errors that begin with a text. The first match applies.
 const CURES: [(&str, u16, &str); 37] = [
-    (TOO_LARGE, 507, "read less in one request, or raise client-output-buffer-limit"),
+    (
+        TOO_LARGE,
+        507,
+        "read less in one request, or raise client-output-buffer-limit",
+    ),
     (
         "WRONGTYPE the key holds a state",
         409,
@@ -48,19 +54,51 @@ const CURES: [(&str, u16, &str); 37] = [
     ),
     ("NOAUTH", 401, PASSWORD),
     ("WRONGPASS", 401, PASSWORD),
-    ("ERR AUTH <password> called without", 401, "omit the password"),
+    (
+        "ERR AUTH <password> called without",
+        401,
+        "omit the password",
+    ),
     (
         "BADTOKEN",
         401,
         "send a JWT that is signed with HS256 and the server's --token-secret, as `quipu token` makes",
     ),
-    ("EXPIRED", 401, "get a new token from the application's server"),
-    ("NOPERM the token may not write", 403, "sign a token whose `write` matches the key"),
-    ("NOPERM the token", 403, "sign a token whose `read` or `write` matches the key, or use the password"),
-    ("RATELIMIT", 429, "try again in a second, or raise the setting"),
-    ("TOOLARGE", 413, "send or keep less, or raise the setting http-max-key-size; nothing was changed"),
-    ("BADSTATE", 400, "send the bytes as quipu-crdt returned them; nothing was changed"),
-    ("REMOVED", 410, "discard the local copy, or send it without `generation` to create the key again"),
+    (
+        "EXPIRED",
+        401,
+        "get a new token from the application's server",
+    ),
+    (
+        "NOPERM the token may not write",
+        403,
+        "sign a token whose `write` matches the key",
+    ),
+    (
+        "NOPERM the token",
+        403,
+        "sign a token whose `read` or `write` matches the key, or use the password",
+    ),
+    (
+        "RATELIMIT",
+        429,
+        "try again in a second, or raise the setting",
+    ),
+    (
+        "TOOLARGE",
+        413,
+        "send or keep less, or raise the setting http-max-key-size; nothing was changed",
+    ),
+    (
+        "BADSTATE",
+        400,
+        "send the bytes as quipu-crdt returned them; nothing was changed",
+    ),
+    (
+        "REMOVED",
+        410,
+        "discard the local copy, or send it without `generation` to create the key again",
+    ),
     ("NOPERM", 403, "log in as a user who may do this"),
     ("OOM", 507, "remove something, or raise --maxmemory"),
     ("READONLY", 403, "write at a site that accepts writes"),
@@ -68,47 +106,108 @@ const CURES: [(&str, u16, &str); 37] = [
     ("LOADING", 503, "try again soon"),
     ("BUSY ", 503, "try again when the script has ended"),
     ("UNBLOCKED", 503, "try again"),
-    ("TIMEOUT", 504, "check whether the command ran, and retry if it did not"),
-    ("CROSSSLOT", 409, "use one command for the keys of each home"),
-    ("MOVED", 421, "ask the server that the error names, at its address for HTTP"),
-    ("CLUSTERDOWN", 503, "try again, or start a server that holds this range of keys"),
+    (
+        "TIMEOUT",
+        504,
+        "check whether the command ran, and retry if it did not",
+    ),
+    (
+        "CROSSSLOT",
+        409,
+        "use one command for the keys of each home",
+    ),
+    (
+        "MOVED",
+        421,
+        "ask the server that the error names, at its address for HTTP",
+    ),
+    (
+        "CLUSTERDOWN",
+        503,
+        "try again, or start a server that holds this range of keys",
+    ),
     ("SOLDOUT", 409, "take fewer; nothing was sold"),
-    ("UNREACHABLE", 503, "try again when the sites are linked; nothing was sold"),
-    ("ERR this id was counted", 422, "use a new id for another event"),
-    ("ERR some sites", 503, "install the newer Quipu at all sites"),
+    (
+        "UNREACHABLE",
+        503,
+        "try again when the sites are linked; nothing was sold",
+    ),
+    (
+        "ERR this id was counted",
+        422,
+        "use a new id for another event",
+    ),
+    (
+        "ERR some sites",
+        503,
+        "install the newer Quipu at all sites",
+    ),
     ("NOSCRIPT", 404, "send the script with EVAL"),
     ("ERR value is not an integer", 409, NO_NUMBER),
     ("ERR value is not a valid float", 409, NO_NUMBER),
     ("ERR hash value is not", 409, NO_NUMBER),
-    ("ERR increment", 409, "the result would be too large: add less"),
-    ("ERR this command has no reply", 400, "follow keys with GET /v1/events, or use a Redis client"),
-    ("ERR unknown command", 400, "see the table of commands in the manual"),
+    (
+        "ERR increment",
+        409,
+        "the result would be too large: add less",
+    ),
+    (
+        "ERR this command has no reply",
+        400,
+        "follow keys with GET /v1/events, or use a Redis client",
+    ),
+    (
+        "ERR unknown command",
+        400,
+        "see the table of commands in the manual",
+    ),
     ("", 400, OF_REDIS),
 ];
 
 impl Problem {
-    pub(super) fn new(status: StatusCode, detail: impl Into<String>, cure: impl Into<String>) -> Self {
+    pub(super) fn new(
+        status: StatusCode,
+        detail: impl Into<String>,
+        cure: impl Into<String>,
+    ) -> Self {
         let title = status.canonical_reason().unwrap_or_default().to_owned();
-        Self { title, status: status.as_u16(), detail: detail.into(), cure: cure.into(), code: None }
+        Self {
+            title,
+            status: status.as_u16(),
+            detail: detail.into(),
+            cure: cure.into(),
+            code: None,
+        }
     }
 
     /// Describes an error reply of the server.
     pub(super) fn of_reply(error: &str) -> Self {
-        let (_, status, cure) =
-            CURES.iter().find(|(begin, ..)| error.starts_with(begin)).unwrap_or(&CURES[CURES.len() - 1]);
+        let (_, status, cure) = CURES
+            .iter()
+            .find(|(begin, ..)| error.starts_with(begin))
+            .unwrap_or(&CURES[CURES.len() - 1]);
         let code = error.split(' ').next().map(str::to_owned);
         Self {
             code,
-            ..Self::new(StatusCode::from_u16(*status).unwrap_or(StatusCode::BAD_REQUEST), error, *cure)
+            ..Self::new(
+                StatusCode::from_u16(*status).unwrap_or(StatusCode::BAD_REQUEST),
+                error,
+                *cure,
+            )
         }
     }
 
     /// Describes the error reply to a command.
     pub(super) fn of_call(args: &[&[u8]], error: &str) -> Self {
         let problem = Self::of_reply(error);
-        let is_own = args.first().is_some_and(|name| name.to_ascii_lowercase().starts_with(b"quipu."));
+        let is_own = args
+            .first()
+            .is_some_and(|name| name.to_ascii_lowercase().starts_with(b"quipu."));
         if is_own && problem.cure == OF_REDIS {
-            return Self { cure: "correct the request; see the Quipu manual".to_owned(), ..problem };
+            return Self {
+                cure: "correct the request; see the Quipu manual".to_owned(),
+                ..problem
+            };
         }
         problem
     }
@@ -125,17 +224,29 @@ impl Problem {
 
     /// Describes a missing key, field or member.
     pub(super) fn missing(what: &str) -> Self {
-        Self::new(StatusCode::NOT_FOUND, format!("there is no such {what}"), "create it with PUT or POST")
+        Self::new(
+            StatusCode::NOT_FOUND,
+            format!("there is no such {what}"),
+            "create it with PUT or POST",
+        )
     }
 
     /// Describes the error reply to a client beyond `maxclients`.
     pub(super) fn too_many_clients(error: &str) -> Self {
-        Self::new(StatusCode::SERVICE_UNAVAILABLE, error, "try again soon, or raise --maxclients")
+        Self::new(
+            StatusCode::SERVICE_UNAVAILABLE,
+            error,
+            "try again soon, or raise --maxclients",
+        )
     }
 
     /// Asks for the password.
     pub(super) fn no_password() -> Self {
-        Self::new(StatusCode::UNAUTHORIZED, "this server requires a password", PASSWORD)
+        Self::new(
+            StatusCode::UNAUTHORIZED,
+            "this server requires a password",
+            PASSWORD,
+        )
     }
 }
 
@@ -157,15 +268,24 @@ impl IntoResponse for Problem {
         let mut response = Response::new(serde_json::to_vec(&self).unwrap_or_default().into());
         *response.status_mut() = status;
         let headers = response.headers_mut();
-        headers.insert(CONTENT_TYPE, HeaderValue::from_static("application/problem+json"));
+        headers.insert(
+            CONTENT_TYPE,
+            HeaderValue::from_static("application/problem+json"),
+        );
         if status == StatusCode::UNAUTHORIZED {
             // A browser answers `Basic` with a dialog, which is no use to a page with a token.
             let is_for_token = matches!(self.code.as_deref(), Some("BADTOKEN" | "EXPIRED"));
-            let challenge =
-                if is_for_token { "Bearer error=\"invalid_token\"" } else { "Basic realm=\"quipu\", Bearer" };
+            let challenge = if is_for_token {
+                "Bearer error=\"invalid_token\""
+            } else {
+                "Basic realm=\"quipu\", Bearer"
+            };
             headers.insert(WWW_AUTHENTICATE, HeaderValue::from_static(challenge));
         }
-        if matches!(status, StatusCode::SERVICE_UNAVAILABLE | StatusCode::TOO_MANY_REQUESTS) {
+        if matches!(
+            status,
+            StatusCode::SERVICE_UNAVAILABLE | StatusCode::TOO_MANY_REQUESTS
+        ) {
             headers.insert(RETRY_AFTER, HeaderValue::from_static("1"));
         }
         if let Some(code) = self.code {
@@ -182,17 +302,31 @@ mod tests {
     #[test]
     fn errors_have_the_status_of_their_cause() {
         for (error, status) in [
-            ("WRONGTYPE Operation against a key holding the wrong kind of value", 409),
+            (
+                "WRONGTYPE Operation against a key holding the wrong kind of value",
+                409,
+            ),
             ("ERR value is not an integer or out of range", 409),
             ("ERR wrong number of arguments for 'get' command", 400),
-            ("LOADING paris decides about this key and cannot be reached: try again", 503),
+            (
+                "LOADING paris decides about this key and cannot be reached: try again",
+                503,
+            ),
         ] {
             let problem = Problem::of_reply(error);
             assert_eq!((problem.status, problem.detail.as_str()), (status, error));
             assert!(!problem.cure.is_empty() && !problem.title.is_empty());
         }
         let error = "ERR the number of units must be a positive integer";
-        assert!(Problem::of_call(&[b"QUIPU.STOCK", b"ADD"], error).cure.contains("Quipu manual"));
-        assert!(Problem::of_call(&[b"GET"], error).cure.contains("Redis documentation"));
+        assert!(
+            Problem::of_call(&[b"QUIPU.STOCK", b"ADD"], error)
+                .cure
+                .contains("Quipu manual")
+        );
+        assert!(
+            Problem::of_call(&[b"GET"], error)
+                .cure
+                .contains("Redis documentation")
+        );
     }
 }

@@ -22,12 +22,21 @@ impl Refusals {
 
     pub(super) fn new<'a>(errors: impl Iterator<Item = (u64, &'a str)>) -> Self {
         let shorten = |error: &str| error[..error.floor_char_boundary(MAX_ERROR)].to_owned();
-        Self(errors.map(|(number, error)| (number, shorten(error))).collect())
+        Self(
+            errors
+                .map(|(number, error)| (number, shorten(error)))
+                .collect(),
+        )
     }
 
     /// Reads the value of that key. A missing or damaged one has no refusals.
     pub(super) fn decode(value: Reply) -> Self {
-        Self(value.text().and_then(|json| serde_json::from_slice(&json.0).ok()).unwrap_or_default())
+        Self(
+            value
+                .text()
+                .and_then(|json| serde_json::from_slice(&json.0).ok())
+                .unwrap_or_default(),
+        )
     }
 
     pub(super) fn take(&mut self, number: u64) -> Option<String> {

@@ -58,13 +58,23 @@ enum PartStage {
 
 /// Returns the position in the value of a source's key. An unknown source is at 0.
 pub(super) fn position_in(value: Reply) -> u64 {
-    value.text().and_then(|text| str::from_utf8(&text.0).ok()?.parse().ok()).unwrap_or(0)
+    value
+        .text()
+        .and_then(|text| str::from_utf8(&text.0).ok()?.parse().ok())
+        .unwrap_or(0)
 }
 
 impl<'a> SourcePart<'a> {
     pub(super) fn new(source: Vec<u8>, position: u64) -> Self {
         let (commands, fates) = (BTreeMap::new(), BTreeMap::new());
-        Self { source, commands, fates, position, may_store: true, stage: PartStage::Run }
+        Self {
+            source,
+            commands,
+            fates,
+            position,
+            may_store: true,
+            stage: PartStage::Run,
+        }
     }
 
     /// Adds a command, which has a fate if it is refused.
@@ -82,7 +92,11 @@ impl<'a> SourcePart<'a> {
         match self.stage {
             PartStage::Done => fates.extend(self.fates),
             PartStage::Failed(problem) => return Err(problem),
-            _ => return Err(Problem::of_reply("UNBLOCKED other requests keep moving this source")),
+            _ => {
+                return Err(Problem::of_reply(
+                    "UNBLOCKED other requests keep moving this source",
+                ));
+            }
         }
         Ok(self.position)
     }
@@ -103,9 +117,15 @@ impl<'a> SourcePart<'a> {
 
     /// Asks for the source's position, and for the fates of the commands up to it.
     pub(super) fn recall_request(&self) -> Vec<Vec<u8>> {
-        let PartStage::Recall = self.stage else { return Vec::new() };
+        let PartStage::Recall = self.stage else {
+            return Vec::new();
+        };
         // The reply of the home arrives after everything that it knew, so the other reads are not stale.
-        vec![self.ask_home(), get(&Refusals::key_of(&self.source)), get(&BatchErrors::key_of(&self.source))]
+        vec![
+            self.ask_home(),
+            get(&Refusals::key_of(&self.source)),
+            get(&BatchErrors::key_of(&self.source)),
+        ]
     }
 
     pub(super) fn note_recall(&mut self, replies: Vec<Reply>) -> Result<(), Problem> {
@@ -116,32 +136,49 @@ impl<'a> SourcePart<'a> {
         for (&number, _) in self.commands.range(..=self.position) {
             let failure = || Some(BatchErrors::find(&errors.as_ref()?.0, number)?.to_owned());
             let error = refusals.take(number).or_else(failure);
-            self.fates.insert(number, error.map_or(Fate::Repeated(true), Fate::Error));
+            self.fates
+                .insert(number, error.map_or(Fate::Repeated(true), Fate::Error));
         }
-        self.stage = if self.position >= self.last() { PartStage::Done } else { PartStage::Run };
+        self.stage = if self.position >= self.last() {
+            PartStage::Done
+        } else {
+            PartStage::Run
+        };
         Ok(())
     }
 
     /// Runs the commands without a fate, and moves the source to the last one.
     pub(super) fn transaction(&self) -> Vec<Vec<u8>> {
-        let PartStage::Run = self.stage else { return Vec::new() };
+        let PartStage::Run = self.stage else {
+            return Vec::new();
+        };
         let [position, last] = [self.position, self.last()].map(|number| number.to_string());
         let mut commands = vec![
             encode(&["MULTI"]),
-            encode(&[b"QUIPU.FROM", &self.source[..], last.as_bytes(), b"AFTER", position.as_bytes()]),
+            encode(&[
+                b"QUIPU.FROM",
+                &self.source[..],
+                last.as_bytes(),
+                b"AFTER",
+                position.as_bytes(),
+            ]),
             encode(&[b"EXPIRE", &self.source[..], OUTBOX_LIFETIME]),
         ];
         commands.extend(self.stores_refusals().then(|| self.store_refusals()));
 
         // The place of a command tells its number, so those that are refused or in other slots leave placeholders.
-        let command = |number| self.open_command(number).map_or_else(|| self.ask_home(), encode);
+        let command = |number| {
+            self.open_command(number)
+                .map_or_else(|| self.ask_home(), encode)
+        };
         commands.extend(self.numbers().map(command));
         commands.push(encode(&["EXEC"]));
         commands
     }
 
     pub(super) fn note_transaction(&mut self, mut replies: Vec<Reply>) -> Result<(), Problem> {
-        let (numbers, has_store, stored) = (self.numbers(), self.stores_refusals(), self.refusals());
+        let (numbers, has_store, stored) =
+            (self.numbers(), self.stores_refusals(), self.refusals());
         let head = 3 + usize::from(has_store);
         let executed = replies.pop();
 
@@ -155,7 +192,10 @@ impl<'a> SourcePart<'a> {
             }
             let number = at.checked_sub(head).and_then(|at| numbers.clone().nth(at));
             let number = number.filter(|number| is_final && self.open_command(*number).is_some());
-            self.fates.insert(number.ok_or_else(|| Problem::of_reply(&error))?, Fate::Error(error));
+            self.fates.insert(
+                number.ok_or_else(|| Problem::of_reply(&error))?,
+                Fate::Error(error),
+            );
             is_refused = true;
         }
 
@@ -169,21 +209,35 @@ impl<'a> SourcePart<'a> {
         };
         for (number, result) in numbers.zip(results.into_iter().skip(head - 1)) {
             if self.open_command(number).is_some() {
-                let fate =
-                    if let Reply::Error(error) = result { Fate::Error(error) } else { Fate::Result(result) };
+                let fate = if let Reply::Error(error) = result {
+                    Fate::Error(error)
+                } else {
+                    Fate::Result(result)
+                };
                 self.fates.insert(number, fate);
             }
         }
         self.position = self.last();
-        self.stage = if self.refusals() == stored { PartStage::Done } else { PartStage::Store };
+        self.stage = if self.refusals() == stored {
+            PartStage::Done
+        } else {
+            PartStage::Store
+        };
         Ok(())
     }
 
     /// Stores the refusals that the transaction could not know.
     pub(super) fn late_refusals(&self) -> Vec<Vec<u8>> {
-        let PartStage::Store = self.stage else { return Vec::new() };
+        let PartStage::Store = self.stage else {
+            return Vec::new();
+        };
         // Reading the position takes the transaction to the home.
-        vec![encode(&["MULTI"]), self.ask_home(), self.store_refusals(), encode(&["EXEC"])]
+        vec![
+            encode(&["MULTI"]),
+            self.ask_home(),
+            self.store_refusals(),
+            encode(&["EXEC"]),
+        ]
     }
 
     /// Ignores a failure, because the response still has the errors.
@@ -194,18 +248,27 @@ impl<'a> SourcePart<'a> {
     }
 
     fn last(&self) -> u64 {
-        self.commands.last_key_value().map_or(0, |(number, _)| *number)
+        self.commands
+            .last_key_value()
+            .map_or(0, |(number, _)| *number)
     }
 
     /// Returns the numbers that the transaction has places for: from the first open command to the last of all.
     fn numbers(&self) -> std::ops::Range<u64> {
         let end = self.last() + 1;
-        self.commands.keys().copied().find(|number| !self.fates.contains_key(number)).unwrap_or(end)..end
+        self.commands
+            .keys()
+            .copied()
+            .find(|number| !self.fates.contains_key(number))
+            .unwrap_or(end)..end
     }
 
     /// Returns the command with a number, if it belongs to this part and has no fate.
     fn open_command(&self, number: u64) -> Option<&'a [Text]> {
-        self.commands.get(&number).copied().filter(|_| !self.fates.contains_key(&number))
+        self.commands
+            .get(&number)
+            .copied()
+            .filter(|_| !self.fates.contains_key(&number))
     }
 
     fn refusals(&self) -> Refusals {
@@ -237,8 +300,13 @@ fn get(key: &[u8]) -> Vec<u8> {
 
 /// Returns the replies. The first error is a problem.
 fn without_errors<const N: usize>(replies: Vec<Reply>) -> Result<[Reply; N], Problem> {
-    if let Some(Reply::Error(error)) = replies.iter().find(|reply| matches!(reply, Reply::Error(_))) {
+    if let Some(Reply::Error(error)) = replies
+        .iter()
+        .find(|reply| matches!(reply, Reply::Error(_)))
+    {
         return Err(Problem::of_reply(error));
     }
-    replies.try_into().map_err(|_| Problem::of_reply("TIMEOUT the connection was closed"))
+    replies
+        .try_into()
+        .map_err(|_| Problem::of_reply("TIMEOUT the connection was closed"))
 }

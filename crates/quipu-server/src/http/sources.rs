@@ -33,7 +33,8 @@ const MAX_POSITION: u64 = (1 << 53) - 1;
 const ATTEMPTS: usize = 5;
 
 pub(super) fn endpoint() -> Endpoint {
-    let about = "Execute numbered commands of a client once, however often and wherever they are sent.";
+    let about =
+        "Execute numbered commands of a client once, however often and wherever they are sent.";
     Endpoint::new(Method::POST, "/v1/sources/{name}", about, submit)
 }
 
@@ -41,10 +42,18 @@ pub(super) fn endpoint() -> Endpoint {
 pub(super) fn random_name(name: &[u8]) -> Result<&str, Problem> {
     let is_allowed = |byte: &u8| byte.is_ascii_alphanumeric() || b"-_".contains(byte);
     let is_valid = (16..=64).contains(&name.len()) && name.iter().all(is_allowed);
-    str::from_utf8(name).ok().filter(|_| is_valid).ok_or_else(|| {
-        let detail = "the name of a source or a client must have 16 to 64 letters, digits, `-` or `_`";
-        Problem::new(StatusCode::BAD_REQUEST, detail, "use a random name, such as a UUID")
-    })
+    str::from_utf8(name)
+        .ok()
+        .filter(|_| is_valid)
+        .ok_or_else(|| {
+            let detail =
+                "the name of a source or a client must have 16 to 64 letters, digits, `-` or `_`";
+            Problem::new(
+                StatusCode::BAD_REQUEST,
+                detail,
+                "use a random name, such as a UUID",
+            )
+        })
 }
 
 /// Returns the key that holds the position of a source.
@@ -54,7 +63,11 @@ pub(super) fn key_of(source: &str) -> String {
 
 /// Returns the end of a source's key for the commands on `key`. On a sharded server, it selects the key's slot.
 pub(super) fn suffix_beside(server: &Server, key: &[u8]) -> String {
-    if server.ranges.is_some() { format!(":{{{}}}", tag_for(slot(key))) } else { String::new() }
+    if server.ranges.is_some() {
+        format!(":{{{}}}", tag_for(slot(key)))
+    } else {
+        String::new()
+    }
 }
 
 /// Consecutive commands of a source.
@@ -78,9 +91,15 @@ struct BatchResults {
 async fn submit(call: HttpCall, batch: SourceBatch) -> Result<Json<BatchResults>, Problem> {
     call.refuse_id()?;
     let source = key_of(random_name(call.key())?);
-    if !(1..=MAX_COMMANDS).contains(&batch.commands.len()) || !(1..MAX_POSITION).contains(&batch.first) {
+    if !(1..=MAX_COMMANDS).contains(&batch.commands.len())
+        || !(1..MAX_POSITION).contains(&batch.first)
+    {
         let detail = format!("a batch has 1 to {MAX_COMMANDS} commands, and `first` is at least 1");
-        return Err(Problem::new(StatusCode::BAD_REQUEST, detail, "send a long outbox in several requests"));
+        return Err(Problem::new(
+            StatusCode::BAD_REQUEST,
+            detail,
+            "send a long outbox in several requests",
+        ));
     }
     let grant = call.grant();
     let results = call.caller.perform(async move |caller| {
@@ -101,7 +120,11 @@ impl SourceBatch {
             if grant.claims().write.is_empty() {
                 return Err(Problem::of_reply("NOPERM the token may not write any key"));
             }
-            charge_requests(&mut caller.server.borrow_mut(), grant, self.commands.len() as u64 - 1);
+            charge_requests(
+                &mut caller.server.borrow_mut(),
+                grant,
+                self.commands.len() as u64 - 1,
+            );
         }
         let mut permits = grant.map(Permits::new);
         let mut refusals = Vec::new();
@@ -115,7 +138,9 @@ impl SourceBatch {
                 (_, None) => Ok(()),
             };
             match checked {
-                Err(error) if error.starts_with("RATELIMIT") || is_unavailable(error.as_bytes()) => {
+                Err(error)
+                    if error.starts_with("RATELIMIT") || is_unavailable(error.as_bytes()) =>
+                {
                     return Err(Problem::of_reply(&error));
                 }
                 checked => refusals.push(checked.err().map(Fate::Error)),
@@ -136,13 +161,37 @@ impl SourceBatch {
 
         if caller.server.borrow().ranges.is_some() {
             // The previous command of a slot can have any number.
-            exchange(caller, &mut parts, SourcePart::position_request, SourcePart::note_position).await;
+            exchange(
+                caller,
+                &mut parts,
+                SourcePart::position_request,
+                SourcePart::note_position,
+            )
+            .await;
         }
         for attempt in 0..=ATTEMPTS {
-            exchange(caller, &mut parts, SourcePart::recall_request, SourcePart::note_recall).await;
+            exchange(
+                caller,
+                &mut parts,
+                SourcePart::recall_request,
+                SourcePart::note_recall,
+            )
+            .await;
             if attempt < ATTEMPTS {
-                exchange(caller, &mut parts, SourcePart::transaction, SourcePart::note_transaction).await;
-                exchange(caller, &mut parts, SourcePart::late_refusals, SourcePart::note_stored).await;
+                exchange(
+                    caller,
+                    &mut parts,
+                    SourcePart::transaction,
+                    SourcePart::note_transaction,
+                )
+                .await;
+                exchange(
+                    caller,
+                    &mut parts,
+                    SourcePart::late_refusals,
+                    SourcePart::note_stored,
+                )
+                .await;
             }
         }
 
@@ -150,19 +199,32 @@ impl SourceBatch {
         for part in parts {
             position = position.max(part.finish(&mut fates)?);
         }
-        Ok(BatchResults { position, results: fates.into_values().collect() })
+        Ok(BatchResults {
+            position,
+            results: fates.into_values().collect(),
+        })
     }
 
     /// Divides the commands by the keys that hold their positions. The parts of one range are neighbours.
-    fn divide(&self, server: &Server, source: &[u8], fates: Vec<Option<Fate>>) -> Vec<SourcePart<'_>> {
+    fn divide(
+        &self,
+        server: &Server,
+        source: &[u8],
+        fates: Vec<Option<Fate>>,
+    ) -> Vec<SourcePart<'_>> {
         let mut parts = BTreeMap::new();
         for ((number, args), fate) in (self.first..).zip(&self.commands).zip(fates) {
             // A command without a key is refused, and any slot can remember that.
             let key = args.get(1).map_or(&[][..], Text::as_ref);
-            let part = parts.entry(server.ranges.is_some().then(|| slot(key))).or_insert_with(|| {
-                // Most batches follow the previous one, which saves a round trip to the source's home.
-                SourcePart::new([source, suffix_beside(server, key).as_bytes()].concat(), self.first - 1)
-            });
+            let part = parts
+                .entry(server.ranges.is_some().then(|| slot(key)))
+                .or_insert_with(|| {
+                    // Most batches follow the previous one, which saves a round trip to the source's home.
+                    SourcePart::new(
+                        [source, suffix_beside(server, key).as_bytes()].concat(),
+                        self.first - 1,
+                    )
+                });
             part.push(number, args, fate);
         }
         parts.into_values().collect()
@@ -189,8 +251,15 @@ async fn exchange<'a>(
         end = error.clone();
     }
 
-    for (part, request) in parts.iter_mut().zip(requests).filter(|(_, request)| !request.is_empty()) {
-        let own = request.iter().map(|_| replies.next().unwrap_or_else(|| end.clone())).collect();
+    for (part, request) in parts
+        .iter_mut()
+        .zip(requests)
+        .filter(|(_, request)| !request.is_empty())
+    {
+        let own = request
+            .iter()
+            .map(|_| replies.next().unwrap_or_else(|| end.clone()))
+            .collect();
         // The other parts go on, because their ranges may work.
         if let Err(problem) = note(part, own) {
             part.fail(problem);

@@ -21,9 +21,15 @@ const COMMAND: &[u8] = b"QUIPU.STATE";
 const MAX_DELTAS: usize = 1000;
 
 pub(super) fn endpoints() -> [Endpoint; 3] {
-    const EXCHANGE: &str = "Synchronize a state of quipu-crdt: merge a delta, and get what a version lacks.";
+    const EXCHANGE: &str =
+        "Synchronize a state of quipu-crdt: merge a delta, and get what a version lacks.";
     [
-        Endpoint::new(Method::GET, STATE, "Read the value of a state, such as a cart or a text.", read),
+        Endpoint::new(
+            Method::GET,
+            STATE,
+            "Read the value of a state, such as a cart or a text.",
+            read,
+        ),
         Endpoint::new(Method::POST, STATE, EXCHANGE, exchange),
         Endpoint::command(Method::DELETE, STATE, "Remove a state.", "DEL"),
     ]
@@ -39,7 +45,9 @@ async fn read(call: HttpCall, _: Nothing) -> Result<Json<StateValue>, Problem> {
     call.require(Right::Read, call.key())?;
     let json = call.run_unchecked(&[COMMAND, b"GET", call.key()]).await?;
     let json = json.text().ok_or_else(|| Problem::missing("state"))?;
-    Ok(Json(StateValue { value: value_of(&json.0) }))
+    Ok(Json(StateValue {
+        value: value_of(&json.0),
+    }))
 }
 
 /// Parses the reply of `QUIPU.STATE GET`. The library nests documents less deeply than the parser allows.
@@ -104,11 +112,14 @@ impl Offer {
     /// Replaces `deltas` and `delta` by their join.
     fn join_deltas(&mut self) -> Result<(), Problem> {
         if self.deltas.len() > MAX_DELTAS {
-            return Err(Problem::of_reply(&format!("TOOLARGE a request may have {MAX_DELTAS} deltas")));
+            return Err(Problem::of_reply(&format!(
+                "TOOLARGE a request may have {MAX_DELTAS} deltas"
+            )));
         }
 
-        let refusal =
-            |error: AnyError| Problem::of_reply(&format!("BADSTATE the deltas cannot be joined: {error}"));
+        let refusal = |error: AnyError| {
+            Problem::of_reply(&format!("BADSTATE the deltas cannot be joined: {error}"))
+        };
         let mut joined: Option<AnyState> = None;
         for delta in self.deltas.drain(..).chain(self.delta.take()) {
             let delta = AnyState::decode(&delta.0).map_err(refusal)?;
@@ -117,15 +128,20 @@ impl Offer {
                 None => joined = Some(delta),
             }
         }
-        self.delta = joined.map(|state| Base64(if self.empty { state.empty() } else { state }.encode()));
+        self.delta =
+            joined.map(|state| Base64(if self.empty { state.empty() } else { state }.encode()));
         Ok(())
     }
 
     async fn run(&self, caller: &mut HttpClient, key: &[u8]) -> Result<Exchanged, Problem> {
         let known = self.generation.as_ref().map(String::as_bytes);
-        let generation =
-            |known: Option<&[u8]>| encode(&[&[COMMAND, b"GENERATION", key], known.as_slice()].concat());
-        let since = self.version.as_ref().map(|version| encode(&[COMMAND, b"SINCE", key, &version.0]));
+        let generation = |known: Option<&[u8]>| {
+            encode(&[&[COMMAND, b"GENERATION", key], known.as_slice()].concat())
+        };
+        let since = self
+            .version
+            .as_ref()
+            .map(|version| encode(&[COMMAND, b"SINCE", key, &version.0]));
         let mut exchanged = Exchanged::default();
         // Reading comes first, so that a damaged version changes nothing and the delta is not sent back.
         if let Some(since) = &since {
@@ -134,7 +150,14 @@ impl Offer {
         }
         let current = if let Some(delta) = &self.delta {
             let limit = max_key_size(&caller.server.borrow()).to_string();
-            let mut join = vec![COMMAND, b"JOIN", key, &delta.0, b"MAXSIZE", limit.as_bytes()];
+            let mut join = vec![
+                COMMAND,
+                b"JOIN",
+                key,
+                &delta.0,
+                b"MAXSIZE",
+                limit.as_bytes(),
+            ];
             join.extend(known.iter().flat_map(|known| [&b"GENERATION"[..], known]));
             join.extend(self.create.then_some(&b"CREATE"[..]));
             let [news, current] = caller.call_all([encode(&join), generation(None)]).await?;
@@ -144,9 +167,13 @@ impl Offer {
             let [current] = caller.call_all([generation(known)]).await?;
             current
         };
-        exchanged.generation = current.text().and_then(|text| String::from_utf8(text.0).ok());
+        exchanged.generation = current
+            .text()
+            .and_then(|text| String::from_utf8(text.0).ok());
         if let Some(since) = since {
-            let [version] = caller.call_all([encode(&[COMMAND, b"VERSION", key])]).await?;
+            let [version] = caller
+                .call_all([encode(&[COMMAND, b"VERSION", key])])
+                .await?;
             exchanged.version = Base64::of(version);
             if exchanged.delta.is_none() && exchanged.version.is_some() {
                 // The key is new.

@@ -53,13 +53,21 @@ pub(super) fn endpoints() -> [Endpoint; 3] {
     [
         Endpoint::new(Method::GET, "/health", "Liveness check.", health),
         Endpoint::new(Method::GET, "/ready", READY, ready),
-        Endpoint::new(Method::GET, "/metrics", "Read the Prometheus metrics.", read_metrics),
+        Endpoint::new(
+            Method::GET,
+            "/metrics",
+            "Read the Prometheus metrics.",
+            read_metrics,
+        ),
     ]
 }
 
 async fn health(call: HttpCall, _: Nothing) -> Result<Json<State>, Problem> {
     call.caller.ask(|_| ()).await;
-    Ok(Json(State { status: "alive", warnings: Vec::new() }))
+    Ok(Json(State {
+        status: "alive",
+        warnings: Vec::new(),
+    }))
 }
 
 async fn ready(call: HttpCall, query: ReadyQuery) -> Result<Json<State>, Problem> {
@@ -70,10 +78,16 @@ async fn ready(call: HttpCall, query: ReadyQuery) -> Result<Json<State>, Problem
     if let Some(error) = call.caller.ask(check).await {
         return Err(Problem::of_reply(&error));
     }
-    let warnings = call
-        .caller
-        .ask(|server| home_problems(&server.shards).into_iter().chain(shared_log_problem(server)).collect());
-    Ok(Json(State { status: "ready", warnings: warnings.await }))
+    let warnings = call.caller.ask(|server| {
+        home_problems(&server.shards)
+            .into_iter()
+            .chain(shared_log_problem(server))
+            .collect()
+    });
+    Ok(Json(State {
+        status: "ready",
+        warnings: warnings.await,
+    }))
 }
 
 async fn read_metrics(call: HttpCall, _: Nothing) -> Result<Metrics, Problem> {

@@ -40,14 +40,24 @@ pub(super) async fn read_body(
     loop {
         let earned = Duration::from_secs((bytes.len() / BYTES_PER_SECOND) as u64);
         let deadline = (begin + earned).min(Instant::now()) + timeout;
-        let Ok(frame) = timeout_at(deadline, poll_fn(|cx| Pin::new(&mut body).poll_frame(cx))).await else {
+        let Ok(frame) =
+            timeout_at(deadline, poll_fn(|cx| Pin::new(&mut body).poll_frame(cx))).await
+        else {
             let cure = "send the whole body at once, or raise the setting http-timeout";
-            return Err(Problem::new(StatusCode::REQUEST_TIMEOUT, "the body did not arrive in time", cure));
+            return Err(Problem::new(
+                StatusCode::REQUEST_TIMEOUT,
+                "the body did not arrive in time",
+                cure,
+            ));
         };
         let Some(frame) = frame else { break };
         let frame = frame.map_err(|error| {
             let detail = format!("the body is truncated or malformed: {error}");
-            Problem::new(StatusCode::BAD_REQUEST, detail, "send as many bytes as Content-Length says")
+            Problem::new(
+                StatusCode::BAD_REQUEST,
+                detail,
+                "send as many bytes as Content-Length says",
+            )
         })?;
         let data = frame.data_ref().map_or(&[][..], |data| data);
         check_size(bytes.len() + data.len(), max_body)?;
@@ -62,23 +72,33 @@ pub(super) async fn read_body(
 pub(super) fn check_body(body: &[u8], max_body: Option<usize>) -> Result<(), Problem> {
     check_size(body.len(), max_body)?;
     if count_values(body) > MAX_VALUES {
-        return Err(too_large(format!("the body has more than {MAX_VALUES} values")));
+        return Err(too_large(format!(
+            "the body has more than {MAX_VALUES} values"
+        )));
     }
     Ok(())
 }
 
 fn check_size(size: usize, max_body: Option<usize>) -> Result<(), Problem> {
     if let Some(max) = max_body.filter(|max| size > *max) {
-        return Err(Problem::of_reply(&format!("TOOLARGE with a token, a body may have {max} bytes")));
+        return Err(Problem::of_reply(&format!(
+            "TOOLARGE with a token, a body may have {max} bytes"
+        )));
     }
     if size > MAX_BODY {
-        return Err(too_large(format!("the body has more than {MAX_BODY} bytes")));
+        return Err(too_large(format!(
+            "the body has more than {MAX_BODY} bytes"
+        )));
     }
     Ok(())
 }
 
 fn too_large(detail: String) -> Problem {
-    Problem::new(StatusCode::PAYLOAD_TOO_LARGE, detail, "send less in one request")
+    Problem::new(
+        StatusCode::PAYLOAD_TOO_LARGE,
+        detail,
+        "send less in one request",
+    )
 }
 
 /// Counts the values of a JSON text without parsing it.
@@ -107,7 +127,12 @@ pub(super) struct TimedWriter<'a> {
 
 impl<'a> TimedWriter<'a> {
     pub(super) const fn new(socket: WriteEnd, timeout: Duration, buffers: &'a Buffers) -> Self {
-        Self { socket, buffers, timeout, stalled: None }
+        Self {
+            socket,
+            buffers,
+            timeout,
+            stalled: None,
+        }
     }
 
     fn timed<T>(&mut self, cx: &mut Context<'_>, poll: Poll<io::Result<T>>) -> Poll<io::Result<T>> {
@@ -115,16 +140,28 @@ impl<'a> TimedWriter<'a> {
             self.stalled = None;
             return poll;
         }
-        let stalled = self.stalled.get_or_insert_with(|| Box::pin(sleep(self.timeout)));
-        stalled.as_mut().poll(cx).map(|()| Err(io::ErrorKind::TimedOut.into()))
+        let stalled = self
+            .stalled
+            .get_or_insert_with(|| Box::pin(sleep(self.timeout)));
+        stalled
+            .as_mut()
+            .poll(cx)
+            .map(|()| Err(io::ErrorKind::TimedOut.into()))
     }
 }
 
 impl AsyncWrite for TimedWriter<'_> {
-    fn poll_write(mut self: Pin<&mut Self>, cx: &mut Context<'_>, bytes: &[u8]) -> Poll<io::Result<usize>> {
+    fn poll_write(
+        mut self: Pin<&mut Self>,
+        cx: &mut Context<'_>,
+        bytes: &[u8],
+    ) -> Poll<io::Result<usize>> {
         let poll = Pin::new(&mut self.socket).poll_write(cx, bytes);
         if let Poll::Ready(Ok(sent)) = poll {
-            self.buffers.set(Buffer::Response, self.buffers.get(Buffer::Response).saturating_sub(sent));
+            self.buffers.set(
+                Buffer::Response,
+                self.buffers.get(Buffer::Response).saturating_sub(sent),
+            );
         }
         self.timed(cx, poll)
     }
@@ -134,7 +171,10 @@ impl AsyncWrite for TimedWriter<'_> {
         cx: &mut Context<'_>,
         parts: &[IoSlice<'_>],
     ) -> Poll<io::Result<usize>> {
-        let mut parts = parts.iter().map(|part| &**part).filter(|part| !part.is_empty());
+        let mut parts = parts
+            .iter()
+            .map(|part| &**part)
+            .filter(|part| !part.is_empty());
         if parts.clone().map(<[u8]>::len).sum::<usize>() <= MAX_JOINED {
             self.poll_write(cx, &parts.collect::<Vec<_>>().concat())
         } else {

@@ -63,14 +63,21 @@ impl Grant {
         let (header, claims) = signed.split_once('.').ok_or(MALFORMED)?;
         let header = decode(header)?;
         if header["alg"] != "HS256" || !header["crit"].is_null() {
-            return Err("BADTOKEN the token must have the algorithm HS256, and no extensions".into());
+            return Err(
+                "BADTOKEN the token must have the algorithm HS256, and no extensions".into(),
+            );
         }
         let tag = URL_SAFE_NO_PAD.decode(signature).map_err(|_| MALFORMED)?;
         if secrets.is_empty() {
             return Err("BADTOKEN this server was started without --token-secret".into());
         }
-        if !secrets.iter().any(|secret| mac(signed, secret).verify_slice(&tag).is_ok()) {
-            return Err("BADTOKEN the token was not signed with this server's --token-secret".into());
+        if !secrets
+            .iter()
+            .any(|secret| mac(signed, secret).verify_slice(&tag).is_ok())
+        {
+            return Err(
+                "BADTOKEN the token was not signed with this server's --token-secret".into(),
+            );
         }
         let claims = read_claims(&decode(claims)?, now)?;
         let client = claims.user.clone().unwrap_or_else(|| signature.to_owned());
@@ -79,12 +86,20 @@ impl Grant {
 
     /// Fails with an error reply unless the token has a right for a key.
     pub(super) fn require(&self, right: Right, key: &[u8]) -> Result<(), String> {
-        let matches = |patterns: &[String]| patterns.iter().any(|pattern| fits(pattern.as_bytes(), key));
+        let matches =
+            |patterns: &[String]| patterns.iter().any(|pattern| fits(pattern.as_bytes(), key));
         if matches(&self.claims.write) || right == Right::Read && matches(&self.claims.read) {
             return Ok(());
         }
-        let verb = if right == Right::Read { "read" } else { "write" };
-        Err(format!("NOPERM the token may not {verb} the key {:?}", String::from_utf8_lossy(key)))
+        let verb = if right == Right::Read {
+            "read"
+        } else {
+            "write"
+        };
+        Err(format!(
+            "NOPERM the token may not {verb} the key {:?}",
+            String::from_utf8_lossy(key)
+        ))
     }
 
     pub(super) fn client(&self) -> &str {
@@ -109,21 +124,35 @@ fn read_claims(claims: &Value, now: u64) -> Result<Claims, String> {
     let invalid = |name: &str, form: &str| format!("BADTOKEN the claim `{name}` must be {form}");
     // Later times are milliseconds by mistake, and would make a token that never expires.
     let time = |name: &str| {
-        let seconds = claims[name].as_f64().filter(|seconds| (0.0..1e11).contains(seconds));
-        #[expect(clippy::cast_possible_truncation, clippy::cast_sign_loss, reason = "the range was checked")]
-        seconds.map(|seconds| seconds as u64).ok_or_else(|| invalid(name, "a time in seconds since 1970"))
+        let seconds = claims[name]
+            .as_f64()
+            .filter(|seconds| (0.0..1e11).contains(seconds));
+        #[expect(
+            clippy::cast_possible_truncation,
+            clippy::cast_sign_loss,
+            reason = "the range was checked"
+        )]
+        seconds
+            .map(|seconds| seconds as u64)
+            .ok_or_else(|| invalid(name, "a time in seconds since 1970"))
     };
     let patterns = |name: &str| {
         let texts = match &claims[name] {
             Value::Null => Some(Vec::new()),
-            Value::Array(items) => items.iter().map(|item| item.as_str().map(str::to_owned)).collect(),
+            Value::Array(items) => items
+                .iter()
+                .map(|item| item.as_str().map(str::to_owned))
+                .collect(),
             _ => None,
         };
         texts.ok_or_else(|| invalid(name, "a list of key patterns"))
     };
     let expires = time("exp")?;
     if expires <= now {
-        return Err(format!("EXPIRED the token expired {} seconds ago", now - expires));
+        return Err(format!(
+            "EXPIRED the token expired {} seconds ago",
+            now - expires
+        ));
     }
     if !claims["nbf"].is_null() && time("nbf")? > now + NOT_BEFORE_LEEWAY {
         return Err(
@@ -131,15 +160,26 @@ fn read_claims(claims: &Value, now: u64) -> Result<Claims, String> {
                 .into(),
         );
     }
-    let audiences = claims["aud"].as_array().map_or(std::slice::from_ref(&claims["aud"]), Vec::as_slice);
+    let audiences = claims["aud"]
+        .as_array()
+        .map_or(std::slice::from_ref(&claims["aud"]), Vec::as_slice);
     if !claims["aud"].is_null() && audiences.iter().all(|audience| audience != AUDIENCE) {
         return Err(invalid("aud", "`quipu`, or be absent"));
     }
     let user = match &claims["sub"] {
         Value::Null => None,
-        user => Some(user.as_str().ok_or_else(|| invalid("sub", "a string"))?.to_owned()),
+        user => Some(
+            user.as_str()
+                .ok_or_else(|| invalid("sub", "a string"))?
+                .to_owned(),
+        ),
     };
-    Ok(Claims { user, expires, read: patterns("read")?, write: patterns("write")? })
+    Ok(Claims {
+        user,
+        expires,
+        read: patterns("read")?,
+        write: patterns("write")?,
+    })
 }
 
 fn decode(part: &str) -> Result<Value, &'static str> {
@@ -148,12 +188,18 @@ fn decode(part: &str) -> Result<Value, &'static str> {
 }
 
 fn sign(header: &Value, claims: &Value, secret: &str) -> String {
-    let signed = [header, claims].map(|part| URL_SAFE_NO_PAD.encode(part.to_string())).join(".");
-    format!("{signed}.{}", URL_SAFE_NO_PAD.encode(mac(&signed, secret).finalize().into_bytes()))
+    let signed = [header, claims]
+        .map(|part| URL_SAFE_NO_PAD.encode(part.to_string()))
+        .join(".");
+    format!(
+        "{signed}.{}",
+        URL_SAFE_NO_PAD.encode(mac(&signed, secret).finalize().into_bytes())
+    )
 }
 
 fn mac(signed: &str, secret: &str) -> Hmac<Sha256> {
-    let mac = Hmac::<Sha256>::new_from_slice(secret.as_bytes()).expect("HMAC takes keys of any length");
+    let mac =
+        Hmac::<Sha256>::new_from_slice(secret.as_bytes()).expect("HMAC takes keys of any length");
     mac.chain_update(signed)
 }
 
@@ -164,7 +210,11 @@ mod tests {
     const SECRET: &str = "0123456789abcdef0123456789abcdef";
 
     fn verify(token: &str) -> Result<Grant, String> {
-        Grant::verify(token, &["the previous secret".to_owned(), SECRET.to_owned()], 1000)
+        Grant::verify(
+            token,
+            &["the previous secret".to_owned(), SECRET.to_owned()],
+            1000,
+        )
     }
 
     fn token(claims: &Value) -> String {
@@ -174,11 +224,17 @@ mod tests {
     #[test]
     fn a_token_has_rights_for_its_patterns() {
         let (read, write) = (vec!["likes:*".into()], vec!["cart:ada".into()]);
-        let claims = Claims { user: Some("ada".into()), expires: 1001, read, write };
+        let claims = Claims {
+            user: Some("ada".into()),
+            expires: 1001,
+            read,
+            write,
+        };
         let grant = verify(&claims.sign(SECRET)).unwrap();
         assert_eq!(grant.claims, claims);
-        let rights =
-            |key: &str| [Right::Read, Right::Write].map(|it| grant.require(it, key.as_bytes()).is_ok());
+        let rights = |key: &str| {
+            [Right::Read, Right::Write].map(|it| grant.require(it, key.as_bytes()).is_ok())
+        };
         assert_eq!(
             ["likes:1", "cart:ada", "cart:adam"].map(rights),
             [[true, false], [true, true], [false; 2]]
@@ -198,9 +254,17 @@ mod tests {
             (json!({ "exp": 2000, "write": [1] }), "`write`"),
             (json!({ "exp": 2000, "sub": 1 }), "`sub`"),
         ] {
-            assert!(verify(&token(&claims)).unwrap_err().contains(error), "{claims}");
+            assert!(
+                verify(&token(&claims)).unwrap_err().contains(error),
+                "{claims}"
+            );
         }
-        assert!(verify(&token(&json!({ "exp": 2000.5, "nbf": 1060, "aud": ["a", "quipu"] }))).is_ok());
+        assert!(
+            verify(&token(
+                &json!({ "exp": 2000.5, "nbf": 1060, "aud": ["a", "quipu"] })
+            ))
+            .is_ok()
+        );
     }
 
     #[test]

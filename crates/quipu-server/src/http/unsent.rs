@@ -76,7 +76,11 @@ impl Unsent {
 
     /// Takes the data of the events that need no read.
     pub(super) fn take_ready(&mut self) -> VecDeque<String> {
-        self.size -= self.ready.iter().map(|data| KEY_OVERHEAD + data.len()).sum::<usize>();
+        self.size -= self
+            .ready
+            .iter()
+            .map(|data| KEY_OVERHEAD + data.len())
+            .sum::<usize>();
         std::mem::take(&mut self.ready)
     }
 
@@ -86,13 +90,24 @@ impl Unsent {
             && let Some((pattern, cursor)) = self.scans.pop()
         {
             let count = MAX_ENTRIES.to_string();
-            let found =
-                caller.call(&[b"SCAN", &cursor.0, b"MATCH", &pattern, b"COUNT", count.as_bytes()]).await;
+            let found = caller
+                .call(&[
+                    b"SCAN",
+                    &cursor.0,
+                    b"MATCH",
+                    &pattern,
+                    b"COUNT",
+                    count.as_bytes(),
+                ])
+                .await;
             if let [Reply::Text(cursor), keys] = &mut found.parts()[..] {
                 if cursor.0 != b"0" {
                     self.scans.push((pattern, std::mem::take(cursor)));
                 }
-                let keys = std::mem::replace(keys, Reply::Null).parts().into_iter().filter_map(Reply::text);
+                let keys = std::mem::replace(keys, Reply::Null)
+                    .parts()
+                    .into_iter()
+                    .filter_map(Reply::text);
                 let keys: BTreeSet<_> = keys.map(|key| key.0).collect();
                 for key in keys {
                     self.add(Subject::Value(key));
@@ -108,7 +123,13 @@ impl Unsent {
 
 /// Returns the pattern of all keys that begin with a prefix.
 fn pattern(prefix: &[u8]) -> Vec<u8> {
-    let escape = |byte: &u8| if b"*?[]\\".contains(byte) { vec![b'\\', *byte] } else { vec![*byte] };
+    let escape = |byte: &u8| {
+        if b"*?[]\\".contains(byte) {
+            vec![b'\\', *byte]
+        } else {
+            vec![*byte]
+        }
+    };
     prefix.iter().flat_map(escape).chain([b'*']).collect()
 }
 

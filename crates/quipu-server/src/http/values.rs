@@ -56,16 +56,29 @@ pub(super) async fn read_key(
     let get = |source: &String| encode(&["GET", &(key_of(source) + &suffix)]);
     let positions: Vec<u8> = sources.iter().flat_map(get).collect();
 
-    let mut before = read_replies(&caller.run([&positions[..], &encode(&[b"TYPE", key])].concat()).await);
+    let mut before = read_replies(
+        &caller
+            .run([&positions[..], &encode(&[b"TYPE", key])].concat())
+            .await,
+    );
     if before.last().is_some_and(Reply::is_unavailable) {
         return Err(KeyUnavailable);
     }
-    let Some(r#type) = before.pop().and_then(Reply::text) else { return Ok(Reading::Denied) };
+    let Some(r#type) = before.pop().and_then(Reply::text) else {
+        return Ok(Reading::Denied);
+    };
 
     let command = reader(&r#type.0, key);
-    let mut after =
-        read_replies(&caller.run([command.as_deref().unwrap_or_default(), &positions].concat()).await);
-    let reply = if command.is_some() && !after.is_empty() { after.remove(0) } else { Reply::Null };
+    let mut after = read_replies(
+        &caller
+            .run([command.as_deref().unwrap_or_default(), &positions].concat())
+            .await,
+    );
+    let reply = if command.is_some() && !after.is_empty() {
+        after.remove(0)
+    } else {
+        Reply::Null
+    };
 
     if reply.is_unavailable() {
         return Err(KeyUnavailable);
@@ -76,10 +89,18 @@ pub(super) async fn read_key(
     }
 
     let (value, truncated) = value_in(&r#type.0, reply);
-    let names = sources.iter().map(|source| Text(source.clone().into_bytes()));
-    let sources =
-        (!sources.is_empty()).then(|| Object(names.zip(before.into_iter().map(position_in)).collect()));
-    Ok(Reading::Complete(Event { key: Text(key.to_vec()), r#type, value, truncated, sources }))
+    let names = sources
+        .iter()
+        .map(|source| Text(source.clone().into_bytes()));
+    let sources = (!sources.is_empty())
+        .then(|| Object(names.zip(before.into_iter().map(position_in)).collect()));
+    Ok(Reading::Complete(Event {
+        key: Text(key.to_vec()),
+        r#type,
+        value,
+        truncated,
+        sources,
+    }))
 }
 
 /// Returns the command that reads a type. It asks lists and sorted sets for one entry too many.
@@ -104,12 +125,29 @@ fn value_in(r#type: &[u8], reply: Reply) -> (Value, bool) {
         (b"zset" | b"list", Reply::List(mut all)) => {
             let is_truncated = all.len() > MAX_ENTRIES;
             all.truncate(MAX_ENTRIES);
-            (if r#type == b"zset" { json!(entries(Reply::List(all))) } else { json!(all) }, is_truncated)
+            (
+                if r#type == b"zset" {
+                    json!(entries(Reply::List(all)))
+                } else {
+                    json!(all)
+                },
+                is_truncated,
+            )
         }
         (b"hash" | b"set", Reply::List(mut scanned)) => {
             let found = scanned.pop().map(Reply::parts).unwrap_or_default();
-            let is_truncated = scanned.pop().and_then(Reply::text).is_some_and(|cursor| cursor.0 != b"0");
-            (if r#type == b"hash" { json!(pairs(found)) } else { json!(found) }, is_truncated)
+            let is_truncated = scanned
+                .pop()
+                .and_then(Reply::text)
+                .is_some_and(|cursor| cursor.0 != b"0");
+            (
+                if r#type == b"hash" {
+                    json!(pairs(found))
+                } else {
+                    json!(found)
+                },
+                is_truncated,
+            )
         }
         (b"state", Reply::Text(json)) => (value_of(&json.0), false),
         (_, reply) => (json!(reply), false),

@@ -64,7 +64,10 @@ pub(super) enum AnyEvent {
         #[serde(skip_serializing_if = "Option::is_none")]
         cursor: Option<Text>,
     },
-    #[expect(dead_code, reason = "these events arrive encoded, and the variant describes them")]
+    #[expect(
+        dead_code,
+        reason = "these events arrive encoded, and the variant describes them"
+    )]
     Presence(PresenceEvent),
     /// The reader may not read a key.
     DeniedKey {
@@ -93,14 +96,18 @@ impl OpenStream {
     /// Counts a new stream. Fails if its client has too many.
     fn admit(caller: &HttpClient, grant: Option<&Grant>) -> Result<Self, Problem> {
         let account = grant.map(|grant| Account::Client(grant.client().to_owned()));
-        let open = Self { server: Rc::clone(&caller.server), account: account.clone() };
+        let open = Self {
+            server: Rc::clone(&caller.server),
+            account: account.clone(),
+        };
         let mut server = caller.server.borrow_mut();
         server.http.streams += 1;
         let limit = server.tunables.http_client_streams;
         let count = account.map_or(0, |account| server.quotas.open_stream(account));
         drop(server);
         if limit > 0 && count > limit {
-            let error = format!("RATELIMIT the client has {limit} event streams (http-client-streams)");
+            let error =
+                format!("RATELIMIT the client has {limit} event streams (http-client-streams)");
             return Err(Problem::of_reply(&error));
         }
         Ok(open)
@@ -109,7 +116,9 @@ impl OpenStream {
 
 impl Drop for OpenStream {
     fn drop(&mut self) {
-        let Ok(mut server) = self.server.try_borrow_mut() else { return };
+        let Ok(mut server) = self.server.try_borrow_mut() else {
+            return;
+        };
         server.http.streams -= 1;
         if let Some(account) = &self.account {
             server.quotas.close_stream(account);
@@ -194,7 +203,13 @@ impl Watch {
         events: Sender<Bytes>,
         updates: Receiver<WatchUpdate>,
     ) -> Self {
-        Self { prefixes: BTreeSet::new(), grant, framing, events, updates }
+        Self {
+            prefixes: BTreeSet::new(),
+            grant,
+            framing,
+            events,
+            updates,
+        }
     }
 
     /// Counts the watch as a stream. Fails if its client has too many.
@@ -247,14 +262,31 @@ impl Watcher {
         let scope = if prefixes.is_empty() {
             Scope::Read
         } else {
-            let keys = self.subjects.iter().filter(|subject| !matches!(subject, Subject::Presence(_)));
-            Scope::Prefixes(keys.map(|subject| subject.key().to_vec()).chain(prefixes.clone()).collect())
+            let keys = self
+                .subjects
+                .iter()
+                .filter(|subject| !matches!(subject, Subject::Presence(_)));
+            Scope::Prefixes(
+                keys.map(|subject| subject.key().to_vec())
+                    .chain(prefixes.clone())
+                    .collect(),
+            )
         };
-        let mode = TrackingMode { scope, ..TrackingMode::default() };
-        caller.server.borrow_mut().set_tracking(caller.session.client(), Some(mode));
+        let mode = TrackingMode {
+            scope,
+            ..TrackingMode::default()
+        };
+        caller
+            .server
+            .borrow_mut()
+            .set_tracking(caller.session.client(), Some(mode));
     }
 
-    async fn send(&mut self, caller: &mut HttpClient, messages: &mut mpsc::UnboundedReceiver<Push>) {
+    async fn send(
+        &mut self,
+        caller: &mut HttpClient,
+        messages: &mut mpsc::UnboundedReceiver<Push>,
+    ) {
         let events = self.watch.events.clone();
         let has_keepalives = matches!(self.watch.framing, Framing::ServerSent { .. });
 
@@ -268,7 +300,10 @@ impl Watcher {
             }
 
             let until_outage = self.report_outage();
-            let wait = time_left.into_iter().chain(until_outage).fold(KEEPALIVE_INTERVAL, Duration::min);
+            let wait = time_left
+                .into_iter()
+                .chain(until_outage)
+                .fold(KEEPALIVE_INTERVAL, Duration::min);
             tokio::select! {
                 biased;
                 update = self.watch.updates.recv() => {
@@ -302,14 +337,21 @@ impl Watcher {
     /// Returns the time until the token expires, or until an expired one must be replaced.
     fn time_left(&self) -> Option<Duration> {
         let expires = Duration::from_secs(self.watch.grant.as_ref()?.claims().expires);
-        let end = if self.is_expired { expires + RENEWAL_TIMEOUT } else { expires };
+        let end = if self.is_expired {
+            expires + RENEWAL_TIMEOUT
+        } else {
+            expires
+        };
         Some(end.saturating_sub(Duration::from_millis(clock::wall())))
     }
 
     /// Queues the event of an outage if it is due. Returns the time until the next one.
     fn report_outage(&mut self) -> Option<Duration> {
         // Earlier clients do not expect this event.
-        let is_expected = !matches!(self.watch.framing, Framing::ServerSent { has_cursors: false });
+        let is_expected = !matches!(
+            self.watch.framing,
+            Framing::ServerSent { has_cursors: false }
+        );
         if self.unreadable.is_empty() || !is_expected {
             return None;
         }
@@ -317,8 +359,10 @@ impl Watcher {
         let now = clock::steady();
         if now >= self.outage_at {
             let outage =
-                "CLUSTERDOWN some keys cannot be read, because their server is down or busy".to_owned();
-            self.unsent.add_data(json!(AnyEvent::Outage { outage }).to_string());
+                "CLUSTERDOWN some keys cannot be read, because their server is down or busy"
+                    .to_owned();
+            self.unsent
+                .add_data(json!(AnyEvent::Outage { outage }).to_string());
             self.outage_at = now + OUTAGE_MS;
         }
         Some(Duration::from_millis(self.outage_at - now))
@@ -326,37 +370,55 @@ impl Watcher {
 
     /// Asks a channel for a new token. Breaks if the reader cannot send one, or has not in time.
     async fn expire(&mut self) -> ControlFlow<()> {
-        let Framing::Lines { channel, .. } = self.watch.framing else { return ControlFlow::Break(()) };
+        let Framing::Lines { channel, .. } = self.watch.framing else {
+            return ControlFlow::Break(());
+        };
         if self.is_expired {
             return ControlFlow::Break(());
         }
 
         self.is_expired = true;
         // If the socket has ended, `send` notices it next.
-        let _ = self.watch.events.send(format!("{channel} 0 expired\n").into()).await;
+        let _ = self
+            .watch
+            .events
+            .send(format!("{channel} 0 expired\n").into())
+            .await;
         ControlFlow::Continue(())
     }
 
     fn apply(&mut self, caller: &mut HttpClient, update: WatchUpdate) {
         match update {
             WatchUpdate::Add(interest, done) => _ = done.send(self.add_all(caller, interest)),
-            WatchUpdate::Remove(subjects) => subjects.iter().for_each(|subject| self.remove(caller, subject)),
+            WatchUpdate::Remove(subjects) => subjects
+                .iter()
+                .for_each(|subject| self.remove(caller, subject)),
             WatchUpdate::Token(grant) => self.renew(caller, grant),
             WatchUpdate::Uploaded { key, delta } => self.uploaded = Some((key, delta)),
         }
     }
 
     fn add_all(&mut self, caller: &mut HttpClient, interest: Interest) -> Result<(), Problem> {
-        let is_new = |subject: &&Subject| !self.subjects.contains(subject) && !self.denied.contains(subject);
-        let count = self.subjects.len() + self.denied.len() + interest.subjects.iter().filter(is_new).count();
+        let is_new =
+            |subject: &&Subject| !self.subjects.contains(subject) && !self.denied.contains(subject);
+        let count = self.subjects.len()
+            + self.denied.len()
+            + interest.subjects.iter().filter(is_new).count();
         if self.watch.grant.is_some() && count > MAX_KEYS {
             let detail = format!("with a token, a channel may watch {MAX_KEYS} keys");
-            return Err(Problem::new(StatusCode::BAD_REQUEST, detail, "unwatch some first"));
+            return Err(Problem::new(
+                StatusCode::BAD_REQUEST,
+                detail,
+                "unwatch some first",
+            ));
         }
 
         if let Some(sources) = interest.sources {
             self.sources = sources;
-            let values = self.subjects.iter().filter(|subject| matches!(subject, Subject::Value(_)));
+            let values = self
+                .subjects
+                .iter()
+                .filter(|subject| matches!(subject, Subject::Value(_)));
             values.for_each(|subject| self.unsent.add(subject.clone()));
         }
         if !interest.client.is_empty() {
@@ -377,7 +439,8 @@ impl Watcher {
         let mut outcome = grant.map_or(Ok(()), |grant| grant.require(Right::Read, subject.key()));
         if let (Ok(()), Subject::Presence(key)) = (&outcome, &subject) {
             let attendance = Attendance::begin(caller, key, &self.client, grant);
-            outcome = attendance.map(|attendance| _ = self.attendances.insert(key.clone(), attendance));
+            outcome =
+                attendance.map(|attendance| _ = self.attendances.insert(key.clone(), attendance));
         }
 
         match outcome {
@@ -386,7 +449,8 @@ impl Watcher {
                 self.subjects.insert(subject);
             }
             Err(error) => {
-                self.unsent.add_data(json!(denial(&subject, error)).to_string());
+                self.unsent
+                    .add_data(json!(denial(&subject, error)).to_string());
                 self.denied.insert(subject);
             }
         }
@@ -411,7 +475,10 @@ impl Watcher {
     fn renew(&mut self, caller: &mut HttpClient, grant: Arc<Grant>) {
         let may_read = |subject: &&Subject| grant.require(Right::Read, subject.key()).is_ok();
         let lost = self.subjects.iter().filter(|subject| !may_read(subject));
-        let changed: Vec<Subject> = lost.chain(self.denied.iter().filter(may_read)).cloned().collect();
+        let changed: Vec<Subject> = lost
+            .chain(self.denied.iter().filter(may_read))
+            .cloned()
+            .collect();
 
         self.watch.grant = Some(grant);
         for subject in changed {
@@ -421,7 +488,9 @@ impl Watcher {
 
         // The others repeat the values that the reader has missed.
         if std::mem::take(&mut self.is_expired) {
-            self.attendances.values().for_each(Attendance::announce_again);
+            self.attendances
+                .values()
+                .for_each(Attendance::announce_again);
         }
     }
 
@@ -437,11 +506,16 @@ impl Watcher {
                 return ControlFlow::Break(());
             }
             Push::Stale { keys: None, .. } => {
-                self.subjects.iter().for_each(|subject| self.unsent.add(subject.clone()));
+                self.subjects
+                    .iter()
+                    .for_each(|subject| self.unsent.add(subject.clone()));
             }
-            Push::Stale { keys: Some(keys), .. } => {
-                for subject in
-                    keys.iter().flat_map(|key| [Subject::Value(key.clone()), Subject::State(key.clone())])
+            Push::Stale {
+                keys: Some(keys), ..
+            } => {
+                for subject in keys
+                    .iter()
+                    .flat_map(|key| [Subject::Value(key.clone()), Subject::State(key.clone())])
                 {
                     if self.wants(&subject) {
                         self.unsent.add(subject);
@@ -454,7 +528,12 @@ impl Watcher {
     }
 
     fn wants(&self, subject: &Subject) -> bool {
-        let has_prefix = |key: &[u8]| self.watch.prefixes.iter().any(|prefix| key.starts_with(prefix));
+        let has_prefix = |key: &[u8]| {
+            self.watch
+                .prefixes
+                .iter()
+                .any(|prefix| key.starts_with(prefix))
+        };
         self.subjects.contains(subject) || matches!(subject, Subject::Value(key) if has_prefix(key))
     }
 
@@ -466,11 +545,15 @@ impl Watcher {
         }
 
         for _ in 0..READS_PER_CHUNK {
-            let Some(subject) = self.unsent.next(caller).await else { break };
+            let Some(subject) = self.unsent.next(caller).await else {
+                break;
+            };
             let outcome = self.read(caller, subject.clone()).await;
             self.note_readable(subject, outcome.is_ok());
             if let Ok(Some(event)) = outcome {
-                self.watch.framing.append(&mut chunk, &json!(event).to_string());
+                self.watch
+                    .framing
+                    .append(&mut chunk, &json!(event).to_string());
             }
 
             if chunk.len() >= CHUNK {
@@ -504,7 +587,8 @@ impl Watcher {
 
         Ok(match subject {
             Subject::State(key) => {
-                let news = states::news(caller, &key, self.cursors.entry(key.clone()).or_default()).await?;
+                let news = states::news(caller, &key, self.cursors.entry(key.clone()).or_default())
+                    .await?;
                 news.and_then(|news| self.state_event(key, news))
             }
             Subject::Value(key) => match read_key(caller, &key, &self.sources).await? {
@@ -528,9 +612,21 @@ impl Watcher {
             return None;
         }
 
-        let has_cursor = matches!(self.watch.framing, Framing::ServerSent { has_cursors: true });
-        let cursor = self.cursors.get(&key).filter(|_| has_cursor).cloned().map(Text);
-        Some(AnyEvent::State { state: Text(key), news, cursor })
+        let has_cursor = matches!(
+            self.watch.framing,
+            Framing::ServerSent { has_cursors: true }
+        );
+        let cursor = self
+            .cursors
+            .get(&key)
+            .filter(|_| has_cursor)
+            .cloned()
+            .map(Text);
+        Some(AnyEvent::State {
+            state: Text(key),
+            news,
+            cursor,
+        })
     }
 
     /// Counts a chunk as the response of the reader's connection, until it is written.
@@ -544,7 +640,10 @@ impl Watcher {
             Framing::Lines { connection, .. } => server.global.clients.get(connection),
         };
         if let Some(buffers) = connection.map(|client| &client.buffers) {
-            buffers.set(Buffer::Response, buffers.get(Buffer::Response) + chunk.len());
+            buffers.set(
+                Buffer::Response,
+                buffers.get(Buffer::Response) + chunk.len(),
+            );
         }
         server.http.event_bytes += chunk.len() as u64;
 
@@ -568,7 +667,14 @@ fn denial(subject: &Subject, error: String) -> AnyEvent {
     let key = Text(subject.key().to_vec());
     match subject {
         Subject::Value(_) => AnyEvent::DeniedKey { key, error },
-        Subject::State(_) => AnyEvent::State { state: key, news: StateNews::Error(error), cursor: None },
-        Subject::Presence(_) => AnyEvent::DeniedPresence { presence: key, error },
+        Subject::State(_) => AnyEvent::State {
+            state: key,
+            news: StateNews::Error(error),
+            cursor: None,
+        },
+        Subject::Presence(_) => AnyEvent::DeniedPresence {
+            presence: key,
+            error,
+        },
     }
 }

@@ -44,7 +44,9 @@ const CERTIFICATE_INTERVAL: Duration = Duration::from_secs(1);
 pub(crate) fn spawn_all(server: &ServerHandle, opened: Vec<OpenedShard>) {
     spawn(essential(reload_certificates(Rc::clone(server))));
     if server.borrow().ranges.is_none() {
-        return opened.into_iter().for_each(|opened| spawn_shard(server, opened));
+        return opened
+            .into_iter()
+            .for_each(|opened| spawn_shard(server, opened));
     }
     let mut tasks = BTreeMap::new();
     for opened in opened {
@@ -70,7 +72,10 @@ fn spawn_shard(server: &ServerHandle, opened: OpenedShard) {
     spawn(essential(tick_all(shard.clone())));
     spawn(essential(evict_all(shard.clone())));
     spawn(essential(save_all(shard.clone())));
-    spawn(essential(shared_log::serve(shard.clone(), opened.effects.engine_requests)));
+    spawn(essential(shared_log::serve(
+        shard.clone(),
+        opened.effects.engine_requests,
+    )));
     spawn(essential(handshake::dial_all(shard, opened.effects.dials)));
 }
 
@@ -159,8 +164,9 @@ async fn save(shard: &ShardHandle) -> io::Result<()> {
     let file = spawn_blocking(move || write_rdb(&directory, version, &chunks));
     loop {
         let chunk = shard.get()?.site.store.save_chunk(CHUNK);
-        let mut chunk =
-            chunk.ok_or_else(|| io::Error::other("the data was replaced by a snapshot from another site"))?;
+        let mut chunk = chunk.ok_or_else(|| {
+            io::Error::other("the data was replaced by a snapshot from another site")
+        })?;
         let is_last = chunk.1;
         while let Err(error) = sender.try_send(chunk) {
             let TrySendError::Full(same) = error else {
@@ -186,7 +192,10 @@ async fn reload_certificates(server: ServerHandle) {
         let times = modification_times(&server.global.config.tls);
         // A failure is logged. The next file may complete the change.
         if std::mem::replace(&mut seen, times) != times && server.reload_certificates().is_ok() {
-            server.global.logger.notice("TLS: the certificates were reloaded");
+            server
+                .global
+                .logger
+                .notice("TLS: the certificates were reloaded");
         }
     }
 }

@@ -48,7 +48,11 @@ pub(super) async fn move_all(server: ServerHandle, mut tasks: BTreeMap<u16, Join
                     catch_up(&ShardHandle::new(&server, range)).await;
                 }
                 Err(error) => {
-                    server.borrow().global.logger.warn(format!("cannot take range {range}: {error}"));
+                    server
+                        .borrow()
+                        .global
+                        .logger
+                        .warn(format!("cannot take range {range}: {error}"));
                     change_ranges(&server, |ranges| ranges.cancel(range));
                 }
             },
@@ -93,21 +97,36 @@ fn forget_gone(server: &mut Server) {
 /// Returns the next step to the wanted ranges. The last one can only be given up by a stop.
 fn next_move(Server { ranges, shards, .. }: &Server) -> Option<RangeMove> {
     let ranges = ranges.as_ref()?;
-    let acquire = ranges.wanted().iter().copied().find(|range| !shards.holds(*range)).map(RangeMove::Acquire);
-    let is_over = |range: &u16| !ranges.wanted().contains(range) && ranges.other_holder(*range).is_some();
-    let release = shards.ranges().into_iter().find(is_over).filter(|_| shards.has_several());
+    let acquire = ranges
+        .wanted()
+        .iter()
+        .copied()
+        .find(|range| !shards.holds(*range))
+        .map(RangeMove::Acquire);
+    let is_over =
+        |range: &u16| !ranges.wanted().contains(range) && ranges.other_holder(*range).is_some();
+    let release = shards
+        .ranges()
+        .into_iter()
+        .find(is_over)
+        .filter(|_| shards.has_several());
     acquire.or(release.map(RangeMove::Release))
 }
 
 fn save_held(config: &Config, held: &[u16]) -> Result<(), StartError> {
-    let Some(holding) = &config.ranges else { return Ok(()) };
-    holding.save(&config.data, held).map_err(|error| StartError::Data(config.data.clone(), error))
+    let Some(holding) = &config.ranges else {
+        return Ok(());
+    };
+    holding
+        .save(&config.data, held)
+        .map_err(|error| StartError::Data(config.data.clone(), error))
 }
 
 fn open(server: &ServerHandle, range: u16) -> Result<OpenedShard, StartError> {
     let server = &mut *server.borrow_mut();
     let Global { config, logger, .. } = &server.global;
-    let (mut shard, opened) = start::open(config, server.startup.port, range, logger, &mut Vec::new())?;
+    let (mut shard, opened) =
+        start::open(config, server.startup.port, range, logger, &mut Vec::new())?;
     let (policy, samples) = server.shards.first().site.store.eviction.policy();
     shard.site.store.set_policy(policy, samples);
     save_held(config, &[server.shards.ranges(), vec![range]].concat())?;
@@ -119,7 +138,9 @@ fn open(server: &ServerHandle, range: u16) -> Result<OpenedShard, StartError> {
     // The new shard needs the rules for scripts.
     server.read_users();
     // An ACL file that has become invalid since the start must not prevent a move.
-    server.expect_users(range).unwrap_or_else(|error| server.global.logger.warn(error.to_string()));
+    server
+        .expect_users(range)
+        .unwrap_or_else(|error| server.global.logger.warn(error.to_string()));
     server.apply_event_filter();
     Ok(opened)
 }
@@ -128,7 +149,12 @@ fn open(server: &ServerHandle, range: u16) -> Result<OpenedShard, StartError> {
 async fn catch_up(shard: &ShardHandle) {
     let server = shard.server();
     while shard.get().is_ok_and(|shard| !shard.is_current()) {
-        if !server.borrow().ranges.as_ref().is_some_and(|ranges| ranges.wanted().contains(&shard.range())) {
+        if !server
+            .borrow()
+            .ranges
+            .as_ref()
+            .is_some_and(|ranges| ranges.wanted().contains(&shard.range()))
+        {
             return;
         }
         sleep(CHECK_INTERVAL).await;
@@ -141,7 +167,10 @@ async fn catch_up(shard: &ShardHandle) {
 }
 
 /// Releases a range that another server holds. If that cannot get the latest changes, it stays for a retry.
-async fn release(shard: &ShardHandle, tasks: &mut BTreeMap<u16, JoinHandle<()>>) -> Result<(), ShardMoved> {
+async fn release(
+    shard: &ShardHandle,
+    tasks: &mut BTreeMap<u16, JoinHandle<()>>,
+) -> Result<(), ShardMoved> {
     discovery::announce_now(shard.server()).await;
     let is_drained = stop::drain(shard, true).await?;
     wait_for_script(shard.server()).await;
@@ -152,7 +181,10 @@ async fn release(shard: &ShardHandle, tasks: &mut BTreeMap<u16, JoinHandle<()>>)
     // The shared log is not enough, because it can lose its end.
     let end = shard.get()?.wal.end();
     let mut is_taken_over = |shard: &Shard, _: &Global| {
-        shard.site.peers().any(|(_, peer)| peer.is_linked() && peer.known() >= end)
+        shard
+            .site
+            .peers()
+            .any(|(_, peer)| peer.is_linked() && peer.known() >= end)
     };
     if shard.poll_until(TAKEOVER_TIMEOUT, &mut is_taken_over).await {
         close(shard, tasks).await?;
@@ -161,7 +193,10 @@ async fn release(shard: &ShardHandle, tasks: &mut BTreeMap<u16, JoinHandle<()>>)
 }
 
 /// Ends a shard whose changes all are at another site.
-async fn close(shard: &ShardHandle, tasks: &mut BTreeMap<u16, JoinHandle<()>>) -> Result<(), ShardMoved> {
+async fn close(
+    shard: &ShardHandle,
+    tasks: &mut BTreeMap<u16, JoinHandle<()>>,
+) -> Result<(), ShardMoved> {
     shared_log::leave(shard).await?;
     shard.get()?.logger.notice("this server has released it");
     let disk = shard.get()?.wal.disk().clone();

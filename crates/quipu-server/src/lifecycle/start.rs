@@ -51,7 +51,9 @@ pub(crate) fn open_all(
         holding.forget_earlier(&config.data);
         holding.held(&config.data, holding.place)
     });
-    let all = held.into_iter().map(|range| open(config, port, range, logger, notes));
+    let all = held
+        .into_iter()
+        .map(|range| open(config, port, range, logger, notes));
     let (shards, opened) = all.collect::<Result<_, _>>()?;
     Ok(Shards::new(shards).zip(Some(opened)))
 }
@@ -77,7 +79,13 @@ pub(crate) fn open(
     notes.extend(found);
     notes.extend(foreign_dump(&directory));
     let failed = |error| StartError::Data(directory.clone(), error);
-    notes.extend(content.store.check_starts().map_err(std::io::Error::other).map_err(failed)?);
+    notes.extend(
+        content
+            .store
+            .check_starts()
+            .map_err(std::io::Error::other)
+            .map_err(failed)?,
+    );
     content.store.set_time(clock::wall());
     if config.ranges.is_some() {
         content.store.set_range();
@@ -118,7 +126,15 @@ pub(crate) fn open(
     site.set_time(clock::now());
     let logger = logger.of_shard(config.ranges.as_ref().map(|_| range));
     let (shard, effects) = Shard::new(range, directory, lock, site, wal, logger);
-    Ok((shard, OpenedShard { range, effects, is_renamed: renamed.is_some(), has_open_metrics }))
+    Ok((
+        shard,
+        OpenedShard {
+            range,
+            effects,
+            is_renamed: renamed.is_some(),
+            has_open_metrics,
+        },
+    ))
 }
 
 /// Refuses a witness on the directory of a site and the reverse, and a witness that would find no site.
@@ -127,8 +143,12 @@ fn check_witness(config: &Config, store: &Store, is_new: bool) -> Result<(), Sta
         (true, _) if is_new && config.peers.is_empty() && config.shared_log.is_none() => {
             "a witness needs --peer with the addresses of the sites, or their --shared-log"
         }
-        (true, false) if !is_new => "this directory has the data of a site: give the witness an empty one",
-        (false, true) => "this directory is that of a witness: add --witness, or give the site an empty one",
+        (true, false) if !is_new => {
+            "this directory has the data of a site: give the witness an empty one"
+        }
+        (false, true) => {
+            "this directory is that of a witness: add --witness, or give the site an empty one"
+        }
         _ => return Ok(()),
     };
     Err(StartError::Setting("witness".to_owned(), reason))
@@ -146,7 +166,9 @@ pub(crate) async fn prepare(server: &ServerHandle, opened: &OpenedShard) -> Resu
     // Some changes of the WAL are only applied now. Clients must find them.
     let mut server = server.borrow_mut();
     server.tick(opened.range);
-    server.expect_users(opened.range).map_err(|error| StartError::Users(error.to_string()))
+    server
+        .expect_users(opened.range)
+        .map_err(|error| StartError::Users(error.to_string()))
 }
 
 fn settings(config: &Config, port: u16, site: &str) -> Settings {
@@ -154,11 +176,17 @@ fn settings(config: &Config, port: u16, site: &str) -> Settings {
     let never_waits = config.modes.contains(&(Vec::new(), Mode::Local));
     let defaults = presets().filter(|preset| preset.is_default && !never_waits);
     Settings {
-        address: config.shared_log.as_ref().map(|log| log.address_of(site, &direct)).unwrap_or(direct),
+        address: config
+            .shared_log
+            .as_ref()
+            .map(|log| log.address_of(site, &direct))
+            .unwrap_or(direct),
         peers: config.peers.clone(),
         cluster: NonZeroU64::new(fastrand::u64(1..))
             .filter(|_| config.peers.is_empty() && config.shared_log.is_none()),
-        initial_modes: defaults.map(|preset| (preset.prefix.into(), preset.mode)).collect(),
+        initial_modes: defaults
+            .map(|preset| (preset.prefix.into(), preset.mode))
+            .collect(),
         modes: config.modes.clone(),
         snapshot_after: SNAPSHOT_AFTER,
         snapshot_every: SNAPSHOT_EVERY,

@@ -72,7 +72,9 @@ pub(super) async fn drain(shard: &ShardHandle, redirects: bool) -> Result<bool, 
     }
     let mut are_served = |shard: &Shard, _: &Global| {
         let are_released = !shard.has_held_replies() || shard.wal.disk().has_problem();
-        !shard.requests.has_answers() && are_released && (!redirects || shard.requests.blocked_clients() == 0)
+        !shard.requests.has_answers()
+            && are_released
+            && (!redirects || shard.requests.blocked_clients() == 0)
     };
     shard.poll_until(FLUSH_TIMEOUT, &mut are_served).await;
     Ok(undrained == 0)
@@ -85,9 +87,14 @@ pub(super) async fn hand_over(shard: &ShardHandle) -> Result<bool, ShardMoved> {
     shard.with(Shard::commit)?;
     let end = shard.get()?.wal.end();
     let behind = |site: &Site| {
-        let peers = site.peers().filter(|(_, peer)| peer.is_linked() && peer.known() < end);
-        let awaited = peers.filter(|(name, _)| Some(*name) == successor || site.is_reachable(name.as_str()));
-        awaited.map(|(name, _)| name.to_string()).collect::<Vec<_>>()
+        let peers = site
+            .peers()
+            .filter(|(_, peer)| peer.is_linked() && peer.known() < end);
+        let awaited =
+            peers.filter(|(name, _)| Some(*name) == successor || site.is_reachable(name.as_str()));
+        awaited
+            .map(|(name, _)| name.to_string())
+            .collect::<Vec<_>>()
     };
     let mut is_over = |shard: &Shard, _: &Global| {
         behind(&shard.site).is_empty() || shard.wal.disk().has_problem() || shard.site.is_loading()
@@ -95,36 +102,51 @@ pub(super) async fn hand_over(shard: &ShardHandle) -> Result<bool, ShardMoved> {
     if !shard.poll_until(HANDOVER_TIMEOUT, &mut is_over).await {
         let shard = shard.get()?;
         let names = behind(&shard.site).join(", ");
-        shard.logger.warn(format!("the latest changes of this site have not reached {names}"));
+        shard.logger.warn(format!(
+            "the latest changes of this site have not reached {names}"
+        ));
     }
     shard.with(Shard::commit)?;
     let lag = |shard: &Shard, global: &Global| {
         (global.config.shared_log.is_some() && shard.site.known_to_shared_log().is_some())
             .then(|| shard.shared_log_lag())
     };
-    shard.poll_until(STEP_TIMEOUT, &mut |shard, global| lag(shard, global).unwrap_or(0) == 0).await;
+    shard
+        .poll_until(STEP_TIMEOUT, &mut |shard, global| {
+            lag(shard, global).unwrap_or(0) == 0
+        })
+        .await;
     shard.with(|shard, global| lag(shard, global) == Some(0))
 }
 
 /// Lets another voter lead an elected home, and waits for it: it may need the vote of this site.
 pub(super) async fn transfer_leadership(shard: &ShardHandle) -> Result<(), ShardMoved> {
-    let Some(successor) = shard.with(Shard::transfer_leadership)? else { return Ok(()) };
+    let Some(successor) = shard.with(Shard::transfer_leadership)? else {
+        return Ok(());
+    };
     let mut is_over = |shard: &Shard, _: &Global| {
-        shard.election.linked_leader().is_some_and(|leader| leader != shard.site.name())
+        shard
+            .election
+            .linked_leader()
+            .is_some_and(|leader| leader != shard.site.name())
             || shard.site.leadership().is_none()
     };
     if !shard.poll_until(TRANSFER_TIMEOUT, &mut is_over).await {
-        shard
-            .get()?
-            .logger
-            .warn(format!("{successor} has not taken over as the leader: an election follows"));
+        shard.get()?.logger.warn(format!(
+            "{successor} has not taken over as the leader: an election follows"
+        ));
     }
     Ok(())
 }
 
 /// Redirects the clients to other holders of the keys, and waits for them. Returns false if they stay.
 async fn redirect_clients(server: &ServerHandle) -> bool {
-    if !server.borrow_mut().ranges.as_mut().is_some_and(Ranges::leave) {
+    if !server
+        .borrow_mut()
+        .ranges
+        .as_mut()
+        .is_some_and(Ranges::leave)
+    {
         return false;
     }
     discovery::announce_now(server).await;
@@ -144,7 +166,10 @@ async fn redirect_clients(server: &ServerHandle) -> bool {
 pub(super) async fn give_stocks_away(shard: &ShardHandle) -> Result<bool, ShardMoved> {
     let mut begin = 0;
     while begin < shard.get()?.site.store.keys.end() {
-        let cells = begin..begin.saturating_add(CELLS_PER_TURN).min(shard.get()?.site.store.keys.end());
+        let cells = begin
+            ..begin
+                .saturating_add(CELLS_PER_TURN)
+                .min(shard.get()?.site.store.keys.end());
         begin = cells.end;
         let are_given = shard.get()?.site.give_stocks_away(cells);
         shard.with(Shard::commit)?;
@@ -161,7 +186,9 @@ async fn shut_down(shard: ShardHandle, has_replacement: bool) -> Result<bool, Sh
     if !drain(&shard, has_replacement).await? {
         let shard = shard.get()?;
         let count = shard.site.undrained_requests().count();
-        shard.logger.warn(format!("the home has not answered {count} requests: {UNDRAINED}"));
+        shard.logger.warn(format!(
+            "the home has not answered {count} requests: {UNDRAINED}"
+        ));
     }
     let begin = clock::instant();
     // A new server announces its ranges before it has links.
@@ -186,15 +213,24 @@ async fn close_clients(server: &ServerHandle) {
     let mut remaining = 0;
     let mut is_over = || {
         let server = server.borrow();
-        let clients = server.global.clients.iter().filter(|client| client.id <= last);
-        for client in clients.clone().filter(|client| client.buffers.get(Buffer::Output) == 0) {
+        let clients = server
+            .global
+            .clients
+            .iter()
+            .filter(|client| client.id <= last);
+        for client in clients
+            .clone()
+            .filter(|client| client.buffers.get(Buffer::Output) == 0)
+        {
             client.kill();
         }
         remaining = clients.count();
         remaining == 0 || server.shards.first().wal.disk().has_problem()
     };
     if !poll_until(FLUSH_TIMEOUT, &mut is_over).await {
-        server.borrow().global.logger.warn(format!("{remaining} clients have not read their last replies"));
+        server.borrow().global.logger.warn(format!(
+            "{remaining} clients have not read their last replies"
+        ));
     }
 }
 
@@ -206,7 +242,9 @@ fn load_orphans(shard: &mut Shard) {
         Err(error) if error.kind() == ErrorKind::NotFound => return,
         Err(error) => error.to_string(),
     };
-    shard.logger.warn(format!("cannot read `{ORPHANS}`, so jobs may be lost: {problem}"));
+    shard.logger.warn(format!(
+        "cannot read `{ORPHANS}`, so jobs may be lost: {problem}"
+    ));
 }
 
 /// Saves the requests that have no result, or removes the file if there are none.
@@ -214,10 +252,18 @@ fn save_orphans(shard: &Shard) {
     let directory = Directory(shard.directory().to_owned());
     let save = |bytes: Vec<u8>| {
         let file = directory.create(ORPHANS)?;
-        file.append(&bytes).and_then(|()| file.sync()).and_then(|()| directory.sync())
+        file.append(&bytes)
+            .and_then(|()| file.sync())
+            .and_then(|()| directory.sync())
     };
-    if let Err(error) = shard.site.save_orphans().map_or_else(|| directory.remove(ORPHANS), save) {
-        shard.logger.warn(format!("cannot write `{ORPHANS}`: {error}"));
+    if let Err(error) = shard
+        .site
+        .save_orphans()
+        .map_or_else(|| directory.remove(ORPHANS), save)
+    {
+        shard
+            .logger
+            .warn(format!("cannot write `{ORPHANS}`: {error}"));
     }
 }
 
@@ -234,15 +280,24 @@ async fn disconnect(shard: &ShardHandle) -> Result<(), ShardMoved> {
 /// Commits a shard's changes, and waits until the disk has them. A shard that has moved away has none.
 pub(super) async fn sync_wal(shard: &ShardHandle) -> Result<(), StartError> {
     _ = shard.with(Shard::commit);
-    let Ok(disk) = shard.get().map(|shard| shard.wal.disk().clone()) else { return Ok(()) };
-    if disk.finish().await { Ok(()) } else { shard.get().map_or(Ok(()), |shard| Err(shard.unsaved())) }
+    let Ok(disk) = shard.get().map(|shard| shard.wal.disk().clone()) else {
+        return Ok(());
+    };
+    if disk.finish().await {
+        Ok(())
+    } else {
+        shard.get().map_or(Ok(()), |shard| Err(shard.unsaved()))
+    }
 }
 
 /// Waits for a signal or `SHUTDOWN`, and then stops cleanly.
 ///
 /// # Errors
 /// [`StartError::Unsaved`] if a disk refuses the latest changes.
-pub(crate) async fn wait(server: &ServerHandle, signal: impl Future<Output = ()>) -> Result<(), StartError> {
+pub(crate) async fn wait(
+    server: &ServerHandle,
+    signal: impl Future<Output = ()>,
+) -> Result<(), StartError> {
     server.borrow_mut().shards.iter_mut().for_each(load_orphans);
     let stop = Rc::clone(&server.borrow().stop);
     tokio::select! { () = signal => {}, () = stop.notified() => {} }
@@ -251,18 +306,31 @@ pub(crate) async fn wait(server: &ServerHandle, signal: impl Future<Output = ()>
     server.borrow_mut().global.pause.until_stop(false);
     // Links and commits wait for a script. If it keeps the server busy, the stop drops it with its changes.
     let mut is_over = || {
-        let Server { global, tunables, .. } = &*server.borrow();
+        let Server {
+            global, tunables, ..
+        } = &*server.borrow();
         !global.script.is_paused() || global.script.busy(tunables.script_timeout).is_some()
     };
     poll_until(STEP_TIMEOUT, &mut is_over).await;
-    let shards: Vec<_> =
-        server.borrow().shards.ranges().into_iter().map(|range| ShardHandle::new(server, range)).collect();
+    let shards: Vec<_> = server
+        .borrow()
+        .shards
+        .ranges()
+        .into_iter()
+        .map(|range| ShardHandle::new(server, range))
+        .collect();
     if !server.borrow().global.script.is_paused() {
-        let tasks: Vec<_> =
-            shards.iter().map(|shard| spawn(shut_down(shard.clone(), has_replacement))).collect();
+        let tasks: Vec<_> = shards
+            .iter()
+            .map(|shard| spawn(shut_down(shard.clone(), has_replacement)))
+            .collect();
         for task in tasks {
             if let Err(error) = task.await {
-                server.borrow().global.logger.warn(format!("the stop is incomplete: {error}"));
+                server
+                    .borrow()
+                    .global
+                    .logger
+                    .warn(format!("the stop is incomplete: {error}"));
             }
         }
         close_clients(server).await;
@@ -285,10 +353,15 @@ pub(crate) fn signal() -> impl Future<Output = ()> {
     let size = signal(SignalKind::from_raw(rustix::process::Signal::XFSZ.as_raw()));
     // As in Redis, a closed terminal or a log rotation does not end the server.
     let hangup = signal(SignalKind::hangup());
-    let signals = (signal(SignalKind::interrupt()), signal(SignalKind::terminate()));
+    let signals = (
+        signal(SignalKind::interrupt()),
+        signal(SignalKind::terminate()),
+    );
     async move {
         let _handled = (size, hangup);
-        let (Ok(mut interrupt), Ok(mut terminate)) = signals else { return };
+        let (Ok(mut interrupt), Ok(mut terminate)) = signals else {
+            return;
+        };
         tokio::select! { _ = interrupt.recv() => {}, _ = terminate.recv() => {} }
     }
 }

@@ -33,11 +33,17 @@ impl Chunks {
         length: u64,
         bytes: &[u8],
     ) -> io::Result<Option<Vec<u8>>> {
-        let partial = self.partial.get_mut(usize::from(class)).ok_or_else(damaged)?;
+        let partial = self
+            .partial
+            .get_mut(usize::from(class))
+            .ok_or_else(damaged)?;
         if partial.is_empty() && offset > 0 {
             *partial = std::mem::take(&mut self.interrupted);
         }
-        if offset != partial.len() as u64 || offset + bytes.len() as u64 > length || length > MAX_MESSAGE {
+        if offset != partial.len() as u64
+            || offset + bytes.len() as u64 > length
+            || length > MAX_MESSAGE
+        {
             return Err(damaged());
         }
         let rest = usize::try_from(length - offset).map_err(io::Error::other)?;
@@ -58,7 +64,10 @@ impl Chunks {
     /// Returns the request to continue the interrupted frame, if there is one.
     pub(crate) fn resume(&self) -> Option<Signal<'_>> {
         let prefix = Bytes::new(self.interrupted.get(..PREFIX)?);
-        Some(Signal::Resume { prefix, received: self.interrupted.len() as u64 })
+        Some(Signal::Resume {
+            prefix,
+            received: self.interrupted.len() as u64,
+        })
     }
 
     /// Drops the interrupted frame if the link began or ended too many milliseconds ago.

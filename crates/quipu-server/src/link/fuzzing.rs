@@ -17,17 +17,24 @@ pub(crate) fn feed_signals(mut bytes: &[u8]) {
         assert_eq!(Signal::decode(&encoded).as_ref(), Some(&signal));
         missed.note_undelivered(&encoded, 0);
         match signal {
-            Signal::Chunk { class, offset, length, bytes } if length <= MAX_LENGTH => {
-                match chunks.add(class, offset, length, bytes) {
-                    Ok(Some(message)) => assert_eq!(message.len() as u64, length),
-                    Ok(None) => {}
-                    Err(_) => chunks.interrupt(),
-                }
-            }
+            Signal::Chunk {
+                class,
+                offset,
+                length,
+                bytes,
+            } if length <= MAX_LENGTH => match chunks.add(class, offset, length, bytes) {
+                Ok(Some(message)) => assert_eq!(message.len() as u64, length),
+                Ok(None) => {}
+                Err(_) => chunks.interrupt(),
+            },
             _ => {}
         }
     }
-    assert!(missed.take(|| 0).is_none_or(|signal| Signal::decode(&signal).is_some()));
+    assert!(
+        missed
+            .take(|| 0)
+            .is_none_or(|signal| Signal::decode(&signal).is_some())
+    );
 }
 
 #[cfg(test)]
@@ -40,7 +47,10 @@ mod tests {
             let mut rng = fastrand::Rng::with_seed(seed);
             // Small numbers are valid kinds, classes and lengths.
             let bytes: Vec<u8> = (0..200).map(|_| rng.u8(..4)).collect();
-            assert!(std::panic::catch_unwind(|| feed_signals(&bytes)).is_ok(), "seed {seed}");
+            assert!(
+                std::panic::catch_unwind(|| feed_signals(&bytes)).is_ok(),
+                "seed {seed}"
+            );
         }
     }
 }

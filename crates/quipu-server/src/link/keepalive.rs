@@ -63,7 +63,12 @@ impl Keepalives {
 
     /// Shares the sending half of a link with the thread.
     pub(crate) fn share(&self, writer: impl AsyncWrite + Send + Unpin + 'static) -> SharedWriter {
-        let state = WriterState { writer: Box::new(writer), keepalive: None, unwritten: Vec::new(), sent: 0 };
+        let state = WriterState {
+            writer: Box::new(writer),
+            keepalive: None,
+            unwritten: Vec::new(),
+            sent: 0,
+        };
         let state = Arc::new(Mutex::new(state));
         let mut writers = lock(&self.watched.writers);
         writers.retain(|writer| writer.strong_count() > 0);
@@ -73,21 +78,32 @@ impl Keepalives {
 }
 
 /// Sends keepalives while the main thread misses its ticks and the process uses the CPU.
-#[expect(clippy::disallowed_methods, reason = "the thread has nothing else to do")]
+#[expect(
+    clippy::disallowed_methods,
+    reason = "the thread has nothing else to do"
+)]
 fn watch(watched: &Weak<WatchedLinks>) {
     let (mut ticks, mut blocked, mut cpu_time) = (0, Duration::ZERO, 0.0);
     loop {
         std::thread::sleep(TICK);
-        let Some(watched) = watched.upgrade() else { return };
+        let Some(watched) = watched.upgrade() else {
+            return;
+        };
         let latest = watched.ticks.load(Ordering::Relaxed);
-        blocked =
-            if std::mem::replace(&mut ticks, latest) == latest { blocked + TICK } else { Duration::ZERO };
+        blocked = if std::mem::replace(&mut ticks, latest) == latest {
+            blocked + TICK
+        } else {
+            Duration::ZERO
+        };
         if blocked.is_zero() || blocked > MAX_WORK {
             continue;
         }
         let used: f64 = cpu_times()[0].unwrap_or_default().iter().sum();
         if used - std::mem::replace(&mut cpu_time, used) >= MIN_CPU_TIME {
-            let writers: Vec<_> = lock(&watched.writers).iter().filter_map(Weak::upgrade).collect();
+            let writers: Vec<_> = lock(&watched.writers)
+                .iter()
+                .filter_map(Weak::upgrade)
+                .collect();
             for writer in writers {
                 lock(&writer).send_keepalive();
             }
@@ -112,7 +128,9 @@ impl SharedWriter {
 impl WriterState {
     /// Sends the keepalive if that needs no waiting. The link's task finds any error with its next write.
     fn send_keepalive(&mut self) {
-        let Some(keepalive) = &self.keepalive else { return };
+        let Some(keepalive) = &self.keepalive else {
+            return;
+        };
         if self.unwritten.is_empty() {
             self.unwritten.clone_from(keepalive);
             self.sent += keepalive.len();
@@ -135,7 +153,11 @@ impl WriterState {
 }
 
 impl AsyncWrite for SharedWriter {
-    fn poll_write(self: Pin<&mut Self>, context: &mut Context<'_>, bytes: &[u8]) -> Poll<io::Result<usize>> {
+    fn poll_write(
+        self: Pin<&mut Self>,
+        context: &mut Context<'_>,
+        bytes: &[u8],
+    ) -> Poll<io::Result<usize>> {
         let mut state = lock(&self.0);
         ready!(state.poll_unwritten(context))?;
         Pin::new(&mut state.writer).poll_write(context, bytes)
@@ -169,7 +191,9 @@ mod tests {
             writer.write_all(b"tch").await.unwrap();
         };
         let mut text = String::new();
-        tokio::join!(write, reader.read_to_string(&mut text)).1.unwrap();
+        tokio::join!(write, reader.read_to_string(&mut text))
+            .1
+            .unwrap();
         assert_eq!(text, "lifelifebatch");
     }
 }

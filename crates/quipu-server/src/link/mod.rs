@@ -27,7 +27,8 @@ use crate::pubsub::channels::Channels;
 use crate::pubsub::congestion::Pressure;
 use state::{EndedLink, Link};
 
-const STALLED: &str = "the site has read nothing for 6 seconds; published messages for it may be dropped";
+const STALLED: &str =
+    "the site has read nothing for 6 seconds; published messages for it may be dropped";
 
 /// The links of one shard.
 #[derive(Default)]
@@ -46,24 +47,32 @@ pub(crate) struct Links {
 
 impl Links {
     pub(crate) fn new(lost_until: Option<u64>) -> Self {
-        Self { lost_until, ..Self::default() }
+        Self {
+            lost_until,
+            ..Self::default()
+        }
     }
 
     /// Begins to remember what a member misses, unless it has had a link.
     pub(crate) fn expect(&mut self, name: NodeName) {
         if !self.active.contains_key(&name) {
-            self.ended.entry(name).or_insert_with(|| EndedLink::before_start(self.lost_until));
+            self.ended
+                .entry(name)
+                .or_insert_with(|| EndedLink::before_start(self.lost_until));
         }
     }
 
     /// Returns true if a site returns with another directory. It then cannot know what it has failed to deliver.
     pub(crate) fn is_replaced(&self, theirs: &Hello) -> bool {
-        self.directories.get(&NodeName::new(&theirs.site)).is_some_and(|known| *known != theirs.directory)
+        self.directories
+            .get(&NodeName::new(&theirs.site))
+            .is_some_and(|known| *known != theirs.directory)
     }
 
     /// Returns true if no site has missed a published message without being told.
     pub(crate) fn have_reported_all(&self) -> bool {
-        self.all().all(Link::has_reported_all) && self.ended.values().all(EndedLink::has_reported_all)
+        self.all().all(Link::has_reported_all)
+            && self.ended.values().all(EndedLink::has_reported_all)
     }
 
     /// Returns true if this site knows of any other.
@@ -108,8 +117,15 @@ impl Links {
     /// Adds a link to the site that has sent this hello. Returns the notification for its writer.
     pub(crate) fn add(&mut self, theirs: &Hello, is_encrypted: bool) -> Rc<Notify> {
         let name = NodeName::new(&theirs.site);
-        let previous = self.ended.remove(&name).unwrap_or_else(|| EndedLink::before_start(self.lost_until));
-        let previous = if theirs.role == Role::Witness { EndedLink::default() } else { previous };
+        let previous = self
+            .ended
+            .remove(&name)
+            .unwrap_or_else(|| EndedLink::before_start(self.lost_until));
+        let previous = if theirs.role == Role::Witness {
+            EndedLink::default()
+        } else {
+            previous
+        };
         let link = Link::new(theirs.formats.1, is_encrypted, previous);
         if theirs.role == Role::Witness {
             self.witnesses.insert(name);
@@ -143,28 +159,53 @@ impl Links {
 
     /// Returns the memory of the messages to and from other sites, in bytes.
     pub(crate) fn memory(&self) -> usize {
-        self.all().map(Link::memory).chain(self.ended.values().map(EndedLink::memory)).sum()
+        self.all()
+            .map(Link::memory)
+            .chain(self.ended.values().map(EndedLink::memory))
+            .sum()
     }
 
     pub(crate) fn pressure(&self) -> Pressure {
-        self.all().map(Link::pressure).fold(Pressure::default(), Pressure::or)
+        self.all()
+            .map(Link::pressure)
+            .fold(Pressure::default(), Pressure::or)
     }
 
     /// Returns true if some queues are full, and their sites have no receivers of a message.
-    pub(crate) fn bypasses_full_queues(&self, message: Publication<'_>, audience: &Audience) -> bool {
-        let mut full = self.iter().filter(|(_, link)| link.pressure().is_full).peekable();
+    pub(crate) fn bypasses_full_queues(
+        &self,
+        message: Publication<'_>,
+        audience: &Audience,
+    ) -> bool {
+        let mut full = self
+            .iter()
+            .filter(|(_, link)| link.pressure().is_full)
+            .peekable();
         full.peek().is_some()
             && full.all(|(name, _)| !audience.may_receive(name, message.kind, message.channel))
     }
 
     /// Queues a published message for all linked sites, and accounts for it at the others.
-    pub(crate) fn publish(&mut self, message: Publication<'_>, audience: &Audience, channels: &Channels) {
-        for (name, link) in self.active.iter_mut().filter(|(name, _)| !self.witnesses.contains(name)) {
+    pub(crate) fn publish(
+        &mut self,
+        message: Publication<'_>,
+        audience: &Audience,
+        channels: &Channels,
+    ) {
+        for (name, link) in self
+            .active
+            .iter_mut()
+            .filter(|(name, _)| !self.witnesses.contains(name))
+        {
             link.publish(*name, message, audience, channels);
         }
         for (name, ended) in &mut self.ended {
             ended.miss(message.channel);
-            channels.count_dropped(u64::from(audience.has_receiver(*name, message.kind, message.channel)));
+            channels.count_dropped(u64::from(audience.has_receiver(
+                *name,
+                message.kind,
+                message.channel,
+            )));
         }
     }
 }

@@ -48,7 +48,10 @@ pub(crate) struct SendQueues {
 
 impl SendQueues {
     pub(crate) fn new(has_chunks: bool) -> Self {
-        Self { sends_whole: !has_chunks, ..Self::default() }
+        Self {
+            sends_whole: !has_chunks,
+            ..Self::default()
+        }
     }
 
     pub(crate) fn push(&mut self, class: Class, message: impl Into<Rope>) {
@@ -69,7 +72,8 @@ impl SendQueues {
     /// Lets the unstamped messages be sent, after their stamp. They need none if the last one covers them.
     pub(crate) fn stamp(&mut self, stamp: Option<Vec<u8>>) {
         let messages = std::mem::take(&mut self.unstamped);
-        self.by_class[Class::PubSub as usize].memory -= messages.iter().map(memory_of).sum::<usize>();
+        self.by_class[Class::PubSub as usize].memory -=
+            messages.iter().map(memory_of).sum::<usize>();
         stamp
             .into_iter()
             .map(Rope::from)
@@ -106,13 +110,18 @@ impl SendQueues {
 
     /// Skips the first `received` bytes of the frame that begins with `prefix`, when its turn comes.
     pub(crate) fn resume(&mut self, prefix: &[u8], received: u64) {
-        self.resume = usize::try_from(received).ok().map(|received| (prefix.to_vec(), received));
+        self.resume = usize::try_from(received)
+            .ok()
+            .map(|received| (prefix.to_vec(), received));
     }
 
     /// Takes all heartbeats and about `room` bytes of others. `position` counts the bytes sent so far.
     pub(crate) fn take(&mut self, room: usize, position: u64) -> io::Result<Vec<u8>> {
         // A batch that grows is copied. A frame is usually most of it, and the last turn can exceed the room.
-        let frame = self.by_class[Class::Data as usize].messages.front().map_or(0, Rope::len);
+        let frame = self.by_class[Class::Data as usize]
+            .messages
+            .front()
+            .map_or(0, Rope::len);
         let mut batch = Vec::with_capacity(frame.min(room) + frame.min(2 * CHUNK));
         while self.has(Class::Heartbeat) {
             batch = self.append(Class::Heartbeat, batch, position)?;
@@ -153,19 +162,29 @@ impl SendQueues {
     /// Appends the next message or chunk of a class.
     fn append(&mut self, class: Class, batch: Vec<u8>, position: u64) -> io::Result<Vec<u8>> {
         let queue = &mut self.by_class[class as usize];
-        let Some(message) = queue.messages.front() else { return Ok(batch) };
+        let Some(message) = queue.messages.front() else {
+            return Ok(batch);
+        };
         let batch = if self.sends_whole || message.len() <= CHUNK {
             frame(batch, message)?
         } else {
             let is_known = |(prefix, received): &mut (Vec<u8>, usize)| {
                 queue.offset == 0 && message.starts_with(prefix) && *received < message.len()
             };
-            let offset = self.resume.take_if(is_known).map_or(queue.offset, |(_, received)| received);
+            let offset = self
+                .resume
+                .take_if(is_known)
+                .map_or(queue.offset, |(_, received)| received);
             let piece = message.piece_at(offset);
             let bytes = Bytes::new(&piece[..piece.len().min(CHUNK)]);
             queue.offset = offset + bytes.len();
             let length = message.len() as u64;
-            let chunk = Signal::Chunk { class: class as u8, offset: offset as u64, length, bytes };
+            let chunk = Signal::Chunk {
+                class: class as u8,
+                offset: offset as u64,
+                length,
+                bytes,
+            };
             let batch = frame_with(batch, |batch| chunk.append_to(batch))?;
             if queue.offset < message.len() {
                 return Ok(batch);
@@ -176,7 +195,8 @@ impl SendQueues {
         queue.small -= small_memory_of(message);
         match queue.messages.pop_front() {
             Some(sent) if class == Class::PubSub => {
-                self.unacked.push_back((position + batch.len() as u64, sent));
+                self.unacked
+                    .push_back((position + batch.len() as u64, sent));
             }
             Some(sent) => queue.memory -= memory_of(&sent),
             None => {}
@@ -189,7 +209,11 @@ impl SendQueues {
 }
 
 fn small_memory_of(message: &Rope) -> usize {
-    if message.len() <= CHUNK { memory_of(message) } else { 0 }
+    if message.len() <= CHUNK {
+        memory_of(message)
+    } else {
+        0
+    }
 }
 
 fn memory_of(message: &Rope) -> usize {

@@ -39,7 +39,10 @@ const MAX_WHOLE: usize = 1 << 30;
 const STALL_TIMEOUT: u64 = 6000;
 
 /// A connection to another site.
-#[expect(clippy::struct_excessive_bools, reason = "they do not depend on each other")]
+#[expect(
+    clippy::struct_excessive_bools,
+    reason = "they do not depend on each other"
+)]
 #[derive(Default)]
 pub(crate) struct Link {
     is_encrypted: bool,
@@ -86,7 +89,10 @@ pub(super) struct EndedLink {
 
 /// The state of this site at the time of a batch.
 #[derive(Clone, Copy)]
-#[expect(clippy::struct_excessive_bools, reason = "they do not depend on each other")]
+#[expect(
+    clippy::struct_excessive_bools,
+    reason = "they do not depend on each other"
+)]
 pub(crate) struct SiteStatus {
     pub(crate) is_overloaded: bool,
     /// True while a script runs.
@@ -122,7 +128,11 @@ impl Link {
     /// Begins a link to a site that reads formats up to `newest`.
     pub(super) fn new(newest: u8, is_encrypted: bool, previous: EndedLink) -> Self {
         let has_signals = newest >= SIGNALS;
-        let EndedLink { missed, chunks, .. } = if has_signals { previous } else { EndedLink::default() };
+        let EndedLink { missed, chunks, .. } = if has_signals {
+            previous
+        } else {
+            EndedLink::default()
+        };
         let mut queues = SendQueues::new(has_signals);
         if let Some(resume) = chunks.resume() {
             queues.push(Class::Heartbeat, resume.encode());
@@ -141,16 +151,34 @@ impl Link {
     }
 
     /// Ends the link, and accounts for the published messages that are lost with it in both directions.
-    pub(super) fn finish(self, name: NodeName, audience: &Audience, channels: &Channels) -> EndedLink {
-        let Self { queues, mut chunks, mut missed, is_closing, .. } = self;
+    pub(super) fn finish(
+        self,
+        name: NodeName,
+        audience: &Audience,
+        channels: &Channels,
+    ) -> EndedLink {
+        let Self {
+            queues,
+            mut chunks,
+            mut missed,
+            is_closing,
+            ..
+        } = self;
         let now = steady();
-        let lost = queues.undelivered().filter_map(|message| missed.note_undelivered(message, now));
-        let awaited = lost.filter(|message| audience.may_receive(name, message.kind, message.channel));
+        let lost = queues
+            .undelivered()
+            .filter_map(|message| missed.note_undelivered(message, now));
+        let awaited =
+            lost.filter(|message| audience.may_receive(name, message.kind, message.channel));
         channels.count_dropped(awaited.count() as u64);
         // The other site may have crashed, and could then never say what it has dropped.
         channels.end_source(name, !is_closing);
         chunks.interrupt();
-        EndedLink { missed, chunks, since: now }
+        EndedLink {
+            missed,
+            chunks,
+            since: now,
+        }
     }
 
     /// Returns true if the other site is stopping, and has sent all published messages.
@@ -185,7 +213,9 @@ impl Link {
 
     /// Returns the memory of the published messages that the other site has not delivered yet.
     const fn queued(&self) -> usize {
-        self.queues.memory_of(Class::PubSub).saturating_add(self.held_there)
+        self.queues
+            .memory_of(Class::PubSub)
+            .saturating_add(self.held_there)
     }
 
     /// Makes the link end. Its tasks find the reason with [`Link::check`].
@@ -194,12 +224,17 @@ impl Link {
     }
 
     fn fail(&mut self, text: &str) {
-        self.close(Reason { text: text.to_owned(), is_for_both: false });
+        self.close(Reason {
+            text: text.to_owned(),
+            is_for_both: false,
+        });
     }
 
     /// Returns the reason for which the link ends, if there is one.
     pub(crate) fn check(&mut self) -> io::Result<()> {
-        self.end.take().map_or(Ok(()), |reason| Err(link_error(reason)))
+        self.end
+            .take()
+            .map_or(Ok(()), |reason| Err(link_error(reason)))
     }
 
     /// Applies the timeouts and limits. Returns true if the link has just stalled.
@@ -218,7 +253,8 @@ impl Link {
         let class = Class::of(beginning);
         if !self.has_signals && message.len() > MAX_WHOLE {
             self.fail("a message exceeds 1 GB, which the site's release cannot receive: install the newer Quipu there");
-        } else if !(Message::is_periodic(beginning) && self.queues.memory_of(class) >= MAX_PERIODIC) {
+        } else if !(Message::is_periodic(beginning) && self.queues.memory_of(class) >= MAX_PERIODIC)
+        {
             self.queues.push(class, message);
         }
     }
@@ -293,17 +329,29 @@ impl Link {
 
     /// Returns the number of published messages that the site has not acknowledged.
     pub(crate) fn undelivered(&self) -> usize {
-        self.queues.undelivered().filter(|message| is_published(message)).count()
+        self.queues
+            .undelivered()
+            .filter(|message| is_published(message))
+            .count()
     }
 
     /// Returns true if the site has every published message, or knows that it has missed it.
     pub(super) fn has_reported_all(&self) -> bool {
-        let is_loss = |message: &[u8]| matches!(Signal::decode(message), Some(Signal::Dropped { .. }));
-        self.missed.is_empty() && !self.queues.undelivered().any(|it| is_published(it) || is_loss(it))
+        let is_loss =
+            |message: &[u8]| matches!(Signal::decode(message), Some(Signal::Dropped { .. }));
+        self.missed.is_empty()
+            && !self
+                .queues
+                .undelivered()
+                .any(|it| is_published(it) || is_loss(it))
     }
 
     pub(crate) fn room(&mut self, now: u64) -> usize {
-        if self.has_signals { self.window.room(now) } else { usize::MAX }
+        if self.has_signals {
+            self.window.room(now)
+        } else {
+            usize::MAX
+        }
     }
 
     /// Returns true if a regular heartbeat is due. Heartbeats bypass the window; a full one allows no others.
@@ -317,7 +365,10 @@ impl Link {
         // The site's first messages say what it already has.
         let is_new = self.has_signals && self.received == 0;
         let has_data = is_new || self.queues.has(Class::Data);
-        Backlog { has_data, has_requests: self.queues.has(Class::Request) }
+        Backlog {
+            has_data,
+            has_requests: self.queues.has(Class::Request),
+        }
     }
 
     /// Takes all heartbeats and about `room` bytes of other messages.
@@ -327,15 +378,27 @@ impl Link {
         status: SiteStatus,
         now: u64,
     ) -> io::Result<(Vec<u8>, AfterBatch)> {
-        let SiteStatus { is_overloaded, is_busy, may_evict, is_idle, held } = status;
+        let SiteStatus {
+            is_overloaded,
+            is_busy,
+            may_evict,
+            is_idle,
+            held,
+        } = status;
         let had_backlog = self.queues.has(Class::Data) || self.queues.has(Class::Request);
         if self.has_signals && std::mem::replace(&mut self.held_here, held) != held {
-            self.queues.push(Class::Heartbeat, Signal::Holding(held as u64).encode());
+            self.queues
+                .push(Class::Heartbeat, Signal::Holding(held as u64).encode());
         }
         let mut bytes = self.queues.take(room.min(2 * BATCH), self.window.sent())?;
         if self.has_signals {
             self.acknowledged = self.received;
-            let ack = Signal::Ack { received: self.received, is_overloaded, is_busy, may_evict };
+            let ack = Signal::Ack {
+                received: self.received,
+                is_overloaded,
+                is_busy,
+                may_evict,
+            };
             bytes = frame(bytes, &ack.encode())?;
         }
         self.window.send(bytes.len(), now);
@@ -353,10 +416,21 @@ impl Link {
     /// Returns the message that says that this site is alive but busy, if the other one knows it.
     pub(crate) fn keepalive(
         &self,
-        SiteStatus { is_overloaded, may_evict, .. }: SiteStatus,
+        SiteStatus {
+            is_overloaded,
+            may_evict,
+            ..
+        }: SiteStatus,
     ) -> Option<Vec<u8>> {
-        let ack = Signal::Ack { received: self.acknowledged, is_overloaded, is_busy: true, may_evict };
-        self.has_signals.then(|| frame(Vec::new(), &ack.encode()).ok()).flatten()
+        let ack = Signal::Ack {
+            received: self.acknowledged,
+            is_overloaded,
+            is_busy: true,
+            may_evict,
+        };
+        self.has_signals
+            .then(|| frame(Vec::new(), &ack.encode()).ok())
+            .flatten()
     }
 
     /// Counts the bytes of [keepalives](Self::keepalive), which the other site acknowledges like any others.
@@ -394,7 +468,13 @@ impl Link {
 
     /// Handles a chunk or a signal about the link. Returns other complete messages.
     pub(crate) fn receive(&mut self, mut message: Vec<u8>) -> io::Result<Received> {
-        if let Some(Signal::Chunk { class, offset, length, bytes }) = Signal::decode(&message) {
+        if let Some(Signal::Chunk {
+            class,
+            offset,
+            length,
+            bytes,
+        }) = Signal::decode(&message)
+        {
             let Some(whole) = self.chunks.add(class, offset, length, bytes)? else {
                 return Ok(Received::Handled);
             };
@@ -414,7 +494,12 @@ impl Link {
     /// Handles a signal. Returns `None` for one that has its place among the published messages.
     fn receive_signal(&mut self, signal: &Signal<'_>) -> io::Result<Option<Received>> {
         match *signal {
-            Signal::Ack { received, is_overloaded, is_busy, may_evict } => {
+            Signal::Ack {
+                received,
+                is_overloaded,
+                is_busy,
+                may_evict,
+            } => {
                 let was_waiting = self.window.room(steady()) == 0 || !self.queues.is_empty();
                 self.acknowledge(received);
                 self.is_overloaded = is_overloaded;
@@ -429,7 +514,9 @@ impl Link {
                 self.is_closing = true;
                 self.wake.notify_one();
             }
-            Signal::Holding(bytes) => self.held_there = usize::try_from(bytes).unwrap_or(usize::MAX),
+            Signal::Holding(bytes) => {
+                self.held_there = usize::try_from(bytes).unwrap_or(usize::MAX)
+            }
             Signal::After { .. } | Signal::Barrier(_) | Signal::Dropped { .. } => return Ok(None),
             // A chunk contains no chunk.
             Signal::Chunk { .. } => return Err(damaged()),
@@ -441,7 +528,10 @@ impl Link {
 impl EndedLink {
     /// Stands for the link of an earlier run, which may have lost any message up to a steady time.
     pub(super) fn before_start(lost_until: Option<u64>) -> Self {
-        Self { missed: Missed::until(lost_until), ..Self::default() }
+        Self {
+            missed: Missed::until(lost_until),
+            ..Self::default()
+        }
     }
 
     pub(super) fn has_reported_all(&self) -> bool {

@@ -10,11 +10,18 @@ use crate::pubsub::missed::Missed;
 
 fn frame(size: usize) -> Vec<u8> {
     let mut rng = fastrand::Rng::with_seed(size as u64);
-    Message::Frame(Bytes::new(&(0..size).map(|_| rng.u8(..)).collect::<Vec<_>>())).encode()
+    Message::Frame(Bytes::new(
+        &(0..size).map(|_| rng.u8(..)).collect::<Vec<_>>(),
+    ))
+    .encode()
 }
 
 fn published(channel: &[u8], size: usize) -> Vec<u8> {
-    Message::Published { channel: Bytes::new(channel), payload: Bytes::new(&vec![0; size]) }.encode()
+    Message::Published {
+        channel: Bytes::new(channel),
+        payload: Bytes::new(&vec![0; size]),
+    }
+    .encode()
 }
 
 /// Returns the messages that a batch completes.
@@ -23,7 +30,12 @@ fn receive(chunks: &mut Chunks, mut batch: &[u8]) -> Vec<Vec<u8>> {
     while let Some((length, rest)) = batch.split_first_chunk() {
         let (message, rest) = rest.split_at(u32::from_le_bytes(*length) as usize);
         match Signal::decode(message) {
-            Some(Signal::Chunk { class, offset, length, bytes }) => {
+            Some(Signal::Chunk {
+                class,
+                offset,
+                length,
+                bytes,
+            }) => {
                 messages.extend(chunks.add(class, offset, length, bytes).unwrap());
             }
             _ => messages.push(message.to_vec()),
@@ -37,8 +49,13 @@ fn receive(chunks: &mut Chunks, mut batch: &[u8]) -> Vec<Vec<u8>> {
 fn small_messages_overtake_large_ones_of_other_classes() {
     let mut queues = SendQueues::new(true);
     let mut chunks = Chunks::default();
-    let messages =
-        [frame(20 * CHUNK), frame(1), published(b"a", 10 * CHUNK), Message::Stuck.encode(), vec![0]];
+    let messages = [
+        frame(20 * CHUNK),
+        frame(1),
+        published(b"a", 10 * CHUNK),
+        Message::Stuck.encode(),
+        vec![0],
+    ];
     for message in &messages {
         queues.push(Class::of(message), message.clone());
     }
@@ -51,7 +68,10 @@ fn small_messages_overtake_large_ones_of_other_classes() {
     }
     assert!(received.iter().eq([3, 2, 0, 1].map(|at| &messages[at])));
     queues.acknowledge(u64::MAX);
-    assert_eq!((queues.memory(), queues.small_memory(), chunks.memory()), (0, 0, 0));
+    assert_eq!(
+        (queues.memory(), queues.small_memory(), chunks.memory()),
+        (0, 0, 0)
+    );
 }
 
 #[test]
@@ -83,7 +103,13 @@ fn a_frame_crosses_links_that_each_carry_only_a_part() {
 
 #[test]
 fn chunks_that_do_not_fit_are_refused() {
-    for (class, offset, length) in [(9, 0, 9), (2, 1, 9), (2, u64::MAX, 9), (2, 0, 1), (2, 0, u64::MAX)] {
+    for (class, offset, length) in [
+        (9, 0, 9),
+        (2, 1, 9),
+        (2, u64::MAX, 9),
+        (2, 0, 1),
+        (2, 0, u64::MAX),
+    ] {
         assert!(Chunks::default().add(class, offset, length, b"ab").is_err());
     }
 }
@@ -100,8 +126,25 @@ fn unacknowledged_messages_and_signals_count_as_missed() {
     queues.take(CHUNK, position).unwrap();
     queues.push(Class::PubSub, published(b"queued", 1));
     queues.acknowledge(position);
-    assert_eq!(queues.undelivered().filter_map(|message| missed.note_undelivered(message, 5)).count(), 2);
+    assert_eq!(
+        queues
+            .undelivered()
+            .filter_map(|message| missed.note_undelivered(message, 5))
+            .count(),
+        2
+    );
     missed.note(&vec![0; 2 << 20], 6);
-    let channels = ["noticed", "queued", "sent"].map(|name| (Bytes::new(name.as_bytes()), 2)).to_vec();
-    assert_eq!(missed.take(|| 7), Some(Signal::Dropped { channels, unlisted: Some(1) }.encode()));
+    let channels = ["noticed", "queued", "sent"]
+        .map(|name| (Bytes::new(name.as_bytes()), 2))
+        .to_vec();
+    assert_eq!(
+        missed.take(|| 7),
+        Some(
+            Signal::Dropped {
+                channels,
+                unlisted: Some(1)
+            }
+            .encode()
+        )
+    );
 }

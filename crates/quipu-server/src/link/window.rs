@@ -28,7 +28,10 @@ pub(crate) struct Window {
 
 impl Window {
     pub(crate) fn new(now: u64) -> Self {
-        Self { last_progress: now, ..Self::default() }
+        Self {
+            last_progress: now,
+            ..Self::default()
+        }
     }
 
     /// Returns the number of bytes sent since the handshake.
@@ -43,8 +46,13 @@ impl Window {
 
     pub(crate) fn room(&mut self, now: u64) -> usize {
         self.trim(now);
-        let delivered = self.history.front().map_or(0, |(_, before)| self.acked - before);
-        let room = (MIN_WINDOW + delivered).min(MAX_WINDOW).saturating_sub(self.sent - self.acked);
+        let delivered = self
+            .history
+            .front()
+            .map_or(0, |(_, before)| self.acked - before);
+        let room = (MIN_WINDOW + delivered)
+            .min(MAX_WINDOW)
+            .saturating_sub(self.sent - self.acked);
         usize::try_from(room).unwrap_or(usize::MAX)
     }
 
@@ -70,7 +78,11 @@ impl Window {
 
     fn trim(&mut self, now: u64) {
         let horizon = 2 * self.min_round_trip.unwrap_or(0) + SLACK;
-        while self.history.pop_front_if(|(time, _)| *time + horizon < now).is_some() {}
+        while self
+            .history
+            .pop_front_if(|(time, _)| *time + horizon < now)
+            .is_some()
+        {}
     }
 }
 
@@ -88,14 +100,20 @@ mod tests {
             delivered.push(window.sent().min(delivered[now - 1] + bytes_per_ms));
             window.acknowledge(delivered[now.saturating_sub(round_trip)], now as u64);
         }
-        (delivered[10_000] / bytes_per_ms / 100, (window.sent() - delivered[10_000]) / bytes_per_ms)
+        (
+            delivered[10_000] / bytes_per_ms / 100,
+            (window.sent() - delivered[10_000]) / bytes_per_ms,
+        )
     }
 
     #[test]
     fn a_link_is_filled_without_a_long_queue() {
         for (bytes_per_ms, round_trip) in [(1000, 1), (1000, 200), (50_000, 150), (1_000_000, 1)] {
             let (percent, delay) = saturate(bytes_per_ms, round_trip);
-            assert!(percent > 85 && delay < 1000, "{bytes_per_ms} {round_trip}: {percent} %, {delay} ms");
+            assert!(
+                percent > 85 && delay < 1000,
+                "{bytes_per_ms} {round_trip}: {percent} %, {delay} ms"
+            );
         }
     }
 }

@@ -23,7 +23,10 @@ pub(super) struct EventCollector {
 impl EventCollector {
     pub(super) fn new() -> Self {
         let lines = Arc::default();
-        Self { dispatch: Dispatch::new(LineSubscriber(Arc::clone(&lines))), lines }
+        Self {
+            dispatch: Dispatch::new(LineSubscriber(Arc::clone(&lines))),
+            lines,
+        }
     }
 
     /// Does the work, and returns a line for each of its events.
@@ -46,7 +49,12 @@ impl Subscriber for LineSubscriber {
     }
 
     fn event(&self, event: &Event<'_>) {
-        let module = event.metadata().target().split("::").nth(1).unwrap_or(SOURCE);
+        let module = event
+            .metadata()
+            .target()
+            .split("::")
+            .nth(1)
+            .unwrap_or(SOURCE);
         let mut line = EventLine(format!("{module}:"));
         event.record(&mut line);
         lock(&self.0).push(line.0);

@@ -27,7 +27,10 @@ pub(crate) struct Durations {
 
 impl Default for Durations {
     fn default() -> Self {
-        Self { are_kept: true, shown: vec![50.0, 99.0, 99.9] }
+        Self {
+            are_kept: true,
+            shown: vec![50.0, 99.0, 99.9],
+        }
     }
 }
 
@@ -61,7 +64,10 @@ pub(crate) struct Calls {
 impl CommandStats {
     /// Resets all counts, and keeps the settings.
     pub(crate) fn reset(&mut self) {
-        *self = Self { durations: std::mem::take(&mut self.durations), ..Self::default() };
+        *self = Self {
+            durations: std::mem::take(&mut self.durations),
+            ..Self::default()
+        };
     }
 
     /// Counts a call. Returns true if it must be timed.
@@ -69,7 +75,11 @@ impl CommandStats {
     pub(crate) fn count(&mut self, command: &'static CommandSpec) -> bool {
         self.calls += 1;
         let is_next = self.calls.is_multiple_of(SAMPLE_INTERVAL);
-        if !is_next && self.latest.is_some_and(|latest| std::ptr::eq(latest, command)) {
+        if !is_next
+            && self
+                .latest
+                .is_some_and(|latest| std::ptr::eq(latest, command))
+        {
             self.repeated += 1;
             return false;
         }
@@ -128,7 +138,10 @@ impl CommandStats {
     /// Counts an error. `reply` begins with it.
     #[cold]
     pub(crate) fn note_error(&mut self, reply: &[u8]) {
-        let code = reply[1..].split(|letter| b" \r".contains(letter)).next().unwrap_or_default();
+        let code = reply[1..]
+            .split(|letter| b" \r".contains(letter))
+            .next()
+            .unwrap_or_default();
         let code = String::from_utf8_lossy(code).into_owned();
         if self.errors.len() < MAX_ERROR_CODES || self.errors.contains_key(&code) {
             *self.errors.entry(code).or_default() += 1;
@@ -145,34 +158,64 @@ impl CommandStats {
 
     /// Writes the section `Commandstats` of `INFO`.
     pub(crate) fn write_calls(&self, text: &mut String) -> fmt::Result {
-        self.commands().try_for_each(|calls @ Calls { name, count, refused, failed, .. }| {
-            write!(text, "cmdstat_{name}:calls={count},usec={:.0},", calls.micros())?;
-            write!(
-                text,
-                "usec_per_call={:.2},rejected_calls={refused},failed_calls={failed}\r\n",
-                calls.mean()
-            )
-        })
+        self.commands().try_for_each(
+            |calls @ Calls {
+                 name,
+                 count,
+                 refused,
+                 failed,
+                 ..
+             }| {
+                write!(
+                    text,
+                    "cmdstat_{name}:calls={count},usec={:.0},",
+                    calls.micros()
+                )?;
+                write!(
+                    text,
+                    "usec_per_call={:.2},rejected_calls={refused},failed_calls={failed}\r\n",
+                    calls.mean()
+                )
+            },
+        )
     }
 
     /// Writes the section `Latencystats` of `INFO`.
     pub(crate) fn write_latencies(&self, text: &mut String) -> fmt::Result {
-        self.commands().filter(|calls| calls.durations != [0; BUCKETS]).try_for_each(|calls| {
-            let show = |percent: &f64| format!("p{percent}={:.3}", calls.duration(percent / 100.0));
-            let shown: Vec<_> = self.durations.shown.iter().map(show).collect();
-            write!(text, "latency_percentiles_usec_{}:{}\r\n", calls.name, shown.join(","))
-        })
+        self.commands()
+            .filter(|calls| calls.durations != [0; BUCKETS])
+            .try_for_each(|calls| {
+                let show =
+                    |percent: &f64| format!("p{percent}={:.3}", calls.duration(percent / 100.0));
+                let shown: Vec<_> = self.durations.shown.iter().map(show).collect();
+                write!(
+                    text,
+                    "latency_percentiles_usec_{}:{}\r\n",
+                    calls.name,
+                    shown.join(",")
+                )
+            })
     }
 
     /// Writes the section `Errorstats` of `INFO`.
     pub(crate) fn write_errors(&self, text: &mut String) -> fmt::Result {
-        self.errors.iter().try_for_each(|(code, count)| write!(text, "errorstat_{code}:count={count}\r\n"))
+        self.errors
+            .iter()
+            .try_for_each(|(code, count)| write!(text, "errorstat_{code}:count={count}\r\n"))
     }
 }
 
 impl Calls {
     const fn new(name: &'static str) -> Self {
-        Self { name, count: 0, timed: 0, nanos: 0, refused: 0, failed: 0, durations: [0; BUCKETS] }
+        Self {
+            name,
+            count: 0,
+            timed: 0,
+            nanos: 0,
+            refused: 0,
+            failed: 0,
+            durations: [0; BUCKETS],
+        }
     }
 
     pub(crate) const fn name(&self) -> &'static str {
@@ -199,7 +242,11 @@ impl Calls {
 
     /// Returns the number of timed calls that ended within some microseconds.
     pub(crate) fn within(&self, micros: f64) -> u64 {
-        let buckets = self.durations.iter().enumerate().filter(|(at, _)| end(*at) <= 1000.0 * micros);
+        let buckets = self
+            .durations
+            .iter()
+            .enumerate()
+            .filter(|(at, _)| end(*at) <= 1000.0 * micros);
         buckets.map(|(_, count)| u64::from(*count)).sum()
     }
 
@@ -243,7 +290,11 @@ fn bucket(nanos: u64) -> usize {
 /// Returns the end of a bucket in nanoseconds.
 fn end(bucket: usize) -> f64 {
     let (doublings, quarter) = (bucket / 4, bucket % 4);
-    if bucket < 4 { bucket as f64 } else { (5 + quarter) as f64 * (doublings as f64 - 2.0).exp2() }
+    if bucket < 4 {
+        bucket as f64
+    } else {
+        (5 + quarter) as f64 * (doublings as f64 - 2.0).exp2()
+    }
 }
 
 #[cfg(test)]
@@ -254,7 +305,10 @@ mod tests {
     fn a_duration_is_at_most_a_quarter_below_the_end_of_its_bucket() {
         for nanos in (0..5000).chain((0..60).map(|doublings| 1 << doublings)) {
             let end = end(bucket(nanos));
-            assert!(nanos as f64 <= end && end <= 1.25 * nanos as f64, "{nanos} ends at {end}");
+            assert!(
+                nanos as f64 <= end && end <= 1.25 * nanos as f64,
+                "{nanos} ends at {end}"
+            );
         }
     }
 
@@ -272,7 +326,11 @@ mod tests {
         usage.note_error(b"-WRONGTYPE Operation\r\n");
         let get = usage.commands().next().unwrap();
         assert!((get.micros() - 500_500.0).abs() < 1.0);
-        assert!((495.0..640.0).contains(&get.duration(0.5)), "{}", get.duration(0.5));
+        assert!(
+            (495.0..640.0).contains(&get.duration(0.5)),
+            "{}",
+            get.duration(0.5)
+        );
         assert_eq!(get.doublings().last(), Some(&(2048, 1000)));
         let mut text = String::new();
         usage.write_calls(&mut text).unwrap();

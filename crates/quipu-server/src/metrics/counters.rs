@@ -36,7 +36,8 @@ impl Rates {
         let (since, before) = self.measured;
         let is_due = now >= since + 1000;
         if is_due {
-            self.latest = std::array::from_fn(|at| (totals[at] - before[at]) * 1000 / (now - since));
+            self.latest =
+                std::array::from_fn(|at| (totals[at] - before[at]) * 1000 / (now - since));
             self.measured = (now, totals);
         }
         is_due
@@ -57,8 +58,15 @@ pub(crate) struct HttpCounters {
 
 impl HttpCounters {
     /// The codes of the errors that tokens, limits and states cause.
-    pub(crate) const REFUSALS: [&str; 7] =
-        ["BADSTATE", "BADTOKEN", "EXPIRED", "NOPERM", "RATELIMIT", "REMOVED", "TOOLARGE"];
+    pub(crate) const REFUSALS: [&str; 7] = [
+        "BADSTATE",
+        "BADTOKEN",
+        "EXPIRED",
+        "NOPERM",
+        "RATELIMIT",
+        "REMOVED",
+        "TOOLARGE",
+    ];
 
     /// Counts a request that failed with an error code.
     pub(crate) fn note_error(&mut self, code: &str) {

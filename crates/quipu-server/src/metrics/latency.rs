@@ -26,7 +26,10 @@ const EVENTS: [(&str, &str); 5] = [
         "Commands were slow. SLOWLOG GET lists them. Commands that iterate over the keyspace or a large key take time in \
          proportion to its size: use SCAN, HSCAN, SSCAN and ranges.",
     ),
-    ("eviction-cycle", "Eviction was slow. Raise maxmemory, or write smaller values."),
+    (
+        "eviction-cycle",
+        "Eviction was slow. Raise maxmemory, or write smaller values.",
+    ),
     (
         "expire-cycle",
         "Removing expired keys was slow. Give different TTLs to keys that are written together.",
@@ -103,14 +106,20 @@ impl Latency {
     }
 
     pub(crate) fn find(&self, name: &[u8]) -> Option<(&'static str, &LatencyEvent)> {
-        self.events().find(|(event, _)| name.eq_ignore_ascii_case(event.as_bytes()))
+        self.events()
+            .find(|(event, _)| name.eq_ignore_ascii_case(event.as_bytes()))
     }
 
     /// Forgets the named events, or all. Returns their number.
     pub(crate) fn reset(&mut self, names: &[&[u8]]) -> usize {
         let before = self.events.len();
-        let is_named = |event: &str| names.iter().any(|name| name.eq_ignore_ascii_case(event.as_bytes()));
-        self.events.retain(|event, _| !names.is_empty() && !is_named(event));
+        let is_named = |event: &str| {
+            names
+                .iter()
+                .any(|name| name.eq_ignore_ascii_case(event.as_bytes()))
+        };
+        self.events
+            .retain(|event, _| !names.is_empty() && !is_named(event));
         before - self.events.len()
     }
 
@@ -127,9 +136,15 @@ impl Latency {
         for (name, event @ LatencyEvent { max, .. }) in self.events() {
             let count = event.samples.len() as u64;
             let mean = event.samples.iter().map(|(_, millis)| millis).sum::<u64>() / count.max(1);
-            let advice = EVENTS.iter().find(|(known, _)| *known == name).map_or("", |(_, advice)| advice);
+            let advice = EVENTS
+                .iter()
+                .find(|(known, _)| *known == name)
+                .map_or("", |(_, advice)| advice);
             // Writing to a string does not fail.
-            let _ = writeln!(text, "{name}: {count} times, {mean} ms on average, {max} ms at most. {advice}");
+            let _ = writeln!(
+                text,
+                "{name}: {count} times, {mean} ms on average, {max} ms at most. {advice}"
+            );
         }
         text
     }
@@ -147,22 +162,38 @@ impl LatencyEvent {
 
     /// Draws the latest samples, with their age below. `now` is the time in seconds.
     pub(crate) fn graph(&self, name: &str, now: u64) -> Result<String, fmt::Error> {
-        let samples: Vec<_> =
-            self.samples.iter().skip(self.samples.len().saturating_sub(COLUMNS)).copied().collect();
+        let samples: Vec<_> = self
+            .samples
+            .iter()
+            .skip(self.samples.len().saturating_sub(COLUMNS))
+            .copied()
+            .collect();
         let durations = || samples.iter().map(|(_, millis)| *millis);
         let low = durations().min().unwrap_or(0);
         let high = durations().max().unwrap_or(0);
         let mut text = String::new();
-        writeln!(text, "{name} - high {high} ms, low {low} ms (all time high {} ms)", self.max)?;
+        writeln!(
+            text,
+            "{name} - high {high} ms, low {low} ms (all time high {} ms)",
+            self.max
+        )?;
         writeln!(text, "{}", "-".repeat(COLUMNS))?;
         for row in (0..ROWS).rev() {
             let is_filled = |millis: u64| (millis - low) * (ROWS - 1) / (high - low).max(1) >= row;
-            let line: String = durations().map(|millis| if is_filled(millis) { '#' } else { ' ' }).collect();
+            let line: String = durations()
+                .map(|millis| if is_filled(millis) { '#' } else { ' ' })
+                .collect();
             writeln!(text, "{}", line.trim_end())?;
         }
-        let ages: Vec<String> = samples.iter().map(|(second, _)| age(now.saturating_sub(*second))).collect();
+        let ages: Vec<String> = samples
+            .iter()
+            .map(|(second, _)| age(now.saturating_sub(*second)))
+            .collect();
         for row in 0..ages.iter().map(String::len).max().unwrap_or(0) {
-            let line: String = ages.iter().map(|age| age.chars().nth(row).unwrap_or(' ')).collect();
+            let line: String = ages
+                .iter()
+                .map(|age| age.chars().nth(row).unwrap_or(' '))
+                .collect();
             write!(text, "\n{}", line.trim_end())?;
         }
         text.push('\n');
@@ -173,7 +204,10 @@ impl LatencyEvent {
 /// Returns a number of seconds in the largest unit that it fills.
 fn age(seconds: u64) -> String {
     let units = [('d', 86_400), ('h', 3600), ('m', 60)];
-    let (unit, size) = units.into_iter().find(|(_, size)| seconds >= *size).unwrap_or(('s', 1));
+    let (unit, size) = units
+        .into_iter()
+        .find(|(_, size)| seconds >= *size)
+        .unwrap_or(('s', 1));
     format!("{}{unit}", seconds / size)
 }
 
@@ -185,7 +219,11 @@ mod tests {
     fn long_events_are_kept_drawn_and_explained() {
         let mut latency = Latency::default();
         latency.note("command", Duration::from_secs(1), 0);
-        assert!(latency.report().starts_with("Latency monitoring is disabled"));
+        assert!(
+            latency
+                .report()
+                .starts_with("Latency monitoring is disabled")
+        );
         latency.threshold = 100;
         for (seconds, millis) in [(1, 99), (1, 100), (2, 200), (2, 150), (70, 400)] {
             latency.note("command", Duration::from_millis(millis), 1000 * seconds);
@@ -194,10 +232,15 @@ mod tests {
         assert_eq!(event.samples, [(1, 100), (2, 200), (70, 400)]);
         let graph = event.graph(name, 70).unwrap();
         let lines: Vec<_> = graph.lines().collect();
-        assert_eq!(lines[0], "command - high 400 ms, low 100 ms (all time high 400 ms)");
+        assert_eq!(
+            lines[0],
+            "command - high 400 ms, low 100 ms (all time high 400 ms)"
+        );
         assert_eq!(lines[2..], ["  #", "  #", " ##", "###", "", "110", "mms"]);
         assert!(
-            latency.report().starts_with("command: 3 times, 233 ms on average, 400 ms at most. Commands")
+            latency
+                .report()
+                .starts_with("command: 3 times, 233 ms on average, 400 ms at most. Commands")
         );
         assert_eq!((latency.reset(&[b"other"]), latency.reset(&[])), (0, 1));
     }

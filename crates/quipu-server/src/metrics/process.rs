@@ -18,15 +18,24 @@ pub(crate) fn allocated(allocator: Option<fn() -> u64>) -> u64 {
 #[cfg(not(target_os = "macos"))]
 pub(crate) fn resident() -> [u64; 2] {
     let pages = std::fs::read_to_string("/proc/self/statm").unwrap_or_default();
-    let mut pages = pages.split(' ').skip(1).map(|pages| pages.parse().unwrap_or(0));
+    let mut pages = pages
+        .split(' ')
+        .skip(1)
+        .map(|pages| pages.parse().unwrap_or(0));
     let size = rustix::param::page_size() as u64;
-    [pages.next().unwrap_or(0) * size, pages.next().unwrap_or(0) * size]
+    [
+        pages.next().unwrap_or(0) * size,
+        pages.next().unwrap_or(0) * size,
+    ]
 }
 
 /// Returns the memory of the process. macOS does not report the part that belongs to files, so none is counted.
 #[cfg(target_os = "macos")]
 pub(crate) fn resident() -> [u64; 2] {
-    [memory_stats::memory_stats().map_or(0, |memory| memory.physical_mem as u64), 0]
+    [
+        memory_stats::memory_stats().map_or(0, |memory| memory.physical_mem as u64),
+        0,
+    ]
 }
 
 /// Returns the memory of the machine in bytes, or 0 if the system does not report it.
@@ -34,8 +43,10 @@ pub(crate) fn resident() -> [u64; 2] {
 pub(crate) fn system_memory() -> u64 {
     static BYTES: std::sync::OnceLock<Option<u64>> = std::sync::OnceLock::new();
     let ask = || {
-        let output =
-            std::process::Command::new("/usr/sbin/sysctl").args(["-n", "hw.memsize"]).output().ok()?;
+        let output = std::process::Command::new("/usr/sbin/sysctl")
+            .args(["-n", "hw.memsize"])
+            .output()
+            .ok()?;
         String::from_utf8_lossy(&output.stdout).trim().parse().ok()
     };
     BYTES.get_or_init(ask).unwrap_or(0)
@@ -45,8 +56,13 @@ pub(crate) fn system_memory() -> u64 {
 #[cfg(not(target_os = "macos"))]
 pub(crate) fn system_memory() -> u64 {
     let lines = std::fs::read_to_string("/proc/meminfo").unwrap_or_default();
-    let total = lines.lines().find_map(|line| line.strip_prefix("MemTotal:")?.trim().strip_suffix(" kB"));
-    total.and_then(|kilobytes| kilobytes.parse().ok()).unwrap_or(0) * 1024
+    let total = lines
+        .lines()
+        .find_map(|line| line.strip_prefix("MemTotal:")?.trim().strip_suffix(" kB"));
+    total
+        .and_then(|kilobytes| kilobytes.parse().ok())
+        .unwrap_or(0)
+        * 1024
 }
 
 /// Returns the memory that this process may use, in bytes: the least of the machine's, its cgroup's and its
@@ -54,11 +70,24 @@ pub(crate) fn system_memory() -> u64 {
 pub(crate) fn available_memory() -> u64 {
     let read = |path: &str| std::fs::read_to_string(path).unwrap_or_default();
     let groups = read("/proc/self/cgroup");
-    let own = groups.lines().find_map(|line| line.strip_prefix("0::")).unwrap_or_default();
-    let files = [&format!("{own}/memory.max"), "memory.max", "memory/memory.limit_in_bytes"];
+    let own = groups
+        .lines()
+        .find_map(|line| line.strip_prefix("0::"))
+        .unwrap_or_default();
+    let files = [
+        &format!("{own}/memory.max"),
+        "memory.max",
+        "memory/memory.limit_in_bytes",
+    ];
     let of_cgroup = files.map(|file| read(&format!("/sys/fs/cgroup/{file}")).trim().parse().ok());
     let others = [Some(system_memory()), getrlimit(Resource::As).current];
-    of_cgroup.into_iter().chain(others).flatten().filter(|bytes| *bytes > 0).min().unwrap_or(0)
+    of_cgroup
+        .into_iter()
+        .chain(others)
+        .flatten()
+        .filter(|bytes| *bytes > 0)
+        .min()
+        .unwrap_or(0)
 }
 
 /// Returns the user and system CPU time of the process in seconds, then that of this thread, each if known.
@@ -73,9 +102,13 @@ pub(crate) fn cpu_times() -> [Option<[f64; 2]>; 2] {
     use nix::sys::resource::{UsageWho, getrusage};
     use nix::sys::time::{TimeVal, TimeValLike};
 
-    let seconds = |time: TimeVal| Duration::from_micros(time.num_microseconds().unsigned_abs()).as_secs_f64();
+    let seconds =
+        |time: TimeVal| Duration::from_micros(time.num_microseconds().unsigned_abs()).as_secs_f64();
     let usage = getrusage(UsageWho::RUSAGE_SELF).ok();
-    [usage.map(|usage| [usage.user_time(), usage.system_time()].map(seconds)), None]
+    [
+        usage.map(|usage| [usage.user_time(), usage.system_time()].map(seconds)),
+        None,
+    ]
 }
 
 /// Returns the total CPU time of this thread in seconds.
@@ -96,7 +129,17 @@ pub(crate) fn thread_cpu_time() -> f64 {
 fn cpu_time(of: &str) -> [f64; 2] {
     let status = std::fs::read_to_string(format!("/proc/{of}/stat")).unwrap_or_default();
     // The program's name comes first, can contain spaces, and ends with a bracket. Times are in centiseconds.
-    let fields: Vec<&str> = status.rsplit(')').next().unwrap_or_default().split_whitespace().collect();
-    let ticks = |at: usize| fields.get(at).and_then(|field| field.parse::<u32>().ok()).unwrap_or(0);
+    let fields: Vec<&str> = status
+        .rsplit(')')
+        .next()
+        .unwrap_or_default()
+        .split_whitespace()
+        .collect();
+    let ticks = |at: usize| {
+        fields
+            .get(at)
+            .and_then(|field| field.parse::<u32>().ok())
+            .unwrap_or(0)
+    };
     [ticks(11), ticks(12)].map(|ticks| f64::from(ticks) / 100.0)
 }

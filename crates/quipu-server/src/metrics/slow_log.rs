@@ -39,7 +39,10 @@ struct SlowEntry {
 
 impl Default for SlowLogSettings {
     fn default() -> Self {
-        Self { slower_than: 10_000, max_len: 128 }
+        Self {
+            slower_than: 10_000,
+            max_len: 128,
+        }
     }
 }
 
@@ -100,7 +103,11 @@ impl SlowLog {
 }
 
 fn shortened(args: &[&[u8]], secrets: usize) -> Vec<Vec<u8>> {
-    let shown = if args.len() > MAX_ARGS { MAX_ARGS - 1 } else { args.len() };
+    let shown = if args.len() > MAX_ARGS {
+        MAX_ARGS - 1
+    } else {
+        args.len()
+    };
     let short = |arg: &&[u8]| match arg.split_at_checked(MAX_ARG_BYTES) {
         Some((begin, rest)) if !rest.is_empty() => {
             [begin, format!("... ({} more bytes)", rest.len()).as_bytes()].concat()
@@ -108,7 +115,13 @@ fn shortened(args: &[&[u8]], secrets: usize) -> Vec<Vec<u8>> {
         _ => arg.to_vec(),
     };
 
-    let shown_arg = |(at, arg)| if at < secrets { short(arg) } else { b"(redacted)".to_vec() };
+    let shown_arg = |(at, arg)| {
+        if at < secrets {
+            short(arg)
+        } else {
+            b"(redacted)".to_vec()
+        }
+    };
     let mut short: Vec<_> = args[..shown].iter().enumerate().map(shown_arg).collect();
     if shown < args.len() {
         short.push(format!("... ({} more arguments)", args.len() - shown).into_bytes());

@@ -34,15 +34,23 @@ pub fn import_files(
     }
     let mut done = 0;
     for files in &datasets {
-        let mut dataset =
-            Dataset { import, scratch: None, has_commands: false, has_snapshot: false, progress, done };
+        let mut dataset = Dataset {
+            import,
+            scratch: None,
+            has_commands: false,
+            has_snapshot: false,
+            progress,
+            done,
+        };
         let result = dataset.import(files);
         done = dataset.done;
         if let Err(Some(lost @ ImportError::Server(_))) = result {
             return Err(lost);
         }
         // A failed or interrupted import needs it, too.
-        let ended = import.end_replay().and_then(|()| import.count_last_evicted());
+        let ended = import
+            .end_replay()
+            .and_then(|()| import.count_last_evicted());
         match result {
             Ok(()) => ended?,
             Err(error) => return error.map_or(ended, Err),
@@ -53,7 +61,8 @@ pub fn import_files(
 
 fn has_only_commands(path: &Path) -> bool {
     // A pipe can be read only once. The import reports a file that cannot be read.
-    path.is_file() && File::open(path).is_ok_and(|file| matches!(is_rdb(&mut Input::new(file)), Ok(false)))
+    path.is_file()
+        && File::open(path).is_ok_and(|file| matches!(is_rdb(&mut Input::new(file)), Ok(false)))
 }
 
 fn is_rdb(input: &mut Input<File>) -> Result<bool, Error> {
@@ -65,7 +74,9 @@ fn files(path: &Path) -> io::Result<Vec<PathBuf>> {
     if !path.is_dir() {
         return Ok(vec![path.to_path_buf()]);
     }
-    let mut manifests = fs::read_dir(path)?.map(|file| Ok(file?.path())).collect::<io::Result<Vec<_>>>()?;
+    let mut manifests = fs::read_dir(path)?
+        .map(|file| Ok(file?.path()))
+        .collect::<io::Result<Vec<_>>>()?;
     manifests.retain(|file| file.extension().is_some_and(|kind| kind == "manifest"));
     if manifests.len() > 1 {
         // Redis writes a manifest under this name first.
@@ -75,7 +86,11 @@ fn files(path: &Path) -> io::Result<Vec<PathBuf>> {
     let listed = match &manifests[..] {
         [manifest] => listed(&fs::read_to_string(manifest)?)?,
         [] => return Err(io::Error::other("the directory has no `*.manifest` file")),
-        _ => return Err(io::Error::other("the directory has several `*.manifest` files")),
+        _ => {
+            return Err(io::Error::other(
+                "the directory has several `*.manifest` files",
+            ));
+        }
     };
     Ok(listed.iter().map(|file| path.join(file)).collect())
 }
@@ -83,23 +98,39 @@ fn files(path: &Path) -> io::Result<Vec<PathBuf>> {
 /// Returns the files of a manifest, the base first. A line reads `file NAME seq 1 type i`.
 fn listed(manifest: &str) -> io::Result<Vec<String>> {
     let mut listed = Vec::new();
-    for line in manifest.lines().filter(|line| !line.starts_with('#') && !line.is_empty()) {
+    for line in manifest
+        .lines()
+        .filter(|line| !line.starts_with('#') && !line.is_empty())
+    {
         // Names are quoted as in an inline command.
         let args = match parse(format!("{line}\n").as_bytes(), true) {
             Request::Line(args, _) => args,
             _ => Vec::new(),
         };
         let pairs = args.as_chunks::<2>().0;
-        let value = |name: &[u8]| pairs.iter().find(|[arg, _]| arg == name).map(|[_, value]| &value[..]);
+        let value = |name: &[u8]| {
+            pairs
+                .iter()
+                .find(|[arg, _]| arg == name)
+                .map(|[_, value]| &value[..])
+        };
         match (value(b"file").map(String::from_utf8_lossy), value(b"type")) {
             // The file is no longer needed.
             (_, Some(b"h")) => {}
             (Some(file), Some(b"b")) => listed.insert(0, file.into_owned()),
             (Some(file), Some(b"i")) => listed.push(file.into_owned()),
-            _ => return Err(io::Error::other(format!("the manifest has an unknown line: {line}"))),
+            _ => {
+                return Err(io::Error::other(format!(
+                    "the manifest has an unknown line: {line}"
+                )));
+            }
         }
     }
-    if listed.is_empty() { Err(io::Error::other("the manifest lists no file")) } else { Ok(listed) }
+    if listed.is_empty() {
+        Err(io::Error::other("the manifest lists no file"))
+    } else {
+        Ok(listed)
+    }
 }
 
 /// The import of files that together have the content of one Redis.
@@ -117,7 +148,8 @@ struct Dataset<'a, 'b> {
 
 impl Dataset<'_, '_> {
     fn import(&mut self, files: &[PathBuf]) -> ImportStep {
-        let is_aof = |file: &&PathBuf| files.len() > 1 || file.extension().is_some_and(|kind| kind == "aof");
+        let is_aof =
+            |file: &&PathBuf| files.len() > 1 || file.extension().is_some_and(|kind| kind == "aof");
         if let Some(first) = files.first().filter(is_aof) {
             self.expect_commands(first)?;
         }
@@ -136,7 +168,8 @@ impl Dataset<'_, '_> {
         if std::mem::replace(&mut self.has_commands, true) {
             return Ok(());
         }
-        let is_incremental = self.has_snapshot || path.as_os_str().as_encoded_bytes().ends_with(b".incr.aof");
+        let is_incremental =
+            self.has_snapshot || path.as_os_str().as_encoded_bytes().ends_with(b".incr.aof");
         if self.import.needs_scratch(path, is_incremental)? {
             self.scratch = Some(Import::to_scratch());
         }
@@ -149,13 +182,18 @@ impl Dataset<'_, '_> {
 
     fn report_progress(&mut self, place: u64) -> ImportStep {
         let summary = self.scratch.as_ref().unwrap_or(self.import).summary();
-        if (self.progress)(summary, self.done + place).is_break() { Err(None) } else { Ok(()) }
+        if (self.progress)(summary, self.done + place).is_break() {
+            Err(None)
+        } else {
+            Ok(())
+        }
     }
 
     fn read_file(&mut self, path: &Path) -> ImportStep {
         let failed = |error| Some(ImportError::File(path.to_path_buf(), error));
         let mut input = Input::new(File::open(path).map_err(|error| failed(error.into()))?);
-        if is_rdb(&mut input).map_err(failed)? || path.extension().is_some_and(|kind| kind == "rdb") {
+        if is_rdb(&mut input).map_err(failed)? || path.extension().is_some_and(|kind| kind == "rdb")
+        {
             input = self.read_snapshot(path, input)?;
             self.has_snapshot = true;
         }
@@ -178,7 +216,8 @@ impl Dataset<'_, '_> {
         for (is_incomplete, what) in [(is_truncated, "command"), (batch.is_open(), "transaction")] {
             if is_incomplete && self.import.takes(b"") {
                 let reason = format!("the last {what} is incomplete, as after a crash");
-                self.import.leave_out(&reason, path.as_os_str().as_encoded_bytes());
+                self.import
+                    .leave_out(&reason, path.as_os_str().as_encoded_bytes());
             }
         }
         self.done += input.place();
@@ -199,8 +238,11 @@ impl Dataset<'_, '_> {
     }
 
     fn send_result(&mut self, scratch: Import) -> ImportStep {
-        let Some(file) = self.import.absorb(scratch)? else { return Ok(()) };
-        self.read_snapshot(Path::new("the result of the commands"), Input::new(file)).map(drop)
+        let Some(file) = self.import.absorb(scratch)? else {
+            return Ok(());
+        };
+        self.read_snapshot(Path::new("the result of the commands"), Input::new(file))
+            .map(drop)
     }
 }
 
@@ -210,9 +252,12 @@ mod tests {
 
     #[test]
     fn the_files_of_a_manifest_can_have_any_name() {
-        let manifest =
-            "file \"a b.incr\" seq 1 type i\nfile old seq 1 type h\n# note\nfile type seq 2 type b\n";
+        let manifest = "file \"a b.incr\" seq 1 type i\nfile old seq 1 type h\n# note\nfile type seq 2 type b\n";
         assert_eq!(listed(manifest).unwrap(), ["type", "a b.incr"]);
-        assert!(["", "file a seq 1", "file a seq 1 type x"].iter().all(|manifest| listed(manifest).is_err()));
+        assert!(
+            ["", "file a seq 1", "file a seq 1 type x"]
+                .iter()
+                .all(|manifest| listed(manifest).is_err())
+        );
     }
 }

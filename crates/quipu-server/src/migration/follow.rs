@@ -56,7 +56,10 @@ pub(crate) enum SyncStage {
 pub(crate) struct FollowProgress(Mutex<FollowState>);
 
 #[derive(Debug, Default)]
-#[expect(clippy::struct_excessive_bools, reason = "they do not depend on each other")]
+#[expect(
+    clippy::struct_excessive_bools,
+    reason = "they do not depend on each other"
+)]
 struct FollowState {
     stage: SyncStage,
     /// True after the first `REPLICAOF NO ONE`, and once the thread is to end.
@@ -101,8 +104,11 @@ impl FollowProgress {
         spawn(move || {
             // A full sync can give the Redis a new replication ID after it has answered.
             let mut refusal = String::new();
-            let is_confirmed =
-                (0..2).find_map(|_| source.end(&mut refusal).map_or(Some(false), |end| self.wait_for(&end)));
+            let is_confirmed = (0..2).find_map(|_| {
+                source
+                    .end(&mut refusal)
+                    .map_or(Some(false), |end| self.wait_for(&end))
+            });
             self.state().refusal = refusal;
             self.state().is_confirmed = is_confirmed == Some(true);
             self.stop();
@@ -120,16 +126,46 @@ impl FollowProgress {
 
     /// Writes the lines of `INFO` about the link.
     pub(crate) fn write(&self, text: &mut String) -> fmt::Result {
-        let FollowState { stage, offset, last_io, summary, problem, .. } = &*self.state();
-        let link = if *stage == SyncStage::Streaming { "up" } else { "down" };
+        let FollowState {
+            stage,
+            offset,
+            last_io,
+            summary,
+            problem,
+            ..
+        } = &*self.state();
+        let link = if *stage == SyncStage::Streaming {
+            "up"
+        } else {
+            "down"
+        };
         let silence = steady().saturating_sub(*last_io) / 1000;
-        write!(text, "master_link_status:{link}\r\nmaster_last_io_seconds_ago:{silence}\r\n")?;
-        write!(text, "master_sync_in_progress:{}\r\n", u8::from(*stage == SyncStage::Syncing))?;
+        write!(
+            text,
+            "master_link_status:{link}\r\nmaster_last_io_seconds_ago:{silence}\r\n"
+        )?;
+        write!(
+            text,
+            "master_sync_in_progress:{}\r\n",
+            u8::from(*stage == SyncStage::Syncing)
+        )?;
         write!(text, "slave_repl_offset:{offset}\r\nslave_read_only:0\r\n")?;
-        write!(text, "master_sync_keys:{}\r\nmaster_sync_commands:{}\r\n", summary.keys, summary.commands)?;
-        write!(text, "master_sync_left_out:{}\r\n", summary.total_left_out())?;
+        write!(
+            text,
+            "master_sync_keys:{}\r\nmaster_sync_commands:{}\r\n",
+            summary.keys, summary.commands
+        )?;
+        write!(
+            text,
+            "master_sync_left_out:{}\r\n",
+            summary.total_left_out()
+        )?;
         for (at, (reason, left_out)) in summary.left_out.iter().enumerate() {
-            write!(text, "master_left_out{at}:{}\r\n", left_out.describe(reason))?;
+            write!(
+                text,
+                "master_left_out{at}:{}\r\n",
+                left_out.describe(reason)
+            )?;
         }
         write!(text, "master_link_problem:{problem}\r\n")
     }
@@ -157,22 +193,38 @@ impl FollowProgress {
         let mut problems = Vec::new();
         if !state.has_snapshot {
             let arrived = format!("{} keys have arrived", state.summary.keys);
-            problems.push(format!("the snapshot is incomplete: {arrived}, and FLUSHALL removes them"));
+            problems.push(format!(
+                "the snapshot is incomplete: {arrived}, and FLUSHALL removes them"
+            ));
         } else if missing > 0 && !state.has_failed {
-            problems.push(format!("the link was lost before the last {missing} bytes of changes"));
+            problems.push(format!(
+                "the link was lost before the last {missing} bytes of changes"
+            ));
         } else if !state.is_confirmed && !state.has_failed {
-            problems.push("Redis has not confirmed the end: its last changes may be missing".to_owned());
+            problems.push(
+                "Redis has not confirmed the end: its last changes may be missing".to_owned(),
+            );
         }
         if state.has_failed {
             let problem = &state.problem;
-            problems.push(format!("the replication has failed, so changes may be missing: {problem}"));
+            problems.push(format!(
+                "the replication has failed, so changes may be missing: {problem}"
+            ));
         }
         if !state.refusal.is_empty() {
-            problems.push(format!("Redis refuses INFO: {}", state.refusal.replace(char::is_control, " ")));
+            problems.push(format!(
+                "Redis refuses INFO: {}",
+                state.refusal.replace(char::is_control, " ")
+            ));
         }
         let left_out = state.summary.left_out.iter();
-        problems.extend(left_out.map(|(reason, keys)| format!("left out: {}", keys.describe(reason))));
-        if problems.is_empty() { "OK".to_owned() } else { format!("OK, but {}", problems.join("; ")) }
+        problems
+            .extend(left_out.map(|(reason, keys)| format!("left out: {}", keys.describe(reason))));
+        if problems.is_empty() {
+            "OK".to_owned()
+        } else {
+            format!("OK, but {}", problems.join("; "))
+        }
     }
 
     /// Waits until an offset is applied. Returns false for a lost link, `None` for another replication ID.
@@ -186,7 +238,8 @@ impl FollowProgress {
                 SyncStage::Streaming if is_same && state.offset >= *end => return Some(true),
                 SyncStage::Streaming if is_same => linked = steady(),
                 SyncStage::Syncing => linked = steady(),
-                SyncStage::Connecting | SyncStage::Streaming if steady() < linked + RESUME_TIMEOUT => {}
+                SyncStage::Connecting | SyncStage::Streaming
+                    if steady() < linked + RESUME_TIMEOUT => {}
                 SyncStage::Streaming => return None,
                 SyncStage::Connecting | SyncStage::Ended => break,
             }
@@ -197,7 +250,10 @@ impl FollowProgress {
     }
 
     pub(super) fn fail(&self, problem: String) {
-        if let state @ FollowState { has_failed: false, .. } = &mut *self.state() {
+        if let state @ FollowState {
+            has_failed: false, ..
+        } = &mut *self.state()
+        {
             state.has_failed = true;
             state.problem = problem;
         }
@@ -246,10 +302,22 @@ impl Loopback {
     ) -> io::Result<(Self, tokio::net::UnixStream)> {
         let (socket, servers) = UnixStream::pair()?;
         servers.set_nonblocking(true)?;
-        let slots = held.iter().map(|range| config.range(*range).map(Range::slots)).collect();
+        let slots = held
+            .iter()
+            .map(|range| config.range(*range).map(Range::slots))
+            .collect();
         let password = config.password.clone().unwrap_or_default();
         let tls = config.has_only_tls().then(|| config.tls.clone());
-        Ok((Self { socket, port, password, tls, slots }, servers.try_into()?))
+        Ok((
+            Self {
+                socket,
+                port,
+                password,
+                tls,
+                slots,
+            },
+            servers.try_into()?,
+        ))
     }
 
     /// Connects to another server of a sharded cluster.
@@ -302,9 +370,15 @@ impl RedisLink {
     fn heartbeat(&mut self) -> io::Result<()> {
         self.last_heartbeat = steady();
         if self.progress.stage() != SyncStage::Streaming {
-            return self.stream.write_all(b"\n").and_then(|()| self.stream.flush());
+            return self
+                .stream
+                .write_all(b"\n")
+                .and_then(|()| self.stream.flush());
         }
-        request(&mut self.stream, &["REPLCONF", "ACK", &self.progress.offset().to_string()])
+        request(
+            &mut self.stream,
+            &["REPLCONF", "ACK", &self.progress.offset().to_string()],
+        )
     }
 }
 
@@ -318,7 +392,10 @@ impl Read for RedisLink {
             }
             match self.stream.read(bytes) {
                 // The reader of commands has other work, and measures the silence itself.
-                Err(error) if is_timeout(&error) && stage != SyncStage::Streaming && steady() < deadline => {}
+                Err(error)
+                    if is_timeout(&error)
+                        && stage != SyncStage::Streaming
+                        && steady() < deadline => {}
                 Err(error) => return Err(error),
                 Ok(length) => {
                     self.progress.state().last_io = steady();
@@ -348,8 +425,17 @@ pub(super) struct Follower {
 }
 
 impl Follower {
-    pub(super) const fn new(source: Source, target: Loopback, progress: Arc<FollowProgress>) -> Self {
-        Self { source, target, progress, arrived: 0 }
+    pub(super) const fn new(
+        source: Source,
+        target: Loopback,
+        progress: Arc<FollowProgress>,
+    ) -> Self {
+        Self {
+            source,
+            target,
+            progress,
+            arrived: 0,
+        }
     }
 
     pub(super) fn run(mut self) {
@@ -377,7 +463,9 @@ impl Follower {
             park_timeout(Duration::from_millis(INTERVAL));
         };
         // If this fails, the server releases the TTLs when the connection ends.
-        let ended = import.end_replay().and_then(|()| import.count_last_evicted());
+        let ended = import
+            .end_replay()
+            .and_then(|()| import.count_last_evicted());
         let ended = ended.and_then(|()| self.find_idle_servers(&mut import));
         self.publish_summary(&import);
         result.and(ended.map_err(LinkEnd::from))?;
@@ -396,16 +484,22 @@ impl Follower {
 
     /// Counts the other servers of a sharded cluster that have not replicated their slots.
     fn find_idle_servers(&self, import: &mut Import) -> Result<(), ImportError> {
-        let Some(own) = &self.target.slots else { return Ok(()) };
+        let Some(own) = &self.target.slots else {
+            return Ok(());
+        };
         let nodes = import.text(&[b"CLUSTER", b"NODES"])?;
         for (address, slots) in nodes.lines().filter_map(with_slots) {
             let open = || Import::new(self.target.open_other(&address)?, false);
             let info = || open()?.text(&[b"INFO", b"replication"]);
             let has_followed =
                 |info: String| info.contains("master_sync_keys:") || info.contains("last_master:");
-            let is_own = |slots: &RangeInclusive<u16>| own.iter().any(|own| own.contains(slots.start()));
+            let is_own =
+                |slots: &RangeInclusive<u16>| own.iter().any(|own| own.contains(slots.start()));
             if !slots.iter().all(is_own) && !info().is_ok_and(has_followed) {
-                import.leave_out("the slots of a server that has not run REPLICAOF", address.as_bytes());
+                import.leave_out(
+                    "the slots of a server that has not run REPLICAOF",
+                    address.as_bytes(),
+                );
             }
         }
         Ok(())
@@ -418,20 +512,31 @@ impl Follower {
             return Ok(());
         }
         let progress = Arc::clone(&self.progress);
-        let mut input = Input::new(RedisLink { stream, progress, last_heartbeat: steady() });
+        let mut input = Input::new(RedisLink {
+            stream,
+            progress,
+            last_heartbeat: steady(),
+        });
         self.source.log_in(&mut input).map_err(LinkEnd::Lost)?;
         let port = self.target.port.to_string();
         // Valkey sends newer types only to newer versions.
-        for (name, value) in
-            [("listening-port", &*port), ("version", "9.1.0"), ("capa", "eof"), ("capa", "psync2")]
-        {
+        for (name, value) in [
+            ("listening-port", &*port),
+            ("version", "9.1.0"),
+            ("capa", "eof"),
+            ("capa", "psync2"),
+        ] {
             request(input.source(), &["REPLCONF", name, value])?;
             // Not every server knows all of them.
             let _ = answer(&mut input)?;
         }
         let known = self.progress.state().replication_id.clone();
         let is_resumed = known.is_some();
-        let from = if is_resumed { (self.arrived + 1).to_string() } else { "-1".to_owned() };
+        let from = if is_resumed {
+            (self.arrived + 1).to_string()
+        } else {
+            "-1".to_owned()
+        };
         let name = known.unwrap_or_else(|| "?".to_owned());
         request(input.source(), &["PSYNC", &name, &from])?;
         let reply = answer(&mut input)?.map_err(LinkEnd::Lost)?;
@@ -481,7 +586,9 @@ impl Follower {
                 self.publish_summary(import);
             }
             if self.progress.is_over() {
-                return Err(LinkEnd::Lost("the snapshot transfer was stopped".to_owned()));
+                return Err(LinkEnd::Lost(
+                    "the snapshot transfer was stopped".to_owned(),
+                ));
             }
         }
         // A Redis that is a replica itself sends no `SELECT` first.

@@ -56,7 +56,15 @@ const ARG_OVERHEAD: usize = 32;
 const REPLAY: &[u8] = b"QUIPU.REPLAY";
 
 /// Beginnings of errors after which nothing more can be imported.
-const FATAL: [&str; 7] = ["NOAUTH", "WRONGPASS", "LOADING", "MISCONF", "OOM", "NOPERM", "READONLY"];
+const FATAL: [&str; 7] = [
+    "NOAUTH",
+    "WRONGPASS",
+    "LOADING",
+    "MISCONF",
+    "OOM",
+    "NOPERM",
+    "READONLY",
+];
 
 /// Time for which the end of a migration waits until the linked sites have its data, in milliseconds.
 const WAIT_TIMEOUT: &[u8] = b"10000";
@@ -78,7 +86,9 @@ struct Evicted {
 
 /// Returns a number in the text of `INFO`, or 0 if the server's release lacks it.
 fn field(info: &str, name: &str) -> u64 {
-    info.lines().find_map(|line| line.strip_prefix(name)?.strip_prefix(':')?.parse().ok()).unwrap_or(0)
+    info.lines()
+        .find_map(|line| line.strip_prefix(name)?.strip_prefix(':')?.parse().ok())
+        .unwrap_or(0)
 }
 
 /// The reason for which an import has ended.
@@ -140,7 +150,10 @@ enum Receiver {
 }
 
 /// An import into one server.
-#[expect(clippy::struct_excessive_bools, reason = "they do not depend on each other")]
+#[expect(
+    clippy::struct_excessive_bools,
+    reason = "they do not depend on each other"
+)]
 pub struct Import {
     receiver: Receiver,
     /// The commands without a reply, with their sizes, and the sum of these.
@@ -201,7 +214,11 @@ impl Import {
 
     /// Prepares for the commands of a file. Returns true if they must run in a scratch store, because they
     /// could change other keys. `is_incremental` is true if they continue what the server has.
-    pub(super) fn needs_scratch(&mut self, path: &Path, is_incremental: bool) -> Result<bool, ImportError> {
+    pub(super) fn needs_scratch(
+        &mut self,
+        path: &Path,
+        is_incremental: bool,
+    ) -> Result<bool, ImportError> {
         let has_keys = self.text(&[b"INFO", b"keyspace"])?.contains(":keys=");
         if has_keys && !self.replaces {
             return Err(ImportError::NotEmpty(path.to_path_buf()));
@@ -212,12 +229,21 @@ impl Import {
     }
 
     /// Ends an import begun by [`Import::to_scratch`], and adds its summary. Returns its keys as an RDB file.
-    pub(super) fn absorb(&mut self, mut other: Self) -> Result<Option<impl Read + use<>>, ImportError> {
+    pub(super) fn absorb(
+        &mut self,
+        mut other: Self,
+    ) -> Result<Option<impl Read + use<>>, ImportError> {
         other.finish()?;
         if self.takes(b"") {
-            self.summary.add(&Summary { keys: 0, libraries: 0, ..other.summary });
+            self.summary.add(&Summary {
+                keys: 0,
+                libraries: 0,
+                ..other.summary
+            });
         }
-        let Receiver::Scratch(scratch) = other.receiver else { return Ok(None) };
+        let Receiver::Scratch(scratch) = other.receiver else {
+            return Ok(None);
+        };
         Ok(Some(scratch.into_file()?))
     }
 
@@ -228,7 +254,9 @@ impl Import {
 
     /// Returns true if the server has a key. One server has the empty key, and counts what concerns no key.
     pub(super) fn takes(&self, key: &[u8]) -> bool {
-        self.slots.as_ref().is_none_or(|all| all.iter().any(|slots| slots.contains(&slot(key))))
+        self.slots
+            .as_ref()
+            .is_none_or(|all| all.iter().any(|slots| slots.contains(&slot(key))))
     }
 
     /// Returns the result so far. It lacks the commands that the server has not replied to yet.
@@ -288,7 +316,10 @@ impl Import {
 
     fn evictions(&mut self) -> Result<Evicted, ImportError> {
         let here = field(&self.text(&[b"INFO", b"stats"])?, "evicted_keys");
-        let elsewhere = field(&self.text(&[b"INFO", b"replication"])?, "evicting_peers_removed_keys");
+        let elsewhere = field(
+            &self.text(&[b"INFO", b"replication"])?,
+            "evicting_peers_removed_keys",
+        );
         Ok(Evicted { here, elsewhere })
     }
 
@@ -296,8 +327,13 @@ impl Import {
     pub(super) fn count_evicted(&mut self) -> Result<(), ImportError> {
         let now = self.evictions()?;
         let before = std::mem::replace(&mut self.evicted, now);
-        self.summary.leave_out(EVICTED_HERE, b"", now.here.saturating_sub(before.here));
-        self.summary.leave_out(EVICTED_ELSEWHERE, b"", now.elsewhere.saturating_sub(before.elsewhere));
+        self.summary
+            .leave_out(EVICTED_HERE, b"", now.here.saturating_sub(before.here));
+        self.summary.leave_out(
+            EVICTED_ELSEWHERE,
+            b"",
+            now.elsewhere.saturating_sub(before.elsewhere),
+        );
         Ok(())
     }
 
@@ -305,10 +341,16 @@ impl Import {
     /// without a link is reported, because it may evict when it returns.
     pub(super) fn count_last_evicted(&mut self) -> Result<(), ImportError> {
         let info = self.text(&[b"INFO", b"replication"])?;
-        let peers = |link| info.lines().filter(move |line| line.starts_with("peer") && line.contains(link));
+        let peers = |link| {
+            info.lines()
+                .filter(move |line| line.starts_with("peer") && line.contains(link))
+        };
         for absent in peers(",link=down,") {
-            let name = absent.split([':', ',']).find_map(|part| part.strip_prefix("name="));
-            self.summary.leave_out(UNSYNCED_SITES, name.unwrap_or_default().as_bytes(), 1);
+            let name = absent
+                .split([':', ','])
+                .find_map(|part| part.strip_prefix("name="));
+            self.summary
+                .leave_out(UNSYNCED_SITES, name.unwrap_or_default().as_bytes(), 1);
         }
         if field(&info, "evicting_peers") == 0 {
             return self.count_evicted();
@@ -319,7 +361,8 @@ impl Import {
             Reply::Integer(sites) => sites.unsigned_abs(),
             _ => 0,
         };
-        self.summary.leave_out(UNSYNCED_SITES, b"", linked.saturating_sub(reached));
+        self.summary
+            .leave_out(UNSYNCED_SITES, b"", linked.saturating_sub(reached));
         for _ in 0..MAX_WAITS {
             let before = self.evicted.elsewhere;
             park_timeout(QUIET);
@@ -342,7 +385,9 @@ impl Import {
             Item::Value(chunk) if !self.takes(&chunk.key) => Ok(()),
             Item::Value(chunk) if chunk.continues => self.add_more(&chunk, version),
             Item::Value(chunk) => self.add_key(chunk, version),
-            Item::Library(code) => self.send(&[b"FUNCTION", b"LOAD", b"REPLACE", &code], Awaited::Library),
+            Item::Library(code) => {
+                self.send(&[b"FUNCTION", b"LOAD", b"REPLACE", &code], Awaited::Library)
+            }
             Item::Foreign { key, kind } => {
                 let name = key.map_or_else(Vec::new, |(_, key)| key);
                 if self.takes(&name) {
@@ -368,7 +413,14 @@ impl Import {
         // 0 stands for no expiry.
         let expiry = chunk.expiry.map_or(0, |expiry| expiry.max(1)).to_string();
         let dump = seal_dump(chunk.content, u16::try_from(version).unwrap_or(u16::MAX));
-        let args: [&[u8]; 6] = [b"RESTORE", &chunk.key, expiry.as_bytes(), &dump, b"ABSTTL", b"REPLACE"];
+        let args: [&[u8]; 6] = [
+            b"RESTORE",
+            &chunk.key,
+            expiry.as_bytes(),
+            &dump,
+            b"ABSTTL",
+            b"REPLACE",
+        ];
         let args = &args[..if self.replaces { 6 } else { 5 }];
         self.send_to(chunk.database, args, Awaited::Key(chunk.key.clone()))?;
         if chunk.has_more {
@@ -408,12 +460,27 @@ impl Import {
             }
         };
         if !args.is_empty() {
-            let args: Vec<&[u8]> = [command.as_bytes(), &chunk.key].into_iter().chain(args.iter()).collect();
+            let args: Vec<&[u8]> = [command.as_bytes(), &chunk.key]
+                .into_iter()
+                .chain(args.iter())
+                .collect();
             self.send_to(chunk.database, &args, Awaited::More(chunk.key.clone()))?;
         }
-        for (field, expiry) in args.iter().step_by(2).zip(expiries).filter(|(_, expiry)| *expiry > 0) {
+        for (field, expiry) in args
+            .iter()
+            .step_by(2)
+            .zip(expiries)
+            .filter(|(_, expiry)| *expiry > 0)
+        {
             let expiry = expiry.to_string();
-            let args: [&[u8]; 6] = [b"HPEXPIREAT", &chunk.key, expiry.as_bytes(), b"FIELDS", b"1", field];
+            let args: [&[u8]; 6] = [
+                b"HPEXPIREAT",
+                &chunk.key,
+                expiry.as_bytes(),
+                b"FIELDS",
+                b"1",
+                field,
+            ];
             self.send_to(chunk.database, &args, Awaited::More(chunk.key.clone()))?;
         }
         if let Some(expiry) = chunk.expiry.filter(|_| !self.is_replaying) {
@@ -441,23 +508,47 @@ impl Import {
     }
 
     fn run_one(&mut self, args: &[&[u8]]) -> Result<(), ImportError> {
-        let Some(name) = args.first().map(|name| name.to_ascii_lowercase()) else { return Ok(()) };
+        let Some(name) = args.first().map(|name| name.to_ascii_lowercase()) else {
+            return Ok(());
+        };
         let command = CommandSpec::find(args);
-        let keys =
-            command.map_or_else(|| args.get(1).copied().into_iter().collect(), |known| known.keys_of(args));
-        let key = keys.get(destination(command, keys.len())).copied().unwrap_or_default();
+        let keys = command.map_or_else(
+            || args.get(1).copied().into_iter().collect(),
+            |known| known.keys_of(args),
+        );
+        let key = keys
+            .get(destination(command, keys.len()))
+            .copied()
+            .unwrap_or_default();
         let key_start = &key[..key.len().min(MAX_NAME)];
-        let label = || [&name.to_ascii_uppercase()[..], b" ", key_start].concat().trim_ascii_end().to_vec();
+        let label = || {
+            [&name.to_ascii_uppercase()[..], b" ", key_start]
+                .concat()
+                .trim_ascii_end()
+                .to_vec()
+        };
         let is_eval = command.is_some_and(|command| {
-            command.writes && matches!(command.script, Some(ScriptSource::Text | ScriptSource::Hash))
+            command.writes
+                && matches!(
+                    command.script,
+                    Some(ScriptSource::Text | ScriptSource::Hash)
+                )
         });
-        match TREATMENTS.iter().find(|(known, _)| name == known.as_bytes()).map(|(_, treatment)| treatment) {
+        match TREATMENTS
+            .iter()
+            .find(|(known, _)| name == known.as_bytes())
+            .map(|(_, treatment)| treatment)
+        {
             Some(Treatment::Select) => {
-                let number = args.get(1).and_then(|number| std::str::from_utf8(number).ok()?.parse().ok());
+                let number = args
+                    .get(1)
+                    .and_then(|number| std::str::from_utf8(number).ok()?.parse().ok());
                 self.database = number.unwrap_or(u64::MAX);
                 Ok(())
             }
-            Some(Treatment::ChangesDatabase | Treatment::ChangesAllDatabases) if self.keeps_databases => {
+            Some(Treatment::ChangesDatabase | Treatment::ChangesAllDatabases)
+                if self.keeps_databases =>
+            {
                 if self.takes(b"") {
                     self.leave_out("it would change the server's other keys", &label());
                 }
@@ -465,7 +556,9 @@ impl Import {
             }
             // No key is in that database.
             Some(Treatment::ChangesDatabase) if self.database >= DATABASES as u64 => Ok(()),
-            Some(Treatment::ChangesAllDatabases) => self.send_to(0, args, Awaited::Command(label())),
+            Some(Treatment::ChangesAllDatabases) => {
+                self.send_to(0, args, Awaited::Command(label()))
+            }
             Some(Treatment::LoadsCode) => self.send(args, Awaited::Command(label())),
             // Every server of a cluster receives the message, and one passes it on.
             Some(Treatment::Publishes) if args.len() == 3 && self.takes(args[1]) => {
@@ -498,11 +591,19 @@ impl Import {
         if !self.is_replaying {
             return self.send_plain(database, args, kind);
         }
-        self.send(&[&[REPLAY, database.to_string().as_bytes()], args].concat(), kind)
+        self.send(
+            &[&[REPLAY, database.to_string().as_bytes()], args].concat(),
+            kind,
+        )
     }
 
     /// Sends a command for a database without `QUIPU.REPLAY`, as an ordinary client does.
-    fn send_plain(&mut self, database: u64, args: &[&[u8]], kind: Awaited) -> Result<(), ImportError> {
+    fn send_plain(
+        &mut self,
+        database: u64,
+        args: &[&[u8]],
+        kind: Awaited,
+    ) -> Result<(), ImportError> {
         if self.selected != database {
             if let Reply::Error(error) = self.ask(&[b"SELECT", database.to_string().as_bytes()])? {
                 return self.count_reply(kind, Reply::Error(error));
@@ -528,7 +629,9 @@ impl Import {
 
     /// Reads a reply. Returns false if no command is pending.
     fn receive(&mut self) -> Result<bool, ImportError> {
-        let Some((kind, size)) = self.pending.pop_front() else { return Ok(false) };
+        let Some((kind, size)) = self.pending.pop_front() else {
+            return Ok(false);
+        };
         self.bytes -= size;
         let reply = match &mut self.receiver {
             Receiver::Server(server) => server.receive()?,
@@ -553,11 +656,16 @@ impl Import {
                     self.count_reply(kind, part)?;
                 }
             }
-            (Awaited::Required, Reply::Error(error)) => return Err(ImportError::Refused(error.clone())),
+            (Awaited::Required, Reply::Error(error)) => {
+                return Err(ImportError::Refused(error.clone()));
+            }
             (Awaited::Key(key), Reply::Error(error)) if error.starts_with("BUSYKEY") => {
                 self.leave_out("already there (use --replace)", &key);
             }
-            (Awaited::Key(name) | Awaited::More(name) | Awaited::Command(name), Reply::Error(error)) => {
+            (
+                Awaited::Key(name) | Awaited::More(name) | Awaited::Command(name),
+                Reply::Error(error),
+            ) => {
                 self.leave_out(error, &name);
             }
             (Awaited::Library, Reply::Error(error)) => self.leave_out(error, b"a function library"),
@@ -573,7 +681,11 @@ impl Import {
 
 /// Returns the position, among the keys of a command, of the one that receives the result.
 pub(crate) fn destination(command: Option<&CommandSpec>, keys: usize) -> usize {
-    if command.is_some_and(CommandSpec::ends_with_destination) { keys.saturating_sub(1) } else { 0 }
+    if command.is_some_and(CommandSpec::ends_with_destination) {
+        keys.saturating_sub(1)
+    } else {
+        0
+    }
 }
 
 /// Collects the commands of a transaction, so that an incomplete one is never applied.
@@ -599,7 +711,10 @@ impl Batch {
         } else if is_named(&command, "discard") {
             *self = Self::default();
         } else {
-            self.size += command.iter().map(|arg| ARG_OVERHEAD + arg.len()).sum::<usize>();
+            self.size += command
+                .iter()
+                .map(|arg| ARG_OVERHEAD + arg.len())
+                .sum::<usize>();
             self.commands.push(command);
         }
         if self.is_open && self.size < MAX_TRANSACTION {
@@ -611,5 +726,8 @@ impl Batch {
 }
 
 pub(super) fn is_named(command: &Texts, name: &str) -> bool {
-    command.iter().next().is_some_and(|first| first.eq_ignore_ascii_case(name.as_bytes()))
+    command
+        .iter()
+        .next()
+        .is_some_and(|first| first.eq_ignore_ascii_case(name.as_bytes()))
 }

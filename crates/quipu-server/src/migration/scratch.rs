@@ -48,11 +48,18 @@ pub(super) struct Scratch {
 
 impl Scratch {
     pub(super) fn new() -> Self {
-        let mut store = Store::new(ReplicaId::new(NodeName::new("import"), 1), fastrand::u64(..));
+        let mut store = Store::new(
+            ReplicaId::new(NodeName::new("import"), 1),
+            fastrand::u64(..),
+        );
         store.write_format(FORMAT);
         store.set_time(clock::wall());
         store.recent.forget(|_, _| true, true);
-        Self { store, database: 0, replies: VecDeque::new() }
+        Self {
+            store,
+            database: 0,
+            replies: VecDeque::new(),
+        }
     }
 
     pub(super) fn send(&mut self, args: &[&[u8]]) {
@@ -60,15 +67,17 @@ impl Scratch {
         if let Err(error) = self.execute(args, &mut out) {
             out.error(&error);
         }
-        self.replies.push_back(out.take().pop().unwrap_or(Reply::Null));
+        self.replies
+            .push_back(out.take().pop().unwrap_or(Reply::Null));
         // Nobody needs the changes, or what they have removed.
         self.store.take_frames().for_each(drop);
         drop(self.store.keys.take_lazy_free());
     }
 
     fn execute(&mut self, args: &[&[u8]], out: &mut Replies) -> Result<(), String> {
-        if let Some((_, run)) =
-            COMMANDS.iter().find(|(name, _)| args[0].eq_ignore_ascii_case(name.as_bytes()))
+        if let Some((_, run)) = COMMANDS
+            .iter()
+            .find(|(name, _)| args[0].eq_ignore_ascii_case(name.as_bytes()))
         {
             return run(self, &args[1..], out);
         }
@@ -78,7 +87,9 @@ impl Scratch {
     }
 
     fn replay(&mut self, args: &[&[u8]], _: &mut Replies) -> Result<(), String> {
-        let [database, call @ ..] = args else { return Ok(()) };
+        let [database, call @ ..] = args else {
+            return Ok(());
+        };
         if call.is_empty() {
             return Ok(());
         }
@@ -103,7 +114,10 @@ impl Scratch {
         self.store.begin_save();
         let mut head = Vec::new();
         Writer::new(&mut head)?;
-        Ok(Saved { store: self.store, chunk: head.into() })
+        Ok(Saved {
+            store: self.store,
+            chunk: head.into(),
+        })
     }
 }
 

@@ -25,25 +25,34 @@ pub(crate) struct Source {
 impl Source {
     /// Connects. `read_timeout` limits each read.
     pub(super) fn connect(&self, read_timeout: Duration) -> io::Result<BlockingStream> {
-        let stream = self.remote.connect().map_err(|error| match certificate_problem(&error) {
-            Some(problem) => io::Error::new(error.kind(), format!("no TLS: {problem}")),
-            None => error,
-        })?;
+        let stream = self
+            .remote
+            .connect()
+            .map_err(|error| match certificate_problem(&error) {
+                Some(problem) => io::Error::new(error.kind(), format!("no TLS: {problem}")),
+                None => error,
+            })?;
         stream.set_timeouts(read_timeout, TIMEOUT)?;
         Ok(stream)
     }
 
     pub(super) fn log_in(&self, input: &mut Input<impl Read + Write>) -> Result<(), String> {
-        let Some(login) = self.remote.login() else { return Ok(()) };
+        let Some(login) = self.remote.login() else {
+            return Ok(());
+        };
         request(input.source(), &login).map_err(|error| error.to_string())?;
-        answer(input).map_err(|error| error.to_string())?.map(|_| ())
+        answer(input)
+            .map_err(|error| error.to_string())?
+            .map(|_| ())
     }
 
     /// Returns the replication ID of the Redis and the offset after its latest change, or `None` if it does
     /// not reply with them. If it replies with an error, that is written to `refusal`.
     pub(super) fn end(&self, refusal: &mut String) -> Option<(Option<String>, u64)> {
         let mut input = Input::new(self.connect(TIMEOUT).ok()?);
-        self.log_in(&mut input).map_err(|error| *refusal = error).ok()?;
+        self.log_in(&mut input)
+            .map_err(|error| *refusal = error)
+            .ok()?;
         request(input.source(), &["INFO", "replication"]).ok()?;
         let mut replication_id = None;
         loop {
@@ -79,7 +88,9 @@ pub(super) fn answer(input: &mut Input<impl Read>) -> Result<Result<String, Stri
         match input.line()? {
             None => return Ok(Err("the connection was closed".to_owned())),
             Some([]) => {}
-            Some([b'-', error @ ..]) => return Ok(Err(String::from_utf8_lossy(error).into_owned())),
+            Some([b'-', error @ ..]) => {
+                return Ok(Err(String::from_utf8_lossy(error).into_owned()));
+            }
             Some([_, text @ ..]) => return Ok(Ok(String::from_utf8_lossy(text).into_owned())),
         }
     }

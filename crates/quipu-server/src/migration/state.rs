@@ -63,7 +63,12 @@ impl Migration {
         let progress = Arc::new(FollowProgress::default());
         let follower = Follower::new(source.clone(), target, Arc::clone(&progress));
         std::thread::spawn(move || follower.run());
-        self.following = Some(Following { source, progress, ranges, reported: Vec::new() });
+        self.following = Some(Following {
+            source,
+            progress,
+            ranges,
+            reported: Vec::new(),
+        });
         self.last = None;
         Ok(())
     }
@@ -75,7 +80,13 @@ impl Migration {
         {
             logger.log(Level::Warning, warning);
         }
-        let Some(Following { source, progress, ranges, reported }) = &mut self.following else {
+        let Some(Following {
+            source,
+            progress,
+            ranges,
+            reported,
+        }) = &mut self.following
+        else {
             return false;
         };
         let source = source.to_string();
@@ -93,7 +104,10 @@ impl Migration {
         for (reason, left_out) in &summary.left_out {
             if !reported.contains(reason) {
                 reported.push(reason.clone());
-                logger.log(Level::Warning, format!("left out from {source}: {}", left_out.describe(reason)));
+                logger.log(
+                    Level::Warning,
+                    format!("left out from {source}: {}", left_out.describe(reason)),
+                );
             }
         }
         let has_ended = stage == SyncStage::Ended && progress.is_stopped();
@@ -127,9 +141,22 @@ impl Migration {
 
     /// Writes the lines of `INFO` about evictions at other sites, and about the Redis that was followed last.
     pub(crate) fn write_info(&self, evicting_peers: u64, text: &mut String) -> fmt::Result {
-        write!(text, "evicting_peers:{evicting_peers}\r\nevicting_peers_removed_keys:{}\r\n", self.removed)?;
-        let Some(Following { source, progress, .. }) = &self.last else { return Ok(()) };
-        write!(text, "last_master:{source}\r\nlast_master_result:{}\r\n", progress.final_status())
+        write!(
+            text,
+            "evicting_peers:{evicting_peers}\r\nevicting_peers_removed_keys:{}\r\n",
+            self.removed
+        )?;
+        let Some(Following {
+            source, progress, ..
+        }) = &self.last
+        else {
+            return Ok(());
+        };
+        write!(
+            text,
+            "last_master:{source}\r\nlast_master_result:{}\r\n",
+            progress.final_status()
+        )
     }
 }
 
@@ -152,6 +179,9 @@ fn remove_marker(directory: &Path, logger: &Logger) {
     if let Err(error) = fs::remove_file(directory.join(MARKER))
         && error.kind() != ErrorKind::NotFound
     {
-        logger.log(Level::Warning, format!("cannot remove the file `{MARKER}`: {error}"));
+        logger.log(
+            Level::Warning,
+            format!("cannot remove the file `{MARKER}`: {error}"),
+        );
     }
 }

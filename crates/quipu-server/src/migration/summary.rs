@@ -40,8 +40,16 @@ impl LeftOut {
     /// Returns the count, the reason and the first names as one line.
     pub fn describe(&self, reason: &str) -> impl fmt::Display + use<> {
         let colon = if self.names.is_empty() { "" } else { ": " };
-        let more = if self.names.len() == NAMED && self.count > NAMED as u64 { ", ..." } else { "" };
-        format!("{} ({reason}){colon}{}{more}", self.count, self.names.join(", "))
+        let more = if self.names.len() == NAMED && self.count > NAMED as u64 {
+            ", ..."
+        } else {
+            ""
+        };
+        format!(
+            "{} ({reason}){colon}{}{more}",
+            self.count,
+            self.names.join(", ")
+        )
     }
 }
 
@@ -71,8 +79,10 @@ impl Summary {
         }
         let reason = &reason[..reason.floor_char_boundary(MAX_NAME)];
         let has_room = self.left_out.len() < MAX_REASONS || self.left_out.contains_key(reason);
-        let left_out =
-            self.left_out.entry(if has_room { reason } else { "other errors" }.to_owned()).or_default();
+        let left_out = self
+            .left_out
+            .entry(if has_room { reason } else { "other errors" }.to_owned())
+            .or_default();
         left_out.count += count;
         if left_out.names.len() < NAMED && !name.is_empty() {
             let name = name[..name.len().min(MAX_NAME)].escape_ascii().to_string();

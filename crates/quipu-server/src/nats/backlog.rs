@@ -21,7 +21,11 @@ pub(super) struct Backlog {
 
 impl Backlog {
     pub(super) const fn new(now: u64) -> Self {
-        Self { complete_at: now, awaited: None, read: None }
+        Self {
+            complete_at: now,
+            awaited: None,
+            read: None,
+        }
     }
 
     /// Notes the end of the log, as the answer to a request at the time `asked`.
@@ -37,7 +41,8 @@ impl Backlog {
 
     fn settle(&mut self) {
         // A session that has read nothing has begun at the end.
-        let is_reached = |(end, _): &mut (u64, u64)| self.read.is_none_or(|(position, _)| position >= *end);
+        let is_reached =
+            |(end, _): &mut (u64, u64)| self.read.is_none_or(|(position, _)| position >= *end);
         if let Some((_, asked)) = self.awaited.take_if(is_reached) {
             self.complete_at = asked;
         }
@@ -46,7 +51,9 @@ impl Backlog {
     /// Returns true while old messages keep arriving. A partition must not stop local commands.
     pub(super) fn is_behind(&self, now: u64) -> bool {
         now.saturating_sub(self.complete_at) > MAX_AGE
-            && self.read.is_some_and(|(_, at)| now.saturating_sub(at) < MAX_PAUSE)
+            && self
+                .read
+                .is_some_and(|(_, at)| now.saturating_sub(at) < MAX_PAUSE)
     }
 }
 

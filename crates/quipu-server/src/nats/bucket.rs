@@ -100,12 +100,14 @@ impl Bucket {
                 max_bytes: log.max_bytes,
                 ..Default::default()
             };
-            context.create_object_store(config).await.map_err(|error| match failed(NO_BUCKET)(error) {
-                problem if log.max_bytes > 0 => NatsError::new(format!(
-                    "{problem}; it needs {} bytes, like the log: see --shared-log-max-bytes",
-                    log.max_bytes
-                )),
-                problem => problem,
+            context.create_object_store(config).await.map_err(|error| {
+                match failed(NO_BUCKET)(error) {
+                    problem if log.max_bytes > 0 => NatsError::new(format!(
+                        "{problem}; it needs {} bytes, like the log: see --shared-log-max-bytes",
+                        log.max_bytes
+                    )),
+                    problem => problem,
+                }
             })?
         };
         Ok(Self {
@@ -113,7 +115,10 @@ impl Bucket {
             context: context.clone(),
             traffic: Rc::clone(traffic),
             objects,
-            stream: context.get_stream_no_info(format!("OBJ_{name}")).await.map_err(failed(NO_BUCKET))?,
+            stream: context
+                .get_stream_no_info(format!("OBJ_{name}"))
+                .await
+                .map_err(failed(NO_BUCKET))?,
             author: site.map(|site| hex(&Sha256::digest(site)[..4])),
             loading: Mutex::default(),
             saving: Mutex::default(),
@@ -140,8 +145,10 @@ impl Bucket {
             !unfinished.0.is_empty() && unfinished.1.elapsed() >= ABANDONED
         };
         // Older releases cannot start from a snapshot that lacks chunks.
-        let is_damaged =
-            !content.is_complete && content.meta["chunks"].as_u64().is_some_and(|chunks| chunks > 0);
+        let is_damaged = !content.is_complete
+            && content.meta["chunks"]
+                .as_u64()
+                .is_some_and(|chunks| chunks > 0);
         if self.author.is_some() && (is_abandoned || is_damaged) {
             self.clean(content).await?;
         }
@@ -154,14 +161,23 @@ impl Bucket {
             return Ok(None);
         }
         self.had_snapshot.set(true);
-        *self.loading.lock().await = Some(self.traffic.request(self.objects.get(OBJECT), CANNOT_READ).await?);
+        *self.loading.lock().await = Some(
+            self.traffic
+                .request(self.objects.get(OBJECT), CANNOT_READ)
+                .await?,
+        );
         self.load_more().await
     }
 
     pub(crate) async fn load_more(&self) -> Result<Option<Vec<u8>>, NatsError> {
         let mut loading = self.loading.lock().await;
-        let Some(object) = &mut *loading else { return Ok(None) };
-        receive_bytes(object, MAX_PART).await.map(Some).map_err(failed(CANNOT_READ))
+        let Some(object) = &mut *loading else {
+            return Ok(None);
+        };
+        receive_bytes(object, MAX_PART)
+            .await
+            .map(Some)
+            .map_err(failed(CANNOT_READ))
     }
 
     /// Frees the chunks that were read ahead.
@@ -181,7 +197,9 @@ impl Bucket {
                     saving.size += chunk.len();
                     saving.chunks += 1;
                     let message = PublishMessage::build().payload(chunk.to_vec().into());
-                    self.traffic.store(&self.context, &subject, message, chunk.len(), CANNOT_WRITE).await?;
+                    self.traffic
+                        .store(&self.context, &subject, message, chunk.len(), CANNOT_WRITE)
+                        .await?;
                 }
             }
             (SnapshotStep::End(_), Some(saving)) => self.end(saving).await?,
@@ -194,11 +212,23 @@ impl Bucket {
         let content = self.content().await?;
         let author = self.author.as_deref().unwrap_or_default();
         // Otherwise a site that is interrupted again and again would fill the bucket.
-        let has_own = content.unfinished.iter().any(|(id, _)| id.starts_with(author));
-        let replaces =
-            if has_own { self.clean(content).await?.ok_or_else(overtaken)? } else { content.sequence };
+        let has_own = content
+            .unfinished
+            .iter()
+            .any(|(id, _)| id.starts_with(author));
+        let replaces = if has_own {
+            self.clean(content).await?.ok_or_else(overtaken)?
+        } else {
+            content.sequence
+        };
         let id = format!("{author}{:016x}", fastrand::u64(..));
-        Ok(Upload { id, replaces, digest: Sha256::new(), size: 0, chunks: 0 })
+        Ok(Upload {
+            id,
+            replaces,
+            digest: Sha256::new(),
+            size: 0,
+            chunks: 0,
+        })
     }
 
     async fn end(&self, saving: &Upload) -> Result<(), NatsError> {
@@ -211,7 +241,10 @@ impl Bucket {
             "digest": format!("SHA-256={}", URL_SAFE.encode(saving.digest.clone().finalize())),
             "options": { "max_chunk_size": CHUNK },
         });
-        let has_all = self.chunks().await?.contains(&(saving.id.clone(), saving.chunks));
+        let has_all = self
+            .chunks()
+            .await?
+            .contains(&(saving.id.clone(), saving.chunks));
         if has_all && self.commit(&meta, saving.replaces).await?.is_some() {
             self.had_snapshot.set(true);
             return Ok(());
@@ -222,8 +255,17 @@ impl Bucket {
 
     /// Cancels and removes all snapshots that are not complete. Returns the result of [`Bucket::commit`].
     async fn clean(&self, content: Listing) -> Result<Option<u64>, NatsError> {
-        let none = || json!({ "name": OBJECT, "bucket": self.name, "nuid": "none", "deleted": true });
-        self.commit(&if content.is_complete { content.meta } else { none() }, content.sequence).await
+        let none =
+            || json!({ "name": OBJECT, "bucket": self.name, "nuid": "none", "deleted": true });
+        self.commit(
+            &if content.is_complete {
+                content.meta
+            } else {
+                none()
+            },
+            content.sequence,
+        )
+        .await
     }
 
     /// Stores a meta message, and removes older chunks. Returns its sequence, or `None` if it lost a race.
@@ -232,10 +274,23 @@ impl Bucket {
             .payload(meta.to_string().into())
             .header("Nats-Rollup", "sub")
             .expected_last_subject_sequence(replaces);
-        let sequence =
-            self.traffic.store(&self.context, &self.meta_subject(), message, 0, CANNOT_WRITE).await?;
+        let sequence = self
+            .traffic
+            .store(
+                &self.context,
+                &self.meta_subject(),
+                message,
+                0,
+                CANNOT_WRITE,
+            )
+            .await?;
         if sequence.is_some() {
-            for (id, _) in self.chunks().await?.iter().filter(|(id, _)| meta["nuid"] != **id) {
+            for (id, _) in self
+                .chunks()
+                .await?
+                .iter()
+                .filter(|(id, _)| meta["nuid"] != **id)
+            {
                 self.purge(id, sequence).await?;
             }
         }
@@ -244,16 +299,24 @@ impl Bucket {
 
     /// Removes the chunks of an object, or those before a sequence number.
     async fn purge(&self, id: &str, before: Option<u64>) -> Result<(), NatsError> {
-        let purge = self.stream.purge().filter(self.subject(id)).sequence(before.unwrap_or(0));
-        self.traffic.request(purge, "cannot remove an old snapshot").await.map(drop)
+        let purge = self
+            .stream
+            .purge()
+            .filter(self.subject(id))
+            .sequence(before.unwrap_or(0));
+        self.traffic
+            .request(purge, "cannot remove an old snapshot")
+            .await
+            .map(drop)
     }
 
     async fn content(&self) -> Result<Listing, NatsError> {
         let (mut sequence, mut meta) = self.meta().await?;
         loop {
             let mut chunks = self.chunks().await?;
-            let is_complete =
-                chunks.iter().any(|(id, count)| meta["nuid"] == **id && meta["chunks"] == *count);
+            let is_complete = chunks
+                .iter()
+                .any(|(id, count)| meta["nuid"] == **id && meta["chunks"] == *count);
             if !is_complete && sequence != 0 {
                 // Another snapshot may have replaced this one meanwhile.
                 let after = self.meta().await?;
@@ -263,22 +326,36 @@ impl Bucket {
                 }
             }
             chunks.retain(|(id, _)| meta["nuid"] != **id);
-            return Ok(Listing { meta, sequence, is_complete, unfinished: chunks });
+            return Ok(Listing {
+                meta,
+                sequence,
+                is_complete,
+                unfinished: chunks,
+            });
         }
     }
 
     async fn meta(&self) -> Result<(u64, Value), NatsError> {
-        let message = self.traffic.last_message(&self.stream, &self.meta_subject(), CANNOT_READ).await?;
+        let message = self
+            .traffic
+            .last_message(&self.stream, &self.meta_subject(), CANNOT_READ)
+            .await?;
         // A meta message that cannot be read names no snapshot.
         let parse = |payload: &[u8]| serde_json::from_slice(payload).unwrap_or_default();
-        Ok(message.map_or((0, Value::Null), |message| (message.sequence, parse(&message.payload))))
+        Ok(message.map_or((0, Value::Null), |message| {
+            (message.sequence, parse(&message.payload))
+        }))
     }
 
     /// Lists the chunks. Fails if the bucket's settings could lose some.
     async fn chunks(&self) -> Result<ChunkCounts, NatsError> {
         let list = async {
             let prefix = self.subject("");
-            let subjects = self.stream.info_with_subjects(">").await.map_err(failed(NO_BUCKET))?;
+            let subjects = self
+                .stream
+                .info_with_subjects(">")
+                .await
+                .map_err(failed(NO_BUCKET))?;
             check_retention(&subjects.info.config)?;
             // Without a limit, the list would ask for a further page.
             let count = usize::try_from(subjects.info.state.subjects_count).unwrap_or(usize::MAX);
@@ -286,7 +363,11 @@ impl Bucket {
             let mut chunks = Vec::new();
             while let Some(subject) = subjects.next().await {
                 let (subject, count) = subject.map_err(failed(NO_BUCKET))?;
-                chunks.extend(subject.strip_prefix(&prefix).map(|id| (id.to_owned(), count)));
+                chunks.extend(
+                    subject
+                        .strip_prefix(&prefix)
+                        .map(|id| (id.to_owned(), count)),
+                );
             }
             chunks.sort();
             Ok(chunks)
@@ -304,6 +385,8 @@ impl Bucket {
 }
 
 fn overtaken() -> NatsError {
-    NatsError::new(format!("{CANNOT_WRITE}: another site has replaced or removed it"))
-        .of_kind(FailureKind::Transient)
+    NatsError::new(format!(
+        "{CANNOT_WRITE}: another site has replaced or removed it"
+    ))
+    .of_kind(FailureKind::Transient)
 }

@@ -59,7 +59,9 @@ impl Consumer {
         let config = pull::Config {
             deliver_policy: match position {
                 0 => DeliverPolicy::All,
-                _ => DeliverPolicy::ByStartSequence { start_sequence: position + 1 },
+                _ => DeliverPolicy::ByStartSequence {
+                    start_sequence: position + 1,
+                },
             },
             ack_policy: AckPolicy::None,
             inactive_threshold: Duration::from_secs(30),
@@ -67,21 +69,39 @@ impl Consumer {
             memory_storage: true,
             ..pull::Config::default()
         };
-        let consumer = stream.create_consumer(config).await.map_err(failed(CANNOT_READ))?;
+        let consumer = stream
+            .create_consumer(config)
+            .await
+            .map_err(failed(CANNOT_READ))?;
         let info = consumer.cached_info();
         let subject = format!("{api}.CONSUMER.MSG.NEXT.{}.{}", info.stream_name, info.name);
         let context = context.clone();
         let client = context.client();
         let inbox = client.new_inbox();
-        let messages = client.subscribe(inbox.clone()).await.map_err(failed(CANNOT_READ))?;
-        Ok(Self { client, context, subject, inbox, messages, position, delivered: 0, pending: (0, 0) })
+        let messages = client
+            .subscribe(inbox.clone())
+            .await
+            .map_err(failed(CANNOT_READ))?;
+        Ok(Self {
+            client,
+            context,
+            subject,
+            inbox,
+            messages,
+            position,
+            delivered: 0,
+            pending: (0, 0),
+        })
     }
 
     pub(crate) const fn position(&self) -> u64 {
         self.position
     }
 
-    pub(crate) async fn read(&mut self, traffic: &Traffic) -> Result<Vec<StoredMessage>, NatsError> {
+    pub(crate) async fn read(
+        &mut self,
+        traffic: &Traffic,
+    ) -> Result<Vec<StoredMessage>, NatsError> {
         let mut batch = Vec::new();
         while batch.is_empty() {
             let mut next = traffic.wait(self.next()).await?;
@@ -104,12 +124,19 @@ impl Consumer {
             let request = format!(
                 r#"{{"batch":{MAX_MESSAGES},"max_bytes":{MAX_BYTES},"expires":{expires},"idle_heartbeat":{heartbeat}}}"#
             );
-            let sent =
-                self.client.publish_with_reply(self.subject.clone(), self.inbox.clone(), request.into());
+            let sent = self.client.publish_with_reply(
+                self.subject.clone(),
+                self.inbox.clone(),
+                request.into(),
+            );
             sent.await.map_err(failed(CANNOT_READ))?;
             self.pending = (MAX_MESSAGES, MAX_BYTES);
         }
-        self.messages.next().await.map(Some).ok_or_else(|| interrupted("the connection was lost"))
+        self.messages
+            .next()
+            .await
+            .map(Some)
+            .ok_or_else(|| interrupted("the connection was lost"))
     }
 
     /// Returns the message of the shared log, or `None` for a status.
@@ -118,26 +145,53 @@ impl Consumer {
         match message.status.unwrap_or(StatusCode::OK) {
             StatusCode::OK => {}
             StatusCode::IDLE_HEARTBEAT => {
-                let last = message.headers.as_ref().and_then(|headers| headers.get("Nats-Last-Consumer"));
-                let last = last.and_then(|last| last.as_str().parse().ok()).unwrap_or(self.delivered);
-                return if last == self.delivered { Ok(None) } else { Err(interrupted(LOST)) };
+                let last = message
+                    .headers
+                    .as_ref()
+                    .and_then(|headers| headers.get("Nats-Last-Consumer"));
+                let last = last
+                    .and_then(|last| last.as_str().parse().ok())
+                    .unwrap_or(self.delivered);
+                return if last == self.delivered {
+                    Ok(None)
+                } else {
+                    Err(interrupted(LOST))
+                };
             }
             status if status == StatusCode::TIMEOUT || LIMIT_REACHED.contains(&description) => {
                 self.pending = (0, 0);
                 return Ok(None);
             }
-            status => return Err(NatsError::new(format!("{CANNOT_READ}: {status} {description}"))),
+            status => {
+                return Err(NatsError::new(format!(
+                    "{CANNOT_READ}: {status} {description}"
+                )));
+            }
         }
-        self.pending = (self.pending.0.saturating_sub(1), self.pending.1.saturating_sub(message.length));
-        let message = jetstream::Message { message, context: self.context.clone() };
-        let info = message.info().map_err(|error| NatsError::new(format!("{CANNOT_READ}: {error}")))?;
+        self.pending = (
+            self.pending.0.saturating_sub(1),
+            self.pending.1.saturating_sub(message.length),
+        );
+        let message = jetstream::Message {
+            message,
+            context: self.context.clone(),
+        };
+        let info = message
+            .info()
+            .map_err(|error| NatsError::new(format!("{CANNOT_READ}: {error}")))?;
         self.delivered += 1;
         if info.consumer_sequence != self.delivered {
             return Err(interrupted(LOST));
         }
         self.position = info.stream_sequence;
-        let site = NodeName::new(&decode(message.subject.rsplit('.').next().unwrap_or_default()));
-        Ok(Some(StoredMessage { position: self.position, site, message: message.payload.to_vec() }))
+        let site = NodeName::new(&decode(
+            message.subject.rsplit('.').next().unwrap_or_default(),
+        ));
+        Ok(Some(StoredMessage {
+            position: self.position,
+            site,
+            message: message.payload.to_vec(),
+        }))
     }
 }
 

@@ -4,7 +4,9 @@ use std::cell::Cell;
 use std::rc::Rc;
 use std::time::Duration;
 
-use async_nats::jetstream::stream::{Config, DiscardPolicy, Info, RetentionPolicy, StorageType, Stream};
+use async_nats::jetstream::stream::{
+    Config, DiscardPolicy, Info, RetentionPolicy, StorageType, Stream,
+};
 use async_nats::jetstream::{Context, ContextBuilder, message::PublishMessage};
 use async_nats::{Client, ConnectOptions, Event, ServerAddr, ServerInfo, ToServerAddrs};
 use futures_util::StreamExt;
@@ -45,7 +47,13 @@ const MAX_MESSAGE: usize = 800_000;
 const REPLICAS: usize = 3;
 
 /// Characters with a meaning in the subjects of NATS.
-const SPECIAL: &AsciiSet = &CONTROLS.add(b' ').add(b'.').add(b'*').add(b'>').add(b'%').add(b'$');
+const SPECIAL: &AsciiSet = &CONTROLS
+    .add(b' ')
+    .add(b'.')
+    .add(b'*')
+    .add(b'>')
+    .add(b'%')
+    .add(b'$');
 
 /// The error if another process has appended as this site.
 const TWIN: &str = "two sites have the same name: give each its own with --site";
@@ -99,7 +107,10 @@ pub(crate) struct Engine {
 fn parts(address: &str) -> (String, Vec<String>) {
     let mut name = DEFAULT_NAME.to_owned();
     let servers = address.split(',').map(|server| {
-        let (scheme, rest) = server.trim().split_once("://").unwrap_or(("nats", server.trim()));
+        let (scheme, rest) = server
+            .trim()
+            .split_once("://")
+            .unwrap_or(("nats", server.trim()));
         let (host, path) = rest.split_once('/').unwrap_or((rest, ""));
         if !path.is_empty() {
             path.clone_into(&mut name);
@@ -122,7 +133,9 @@ pub(super) fn decode(token: &str) -> String {
 
 /// Returns true from NATS 2.10 on. Before, a replicated stream can accept two messages under one condition.
 fn can_replicate(version: &str) -> bool {
-    let mut numbers = version.split('.').map(|number| number.parse().unwrap_or(0_u32));
+    let mut numbers = version
+        .split('.')
+        .map(|number| number.parse().unwrap_or(0_u32));
     (numbers.next(), numbers.next()) >= (Some(2), Some(10))
 }
 
@@ -143,22 +156,43 @@ pub(super) fn check_retention(config: &Config) -> Result<(), NatsError> {
         usize::try_from(config.max_message_size).is_ok_and(|size| (1..MAX_MESSAGE).contains(&size));
     let settings = [
         (!config.max_age.is_zero(), "max_age"),
-        (config.max_messages > 0 && discards, "max_msgs with discard old"),
-        (config.max_bytes > 0 && discards, "max_bytes with discard old"),
-        (config.max_messages_per_subject > 0 && !config.discard_new_per_subject, "max_msgs_per_subject"),
-        (config.retention != RetentionPolicy::Limits, "a retention other than limits"),
+        (
+            config.max_messages > 0 && discards,
+            "max_msgs with discard old",
+        ),
+        (
+            config.max_bytes > 0 && discards,
+            "max_bytes with discard old",
+        ),
+        (
+            config.max_messages_per_subject > 0 && !config.discard_new_per_subject,
+            "max_msgs_per_subject",
+        ),
+        (
+            config.retention != RetentionPolicy::Limits,
+            "a retention other than limits",
+        ),
         (config.storage != StorageType::File, "memory storage"),
         (is_small, "a max_msg_size below 1MB"),
         (config.no_ack, "no_ack"),
-        (config.mirror.is_some() || config.sources.iter().flatten().next().is_some(), "a mirror or sources"),
+        (
+            config.mirror.is_some() || config.sources.iter().flatten().next().is_some(),
+            "a mirror or sources",
+        ),
     ];
-    let found: Vec<&str> = settings.into_iter().filter_map(|(is_set, name)| is_set.then_some(name)).collect();
+    let found: Vec<&str> = settings
+        .into_iter()
+        .filter_map(|(is_set, name)| is_set.then_some(name))
+        .collect();
     if found.is_empty() {
         return Ok(());
     }
     let found = found.join(" and ");
     let cure = "so NATS could lose changes: remove that setting";
-    Err(NatsError::new(format!("the stream {} has {found}, {cure}", config.name)))
+    Err(NatsError::new(format!(
+        "the stream {} has {found}, {cure}",
+        config.name
+    )))
 }
 
 /// Returns the settings of the stream of a new shared log.
@@ -167,8 +201,14 @@ fn new_stream(name: &str, settings: &SharedLog, about: &ServerInfo) -> Config {
         name: format!("{name}-0"),
         subjects: vec![format!("{name}.0.*")],
         max_message_size: -1,
-        max_bytes: settings.max_bytes.map_or(0, |bytes| i64::try_from(bytes).unwrap_or(i64::MAX)),
-        num_replicas: if about.cluster.is_some() && can_replicate(&about.version) { REPLICAS } else { 1 },
+        max_bytes: settings
+            .max_bytes
+            .map_or(0, |bytes| i64::try_from(bytes).unwrap_or(i64::MAX)),
+        num_replicas: if about.cluster.is_some() && can_replicate(&about.version) {
+            REPLICAS
+        } else {
+            1
+        },
         ..Config::default()
     }
 }
@@ -184,14 +224,19 @@ async fn check_ranges(
         return Ok(());
     }
     let count = |stream: &str| {
-        let numbers = stream.strip_prefix(name)?.strip_prefix('-')?.strip_suffix("-0")?;
+        let numbers = stream
+            .strip_prefix(name)?
+            .strip_prefix('-')?
+            .strip_suffix("-0")?;
         let (count, number) = numbers.split_once('-')?;
         number.parse::<u16>().and(count.parse::<u16>()).ok()
     };
     // A user of NATS may not be allowed to list them.
     let mut streams = context.stream_names();
     while let Some(Ok(stream)) = streams.next().await {
-        if let Some(count) = count(&stream).filter(|count| range.is_none_or(|range| range.count != *count)) {
+        if let Some(count) =
+            count(&stream).filter(|count| range.is_none_or(|range| range.count != *count))
+        {
             return Err(NatsError::new(format!(
                 "the shared log has {count} ranges: start with --ranges {count}, or give the log another name (nats://HOST:PORT/NAME)"
             )));
@@ -224,10 +269,15 @@ async fn open(
             }
             std::future::ready(())
         });
-    let servers: Vec<ServerAddr> =
-        servers.to_server_addrs().map_err(failed("the address of the shared log"))?.collect();
+    let servers: Vec<ServerAddr> = servers
+        .to_server_addrs()
+        .map_err(failed("the address of the shared log"))?
+        .collect();
     let options = add_credentials(options, settings, tls, &servers)?;
-    let client = runtime.spawn(log_in(options, servers)).await.map_err(failed(NO_THREAD))??;
+    let client = runtime
+        .spawn(log_in(options, servers))
+        .await
+        .map_err(failed(NO_THREAD))??;
     let max = client.max_payload();
     if max < MAX_MESSAGE {
         return Err(NatsError::new(format!(
@@ -254,12 +304,16 @@ impl Engine {
         }
         let runtime = thread::runtime().map_err(failed(NO_THREAD))?;
         let client = open(settings, tls, &servers, site, runtime, sender).await?;
-        let api = settings
-            .domain
-            .as_ref()
-            .map_or_else(|| "$JS.API".to_owned(), |domain| format!("$JS.{domain}.API"));
+        let api = settings.domain.as_ref().map_or_else(
+            || "$JS.API".to_owned(),
+            |domain| format!("$JS.{domain}.API"),
+        );
         let context = |timeout| {
-            ContextBuilder::new().api_prefix(&api).timeout(timeout).ack_timeout(timeout).build(client.clone())
+            ContextBuilder::new()
+                .api_prefix(&api)
+                .timeout(timeout)
+                .ack_timeout(timeout)
+                .build(client.clone())
         };
         let setup = context(TIMEOUT);
         let context = context(MAX_WAIT);
@@ -269,13 +323,22 @@ impl Engine {
         let about = client.server_info();
         // Each range has a stream and a bucket.
         let streams = 2 * i64::from(range.map_or(1, |range| range.count));
-        let found =
-            Box::pin(provision::get_or_create(&setup, new_stream(&name, settings, &about), streams)).await?;
+        let found = Box::pin(provision::get_or_create(
+            &setup,
+            new_stream(&name, settings, &about),
+            streams,
+        ))
+        .await?;
         check_retention(&found)?;
         check_replicas(&about.version, found.num_replicas)?;
-        let stream = context.get_stream_no_info(stream).await.map_err(failed("NATS"))?;
+        let stream = context
+            .get_stream_no_info(stream)
+            .await
+            .map_err(failed("NATS"))?;
         let author = (!settings.only_reads).then_some(site.as_str());
-        let bucket = traffic.wait(Bucket::open(&context, &traffic, &name, &found, author)).await?;
+        let bucket = traffic
+            .wait(Bucket::open(&context, &traffic, &name, &found, author))
+            .await?;
         bucket.check().await?;
         Ok(Self {
             subject: format!("{name}.0.{}", token(site.as_str())),
@@ -320,7 +383,11 @@ impl Engine {
 
     pub(crate) async fn lost(&self) -> NatsError {
         let mut events = self.events.clone();
-        let problem = events.wait_for(Option::is_some).await.ok().and_then(|problem| problem.clone());
+        let problem = events
+            .wait_for(Option::is_some)
+            .await
+            .ok()
+            .and_then(|problem| problem.clone());
         NatsError::new(problem.unwrap_or_default()).of_kind(FailureKind::Transient)
     }
 
@@ -328,7 +395,11 @@ impl Engine {
     pub(crate) async fn state(&self) -> Result<(u64, u64, u64), NatsError> {
         let info = self.info(false).await?;
         let own = self.own().await?;
-        Ok((info.state.first_sequence.max(1), info.state.last_sequence.max(own), own))
+        Ok((
+            info.state.first_sequence.max(1),
+            info.state.last_sequence.max(own),
+            own,
+        ))
     }
 
     /// Fails if NATS is silent, or could lose messages. Returns the highest removed position.
@@ -347,13 +418,18 @@ impl Engine {
         let missing = (state.last_sequence + 1).saturating_sub(first + state.messages);
         if missing != self.deleted.get().0 {
             let deleted = self.info(true).await?.state.deleted;
-            self.deleted.set((missing, deleted.into_iter().flatten().max().unwrap_or(0)));
+            self.deleted
+                .set((missing, deleted.into_iter().flatten().max().unwrap_or(0)));
         }
         Ok(self.deleted.get().1.max(first - 1))
     }
 
     async fn info(&self, with_deleted: bool) -> Result<Info, NatsError> {
-        let info = self.stream.info_builder().with_deleted(with_deleted).fetch();
+        let info = self
+            .stream
+            .info_builder()
+            .with_deleted(with_deleted)
+            .fetch();
         let info = self.traffic.request(info, "NATS").await?.info;
         check_retention(&info.config)?;
         check_replicas(&self.client.server_info().version, info.config.num_replicas).map(|()| info)
@@ -361,7 +437,10 @@ impl Engine {
 
     /// Returns the position of this site's last message, or 0.
     async fn own(&self) -> Result<u64, NatsError> {
-        let message = self.traffic.last_message(&self.stream, &self.subject, "NATS").await?;
+        let message = self
+            .traffic
+            .last_message(&self.stream, &self.subject, "NATS")
+            .await?;
         Ok(message.map_or(0, |message| message.sequence))
     }
 
@@ -371,36 +450,52 @@ impl Engine {
                 self.append(after, message).await.map(NatsReply::Appended)
             }
             EngineRequest::Read(after) => self.read(after).await.map(NatsReply::Read),
-            EngineRequest::Begin | EngineRequest::Load => self.bucket.load().await.map(NatsReply::Part),
+            EngineRequest::Begin | EngineRequest::Load => {
+                self.bucket.load().await.map(NatsReply::Part)
+            }
             EngineRequest::LoadMore => self.bucket.load_more().await.map(NatsReply::Part),
             EngineRequest::Save(step) => self.bucket.save(step).await.map(|()| NatsReply::Saved),
             EngineRequest::Trim(before) => {
                 let purge = self.stream.purge().sequence(before);
-                self.traffic.request(purge, "cannot remove old messages").await.map(|_| NatsReply::Trimmed)
+                self.traffic
+                    .request(purge, "cannot remove old messages")
+                    .await
+                    .map(|_| NatsReply::Trimmed)
             }
         }
     }
 
     async fn append(&self, after: u64, message: Vec<u8>) -> Result<u64, NatsError> {
         let size = message.len();
-        let message = PublishMessage::build().payload(message.into()).expected_last_subject_sequence(after);
-        match self.traffic.store(&self.context, &self.subject, message, size, "cannot append").await? {
+        let message = PublishMessage::build()
+            .payload(message.into())
+            .expected_last_subject_sequence(after);
+        match self
+            .traffic
+            .store(&self.context, &self.subject, message, size, "cannot append")
+            .await?
+        {
             Some(position) => Ok(position),
             None if self.own().await? != 0 => Err(NatsError::new(TWIN).of_kind(FailureKind::Twin)),
             // Usually another site has removed it, because a snapshot covers it.
-            None => Err(NatsError::new("cannot append: the previous message was removed")
-                .of_kind(FailureKind::Transient)),
+            None => Err(
+                NatsError::new("cannot append: the previous message was removed")
+                    .of_kind(FailureKind::Transient),
+            ),
         }
     }
 
     async fn read(&self, after: u64) -> Result<Vec<StoredMessage>, NatsError> {
         let mut reading = self.reading.lock().await;
-        let consumer = if let Some(consumer) = reading.take().filter(|reader| reader.position() == after) {
-            consumer
-        } else {
-            self.bucket.end_loading().await;
-            self.traffic.wait(Consumer::new(&self.context, &self.api, &self.stream, after)).await?
-        };
+        let consumer =
+            if let Some(consumer) = reading.take().filter(|reader| reader.position() == after) {
+                consumer
+            } else {
+                self.bucket.end_loading().await;
+                self.traffic
+                    .wait(Consumer::new(&self.context, &self.api, &self.stream, after))
+                    .await?
+            };
 
         let consumer = reading.insert(consumer);
         let messages = consumer.read(&self.traffic).await?;
@@ -430,7 +525,10 @@ mod tests {
             let (name, servers) = parts(address);
             (name, servers.join(" "))
         };
-        assert_eq!(parts("nats://one:4222"), ("quipu".to_owned(), "nats://one:4222".to_owned()));
+        assert_eq!(
+            parts("nats://one:4222"),
+            ("quipu".to_owned(), "nats://one:4222".to_owned())
+        );
         assert_eq!(
             parts("one,tls://u:p@two:1/shop"),
             ("shop".to_owned(), "nats://one tls://u:p@two:1".to_owned())
@@ -440,7 +538,10 @@ mod tests {
     #[test]
     fn only_newer_versions_of_nats_may_replicate_the_log() {
         let versions = ["2.9.10", "2.10.27", "2.12.0-RC.1", "3.0.0"];
-        assert_eq!(versions.map(|version| check_replicas(version, 3).is_ok()), [false, true, true, true]);
+        assert_eq!(
+            versions.map(|version| check_replicas(version, 3).is_ok()),
+            [false, true, true, true]
+        );
         assert!(check_replicas("2.9.10", 1).is_ok());
     }
 
@@ -454,23 +555,98 @@ mod tests {
 
     #[test]
     fn only_limits_that_refuse_new_messages_are_accepted() {
-        let old = || Config { max_bytes: -1, max_messages: -1, max_message_size: -1, ..Config::default() };
-        let new = || Config { discard: DiscardPolicy::New, ..old() };
-        for config in [old(), Config { max_bytes: 1 << 30, max_messages: 1000, ..new() }] {
+        let old = || Config {
+            max_bytes: -1,
+            max_messages: -1,
+            max_message_size: -1,
+            ..Config::default()
+        };
+        let new = || Config {
+            discard: DiscardPolicy::New,
+            ..old()
+        };
+        for config in [
+            old(),
+            Config {
+                max_bytes: 1 << 30,
+                max_messages: 1000,
+                ..new()
+            },
+        ] {
             assert!(check_retention(&config).is_ok());
         }
         for (config, setting) in [
-            (Config { max_age: Duration::from_mins(1), ..new() }, "max_age"),
-            (Config { max_messages: 1000, ..old() }, "max_msgs with"),
-            (Config { max_bytes: 1 << 30, ..old() }, "max_bytes"),
-            (Config { max_messages_per_subject: 1, ..new() }, "max_msgs_per_subject"),
-            (Config { retention: RetentionPolicy::Interest, ..old() }, "retention"),
-            (Config { retention: RetentionPolicy::WorkQueue, ..old() }, "retention"),
-            (Config { storage: StorageType::Memory, ..old() }, "memory"),
-            (Config { max_message_size: 1000, ..old() }, "max_msg_size"),
-            (Config { no_ack: true, ..old() }, "no_ack"),
+            (
+                Config {
+                    max_age: Duration::from_mins(1),
+                    ..new()
+                },
+                "max_age",
+            ),
+            (
+                Config {
+                    max_messages: 1000,
+                    ..old()
+                },
+                "max_msgs with",
+            ),
+            (
+                Config {
+                    max_bytes: 1 << 30,
+                    ..old()
+                },
+                "max_bytes",
+            ),
+            (
+                Config {
+                    max_messages_per_subject: 1,
+                    ..new()
+                },
+                "max_msgs_per_subject",
+            ),
+            (
+                Config {
+                    retention: RetentionPolicy::Interest,
+                    ..old()
+                },
+                "retention",
+            ),
+            (
+                Config {
+                    retention: RetentionPolicy::WorkQueue,
+                    ..old()
+                },
+                "retention",
+            ),
+            (
+                Config {
+                    storage: StorageType::Memory,
+                    ..old()
+                },
+                "memory",
+            ),
+            (
+                Config {
+                    max_message_size: 1000,
+                    ..old()
+                },
+                "max_msg_size",
+            ),
+            (
+                Config {
+                    no_ack: true,
+                    ..old()
+                },
+                "no_ack",
+            ),
         ] {
-            assert!(check_retention(&config).unwrap_err().to_string().contains(setting), "{setting}");
+            assert!(
+                check_retention(&config)
+                    .unwrap_err()
+                    .to_string()
+                    .contains(setting),
+                "{setting}"
+            );
         }
     }
 }

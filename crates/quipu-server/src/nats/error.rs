@@ -22,7 +22,10 @@ pub(crate) enum FailureKind {
 
 impl NatsError {
     pub(crate) fn new(text: impl Into<String>) -> Self {
-        Self { text: text.into(), kind: FailureKind::Other }
+        Self {
+            text: text.into(),
+            kind: FailureKind::Other,
+        }
     }
 
     pub(crate) fn of_kind(self, kind: FailureKind) -> Self {
@@ -43,6 +46,12 @@ pub(crate) fn failed<E: std::error::Error>(what: &'static str) -> impl Fn(E) -> 
 fn describe(what: &str, error: &dyn std::error::Error) -> NatsError {
     let text = error.to_string();
     // Some texts have their cause, and some not.
-    let cause = error.source().map(ToString::to_string).filter(|cause| !text.contains(cause.as_str()));
-    NatsError::new(format!("{what}: {text}{}", cause.map_or(String::new(), |cause| format!(": {cause}"))))
+    let cause = error
+        .source()
+        .map(ToString::to_string)
+        .filter(|cause| !text.contains(cause.as_str()));
+    NatsError::new(format!(
+        "{what}: {text}{}",
+        cause.map_or(String::new(), |cause| format!(": {cause}"))
+    ))
 }

@@ -17,14 +17,22 @@ pub(super) fn add_credentials(
 ) -> Result<ConnectOptions, NatsError> {
     if let Some(path) = &settings.credentials {
         let unusable = |error| NatsError::new(format!("cannot use `{}`: {error}", path.display()));
-        let text = std::fs::read_to_string(path).map_err(unusable)?.replace('\u{feff}', "");
-        let seed = text.lines().map(str::trim).find(|line| line.starts_with("SU"));
+        let text = std::fs::read_to_string(path)
+            .map_err(unusable)?
+            .replace('\u{feff}', "");
+        let seed = text
+            .lines()
+            .map(str::trim)
+            .find(|line| line.starts_with("SU"));
         options = match seed.filter(|_| !text.contains("NATS USER JWT")) {
             Some(seed) => options.nkey(seed.to_owned()),
             None => options.credentials(&text).map_err(unusable)?,
         };
     }
-    options = match servers.iter().find_map(|server| Some((server.username()?, server.password()))) {
+    options = match servers
+        .iter()
+        .find_map(|server| Some((server.username()?, server.password())))
+    {
         Some((user, Some(password))) => options.user_and_password(decode(user), decode(password)),
         Some((token, None)) => options.token(decode(token)),
         None => options,
@@ -50,7 +58,8 @@ pub(super) async fn log_in(
             Err(error) => error,
         };
         let text = error.to_string();
-        let was_silent = error.kind() == ConnectErrorKind::TimedOut || text.contains("expected INFO");
+        let was_silent =
+            error.kind() == ConnectErrorKind::TimedOut || text.contains("expected INFO");
         if was_silent && std::mem::take(&mut can_retry) {
             options = options.tls_first();
             continue;
@@ -61,7 +70,9 @@ pub(super) async fn log_in(
             _ if is_rejected => NatsError::new(
                 "NATS requires a client certificate that it trusts: set --tls-client-cert-file and --tls-client-key-file",
             ),
-            Some(problem) => NatsError::new(format!("no TLS with NATS: {problem}; see --tls-ca-cert-file")),
+            Some(problem) => NatsError::new(format!(
+                "no TLS with NATS: {problem}; see --tls-ca-cert-file"
+            )),
             None => failed("no connection to NATS")(error),
         });
     }

@@ -100,7 +100,11 @@ impl NatsSession {
     pub(crate) fn ask(self: Rc<Self>, site: &str, question: Vec<u8>) {
         let subject = self.dial_subject(site);
         spawn(async move {
-            _ = timeout(SHORT_TIMEOUT, self.engine.client().publish(subject, question.into())).await;
+            _ = timeout(
+                SHORT_TIMEOUT,
+                self.engine.client().publish(subject, question.into()),
+            )
+            .await;
         });
     }
 
@@ -116,7 +120,11 @@ impl NatsSession {
     pub(crate) async fn leave(&self) {
         let close_tunnels = async {
             for there in self.tunnels.take() {
-                self.engine.client().publish(there, Vec::new().into()).await.ok()?;
+                self.engine
+                    .client()
+                    .publish(there, Vec::new().into())
+                    .await
+                    .ok()?;
             }
             self.engine.client().flush().await.ok()
         };

@@ -58,10 +58,19 @@ pub(super) async fn get_or_create(
 
 /// Returns a size limit with which all streams together reserve at most half of the account's storage.
 fn default_max_bytes(account: &Value, replicas: usize, streams: i64) -> i64 {
-    let limits = &account["tiers"].get(format!("R{replicas}")).unwrap_or(account)["limits"];
-    let limit = |name: &str| limits[name].as_i64().filter(|bytes| *bytes > 0).unwrap_or(i64::MAX);
+    let limits = &account["tiers"]
+        .get(format!("R{replicas}"))
+        .unwrap_or(account)["limits"];
+    let limit = |name: &str| {
+        limits[name]
+            .as_i64()
+            .filter(|bytes| *bytes > 0)
+            .unwrap_or(i64::MAX)
+    };
     let share = limit("max_storage") / 2 / streams / i64::try_from(replicas).unwrap_or(1).max(1);
-    share.min(limit("storage_max_stream_bytes")).clamp(1, DEFAULT_MAX_BYTES)
+    share
+        .min(limit("storage_max_stream_bytes"))
+        .clamp(1, DEFAULT_MAX_BYTES)
 }
 
 #[cfg(test)]
@@ -76,6 +85,9 @@ mod tests {
         assert_eq!(default_max_bytes(&Value::Null, 1, 2), 1 << 30);
         assert_eq!(default_max_bytes(&limits(1200, -1), 1, 2), 300);
         assert_eq!(default_max_bytes(&limits(-1, 500), 1, 2), 500);
-        assert_eq!(default_max_bytes(&json!({ "tiers": { "R3": limits(1200, 0) } }), 3, 2), 100);
+        assert_eq!(
+            default_max_bytes(&json!({ "tiers": { "R3": limits(1200, 0) } }), 3, 2),
+            100
+        );
     }
 }

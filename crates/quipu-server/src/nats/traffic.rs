@@ -33,7 +33,10 @@ pub(crate) struct Traffic {
 
 impl Traffic {
     pub(crate) const fn new(statistics: Arc<Statistics>) -> Self {
-        Self { statistics, confirmed: Cell::new(0) }
+        Self {
+            statistics,
+            confirmed: Cell::new(0),
+        }
     }
 
     pub(crate) fn confirm(&self, bytes: usize) {
@@ -59,7 +62,8 @@ impl Traffic {
         request: impl IntoFuture<Output = Result<T, E>>,
         what: &'static str,
     ) -> Result<T, NatsError> {
-        self.wait(async { request.await.map_err(failed(what)) }).await
+        self.wait(async { request.await.map_err(failed(what)) })
+            .await
     }
 
     pub(crate) async fn last_message(
@@ -68,7 +72,10 @@ impl Traffic {
         subject: &str,
         what: &'static str,
     ) -> Result<Option<StreamMessage>, NatsError> {
-        match self.wait(stream.get_last_raw_message_by_subject(subject).map(Ok)).await? {
+        match self
+            .wait(stream.get_last_raw_message_by_subject(subject).map(Ok))
+            .await?
+        {
             Err(error) if error.kind() == LastRawMessageErrorKind::NoMessageFound => Ok(None),
             result => result.map(Some).map_err(failed(what)),
         }
@@ -83,7 +90,12 @@ impl Traffic {
         size: usize,
         what: &'static str,
     ) -> Result<Option<u64>, NatsError> {
-        let stored = async { context.send_publish(subject.to_owned(), message).await?.await };
+        let stored = async {
+            context
+                .send_publish(subject.to_owned(), message)
+                .await?
+                .await
+        };
         let stored: Result<_, PublishError> = self.wait(stored.map(Ok)).await?;
         self.confirm(size);
         match stored {
@@ -108,7 +120,10 @@ impl Traffic {
                 return NatsError::new(format!("no answer from NATS for {idle} seconds"));
             }
         }
-        NatsError::new(format!("no answer from NATS for {} seconds", MAX_WAIT.as_secs()))
+        NatsError::new(format!(
+            "no answer from NATS for {} seconds",
+            MAX_WAIT.as_secs()
+        ))
     }
 }
 

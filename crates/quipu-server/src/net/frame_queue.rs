@@ -57,7 +57,9 @@ impl FrameQueue {
         written: &dyn Fn(),
     ) -> io::Result<Infallible> {
         loop {
-            let is_idle = timeout(HEARTBEAT_INTERVAL, self.added.notified()).await.is_err();
+            let is_idle = timeout(HEARTBEAT_INTERVAL, self.added.notified())
+                .await
+                .is_err();
             let mut bytes = self.waiting.take();
             if is_idle {
                 bytes.extend(HEARTBEAT);

@@ -20,7 +20,10 @@ pub(crate) const SILENCE: Duration = Duration::from_secs(5);
 const INITIAL_CAPACITY: usize = 64 << 10;
 
 /// Sends a message, however long that takes. Missing heartbeats end the link if the other end is gone.
-pub(crate) async fn send(writer: &mut (impl AsyncWrite + Unpin), message: &impl Serialize) -> io::Result<()> {
+pub(crate) async fn send(
+    writer: &mut (impl AsyncWrite + Unpin),
+    message: &impl Serialize,
+) -> io::Result<()> {
     let message = postcard::to_allocvec(message).map_err(io::Error::other)?;
     writer.write_all(&frame(Vec::new(), &message)?).await?;
     writer.flush().await
@@ -35,7 +38,10 @@ pub(crate) fn frame(bytes: Vec<u8>, message: &[u8]) -> io::Result<Vec<u8>> {
 }
 
 /// Appends a message that `append` encodes in place, without a copy.
-pub(crate) fn frame_with(mut bytes: Vec<u8>, append: impl FnOnce(Vec<u8>) -> Vec<u8>) -> io::Result<Vec<u8>> {
+pub(crate) fn frame_with(
+    mut bytes: Vec<u8>,
+    append: impl FnOnce(Vec<u8>) -> Vec<u8>,
+) -> io::Result<Vec<u8>> {
     bytes.extend_from_slice(&[0; 4]);
     let begin = bytes.len();
     let mut bytes = append(bytes);
@@ -50,7 +56,8 @@ pub(crate) async fn receive<T: DeserializeOwned>(
     max_length: usize,
 ) -> io::Result<T> {
     let content = receive_bytes(reader, max_length).await?;
-    postcard::from_bytes(&content).map_err(|error| io::Error::new(io::ErrorKind::InvalidData, error))
+    postcard::from_bytes(&content)
+        .map_err(|error| io::Error::new(io::ErrorKind::InvalidData, error))
 }
 
 /// Receives the encoded content of a message.
@@ -60,7 +67,10 @@ pub(crate) async fn receive_bytes(
 ) -> io::Result<Vec<u8>> {
     let length = read(reader, 4).await?.as_slice().read_u32_le().await? as usize;
     if length > max_length {
-        return Err(io::Error::new(io::ErrorKind::InvalidData, "a message that is too long"));
+        return Err(io::Error::new(
+            io::ErrorKind::InvalidData,
+            "a message that is too long",
+        ));
     }
     read(reader, length).await
 }
@@ -71,7 +81,10 @@ async fn read(reader: &mut (impl AsyncRead + Unpin), length: usize) -> io::Resul
     let mut rest = reader.take(length as u64);
     while content.len() < length {
         if with_timeout(rest.read_buf(&mut content)).await? == 0 {
-            return Err(io::Error::new(io::ErrorKind::UnexpectedEof, "the connection was closed"));
+            return Err(io::Error::new(
+                io::ErrorKind::UnexpectedEof,
+                "the connection was closed",
+            ));
         }
     }
     Ok(content)
@@ -91,7 +104,11 @@ pub(crate) fn damaged() -> io::Error {
 
 /// Returns the reason as an error. The kind says whether the other site must know it.
 pub(crate) fn link_error(reason: Reason) -> io::Error {
-    let kind = if reason.is_for_both { io::ErrorKind::InvalidInput } else { io::ErrorKind::Other };
+    let kind = if reason.is_for_both {
+        io::ErrorKind::InvalidInput
+    } else {
+        io::ErrorKind::Other
+    };
     io::Error::new(kind, reason.text)
 }
 
@@ -115,8 +132,8 @@ pub(crate) fn first_message(input: &[u8]) -> Option<Vec<u8>> {
 /// Proves knowledge of the cluster's secret by answering a challenge. Only sites with the same secret give
 /// the same answer. `binding` belongs to one encrypted connection, so nobody in between can relay it.
 pub(crate) fn proof(secret: Option<&str>, challenge: u128, site: &str, binding: &[u8]) -> Vec<u8> {
-    let mut code =
-        Hmac::<Sha256>::new_from_slice(secret.unwrap_or_default().as_bytes()).expect("any length will do");
+    let mut code = Hmac::<Sha256>::new_from_slice(secret.unwrap_or_default().as_bytes())
+        .expect("any length will do");
     code.update(&challenge.to_le_bytes());
     code.update(site.as_bytes());
     code.update(binding);
@@ -141,6 +158,9 @@ mod tests {
         };
         let (received, ()) = tokio::join!(receive::<String>(&mut far, 100), slow);
         assert_eq!(received.unwrap(), "abc");
-        assert_eq!(receive::<String>(&mut far, 100).await.unwrap_err().kind(), io::ErrorKind::TimedOut);
+        assert_eq!(
+            receive::<String>(&mut far, 100).await.unwrap_err().kind(),
+            io::ErrorKind::TimedOut
+        );
     }
 }

@@ -3,7 +3,9 @@
 use std::io;
 use std::time::Duration;
 
-use rustix::net::sockopt::{set_socket_keepalive, set_tcp_keepcnt, set_tcp_keepidle, set_tcp_keepintvl};
+use rustix::net::sockopt::{
+    set_socket_keepalive, set_tcp_keepcnt, set_tcp_keepidle, set_tcp_keepintvl,
+};
 use rustix::process::{Resource, Rlimit, getrlimit, setrlimit};
 use tokio::net::TcpStream;
 
@@ -19,12 +21,23 @@ const PROBES: u16 = 3;
 /// Raises the limit of open files as far as this many clients need it. Returns the number of clients for
 /// which it suffices. Without free files the server could neither write its WAL nor link to other sites.
 pub(crate) fn reserve_files(clients: usize) -> usize {
-    let wanted = u64::try_from(clients).unwrap_or(u64::MAX).saturating_add(RESERVED_FILES);
+    let wanted = u64::try_from(clients)
+        .unwrap_or(u64::MAX)
+        .saturating_add(RESERVED_FILES);
     let Rlimit { current, maximum } = getrlimit(Resource::Nofile);
     let mut limit = current.unwrap_or(u64::MAX);
     if limit < wanted {
         let higher = maximum.map_or(wanted, |maximum| maximum.min(wanted));
-        let set = |files| setrlimit(Resource::Nofile, Rlimit { current: Some(files), maximum }).is_ok();
+        let set = |files| {
+            setrlimit(
+                Resource::Nofile,
+                Rlimit {
+                    current: Some(files),
+                    maximum,
+                },
+            )
+            .is_ok()
+        };
         if set(higher) {
             limit = higher;
         } else if cfg!(target_os = "macos")
@@ -47,7 +60,10 @@ pub(crate) fn set_keepalive(socket: &TcpStream, seconds: u16) -> io::Result<()> 
     let seconds = seconds.min(i16::MAX.unsigned_abs());
     set_socket_keepalive(socket, true)?;
     set_tcp_keepidle(socket, Duration::from_secs(seconds.into()))?;
-    set_tcp_keepintvl(socket, Duration::from_secs((seconds / PROBES).max(1).into()))?;
+    set_tcp_keepintvl(
+        socket,
+        Duration::from_secs((seconds / PROBES).max(1).into()),
+    )?;
     Ok(set_tcp_keepcnt(socket, PROBES.into())?)
 }
 
@@ -61,19 +77,34 @@ mod tests {
     #[test]
     fn clients_leave_files_for_the_wal() {
         let Rlimit { maximum, .. } = getrlimit(Resource::Nofile);
-        setrlimit(Resource::Nofile, Rlimit { current: Some(RESERVED_FILES + 50), maximum }).unwrap();
+        setrlimit(
+            Resource::Nofile,
+            Rlimit {
+                current: Some(RESERVED_FILES + 50),
+                maximum,
+            },
+        )
+        .unwrap();
         assert_eq!(reserve_files(50), 50);
         assert_eq!(reserve_files(60), 60);
-        assert_eq!(getrlimit(Resource::Nofile).current, Some(RESERVED_FILES + 60));
+        assert_eq!(
+            getrlimit(Resource::Nofile).current,
+            Some(RESERVED_FILES + 60)
+        );
         if let Some(maximum) = maximum.filter(|_| cfg!(target_os = "linux")) {
-            assert_eq!(reserve_files(usize::MAX), usize::try_from(maximum - RESERVED_FILES).unwrap());
+            assert_eq!(
+                reserve_files(usize::MAX),
+                usize::try_from(maximum - RESERVED_FILES).unwrap()
+            );
         }
     }
 
     #[tokio::test]
     async fn keepalive_is_enabled() {
         let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
-        let socket = TcpStream::connect(listener.local_addr().unwrap()).await.unwrap();
+        let socket = TcpStream::connect(listener.local_addr().unwrap())
+            .await
+            .unwrap();
         set_keepalive(&socket, 300).unwrap();
         assert!(socket_keepalive(&socket).unwrap());
         assert_eq!(tcp_keepidle(&socket).unwrap(), Duration::from_mins(5));

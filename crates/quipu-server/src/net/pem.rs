@@ -18,8 +18,14 @@ const KINDS: [(&[u8], &str); 5] = [
     (b"\x06\x05\x2b\x81\x04\x00\x23", "the curve P-521"),
     (b"\x06\x05\x2b\x81\x04\x00\x0a", "the curve secp256k1"),
     (b"\x06\x03\x2b\x65\x71", "Ed448"),
-    (b"\x06\x09\x2a\x86\x48\x86\xf7\x0d\x01\x01\x0a", "an RSA-PSS key"),
-    (b"\x06\x09\x2a\x86\x48\x86\xf7\x0d\x01\x01\x01", "the size of this RSA key"),
+    (
+        b"\x06\x09\x2a\x86\x48\x86\xf7\x0d\x01\x01\x0a",
+        "an RSA-PSS key",
+    ),
+    (
+        b"\x06\x09\x2a\x86\x48\x86\xf7\x0d\x01\x01\x01",
+        "the size of this RSA key",
+    ),
 ];
 
 /// The names of errors of rustls and webpki about the other end's certificate, each with its cause and cure.
@@ -41,7 +47,10 @@ const CAUSES: [(&str, &str); 10] = [
 pub fn certificate_problem(error: &dyn Debug) -> Option<&'static str> {
     // The errors of webpki are hidden in a trait object.
     let text = format!("{error:?}");
-    CAUSES.iter().find(|(name, _)| text.contains(name)).map(|(_, cause)| *cause)
+    CAUSES
+        .iter()
+        .find(|(name, _)| text.contains(name))
+        .map(|(_, cause)| *cause)
 }
 
 /// Reads a certificate chain with its key. A certificate of version 1 is accepted, as clients can verify it.
@@ -51,10 +60,22 @@ pub(super) fn identity(cert_file: &Path, key_file: &Path) -> Result<CertifiedKey
         Ok(()) | Err(Error::InconsistentKeys(InconsistentKeys::Unknown)) => true,
         Err(Error::InconsistentKeys(_)) => false,
         // rustls cannot parse the certificate.
-        Err(_) => identity.key.public_key().is_some_and(|key| contains(&identity.cert[0], &key)),
+        Err(_) => identity
+            .key
+            .public_key()
+            .is_some_and(|key| contains(&identity.cert[0], &key)),
     };
-    let mismatch = || format!("its first certificate does not belong to the key `{}`", key_file.display());
-    if matches { Ok(identity) } else { Err(unusable(cert_file, mismatch())) }
+    let mismatch = || {
+        format!(
+            "its first certificate does not belong to the key `{}`",
+            key_file.display()
+        )
+    };
+    if matches {
+        Ok(identity)
+    } else {
+        Err(unusable(cert_file, mismatch()))
+    }
 }
 
 /// Reads the certificates of authorities from files, and from the PEM files in directories.
@@ -62,7 +83,11 @@ pub(super) fn authorities(paths: &[&Path]) -> Result<RootCertStore, String> {
     let mut roots = RootCertStore::empty();
     for path in paths {
         let found = match fs::read_dir(path) {
-            Ok(files) => files.flatten().flat_map(|file| certificates(&file.path())).flatten().collect(),
+            Ok(files) => files
+                .flatten()
+                .flat_map(|file| certificates(&file.path()))
+                .flatten()
+                .collect(),
             Err(_) => certificates(path)?,
         };
         if roots.add_parsable_certificates(found).0 == 0 {
@@ -95,24 +120,41 @@ fn private_key(file: &Path) -> Result<Arc<dyn SigningKey>, String> {
         ));
     }
     let key = PrivateKeyDer::from_pem_slice(text.as_bytes());
-    let key =
-        key.map_err(|error| unusable(file, format!("it has no private key in PEM format ({error})")))?;
+    let key = key.map_err(|error| {
+        unusable(
+            file,
+            format!("it has no private key in PEM format ({error})"),
+        )
+    })?;
     any_supported_type(&key).map_err(|_| {
-        let named = KINDS.iter().find(|(identifier, _)| contains(key.secret_der(), identifier));
+        let named = KINDS
+            .iter()
+            .find(|(identifier, _)| contains(key.secret_der(), identifier));
         let other = if matches!(key, PrivateKeyDer::Pkcs1(_)) {
             "the size of this RSA key"
         } else {
             "this kind of key"
         };
-        unusable(file, format!("{} is not supported: {SUPPORTED}", named.map_or(other, |(_, name)| name)))
+        unusable(
+            file,
+            format!(
+                "{} is not supported: {SUPPORTED}",
+                named.map_or(other, |(_, name)| name)
+            ),
+        )
     })
 }
 
 /// Reads a PEM file without byte order marks. Concatenated files can have several.
 fn read(file: &Path) -> Result<String, String> {
     match &*fs::read(file).map_err(|error| unusable(file, error))? {
-        [0xff, 0xfe, ..] | [0xfe, 0xff, ..] => Err(unusable(file, "it is in UTF-16: save it as UTF-8")),
-        [0x30, 0x81..=0x83, ..] => Err(unusable(file, "it is in DER or PKCS#12 format: convert it to PEM")),
+        [0xff, 0xfe, ..] | [0xfe, 0xff, ..] => {
+            Err(unusable(file, "it is in UTF-16: save it as UTF-8"))
+        }
+        [0x30, 0x81..=0x83, ..] => Err(unusable(
+            file,
+            "it is in DER or PKCS#12 format: convert it to PEM",
+        )),
         bytes => Ok(String::from_utf8_lossy(bytes).replace('\u{feff}', "")),
     }
 }

@@ -47,13 +47,22 @@ pub struct Remote {
 impl Remote {
     /// Describes a server without TLS and without a password.
     pub const fn new(location: Location) -> Self {
-        Self { location, tls: None, user: String::new(), password: String::new() }
+        Self {
+            location,
+            tls: None,
+            user: String::new(),
+            password: String::new(),
+        }
     }
 
     /// Sets the login. An empty user is the default one, and an empty password means no login.
     #[must_use]
     pub fn with_login(self, user: &str, password: &str) -> Self {
-        Self { user: user.to_owned(), password: password.to_owned(), ..self }
+        Self {
+            user: user.to_owned(),
+            password: password.to_owned(),
+            ..self
+        }
     }
 
     /// Uses TLS with these authorities, or else the system's, and with this certificate if there is one.
@@ -61,7 +70,10 @@ impl Remote {
     /// # Errors
     /// The reason for which a file cannot be used.
     pub fn with_tls(self, tls: &Tls) -> Result<Self, String> {
-        Ok(Self { tls: Some(Arc::new(redis_config(tls)?)), ..self })
+        Ok(Self {
+            tls: Some(Arc::new(redis_config(tls)?)),
+            ..self
+        })
     }
 
     /// Connects and logs in.
@@ -73,7 +85,11 @@ impl Remote {
         connection.set_timeout(REPLY_TIMEOUT)?;
         match self.login().map(|login| connection.ask(&login)) {
             // A server without a password accepts all other commands.
-            Some(Err(error)) if !error.to_string().starts_with("ERR AUTH <password> called without") => {
+            Some(Err(error))
+                if !error
+                    .to_string()
+                    .starts_with("ERR AUTH <password> called without") =>
+            {
                 Err(error)
             }
             _ => Ok(connection),
@@ -82,7 +98,9 @@ impl Remote {
 
     /// Returns the command that logs in, if there is a password.
     pub(crate) fn login(&self) -> Option<Vec<&str>> {
-        let args = ["AUTH", &self.user, &self.password].into_iter().filter(|arg| !arg.is_empty());
+        let args = ["AUTH", &self.user, &self.password]
+            .into_iter()
+            .filter(|arg| !arg.is_empty());
         (!self.password.is_empty()).then(|| args.collect())
     }
 
@@ -90,9 +108,12 @@ impl Remote {
     pub(crate) fn connect(&self) -> io::Result<BlockingStream> {
         let mut stream = self.connect_plain()?;
         stream.set_timeouts(CONNECT_TIMEOUT, CONNECT_TIMEOUT)?;
-        let Some(config) = &self.tls else { return Ok(stream) };
-        let mut session = ClientConnection::new(Arc::clone(config), name_of(&self.location.to_string()))
-            .map_err(io::Error::other)?;
+        let Some(config) = &self.tls else {
+            return Ok(stream);
+        };
+        let mut session =
+            ClientConnection::new(Arc::clone(config), name_of(&self.location.to_string()))
+                .map_err(io::Error::other)?;
         while session.is_handshaking() {
             session.complete_io(&mut stream).map_err(|error| {
                 if is_timeout(&error) {
@@ -102,7 +123,9 @@ impl Remote {
                 }
             })?;
         }
-        Ok(BlockingStream::Tls(Box::new(StreamOwned::new(session, stream))))
+        Ok(BlockingStream::Tls(Box::new(StreamOwned::new(
+            session, stream,
+        ))))
     }
 
     fn connect_plain(&self) -> io::Result<BlockingStream> {
@@ -113,7 +136,11 @@ impl Remote {
         let mut failure = io::Error::new(ErrorKind::NotFound, "the host name does not resolve");
         for address in address.to_socket_addrs()? {
             match TcpStream::connect_timeout(&address, CONNECT_TIMEOUT) {
-                Ok(stream) => return stream.set_nodelay(true).map(|()| BlockingStream::Tcp(stream)),
+                Ok(stream) => {
+                    return stream
+                        .set_nodelay(true)
+                        .map(|()| BlockingStream::Tcp(stream));
+                }
                 Err(error) => failure = error,
             }
         }
@@ -188,7 +215,13 @@ pub struct RemoteConnection(Input<Buffered>);
 impl RemoteConnection {
     /// Wraps a stream. Its timeouts stay as they are.
     pub(crate) fn new(stream: BlockingStream) -> Self {
-        Self(Input::new(Buffered(BufWriter::with_capacity(BUFFER, Probed { stream, server: None }))))
+        Self(Input::new(Buffered(BufWriter::with_capacity(
+            BUFFER,
+            Probed {
+                stream,
+                server: None,
+            },
+        ))))
     }
 
     /// Limits the time for which the server may be silent.
@@ -196,7 +229,12 @@ impl RemoteConnection {
     /// # Errors
     /// The error of the socket.
     pub fn set_timeout(&mut self, timeout: Duration) -> io::Result<()> {
-        self.0.source().0.get_ref().stream.set_timeouts(timeout, timeout)
+        self.0
+            .source()
+            .0
+            .get_ref()
+            .stream
+            .set_timeouts(timeout, timeout)
     }
 
     /// Waits for replies as long as `server` answers other connections. A full disk holds up replies.
@@ -226,14 +264,26 @@ impl RemoteConnection {
         self.0.source().0.flush()?;
         // An alert has no line.
         if self.0.is_before(&[ALERT]).map_err(failure)? {
-            return Err(io::Error::new(ErrorKind::InvalidData, "the port accepts only TLS"));
+            return Err(io::Error::new(
+                ErrorKind::InvalidData,
+                "the port accepts only TLS",
+            ));
         }
         self.read(MAX_DEPTH)
     }
 
     fn read(&mut self, depth: usize) -> io::Result<Reply> {
-        let unreadable = || io::Error::new(ErrorKind::InvalidData, "the reply is not in the Redis protocol");
-        let line = self.0.line().map_err(failure)?.ok_or(ErrorKind::UnexpectedEof)?;
+        let unreadable = || {
+            io::Error::new(
+                ErrorKind::InvalidData,
+                "the reply is not in the Redis protocol",
+            )
+        };
+        let line = self
+            .0
+            .line()
+            .map_err(failure)?
+            .ok_or(ErrorKind::UnexpectedEof)?;
         let (&mark, text) = line.split_first().ok_or_else(unreadable)?;
         let text = String::from_utf8_lossy(text).into_owned();
         Ok(match (mark, text.parse::<u32>()) {
@@ -244,9 +294,11 @@ impl RemoteConnection {
                 let length = length as usize;
                 Reply::Bulk(self.0.take(length + 2).map_err(failure)?[..length].to_vec())
             }
-            (b'*', Ok(length)) if depth > 0 => {
-                Reply::Array((0..length).map(|_| self.read(depth - 1)).collect::<Result<_, _>>()?)
-            }
+            (b'*', Ok(length)) if depth > 0 => Reply::Array(
+                (0..length)
+                    .map(|_| self.read(depth - 1))
+                    .collect::<Result<_, _>>()?,
+            ),
             (b'$' | b'*', _) if text == "-1" => Reply::Null,
             _ => return Err(unreadable()),
         })
@@ -256,7 +308,11 @@ impl RemoteConnection {
 fn flatten(reply: Reply, texts: &mut Vec<String>) -> io::Result<()> {
     match reply {
         Reply::Error(error) => return Err(io::Error::other(error)),
-        Reply::Array(replies) => return replies.into_iter().try_for_each(|reply| flatten(reply, texts)),
+        Reply::Array(replies) => {
+            return replies
+                .into_iter()
+                .try_for_each(|reply| flatten(reply, texts));
+        }
         Reply::Status(text) => texts.push(text),
         Reply::Integer(number) => texts.push(number.to_string()),
         Reply::Bulk(bytes) => texts.push(String::from_utf8_lossy(&bytes).into_owned()),
@@ -288,7 +344,11 @@ impl Probed {
         loop {
             match attempt(&mut self.stream) {
                 Err(error) if is_timeout(&error) => {
-                    if self.server.as_ref().is_none_or(|server| server.probe().is_err()) {
+                    if self
+                        .server
+                        .as_ref()
+                        .is_none_or(|server| server.probe().is_err())
+                    {
                         return Err(io::Error::new(ErrorKind::TimedOut, "it does not answer"));
                     }
                 }
@@ -304,7 +364,8 @@ impl Write for Probed {
     }
 
     fn flush(&mut self) -> io::Result<()> {
-        self.retry(&mut |stream| stream.flush().map(|()| 0)).map(drop)
+        self.retry(&mut |stream| stream.flush().map(|()| 0))
+            .map(drop)
     }
 }
 

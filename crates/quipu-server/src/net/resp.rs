@@ -79,17 +79,27 @@ pub(crate) fn parse_array<'a>(
         match buffer.get(at) {
             None => return Err(Request::Partial(at + MIN_ARG_SIZE * (left + 1))),
             Some(b'$') => {}
-            Some(other) => return Err(invalid(&format!("expected '$', got '{}'", char::from(*other)))),
+            Some(other) => {
+                return Err(invalid(&format!(
+                    "expected '$', got '{}'",
+                    char::from(*other)
+                )));
+            }
         }
         let (length, after) = match number(buffer, at) {
             ParsedNumber::Is(length, after) => (length, after),
             ParsedNumber::Partial => {
-                return Err(Request::Partial((at + MIN_ARG_SIZE * (left + 1)).max(buffer.len() + 1)));
+                return Err(Request::Partial(
+                    (at + MIN_ARG_SIZE * (left + 1)).max(buffer.len() + 1),
+                ));
             }
             ParsedNumber::Long => return Err(invalid("too big bulk count string")),
             ParsedNumber::Invalid => return Err(invalid("invalid bulk length")),
         };
-        let Some(length) = usize::try_from(length).ok().filter(|length| *length <= ARGUMENT) else {
+        let Some(length) = usize::try_from(length)
+            .ok()
+            .filter(|length| *length <= ARGUMENT)
+        else {
             return Err(invalid("invalid bulk length"));
         };
         if !is_authorized && length > MAX_UNAUTHENTICATED_LENGTH {
@@ -118,8 +128,10 @@ enum ParsedNumber {
 #[inline]
 fn number(buffer: &[u8], at: usize) -> ParsedNumber {
     let line = &buffer[at + 1..];
-    short_number(line)
-        .map_or_else(|| long_number(line, at), |(number, length)| ParsedNumber::Is(number, at + 1 + length))
+    short_number(line).map_or_else(
+        || long_number(line, at),
+        |(number, length)| ParsedNumber::Is(number, at + 1 + length),
+    )
 }
 
 /// Reads a line with a number of few digits, and returns its length. Returns `None` for any other line.
@@ -144,7 +156,11 @@ fn short_number(line: &[u8]) -> Option<(i64, usize)> {
 
 fn long_number(line: &[u8], at: usize) -> ParsedNumber {
     let Some(end) = line.iter().take(MAX_LINE).position(|byte| *byte == b'\r') else {
-        return if line.len() > 32 { ParsedNumber::Long } else { ParsedNumber::Partial };
+        return if line.len() > 32 {
+            ParsedNumber::Long
+        } else {
+            ParsedNumber::Partial
+        };
     };
     if line.len() < end + 2 {
         return ParsedNumber::Partial;
@@ -152,7 +168,10 @@ fn long_number(line: &[u8], at: usize) -> ParsedNumber {
     if matches!(line[..end], [b'+', ..] | [b'0', _, ..]) {
         return ParsedNumber::Invalid;
     }
-    match std::str::from_utf8(&line[..end]).ok().and_then(|digits| digits.parse().ok()) {
+    match std::str::from_utf8(&line[..end])
+        .ok()
+        .and_then(|digits| digits.parse().ok())
+    {
         Some(number) => ParsedNumber::Is(number, at + end + 3),
         None => ParsedNumber::Invalid,
     }
@@ -162,7 +181,11 @@ fn long_number(line: &[u8], at: usize) -> ParsedNumber {
 fn parse_line(buffer: &[u8]) -> Request<'_> {
     let Some(end) = buffer.iter().take(MAX_LINE).position(|byte| *byte == b'\n') else {
         let is_long = buffer.len() >= MAX_LINE;
-        return if is_long { invalid("too big inline request") } else { Request::Partial(buffer.len() + 1) };
+        return if is_long {
+            invalid("too big inline request")
+        } else {
+            Request::Partial(buffer.len() + 1)
+        };
     };
     match split_args(&buffer[..end]) {
         Some(args) => Request::Line(args, end + 1),
@@ -244,13 +267,20 @@ pub(crate) fn encode(args: &[impl AsRef<[u8]>]) -> Vec<u8> {
 }
 
 pub(crate) fn hex_byte(high: u8, low: u8) -> Option<u8> {
-    let digit = |digit: u8| char::from(digit).to_digit(16).and_then(|digit| u8::try_from(digit).ok());
+    let digit = |digit: u8| {
+        char::from(digit)
+            .to_digit(16)
+            .and_then(|digit| u8::try_from(digit).ok())
+    };
     Some(digit(high)? << 4 | digit(low)?)
 }
 
 pub(crate) fn hex(bytes: &[u8]) -> String {
     let digit = |value: u8| char::from(b"0123456789abcdef"[usize::from(value)]);
-    bytes.iter().flat_map(|byte| [digit(byte >> 4), digit(byte & 15)]).collect()
+    bytes
+        .iter()
+        .flat_map(|byte| [digit(byte >> 4), digit(byte & 15)])
+        .collect()
 }
 
 fn invalid<'a>(problem: &str) -> Request<'a> {
@@ -269,7 +299,11 @@ pub(crate) struct Writer {
 
 impl Default for Writer {
     fn default() -> Self {
-        Self { bytes: Vec::new(), is_resp3: false, limit: usize::MAX }
+        Self {
+            bytes: Vec::new(),
+            is_resp3: false,
+            limit: usize::MAX,
+        }
     }
 }
 
@@ -290,7 +324,9 @@ impl Writer {
     /// Returns the bytes from `start` on, if an error begins there.
     #[inline]
     pub(crate) fn error_at(&self, start: usize) -> Option<&[u8]> {
-        self.bytes.get(start..).filter(|reply| reply.first() == Some(&b'-'))
+        self.bytes
+            .get(start..)
+            .filter(|reply| reply.first() == Some(&b'-'))
     }
 
     /// Frees everything from `start` on, which is incomplete after the limit was exceeded.
@@ -309,7 +345,8 @@ impl Writer {
     fn grow(&mut self, more: usize) -> bool {
         let length = self.bytes.len();
         let capacity = (length + more).max(2 * length).max(256).min(self.limit);
-        let fits = length + more <= self.limit && self.bytes.try_reserve_exact(capacity - length).is_ok();
+        let fits =
+            length + more <= self.limit && self.bytes.try_reserve_exact(capacity - length).is_ok();
         if !fits {
             self.limit = 0;
         }
@@ -390,7 +427,11 @@ impl Output for Writer {
     }
 
     fn number(&mut self, text: &str) {
-        if self.is_resp3 { self.line(b',', text.as_bytes()) } else { self.bulk(text.as_bytes()) }
+        if self.is_resp3 {
+            self.line(b',', text.as_bytes())
+        } else {
+            self.bulk(text.as_bytes())
+        }
     }
 
     fn boolean(&mut self, value: bool) {
@@ -402,7 +443,11 @@ impl Output for Writer {
     }
 
     fn big_number(&mut self, digits: &str) {
-        if self.is_resp3 { self.line(b'(', digits.as_bytes()) } else { self.bulk(digits.as_bytes()) }
+        if self.is_resp3 {
+            self.line(b'(', digits.as_bytes())
+        } else {
+            self.bulk(digits.as_bytes())
+        }
     }
 
     fn verbatim(&mut self, [first, second, third]: [u8; 3], text: &[u8]) {
@@ -428,7 +473,11 @@ impl Output for Writer {
     }
 
     fn map(&mut self, pairs: usize) {
-        if self.is_resp3 { self.length(b'%', pairs) } else { self.length(b'*', 2 * pairs) }
+        if self.is_resp3 {
+            self.length(b'%', pairs)
+        } else {
+            self.length(b'*', 2 * pairs)
+        }
     }
 
     fn set(&mut self, length: usize) {
@@ -475,7 +524,10 @@ mod tests {
         assert_eq!(args(b"*2\r\n$3\r\nGET\r\n$1\r\nk\r\n"), [&b"GET"[..], b"k"]);
         assert_eq!(args(b"*1\r\n$0\r\n\r\n"), [b""]);
         assert_eq!(args(b"SET  k \"a b\"\r\n"), [&b"SET"[..], b"k", b"a b"]);
-        assert_eq!(args(b"ECHO 'it\\'s' \"\\x00\\n\\\"\"\n"), [&b"ECHO"[..], b"it's", b"\0\n\""]);
+        assert_eq!(
+            args(b"ECHO 'it\\'s' \"\\x00\\n\\\"\"\n"),
+            [&b"ECHO"[..], b"it's", b"\0\n\""]
+        );
         assert_eq!(args(b"\r\n"), [b""; 0]);
         assert_eq!(args(b"*0\r\n"), [b""; 0]);
         assert_eq!(args(b"*-10\r\n"), [b""; 0]);
@@ -485,8 +537,13 @@ mod tests {
     fn every_beginning_of_a_command_asks_for_more_and_never_for_too_much() {
         let whole = b"*2\r\n$3\r\nGET\r\n$10\r\n0123456789\r\n";
         for length in 0..whole.len() {
-            let Request::Partial(needed) = parse(&whole[..length], true) else { panic!("{length}") };
-            assert!((length + 1..=whole.len()).contains(&needed), "{needed} bytes after {length}");
+            let Request::Partial(needed) = parse(&whole[..length], true) else {
+                panic!("{length}")
+            };
+            assert!(
+                (length + 1..=whole.len()).contains(&needed),
+                "{needed} bytes after {length}"
+            );
         }
     }
 
@@ -507,6 +564,9 @@ mod tests {
             assert_eq!(parse(bytes, true), error, "{}", bytes.escape_ascii());
         }
         assert!(matches!(parse(b"*11\r\n", false), Request::Invalid(_)));
-        assert!(matches!(parse(b"*1\r\n$20000\r\n", false), Request::Invalid(_)));
+        assert!(matches!(
+            parse(b"*1\r\n$20000\r\n", false),
+            Request::Invalid(_)
+        ));
     }
 }

@@ -113,19 +113,34 @@ pub(crate) fn plain(socket: TcpStream) -> (ReadEnd, WriteEnd) {
 
 async fn is_encrypted(socket: &TcpStream) -> bool {
     let mut first = [0];
-    matches!(timeout(DETECTION_TIMEOUT, socket.peek(&mut first)).await, Ok(Ok(1))) && first[0] == HANDSHAKE
+    matches!(
+        timeout(DETECTION_TIMEOUT, socket.peek(&mut first)).await,
+        Ok(Ok(1))
+    ) && first[0] == HANDSHAKE
 }
 
 pub(crate) fn encrypted(stream: TlsStream<TcpStream>) -> io::Result<(ReadEnd, WriteEnd)> {
     let label = b"EXPORTER-quipu-link";
     let binding = match &stream {
-        TlsStream::Client(stream) => stream.get_ref().1.export_keying_material([0; 32], label, None),
-        TlsStream::Server(stream) => stream.get_ref().1.export_keying_material([0; 32], label, None),
+        TlsStream::Client(stream) => stream
+            .get_ref()
+            .1
+            .export_keying_material([0; 32], label, None),
+        TlsStream::Server(stream) => stream
+            .get_ref()
+            .1
+            .export_keying_material([0; 32], label, None),
     };
     let has_certificate = stream.get_ref().1.peer_certificates().is_some();
-    let session = TlsSession { binding: binding.map_err(io::Error::other)?, has_certificate };
+    let session = TlsSession {
+        binding: binding.map_err(io::Error::other)?,
+        has_certificate,
+    };
     let (reader, writer) = split(stream);
-    Ok((ReadEnd::Tls(reader, session), WriteEnd::Tls(RefCell::new(writer))))
+    Ok((
+        ReadEnd::Tls(reader, session),
+        WriteEnd::Tls(RefCell::new(writer)),
+    ))
 }
 
 impl ReadEnd {
@@ -183,7 +198,10 @@ impl WriteEnd {
             Self::Plain(_) | Self::Unix(_) | Self::Memory(_) => true,
             Self::Tls(writer) => {
                 let cx = &mut Context::from_waker(Waker::noop());
-                matches!(Pin::new(&mut *writer.borrow_mut()).poll_flush(cx), Poll::Ready(Ok(())))
+                matches!(
+                    Pin::new(&mut *writer.borrow_mut()).poll_flush(cx),
+                    Poll::Ready(Ok(()))
+                )
             }
         }
     }
@@ -193,7 +211,9 @@ impl WriteEnd {
         match self {
             Self::Plain(writer) => writer.writable().await,
             Self::Unix(writer) => writer.writable().await,
-            Self::Tls(writer) => poll_fn(|cx| Pin::new(&mut *writer.borrow_mut()).poll_flush(cx)).await,
+            Self::Tls(writer) => {
+                poll_fn(|cx| Pin::new(&mut *writer.borrow_mut()).poll_flush(cx)).await
+            }
             Self::Memory(_) => Ok(()),
         }
     }
@@ -217,7 +237,11 @@ impl WriteEnd {
 }
 
 impl AsyncWrite for WriteEnd {
-    fn poll_write(self: Pin<&mut Self>, cx: &mut Context<'_>, bytes: &[u8]) -> Poll<io::Result<usize>> {
+    fn poll_write(
+        self: Pin<&mut Self>,
+        cx: &mut Context<'_>,
+        bytes: &[u8],
+    ) -> Poll<io::Result<usize>> {
         self.get_mut().inner().poll_write(cx, bytes)
     }
 

@@ -7,7 +7,9 @@ use std::path::Path;
 use std::sync::Arc;
 use std::time::SystemTime;
 
-use tokio_rustls::rustls::client::danger::{HandshakeSignatureValid, ServerCertVerified, ServerCertVerifier};
+use tokio_rustls::rustls::client::danger::{
+    HandshakeSignatureValid, ServerCertVerified, ServerCertVerifier,
+};
 use tokio_rustls::rustls::client::verify_server_cert_signed_by_trust_anchor;
 use tokio_rustls::rustls::crypto::{
     CryptoProvider, WebPkiSupportedAlgorithms, ring, verify_tls12_signature, verify_tls13_signature,
@@ -36,7 +38,11 @@ impl Certificates {
         match (&tls.client_cert_file, &tls.client_key_file) {
             (Some(cert), Some(key)) => _ = pem::identity(cert, key)?,
             (None, None) => {}
-            _ => return Err("--tls-client-cert-file and --tls-client-key-file need each other".to_owned()),
+            _ => {
+                return Err(
+                    "--tls-client-cert-file and --tls-client-key-file need each other".to_owned(),
+                );
+            }
         }
         let (cert_file, key_file) = match (&tls.cert_file, &tls.key_file) {
             (Some(cert), Some(key)) => (cert, key),
@@ -46,9 +52,15 @@ impl Certificates {
             _ => return Err("TLS needs --tls-cert-file and --tls-key-file".to_owned()),
         };
         let acceptor = Some(Arc::new(server_config(tls, cert_file, key_file)?).into());
-        let connector =
-            if tls.cluster == TlsRule::No { None } else { Some(Arc::new(link_config(tls)?).into()) };
-        Ok(Self { acceptor, connector })
+        let connector = if tls.cluster == TlsRule::No {
+            None
+        } else {
+            Some(Arc::new(link_config(tls)?).into())
+        };
+        Ok(Self {
+            acceptor,
+            connector,
+        })
     }
 
     pub(crate) fn acceptor(&self) -> Option<TlsAcceptor> {
@@ -73,25 +85,44 @@ fn server_config(tls: &Tls, cert_file: &Path, key_file: &Path) -> Result<ServerC
     let builder = match (rule, &*tls.authorities()) {
         (TlsRule::No, _) => builder.with_no_client_auth(),
         (_, []) => {
-            return Err("client certificates need --tls-ca-cert-file, or --tls-auth-clients no".to_owned());
+            return Err(
+                "client certificates need --tls-ca-cert-file, or --tls-auth-clients no".to_owned(),
+            );
         }
         (rule, paths) => {
-            let verifier =
-                WebPkiClientVerifier::builder_with_provider(pem::authorities(paths)?.into(), provider());
-            let verifier = if rule == TlsRule::Yes { verifier } else { verifier.allow_unauthenticated() };
-            builder.with_client_cert_verifier(verifier.build().map_err(|error| unusable(paths[0], error))?)
+            let verifier = WebPkiClientVerifier::builder_with_provider(
+                pem::authorities(paths)?.into(),
+                provider(),
+            );
+            let verifier = if rule == TlsRule::Yes {
+                verifier
+            } else {
+                verifier.allow_unauthenticated()
+            };
+            builder.with_client_cert_verifier(
+                verifier
+                    .build()
+                    .map_err(|error| unusable(paths[0], error))?,
+            )
         }
     };
-    Ok(builder.with_cert_resolver(Arc::new(SingleCertAndKey::from(pem::identity(cert_file, key_file)?))))
+    Ok(
+        builder.with_cert_resolver(Arc::new(SingleCertAndKey::from(pem::identity(
+            cert_file, key_file,
+        )?))),
+    )
 }
 
 /// Returns the versions that `tls-protocols` allows. Those before 1.2 are never used.
 fn versions(tls: &Tls) -> Result<Vec<&'static SupportedProtocolVersion>, String> {
     let names = tls.protocols.to_ascii_lowercase();
-    let is_allowed = |name| names.is_empty() || names.split([' ', ',']).any(|allowed| allowed == name);
+    let is_allowed =
+        |name| names.is_empty() || names.split([' ', ',']).any(|allowed| allowed == name);
     let all = [("tlsv1.3", &version::TLS13), ("tlsv1.2", &version::TLS12)];
-    let versions: Vec<_> =
-        all.into_iter().filter_map(|(name, version)| is_allowed(name).then_some(version)).collect();
+    let versions: Vec<_> = all
+        .into_iter()
+        .filter_map(|(name, version)| is_allowed(name).then_some(version))
+        .collect();
     if versions.is_empty() {
         Err("--tls-protocols must include TLSv1.2 or TLSv1.3".to_owned())
     } else {
@@ -117,7 +148,10 @@ fn provider() -> Arc<CryptoProvider> {
 
 /// Fills a buffer with random bytes that nobody can guess.
 pub(crate) fn fill_random(bytes: &mut [u8]) -> Result<(), &'static str> {
-    provider().secure_random.fill(bytes).map_err(|_| "ERR the system has no random numbers")
+    provider()
+        .secure_random
+        .fill(bytes)
+        .map_err(|_| "ERR the system has no random numbers")
 }
 
 /// Returns the settings of links to other sites. Fails if those sites could not verify this one.
@@ -125,12 +159,21 @@ fn link_config(tls: &Tls) -> Result<ClientConfig, String> {
     if tls.authorities().is_empty() {
         return Err("--tls-cluster needs --tls-ca-cert-file".to_owned());
     }
-    for (cert_file, key_file) in
-        tls.cert_file.as_deref().zip(tls.key_file.as_deref()).into_iter().chain(tls.client_identity())
+    for (cert_file, key_file) in tls
+        .cert_file
+        .as_deref()
+        .zip(tls.key_file.as_deref())
+        .into_iter()
+        .chain(tls.client_identity())
     {
-        if let Err(error) = ParsedCertificate::try_from(&pem::identity(cert_file, key_file)?.cert[0]) {
+        if let Err(error) =
+            ParsedCertificate::try_from(&pem::identity(cert_file, key_file)?.cert[0])
+        {
             let problem = certificate_problem(&error).unwrap_or("the certificate is malformed");
-            return Err(unusable(cert_file, format!("with --tls-cluster, {problem}")));
+            return Err(unusable(
+                cert_file,
+                format!("with --tls-cluster, {problem}"),
+            ));
         }
     }
     let mut config = redis_config(tls)?;
@@ -143,14 +186,22 @@ fn link_config(tls: &Tls) -> Result<ClientConfig, String> {
 /// the given authorities. Without any, it must be signed by one of the system's, and name the server.
 pub(super) fn redis_config(tls: &Tls) -> Result<ClientConfig, String> {
     let paths = tls.authorities();
-    let mut config =
-        named_config(tls, if paths.is_empty() { system_authorities() } else { RootCertStore::empty() })?;
+    let mut config = named_config(
+        tls,
+        if paths.is_empty() {
+            system_authorities()
+        } else {
+            RootCertStore::empty()
+        },
+    )?;
     if !paths.is_empty() {
         let algorithms = provider().signature_verification_algorithms;
-        config.dangerous().set_certificate_verifier(Arc::new(AnyName {
-            authorities: pem::authorities(&paths)?,
-            algorithms,
-        }));
+        config
+            .dangerous()
+            .set_certificate_verifier(Arc::new(AnyName {
+                authorities: pem::authorities(&paths)?,
+                algorithms,
+            }));
     }
     Ok(config)
 }
@@ -165,11 +216,19 @@ pub(crate) fn nats_config(tls: &Tls) -> Result<ClientConfig, String> {
 
 /// Returns settings that check the server's name, and present this end's certificate if it is requested.
 fn named_config(tls: &Tls, roots: RootCertStore) -> Result<ClientConfig, String> {
-    let builder = ClientConfig::builder_with_provider(provider()).with_protocol_versions(&versions(tls)?);
-    let builder = builder.map_err(|error| error.to_string())?.with_root_certificates(roots);
-    let Some((cert_file, key_file)) = tls.client_identity() else { return Ok(builder.with_no_client_auth()) };
-    Ok(builder
-        .with_client_cert_resolver(Arc::new(SingleCertAndKey::from(pem::identity(cert_file, key_file)?))))
+    let builder =
+        ClientConfig::builder_with_provider(provider()).with_protocol_versions(&versions(tls)?);
+    let builder = builder
+        .map_err(|error| error.to_string())?
+        .with_root_certificates(roots);
+    let Some((cert_file, key_file)) = tls.client_identity() else {
+        return Ok(builder.with_no_client_auth());
+    };
+    Ok(
+        builder.with_client_cert_resolver(Arc::new(SingleCertAndKey::from(pem::identity(
+            cert_file, key_file,
+        )?))),
+    )
 }
 
 fn system_authorities() -> RootCertStore {
@@ -180,8 +239,12 @@ fn system_authorities() -> RootCertStore {
 
 /// Returns the name of a server for the first message of a connection. Proxies can use it.
 pub(crate) fn name_of(address: &str) -> ServerName<'static> {
-    let host = address.rsplit_once(':').map_or(address, |(host, _)| host).trim_matches(['[', ']']);
-    ServerName::try_from(host.to_owned()).unwrap_or(ServerName::IpAddress(Ipv4Addr::LOCALHOST.into()))
+    let host = address
+        .rsplit_once(':')
+        .map_or(address, |(host, _)| host)
+        .trim_matches(['[', ']']);
+    ServerName::try_from(host.to_owned())
+        .unwrap_or(ServerName::IpAddress(Ipv4Addr::LOCALHOST.into()))
 }
 
 /// Accepts any name in a trusted certificate, as Redis does between servers and in `redis-cli`.

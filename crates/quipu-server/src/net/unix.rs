@@ -29,7 +29,10 @@ impl SocketFile {
         if let Some(mode) = mode {
             fs::set_permissions(path, Permissions::from_mode(*mode))?;
         }
-        Ok(Self { listener: socket.listen(BACKLOG)?, path: path.clone() })
+        Ok(Self {
+            listener: socket.listen(BACKLOG)?,
+            path: path.clone(),
+        })
     }
 
     pub(crate) fn path(&self) -> &Path {
@@ -56,13 +59,19 @@ impl Drop for SocketFile {
 
 /// Removes the socket of a killed server. Fails if the path is another kind of file, or a server listens.
 async fn remove_stale(path: &Path) -> io::Result<()> {
-    let Ok(file) = fs::symlink_metadata(path) else { return Ok(()) };
+    let Ok(file) = fs::symlink_metadata(path) else {
+        return Ok(());
+    };
     if !file.file_type().is_socket() {
-        return Err(io::Error::other("the file exists and is not a socket: choose another --unixsocket"));
+        return Err(io::Error::other(
+            "the file exists and is not a socket: choose another --unixsocket",
+        ));
     }
     match UnixStream::connect(path).await {
         Err(error) if error.kind() == ErrorKind::ConnectionRefused => fs::remove_file(path),
         Err(error) => Err(error),
-        Ok(_) => Err(io::Error::other("another server listens on it: choose another --unixsocket")),
+        Ok(_) => Err(io::Error::other(
+            "another server listens on it: choose another --unixsocket",
+        )),
     }
 }

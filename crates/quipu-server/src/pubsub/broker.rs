@@ -50,7 +50,8 @@ impl Broker {
     }
 
     pub(crate) fn confirm_barrier(&mut self, home: NodeName, barrier: u64) {
-        self.confirmations.confirm(home, barrier, &mut self.channels);
+        self.confirmations
+            .confirm(home, barrier, &mut self.channels);
     }
 
     /// Disconnects the clients that wait for a home whose confirmation may be lost.
@@ -85,7 +86,10 @@ impl Broker {
 
     pub(crate) fn add_route(&mut self, address: String) {
         if self.routes.iter().all(|route| route.address != address) {
-            let route = Rc::new(Route { address, feed: Feed::after_loss(self.lost_until) });
+            let route = Rc::new(Route {
+                address,
+                feed: Feed::after_loss(self.lost_until),
+            });
             self.routes.push(Rc::clone(&route));
             self.new_routes.push(route);
             self.route_added.notify_one();
@@ -98,7 +102,10 @@ impl Broker {
 
     /// Returns the routes that no task serves yet, and the notification of further ones.
     pub(crate) fn take_new_routes(&mut self) -> (Vec<Rc<Route>>, Rc<Notify>) {
-        (std::mem::take(&mut self.new_routes), Rc::clone(&self.route_added))
+        (
+            std::mem::take(&mut self.new_routes),
+            Rc::clone(&self.route_added),
+        )
     }
 
     /// Queues an encoded message for all other servers.
@@ -111,7 +118,10 @@ impl Broker {
 
     /// Recomputes the backpressure of the queues to other servers, after one has drained or stalled.
     pub(crate) fn measure_routes(&mut self) {
-        let pressure = self.feeds().map(Feed::pressure).fold(Pressure::default(), Pressure::or);
+        let pressure = self
+            .feeds()
+            .map(Feed::pressure)
+            .fold(Pressure::default(), Pressure::or);
         self.congestion.update(None, pressure);
     }
 
@@ -121,7 +131,9 @@ impl Broker {
 
     /// Returns all subscriptions, also the unconfirmed ones, each with its client.
     pub(crate) fn subscribers(&self) -> impl Iterator<Item = (TopicKind, &[u8], &Client)> {
-        self.channels.subscribers().chain(self.confirmations.subscribers())
+        self.channels
+            .subscribers()
+            .chain(self.confirmations.subscribers())
     }
 
     pub(crate) const fn channels(&self) -> &Channels {

@@ -40,7 +40,10 @@ impl Channels {
             sources: RefCell::default(),
             is_killed: Cell::new(false),
         };
-        self.tables[kind as usize].entry(name.to_vec()).or_default().push(subscriber);
+        self.tables[kind as usize]
+            .entry(name.to_vec())
+            .or_default()
+            .push(subscriber);
     }
 
     pub(super) fn remove(&mut self, kind: TopicKind, name: &[u8], client: u64) {
@@ -60,7 +63,11 @@ impl Channels {
 
     /// Sends a message, which may come from another site, to all subscribers here. Returns their number.
     pub(crate) fn publish_from(&self, source: Option<NodeName>, message: Publication<'_>) -> usize {
-        let Publication { kind, channel, payload } = message;
+        let Publication {
+            kind,
+            channel,
+            payload,
+        } = message;
         let mut shared = None::<[Rc<[u8]>; 2]>;
         let mut receivers = 0;
         for (pattern, subscribers) in self.matching(kind, channel) {
@@ -88,10 +95,16 @@ impl Channels {
     }
 
     /// Sends each subscriber of this site a payload of its own, or nothing for `None`.
-    pub(crate) fn publish_each(&self, channel: &[u8], payload_for: &dyn Fn(&Client) -> Option<String>) {
+    pub(crate) fn publish_each(
+        &self,
+        channel: &[u8],
+        payload_for: &dyn Fn(&Client) -> Option<String>,
+    ) {
         for (pattern, subscribers) in self.matching(TopicKind::Channel, channel) {
             for subscriber in subscribers {
-                let Some(payload) = payload_for(&subscriber.client) else { continue };
+                let Some(payload) = payload_for(&subscriber.client) else {
+                    continue;
+                };
                 let message = Push::Published {
                     is_sharded: false,
                     pattern: pattern.map(Rc::from),
@@ -137,7 +150,9 @@ impl Channels {
 
     /// Disconnects the subscribers of the topics for which `is_cut_off` is true.
     pub(crate) fn disconnect_topics(&self, is_cut_off: &dyn Fn(TopicKind, &[u8]) -> bool) {
-        let topics = self.topics().filter(|(kind, name, _)| is_cut_off(*kind, name));
+        let topics = self
+            .topics()
+            .filter(|(kind, name, _)| is_cut_off(*kind, name));
         for subscriber in topics.flat_map(|(.., subscribers)| subscribers) {
             self.kill(subscriber);
         }
@@ -160,15 +175,24 @@ impl Channels {
         signal: Option<Signal<'_>>,
         may_serve: &dyn Fn(TopicKind, &[u8]) -> bool,
     ) {
-        let Some(Signal::Dropped { channels, unlisted }) = signal else { return };
+        let Some(Signal::Dropped { channels, unlisted }) = signal else {
+            return;
+        };
         let now = steady();
         for (channel, age) in channels {
             self.disconnect(Some(channel), now.saturating_sub(age));
         }
 
-        let Some(time) = unlisted.and_then(|age| now.checked_sub(age)) else { return };
-        let served = self.topics().filter(|(kind, name, _)| may_serve(*kind, name));
-        for subscriber in served.flat_map(|(.., subscribers)| subscribers).filter(|one| one.since <= time) {
+        let Some(time) = unlisted.and_then(|age| now.checked_sub(age)) else {
+            return;
+        };
+        let served = self
+            .topics()
+            .filter(|(kind, name, _)| may_serve(*kind, name));
+        for subscriber in served
+            .flat_map(|(.., subscribers)| subscribers)
+            .filter(|one| one.since <= time)
+        {
             self.kill(subscriber);
         }
     }
@@ -197,17 +221,23 @@ impl Channels {
         kind: TopicKind,
         channel: &[u8],
     ) -> impl Iterator<Item = (Option<&[u8]>, &Vec<Subscriber>)> {
-        let direct = self.tables[kind as usize].get(channel).map(|subscribers| (None, subscribers));
+        let direct = self.tables[kind as usize]
+            .get(channel)
+            .map(|subscribers| (None, subscribers));
         let patterns = self.tables[TopicKind::Pattern as usize].iter();
-        let patterns =
-            patterns.filter(move |(pattern, _)| kind == TopicKind::Channel && fits(pattern, channel));
-        direct.into_iter().chain(patterns.map(|(pattern, subscribers)| (Some(&pattern[..]), subscribers)))
+        let patterns = patterns
+            .filter(move |(pattern, _)| kind == TopicKind::Channel && fits(pattern, channel));
+        direct
+            .into_iter()
+            .chain(patterns.map(|(pattern, subscribers)| (Some(&pattern[..]), subscribers)))
     }
 
     /// Returns the receivers of the channel and of the shard channel with a name. Lists of losses have no kinds.
     fn receivers(&self, channel: &[u8]) -> impl Iterator<Item = &Subscriber> {
         let kinds = [TopicKind::Channel, TopicKind::ShardChannel].into_iter();
-        kinds.flat_map(move |kind| self.matching(kind, channel)).flat_map(|(_, subscribers)| subscribers)
+        kinds
+            .flat_map(move |kind| self.matching(kind, channel))
+            .flat_map(|(_, subscribers)| subscribers)
     }
 
     fn everyone(&self) -> impl Iterator<Item = &Subscriber> {
@@ -221,7 +251,8 @@ impl Channels {
 
     /// Returns all subscriptions, each with its client.
     pub(super) fn subscribers(&self) -> impl Iterator<Item = (TopicKind, &[u8], &Client)> {
-        self.topics().flat_map(|(kind, name, all)| all.iter().map(move |one| (kind, name, &*one.client)))
+        self.topics()
+            .flat_map(|(kind, name, all)| all.iter().map(move |one| (kind, name, &*one.client)))
     }
 
     /// Returns the number of topics of a kind that have subscribers.

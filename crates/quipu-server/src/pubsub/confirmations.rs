@@ -57,7 +57,11 @@ struct Unconfirmed {
 
 impl Confirmations {
     pub(super) fn push(&mut self, client: &Rc<Client>, change: SubscriptionChange, now: u64) {
-        let new = || Unconfirmed { client: Rc::clone(client), changes: VecDeque::new(), memory: 0 };
+        let new = || Unconfirmed {
+            client: Rc::clone(client),
+            changes: VecDeque::new(),
+            memory: 0,
+        };
         let waiting = self.clients.entry(client.id).or_insert_with(new);
         waiting.memory += change.memory();
         waiting.changes.push_back((now, change));
@@ -65,22 +69,35 @@ impl Confirmations {
 
     /// Notes that a home has confirmed a barrier. Applies and confirms the changes that wait for no other.
     pub(super) fn confirm(&mut self, home: NodeName, barrier: u64, channels: &mut Channels) {
-        for Unconfirmed { client, changes, memory } in self.clients.values_mut() {
+        for Unconfirmed {
+            client,
+            changes,
+            memory,
+        } in self.clients.values_mut()
+        {
             for (_, change) in changes.iter_mut() {
-                change.barriers.retain(|site, awaited| *site != home || *awaited > barrier);
+                change
+                    .barriers
+                    .retain(|site, awaited| *site != home || *awaited > barrier);
             }
-            while let Some((_, change)) = changes.pop_front_if(|(_, change)| change.barriers.is_empty()) {
+            while let Some((_, change)) =
+                changes.pop_front_if(|(_, change)| change.barriers.is_empty())
+            {
                 *memory -= change.memory();
                 change.apply(client, channels);
                 client.send(Push::Line(change.reply.into()));
             }
         }
-        self.clients.retain(|_, waiting| !waiting.changes.is_empty());
+        self.clients
+            .retain(|_, waiting| !waiting.changes.is_empty());
     }
 
     /// Applies the changes of a client whose connection ends, without confirming them.
     pub(super) fn abandon(&mut self, client: u64, channels: &mut Channels) {
-        if let Some(Unconfirmed { client, changes, .. }) = self.clients.remove(&client) {
+        if let Some(Unconfirmed {
+            client, changes, ..
+        }) = self.clients.remove(&client)
+        {
             for (_, change) in changes {
                 change.apply(&client, channels);
             }
@@ -99,19 +116,32 @@ impl Confirmations {
 
     /// Returns the memory of a client's unconfirmed changes in bytes, or 0 if it has none.
     pub(super) fn memory_of(&self, client: u64) -> usize {
-        self.clients.get(&client).map_or(0, |waiting| waiting.memory)
+        self.clients
+            .get(&client)
+            .map_or(0, |waiting| waiting.memory)
     }
 
     /// Returns the subscriptions that are not in effect yet, each with its client.
     pub(super) fn subscribers(&self) -> impl Iterator<Item = (TopicKind, &[u8], &Client)> {
-        self.clients.values().flat_map(|Unconfirmed { client, changes, .. }| {
-            let joined = changes.iter().flat_map(|(_, change)| &change.topics).filter(|(.., joins)| *joins);
-            joined.map(move |(kind, name, _)| (*kind, &name[..], &**client))
-        })
+        self.clients.values().flat_map(
+            |Unconfirmed {
+                 client, changes, ..
+             }| {
+                let joined = changes
+                    .iter()
+                    .flat_map(|(_, change)| &change.topics)
+                    .filter(|(.., joins)| *joins);
+                joined.map(move |(kind, name, _)| (*kind, &name[..], &**client))
+            },
+        )
     }
 
     fn disconnect_if(&self, has_failed: &dyn Fn(&(u64, SubscriptionChange)) -> bool) {
-        for waiting in self.clients.values().filter(|waiting| waiting.changes.iter().any(has_failed)) {
+        for waiting in self
+            .clients
+            .values()
+            .filter(|waiting| waiting.changes.iter().any(has_failed))
+        {
             waiting.client.kill();
         }
     }

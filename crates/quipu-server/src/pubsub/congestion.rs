@@ -74,7 +74,10 @@ impl Congestion {
     /// Notes the backpressure of a shard's queues, or of those to other servers. Call it after each change.
     pub(super) fn update(&mut self, range: Option<u16>, pressure: Pressure) {
         self.parts.insert(range, pressure);
-        let total = self.parts.values().fold(Pressure::default(), |total, part| total.or(*part));
+        let total = self
+            .parts
+            .values()
+            .fold(Pressure::default(), |total, part| total.or(*part));
         if self.total.is_full && !total.is_full {
             self.room.notify_waiters();
         }

@@ -36,12 +36,21 @@ pub(crate) struct Feed {
 impl Feed {
     /// Creates a feed whose receiver may have missed any message up to a steady time.
     pub(crate) fn after_loss(time: Option<u64>) -> Self {
-        Self { missed: RefCell::new(Missed::until(time)), ..Self::default() }
+        Self {
+            missed: RefCell::new(Missed::until(time)),
+            ..Self::default()
+        }
     }
 
     /// Queues a published message, or drops it if there is no room.
     pub(crate) fn push(&self, message: Rc<[u8]>, channels: &Channels) {
-        if self.memory.get() >= if self.is_stalled.get() { FULL } else { MAX_QUEUE } {
+        if self.memory.get()
+            >= if self.is_stalled.get() {
+                FULL
+            } else {
+                MAX_QUEUE
+            }
+        {
             return self.note_dropped(&message, channels);
         }
         self.insert(self.len(), message);
@@ -72,7 +81,11 @@ impl Feed {
             size += 4 + message.len();
             is_first || size <= limit
         };
-        let taken: Vec<_> = messages.range(self.in_flight.get()..).take_while(fits).cloned().collect();
+        let taken: Vec<_> = messages
+            .range(self.in_flight.get()..)
+            .take_while(fits)
+            .cloned()
+            .collect();
         self.in_flight.update(|in_flight| in_flight + taken.len());
         stamps.extend(taken);
         stamps
@@ -82,8 +95,10 @@ impl Feed {
     pub(crate) fn acknowledge(&self) -> Option<Rc<[u8]>> {
         let mut messages = self.messages.borrow_mut();
         let message = messages.pop_front()?;
-        self.in_flight.update(|in_flight| in_flight.saturating_sub(1));
-        self.memory.update(|memory| memory - OVERHEAD - message.len());
+        self.in_flight
+            .update(|in_flight| in_flight.saturating_sub(1));
+        self.memory
+            .update(|memory| memory - OVERHEAD - message.len());
         if messages.is_empty() {
             messages.shrink_to(64);
         }
@@ -91,7 +106,11 @@ impl Feed {
     }
 
     pub(crate) fn note_dropped(&self, message: &[u8], channels: &Channels) {
-        let is_published = self.missed.borrow_mut().note_undelivered(message, steady()).is_some();
+        let is_published = self
+            .missed
+            .borrow_mut()
+            .note_undelivered(message, steady())
+            .is_some();
 
         channels.count_dropped(u64::from(is_published && !self.lacks_receiver.get()));
         self.wake.notify_one();
@@ -146,7 +165,8 @@ impl Feed {
     }
 
     fn insert(&self, index: usize, message: Rc<[u8]>) {
-        self.memory.update(|memory| memory + OVERHEAD + message.len());
+        self.memory
+            .update(|memory| memory + OVERHEAD + message.len());
         self.messages.borrow_mut().insert(index, message);
         self.wake.notify_one();
     }
@@ -171,8 +191,11 @@ mod tests {
         let feed = Feed::default();
         let channels = Channels::default();
         let payload = vec![0; FULL / 2];
-        let message =
-            Message::Published { channel: Bytes::new(b"news"), payload: Bytes::new(&payload) }.encode();
+        let message = Message::Published {
+            channel: Bytes::new(b"news"),
+            payload: Bytes::new(&payload),
+        }
+        .encode();
         let push = || feed.push(message.as_slice().into(), &channels);
         for holds in [false, true, true] {
             push();
@@ -180,8 +203,13 @@ mod tests {
         }
         feed.is_stalled.set(true);
         push();
-        assert_eq!((feed.holds_publishers(), channels.losses().0, feed.len()), (false, 1, 3));
-        let [signal] = &feed.take(100, Vec::new())[..] else { panic!("the large message does not fit") };
+        assert_eq!(
+            (feed.holds_publishers(), channels.losses().0, feed.len()),
+            (false, 1, 3)
+        );
+        let [signal] = &feed.take(100, Vec::new())[..] else {
+            panic!("the large message does not fit")
+        };
         assert!(
             matches!(Signal::decode(signal), Some(Signal::Dropped { channels, .. }) if **channels[0].0 == *b"news")
         );

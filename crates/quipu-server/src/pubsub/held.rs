@@ -54,9 +54,14 @@ impl HeldMessages {
         now: u64,
     ) -> Result<Option<Vec<u8>>, Vec<u8>> {
         if let Some(Signal::After { version, .. }) = Signal::decode(&message) {
-            let Ok(version) = wire::decode(version) else { return Err(message) };
+            let Ok(version) = wire::decode(version) else {
+                return Err(message);
+            };
             if self.queues.contains_key(&from) || !knows(&version) {
-                self.queues.entry(from).or_default().push_stamp(version, now);
+                self.queues
+                    .entry(from)
+                    .or_default()
+                    .push_stamp(version, now);
             }
             return Ok(None);
         }
@@ -73,7 +78,8 @@ impl HeldMessages {
 
     /// Takes the messages whose writes have arrived, each after its sender. Each sender's stay in order.
     pub(crate) fn release(&mut self, knows: Knows<'_>) -> Vec<(NodeName, Vec<u8>)> {
-        let waits = |entry: &HeldEntry| matches!(entry, HeldEntry::Stamp(version) if !knows(version));
+        let waits =
+            |entry: &HeldEntry| matches!(entry, HeldEntry::Stamp(version) if !knows(version));
         let mut released = Vec::new();
         for (from, queue) in &mut self.queues {
             while let Some((_, entry)) = queue.entries.pop_front_if(|(_, entry)| !waits(entry)) {
@@ -90,8 +96,9 @@ impl HeldMessages {
     /// Drops the messages that have waited too long. Returns the sites that had sent some.
     pub(crate) fn expire(&mut self, now: u64, channels: &Channels) -> Vec<NodeName> {
         let until = now.checked_sub(HOLD_TIMEOUT);
-        let has_lost =
-            |(from, queue): (&NodeName, &mut HeldQueue)| queue.drop_until(until?, channels).then_some(*from);
+        let has_lost = |(from, queue): (&NodeName, &mut HeldQueue)| {
+            queue.drop_until(until?, channels).then_some(*from)
+        };
         self.queues.iter_mut().filter_map(has_lost).collect()
     }
 
@@ -120,7 +127,8 @@ impl HeldMessages {
 impl HeldQueue {
     fn push_stamp(&mut self, version: VersionVector, now: u64) {
         // A stamp without a message is replaced. Its writes may be lost, if its sender has restarted.
-        self.entries.pop_back_if(|(_, entry)| matches!(entry, HeldEntry::Stamp(_)));
+        self.entries
+            .pop_back_if(|(_, entry)| matches!(entry, HeldEntry::Stamp(_)));
         self.entries.push_back((now, HeldEntry::Stamp(version)));
     }
 
@@ -128,7 +136,9 @@ impl HeldQueue {
     fn drop_until(&mut self, until: u64, channels: &Channels) -> bool {
         let before = self.memory;
         let mut stamp = None;
-        while let Some((arrival, entry)) = self.entries.pop_front_if(|(arrival, _)| *arrival <= until) {
+        while let Some((arrival, entry)) =
+            self.entries.pop_front_if(|(arrival, _)| *arrival <= until)
+        {
             match entry {
                 HeldEntry::Stamp(_) => stamp = Some((arrival, entry)),
                 HeldEntry::Message(message) => {
@@ -138,7 +148,8 @@ impl HeldQueue {
             }
         }
         // The latest stamp also applies to later messages, until another one follows.
-        if let Some(stamp) = stamp.filter(|_| !matches!(self.entries.front(), Some((_, HeldEntry::Stamp(_)))))
+        if let Some(stamp) =
+            stamp.filter(|_| !matches!(self.entries.front(), Some((_, HeldEntry::Stamp(_)))))
         {
             self.entries.push_front(stamp);
         }
@@ -158,11 +169,17 @@ mod tests {
 
     fn version(changes: u64) -> VersionVector {
         let id = ReplicaId::new("paris".into(), 1);
-        NonZeroU64::new(changes).map(|last| VersionVector::up_to(Dot::new(id, last))).unwrap_or_default()
+        NonZeroU64::new(changes)
+            .map(|last| VersionVector::up_to(Dot::new(id, last)))
+            .unwrap_or_default()
     }
 
     fn stamp(changes: u64) -> Vec<u8> {
-        Signal::After { range: 0, version: Bytes::new(&wire::encode(&version(changes))) }.encode()
+        Signal::After {
+            range: 0,
+            version: Bytes::new(&wire::encode(&version(changes))),
+        }
+        .encode()
     }
 
     /// The sender writes and publishes, and the writes arrive at random times, sometimes too late.
@@ -178,11 +195,18 @@ mod tests {
             for step in 0..=60 {
                 let mut delivered = Vec::new();
                 match if step == 60 { 0 } else { rng.u8(..8) } {
-                    0 => arrived = if step == 60 { written } else { rng.u64(arrived..=written) },
+                    0 => {
+                        arrived = if step == 60 {
+                            written
+                        } else {
+                            rng.u64(arrived..=written)
+                        }
+                    }
                     1 | 2 => written += 1,
                     3 => now += rng.u64(..HOLD_TIMEOUT / 2),
                     _ => {
-                        let message = Publication::new(b"news", &causes.len().to_le_bytes()).encode();
+                        let message =
+                            Publication::new(b"news", &causes.len().to_le_bytes()).encode();
                         causes.push(written);
                         let is_new = std::mem::replace(&mut stamped, written) != written;
                         for message in is_new.then(|| stamp(written)).into_iter().chain([message]) {
@@ -193,15 +217,24 @@ mod tests {
                 }
                 has_lost |= !held.expire(now, &channels).is_empty();
                 let released = held.release(&|needed| version(arrived).includes(needed));
-                for message in delivered.into_iter().chain(released.into_iter().map(|(_, message)| message)) {
+                for message in delivered
+                    .into_iter()
+                    .chain(released.into_iter().map(|(_, message)| message))
+                {
                     let payload = Publication::decode(&message).unwrap().payload;
                     let number = usize::from_le_bytes(payload.try_into().unwrap());
-                    assert!(causes[number] <= arrived, "seed {seed}: a message has overtaken a write");
+                    assert!(
+                        causes[number] <= arrived,
+                        "seed {seed}: a message has overtaken a write"
+                    );
                     let next = latest.replace(number).map_or(0, |latest| latest + 1);
                     assert!(number == next || has_lost && number > next, "seed {seed}");
                 }
             }
-            assert!(held.is_empty() && (has_lost || latest == causes.len().checked_sub(1)), "seed {seed}");
+            assert!(
+                held.is_empty() && (has_lost || latest == causes.len().checked_sub(1)),
+                "seed {seed}"
+            );
         }
     }
 
@@ -209,9 +242,15 @@ mod tests {
     fn a_full_queue_refuses_messages_until_they_have_expired() {
         let (from, mut held) = (NodeName::new("paris"), HeldMessages::default());
         assert_eq!(held.receive(from, stamp(1), &|_| false, 0), Ok(None));
-        assert_eq!(held.receive(from, vec![0; MAX_QUEUE], &|_| false, 0), Ok(None));
+        assert_eq!(
+            held.receive(from, vec![0; MAX_QUEUE], &|_| false, 0),
+            Ok(None)
+        );
         assert_eq!(held.receive(from, vec![0], &|_| false, 0), Err(vec![0]));
         assert_eq!(held.expire(HOLD_TIMEOUT, &Channels::default()), [from]);
-        assert_eq!(held.receive(from, vec![0], &|_| false, HOLD_TIMEOUT), Ok(None));
+        assert_eq!(
+            held.receive(from, vec![0], &|_| false, HOLD_TIMEOUT),
+            Ok(None)
+        );
     }
 }

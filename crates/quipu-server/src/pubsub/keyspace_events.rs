@@ -27,9 +27,12 @@ pub(crate) struct Events {
 impl Events {
     /// Sets the letters. Returns false if one is unknown.
     pub(crate) fn set(&mut self, letters: &str) -> bool {
-        let is_wanted =
-            |letter: &char| letters.contains(*letter) || letters.contains('A') && ALL.contains(*letter);
-        let is_valid = letters.chars().all(|letter| letter == 'A' || LETTERS.contains(letter));
+        let is_wanted = |letter: &char| {
+            letters.contains(*letter) || letters.contains('A') && ALL.contains(*letter)
+        };
+        let is_valid = letters
+            .chars()
+            .all(|letter| letter == 'A' || LETTERS.contains(letter));
         if is_valid {
             self.enabled = LETTERS.chars().filter(is_wanted).collect();
         }
@@ -46,13 +49,27 @@ impl Events {
 
     /// Returns the events that stores must raise. Without a form of messages there are none.
     pub(crate) fn filter(&self) -> EventFilter {
-        let classes =
-            if self.enabled.contains(FORMS) { self.enabled.replace(FORMS, "") } else { String::new() };
-        EventFilter { classes: classes.replace(KEY_MISS, ""), has_remote_writes: self.has_remote_writes }
+        let classes = if self.enabled.contains(FORMS) {
+            self.enabled.replace(FORMS, "")
+        } else {
+            String::new()
+        };
+        EventFilter {
+            classes: classes.replace(KEY_MISS, ""),
+            has_remote_writes: self.has_remote_writes,
+        }
     }
 
     /// Publishes an event to the subscribers of this server.
-    pub(crate) fn publish(&self, KeyEvent { name, database, key }: &KeyEvent, channels: &Channels) {
+    pub(crate) fn publish(
+        &self,
+        KeyEvent {
+            name,
+            database,
+            key,
+        }: &KeyEvent,
+        channels: &Channels,
+    ) {
         if self.enabled.contains('K') {
             let channel = [format!("__keyspace@{database}__:").as_bytes(), key].concat();
             channels.publish(&channel, name.as_bytes());
@@ -64,7 +81,9 @@ impl Events {
 
     /// Returns the letters in the form that Redis shows.
     pub(crate) fn flags(&self) -> String {
-        self.enabled.strip_prefix(ALL).map_or_else(|| self.enabled.clone(), |rest| format!("A{rest}"))
+        self.enabled
+            .strip_prefix(ALL)
+            .map_or_else(|| self.enabled.clone(), |rest| format!("A{rest}"))
     }
 }
 
@@ -74,9 +93,13 @@ mod tests {
 
     #[test]
     fn the_setting_is_shown_as_redis_shows_it() {
-        for (letters, shown) in
-            [("KA", "AK"), ("gKE", "gKE"), ("$lshzxeKE", "$lshzxeKE"), ("EnA", "AnE"), ("", "")]
-        {
+        for (letters, shown) in [
+            ("KA", "AK"),
+            ("gKE", "gKE"),
+            ("$lshzxeKE", "$lshzxeKE"),
+            ("EnA", "AnE"),
+            ("", ""),
+        ] {
             let mut events = Events::default();
             assert!(events.set(letters));
             assert_eq!(events.flags(), shown);

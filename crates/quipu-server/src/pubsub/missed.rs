@@ -24,7 +24,10 @@ pub(crate) struct Missed {
 impl Missed {
     /// Begins with a loss on all channels up to a steady time, if there is one.
     pub(crate) fn until(time: Option<u64>) -> Self {
-        Self { unlisted: time, ..Self::default() }
+        Self {
+            unlisted: time,
+            ..Self::default()
+        }
     }
 
     pub(crate) fn is_empty(&self) -> bool {
@@ -43,7 +46,11 @@ impl Missed {
     }
 
     /// Notes a Pub/Sub message that may not have arrived. Returns it if a client published it.
-    pub(crate) fn note_undelivered<'a>(&mut self, message: &'a [u8], now: u64) -> Option<Publication<'a>> {
+    pub(crate) fn note_undelivered<'a>(
+        &mut self,
+        message: &'a [u8],
+        now: u64,
+    ) -> Option<Publication<'a>> {
         if let Some(Signal::Dropped { channels, unlisted }) = Signal::decode(message) {
             for (channel, _) in channels {
                 self.note(channel, now);
@@ -58,10 +65,21 @@ impl Missed {
         if self.is_empty() {
             return None;
         }
-        let Self { channels, unlisted, .. } = std::mem::take(self);
+        let Self {
+            channels, unlisted, ..
+        } = std::mem::take(self);
         let now = now();
-        let channels = channels.iter().map(|(name, time)| (Bytes::new(name), now - time)).collect();
-        Some(Signal::Dropped { channels, unlisted: unlisted.map(|time| now - time) }.encode())
+        let channels = channels
+            .iter()
+            .map(|(name, time)| (Bytes::new(name), now - time))
+            .collect();
+        Some(
+            Signal::Dropped {
+                channels,
+                unlisted: unlisted.map(|time| now - time),
+            }
+            .encode(),
+        )
     }
 }
 

@@ -29,19 +29,35 @@ impl Monitors {
 
     /// Sends a command to all monitors. `source` is the address of its client, or `lua`. `now` is in
     /// milliseconds. The arguments from the position `secrets` on are redacted.
-    pub(crate) fn show(&mut self, now: u64, database: usize, source: &str, args: &[&[u8]], secrets: usize) {
+    pub(crate) fn show(
+        &mut self,
+        now: u64,
+        database: usize,
+        source: &str,
+        args: &[&[u8]],
+        secrets: usize,
+    ) {
         if self.0.is_empty() {
             return;
         }
-        let mut line = format!("+{}.{:06} [{database} {source}]", now / 1000, now % 1000 * 1000);
+        let mut line = format!(
+            "+{}.{:06} [{database} {source}]",
+            now / 1000,
+            now % 1000 * 1000
+        );
 
         for (at, arg) in args.iter().enumerate() {
-            let arg = if at >= secrets { "(redacted)".into() } else { quoted(arg) };
+            let arg = if at >= secrets {
+                "(redacted)".into()
+            } else {
+                quoted(arg)
+            };
             line.extend([" \"", &arg, "\""]);
         }
         line.push_str("\r\n");
         let line: Rc<[u8]> = line.into_bytes().into();
-        self.0.retain(|monitor| monitor.send(Push::Line(Rc::clone(&line))));
+        self.0
+            .retain(|monitor| monitor.send(Push::Line(Rc::clone(&line))));
     }
 }
 

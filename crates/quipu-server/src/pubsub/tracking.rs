@@ -33,7 +33,11 @@ pub(crate) struct Tracking {
 
 impl Default for Tracking {
     fn default() -> Self {
-        Self { clients: BTreeMap::new(), max_keys: MAX_KEYS, changed: BTreeMap::new() }
+        Self {
+            clients: BTreeMap::new(),
+            max_keys: MAX_KEYS,
+            changed: BTreeMap::new(),
+        }
     }
 }
 
@@ -68,8 +72,12 @@ pub(crate) enum Scope {
 impl TrackingMode {
     /// Returns the flags that `CLIENT LIST` shows for tracking.
     pub(crate) fn flags(&self) -> String {
-        ["t", if self.is_broken { "R" } else { "" }, if self.scope.has_prefixes() { "B" } else { "" }]
-            .concat()
+        [
+            "t",
+            if self.is_broken { "R" } else { "" },
+            if self.scope.has_prefixes() { "B" } else { "" },
+        ]
+        .concat()
     }
 }
 
@@ -83,7 +91,11 @@ impl Tracking {
     /// Returns a line of `CLIENT LIST`, with the client's options for tracking.
     pub(crate) fn describe(&self, client: &Client, now: u64) -> String {
         let mode = self.mode(client.id);
-        client.describe(now, &mode.map(TrackingMode::flags).unwrap_or_default(), redirect(mode))
+        client.describe(
+            now,
+            &mode.map(TrackingMode::flags).unwrap_or_default(),
+            redirect(mode),
+        )
     }
 
     #[inline]
@@ -101,15 +113,20 @@ impl Tracking {
 
     /// Returns the clients in `BCAST` mode, with their prefixes.
     fn prefixes(&self) -> impl Iterator<Item = (u64, &TrackingMode, &BTreeSet<Vec<u8>>)> {
-        self.clients.iter().filter_map(|(client, mode)| match &mode.scope {
-            Scope::Prefixes(prefixes) => Some((*client, mode, prefixes)),
-            _ => None,
-        })
+        self.clients
+            .iter()
+            .filter_map(|(client, mode)| match &mode.scope {
+                Scope::Prefixes(prefixes) => Some((*client, mode, prefixes)),
+                _ => None,
+            })
     }
 
     /// Returns the changed keys that begin with a prefix, without those that a client has changed itself.
     fn changed_under(&self, prefix: &[u8], spared: Option<u64>) -> Rc<[Vec<u8>]> {
-        let keys = self.changed.range(prefix.to_vec()..).take_while(|(key, _)| key.starts_with(prefix));
+        let keys = self
+            .changed
+            .range(prefix.to_vec()..)
+            .take_while(|(key, _)| key.starts_with(prefix));
         let keys = keys.filter(|(_, author)| spared.is_none() || **author != spared);
         keys.map(|(key, _)| key.clone()).collect()
     }
@@ -138,7 +155,10 @@ impl Tracking {
             return was_on;
         };
         if let Scope::Prefixes(prefixes) = &mode.scope {
-            let bytes = prefixes.iter().map(|prefix| prefix.len() + PREFIX_OVERHEAD).sum();
+            let bytes = prefixes
+                .iter()
+                .map(|prefix| prefix.len() + PREFIX_OVERHEAD)
+                .sum();
             client.buffers.set(Buffer::Prefixes, bytes);
         }
         self.clients.insert(client.id, mode);
@@ -148,8 +168,12 @@ impl Tracking {
     /// Asks a store for changed keys, with those that nobody has read if a client follows prefixes.
     pub(crate) fn configure(&self, store: &mut Store) {
         if self.is_on() {
-            store.tracking.report_changes(self.prefixes().next().is_some());
-            store.tracking.report_requests(self.clients.values().any(|mode| mode.skips_own));
+            store
+                .tracking
+                .report_changes(self.prefixes().next().is_some());
+            store
+                .tracking
+                .report_requests(self.clients.values().any(|mode| mode.skips_own));
         } else {
             store.tracking.end_reports();
         }
@@ -173,15 +197,28 @@ impl Tracking {
         database: usize,
         keys: &[&[u8]],
     ) {
-        let Some(database) = store.database(database).ok().filter(|_| self.mode(client).is_some()) else {
+        let Some(database) = store
+            .database(database)
+            .ok()
+            .filter(|_| self.mode(client).is_some())
+        else {
             return;
         };
         // 0 means no limit, as in Redis.
-        let max = if self.max_keys == 0 { usize::MAX } else { self.max_keys };
-        let max_bytes =
-            if max_memory == 0 { MAX_BYTES } else { (max_memory / 8).clamp(MIN_BYTES, MAX_BYTES) };
+        let max = if self.max_keys == 0 {
+            usize::MAX
+        } else {
+            self.max_keys
+        };
+        let max_bytes = if max_memory == 0 {
+            MAX_BYTES
+        } else {
+            (max_memory / 8).clamp(MIN_BYTES, MAX_BYTES)
+        };
         for key in keys {
-            store.tracking.note_reader(&database.name_of(key), client, max, max_bytes);
+            store
+                .tracking
+                .note_reader(&database.name_of(key), client, max, max_bytes);
         }
     }
 
@@ -194,7 +231,12 @@ impl Tracking {
 
     /// Invalidates a store's changed keys.
     #[inline]
-    pub(crate) fn invalidate(&mut self, store: &mut Store, clients: &Clients, author_of: &AuthorOf<'_>) {
+    pub(crate) fn invalidate(
+        &mut self,
+        store: &mut Store,
+        clients: &Clients,
+        author_of: &AuthorOf<'_>,
+    ) {
         if self.is_on()
             && let Some(stale) = store.tracking.take_stale()
         {
@@ -221,16 +263,24 @@ impl Tracking {
             self.invalidate_all(clients);
         }
         let has_prefixes = self.prefixes().next().is_some();
-        for StaleKey { name, readers, result } in stale.keys {
+        for StaleKey {
+            name,
+            readers,
+            result,
+        } in stale.keys
+        {
             let key = store.database_of(&name).1.to_vec();
             let request = result.and_then(|serial| stale.requests.get(&serial).copied());
             let author = author_of(request, &key);
             let keys: Rc<[Vec<u8>]> = [key.clone()].into();
             for client in readers {
-                let Some(mode) = self.mode(client) else { continue };
+                let Some(mode) = self.mode(client) else {
+                    continue;
+                };
                 let is_spared = mode.skips_own && author == Some(client);
                 // The author stays a reader, because its request can have read the key after the change.
-                let is_due = result.is_none() || !is_spared && store.tracking.remove_reader(&name, client);
+                let is_due =
+                    result.is_none() || !is_spared && store.tracking.remove_reader(&name, client);
                 if is_due && !is_spared && !mode.scope.has_prefixes() {
                     self.send(clients, client, Some(Rc::clone(&keys)));
                 }
@@ -254,8 +304,9 @@ impl Tracking {
         for (client, mode, prefixes) in self.prefixes() {
             let spared = mode.skips_own.then_some(client);
             for prefix in prefixes {
-                let keys =
-                    known.entry((prefix, spared)).or_insert_with(|| self.changed_under(prefix, spared));
+                let keys = known
+                    .entry((prefix, spared))
+                    .or_insert_with(|| self.changed_under(prefix, spared));
                 if !keys.is_empty() {
                     messages.push((client, Rc::clone(keys)));
                 }
@@ -269,11 +320,16 @@ impl Tracking {
 
     /// Sends an invalidation to a client, or to the target of its redirection. `None` stands for all keys.
     pub(crate) fn send(&mut self, clients: &Clients, client: u64, keys: Option<Rc<[Vec<u8>]>>) {
-        let Some(mode) = self.clients.get_mut(&client) else { return };
+        let Some(mode) = self.clients.get_mut(&client) else {
+            return;
+        };
         let served = |client: u64| clients.get(client).filter(|client| client.has_queue());
         // A client that reads too slowly is disconnected.
         if let Some(receiver) = served(mode.redirect.unwrap_or(client)) {
-            receiver.send(Push::Stale { keys, is_redirected: mode.redirect.is_some() });
+            receiver.send(Push::Stale {
+                keys,
+                is_redirected: mode.redirect.is_some(),
+            });
         } else if let (Some(redirect), Some(receiver)) = (mode.redirect, served(client)) {
             mode.is_broken = true;
             receiver.send(Push::NoRedirect(redirect));
@@ -283,5 +339,7 @@ impl Tracking {
 
 /// Returns the client that receives the messages, 0 if it is the tracking one itself, or -1 without tracking.
 pub(crate) fn redirect(mode: Option<&TrackingMode>) -> i64 {
-    mode.map_or(-1, |mode| i64::try_from(mode.redirect.unwrap_or(0)).unwrap_or(i64::MAX))
+    mode.map_or(-1, |mode| {
+        i64::try_from(mode.redirect.unwrap_or(0)).unwrap_or(i64::MAX)
+    })
 }

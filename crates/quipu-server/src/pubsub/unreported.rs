@@ -24,7 +24,11 @@ pub(crate) struct UnreportedMark {
 impl UnreportedMark {
     pub(crate) fn open(directory: &Path) -> Self {
         let is_set = directory.join(FILE).exists();
-        Self { directory: directory.to_owned(), is_set, inherited: is_set.then(steady) }
+        Self {
+            directory: directory.to_owned(),
+            is_set,
+            inherited: is_set.then(steady),
+        }
     }
 
     /// Creates the file, unless it exists.
@@ -33,7 +37,9 @@ impl UnreportedMark {
         if !std::mem::replace(&mut self.is_set, true)
             && let Err(error) = self.create()
         {
-            logger.warn(format!("cannot write `{FILE}`, so a crash can lose messages unnoticed: {error}"));
+            logger.warn(format!(
+                "cannot write `{FILE}`, so a crash can lose messages unnoticed: {error}"
+            ));
         }
     }
 
@@ -55,6 +61,8 @@ impl UnreportedMark {
         File::create(self.directory.join(FILE))?;
         // Clients do not wait for the disk. The WAL reports one that fails.
         let directory = File::open(&self.directory)?;
-        std::thread::Builder::new().spawn(move || directory.sync_all()).map(drop)
+        std::thread::Builder::new()
+            .spawn(move || directory.sync_all())
+            .map(drop)
     }
 }

@@ -38,9 +38,21 @@ struct OutputLimits {
 impl Default for OutputLimits {
     fn default() -> Self {
         Self {
-            normal: ClassLimit { hard: 0, soft: 0, seconds: 0 },
-            replica: ClassLimit { hard: 256 << 20, soft: 64 << 20, seconds: 60 },
-            pubsub: ClassLimit { hard: 32 << 20, soft: 8 << 20, seconds: 60 },
+            normal: ClassLimit {
+                hard: 0,
+                soft: 0,
+                seconds: 0,
+            },
+            replica: ClassLimit {
+                hard: 256 << 20,
+                soft: 64 << 20,
+                seconds: 60,
+            },
+            pubsub: ClassLimit {
+                hard: 32 << 20,
+                soft: 8 << 20,
+                seconds: 60,
+            },
         }
     }
 }
@@ -59,10 +71,17 @@ impl OutputLimits {
                 "pubsub" => &mut self.pubsub,
                 _ => return Err("Invalid client class specified in buffer limit configuration."),
             };
-            let (Some(hard), Some(soft), Ok(seconds)) = (size(hard), size(soft), seconds.parse()) else {
-                return Err("Error in hard, soft or soft_seconds setting in buffer limit configuration.");
+            let (Some(hard), Some(soft), Ok(seconds)) = (size(hard), size(soft), seconds.parse())
+            else {
+                return Err(
+                    "Error in hard, soft or soft_seconds setting in buffer limit configuration.",
+                );
             };
-            *class = ClassLimit { hard, soft, seconds };
+            *class = ClassLimit {
+                hard,
+                soft,
+                seconds,
+            };
         }
         Ok(self)
     }
@@ -97,19 +116,31 @@ pub(crate) struct Budget {
 
 impl Budget {
     pub(crate) fn new() -> Self {
-        Self { available: available_memory(), ..Self::default() }
+        Self {
+            available: available_memory(),
+            ..Self::default()
+        }
     }
 
     /// Returns the setting `client-output-buffer-limit`.
     pub(crate) fn limits(&self) -> String {
-        let OutputLimits { normal, replica, pubsub } = self.limits.get();
+        let OutputLimits {
+            normal,
+            replica,
+            pubsub,
+        } = self.limits.get();
         let classes = [("normal", normal), ("slave", replica), ("pubsub", pubsub)];
-        classes.map(|(name, it)| format!("{name} {} {} {}", it.hard, it.soft, it.seconds)).join(" ")
+        classes
+            .map(|(name, it)| format!("{name} {} {} {}", it.hard, it.soft, it.seconds))
+            .join(" ")
     }
 
     /// Replaces the output limits of the classes that a value of `client-output-buffer-limit` names.
     pub(crate) fn set_limits(&self, text: &str) -> Result<(), &'static str> {
-        self.limits.get().with(text).map(|limits| self.limits.set(limits))
+        self.limits
+            .get()
+            .with(text)
+            .map(|limits| self.limits.set(limits))
     }
 
     /// Returns the setting `maxmemory-clients`.
@@ -122,10 +153,16 @@ impl Budget {
 
     pub(crate) fn set_max_total(&self, text: &str) -> Result<(), &'static str> {
         let parsed = match text.strip_suffix('%') {
-            Some(percent) => percent.parse().ok().filter(|percent| *percent <= 100).map(MaxTotal::Percent),
+            Some(percent) => percent
+                .parse()
+                .ok()
+                .filter(|percent| *percent <= 100)
+                .map(MaxTotal::Percent),
             None => size(text).map(MaxTotal::Bytes),
         };
-        parsed.map(|total| self.max_total.set(total)).ok_or("argument must be a memory or percent value")
+        parsed
+            .map(|total| self.max_total.set(total))
+            .ok_or("argument must be a memory or percent value")
     }
 
     /// Returns the size of all buffers. Messages are left out, because subscribers share them.
@@ -140,7 +177,9 @@ impl Budget {
         };
         or(chosen, || {
             let default_limit = (or(self.available, || u64::MAX) / 4).max(MIN_BUDGET);
-            or(max_memory, || u64::MAX).max(MIN_BUDGET_WITH_MAXMEMORY).min(default_limit)
+            or(max_memory, || u64::MAX)
+                .max(MIN_BUDGET_WITH_MAXMEMORY)
+                .min(default_limit)
         })
     }
 }
@@ -216,7 +255,9 @@ impl Buffers {
     /// Marks the client as evicted, or ends that once it has freed its memory.
     pub(super) fn set_evicted(&self, is_evicted: bool) {
         let was_evicted = self.is_evicted.replace(is_evicted);
-        self.budget.evicting.update(|count| count + usize::from(is_evicted) - usize::from(was_evicted));
+        self.budget
+            .evicting
+            .update(|count| count + usize::from(is_evicted) - usize::from(was_evicted));
     }
 
     /// Returns the size of all buffers and queued messages.
@@ -247,7 +288,8 @@ impl Buffers {
 
     /// Counts a message for the client's queue. Returns false if it exceeds the hard limit.
     pub(super) fn add_message(&self, bytes: usize) -> bool {
-        let fits = (self.messages.get() + bytes) as u64 <= or(self.class_limit(true).hard, || MAX_REPLY);
+        let fits =
+            (self.messages.get() + bytes) as u64 <= or(self.class_limit(true).hard, || MAX_REPLY);
         if fits {
             self.messages.update(|messages| messages + bytes);
         }
@@ -265,15 +307,24 @@ impl Buffers {
 
     pub(super) fn reply_limit(&self, is_subscriber: bool, max_memory: u64) -> usize {
         let default = || or(max_memory.saturating_mul(2), || MAX_REPLY).clamp(MIN_REPLY, MAX_REPLY);
-        let budget = if self.is_protected() { u64::MAX } else { self.budget.limit(max_memory) };
-        usize::try_from(or(self.class_limit(is_subscriber).hard, default).min(budget)).unwrap_or(usize::MAX)
+        let budget = if self.is_protected() {
+            u64::MAX
+        } else {
+            self.budget.limit(max_memory)
+        };
+        usize::try_from(or(self.class_limit(is_subscriber).hard, default).min(budget))
+            .unwrap_or(usize::MAX)
     }
 
     /// Returns true if the output has exceeded the soft limit for too long. Called once a second.
     pub(super) fn check_soft_limit(&self, is_subscriber: bool) -> bool {
         let ClassLimit { soft, seconds, .. } = self.class_limit(is_subscriber);
         let checks = &self.checks_over_soft_limit;
-        checks.set(if soft > 0 && self.output() as u64 >= soft { checks.get() + 1 } else { 0 });
+        checks.set(if soft > 0 && self.output() as u64 >= soft {
+            checks.get() + 1
+        } else {
+            0
+        });
         checks.get() > seconds.saturating_add(1)
     }
 
@@ -293,7 +344,11 @@ impl Buffers {
 
     fn class_limit(&self, is_subscriber: bool) -> ClassLimit {
         let limits = self.budget.limits.get();
-        if is_subscriber { limits.pubsub } else { limits.normal }
+        if is_subscriber {
+            limits.pubsub
+        } else {
+            limits.normal
+        }
     }
 }
 
@@ -311,8 +366,17 @@ mod tests {
     fn a_setting_changes_only_the_classes_that_it_names() {
         let budget = Budget::default();
         budget.set_limits("NORMAL 1mb 2k 3 replica 0 0 0").unwrap();
-        assert_eq!(budget.limits(), "normal 1048576 2000 3 slave 0 0 0 pubsub 33554432 8388608 60");
-        for wrong in ["", "normal 1 2", "master 1 2 3", "normal x 2 3", "normal 1 2 -3"] {
+        assert_eq!(
+            budget.limits(),
+            "normal 1048576 2000 3 slave 0 0 0 pubsub 33554432 8388608 60"
+        );
+        for wrong in [
+            "",
+            "normal 1 2",
+            "master 1 2 3",
+            "normal x 2 3",
+            "normal 1 2 -3",
+        ] {
             assert!(budget.set_limits(wrong).is_err(), "{wrong}");
         }
     }
@@ -320,14 +384,27 @@ mod tests {
     #[test]
     fn the_default_budget_follows_the_machine_and_maxmemory() {
         let megabytes = |available: u64, setting: &str, max_memory: u64| {
-            let budget = Budget { available: available << 20, ..Budget::default() };
+            let budget = Budget {
+                available: available << 20,
+                ..Budget::default()
+            };
             budget.set_max_total(setting).unwrap();
             budget.limit(max_memory << 20) >> 20
         };
-        assert_eq!([megabytes(8000, "0", 0), megabytes(500, "0", 0)], [2000, 256]);
-        assert_eq!([50, 1000, 6000].map(|max_memory| megabytes(8000, "0", max_memory)), [512, 1000, 2000]);
         assert_eq!(
-            [megabytes(8000, "3mb", 50), megabytes(8000, "10%", 100), megabytes(8000, "10%", 0)],
+            [megabytes(8000, "0", 0), megabytes(500, "0", 0)],
+            [2000, 256]
+        );
+        assert_eq!(
+            [50, 1000, 6000].map(|max_memory| megabytes(8000, "0", max_memory)),
+            [512, 1000, 2000]
+        );
+        assert_eq!(
+            [
+                megabytes(8000, "3mb", 50),
+                megabytes(8000, "10%", 100),
+                megabytes(8000, "10%", 0)
+            ],
             [3, 10, 2000]
         );
     }

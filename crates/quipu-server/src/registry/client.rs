@@ -82,7 +82,10 @@ impl Client {
     pub(crate) fn new(socket: &TcpStream, peer: SocketAddr, user: &str, now: u64) -> Self {
         Self {
             address: peer.to_string(),
-            local: socket.local_addr().map(|local| local.to_string()).unwrap_or_default(),
+            local: socket
+                .local_addr()
+                .map(|local| local.to_string())
+                .unwrap_or_default(),
             ip: Some(peer.ip()),
             ..Self::over_unix_socket("", user, now)
         }
@@ -103,7 +106,10 @@ impl Client {
         Self {
             address: format!("{path}:0"),
             local: format!("{path}:0"),
-            profile: Profile { user: user.to_owned().into(), ..Profile::default() },
+            profile: Profile {
+                user: user.to_owned().into(),
+                ..Profile::default()
+            },
             connected_at: now,
             last_input_at: now.into(),
             ..Self::default()
@@ -112,12 +118,18 @@ impl Client {
 
     /// Describes the connection through which `REPLICAOF` writes as a user.
     pub(crate) fn of_replication(user: &str, now: u64) -> Self {
-        Self { is_own: true, ..Self::over_unix_socket("replicaof", user, now) }
+        Self {
+            is_own: true,
+            ..Self::over_unix_socket("replicaof", user, now)
+        }
     }
 
     /// Describes a client for which the server at `address` sends commands.
     pub(crate) fn of_proxy(address: &str, user: &str, now: u64) -> Self {
-        Self { address: address.to_owned(), ..Self::over_unix_socket("proxy", user, now) }
+        Self {
+            address: address.to_owned(),
+            ..Self::over_unix_socket("proxy", user, now)
+        }
     }
 
     pub(crate) const fn is_own(&self) -> bool {
@@ -165,16 +177,25 @@ impl Client {
 
     /// Adds a second to the time of an idle client, and returns the previous time.
     pub(super) fn count_idle_second(&self) -> Option<u32> {
-        self.idle_seconds.replace(self.idle_seconds.get().map(|seconds| seconds.saturating_add(1)))
+        self.idle_seconds.replace(
+            self.idle_seconds
+                .get()
+                .map(|seconds| seconds.saturating_add(1)),
+        )
     }
 
     /// Counts a command. Returns the error if there were over `max` in this second. `now` is in ms.
     pub(crate) fn check_rate(&self, max: u64, now: u64) -> Option<String> {
         let (second, commands) = self.rate.get();
-        let commands = if second == now / 1000 { commands + 1 } else { 1 };
+        let commands = if second == now / 1000 {
+            commands + 1
+        } else {
+            1
+        };
         self.rate.set((now / 1000, commands));
-        (commands > max)
-            .then(|| format!("ERR too many commands: at most {max} in a second are allowed for one client"))
+        (commands > max).then(|| {
+            format!("ERR too many commands: at most {max} in a second are allowed for one client")
+        })
     }
 
     /// Returns the maximum size of the replies that wait for the client.
@@ -203,7 +224,9 @@ impl Client {
 
     /// Queues a message without counting its size. Returns false if the connection has ended.
     pub(super) fn enqueue(&self, message: Push) -> bool {
-        self.messages.get().is_some_and(|queue| queue.send(message).is_ok())
+        self.messages
+            .get()
+            .is_some_and(|queue| queue.send(message).is_ok())
     }
 
     pub(crate) const fn block(&self) -> Block {
@@ -254,9 +277,23 @@ impl Client {
 
     /// Returns a line of `CLIENT LIST`, with its tracking flags and redirection. Unmeasured values are 0.
     pub(crate) fn describe(&self, now: u64, tracking: &str, redirect: i64) -> String {
-        let Self { id, address, local, profile, buffers, .. } = self;
-        let ClientState { names, patterns, shard_channels, queued, watched, is_resp3, database } =
-            self.state.get();
+        let Self {
+            id,
+            address,
+            local,
+            profile,
+            buffers,
+            ..
+        } = self;
+        let ClientState {
+            names,
+            patterns,
+            shard_channels,
+            queued,
+            watched,
+            is_resp3,
+            database,
+        } = self.state.get();
         let flags = [
             ('P', self.is_subscriber()),
             ('x', queued.is_some()),
@@ -265,7 +302,9 @@ impl Client {
             ('e', buffers.is_protected()),
             ('T', profile.is_no_touch.get()),
         ];
-        let flags = flags.into_iter().filter_map(|(flag, is_set)| is_set.then_some(flag));
+        let flags = flags
+            .into_iter()
+            .filter_map(|(flag, is_set)| is_set.then_some(flag));
         let flags: String = flags.chain(tracking.chars()).collect();
         let flags = if flags.is_empty() { "N" } else { &flags };
         format!(
@@ -318,10 +357,16 @@ impl Push {
     /// Returns the approximate size in memory, in bytes.
     pub(crate) fn size(&self) -> usize {
         match self {
-            Self::Published { channel, payload, .. } => 64 + channel.len() + payload.len(),
+            Self::Published {
+                channel, payload, ..
+            } => 64 + channel.len() + payload.len(),
             Self::Line(line) => 64 + line.len(),
             Self::Stale { keys, .. } => {
-                64 + keys.iter().flat_map(|keys| &**keys).map(|key| 32 + key.len()).sum::<usize>()
+                64 + keys
+                    .iter()
+                    .flat_map(|keys| &**keys)
+                    .map(|key| 32 + key.len())
+                    .sum::<usize>()
             }
             Self::NoRedirect(_) => 64,
             Self::Rest => 0,

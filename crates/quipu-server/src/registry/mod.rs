@@ -44,7 +44,13 @@ pub(crate) struct ClientCounts {
 impl Clients {
     pub(crate) fn new(logger: Logger) -> Self {
         let budget = Rc::new(Budget::new());
-        Self { by_id: BTreeMap::new(), last_id: 0, budget, counts: ClientCounts::default(), logger }
+        Self {
+            by_id: BTreeMap::new(),
+            last_id: 0,
+            budget,
+            counts: ClientCounts::default(),
+            logger,
+        }
     }
 
     pub(crate) fn get(&self, id: u64) -> Option<&Rc<Client>> {
@@ -77,9 +83,14 @@ impl Clients {
     }
 
     /// Registers a client. Returns the error reply if there are too many.
-    pub(crate) fn admit(&mut self, config: &Config, client: Client) -> Result<Rc<Client>, &'static str> {
+    pub(crate) fn admit(
+        &mut self,
+        config: &Config,
+        client: Client,
+    ) -> Result<Rc<Client>, &'static str> {
         self.counts.received += 1;
-        self.check_room(config, &client).inspect_err(|_| self.counts.rejected += 1)?;
+        self.check_room(config, &client)
+            .inspect_err(|_| self.counts.rejected += 1)?;
         Ok(self.add(client))
     }
 
@@ -88,7 +99,10 @@ impl Clients {
         self.last_id += 1;
         client.id = self.last_id;
         client.buffers = Buffers::new(&self.budget);
-        self.logger.log(Level::Verbose, format!("client {} connected from {}", client.id, client.address));
+        self.logger.log(
+            Level::Verbose,
+            format!("client {} connected from {}", client.id, client.address),
+        );
         Rc::clone(self.by_id.entry(client.id).or_insert(Rc::new(client)))
     }
 
@@ -115,7 +129,8 @@ impl Clients {
             self.counts.over_output_limit += 1;
             self.log_disconnect(client, "its output exceeds client-output-buffer-limit");
         } else {
-            self.logger.log(Level::Verbose, format!("client {} disconnected", client.id));
+            self.logger
+                .log(Level::Verbose, format!("client {} disconnected", client.id));
         }
     }
 
@@ -133,7 +148,9 @@ impl Clients {
 
     /// Enforces the soft limits, and the budget including messages. The caller repeats this once a second.
     pub(crate) fn check_buffers(&mut self, max_memory: u64) {
-        let over = self.iter().filter(|client| client.buffers.check_soft_limit(client.is_subscriber()));
+        let over = self
+            .iter()
+            .filter(|client| client.buffers.check_soft_limit(client.is_subscriber()));
         over.for_each(|client| client.kill_for_output());
         self.evict(max_memory);
         self.iter().for_each(|client| client.buffers.age_messages());
@@ -142,8 +159,14 @@ impl Clients {
     /// Disconnects idle clients, except subscribers and monitors. The caller repeats this once a second.
     pub(crate) fn close_idle(&self, timeout: u32, is_monitor: &dyn Fn(u64) -> bool) {
         for client in self.iter() {
-            let Some(seconds) = client.count_idle_second() else { continue };
-            if timeout > 0 && seconds >= timeout && !client.is_subscriber() && !is_monitor(client.id) {
+            let Some(seconds) = client.count_idle_second() else {
+                continue;
+            };
+            if timeout > 0
+                && seconds >= timeout
+                && !client.is_subscriber()
+                && !is_monitor(client.id)
+            {
                 client.kill();
             }
         }
@@ -153,12 +176,16 @@ impl Clients {
     fn evict(&mut self, max_memory: u64) {
         let limit = self.budget.limit(max_memory);
         let evictable = self.iter().filter(|client| !client.buffers.is_protected());
-        let mut total: u64 = evictable.clone().map(|client| client.buffers.charged()).sum();
+        let mut total: u64 = evictable
+            .clone()
+            .map(|client| client.buffers.charged())
+            .sum();
         if total <= limit {
             return;
         }
-        let mut largest: Vec<_> =
-            evictable.map(|client| (Reverse(client.buffers.charged()), client.id)).collect();
+        let mut largest: Vec<_> = evictable
+            .map(|client| (Reverse(client.buffers.charged()), client.id))
+            .collect();
         largest.sort();
         for (Reverse(size), id) in largest {
             if total <= limit {
@@ -166,16 +193,24 @@ impl Clients {
             }
             total -= size;
             // The client frees its memory in its next turn, and must not count until then.
-            let Some(client) = self.kill(id) else { continue };
+            let Some(client) = self.kill(id) else {
+                continue;
+            };
             client.buffers.set_evicted(true);
             self.counts.evicted += 1;
-            self.log_disconnect(&client, &format!("all clients exceed maxmemory-clients ({limit} bytes)"));
+            self.log_disconnect(
+                &client,
+                &format!("all clients exceed maxmemory-clients ({limit} bytes)"),
+            );
         }
     }
 
     fn log_disconnect(&self, client: &Client, reason: &str) {
         let Client { id, address, .. } = client;
-        let text = format!("client {id} at {address} is disconnected after `{}`: {reason}", client.command());
+        let text = format!(
+            "client {id} at {address} is disconnected after `{}`: {reason}",
+            client.command()
+        );
         self.logger.warn(text);
     }
 }

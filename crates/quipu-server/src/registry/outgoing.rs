@@ -69,12 +69,18 @@ impl Outgoing {
 
     /// Takes the bytes that were sent to [memory](WriteEnd::Memory).
     pub(crate) fn take_sent(&self) -> Vec<u8> {
-        if let WriteEnd::Memory(sent) = &self.socket { sent.take() } else { Vec::new() }
+        if let WriteEnd::Memory(sent) = &self.socket {
+            sent.take()
+        } else {
+            Vec::new()
+        }
     }
 
     /// Returns the room that is left for replies. [Memory](WriteEnd::Memory) keeps the earlier ones.
     pub(crate) fn room(&self, limit: usize) -> usize {
-        let WriteEnd::Memory(sent) = &self.socket else { return limit };
+        let WriteEnd::Memory(sent) = &self.socket else {
+            return limit;
+        };
         limit.min(MAX_IN_MEMORY).saturating_sub(sent.borrow().len())
     }
 
@@ -122,7 +128,11 @@ impl Outgoing {
                 bytes.clear();
                 bytes.shrink_to(KEPT_CAPACITY);
                 self.sent.set(0);
-                let kept = if let WriteEnd::Memory(sent) = &self.socket { sent.borrow().len() } else { 0 };
+                let kept = if let WriteEnd::Memory(sent) = &self.socket {
+                    sent.borrow().len()
+                } else {
+                    0
+                };
                 self.client.buffers.set(Buffer::Output, kept);
             }
             Ok(sent) => self.sent.update(|before| before + sent),
@@ -159,21 +169,36 @@ impl HeldReplies {
     /// Makes a client's replies wait for the next commit.
     pub(crate) fn push(&mut self, outgoing: &Rc<Outgoing>, wrote: WalOffset, decided: WalOffset) {
         outgoing.hold();
-        self.0.push(Held { outgoing: Rc::clone(outgoing), position: None, wrote, decided });
+        self.0.push(Held {
+            outgoing: Rc::clone(outgoing),
+            position: None,
+            wrote,
+            decided,
+        });
     }
 
     /// Notes a commit, after which the WAL ends at `end`.
     pub(crate) fn note_commit(&mut self, end: WalOffset) {
-        let new = self.0.iter_mut().rev().take_while(|held| held.position.is_none());
+        let new = self
+            .0
+            .iter_mut()
+            .rev()
+            .take_while(|held| held.position.is_none());
         new.for_each(|held| held.position = Some(end));
     }
 
     /// Sends the replies that need nothing after `durable`. If the WAL `is_stuck`, only writes wait.
     pub(crate) fn release(&mut self, durable: WalOffset, is_stuck: bool) {
         self.0.retain(|held| {
-            let Some(position) = held.position else { return true };
+            let Some(position) = held.position else {
+                return true;
+            };
             // A command that changed nothing has not made a frame.
-            let own = if held.wrote <= position { held.wrote } else { held.decided };
+            let own = if held.wrote <= position {
+                held.wrote
+            } else {
+                held.decided
+            };
             let is_due = durable >= position || is_stuck && durable >= own;
             if is_due {
                 held.outgoing.release();

@@ -18,10 +18,19 @@ const INTERVAL: Duration = Duration::from_millis(500);
 const FAILED: &str = "cannot reach the other servers";
 
 /// Sends and receives announcements. The first shard sends them, and the others while these do not arrive.
-pub(crate) async fn exchange(shard: ShardHandle, session: Rc<NatsSession>) -> Result<(), NatsError> {
-    let Some(subject) = session.engine.directory() else { return Ok(()) };
-    let mut announcements =
-        session.engine.client().subscribe(subject.clone()).await.map_err(failed(FAILED))?;
+pub(crate) async fn exchange(
+    shard: ShardHandle,
+    session: Rc<NatsSession>,
+) -> Result<(), NatsError> {
+    let Some(subject) = session.engine.directory() else {
+        return Ok(());
+    };
+    let mut announcements = session
+        .engine
+        .client()
+        .subscribe(subject.clone())
+        .await
+        .map_err(failed(FAILED))?;
     let mut ticks = interval(INTERVAL);
     ticks.set_missed_tick_behavior(MissedTickBehavior::Delay);
     let is_due = |server: &Server| {
@@ -42,8 +51,10 @@ pub(crate) async fn exchange(shard: ShardHandle, session: Rc<NatsSession>) -> Re
 }
 
 fn receive(server: &mut Server, announcement: &[u8]) {
-    if let Some(count) =
-        server.ranges.as_mut().and_then(|ranges| ranges.receive(announcement, &mut server.global.broker))
+    if let Some(count) = server
+        .ranges
+        .as_mut()
+        .and_then(|ranges| ranges.receive(announcement, &mut server.global.broker))
     {
         let problem = format!(
             "a server on this shared log was started with --ranges {count}: all need the same number"
@@ -56,12 +67,23 @@ fn receive(server: &mut Server, announcement: &[u8]) {
 async fn announce(server: &ServerHandle, session: &NatsSession) -> Result<(), NatsError> {
     let announcement = {
         let mut server = server.borrow_mut();
-        let whole = server.shards.iter().filter(|shard| shard.is_current()).map(Shard::range).collect();
+        let whole = server
+            .shards
+            .iter()
+            .filter(|shard| shard.is_current())
+            .map(Shard::range)
+            .collect();
         let held = server.shards.ranges();
-        server.ranges.as_mut().map(|ranges| ranges.announce(whole, held))
+        server
+            .ranges
+            .as_mut()
+            .map(|ranges| ranges.announce(whole, held))
     };
     if let (Some(announcement), Some(subject)) = (announcement, session.engine.directory()) {
-        let sent = session.engine.client().publish(subject.clone(), announcement.into());
+        let sent = session
+            .engine
+            .client()
+            .publish(subject.clone(), announcement.into());
         sent.await.map_err(failed(FAILED))?;
     }
     Ok(())
@@ -72,7 +94,12 @@ pub(crate) async fn announce_now(server: &ServerHandle) {
     if let Some(session) = session {
         let flushed = async {
             announce(server, &session).await?;
-            session.engine.client().flush().await.map_err(failed(FAILED))
+            session
+                .engine
+                .client()
+                .flush()
+                .await
+                .map_err(failed(FAILED))
         };
         // After a failure, the others learn it from the next announcement, or from this server's silence.
         let _ = timeout(SHORT_TIMEOUT, flushed).await;

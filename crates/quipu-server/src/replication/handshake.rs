@@ -23,7 +23,9 @@ use crate::config::Config;
 use crate::config::network::{SharedLog, TlsRule};
 use crate::link::state::{HEARTBEAT_INTERVAL, Link};
 use crate::logging::Logger;
-use crate::net::framing::{COMMAND, SILENCE, frame, link_error, proof, receive, send, with_timeout};
+use crate::net::framing::{
+    COMMAND, SILENCE, frame, link_error, proof, receive, send, with_timeout,
+};
 use crate::net::pem::certificate_problem;
 use crate::net::resp::encode;
 use crate::net::stream::{ReadEnd, TlsSession, WriteEnd, encrypted, plain};
@@ -53,12 +55,18 @@ pub(crate) enum Transport {
 
 impl Transport {
     const fn tls(self) -> Option<TlsSession> {
-        if let Self::Socket(session) = self { session } else { None }
+        if let Self::Socket(session) = self {
+            session
+        } else {
+            None
+        }
     }
 
     /// Returns bytes that only both ends know.
     fn binding(self) -> Vec<u8> {
-        self.tls().map(|session| session.binding.to_vec()).unwrap_or_default()
+        self.tls()
+            .map(|session| session.binding.to_vec())
+            .unwrap_or_default()
     }
 }
 
@@ -82,10 +90,15 @@ pub(crate) async fn accept(
     shard.get()?.site.note_hello(&theirs, clock::now());
     let is_trusted = matches!(
         transport,
-        Transport::SharedLog | Transport::Socket(Some(TlsSession { has_certificate: true, .. }))
+        Transport::SharedLog
+            | Transport::Socket(Some(TlsSession {
+                has_certificate: true,
+                ..
+            }))
     );
     if shard.global().config.tls.cluster == TlsRule::Yes && !is_trusted {
-        let problem = "refused, because it does not use TLS with a certificate (tls-cluster is yes here)";
+        let problem =
+            "refused, because it does not use TLS with a certificate (tls-cluster is yes here)";
         shard.get()?.logger.link_state(&theirs.site, problem);
         return Err(ErrorKind::PermissionDenied.into());
     }
@@ -97,7 +110,10 @@ pub(crate) async fn accept(
     let answer: ByteBuf = receive(&mut reader, MAX_HELLO).await?;
     // The other end receives no content unless it knows the secret.
     if answer != proof(secret.as_deref(), ours.challenge, &ours.site, &binding) {
-        return Err(io::Error::new(ErrorKind::PermissionDenied, "a site without the cluster's secret"));
+        return Err(io::Error::new(
+            ErrorKind::PermissionDenied,
+            "a site without the cluster's secret",
+        ));
     }
     if is_roll_call(&shard, &ours, &theirs) {
         return Ok(());
@@ -107,15 +123,30 @@ pub(crate) async fn accept(
 
 /// Connects to a site and stays linked until one end stops. Returns an error if no link begins.
 async fn dial(shard: ShardHandle, address: &str) -> io::Result<()> {
-    let ours = (shard.get()?.site.hello(fastrand::u128(..), Vec::new()), clock::now());
+    let ours = (
+        shard.get()?.site.hello(fastrand::u128(..), Vec::new()),
+        clock::now(),
+    );
     let tunnel_address = SharedLog::parse(address);
     if let Some((site, _)) = tunnel_address.filter(|_| shard.global().config.shared_log.is_some()) {
         let (reader, writer) = tunnel::dial(&shard, site, ours.0.encode()).await?;
-        return authenticate(shard, address, (reader, writer), Transport::SharedLog, &ours).await;
+        return authenticate(
+            shard,
+            address,
+            (reader, writer),
+            Transport::SharedLog,
+            &ours,
+        )
+        .await;
     }
-    let (reader, mut writer) =
-        connect(shard.server(), tunnel_address.map_or(address, |(_, direct)| direct)).await?;
-    writer.write_all(&encode(&[COMMAND, &ours.0.encode()])).await?;
+    let (reader, mut writer) = connect(
+        shard.server(),
+        tunnel_address.map_or(address, |(_, direct)| direct),
+    )
+    .await?;
+    writer
+        .write_all(&encode(&[COMMAND, &ours.0.encode()]))
+        .await?;
     writer.flush().await?;
     let transport = Transport::Socket(reader.session().copied());
     authenticate(shard, address, (reader, writer), transport, &ours).await
@@ -125,20 +156,31 @@ async fn dial(shard: ShardHandle, address: &str) -> io::Result<()> {
 async fn authenticate(
     shard: ShardHandle,
     address: &str,
-    (mut reader, mut writer): (impl AsyncRead + Unpin, impl AsyncWrite + Send + Unpin + 'static),
+    (mut reader, mut writer): (
+        impl AsyncRead + Unpin,
+        impl AsyncWrite + Send + Unpin + 'static,
+    ),
     transport: Transport,
     (ours, asked): &(Hello, Now),
 ) -> io::Result<()> {
     let _connection = shard.get()?.links.connection();
     let binding = transport.binding();
-    let theirs: ByteBuf = receive(&mut reader, MAX_HELLO).await.map_err(|error| match error.kind() {
-        // The other end checks this site's certificate after the handshake has ended here.
-        _ if error.get_ref().is_some_and(<dyn Error + Send + Sync>::is::<rustls::Error>) => {
-            io::Error::other(format!("no TLS: {error}; compare --tls-ca-cert-file at both sites"))
-        }
-        ErrorKind::InvalidData => io::Error::other("this is not a Quipu server"),
-        _ => error,
-    })?;
+    let theirs: ByteBuf =
+        receive(&mut reader, MAX_HELLO)
+            .await
+            .map_err(|error| match error.kind() {
+                // The other end checks this site's certificate after the handshake has ended here.
+                _ if error
+                    .get_ref()
+                    .is_some_and(<dyn Error + Send + Sync>::is::<rustls::Error>) =>
+                {
+                    io::Error::other(format!(
+                        "no TLS: {error}; compare --tls-ca-cert-file at both sites"
+                    ))
+                }
+                ErrorKind::InvalidData => io::Error::other("this is not a Quipu server"),
+                _ => error,
+            })?;
     let theirs = read_hello(&theirs)?;
     shard.get()?.site.note_hello(&theirs, clock::now());
     let secret = secret(&shard, &theirs);
@@ -149,7 +191,10 @@ async fn authenticate(
     let answer = proof(secret.as_deref(), theirs.challenge, &theirs.site, &binding);
     send(&mut writer, &ByteBuf::from(answer)).await?;
     shard.get()?.logger.forget(SharedLog::shown(address));
-    shard.get()?.site.note_answer(address, &theirs, *asked, clock::now());
+    shard
+        .get()?
+        .site
+        .note_answer(address, &theirs, *asked, clock::now());
     if is_roll_call(&shard, ours, &theirs) {
         return Ok(());
     }
@@ -164,7 +209,10 @@ fn is_roll_call(shard: &ShardHandle, ours: &Hello, theirs: &Hello) -> bool {
 }
 
 /// Connects to a site, with TLS if wanted. If it is optional, a site without TLS gets a plain connection.
-pub(crate) async fn connect(server: &ServerHandle, address: &str) -> io::Result<(ReadEnd, WriteEnd)> {
+pub(crate) async fn connect(
+    server: &ServerHandle,
+    address: &str,
+) -> io::Result<(ReadEnd, WriteEnd)> {
     let connector = server.borrow().certificates.connector();
     let rule = server.borrow().global.config.tls.cluster;
     let begin = async || {
@@ -173,13 +221,20 @@ pub(crate) async fn connect(server: &ServerHandle, address: &str) -> io::Result<
         io::Result::Ok(socket)
     };
     let socket = begin().await?;
-    let Some(connector) = connector else { return Ok(plain(socket)) };
+    let Some(connector) = connector else {
+        return Ok(plain(socket));
+    };
     match with_timeout(connector.connect(name_of(address), socket)).await {
         Ok(stream) => encrypted(stream.into()),
         Err(_) if rule == TlsRule::Optional => Ok(plain(begin().await?)),
         Err(error) => {
-            let cause = certificate_problem(&error).map(|cause| format!(" ({cause})")).unwrap_or_default();
-            Err(io::Error::new(error.kind(), format!("no TLS: {error}{cause}")))
+            let cause = certificate_problem(&error)
+                .map(|cause| format!(" ({cause})"))
+                .unwrap_or_default();
+            Err(io::Error::new(
+                error.kind(),
+                format!("no TLS: {error}{cause}"),
+            ))
         }
     }
 }
@@ -195,7 +250,11 @@ fn read_hello(bytes: &[u8]) -> io::Result<Hello> {
 fn secret(shard: &ShardHandle, theirs: &Hello) -> Option<String> {
     let Config { secret, legacy, .. } = &shard.global().config;
     let is_first_release = theirs.formats == (Hello::BEGIN, Hello::BEGIN);
-    legacy.secret.clone().filter(|_| is_first_release).or_else(|| secret.clone())
+    legacy
+        .secret
+        .clone()
+        .filter(|_| is_first_release)
+        .or_else(|| secret.clone())
 }
 
 /// Exchanges messages until one end stops. If a reason prevents the link, both ends report it.
@@ -219,8 +278,9 @@ async fn run(
     let result = match linked {
         Ok(false) => return Ok(()),
         Ok(true) => {
-            let wake =
-                shard.with(|shard, global| shard.begin_link(global, theirs, transport.tls().is_some()))?;
+            let wake = shard.with(|shard, global| {
+                shard.begin_link(global, theirs, transport.tls().is_some())
+            })?;
             if theirs.role == Role::Witness || shard.get()?.site.is_witness() {
                 // There is nothing to replicate.
                 shard.get()?.logger.link_state(name.as_str(), IN_SYNC);
@@ -236,7 +296,12 @@ async fn run(
         Err(reason) => Err(link_error(reason)),
     };
     let Err(error) = result else { return Ok(()) };
-    log_end(&mut shard.get()?.logger, name.as_str(), begin.elapsed(), &error);
+    log_end(
+        &mut shard.get()?.logger,
+        name.as_str(),
+        begin.elapsed(),
+        &error,
+    );
     if error.kind() == ErrorKind::InvalidInput {
         // The reason can get lost if the connection is closed before the other end has read it.
         let send_reason = async {
@@ -257,8 +322,10 @@ fn log_end(logger: &mut Logger, site: &str, time: Duration, error: &io::Error) {
         logger.forget(site);
     }
     // If the other site has only stopped, the next attempt to connect finds the reason.
-    if !matches!(error.kind(), ErrorKind::UnexpectedEof | ErrorKind::ConnectionReset | ErrorKind::BrokenPipe)
-    {
+    if !matches!(
+        error.kind(),
+        ErrorKind::UnexpectedEof | ErrorKind::ConnectionReset | ErrorKind::BrokenPipe
+    ) {
         logger.link_state(site, &error.to_string());
     }
 }
@@ -267,13 +334,17 @@ pub(crate) async fn dial_all(shard: ShardHandle, mut addresses: mpsc::UnboundedR
     while let Some(address) = addresses.recv().await {
         let shard = shard.clone();
         spawn(async move {
-            let Err(error) = dial(shard.clone(), &address).await else { return };
+            let Err(error) = dial(shard.clone(), &address).await else {
+                return;
+            };
             let is_tunnel =
                 shard.global().config.shared_log.is_some() && SharedLog::parse(&address).is_some();
             if let Ok(mut shard) = shard.get()
                 && !(is_tunnel && is_expected(&shard, &error))
             {
-                shard.logger.link_state(SharedLog::shown(&address), &error.to_string());
+                shard
+                    .logger
+                    .link_state(SharedLog::shown(&address), &error.to_string());
             }
         });
     }
@@ -282,8 +353,10 @@ pub(crate) async fn dial_all(shard: ShardHandle, mut addresses: mpsc::UnboundedR
 /// Returns true if the error of a link through the shared log need not be logged: the shared log cannot be
 /// reached, as already logged, the other site may not know yet that it can, or a retry finds why.
 fn is_expected(shard: &Shard, error: &io::Error) -> bool {
-    matches!(error.kind(), ErrorKind::UnexpectedEof | ErrorKind::BrokenPipe)
-        || !shard.nats().is_some_and(|session| session.is_settled())
+    matches!(
+        error.kind(),
+        ErrorKind::UnexpectedEof | ErrorKind::BrokenPipe
+    ) || !shard.nats().is_some_and(|session| session.is_settled())
 }
 
 /// Announces the stop to peers, after queued messages. Returns once they acknowledge, or on a timeout.
@@ -296,9 +369,15 @@ pub(crate) async fn close_all(shard: &ShardHandle) -> Result<(), ShardMoved> {
     shard.poll_until(CLOSE_TIMEOUT, &mut is_drained).await;
     shard.with(|shard, global| shard.end_publishing(global))?;
     let shard = shard.get()?;
-    for (name, count) in shard.links.iter().map(|(name, link)| (name, link.undelivered())) {
+    for (name, count) in shard
+        .links
+        .iter()
+        .map(|(name, link)| (name, link.undelivered()))
+    {
         if count > 0 {
-            shard.logger.warn(format!("the stop drops up to {count} published messages for {name}"));
+            shard.logger.warn(format!(
+                "the stop drops up to {count} published messages for {name}"
+            ));
         }
     }
     Ok(())

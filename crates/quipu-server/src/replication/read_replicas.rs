@@ -63,11 +63,19 @@ struct BatchSender<'a> {
     min_round_trip: u64,
 }
 
-pub(crate) async fn publish_all(shard: ShardHandle, session: Rc<NatsSession>) -> Result<(), NatsError> {
+pub(crate) async fn publish_all(
+    shard: ShardHandle,
+    session: Rc<NatsSession>,
+) -> Result<(), NatsError> {
     let feed = Rc::clone(shard.get()?.read_replicas());
     let site = shard.get()?.site.name();
     let inbox = session.engine.client().new_inbox();
-    let replies = session.engine.client().subscribe(inbox.clone()).await.map_err(failed(FAILED))?;
+    let replies = session
+        .engine
+        .client()
+        .subscribe(inbox.clone())
+        .await
+        .map_err(failed(FAILED))?;
     let mut sender = BatchSender {
         session: &session,
         inbox,
@@ -96,11 +104,23 @@ pub(crate) async fn publish_all(shard: ShardHandle, session: Rc<NatsSession>) ->
             for message in messages.iter().filter(|message| !fits(message)) {
                 feed.note_dropped(message, shard.global().broker.channels());
             }
-            sender.send(messages.iter().filter(fits).map(|message| message.to_vec()).collect()).await?
+            sender
+                .send(
+                    messages
+                        .iter()
+                        .filter(fits)
+                        .map(|message| message.to_vec())
+                        .collect(),
+                )
+                .await?
         };
         feed.set_has_receiver(has_receiver);
         // Messages that are older than every read replica's subscription need not be sent.
-        for _ in 0..if has_receiver { messages.len() } else { waiting } {
+        for _ in 0..if has_receiver {
+            messages.len()
+        } else {
+            waiting
+        } {
             feed.acknowledge();
         }
     }
@@ -109,17 +129,29 @@ pub(crate) async fn publish_all(shard: ShardHandle, session: Rc<NatsSession>) ->
 impl BatchSender<'_> {
     /// Returns false if no read replica listens.
     async fn send_batches(&mut self, site: &str, messages: &[Rc<[u8]>]) -> Result<bool, NatsError> {
-        let content = messages.iter().try_fold(Vec::new(), |content, message| frame(content, message));
+        let content = messages
+            .iter()
+            .try_fold(Vec::new(), |content, message| frame(content, message));
         let content = content.map_err(failed(FAILED))?;
         let mut sent = 0;
         while let Some(part) = content[sent..].chunks(self.limit).next() {
             let is_first = sent == 0;
             sent += part.len();
             let is_last = sent == content.len();
-            let batch =
-                PublishedBatch { site, number: self.number, is_first, is_last, bytes: Bytes::new(part) };
+            let batch = PublishedBatch {
+                site,
+                number: self.number,
+                is_first,
+                is_last,
+                bytes: Bytes::new(part),
+            };
             self.number += 1;
-            if !self.send(vec![postcard::to_extend(&batch, vec![TAG]).map_err(failed(FAILED))?]).await? {
+            if !self
+                .send(vec![
+                    postcard::to_extend(&batch, vec![TAG]).map_err(failed(FAILED))?,
+                ])
+                .await?
+            {
                 return Ok(false);
             }
         }
@@ -131,7 +163,10 @@ impl BatchSender<'_> {
         let engine = &self.session.engine;
         let begin = steady();
         let size: usize = messages.iter().map(Vec::len).sum();
-        let has_receiver = engine.traffic().wait(self.confirm(engine.client(), messages)).await?;
+        let has_receiver = engine
+            .traffic()
+            .wait(self.confirm(engine.client(), messages))
+            .await?;
         engine.traffic().confirm(size);
         let time = steady() - begin;
         self.min_round_trip = self.min_round_trip.min(time);
@@ -144,14 +179,25 @@ impl BatchSender<'_> {
     }
 
     /// NATS handles a connection's messages in order, so one to this site's inbox confirms the earlier.
-    async fn confirm(&mut self, client: &Client, messages: Vec<Vec<u8>>) -> Result<bool, NatsError> {
+    async fn confirm(
+        &mut self,
+        client: &Client,
+        messages: Vec<Vec<u8>>,
+    ) -> Result<bool, NatsError> {
         let count = messages.len();
         let mut unreceived = 0;
         for message in messages {
-            let sent = client.publish_with_reply(subject(self.session), self.inbox.clone(), message.into());
+            let sent = client.publish_with_reply(
+                subject(self.session),
+                self.inbox.clone(),
+                message.into(),
+            );
             sent.await.map_err(failed(FAILED))?;
         }
-        client.publish(self.inbox.clone(), Vec::new().into()).await.map_err(failed(FAILED))?;
+        client
+            .publish(self.inbox.clone(), Vec::new().into())
+            .await
+            .map_err(failed(FAILED))?;
         while let Some(reply) = self.replies.next().await {
             if reply.status != Some(StatusCode::NO_RESPONDERS) {
                 return Ok(unreceived == 0 || unreceived < count);
@@ -174,7 +220,9 @@ struct Publisher {
 impl Publisher {
     /// Adds a batch. Returns false if an earlier one is lost, and the content that is complete.
     fn add(&mut self, batch: &PublishedBatch<'_>, now: u64) -> (bool, Vec<u8>) {
-        let is_next = self.next.is_none_or(|next| [0, next].contains(&batch.number));
+        let is_next = self
+            .next
+            .is_none_or(|next| [0, next].contains(&batch.number));
         let is_whole = is_next && batch.is_first == self.partial.is_empty();
         self.next = Some(batch.number + 1);
         self.last_part = now;
@@ -185,7 +233,14 @@ impl Publisher {
         if batch.is_first || !self.partial.is_empty() {
             self.partial.extend_from_slice(batch.bytes);
         }
-        (is_whole && fits, if batch.is_last { std::mem::take(&mut self.partial) } else { Vec::new() })
+        (
+            is_whole && fits,
+            if batch.is_last {
+                std::mem::take(&mut self.partial)
+            } else {
+                Vec::new()
+            },
+        )
     }
 }
 
@@ -195,7 +250,12 @@ pub(crate) async fn receive_all(
     session: Rc<NatsSession>,
     was_down: bool,
 ) -> Result<(), NatsError> {
-    let mut messages = session.engine.client().subscribe(subject(&session)).await.map_err(failed(FAILED))?;
+    let mut messages = session
+        .engine
+        .client()
+        .subscribe(subject(&session))
+        .await
+        .map_err(failed(FAILED))?;
     if was_down {
         shard.global().broker.channels().disconnect_all();
     }
@@ -203,7 +263,9 @@ pub(crate) async fn receive_all(
     while let Some(message) = messages.next().await {
         let disconnect_all = || shard.global().broker.channels().disconnect_all();
         let receive = |site: &str, message: &[u8]| {
-            shard.with(|shard, global| shard.receive_published(global, NodeName::new(site), message.to_vec()))
+            shard.with(|shard, global| {
+                shard.receive_published(global, NodeName::new(site), message.to_vec())
+            })
         };
         let now = steady();
         let Some(batch) = message.payload.strip_prefix(&[TAG]) else {
@@ -216,15 +278,20 @@ pub(crate) async fn receive_all(
             continue;
         };
         let count = sources.len();
-        sources.retain(|_, source| source.partial.is_empty() || now < source.last_part + PART_TIMEOUT);
+        sources
+            .retain(|_, source| source.partial.is_empty() || now < source.last_part + PART_TIMEOUT);
         let has_timed_out = sources.len() < count;
-        let (is_whole, content) = sources.entry(batch.site.to_owned()).or_default().add(&batch, now);
+        let (is_whole, content) = sources
+            .entry(batch.site.to_owned())
+            .or_default()
+            .add(&batch, now);
         if has_timed_out || !is_whole {
             disconnect_all();
         }
         let mut rest = &content[..];
         while let Some((length, more)) = rest.split_first_chunk()
-            && let Some((message, more)) = more.split_at_checked(u32::from_le_bytes(*length) as usize)
+            && let Some((message, more)) =
+                more.split_at_checked(u32::from_le_bytes(*length) as usize)
         {
             receive(batch.site, message)?;
             rest = more;
@@ -255,8 +322,18 @@ mod tests {
             (0, true, true, (false, "x")),
             (0, true, true, (true, "x")),
         ] {
-            let batch = PublishedBatch { site: "paris", number, is_first, is_last, bytes: Bytes::new(b"x") };
-            assert_eq!(source.add(&batch, 0), (expected.0, expected.1.into()), "{number}");
+            let batch = PublishedBatch {
+                site: "paris",
+                number,
+                is_first,
+                is_last,
+                bytes: Bytes::new(b"x"),
+            };
+            assert_eq!(
+                source.add(&batch, 0),
+                (expected.0, expected.1.into()),
+                "{number}"
+            );
         }
     }
 }

@@ -53,11 +53,19 @@ async fn relay(server: ServerHandle, route: Rc<Route>) {
     let feed = &route.feed;
     let mut known = steady();
     let place = format!("{} for published messages", route.address);
-    let connection = RelayConnection { server: &server, feed, place: &place, progress: Cell::new(0) };
+    let connection = RelayConnection {
+        server: &server,
+        feed,
+        place: &place,
+        progress: Cell::new(0),
+    };
     loop {
         feed.ready().await;
-        let is_known =
-            server.borrow().ranges.as_ref().is_some_and(|ranges| ranges.knows_server(&route.address));
+        let is_known = server
+            .borrow()
+            .ranges
+            .as_ref()
+            .is_some_and(|ranges| ranges.knows_server(&route.address));
         feed.set_has_receiver(is_known);
         if is_known {
             let Err(error) = connection.run(&route.address).await;
@@ -66,7 +74,11 @@ async fn relay(server: ServerHandle, route: Rc<Route>) {
             if feed.is_idle() {
                 continue;
             }
-            server.borrow_mut().global.logger.link_state(&place, &error.to_string());
+            server
+                .borrow_mut()
+                .global
+                .logger
+                .link_state(&place, &error.to_string());
         } else if steady() >= known + ROUTE_TIMEOUT {
             break;
         }
@@ -93,7 +105,10 @@ impl RelayConnection<'_> {
     /// Connects, and sends messages until the connection fails.
     async fn run(&self, address: &str) -> io::Result<Infallible> {
         let password = self.server.borrow().global.config.password.clone();
-        let greeting = password.map_or_else(|| encode(&["PING"]), |password| encode(&["AUTH", &password]));
+        let greeting = password.map_or_else(
+            || encode(&["PING"]),
+            |password| encode(&["AUTH", &password]),
+        );
         let (reader, mut writer) = handshake::connect(self.server, address).await?;
         let mut reader = BufReader::new(reader);
         let greet = async {
@@ -120,8 +135,14 @@ impl RelayConnection<'_> {
             let stamps = new_stamps(&mut self.server.borrow_mut(), &mut sent_stamps);
             let mut commands = Vec::new();
             for message in self.feed.take(BATCH, stamps) {
-                let args: &[&[u8]] = match (Publication::decode(&message), Signal::decode(&message)) {
-                    (Some(Publication { channel, payload, .. }), _) => &[b"QUIPU.RELAY", channel, payload],
+                let args: &[&[u8]] = match (Publication::decode(&message), Signal::decode(&message))
+                {
+                    (
+                        Some(Publication {
+                            channel, payload, ..
+                        }),
+                        _,
+                    ) => &[b"QUIPU.RELAY", channel, payload],
                     (_, Some(Signal::After { .. })) => &[b"QUIPU.RELAY", b"", &message, b"AFTER"],
                     _ => &[b"QUIPU.RELAY", b"", &message, b"DROPPED"],
                 };
@@ -130,7 +151,8 @@ impl RelayConnection<'_> {
             for (number, chunk) in commands.chunks(2 * BATCH).enumerate() {
                 writer.write_all(chunk).await?;
                 // Only a large message has no reply for long.
-                self.progress.update(|progress| progress + u64::from(number > 0));
+                self.progress
+                    .update(|progress| progress + u64::from(number > 0));
             }
             writer.flush().await?;
         }
@@ -164,7 +186,11 @@ impl RelayConnection<'_> {
             let before = self.progress.get();
             let was_waiting = self.feed.in_flight() > 0;
             sleep(Duration::from_secs(1)).await;
-            idle = if was_waiting && self.progress.get() == before { idle + 1 } else { 0 };
+            idle = if was_waiting && self.progress.get() == before {
+                idle + 1
+            } else {
+                0
+            };
         }
     }
 }
@@ -186,7 +212,7 @@ async fn reply(reader: &mut BufReader<ReadEnd>) -> io::Result<String> {
     let mut line = Vec::new();
     reader.take(MAX_REPLY).read_until(b'\n', &mut line).await?;
     let line = line.strip_suffix(b"\r\n");
-    let line =
-        line.ok_or_else(|| io::Error::new(io::ErrorKind::UnexpectedEof, "the connection was closed"))?;
+    let line = line
+        .ok_or_else(|| io::Error::new(io::ErrorKind::UnexpectedEof, "the connection was closed"))?;
     Ok(String::from_utf8_lossy(line).into_owned())
 }

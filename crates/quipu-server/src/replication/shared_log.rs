@@ -30,7 +30,9 @@ pub(crate) async fn serve(
     shard: ShardHandle,
     mut requests: UnboundedReceiver<EngineRequest>,
 ) -> Result<(), ShardMoved> {
-    let Some(shared_log) = shard.global().config.shared_log.clone() else { return Ok(()) };
+    let Some(shared_log) = shard.global().config.shared_log.clone() else {
+        return Ok(());
+    };
     if shard.global().config.is_witness() {
         return Box::pin(serve_witness(&shard, &shared_log)).await;
     }
@@ -49,7 +51,9 @@ pub(crate) async fn serve(
             session = Box::pin(begin(&shard, &shared_log, was_down)).await?;
             was_down = true;
         } else if let Some(session) = session.as_ref().filter(|session| !session.is_over()) {
-            spawn_in(&shard, session, |shard, session| execute(shard, session, request));
+            spawn_in(&shard, session, |shard, session| {
+                execute(shard, session, request)
+            });
         }
     }
     Ok(())
@@ -69,7 +73,9 @@ async fn serve_witness(shard: &ShardHandle, shared_log: &SharedLog) -> Result<()
 /// Stops holding publishers back for read replicas.
 fn stall_read_replicas(shard: &ShardHandle, has_failed: bool) -> Result<(), ShardMoved> {
     shard.with(|shard, global| {
-        shard.read_replicas().interrupt(has_failed, global.broker.channels());
+        shard
+            .read_replicas()
+            .interrupt(has_failed, global.broker.channels());
         shard.update_congestion(global);
     })
 }
@@ -101,7 +107,10 @@ async fn begin(
     let (engine, (first, last, own), removed) = match Box::pin(connect).await {
         Ok(connected) => connected,
         Err(error) => {
-            shard.get()?.logger.link_state(SHARED_LOG, &error.to_string());
+            shard
+                .get()?
+                .logger
+                .link_state(SHARED_LOG, &error.to_string());
             stall_read_replicas(shard, true)?;
             reply(shard, EngineReply::Failed).await?;
             return Ok(None);
@@ -111,7 +120,9 @@ async fn begin(
     shard.get()?.set_nats(&session);
     spawn_in(shard, &session, watch);
     if shared_log.only_reads {
-        spawn_in(shard, &session, |shard, session| read_replicas::receive_all(shard, session, was_down));
+        spawn_in(shard, &session, |shard, session| {
+            read_replicas::receive_all(shard, session, was_down)
+        });
     } else if shard.global().config.is_witness() {
         spawn_in(shard, &session, tunnel::accept_all);
         spawn_in(shard, &session, witness::announce);
@@ -185,7 +196,9 @@ async fn supervise(
         () = session.ended() => return Ok(()),
         result = task => result,
     };
-    let Some(error) = result.err().filter(|_| !session.is_over()) else { return Ok(()) };
+    let Some(error) = result.err().filter(|_| !session.is_over()) else {
+        return Ok(());
+    };
     session.finish();
     shard.with(|shard, global| {
         // A killed process can still append as this session begins, so a duplicate name is logged later.

@@ -64,8 +64,11 @@ pub(crate) async fn write_all(
     let urgency = Rc::clone(shard.get()?.requests.urgency(name));
     loop {
         let begin = instant();
-        let NextBatch { bytes, next, keepalive } =
-            shard.with(|shard, global| next_batch(shard, global, name, writer))??;
+        let NextBatch {
+            bytes,
+            next,
+            keepalive,
+        } = shard.with(|shard, global| next_batch(shard, global, name, writer))??;
         let is_small = bytes.len() < BATCH / 2;
         *batch = WriteBatch { bytes, written: 0 };
         while !batch.rest().is_empty() {
@@ -74,7 +77,11 @@ pub(crate) async fn write_all(
                 written => batch.written += written,
             }
             shard.with(|shard, global| {
-                if shard.links.get_mut(name).is_some_and(|link| link.note_written(batch.rest().len())) {
+                if shard
+                    .links
+                    .get_mut(name)
+                    .is_some_and(|link| link.note_written(batch.rest().len()))
+                {
                     shard.update_congestion(global);
                 }
             })?;
@@ -89,7 +96,11 @@ pub(crate) async fn write_all(
             }
         }
         if is_small {
-            let _ = timeout(MIN_INTERVAL.saturating_sub(begin.elapsed()), urgency.notified()).await;
+            let _ = timeout(
+                MIN_INTERVAL.saturating_sub(begin.elapsed()),
+                urgency.notified(),
+            )
+            .await;
         } else {
             // The socket may accept one batch after the other, and clients must get their turn.
             yield_now().await;
@@ -123,7 +134,11 @@ pub(crate) async fn read_all(
             // The other site would take what is only in memory for saved.
             while shard.get()?.wal.disk().has_problem() {
                 sleep(RETRY_INTERVAL).await;
-                shard.get()?.links.get_mut(name).map_or(Ok(()), Link::check)?;
+                shard
+                    .get()?
+                    .links
+                    .get_mut(name)
+                    .map_or(Ok(()), Link::check)?;
             }
             shard.step(Input::Received(name, &message)).await?;
         }
@@ -141,11 +156,16 @@ fn next_batch(
     name: NodeName,
     writer: &SharedWriter,
 ) -> io::Result<NextBatch> {
-    const NOTHING: NextBatch =
-        NextBatch { bytes: Vec::new(), next: AfterBatch::AwaitProgress, keepalive: None };
+    const NOTHING: NextBatch = NextBatch {
+        bytes: Vec::new(),
+        next: AfterBatch::AwaitProgress,
+        keepalive: None,
+    };
     let now = steady();
     let is_busy = global.script.is_paused();
-    let Some(link) = shard.links.get_mut(name) else { return Ok(NOTHING) };
+    let Some(link) = shard.links.get_mut(name) else {
+        return Ok(NOTHING);
+    };
     let room = link.room(now);
     if (room > 0 || link.needs_heartbeat(now)) && !is_busy {
         // The site may send a heartbeat, and messages of the classes whose queues are empty.
@@ -161,16 +181,29 @@ fn next_batch(
         is_idle: is_busy || shard.site.peer(name).is_none_or(Peer::is_idle),
         held: shard.held_from(name),
     };
-    let Some(link) = shard.links.get_mut(name) else { return Ok(NOTHING) };
+    let Some(link) = shard.links.get_mut(name) else {
+        return Ok(NOTHING);
+    };
     link.check()?;
     // The site's step can take long, so keepalives may flow until here.
     link.note_keepalives(writer.begin_batch(), now);
     let (bytes, next) = link.take_batch(room, status, now)?;
-    Ok(NextBatch { bytes, next, keepalive: link.keepalive(status) })
+    Ok(NextBatch {
+        bytes,
+        next,
+        keepalive: link.keepalive(status),
+    })
 }
 
-fn receive(shard: &mut Shard, global: &mut Global, name: NodeName, bytes: Vec<u8>) -> io::Result<Received> {
-    let Some(link) = shard.links.get_mut(name) else { return Ok(Received::Handled) };
+fn receive(
+    shard: &mut Shard,
+    global: &mut Global,
+    name: NodeName,
+    bytes: Vec<u8>,
+) -> io::Result<Received> {
+    let Some(link) = shard.links.get_mut(name) else {
+        return Ok(Received::Handled);
+    };
     match link.receive(bytes)? {
         Received::Ack { is_busy } => {
             if is_busy {

@@ -39,13 +39,20 @@ pub(crate) async fn dial(shard: &ShardHandle, site: &str, hello: Vec<u8>) -> io:
     let session = session.ok_or_else(|| io::Error::other("no connection to the shared log"))?;
     let client = session.engine.client().clone();
     let here = Subject::from(client.new_inbox());
-    let messages =
-        with_timeout(async { client.subscribe(here.clone()).await.map_err(io::Error::other) }).await?;
+    let messages = with_timeout(async {
+        client
+            .subscribe(here.clone())
+            .await
+            .map_err(io::Error::other)
+    })
+    .await?;
     let mut headers = async_nats::HeaderMap::new();
     headers.insert(REPLY_TO, here.as_str());
     let subject = session.dial_subject(site);
     let answer = async {
-        let answer = client.request_with_headers(subject, headers, hello.into()).await;
+        let answer = client
+            .request_with_headers(subject, headers, hello.into())
+            .await;
         answer.map_err(|_| io::Error::other("the site is not connected to the shared log"))
     };
     let answer = with_timeout(answer).await?;
@@ -54,12 +61,22 @@ pub(crate) async fn dial(shard: &ShardHandle, site: &str, hello: Vec<u8>) -> io:
 }
 
 /// Accepts the links of other sites until the session ends.
-pub(crate) async fn accept_all(shard: ShardHandle, session: Rc<NatsSession>) -> Result<(), NatsError> {
+pub(crate) async fn accept_all(
+    shard: ShardHandle,
+    session: Rc<NatsSession>,
+) -> Result<(), NatsError> {
     let client = session.engine.client().clone();
     let subject = session.dial_subject(shard.get()?.site.name().as_str());
-    let mut calls = client.subscribe(subject).await.map_err(failed(CANNOT_LINK))?;
+    let mut calls = client
+        .subscribe(subject)
+        .await
+        .map_err(failed(CANNOT_LINK))?;
     while let Some(call) = calls.next().await {
-        let there = call.headers.as_ref().and_then(|headers| headers.get(REPLY_TO)).map(ToString::to_string);
+        let there = call
+            .headers
+            .as_ref()
+            .and_then(|headers| headers.get(REPLY_TO))
+            .map(ToString::to_string);
         let (Some(there), Some(reply)) = (there, call.reply) else {
             // A read replica lacks a value, and gets it via the shared log. It asks again during a script.
             if matches!(
@@ -67,16 +84,30 @@ pub(crate) async fn accept_all(shard: ShardHandle, session: Rc<NatsSession>) -> 
                 Some(Message::MissingValue(_) | Message::EditConflict(_))
             ) && !shard.global().script.is_paused()
             {
-                shard.step(Input::Received(NodeName::new(""), &call.payload)).await?;
+                shard
+                    .step(Input::Received(NodeName::new(""), &call.payload))
+                    .await?;
             }
             continue;
         };
         let here = Subject::from(client.new_inbox());
-        let messages = client.subscribe(here.clone()).await.map_err(failed(CANNOT_LINK))?;
-        client.publish(reply, here.to_string().into()).await.map_err(failed(CANNOT_LINK))?;
+        let messages = client
+            .subscribe(here.clone())
+            .await
+            .map_err(failed(CANNOT_LINK))?;
+        client
+            .publish(reply, here.to_string().into())
+            .await
+            .map_err(failed(CANNOT_LINK))?;
         let (reader, writer) = begin(Rc::clone(&session), messages, [here, there.into()]);
         // The other end logs a problem.
-        spawn(handshake::accept(shard.clone(), reader, writer, Transport::SharedLog, call.payload.to_vec()));
+        spawn(handshake::accept(
+            shard.clone(),
+            reader,
+            writer,
+            Transport::SharedLog,
+            call.payload.to_vec(),
+        ));
     }
     Ok(())
 }
@@ -104,13 +135,21 @@ fn begin(session: Rc<NatsSession>, messages: Subscriber, [here, there]: [Subject
             () = session.ended() => pump.abort(),
         }
         // An empty message ends the link. If it is lost, silence does.
-        let _ = timeout(SHORT_TIMEOUT, client.publish(there.clone(), Vec::new().into())).await;
+        let _ = timeout(
+            SHORT_TIMEOUT,
+            client.publish(there.clone(), Vec::new().into()),
+        )
+        .await;
         session.remove_tunnel(&there);
     });
     (incoming, outgoing)
 }
 
-async fn send_all(client: &Client, mut reader: DuplexStream, [here, there]: [&Subject; 2]) -> io::Result<()> {
+async fn send_all(
+    client: &Client,
+    mut reader: DuplexStream,
+    [here, there]: [&Subject; 2],
+) -> io::Result<()> {
     let mut buffer = vec![0; MAX_MESSAGE];
     for number in 0_u32.. {
         let length = reader.read(&mut buffer).await?;
@@ -118,7 +157,9 @@ async fn send_all(client: &Client, mut reader: DuplexStream, [here, there]: [&Su
             break;
         }
         let message = [&number.to_le_bytes(), &buffer[..length]].concat();
-        let sent = client.publish_with_reply(there.clone(), here.clone(), message.into()).await;
+        let sent = client
+            .publish_with_reply(there.clone(), here.clone(), message.into())
+            .await;
         sent.map_err(io::Error::other)?;
     }
     Ok(())
@@ -127,7 +168,9 @@ async fn send_all(client: &Client, mut reader: DuplexStream, [here, there]: [&Su
 /// Receives bytes until a message is missing. An empty one says that nobody listens at the other end.
 async fn receive_all(mut messages: Subscriber, mut writer: DuplexStream) -> io::Result<()> {
     for number in 0_u32.. {
-        let Some(message) = messages.next().await else { break };
+        let Some(message) = messages.next().await else {
+            break;
+        };
         match message.payload.split_first_chunk() {
             Some((head, bytes)) if u32::from_le_bytes(*head) == number => {
                 timeout(SHORT_TIMEOUT, writer.write_all(bytes)).await??;

@@ -18,23 +18,35 @@ use crate::server::ShardHandle;
 const INTERVAL: Duration = Duration::from_millis(500);
 
 /// Announces this witness until the session ends.
-pub(super) async fn announce(shard: ShardHandle, session: Rc<NatsSession>) -> Result<(), NatsError> {
+pub(super) async fn announce(
+    shard: ShardHandle,
+    session: Rc<NatsSession>,
+) -> Result<(), NatsError> {
     let address = shard.get()?.site.hello(0, Vec::new()).address;
     loop {
-        let sent = session.engine.client().publish(session.witness_subject(), address.clone().into());
+        let sent = session
+            .engine
+            .client()
+            .publish(session.witness_subject(), address.clone().into());
         sent.await.map_err(failed("cannot announce this witness"))?;
         sleep(INTERVAL).await;
     }
 }
 
 /// Links to the witnesses that announce themselves, until the session ends. A link needs the cluster's secret.
-pub(super) async fn link_all(shard: ShardHandle, session: Rc<NatsSession>) -> Result<(), NatsError> {
+pub(super) async fn link_all(
+    shard: ShardHandle,
+    session: Rc<NatsSession>,
+) -> Result<(), NatsError> {
     let subscription = session.engine.client().subscribe(session.witness_subject());
-    let mut announcements = subscription.await.map_err(failed("cannot listen for witnesses"))?;
+    let mut announcements = subscription
+        .await
+        .map_err(failed("cannot listen for witnesses"))?;
     while let Some(announcement) = announcements.next().await {
         let address = String::from_utf8_lossy(&announcement.payload);
         let shard = shard.get()?;
-        if SharedLog::parse(&address).is_some_and(|(name, _)| shard.links.get(name.into()).is_none())
+        if SharedLog::parse(&address)
+            .is_some_and(|(name, _)| shard.links.get(name.into()).is_none())
             && !shard.site.is_loading()
         {
             shard.dial(address.into_owned());

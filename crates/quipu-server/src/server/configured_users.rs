@@ -33,7 +33,9 @@ impl Pending {
             (UserSourceKind::None, _) => false,
             // The last `user` line may have been removed, or there never was one.
             (UserSourceKind::Lines, applied) if source.users.is_empty() => {
-                applied.is_some_and(|applied| applied.kind == UserSourceKind::Lines && !applied.is_of(source))
+                applied.is_some_and(|applied| {
+                    applied.kind == UserSourceKind::Lines && !applied.is_of(source)
+                })
             }
             (_, Some(applied)) => !applied.is_of(source) && !file::is_latest(store, source),
             (_, None) if self.is_new => !file::has_users(store),
@@ -60,8 +62,13 @@ impl Server {
                 source.name
             ));
         }
-        let Some(shard) = self.shards.get(range) else { return Ok(()) };
-        let pending = Pending { source, is_new: shard.site.is_loading() };
+        let Some(shard) = self.shards.get(range) else {
+            return Ok(());
+        };
+        let pending = Pending {
+            source,
+            is_new: shard.site.is_loading(),
+        };
         if !pending.is_new && pending.replaces(&shard.site) {
             Self::check_format(&shard.site)?;
         }
@@ -96,7 +103,9 @@ impl Server {
     fn settle(&mut self, range: u16, pending: &Pending) {
         let provisional = Arc::clone(self.acl.users());
         if let Err(problem) = self.apply(range, pending) {
-            self.global.logger.warn(format!("the configured users are not in effect: {problem}"));
+            self.global
+                .logger
+                .warn(format!("the configured users are not in effect: {problem}"));
         }
         self.read_users();
         if range != self.shards.first().range() {
@@ -107,13 +116,27 @@ impl Server {
         let users = self.acl.users();
         let is_outdated = |client: &&Rc<Client>| {
             let name = client.user();
-            !client.is_own() && provisional.get(&name).map(User::logins) != users.get(&name).map(User::logins)
+            !client.is_own()
+                && provisional.get(&name).map(User::logins) != users.get(&name).map(User::logins)
         };
-        for id in self.global.clients.iter().filter(is_outdated).map(|client| client.id).collect::<Vec<_>>() {
+        for id in self
+            .global
+            .clients
+            .iter()
+            .filter(is_outdated)
+            .map(|client| client.id)
+            .collect::<Vec<_>>()
+        {
             self.global.clients.kill(id);
         }
         let default = self.acl.users().get(DEFAULT);
-        if self.global.config.password.as_ref().is_some_and(|own| default.is_some_and(|it| it.ignores(own))) {
+        if self
+            .global
+            .config
+            .password
+            .as_ref()
+            .is_some_and(|own| default.is_some_and(|it| it.ignores(own)))
+        {
             self.global.logger.warn(
                 "`requirepass` has no effect, because the user `default` has another password: change that with \
                  CONFIG SET requirepass, or in the user's line",
@@ -122,7 +145,10 @@ impl Server {
     }
 
     fn apply(&mut self, range: u16, pending: &Pending) -> Result<(), UserError> {
-        let (site, source) = (&self.shards.get(range).ok_or(UserError::RangeMoved)?.site, &pending.source);
+        let (site, source) = (
+            &self.shards.get(range).ok_or(UserError::RangeMoved)?.site,
+            &pending.source,
+        );
         if site.only_reads() {
             return Ok(());
         }
@@ -143,7 +169,11 @@ impl Server {
     /// Replaces all users with those of the ACL file.
     pub(crate) fn load_users(&mut self, range: u16, path: &Path) -> Result<(), UserError> {
         let source = UserSource::file(self.acl.catalog(), path)?;
-        if self.shards.get(range).is_some_and(|shard| !shard.site.is_loading()) {
+        if self
+            .shards
+            .get(range)
+            .is_some_and(|shard| !shard.site.is_loading())
+        {
             self.pending_users.remove(&range);
         }
         self.replace_users(range, &source)
@@ -152,13 +182,28 @@ impl Server {
     fn replace_users(&mut self, range: u16, source: &UserSource) -> Result<(), UserError> {
         let before = stored_users(
             self.acl.catalog(),
-            &self.shards.get(range).ok_or(UserError::RangeMoved)?.site.store,
+            &self
+                .shards
+                .get(range)
+                .ok_or(UserError::RangeMoved)?
+                .site
+                .store,
         );
-        let removed: Vec<_> = before.keys().filter(|name| !source.users.contains_key(*name)).collect();
-        let kept = source.users.iter().map(|(name, user)| (&**name, Some(user)));
+        let removed: Vec<_> = before
+            .keys()
+            .filter(|name| !source.users.contains_key(*name))
+            .collect();
+        let kept = source
+            .users
+            .iter()
+            .map(|(name, user)| (&**name, Some(user)));
         self.store_users(
             range,
-            &removed.iter().map(|name| (&***name, None)).chain(kept).collect::<Vec<_>>(),
+            &removed
+                .iter()
+                .map(|name| (&***name, None))
+                .chain(kept)
+                .collect::<Vec<_>>(),
         )?;
         self.note_latest(range, source);
         self.global.logger.notice(format!(
@@ -203,24 +248,31 @@ impl Server {
     pub(crate) fn apply_password(&mut self) -> Result<(), UserError> {
         let first = self.shards.first();
         let stored = stored_users(self.acl.catalog(), &first.site.store).remove(DEFAULT);
-        let Some(mut default) = stored.filter(|user| !user.needs_no_password()) else { return Ok(()) };
+        let Some(mut default) = stored.filter(|user| !user.needs_no_password()) else {
+            return Ok(());
+        };
         default.set_password(self.global.config.password.as_deref());
         self.store_users(first.range(), &[(DEFAULT, Some(&default))])
     }
 
     /// Passes a changed `requirepass` on to `default`, if that user has the site's former one among its passwords.
     fn follow_password(&mut self, range: u16) -> Result<(), UserError> {
-        let Some(password) = &self.global.config.password else { return Ok(()) };
-        let Some(site) = self.shards.get(range).map(|shard| &shard.site) else { return Ok(()) };
-        let Some(mut default) = stored_users(self.acl.catalog(), &site.store).remove(DEFAULT) else {
+        let Some(password) = &self.global.config.password else {
+            return Ok(());
+        };
+        let Some(site) = self.shards.get(range).map(|shard| &shard.site) else {
+            return Ok(());
+        };
+        let Some(mut default) = stored_users(self.acl.catalog(), &site.store).remove(DEFAULT)
+        else {
             return Ok(());
         };
         let former = file::password_at(&site.store, site.name().as_str());
         if former.is_some_and(|former| default.replace_password(&former, password)) {
             self.store_users(range, &[(DEFAULT, Some(&default))])?;
-            self.global
-                .logger
-                .notice("`requirepass` has changed, and so has the password of `default` at all sites");
+            self.global.logger.notice(
+                "`requirepass` has changed, and so has the password of `default` at all sites",
+            );
         }
         self.note_password(range);
         Ok(())
@@ -228,7 +280,9 @@ impl Server {
 
     /// Notes the hash of the site's password if `default` has it. The other sites then know that hash anyway.
     pub(super) fn note_password(&mut self, range: u16) {
-        let (Some(password), Some(shard)) = (&self.global.config.password, self.shards.get_mut(range)) else {
+        let (Some(password), Some(shard)) =
+            (&self.global.config.password, self.shards.get_mut(range))
+        else {
             return;
         };
         let default = stored_users(self.acl.catalog(), &shard.site.store).remove(DEFAULT);
@@ -240,7 +294,11 @@ impl Server {
 
     /// Notes that the cluster's users are those of a source.
     fn note_latest(&mut self, range: u16, source: &UserSource) {
-        if let Some(shard) = self.shards.get_mut(range).filter(|shard| !shard.site.only_reads()) {
+        if let Some(shard) = self
+            .shards
+            .get_mut(range)
+            .filter(|shard| !shard.site.only_reads())
+        {
             file::note_latest(&mut shard.site.store, source);
             self.note_applied(range, source);
         }

@@ -33,7 +33,11 @@ impl EvictingRange {
         let latest = shards.get_mut(self.range).and_then(ranked);
         let rival = (0..count).find_map(|_| {
             self.rival = (self.rival + 1) % count;
-            shards.iter_mut().nth(self.rival).filter(|shard| shard.range() != self.range).and_then(ranked)
+            shards
+                .iter_mut()
+                .nth(self.rival)
+                .filter(|shard| shard.range() != self.range)
+                .and_then(ranked)
         });
 
         (_, self.range) = latest.into_iter().chain(rival).min()?;
@@ -61,7 +65,11 @@ pub(crate) fn has_new_room(server: &mut Server, range: u16) -> bool {
 
 /// Removes keys if memory is over the limit. If none can go, the range refuses commands that need memory.
 pub(crate) fn enforce_maxmemory(server: &mut Server, range: u16) {
-    let room = match server.shard_mut(range).ok().and_then(|(shard, global)| shard.measure_room(global)) {
+    let room = match server
+        .shard_mut(range)
+        .ok()
+        .and_then(|(shard, global)| shard.measure_room(global))
+    {
         Some(Room::Lacking) => {
             let begin = server.global.latency.begin();
             let room = evict(server);
@@ -80,15 +88,26 @@ pub(crate) fn enforce_maxmemory(server: &mut Server, range: u16) {
 
 /// Returns true while keys stay despite full memory: some is being freed, or clients are paused.
 pub(crate) fn holds_eviction(server: &Server) -> bool {
-    server.shards.iter().any(|shard| shard.holds_eviction(&server.global))
+    server
+        .shards
+        .iter()
+        .any(|shard| shard.holds_eviction(&server.global))
 }
 
 fn evict(server: &mut Server) -> Room {
     let begin = clock::instant();
     while begin.elapsed() < TIME_SLICE && !holds_eviction(server) {
-        let Server { shards, global, evicting, .. } = server;
+        let Server {
+            shards,
+            global,
+            evicting,
+            ..
+        } = server;
         let has_several = shards.has_several();
-        let Some(shard) = evicting.choose(shards).and_then(|range| shards.get_mut(range)) else {
+        let Some(shard) = evicting
+            .choose(shards)
+            .and_then(|range| shards.get_mut(range))
+        else {
             return Room::Full;
         };
 

@@ -50,7 +50,10 @@ impl From<ShardMoved> for NatsError {
 
 impl ShardHandle {
     pub(crate) fn new(server: &ServerHandle, range: u16) -> Self {
-        Self { server: Rc::clone(server), range }
+        Self {
+            server: Rc::clone(server),
+            range,
+        }
     }
 
     pub(crate) fn first(server: &ServerHandle) -> Self {
@@ -70,12 +73,20 @@ impl ShardHandle {
     }
 
     pub(crate) fn get(&self) -> Result<RefMut<'_, Shard>, ShardMoved> {
-        RefMut::filter_map(self.server.borrow_mut(), |server| server.shards.get_mut(self.range))
-            .map_err(|_| ShardMoved)
+        RefMut::filter_map(self.server.borrow_mut(), |server| {
+            server.shards.get_mut(self.range)
+        })
+        .map_err(|_| ShardMoved)
     }
 
-    pub(crate) fn with<T>(&self, act: impl FnOnce(&mut Shard, &mut Global) -> T) -> Result<T, ShardMoved> {
-        self.server.borrow_mut().shard_mut(self.range).map(|(shard, global)| act(shard, global))
+    pub(crate) fn with<T>(
+        &self,
+        act: impl FnOnce(&mut Shard, &mut Global) -> T,
+    ) -> Result<T, ShardMoved> {
+        self.server
+            .borrow_mut()
+            .shard_mut(self.range)
+            .map(|(shard, global)| act(shard, global))
     }
 
     /// Passes an event to the site once no script is paused: the store must not change before its end.
@@ -93,7 +104,11 @@ impl ShardHandle {
         timeout: Duration,
         holds: &mut dyn FnMut(&Shard, &Global) -> bool,
     ) -> bool {
-        poll_until(timeout, &mut || self.with(|shard, global| holds(shard, global)).unwrap_or(true)).await
+        poll_until(timeout, &mut || {
+            self.with(|shard, global| holds(shard, global))
+                .unwrap_or(true)
+        })
+        .await
     }
 }
 

@@ -97,8 +97,16 @@ impl Server {
         own_connections: mpsc::Sender<(UnixStream, String)>,
     ) -> Self {
         let Global { config, broker, .. } = &mut global;
-        broker.inherit_loss(shards.iter().filter_map(|shard| shard.unreported.inherited()).max());
-        let ranges = config.ranges.as_ref().map(|holding| Ranges::new(holding, config, startup.port, broker));
+        broker.inherit_loss(
+            shards
+                .iter()
+                .filter_map(|shard| shard.unreported.inherited())
+                .max(),
+        );
+        let ranges = config
+            .ranges
+            .as_ref()
+            .map(|holding| Ranges::new(holding, config, startup.port, broker));
         Self {
             shards,
             global,
@@ -128,8 +136,14 @@ impl Server {
     }
 
     #[inline]
-    pub(crate) fn shard_mut(&mut self, range: u16) -> Result<(&mut Shard, &mut Global), ShardMoved> {
-        Ok((self.shards.get_mut(range).ok_or(ShardMoved)?, &mut self.global))
+    pub(crate) fn shard_mut(
+        &mut self,
+        range: u16,
+    ) -> Result<(&mut Shard, &mut Global), ShardMoved> {
+        Ok((
+            self.shards.get_mut(range).ok_or(ShardMoved)?,
+            &mut self.global,
+        ))
     }
 
     #[inline]
@@ -167,19 +181,37 @@ impl Server {
 
     fn tick_clients(&mut self) {
         let global = &mut self.global;
-        let Counters { commands, input, output, .. } = global.counters;
+        let Counters {
+            commands,
+            input,
+            output,
+            ..
+        } = global.counters;
         global.pause.tick();
         global.clients.enforce_budget(global.config.max_memory);
-        if global.counters.rates.measure(clock::steady(), [commands, input, output]) {
+        if global
+            .counters
+            .rates
+            .measure(clock::steady(), [commands, input, output])
+        {
             self.quotas.forget_idle(clock::steady());
             global.clients.check_buffers(global.config.max_memory);
-            global.clients.close_idle(self.tunables.idle_timeout, &|client| self.monitors.contains(client));
+            global
+                .clients
+                .close_idle(self.tunables.idle_timeout, &|client| {
+                    self.monitors.contains(client)
+                });
         }
     }
 
     /// Releases some held TTLs everywhere unless a client replays commands, and watches the followed Redis.
     fn tick_migration(&mut self) {
-        let Global { migration, clients, config, .. } = &mut self.global;
+        let Global {
+            migration,
+            clients,
+            config,
+            ..
+        } = &mut self.global;
         let is_replaying = migration.retain_replayers(&|id| clients.get(id).is_some());
         for shard in self.shards.iter_mut() {
             if is_replaying {
@@ -198,7 +230,11 @@ impl Server {
     }
 
     /// Registers a client. Returns the error reply if there are too many.
-    pub(crate) fn admit(&mut self, socket: &TcpStream, peer: SocketAddr) -> Result<Rc<Client>, &'static str> {
+    pub(crate) fn admit(
+        &mut self,
+        socket: &TcpStream,
+        peer: SocketAddr,
+    ) -> Result<Rc<Client>, &'static str> {
         let client = Client::new(socket, peer, DEFAULT, self.now());
         self.global.clients.admit(&self.global.config, client)
     }
@@ -226,14 +262,18 @@ impl Server {
     /// Enables `CLIENT TRACKING` for a client, changes its options, or disables it.
     pub(crate) fn set_tracking(&mut self, client: &Client, mode: Option<TrackingMode>) {
         if self.global.tracking.set_mode(client, mode) {
-            self.shards.stores_mut().for_each(|store| self.global.tracking.configure(store));
+            self.shards
+                .stores_mut()
+                .for_each(|store| self.global.tracking.configure(store));
         }
     }
 
     /// Passes the settings of keyspace notifications to all shards, and through them to the other sites.
     pub(crate) fn apply_event_filter(&mut self) {
         for shard in self.shards.iter_mut() {
-            shard.site.set_event_filter(self.global.broker.events().filter());
+            shard
+                .site
+                .set_event_filter(self.global.broker.events().filter());
             shard.request_commit();
         }
     }
@@ -244,7 +284,9 @@ impl Server {
         client: &Client,
         keys: impl IntoIterator<Item = &'a [u8]>,
     ) -> Option<String> {
-        self.ranges.as_ref()?.misplaced(client, keys, |range| self.shards.holds(range))
+        self.ranges
+            .as_ref()?
+            .misplaced(client, keys, |range| self.shards.holds(range))
     }
 
     /// Removes a shard that no task uses any more.
@@ -254,16 +296,21 @@ impl Server {
         self.global.tracking.invalidate_all(&self.global.clients);
         // Subscribers of its shard channels connect again, and are redirected.
         let moved = self.global.config.range(range);
-        self.global.broker.channels().disconnect_topics(&|kind, name| {
-            kind == TopicKind::ShardChannel
-                && moved.is_some_and(|moved| moved.of_slot(slot(name)).number == range)
-        });
+        self.global
+            .broker
+            .channels()
+            .disconnect_topics(&|kind, name| {
+                kind == TopicKind::ShardChannel
+                    && moved.is_some_and(|moved| moved.of_slot(slot(name)).number == range)
+            });
     }
 
     /// Reads the certificates again. If that fails, the former ones stay in use, and the reason is logged.
     pub(crate) fn reload_certificates(&mut self) -> Result<(), &'static str> {
         self.certificates = Certificates::load(&self.global.config.tls).map_err(|problem| {
-            self.global.logger.warn(format!("TLS: {problem}; the previous certificate stays in use"));
+            self.global.logger.warn(format!(
+                "TLS: {problem}; the previous certificate stays in use"
+            ));
             "Unable to update TLS configuration. Check server logs."
         })?;
         Ok(())
@@ -272,7 +319,12 @@ impl Server {
     /// Logs a bug that a client's command has run into.
     pub(crate) fn report_panic(&mut self, client: &Client) {
         self.global.counters.panics += 1;
-        let bug = format!("`{}` panicked and may be incomplete; please report this bug", client.command());
-        self.global.logger.warn(format!("client {} is disconnected: {bug}", client.id));
+        let bug = format!(
+            "`{}` panicked and may be incomplete; please report this bug",
+            client.command()
+        );
+        self.global
+            .logger
+            .warn(format!("client {} is disconnected: {bug}", client.id));
     }
 }

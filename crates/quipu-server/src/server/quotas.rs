@@ -13,7 +13,11 @@ pub(crate) enum Account {
     /// A key, which all its writers share.
     Key(Vec<u8>),
     /// A page that is present at a key. Other users can see its id, so the id alone does not name it.
-    Presence { user: Option<String>, client: String, key: Vec<u8> },
+    Presence {
+        user: Option<String>,
+        client: String,
+        key: Vec<u8>,
+    },
 }
 
 /// The use of all quotas.
@@ -39,14 +43,17 @@ impl Quotas {
 
     /// Counts operations even if the rate is used up.
     pub(crate) fn charge(&mut self, account: Account, operations: u64, rate: u64, now: u64) {
-        let Some(cost) = (operations * 1_000_000).checked_div(rate) else { return };
+        let Some(cost) = (operations * 1_000_000).checked_div(rate) else {
+            return;
+        };
         let busy_until = self.busy_until.entry(account).or_default();
         *busy_until = (now * 1000).max(*busy_until) + cost;
     }
 
     /// Forgets the accounts that have their whole burst again.
     pub(crate) fn forget_idle(&mut self, now: u64) {
-        self.busy_until.retain(|_, busy_until| *busy_until > now * 1000);
+        self.busy_until
+            .retain(|_, busy_until| *busy_until > now * 1000);
     }
 
     /// Counts a new stream, and returns the number that the account has now.
@@ -58,7 +65,9 @@ impl Quotas {
 
     /// Notes the end of a stream. Returns true if it was the last one of the account.
     pub(crate) fn close_stream(&mut self, account: &Account) -> bool {
-        let Some(streams) = self.streams.get_mut(account) else { return false };
+        let Some(streams) = self.streams.get_mut(account) else {
+            return false;
+        };
         *streams -= 1;
         *streams == 0 && self.streams.remove(account).is_some()
     }
@@ -72,11 +81,23 @@ mod tests {
     fn an_account_gets_a_burst_and_then_its_rate() {
         let mut quotas = Quotas::default();
         let mut allowed = |name: &str, now| {
-            (0..1000).filter(|_| quotas.spend(Account::Client(name.into()), 1, 10, now)).count()
+            (0..1000)
+                .filter(|_| quotas.spend(Account::Client(name.into()), 1, 10, now))
+                .count()
         };
-        assert_eq!([allowed("ada", 5000), allowed("bob", 5000), allowed("ada", 6000)], [20, 20, 10]);
+        assert_eq!(
+            [
+                allowed("ada", 5000),
+                allowed("bob", 5000),
+                allowed("ada", 6000)
+            ],
+            [20, 20, 10]
+        );
         quotas.forget_idle(7000);
         assert_eq!(quotas.busy_until.len(), 1);
-        assert!(quotas.spend(Account::Client("ada".into()), 1, 0, 6000), "0 means no limit");
+        assert!(
+            quotas.spend(Account::Client("ada".into()), 1, 0, 6000),
+            "0 means no limit"
+        );
     }
 }

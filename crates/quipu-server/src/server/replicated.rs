@@ -16,13 +16,17 @@ pub(crate) type Merged = Vec<(ReplicaId, u64, u8)>;
 impl Server {
     /// Gives the latest users and functions to all shards, if those of one have changed.
     pub(crate) fn merge_shared(&mut self) {
-        let Some(releasing) = self.ranges.as_ref().map(Ranges::releasing) else { return };
+        let Some(releasing) = self.ranges.as_ref().map(Ranges::releasing) else {
+            return;
+        };
         if self.global.script.is_paused() || self.merged == self.shared_state() {
             return;
         }
         let latest = self.revisions();
-        for shard in
-            self.shards.iter_mut().filter(|shard| has_content(shard) && Some(shard.range()) != releasing)
+        for shard in self
+            .shards
+            .iter_mut()
+            .filter(|shard| has_content(shard) && Some(shard.range()) != releasing)
         {
             quipu_store::apply_revisions(&mut shard.site.store, &latest);
             shard.request_commit();
@@ -55,7 +59,10 @@ impl Server {
     }
 
     fn loaded_stores(&self) -> impl Iterator<Item = &Store> {
-        self.shards.iter().filter(|shard| has_content(shard)).map(|shard| &shard.site.store)
+        self.shards
+            .iter()
+            .filter(|shard| has_content(shard))
+            .map(|shard| &shard.site.store)
     }
 
     fn revisions(&self) -> Revisions {
@@ -65,7 +72,13 @@ impl Server {
     }
 
     fn shared_state(&self) -> Merged {
-        let version = |store: &Store| (store.id(), store.watches.changes_of(RESERVED), store.format());
+        let version = |store: &Store| {
+            (
+                store.id(),
+                store.watches.changes_of(RESERVED),
+                store.format(),
+            )
+        };
         let mut state: Merged = self.loaded_stores().map(version).collect();
         state.sort();
         state
@@ -74,11 +87,18 @@ impl Server {
 
 /// Returns the users without a revision that either a server's `fields` or an arriving range has. Nothing tells
 /// whether the other one has deleted them. A range without keys may be new.
-fn unmatched_users(fields: &[(Vec<u8>, Vec<u8>)], range: &Store, latest: &Revisions) -> Vec<String> {
+fn unmatched_users(
+    fields: &[(Vec<u8>, Vec<u8>)],
+    range: &Store,
+    latest: &Revisions,
+) -> Vec<String> {
     let theirs = range.reserved_fields(FIELDS[0]);
-    let added = theirs.iter().filter(|(field, _)| fields.iter().all(|(own, _)| own != field));
-    let lacked =
-        fields.iter().filter(|(field, _)| !range.is_empty() && range.reserved_field(field).is_none());
+    let added = theirs
+        .iter()
+        .filter(|(field, _)| fields.iter().all(|(own, _)| own != field));
+    let lacked = fields
+        .iter()
+        .filter(|(field, _)| !range.is_empty() && range.reserved_field(field).is_none());
 
     let unmatched = added.chain(lacked).filter(|(field, _)| !latest.has(field));
     unmatched
@@ -100,7 +120,12 @@ mod tests {
     fn users_of_an_earlier_release_that_only_one_side_has_are_named() {
         let user = |name: &str| ([FIELDS[0], name.as_bytes()].concat(), b"on".to_vec());
         let mut range = Store::new(ReplicaId::new("paris".into(), 1), 7);
-        execute(&mut range, Database::STORED, &[b"SET".as_slice(), b"k", b"v"], &mut Replies::default());
+        execute(
+            &mut range,
+            Database::STORED,
+            &[b"SET".as_slice(), b"k", b"v"],
+            &mut Replies::default(),
+        );
         for (field, rules) in ["both", "eve"].map(user) {
             range.write_reserved(&field, &rules);
         }

@@ -39,8 +39,14 @@ pub(crate) struct Member {
 
 impl Member {
     fn new(name: String, address: &str) -> Self {
-        let (host, port) = SharedLog::direct(address).rsplit_once(':').unwrap_or_default();
-        Self { name, host: host.trim_matches(['[', ']']).to_owned(), port: port.parse().unwrap_or(0) }
+        let (host, port) = SharedLog::direct(address)
+            .rsplit_once(':')
+            .unwrap_or_default();
+        Self {
+            name,
+            host: host.trim_matches(['[', ']']).to_owned(),
+            port: port.parse().unwrap_or(0),
+        }
     }
 
     /// Returns true if the host means this site to a client that has connected to the address `reached`.
@@ -58,12 +64,27 @@ pub(super) fn tick(server: &mut Server) {
     let chosen = choose(server);
     server.sentinel.has_master = chosen.is_some();
     let Some(new) = chosen else { return };
-    let Some(old) = server.sentinel.latest.replace(new.clone()).filter(|old| *old != new) else { return };
-    server.global.broker.channels().publish_each(SWITCH_MASTER, &|client| {
-        let (old, new) = (as_master(server, client, &old)?, as_master(server, client, &new)?);
-        let name = &server.tunables.master_name;
-        (old != new).then(|| format!("{name} {} {} {} {}", old.host, old.port, new.host, new.port))
-    });
+    let Some(old) = server
+        .sentinel
+        .latest
+        .replace(new.clone())
+        .filter(|old| *old != new)
+    else {
+        return;
+    };
+    server
+        .global
+        .broker
+        .channels()
+        .publish_each(SWITCH_MASTER, &|client| {
+            let (old, new) = (
+                as_master(server, client, &old)?,
+                as_master(server, client, &new)?,
+            );
+            let name = &server.tunables.master_name;
+            (old != new)
+                .then(|| format!("{name} {} {} {} {}", old.host, old.port, new.host, new.port))
+        });
 }
 
 /// Returns the master, and notes its state. Without an answer, clients ask the next server on their list.
@@ -74,7 +95,11 @@ fn choose(server: &mut Server) -> Option<Member> {
     if site.only_reads() || site.is_witness() || site.is_loading() {
         return None;
     }
-    let is_elected = site.store.homes.home_of(b"").is_some_and(|(_, home)| home.site == ELECTED);
+    let is_elected = site
+        .store
+        .homes
+        .home_of(b"")
+        .is_some_and(|(_, home)| home.site == ELECTED);
     let deciding = shard.deciding_site();
     let is_lost = if is_elected {
         deciding.is_none()
@@ -87,7 +112,10 @@ fn choose(server: &mut Server) -> Option<Member> {
     server.sentinel.is_down = is_lost && !is_given_up;
 
     let home = deciding.or(shard.election.latest_leader().filter(|_| is_elected));
-    match home.and_then(|name| site.members().remove_entry(name.as_str())).filter(|_| !is_given_up) {
+    match home
+        .and_then(|name| site.members().remove_entry(name.as_str()))
+        .filter(|_| !is_given_up)
+    {
         Some((name, _)) if name == site.name().as_str() => (!is_lost).then(|| this_site(server)),
         Some((name, address)) => Some(Member::new(name, &address)),
         // The majority has another leader, or no site can do more than this one.
@@ -100,8 +128,16 @@ fn choose(server: &mut Server) -> Option<Member> {
 /// that this one reaches are no minority. Otherwise the home probably works, and this site is cut off.
 fn can_stand_in(site: &Site) -> bool {
     let members = site.members();
-    let reached = members.keys().filter(|name| site.is_reachable(name)).count();
-    2 * reached >= members.len() && site.store.homes.modes().any(|(_, mode)| mode != Mode::Strong)
+    let reached = members
+        .keys()
+        .filter(|name| site.is_reachable(name))
+        .count();
+    2 * reached >= members.len()
+        && site
+            .store
+            .homes
+            .modes()
+            .any(|(_, mode)| mode != Mode::Strong)
 }
 
 /// Returns true if the named master is a home that decides nothing for this site.
@@ -111,12 +147,21 @@ pub(crate) const fn is_master_down(server: &Server) -> bool {
 
 /// Returns the master for a client.
 pub(crate) fn master(server: &Server, client: &Client) -> Option<Member> {
-    as_master(server, client, server.sentinel.latest.as_ref().filter(|_| server.sentinel.has_master)?)
+    as_master(
+        server,
+        client,
+        server
+            .sentinel
+            .latest
+            .as_ref()
+            .filter(|_| server.sentinel.has_master)?,
+    )
 }
 
 /// Returns the master for a client, if that is another site.
 pub(crate) fn other_master(server: &Server, client: &Client) -> Option<Member> {
-    master(server, client).filter(|master| master.name != server.shards.first().site.name().as_str())
+    master(server, client)
+        .filter(|master| master.name != server.shards.first().site.name().as_str())
 }
 
 /// Returns the chosen site at its address for a client, or this site if that forwards to one that the client
@@ -138,8 +183,9 @@ pub(crate) fn locate(server: &Server, client: &Client, mut member: Member) -> Op
     let reached = local.map(|local| local.ip().to_canonical());
     let is_tls_port = |port| config.tls.port == Some(port) || config.has_only_tls();
     // All sites are taken to announce the same kind of port.
-    let other_port =
-        local.map(|local| local.port()).filter(|port| is_tls_port(*port) != is_tls_port(own.port));
+    let other_port = local
+        .map(|local| local.port())
+        .filter(|port| is_tls_port(*port) != is_tls_port(own.port));
     let has_usable_host = member.has_usable_host(reached);
     if member.name != own.name {
         return (has_usable_host && other_port.is_none()).then_some(member);
@@ -155,8 +201,13 @@ pub(crate) fn locate(server: &Server, client: &Client, mut member: Member) -> Op
 /// Returns the other members of the cluster, with the addresses that they announce.
 pub(crate) fn other_sites(server: &Server) -> Vec<Member> {
     let site = &server.shards.first().site;
-    let others = site.members().into_iter().filter(|(name, _)| name != site.name().as_str());
-    others.map(|(name, address)| Member::new(name, &address)).collect()
+    let others = site
+        .members()
+        .into_iter()
+        .filter(|(name, _)| name != site.name().as_str());
+    others
+        .map(|(name, address)| Member::new(name, &address))
+        .collect()
 }
 
 /// Returns this server with the address that it announces.
@@ -166,7 +217,11 @@ pub(crate) fn this_site(server: &Server) -> Member {
 }
 
 fn takes_writes(server: &Server) -> bool {
-    server.shards.first().refusal(&server.global.config, true, false).is_none()
+    server
+        .shards
+        .first()
+        .refusal(&server.global.config, true, false)
+        .is_none()
 }
 
 #[cfg(test)]
@@ -186,8 +241,13 @@ mod tests {
             ("[::]:6379", false, false),
         ] {
             let member = Member::new("paris".to_owned(), address);
-            let found = ["127.0.0.1", "10.0.0.2"].map(|reached| member.has_usable_host(reached.parse().ok()));
-            assert_eq!((member.port, found), (6379, [is_usable_near, is_usable_far]), "{address}");
+            let found = ["127.0.0.1", "10.0.0.2"]
+                .map(|reached| member.has_usable_host(reached.parse().ok()));
+            assert_eq!(
+                (member.port, found),
+                (6379, [is_usable_near, is_usable_far]),
+                "{address}"
+            );
         }
     }
 }

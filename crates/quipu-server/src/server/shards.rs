@@ -15,7 +15,10 @@ pub(crate) struct Shards {
 impl Shards {
     /// Returns `None` if there is no shard.
     pub(crate) fn new(mut all: Vec<Shard>) -> Option<Self> {
-        (!all.is_empty()).then(|| Self { first: all.remove(0), rest: all })
+        (!all.is_empty()).then(|| Self {
+            first: all.remove(0),
+            rest: all,
+        })
     }
 
     #[inline]
@@ -34,13 +37,17 @@ impl Shards {
     #[inline]
     pub(crate) fn get(&self, range: u16) -> Option<&Shard> {
         let has_range = |shard: &&Shard| shard.range() == range;
-        Some(&self.first).filter(has_range).or_else(|| self.rest.iter().find(has_range))
+        Some(&self.first)
+            .filter(has_range)
+            .or_else(|| self.rest.iter().find(has_range))
     }
 
     #[inline]
     pub(crate) fn get_mut(&mut self, range: u16) -> Option<&mut Shard> {
         let has_range = |shard: &&mut Shard| shard.range() == range;
-        Some(&mut self.first).filter(has_range).or_else(|| self.rest.iter_mut().find(has_range))
+        Some(&mut self.first)
+            .filter(has_range)
+            .or_else(|| self.rest.iter_mut().find(has_range))
     }
 
     pub(crate) fn holds(&self, range: u16) -> bool {

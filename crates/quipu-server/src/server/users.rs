@@ -41,7 +41,9 @@ impl<'a> AclCheck<'a> {
         let user = client.user();
         let Some((denial, name)) = self.acl.users().denial(&user, command, args) else {
             let option = self.acl.users().denied_option(&user, command, args)?;
-            return Some(format!("ERR {option} option of SORT denied due to insufficient ACL permissions."));
+            return Some(format!(
+                "ERR {option} option of SORT denied due to insufficient ACL permissions."
+            ));
         };
         let (reason, object) = match denial {
             Denial::Command => ("command", name.as_bytes()),
@@ -80,7 +82,11 @@ impl Server {
         args: &[&[u8]],
         occasion: Occasion,
     ) -> Option<String> {
-        if self.acl.is_on() { self.acl_check().deny(client, command, args, occasion) } else { None }
+        if self.acl.is_on() {
+            self.acl_check().deny(client, command, args, occasion)
+        } else {
+            None
+        }
     }
 
     pub(crate) fn acl_check(&mut self) -> AclCheck<'_> {
@@ -95,9 +101,16 @@ impl Server {
         users: &[(&str, Option<&User>)],
     ) -> Result<(), UserError> {
         let shard = self.shards.get_mut(range).ok_or(UserError::RangeMoved)?;
-        shard.refusal(&self.global.config, true, false).map(UserError::WritesRefused).map_or(Ok(()), Err)?;
+        shard
+            .refusal(&self.global.config, true, false)
+            .map(UserError::WritesRefused)
+            .map_or(Ok(()), Err)?;
         Self::check_format(&shard.site)?;
-        if self.pending_users.get(&range).is_some_and(|pending| pending.provisional(&shard.site).is_some()) {
+        if self
+            .pending_users
+            .get(&range)
+            .is_some_and(|pending| pending.provisional(&shard.site).is_some())
+        {
             return Err(UserError::WritesRefused(AWAITS_MEMBERS.to_owned()));
         }
 
@@ -125,20 +138,36 @@ impl Server {
 
     /// Reads the users, and disconnects clients whose users no longer exist, or have lost their channels.
     pub(crate) fn read_users(&mut self) {
-        let Self { acl, shards, global, pending_users, .. } = self;
+        let Self {
+            acl,
+            shards,
+            global,
+            pending_users,
+            ..
+        } = self;
         let first = shards.first();
-        let provisional =
-            pending_users.get(&first.range()).and_then(|pending| pending.provisional(&first.site));
+        let provisional = pending_users
+            .get(&first.range())
+            .and_then(|pending| pending.provisional(&first.site));
         acl.read(&first.site.store, &global.config, provisional);
         for shard in shards.iter_mut() {
-            shard.site.set_guard(Some(acl.guard(global.config.range(shard.range()), gauges(&global.config))));
+            shard.site.set_guard(Some(
+                acl.guard(global.config.range(shard.range()), gauges(&global.config)),
+            ));
         }
         let user = |client: &Client| acl.users().get(&client.user());
-        let removed = global.clients.iter().filter(|client| user(client).is_none()).map(|client| client.id);
+        let removed = global
+            .clients
+            .iter()
+            .filter(|client| user(client).is_none())
+            .map(|client| client.id);
         let denied = global.broker.subscribers().filter(|(kind, name, client)| {
             !user(client).is_some_and(|user| user.allows_channel(name, *kind == TopicKind::Pattern))
         });
-        for id in removed.chain(denied.map(|(.., client)| client.id)).collect::<Vec<_>>() {
+        for id in removed
+            .chain(denied.map(|(.., client)| client.id))
+            .collect::<Vec<_>>()
+        {
             global.clients.kill(id);
         }
     }

@@ -60,5 +60,9 @@ impl Backpressure {
 /// Returns the size of the unsynced WAL from which writes wait, in bytes.
 #[inline]
 pub(super) fn max_unsynced(max_memory: u64) -> u64 {
-    if max_memory == 0 { MAX_UNSYNCED } else { (max_memory / 4).clamp(MIN_UNSYNCED, MAX_UNSYNCED) }
+    if max_memory == 0 {
+        MAX_UNSYNCED
+    } else {
+        (max_memory / 4).clamp(MIN_UNSYNCED, MAX_UNSYNCED)
+    }
 }

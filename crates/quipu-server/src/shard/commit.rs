@@ -29,7 +29,9 @@ impl Shard {
         let end = self.wal.end();
         self.site.commit(&mut self.wal, now());
         if self.site.needs_poll() {
-            self.drive(global, |site, wal, effects| site.step(Input::Poll, wal, now(), effects));
+            self.drive(global, |site, wal, effects| {
+                site.step(Input::Poll, wal, now(), effects)
+            });
         }
         self.publish_events(global);
         self.invalidate(global, None);
@@ -37,7 +39,9 @@ impl Shard {
         let is_urgent = !self.held.is_empty() || self.site.has_unwritten_results(&self.wal);
         let begin = global.latency.begin();
         self.wal.write(is_urgent);
-        global.latency.end("aof-write", begin, self.site.store.now());
+        global
+            .latency
+            .end("aof-write", begin, self.site.store.now());
         if self.site.has_unsynced_escrow(&self.wal) {
             self.wal.disk().sync();
         } else if self.site.syncs.is_due(&self.wal) {
@@ -48,7 +52,8 @@ impl Shard {
         }
         self.held.note_commit(self.wal.end());
         self.release_replies(&global.config);
-        self.backlog.update(&self.site.store, &self.wal, global.config.max_memory);
+        self.backlog
+            .update(&self.site.store, &self.wal, global.config.max_memory);
         self.free_lazily();
         self.share_excluded_memory(global);
     }
@@ -105,7 +110,9 @@ impl Shard {
         if self.held.is_empty() {
             return;
         }
-        let DiskProgress { done, mut is_stuck, .. } = self.wal.disk().durable();
+        let DiskProgress {
+            done, mut is_stuck, ..
+        } = self.wal.disk().durable();
         let mut done = WalOffset(done);
         if self.site.has_unsynced_escrow(&self.wal) {
             done = done.min(self.wal.synced());
@@ -125,7 +132,8 @@ impl Shard {
         }
         let config = &global.config;
         self.release_replies(config);
-        self.backlog.update(&self.site.store, &self.wal, config.max_memory);
+        self.backlog
+            .update(&self.site.store, &self.wal, config.max_memory);
         if self.site.is_snapshotting() {
             self.request_commit();
         }
@@ -141,7 +149,9 @@ impl Shard {
     /// Passes an event to the site, and applies its effects. The next commit writes what it has appended.
     pub(crate) fn step(&mut self, global: &mut Global, input: Input<'_>) {
         let is_message = matches!(input, Input::Received(..));
-        let has_grown = self.drive(global, |site, wal, effects| site.step(input, wal, now(), effects));
+        let has_grown = self.drive(global, |site, wal, effects| {
+            site.step(input, wal, now(), effects)
+        });
         if self.site.syncs.is_due(&self.wal) {
             self.request_commit();
         }
@@ -162,7 +172,8 @@ impl Shard {
         let end = self.wal.end();
         let removed = self.site.store.lookups().removed;
         let mut effects = std::mem::take(&mut self.effects);
-        self.logger.log_events(|| act(&mut self.site, &mut self.wal, &mut effects));
+        self.logger
+            .log_events(|| act(&mut self.site, &mut self.wal, &mut effects));
         self.count_remote_evictions(global, removed);
         let has_grown = self.wal.end() != end;
         if has_grown {
@@ -175,7 +186,9 @@ impl Shard {
         while let Some(site) = self.site.take_answered_site() {
             self.hurry(site);
         }
-        effects.drain(..).for_each(|effect| self.apply(global, effect));
+        effects
+            .drain(..)
+            .for_each(|effect| self.apply(global, effect));
         self.effects = effects;
         self.share_excluded_memory(global);
         has_grown
@@ -208,8 +221,19 @@ impl Shard {
                 self.confirmed.send_replace(());
                 self.free_frames();
             }
-            Effect::Publish { kind, channel, payload } => {
-                self.publish(global, Publication { kind, channel: &channel, payload: &payload });
+            Effect::Publish {
+                kind,
+                channel,
+                payload,
+            } => {
+                self.publish(
+                    global,
+                    Publication {
+                        kind,
+                        channel: &channel,
+                        payload: &payload,
+                    },
+                );
             }
             Effect::Subscribers(name, barrier) => {
                 if let Some(link) = self.links.get_mut(name) {
@@ -245,7 +269,9 @@ impl Shard {
     /// Lets another voter lead an elected home, if this site does. Returns that voter.
     pub(crate) fn transfer_leadership(&mut self, global: &mut Global) -> Option<NodeName> {
         let mut successor = None;
-        self.drive(global, |site, wal, effects| successor = site.transfer_leadership(wal, now(), effects));
+        self.drive(global, |site, wal, effects| {
+            successor = site.transfer_leadership(wal, now(), effects)
+        });
         self.commit(global);
         successor
     }
@@ -260,7 +286,9 @@ impl Shard {
     /// Restarts the silence of all linked sites, after a time in which this site has not read its links.
     pub(crate) fn excuse_silence(&mut self, global: &Global) {
         self.set_time(global);
-        self.links.iter().for_each(|(name, _)| self.site.note_alive(name));
+        self.links
+            .iter()
+            .for_each(|(name, _)| self.site.note_alive(name));
     }
 
     /// Does the periodic work, every tenth of a second.
@@ -281,7 +309,11 @@ impl Shard {
         self.expect_members();
         self.free_lazily();
         self.release_for_others(global);
-        self.site.limit_replies(global.clients.ordinary_reply_limit(global.config.max_memory));
+        self.site.limit_replies(
+            global
+                .clients
+                .ordinary_reply_limit(global.config.max_memory),
+        );
         self.sync_scripts(&global.config);
         self.log_disk_problems();
         self.site.expect_link(self.links.has_connection());
@@ -291,25 +323,34 @@ impl Shard {
         // Keys that have just expired are reported before they are removed.
         self.report_expired(global);
         let snapshots = self.wal.disk().snapshots();
-        if let Some(ended) = snapshots.ended.filter(|ended| self.last_snapshot != Some(*ended)) {
+        if let Some(ended) = snapshots
+            .ended
+            .filter(|ended| self.last_snapshot != Some(*ended))
+        {
             let size = (snapshots.completed >= Some(ended)).then_some(snapshots.size);
             self.last_snapshot = Some(ended);
             self.step(global, Input::SnapshotSaved(WalOffset(ended), size));
         }
-        let is_stuck = self.election.is_disk_stuck(&self.site, &self.wal, 2 * global.config.failover.after);
+        let is_stuck =
+            self.election
+                .is_disk_stuck(&self.site, &self.wal, 2 * global.config.failover.after);
         self.site.note_unwritable(is_stuck);
         self.step(global, Input::Tick);
         self.commit(global);
         self.election.update(&self.site, global, &self.logger);
-        self.home_health.tick(&mut self.site, &self.wal, &self.directory, &self.logger);
+        self.home_health
+            .tick(&mut self.site, &self.wal, &self.directory, &self.logger);
         self.invalidate_without_home(global);
-        let reads_backlog = !self.is_current && self.nats().is_some_and(|session| !session.is_over());
-        self.lag.tick(&self.site, self.deciding_site(), reads_backlog, steady());
+        let reads_backlog =
+            !self.is_current && self.nats().is_some_and(|session| !session.is_over());
+        self.lag
+            .tick(&self.site, self.deciding_site(), reads_backlog, steady());
         self.free_frames();
     }
 
     fn share_long_names(&mut self, config: &Config) {
-        let may_write = !self.site.is_clock_unverified() && self.refusal(config, true, false).is_none();
+        let may_write =
+            !self.site.is_clock_unverified() && self.refusal(config, true, false).is_none();
         if let Some(name) = config.site.as_ref().filter(|_| may_write) {
             SiteNames::declare(&mut self.site.store, name);
         }
@@ -318,7 +359,11 @@ impl Shard {
 
     fn log_disk_problems(&mut self) {
         let disk = self.wal.disk();
-        let problem = if disk.has_problem() { disk.problem() } else { None };
+        let problem = if disk.has_problem() {
+            disk.problem()
+        } else {
+            None
+        };
         for warning in disk.take_warnings() {
             self.logger.warn(warning);
         }
@@ -349,14 +394,17 @@ impl Shard {
         }
         let begin = global.latency.begin();
         let has_more = self.site.expire(now());
-        global.latency.end("expire-cycle", begin, self.site.store.now());
+        global
+            .latency
+            .end("expire-cycle", begin, self.site.store.now());
         self.commit(global);
         has_more
     }
 
     /// Saves the next chunk of a snapshot. Returns false if there is none, or enough wait for the disk.
     pub(crate) fn save_snapshot_chunk(&mut self, global: &mut Global) -> bool {
-        if global.script.is_paused() || !self.site.is_snapshotting() || !self.wal.disk().has_room() {
+        if global.script.is_paused() || !self.site.is_snapshotting() || !self.wal.disk().has_room()
+        {
             return false;
         }
         self.commit(global);
@@ -367,6 +415,11 @@ impl Shard {
     /// Frees the frames in memory that all linked sites have. Others receive them from the WAL's files.
     fn free_frames(&mut self) {
         let linked = self.site.peers().filter(|(_, peer)| peer.is_linked());
-        self.wal.free_frames(linked.map(|(_, peer)| peer.known()).min().unwrap_or(WalOffset::MAX));
+        self.wal.free_frames(
+            linked
+                .map(|(_, peer)| peer.known())
+                .min()
+                .unwrap_or(WalOffset::MAX),
+        );
     }
 }

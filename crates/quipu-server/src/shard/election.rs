@@ -24,7 +24,8 @@ const IGNORED_FLAG: &str = "--failover has no effect, because this cluster exist
     `quipu home --auto` to elect the home, or remove the flag";
 const FIXED: &str = "the home is fixed, so locks, pops and scripts fail while it is down: for automatic \
     failover, run `quipu home --auto`";
-const AWAITS_VOTERS: &str = "the home is fixed until there are three voters: add sites, or a --witness";
+const AWAITS_VOTERS: &str =
+    "the home is fixed until there are three voters: add sites, or a --witness";
 
 /// The problem of a home that was elected, and has become a fixed one without an operator's command.
 pub(super) const SUSPENDED: &str = "failover is suspended, because fewer than three sites are left: elections \
@@ -69,7 +70,10 @@ impl ElectionWatch {
 
     /// Returns true if no leader is linked, and subscriptions still wait for one.
     pub(crate) fn awaits_leader(&self) -> bool {
-        self.linked.is_none() && self.vacant_since.is_none_or(|since| steady() - since < MAX_VACANCY)
+        self.linked.is_none()
+            && self
+                .vacant_since
+                .is_none_or(|since| steady() - since < MAX_VACANCY)
     }
 
     /// Returns the number of new leaders since the start, and that of the recent ones.
@@ -80,9 +84,17 @@ impl ElectionWatch {
     /// Returns true if the WAL cannot be written, or an fsync has taken more than `timeout` milliseconds.
     pub(super) fn is_disk_stuck(&mut self, site: &Site, wal: &FileWal, timeout: u64) -> bool {
         let (synced, now) = (wal.synced(), steady());
-        let earlier = self.pending_sync.filter(|(position, _)| *position == synced);
-        self.pending_sync = site.syncs.is_due(wal).then(|| earlier.unwrap_or((synced, now)));
-        wal.disk().has_problem() || self.pending_sync.is_some_and(|(_, since)| now - since > timeout)
+        let earlier = self
+            .pending_sync
+            .filter(|(position, _)| *position == synced);
+        self.pending_sync = site
+            .syncs
+            .is_due(wal)
+            .then(|| earlier.unwrap_or((synced, now)));
+        wal.disk().has_problem()
+            || self
+                .pending_sync
+                .is_some_and(|(_, since)| now - since > timeout)
     }
 
     /// Logs new leaders and voters, and disconnects the subscribers that depended on the previous leader.
@@ -91,10 +103,13 @@ impl ElectionWatch {
         // A site that hears of a leader only through a relay may not know its term.
         let direct = status.as_ref().filter(|status| !status.is_relayed);
         let linked = direct.and_then(|status| Some((status.leader?, status.term)));
-        if std::mem::replace(&mut self.linked, linked).is_some_and(|earlier| Some(earlier) != linked) {
+        if std::mem::replace(&mut self.linked, linked)
+            .is_some_and(|earlier| Some(earlier) != linked)
+        {
             // The next leader may not count these subscribers, and the last messages of this one may be lost.
-            let is_elected =
-                |kind, topic: &[u8]| site.homes_of_topic(kind, topic).required == Some(ELECTED.into());
+            let is_elected = |kind, topic: &[u8]| {
+                site.homes_of_topic(kind, topic).required == Some(ELECTED.into())
+            };
             global.broker.channels().disconnect_topics(&is_elected);
         }
         let is_vacant = status.is_some() && linked.is_none();
@@ -105,9 +120,16 @@ impl ElectionWatch {
         } else if !global.has_advised {
             global.has_advised = self.advise(site, global.config.failover.elects, logger);
         }
-        self.log_voters(status.map(|status| status.voters).unwrap_or_default(), logger);
+        self.log_voters(
+            status.map(|status| status.voters).unwrap_or_default(),
+            logger,
+        );
         let now = steady();
-        while self.recent.pop_front_if(|time| now - *time > RECENT).is_some() {}
+        while self
+            .recent
+            .pop_front_if(|time| now - *time > RECENT)
+            .is_some()
+        {}
         if let Some((name, term)) = linked.filter(|_| linked != self.latest) {
             self.latest = linked;
             self.changes += 1;
@@ -121,7 +143,10 @@ impl ElectionWatch {
             self.latest = None;
             logger.notice("the home is no longer elected");
         } else if voters != self.voters {
-            logger.notice(format!("the voters are {}", names(&voters, |_| true).join(", ")));
+            logger.notice(format!(
+                "the voters are {}",
+                names(&voters, |_| true).join(", ")
+            ));
         }
         self.voters = voters;
     }
@@ -136,7 +161,10 @@ impl ElectionWatch {
         };
         let earlier = self.advice.filter(|(text, _)| Some(*text) == advice);
         self.advice = advice.map(|text| earlier.unwrap_or_else(|| (text, steady())));
-        match self.advice.filter(|(_, since)| steady() - since >= ADVISE_AFTER) {
+        match self
+            .advice
+            .filter(|(_, since)| steady() - since >= ADVISE_AFTER)
+        {
             Some((IGNORED_FLAG, _)) => logger.warn(IGNORED_FLAG),
             Some((text, _)) => logger.notice(text),
             None => return false,
@@ -147,15 +175,22 @@ impl ElectionWatch {
 
 /// Returns the names of the voters that pass a test, in alphabetical order.
 pub(crate) fn names(voters: &[Voter], test: impl Fn(&Voter) -> bool) -> Vec<&str> {
-    let mut names: Vec<&str> =
-        voters.iter().filter(|voter| test(voter)).map(|voter| voter.name.as_str()).collect();
+    let mut names: Vec<&str> = voters
+        .iter()
+        .filter(|voter| test(voter))
+        .map(|voter| voter.name.as_str())
+        .collect();
     names.sort_unstable();
     names
 }
 
 /// Returns the number of working voters that a site reaches, itself included.
 pub(crate) fn reachable_voters(site: &Site, status: &ElectionStatus) -> usize {
-    status.voters.iter().filter(|voter| site.presence_of(voter) == Presence::Reachable).count()
+    status
+        .voters
+        .iter()
+        .filter(|voter| site.presence_of(voter) == Presence::Reachable)
+        .count()
 }
 
 /// Returns the number of voters that a site reaches beyond a majority. It is negative without a majority.
@@ -169,11 +204,17 @@ pub(super) fn describe(site: &Site, status: &ElectionStatus) -> (&'static str, O
         (Presence::Unreachable, ["cannot be reached"; 2]),
         (
             Presence::Stalled,
-            ["is loading, or has a full or hung disk", "are loading, or have a full or hung disk"],
+            [
+                "is loading, or has a full or hung disk",
+                "are loading, or have a full or hung disk",
+            ],
         ),
         (
             Presence::Replaced,
-            ["has another data directory or --vote no", "have another data directory or --vote no"],
+            [
+                "has another data directory or --vote no",
+                "have another data directory or --vote no",
+            ],
         ),
     ];
     let causes = causes.into_iter().filter_map(|(presence, [one, several])| {
@@ -190,12 +231,24 @@ pub(super) fn describe(site: &Site, status: &ElectionStatus) -> (&'static str, O
             format!("{causes}: restart or replace the missing voters")
         } else {
             // With less, this site is cut off from voters that the leader reaches.
-            return ("up", (status.lag >= NOTABLE_LAG).then(|| CLOCK_LAGS.to_owned()));
+            return (
+                "up",
+                (status.lag >= NOTABLE_LAG).then(|| CLOCK_LAGS.to_owned()),
+            );
         };
-        return ("up", Some(format!("the elected home has no spare voter, because {cause}")));
+        return (
+            "up",
+            Some(format!(
+                "the elected home has no spare voter, because {cause}"
+            )),
+        );
     }
-    let is_away =
-        |voter: &Voter| matches!(site.presence_of(voter), Presence::Unreachable | Presence::Stalled);
+    let is_away = |voter: &Voter| {
+        matches!(
+            site.presence_of(voter),
+            Presence::Unreachable | Presence::Stalled
+        )
+    };
     let force = "run `quipu home SITE --force`";
     let cure = if site.misses_shared_log() {
         "votes travel through the shared log, which cannot be reached: restore NATS".to_owned()
@@ -203,11 +256,23 @@ pub(super) fn describe(site: &Site, status: &ElectionStatus) -> (&'static str, O
         format!("{causes}: restart the voters, or if a majority is lost for good, {force}")
     } else if spare < 0 {
         format!("{causes}: the majority is lost, so {force}")
-    } else if status.voters.iter().any(|voter| voter.is_witness && !is_away(voter)) && !causes.is_empty() {
+    } else if status
+        .voters
+        .iter()
+        .any(|voter| voter.is_witness && !is_away(voter))
+        && !causes.is_empty()
+    {
         // The witness does not elect a site that lacks decisions.
-        format!("{causes}, and may alone have the latest decisions: restart it, or if it is lost, {force}")
+        format!(
+            "{causes}, and may alone have the latest decisions: restart it, or if it is lost, {force}"
+        )
     } else {
         "a majority is linked, so check its disks and clocks with `quipu doctor`".to_owned()
     };
-    ("no_leader", Some(format!("the elected home has no leader, so locks, pops and scripts fail ({cure})")))
+    (
+        "no_leader",
+        Some(format!(
+            "the elected home has no leader, so locks, pops and scripts fail ({cure})"
+        )),
+    )
 }

@@ -56,7 +56,10 @@ struct ExcludedShare {
 impl ExcludedShare {
     fn new(bytes: u64, sum: &Rc<Cell<u64>>) -> Self {
         sum.set(sum.get() + bytes);
-        Self { bytes, sum: Rc::clone(sum) }
+        Self {
+            bytes,
+            sum: Rc::clone(sum),
+        }
     }
 }
 
@@ -99,7 +102,8 @@ impl Shard {
     /// Returns the memory in bytes that counts against `maxmemory`: the allocated memory without spare
     /// capacity for keys, or changes bound for the WAL, other sites or a commit. Removing keys would not free these.
     pub(crate) fn used_memory(&self, global: &Global) -> u64 {
-        let of_others = global.excluded.get() - self.eviction.share.as_ref().map_or(0, |share| share.bytes);
+        let of_others =
+            global.excluded.get() - self.eviction.share.as_ref().map_or(0, |share| share.bytes);
         allocated(global.config.allocated).saturating_sub(self.excluded_memory(global) + of_others)
     }
 
@@ -112,7 +116,9 @@ impl Shard {
     pub(super) fn share_excluded_memory(&mut self, global: &Global) {
         if global.config.ranges.is_some() {
             // Each range counts the values in transit, which belong to the process.
-            let bytes = self.excluded_memory(global).saturating_sub(SharedBytes::memory_in_transit() as u64);
+            let bytes = self
+                .excluded_memory(global)
+                .saturating_sub(SharedBytes::memory_in_transit() as u64);
             self.eviction.share = Some(ExcludedShare::new(bytes, &global.excluded));
         }
     }
@@ -125,7 +131,9 @@ impl Shard {
 
     /// Returns the memory of the changes on their way to the WAL, and of large values in transit, in bytes.
     pub(crate) fn wal_memory(&self) -> u64 {
-        (self.site.store.outbox.unsent_memory() + self.wal.memory() + SharedBytes::memory_in_transit()) as u64
+        (self.site.store.outbox.unsent_memory()
+            + self.wal.memory()
+            + SharedBytes::memory_in_transit()) as u64
     }
 
     /// Compares the memory with the limit. Returns `None` while nothing may change.
@@ -229,19 +237,35 @@ impl Shard {
     /// Logs that commands are refused, at most once a minute.
     fn warn_if_full(&mut self, is_full: bool) {
         let now = clock::steady();
-        if is_full && self.eviction.warned.is_none_or(|warned| warned + WARNING_INTERVAL < now) {
+        if is_full
+            && self
+                .eviction
+                .warned
+                .is_none_or(|warned| warned + WARNING_INTERVAL < now)
+        {
             self.eviction.warned = Some(now);
-            self.logger.warn("memory is full: commands that need more memory are refused");
+            self.logger
+                .warn("memory is full: commands that need more memory are refused");
         }
     }
 
     /// Returns true if the limit is exceeded. A read replica never evicts. The buffers of clients have their
     /// own limit: if they counted here, one slow reader would evict keys at all sites.
     fn is_over(&self, global: &Global) -> bool {
-        let max = if self.site.only_reads() { 0 } else { global.config.max_memory };
-        let excess =
-            self.used_memory(global).saturating_sub(global.clients.budget().total()).saturating_sub(max);
-        let copies = || self.site.copied_bytes().filter(|_| clock::steady() < self.eviction.measured_until);
+        let max = if self.site.only_reads() {
+            0
+        } else {
+            global.config.max_memory
+        };
+        let excess = self
+            .used_memory(global)
+            .saturating_sub(global.clients.budget().total())
+            .saturating_sub(max);
+        let copies = || {
+            self.site
+                .copied_bytes()
+                .filter(|_| clock::steady() < self.eviction.measured_until)
+        };
         max > 0 && excess > 0 && excess > copies().unwrap_or(0)
     }
 
@@ -253,7 +277,8 @@ impl Shard {
 
     /// Returns the rank of the key that this range would remove next, or `None` if it can remove none.
     pub(crate) fn eviction_rank(&mut self) -> Option<u64> {
-        let is_able = self.has_eviction() && !self.site.is_loading() && !self.wal.disk().has_problem();
+        let is_able =
+            self.has_eviction() && !self.site.is_loading() && !self.wal.disk().has_problem();
         is_able.then(|| self.site.store.eviction_rank()).flatten()
     }
 
@@ -270,7 +295,11 @@ impl Shard {
     fn evict_one(&mut self, global: &Global) -> Option<Room> {
         let store = &mut self.site.store;
         let Some(name) = store.evict() else {
-            return Some(if store.eviction.is_searching(&store.keys) { Room::NotYet } else { Room::Full });
+            return Some(if store.eviction.is_searching(&store.keys) {
+                Room::NotYet
+            } else {
+                Room::Full
+            });
         };
 
         store.raise('e', "evicted", &name);

@@ -46,7 +46,10 @@ impl Shard {
     #[cold]
     fn publish_raised(&mut self, global: &Global) {
         for event in self.site.store.events.take() {
-            global.broker.events().publish(&event, global.broker.channels());
+            global
+                .broker
+                .events()
+                .publish(&event, global.broker.channels());
         }
     }
 
@@ -84,13 +87,24 @@ impl Shard {
 
     /// Notes the undeclared keys that the scripts of a task have read, and invalidates those that have changed since.
     #[cold]
-    pub(crate) fn track_result(&mut self, global: &mut Global, client: u64, task: &Task, result: &[u8]) {
+    pub(crate) fn track_result(
+        &mut self,
+        global: &mut Global,
+        client: u64,
+        task: &Task,
+        result: &[u8],
+    ) {
         let Some(reads) = self.site.undeclared_reads(task, result) else {
             return global.tracking.send(&global.clients, client, None);
         };
 
         let mut stale = BTreeSet::new();
-        for UndeclaredRead { database, keys, is_stale } in reads {
+        for UndeclaredRead {
+            database,
+            keys,
+            is_stale,
+        } in reads
+        {
             if is_stale {
                 stale.extend(keys);
             } else {
@@ -103,12 +117,20 @@ impl Shard {
             }
         }
         for key in stale {
-            global.tracking.send(&global.clients, client, Some([key].into()));
+            global
+                .tracking
+                .send(&global.clients, client, Some([key].into()));
         }
     }
 
     fn track_keys(&mut self, global: &Global, client: u64, database: usize, keys: &[&[u8]]) {
-        global.tracking.note_reads(&mut self.site.store, global.config.max_memory, client, database, keys);
+        global.tracking.note_reads(
+            &mut self.site.store,
+            global.config.max_memory,
+            client,
+            database,
+            keys,
+        );
     }
 
     /// Invalidates the changed keys of tracking clients. `author` is the client that changed them.
@@ -118,7 +140,9 @@ impl Shard {
             Some(number) => self.requests.writer_of(number, key),
             None => author,
         };
-        global.tracking.invalidate(&mut self.site.store, &global.clients, &author_of);
+        global
+            .tracking
+            .invalidate(&mut self.site.store, &global.clients, &author_of);
     }
 
     /// Invalidates all keys when the home of strong ones is lost, because their changes no longer arrive.
@@ -126,15 +150,21 @@ impl Shard {
         let site = &self.site;
         let is_lost = |home: &str| match home {
             // Other voters can have a new leader long before commands give up on this one.
-            ELECTED => site.election().is_some_and(|status| status.leader.is_none()),
+            ELECTED => site
+                .election()
+                .is_some_and(|status| status.leader.is_none()),
             _ => !home.is_empty() && !site.is_reachable(home),
         };
         let homes = &site.store.homes;
         let strong = homes.modes().filter(|(_, mode)| *mode == Mode::Strong);
-        let used: BTreeSet<&str> =
-            strong.filter_map(|(prefix, _)| Some(homes.home_of(prefix)?.1.site.as_str())).collect();
-        let lost: BTreeSet<NodeName> =
-            used.into_iter().filter(|home| is_lost(home)).map(NodeName::new).collect();
+        let used: BTreeSet<&str> = strong
+            .filter_map(|(prefix, _)| Some(homes.home_of(prefix)?.1.site.as_str()))
+            .collect();
+        let lost: BTreeSet<NodeName> = used
+            .into_iter()
+            .filter(|home| is_lost(home))
+            .map(NodeName::new)
+            .collect();
         // A read replica has no links, and its clients accept stale data.
         if !lost.is_subset(&self.lost_homes) && !site.only_reads() {
             self.site.store.tracking.note_all();
@@ -172,20 +202,32 @@ impl Shard {
 
     #[cold]
     fn serve_ready(&mut self, global: &mut Global) {
-        self.drive(global, |site, wal, effects| site.serve_waiting(wal, now(), effects));
+        self.drive(global, |site, wal, effects| {
+            site.serve_waiting(wal, now(), effects)
+        });
         self.request_commit();
     }
 
     /// Passes `maxmemory` to the store's scripts, and logs the messages of `redis.log`.
     pub(crate) fn sync_scripts(&mut self, config: &Config) {
-        self.site.store.scripts.limit(usize::try_from(config.max_memory).ok().filter(|max| *max > 0));
+        self.site.store.scripts.limit(
+            usize::try_from(config.max_memory)
+                .ok()
+                .filter(|max| *max > 0),
+        );
         let log = self.site.store.scripts.take_log();
         for (level, text) in log.messages {
-            let level = [Level::Debug, Level::Verbose, Level::Notice].get(usize::from(level)).copied();
-            self.logger.log(level.unwrap_or(Level::Warning), format!("script: {text}"));
+            let level = [Level::Debug, Level::Verbose, Level::Notice]
+                .get(usize::from(level))
+                .copied();
+            self.logger
+                .log(level.unwrap_or(Level::Warning), format!("script: {text}"));
         }
         if log.dropped > 0 {
-            self.logger.notice(format!("scripts log too much: {} messages were dropped", log.dropped));
+            self.logger.notice(format!(
+                "scripts log too much: {} messages were dropped",
+                log.dropped
+            ));
         }
     }
 
@@ -194,8 +236,9 @@ impl Shard {
     #[inline(always)]
     pub(crate) fn refusal(&self, config: &Config, writes: bool, grows: bool) -> Option<String> {
         let refusal = self.site.refusal(grows);
-        let refuses_writes =
-            || self.wal.disk().has_problem() || self.lacks_shared_log(config) || self.site.only_reads();
+        let refuses_writes = || {
+            self.wal.disk().has_problem() || self.lacks_shared_log(config) || self.site.only_reads()
+        };
         if refusal.is_none() && !(writes && refuses_writes()) {
             return None;
         }
@@ -211,8 +254,13 @@ impl Shard {
         args: &[&[u8]],
     ) -> Option<String> {
         // A script fails at its first write.
-        let only_reads = command.only_reads(&args[1..]) || self.site.only_reads() && command.is_script();
-        self.refusal(config, command.writes && !only_reads, command.grows && !only_reads)
+        let only_reads =
+            command.only_reads(&args[1..]) || self.site.only_reads() && command.is_script();
+        self.refusal(
+            config,
+            command.writes && !only_reads,
+            command.grows && !only_reads,
+        )
     }
 
     fn lacks_shared_log(&self, config: &Config) -> bool {
@@ -228,7 +276,9 @@ impl Shard {
             }
             Some(Refusal::Loading) => "LOADING this site is receiving a snapshot from its cluster",
             Some(Refusal::Full) => OUT_OF_MEMORY,
-            None if self.site.only_reads() => "READONLY You can't write against a read only replica.",
+            None if self.site.only_reads() => {
+                "READONLY You can't write against a read only replica."
+            }
             None if self.lacks_shared_log(config) => {
                 "MISCONF the shared log cannot be reached: writes are refused until it can (fsync log)"
             }

@@ -55,12 +55,17 @@ enum BehindMark {
 
 impl HomeHealth {
     pub(super) fn new(site: &Site) -> Self {
-        Self { modes: modes_of(site), ..Self::default() }
+        Self {
+            modes: modes_of(site),
+            ..Self::default()
+        }
     }
 
     /// Returns each home with its status, and true if that is a problem.
     pub(crate) fn statuses(&self) -> impl Iterator<Item = (&str, &'static str, bool)> {
-        self.homes.iter().map(|(site, (status, problem))| (site.as_str(), *status, problem.is_some()))
+        self.homes
+            .iter()
+            .map(|(site, (status, problem))| (site.as_str(), *status, problem.is_some()))
     }
 
     pub(crate) const fn is_missing(&self) -> bool {
@@ -68,31 +73,48 @@ impl HomeHealth {
     }
 
     pub(crate) fn problems(&self) -> impl Iterator<Item = &str> {
-        let problems = self.homes.values().filter_map(|(_, problem)| problem.as_deref());
+        let problems = self
+            .homes
+            .values()
+            .filter_map(|(_, problem)| problem.as_deref());
         problems
             .chain(self.is_missing.then_some(NO_HOME))
             .chain(self.is_suspended.then_some(election::SUSPENDED))
     }
 
     /// Updates the state of the homes, and logs changes.
-    pub(super) fn tick(&mut self, site: &mut Site, wal: &FileWal, directory: &Path, logger: &Logger) {
+    pub(super) fn tick(
+        &mut self,
+        site: &mut Site,
+        wal: &FileWal,
+        directory: &Path,
+        logger: &Logger,
+    ) {
         let is_member = !site.only_reads() && !site.is_loading();
         let has_others = is_member && site.members().len() > 1;
         self.keep_mark(site, wal, directory, has_others);
         let is_writable = !wal.disk().has_problem();
-        let fixed = site.home_states().into_iter().filter(|(name, _)| is_member && *name != ELECTED);
+        let fixed = site
+            .home_states()
+            .into_iter()
+            .filter(|(name, _)| is_member && *name != ELECTED);
         let elected = site.election().filter(|_| is_member || site.is_witness());
         let elected = elected.map(|status| ("AUTO".to_owned(), election::describe(site, &status)));
         let fixed = fixed.map(|(name, state)| {
             // A site does not read its links while it cannot write, so silence means nothing.
             let is_unread = !is_writable && site.peer(name.into()).is_some_and(Peer::is_linked);
             let state = if is_unread { HomeState::Up } else { state };
-            (name.to_owned(), describe(name, &state, name == site.name().as_str() && !is_writable))
+            (
+                name.to_owned(),
+                describe(name, &state, name == site.name().as_str() && !is_writable),
+            )
         });
         self.homes = fixed.chain(elected).collect();
-        self.is_suspended = is_member && site.awaited_election() == Some(AwaitedElection::Suspended);
-        self.is_missing =
-            has_others && site.store.format() >= HOMES && !site.store.homes.all().contains_key(&b""[..]);
+        self.is_suspended =
+            is_member && site.awaited_election() == Some(AwaitedElection::Suspended);
+        self.is_missing = has_others
+            && site.store.format() >= HOMES
+            && !site.store.homes.all().contains_key(&b""[..]);
         if has_others
             && site.store.format() >= MODES
             && !std::mem::replace(&mut self.has_checked_modes, true)
@@ -103,9 +125,14 @@ impl HomeHealth {
         self.log_modes(site, logger);
         let problems: Vec<String> = self.problems().map(str::to_owned).collect();
         self.since = (!problems.is_empty()).then(|| self.since.unwrap_or_else(steady));
-        let is_due = self.since.is_none_or(|since| self.is_missing || steady() - since >= LOG_AFTER);
+        let is_due = self
+            .since
+            .is_none_or(|since| self.is_missing || steady() - since >= LOG_AFTER);
         if is_due && problems != self.logged {
-            for problem in problems.iter().filter(|problem| !self.logged.contains(problem)) {
+            for problem in problems
+                .iter()
+                .filter(|problem| !self.logged.contains(problem))
+            {
                 logger.warn(problem);
             }
             if problems.is_empty() {
@@ -118,11 +145,19 @@ impl HomeHealth {
     /// Logs the changes of modes. The flags of any starting site can cause them.
     fn log_modes(&mut self, site: &Site, logger: &Logger) {
         let earlier = std::mem::replace(&mut self.modes, modes_of(site));
-        let (Some(old), Some(new)) = (&earlier, &self.modes) else { return };
-        for prefix in new.keys().chain(old.keys().filter(|prefix| !new.contains_key(*prefix))) {
+        let (Some(old), Some(new)) = (&earlier, &self.modes) else {
+            return;
+        };
+        for prefix in new
+            .keys()
+            .chain(old.keys().filter(|prefix| !new.contains_key(*prefix)))
+        {
             let mode = site.store.homes.mode_of(prefix);
             if old.get(prefix) != new.get(prefix) {
-                logger.notice(format!("the consistency of {}* is now {mode}", prefix.escape_ascii()));
+                logger.notice(format!(
+                    "the consistency of {}* is now {mode}",
+                    prefix.escape_ascii()
+                ));
             }
         }
     }
@@ -130,7 +165,13 @@ impl HomeHealth {
     /// Marks the directory as behind while other sites get frames that the WAL lacks, and removes the mark
     /// once the disk has everything. The next tick repeats what fails. Until then, the home cannot be moved,
     /// or a start waits for all members.
-    pub(crate) fn keep_mark(&mut self, site: &mut Site, wal: &FileWal, directory: &Path, has_others: bool) {
+    pub(crate) fn keep_mark(
+        &mut self,
+        site: &mut Site,
+        wal: &FileWal,
+        directory: &Path,
+        has_others: bool,
+    ) {
         let mark = |behind| mark_behind(&Directory(directory.to_owned()), behind).is_ok();
         let has_problem = wal.disk().has_problem();
         self.mark = match self.mark {
@@ -149,7 +190,13 @@ impl HomeHealth {
 
 /// Returns a home's status and problem. `is_unwritable` means that it is this site, with a failed WAL.
 fn describe(site: &str, state: &HomeState, is_unwritable: bool) -> (&'static str, Option<String>) {
-    let list = |names: &[NodeName]| names.iter().map(NodeName::as_str).collect::<Vec<_>>().join(", ");
+    let list = |names: &[NodeName]| {
+        names
+            .iter()
+            .map(NodeName::as_str)
+            .collect::<Vec<_>>()
+            .join(", ")
+    };
     let (status, problem) = match state {
         _ if is_unwritable => (
             "unwritable",
@@ -174,9 +221,11 @@ fn describe(site: &str, state: &HomeState, is_unwritable: bool) -> (&'static str
 
 /// Returns the advice for a cluster that lacks modes which a new one has, unless an operator has decided.
 fn missing_presets(store: &Store) -> Option<String> {
-    let is_missing =
-        |prefix: &[u8]| store.homes.mode_of(prefix) == Mode::Decisions && !store.homes.has_choice(prefix);
-    let missing = presets().filter(|preset| preset.is_default && is_missing(preset.prefix.as_bytes()));
+    let is_missing = |prefix: &[u8]| {
+        store.homes.mode_of(prefix) == Mode::Decisions && !store.homes.has_choice(prefix)
+    };
+    let missing =
+        presets().filter(|preset| preset.is_default && is_missing(preset.prefix.as_bytes()));
     let mut packages: Vec<&str> = missing.map(|preset| preset.package).collect();
     packages.dedup();
     (!packages.is_empty()).then(|| format!(
@@ -184,6 +233,10 @@ fn missing_presets(store: &Store) -> Option<String> {
 }
 
 fn modes_of(site: &Site) -> Option<BTreeMap<Vec<u8>, Mode>> {
-    let modes = site.store.homes.modes().map(|(prefix, mode)| (prefix.to_vec(), mode));
+    let modes = site
+        .store
+        .homes
+        .modes()
+        .map(|(prefix, mode)| (prefix.to_vec(), mode));
     (!site.is_loading()).then(|| modes.collect())
 }

@@ -35,7 +35,12 @@ struct LagSource {
 }
 
 impl LagSource {
-    fn update(&mut self, reported: &VersionVector, knows: impl Fn(&VersionVector) -> bool, now: u64) {
+    fn update(
+        &mut self,
+        reported: &VersionVector,
+        knows: impl Fn(&VersionVector) -> bool,
+        now: u64,
+    ) {
         let (awaited, since) = self.awaited.get_or_insert_with(|| (reported.clone(), now));
         let is_late = now - *since > MAX_LAG;
         if knows(awaited) {
@@ -62,20 +67,36 @@ impl Lag {
     }
 
     /// Compares the reports with the store. `home` is the site that decides about all keys.
-    pub(super) fn tick(&mut self, site: &Site, home: Option<NodeName>, reads_backlog: bool, now: u64) {
+    pub(super) fn tick(
+        &mut self,
+        site: &Site,
+        home: Option<NodeName>,
+        reads_backlog: bool,
+        now: u64,
+    ) {
         let is_early = now - *self.begun.get_or_insert(now) < LINK_TIMEOUT;
         self.has_started |= site.is_loading() || site.only_reads();
         for (name, peer) in site.peers() {
-            if let Some(reported) = peer.latest_report().filter(|_| site.is_reachable(name.as_str())) {
-                self.sources.entry(name).or_default().update(reported, |it| site.store.knows(it), now);
+            if let Some(reported) = peer
+                .latest_report()
+                .filter(|_| site.is_reachable(name.as_str()))
+            {
+                self.sources.entry(name).or_default().update(
+                    reported,
+                    |it| site.store.knows(it),
+                    now,
+                );
             } else if let Some(source) = self.sources.get_mut(&name) {
                 // Nothing can arrive, and a partition must not stop local commands.
                 *source = LagSource::default();
             }
         }
         if self.has_started {
-            self.ahead =
-                home.filter(|home| self.sources.get(home).is_some_and(|it| it.is_late == Some(true)));
+            self.ahead = home.filter(|home| {
+                self.sources
+                    .get(home)
+                    .is_some_and(|it| it.is_late == Some(true))
+            });
             return;
         }
 
@@ -83,7 +104,11 @@ impl Lag {
             Some(source) => source.is_late.unwrap_or(source.awaited.is_some()),
             None => is_early && *name != site.name(),
         };
-        self.ahead = site.members().keys().map(|name| NodeName::new(name)).find(may_be_ahead);
+        self.ahead = site
+            .members()
+            .keys()
+            .map(|name| NodeName::new(name))
+            .find(may_be_ahead);
         let awaits_log = reads_backlog || is_early && site.misses_shared_log();
         self.has_started = self.ahead.is_none() && !awaits_log;
     }

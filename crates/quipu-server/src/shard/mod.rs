@@ -151,7 +151,13 @@ impl Shard {
             confirmed: watch::Sender::new(()),
         };
         shard.expect_members();
-        (shard, NetworkEffects { dials: dial_receiver, engine_requests: request_receiver })
+        (
+            shard,
+            NetworkEffects {
+                dials: dial_receiver,
+                engine_requests: request_receiver,
+            },
+        )
     }
 
     /// Returns the number of the range, or 0 for all keys.
@@ -270,20 +276,30 @@ impl Shard {
         if self.site.is_witness() {
             return 0;
         }
-        self.wal.end().since(self.site.known_to_shared_log().unwrap_or(self.wal.begin()))
+        self.wal
+            .end()
+            .since(self.site.known_to_shared_log().unwrap_or(self.wal.begin()))
     }
 
     /// Returns the host and port of a site that accepts writes, for the clients of a read replica.
     pub(crate) fn upstream(&self) -> (String, u16) {
         let members = self.site.members();
-        let address = members.values().next().map(|address| SharedLog::direct(address));
-        let (host, port) = address.and_then(|address| address.rsplit_once(':')).unwrap_or_default();
+        let address = members
+            .values()
+            .next()
+            .map(|address| SharedLog::direct(address));
+        let (host, port) = address
+            .and_then(|address| address.rsplit_once(':'))
+            .unwrap_or_default();
         (host.to_owned(), port.parse().unwrap_or(0))
     }
 
     pub(crate) fn unsaved(&self) -> StartError {
         let mut keys = self.wal.unwritten_keys();
         keys.remove(RESERVED);
-        StartError::Unsaved { problem: self.wal.disk().problem().unwrap_or_default(), keys }
+        StartError::Unsaved {
+            problem: self.wal.disk().problem().unwrap_or_default(),
+            keys,
+        }
     }
 }

@@ -3,7 +3,9 @@
 use std::rc::Rc;
 
 use quipu_crdt::{NodeName, ReplicaId, VersionVector, wire};
-use quipu_site::{Hello, Input, Place, Publication, SWITCH_MASTER, Site, TopicKind, Wal, WalOffset};
+use quipu_site::{
+    Hello, Input, Place, Publication, SWITCH_MASTER, Site, TopicKind, Wal, WalOffset,
+};
 use quipu_store::ELECTED;
 use serde_bytes::Bytes;
 use tokio::sync::Notify;
@@ -43,11 +45,14 @@ impl Shard {
             global.broker.relay(&message.encode().into());
         } else {
             if global.config.shared_log.is_some() && !self.site.only_reads() {
-                self.read_replicas.push(message.encode().into(), global.broker.channels());
+                self.read_replicas
+                    .push(message.encode().into(), global.broker.channels());
             }
             let audience = self.site.audience();
-            self.links.publish(message, audience, global.broker.channels());
-            receivers = receivers.saturating_add(audience.remote_receivers(message.kind, message.channel));
+            self.links
+                .publish(message, audience, global.broker.channels());
+            receivers =
+                receivers.saturating_add(audience.remote_receivers(message.kind, message.channel));
             self.update_congestion(global);
         }
         i64::try_from(receivers).unwrap_or(i64::MAX)
@@ -67,8 +72,14 @@ impl Shard {
     /// Remembers from now on what the members without a link miss.
     pub(super) fn expect_members(&mut self) {
         if !self.site.only_reads() {
-            let members = self.site.members().into_keys().map(|name| NodeName::new(&name));
-            members.filter(|name| *name != self.site.name()).for_each(|name| self.links.expect(name));
+            let members = self
+                .site
+                .members()
+                .into_keys()
+                .map(|name| NodeName::new(&name));
+            members
+                .filter(|name| *name != self.site.name())
+                .for_each(|name| self.links.expect(name));
         }
     }
 
@@ -92,8 +103,14 @@ impl Shard {
         self.stamp.take_if(|stamp| stamp.state != state);
         let stamp = self.stamp.get_or_insert_with(|| {
             let version = wire::encode(&self.site.store.frontier());
-            let signal = Signal::After { range: self.range, version: Bytes::new(&version) };
-            Stamp { state, signal: signal.encode().into() }
+            let signal = Signal::After {
+                range: self.range,
+                version: Bytes::new(&version),
+            };
+            Stamp {
+                state,
+                signal: signal.encode().into(),
+            }
         });
         Rc::clone(&stamp.signal)
     }
@@ -119,20 +136,36 @@ impl Shard {
 
     /// Recomputes the backpressure. Call this whenever a queue of published messages has grown or shrunk.
     pub(crate) fn update_congestion(&self, global: &mut Global) {
-        global.broker.note_pressure(self.range, self.links.pressure().or(self.read_replicas.pressure()));
+        global.broker.note_pressure(
+            self.range,
+            self.links.pressure().or(self.read_replicas.pressure()),
+        );
     }
 }
 
 /// Receiving.
 impl Shard {
     /// Receives a Pub/Sub message or signal of another site. It is delivered once its writes are here.
-    pub(crate) fn receive_published(&mut self, global: &mut Global, from: NodeName, message: Vec<u8>) {
+    pub(crate) fn receive_published(
+        &mut self,
+        global: &mut Global,
+        from: NodeName,
+        message: Vec<u8>,
+    ) {
         if let Some(signal @ Signal::Dropped { .. }) = Signal::decode(&message) {
             let may_serve = |kind, name: &[u8]| self.may_receive_from(from, kind, name);
-            return global.broker.channels().disconnect_dropped_from(Some(signal), &may_serve);
+            return global
+                .broker
+                .channels()
+                .disconnect_dropped_from(Some(signal), &may_serve);
         }
 
-        match self.held_messages.receive(from, message, &|version| serves(&self.site, version), steady()) {
+        match self.held_messages.receive(
+            from,
+            message,
+            &|version| serves(&self.site, version),
+            steady(),
+        ) {
             Ok(Some(message)) => self.deliver(global, from, &message),
             Ok(None) => self.release_messages(global),
             Err(refused) => {
@@ -146,7 +179,10 @@ impl Shard {
     #[inline]
     pub(super) fn release_messages(&mut self, global: &mut Global) {
         if !self.held_messages.is_empty() {
-            for (from, message) in self.held_messages.release(&|version| serves(&self.site, version)) {
+            for (from, message) in self
+                .held_messages
+                .release(&|version| serves(&self.site, version))
+            {
                 self.deliver(global, from, &message);
             }
         }
@@ -154,7 +190,10 @@ impl Shard {
 
     /// Drops the held messages whose writes have not arrived in time.
     pub(super) fn expire_messages(&mut self, global: &Global) {
-        for from in self.held_messages.expire(steady(), global.broker.channels()) {
+        for from in self
+            .held_messages
+            .expire(steady(), global.broker.channels())
+        {
             global.broker.fail_barriers(from);
         }
     }
@@ -165,10 +204,18 @@ impl Shard {
     }
 
     /// Adds a link to the site that has sent this hello. Returns the notification for its writer.
-    pub(crate) fn begin_link(&mut self, global: &Global, theirs: &Hello, is_encrypted: bool) -> Rc<Notify> {
+    pub(crate) fn begin_link(
+        &mut self,
+        global: &Global,
+        theirs: &Hello,
+        is_encrypted: bool,
+    ) -> Rc<Notify> {
         if self.links.is_replaced(theirs) {
             let from = NodeName::new(&theirs.site);
-            global.broker.channels().disconnect_topics(&|kind, name| self.may_receive_from(from, kind, name));
+            global
+                .broker
+                .channels()
+                .disconnect_topics(&|kind, name| self.may_receive_from(from, kind, name));
         }
         self.links.add(theirs, is_encrypted)
     }
@@ -176,11 +223,15 @@ impl Shard {
     /// Returns true if a site can publish messages for the subscribers of a topic here.
     fn may_receive_from(&self, site: NodeName, kind: TopicKind, name: &[u8]) -> bool {
         // Keyspace events travel in frames, and Sentinel's messages stay at their site.
-        if name.starts_with(b"__keyspace@") || name.starts_with(b"__keyevent@") || name == SWITCH_MASTER {
+        if name.starts_with(b"__keyspace@")
+            || name.starts_with(b"__keyevent@")
+            || name == SWITCH_MASTER
+        {
             return false;
         }
 
-        let is_strong = self.site.place_of_pubsub(&[b"PUBSUB", b"CHANNELS", name]) != Place::Everywhere;
+        let is_strong =
+            self.site.place_of_pubsub(&[b"PUBSUB", b"CHANNELS", name]) != Place::Everywhere;
         let home = self.site.homes_of_topic(kind, name);
         let is_site = |home: &NodeName| {
             *home == site || home.as_str() == ELECTED && self.election.linked_leader() == Some(site)
@@ -199,8 +250,9 @@ impl Shard {
             self.held_messages.discard(name, channels);
         }
         // The home no longer counts these subscribers. One that holds a lock in this way must learn that.
-        channels
-            .disconnect_topics(&|kind, topic| self.site.homes_of_topic(kind, topic).required == Some(name));
+        channels.disconnect_topics(&|kind, topic| {
+            self.site.homes_of_topic(kind, topic).required == Some(name)
+        });
         global.broker.fail_barriers(name);
         self.update_congestion(global);
         self.step(global, Input::Unlinked(name));
@@ -210,7 +262,10 @@ impl Shard {
     fn deliver(&self, global: &mut Global, from: NodeName, message: &[u8]) {
         if let Some(message) = Publication::decode(message) {
             // Subscribers that the site has served are disconnected if its link breaks.
-            global.broker.channels().publish_from(self.links.get(from).map(|_| from), message);
+            global
+                .broker
+                .channels()
+                .publish_from(self.links.get(from).map(|_| from), message);
             return;
         }
         if let Some(Signal::Barrier(barrier)) = Signal::decode(message) {

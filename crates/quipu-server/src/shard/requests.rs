@@ -50,9 +50,10 @@ impl WaitingClients {
 
     pub(super) fn add_answer(&mut self, number: u64, outcome: Outcome) {
         if let Some((client, _)) = self.forwarded.get(&number) {
-            client
-                .buffers
-                .set(Buffer::Results, client.buffers.get(Buffer::Results) + size_of_outcome(&outcome));
+            client.buffers.set(
+                Buffer::Results,
+                client.buffers.get(Buffer::Results) + size_of_outcome(&outcome),
+            );
             client.wake();
         } else if let Some((client, _)) = self.blocked.get(&number) {
             client.wake();
@@ -62,13 +63,20 @@ impl WaitingClients {
 
     /// Notes the client of a request that the home answers at once.
     pub(crate) fn forward(&mut self, number: u64, client: &Rc<Client>, task: &Arc<Task>) {
-        self.forwarded.insert(number, (Rc::clone(client), Arc::clone(task)));
+        self.forwarded
+            .insert(number, (Rc::clone(client), Arc::clone(task)));
     }
 
     /// Returns the client of a request, if one of its commands may write a key.
     pub(super) fn writer_of(&self, number: u64, key: &[u8]) -> Option<u64> {
-        let forwarded = self.forwarded.get(&number).map(|(client, task)| (client, &**task));
-        let (client, task) = forwarded.or(self.blocked.get(&number).map(|(client, task)| (client, task)))?;
+        let forwarded = self
+            .forwarded
+            .get(&number)
+            .map(|(client, task)| (client, &**task));
+        let (client, task) = forwarded.or(self
+            .blocked
+            .get(&number)
+            .map(|(client, task)| (client, task)))?;
         let writes = task.commands.iter().any(|args| {
             let args: Vec<&[u8]> = args.iter().map(|arg| &arg[..]).collect();
             CommandSpec::find(&args)
@@ -84,7 +92,9 @@ impl WaitingClients {
 
     /// Notes that any link can have results to send.
     pub(super) fn hurry_all(&self) {
-        self.urgent.values().for_each(|urgency| urgency.notify_one());
+        self.urgent
+            .values()
+            .for_each(|urgency| urgency.notify_one());
     }
 
     pub(crate) fn blocked_clients(&self) -> usize {
@@ -120,9 +130,10 @@ impl WaitingClients {
         }
         let outcome = self.answers.remove(&number);
         if let (Some((client, _)), Some(outcome)) = (self.forwarded.remove(&number), &outcome) {
-            client
-                .buffers
-                .set(Buffer::Results, client.buffers.get(Buffer::Results) - size_of_outcome(outcome));
+            client.buffers.set(
+                Buffer::Results,
+                client.buffers.get(Buffer::Results) - size_of_outcome(outcome),
+            );
         }
         outcome
     }
@@ -137,7 +148,11 @@ impl WaitingClients {
 
     /// Notes a key that a client takes elements from.
     pub(crate) fn note_queue(&mut self, database: usize, key: &[u8]) {
-        if key.len() > MAX_KEY_LENGTH || self.queues.iter().any(|queue| queue.0 == database && queue.1 == key)
+        if key.len() > MAX_KEY_LENGTH
+            || self
+                .queues
+                .iter()
+                .any(|queue| queue.0 == database && queue.1 == key)
         {
             return;
         }
@@ -151,8 +166,9 @@ impl WaitingClients {
     pub(crate) fn describe_queues(&self, store: &Store) -> impl Iterator<Item = String> {
         self.queues.iter().map(|queue @ (database, key)| {
             let home = store.homes.home_of(key).map_or("", |(_, home)| &home.site);
-            let length =
-                store.database(*database).map_or(0, |database| store.queue_length(&database.name_of(key)));
+            let length = store
+                .database(*database)
+                .map_or(0, |database| store.queue_length(&database.name_of(key)));
             let waiting = self.waiting.get(queue).unwrap_or(&0);
             let [home, key] = [home.as_bytes(), key].map(|name| percent_encode(name, SPECIAL));
             format!("home={home},db={database},key={key},length={length},waiting_clients={waiting}")
@@ -164,7 +180,11 @@ impl WaitingClients {
         let keys: BTreeSet<&[u8]> = task.sources().into_iter().collect();
         for key in keys {
             let queue = (task.database, key.to_vec());
-            let count = self.waiting.remove(&queue).unwrap_or(0).saturating_add_signed(clients);
+            let count = self
+                .waiting
+                .remove(&queue)
+                .unwrap_or(0)
+                .saturating_add_signed(clients);
             if count > 0 {
                 self.waiting.insert(queue, count);
             }
@@ -183,5 +203,9 @@ impl Drop for WaitingClients {
 }
 
 const fn size_of_outcome(outcome: &Outcome) -> usize {
-    if let Outcome::Reply(reply) = outcome { reply.len() } else { 0 }
+    if let Outcome::Reply(reply) = outcome {
+        reply.len()
+    } else {
+        0
+    }
 }

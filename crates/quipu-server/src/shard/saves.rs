@@ -33,7 +33,10 @@ pub(crate) struct Saves {
 
 impl Saves {
     pub(super) fn new() -> Self {
-        Self { last: clock::wall() / 1000, ..Self::default() }
+        Self {
+            last: clock::wall() / 1000,
+            ..Self::default()
+        }
     }
 
     pub(crate) const fn is_running(&self) -> bool {
@@ -102,7 +105,11 @@ impl Saves {
 pub(crate) fn foreign_dump(directory: &Path) -> Option<String> {
     let path = directory.join(NAME);
     let mut head = Vec::new();
-    File::open(&path).ok()?.take(128).read_to_end(&mut head).ok()?;
+    File::open(&path)
+        .ok()?
+        .take(128)
+        .read_to_end(&mut head)
+        .ok()?;
 
     quipu_rdb::is_from_redis(&head).then(|| {
         format!(
@@ -124,8 +131,8 @@ pub(crate) fn write_rdb(
     }
 
     let unfinished = directory.join(format!("{NAME}-unfinished"));
-    let written =
-        write_to(&unfinished, version, chunks).and_then(|()| fs::rename(&unfinished, directory.join(NAME)));
+    let written = write_to(&unfinished, version, chunks)
+        .and_then(|()| fs::rename(&unfinished, directory.join(NAME)));
     if written.is_err() {
         // It would keep a full disk full. The first error is the one to report.
         let _ = fs::remove_file(&unfinished);
@@ -173,7 +180,12 @@ mod tests {
 
         let dump = b"REDIS0012\xfa\x09redis-ver\x057.4.7\xfa\x0aredis-bits\xc0\x40\xfa\x05ctime";
         fs::write(directory.join(NAME), dump).unwrap();
-        assert!(save(&directory).unwrap_err().to_string().contains("quipu import"));
+        assert!(
+            save(&directory)
+                .unwrap_err()
+                .to_string()
+                .contains("quipu import")
+        );
         assert_eq!(fs::read(directory.join(NAME)).unwrap(), dump);
         fs::remove_dir_all(directory).unwrap();
     }

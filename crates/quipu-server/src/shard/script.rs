@@ -19,7 +19,10 @@ const BUSY: [&str; 2] = [
 
 pub(crate) fn gauges(config: &Config) -> Gauges {
     static BEGIN: OnceLock<Instant> = OnceLock::new();
-    Gauges { clock: || BEGIN.get_or_init(clock::instant).elapsed(), allocated: config.allocated }
+    Gauges {
+        clock: || BEGIN.get_or_init(clock::instant).elapsed(),
+        allocated: config.allocated,
+    }
 }
 
 /// The paused script of a server, if there is one.
@@ -49,10 +52,20 @@ impl PausedScript {
 
     /// Notes that the script of a client, which `args` have called, has paused for the first time.
     pub(crate) fn begin(&mut self, client: u64, script: &Script, args: &[&[u8]]) {
-        let function =
-            script.function().map(|name| (name.to_owned(), args.iter().map(|arg| arg.to_vec()).collect()));
+        let function = script.function().map(|name| {
+            (
+                name.to_owned(),
+                args.iter().map(|arg| arg.to_vec()).collect(),
+            )
+        });
         let has_written = script.has_written();
-        self.0 = Some(Running { function, since: clock::instant(), client, has_written, is_killed: false });
+        self.0 = Some(Running {
+            function,
+            since: clock::instant(),
+            client,
+            has_written,
+            is_killed: false,
+        });
     }
 
     /// Notes that the script has paused again.
@@ -64,7 +77,9 @@ impl PausedScript {
 
     /// Forgets the script of a client. Returns the time since its first pause, if it has one.
     pub(crate) fn end(&mut self, client: u64) -> Option<Duration> {
-        self.0.take_if(|running| running.client == client).map(|running| running.since.elapsed())
+        self.0
+            .take_if(|running| running.client == client)
+            .map(|running| running.since.elapsed())
     }
 
     /// Returns the error for other commands, once the script has run for `timeout` milliseconds.
@@ -80,7 +95,9 @@ impl PausedScript {
     /// Shows the paused function, with its call and its time in milliseconds. Returns false if there is none.
     pub(crate) fn show_function(&self, out: &mut dyn Output) -> bool {
         let Some(script) = &self.0 else { return false };
-        let Some((name, args)) = &script.function else { return false };
+        let Some((name, args)) = &script.function else {
+            return false;
+        };
         out.map(3);
         out.bulk(b"name");
         out.bulk(name.as_bytes());

@@ -17,7 +17,10 @@ pub(super) struct ShardElection<'a> {
 impl ShardElection<'_> {
     /// Returns the leader's name, or an empty text.
     pub(super) fn leader(&self) -> &str {
-        self.status.leader.as_ref().map_or("", |leader| leader.as_str())
+        self.status
+            .leader
+            .as_ref()
+            .map_or("", |leader| leader.as_str())
     }
 
     pub(super) fn voters(&self) -> Vec<&str> {
@@ -37,14 +40,21 @@ impl ShardElection<'_> {
 pub(super) fn elections<'a>(server: &'a Server) -> Vec<ShardElection<'a>> {
     let of = |shard: &'a Shard| {
         let range = server.ranges.as_ref().map(|_| shard.range());
-        Some(ShardElection { shard, range, status: shard.site.election()? })
+        Some(ShardElection {
+            shard,
+            range,
+            status: shard.site.election()?,
+        })
     };
     server.shards.iter().filter_map(of).collect()
 }
 
 /// Returns true if the home of some shard is fixed only until there are enough voters.
 pub(super) fn awaits_voters(server: &Server) -> bool {
-    server.shards.iter().any(|shard| shard.site.awaited_election().is_some())
+    server
+        .shards
+        .iter()
+        .any(|shard| shard.site.awaited_election().is_some())
 }
 
 pub(super) const fn role_name(role: Role) -> &'static str {

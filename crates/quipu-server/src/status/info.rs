@@ -35,7 +35,11 @@ pub(crate) fn hello(server: &Server, out: &mut Writer, id: u64) {
     out.integer(if out.is_resp3 { 3 } else { 2 });
     out.bulk(b"id");
     out.integer(i64::try_from(id).unwrap_or(i64::MAX));
-    let role = if server.shards.first().site.only_reads() { "replica" } else { "master" };
+    let role = if server.shards.first().site.only_reads() {
+        "replica"
+    } else {
+        "master"
+    };
     for (name, value) in [("mode", mode(server)), ("role", role)] {
         out.bulk(name.as_bytes());
         out.bulk(value.as_bytes());
@@ -59,32 +63,49 @@ const DEFAULT_SECTIONS: &[(&str, InfoSection)] = &[
     ("Modules", |_, _| {}),
     ("Cluster", cluster),
     ("Queues", queues),
-    ("Errorstats", |server, info| _ = server.command_stats.write_errors(&mut info.0)),
+    ("Errorstats", |server, info| {
+        _ = server.command_stats.write_errors(&mut info.0)
+    }),
     ("Keyspace", keyspace),
 ];
 /// The sections that are only shown on request, as in Redis.
 const EXTRA_SECTIONS: &[(&str, InfoSection)] = &[
-    ("Commandstats", |server, info| _ = server.command_stats.write_calls(&mut info.0)),
-    ("Latencystats", |server, info| _ = server.command_stats.write_latencies(&mut info.0)),
+    ("Commandstats", |server, info| {
+        _ = server.command_stats.write_calls(&mut info.0)
+    }),
+    ("Latencystats", |server, info| {
+        _ = server.command_stats.write_latencies(&mut info.0)
+    }),
     ("Safety", safety),
 ];
 
 /// Returns the text of `INFO` with the named sections, or with the default ones. `as_sentinel` is true for a
 /// client that takes this server for a Sentinel.
 pub(crate) fn text(server: &Server, names: &[&[u8]], as_sentinel: bool) -> String {
-    let is_named = |section: &str| names.iter().any(|name| name.eq_ignore_ascii_case(section.as_bytes()));
+    let is_named = |section: &str| {
+        names
+            .iter()
+            .any(|name| name.eq_ignore_ascii_case(section.as_bytes()))
+    };
     let all = is_named("all") || is_named("everything");
     let default = all || names.is_empty() || is_named("default");
     let mut info = Info(String::new());
     for (sections, are_shown) in [(DEFAULT_SECTIONS, default), (EXTRA_SECTIONS, all)] {
-        for (name, write) in sections.iter().filter(|(name, _)| are_shown || is_named(name)) {
+        for (name, write) in sections
+            .iter()
+            .filter(|(name, _)| are_shown || is_named(name))
+        {
             let gap = if info.0.is_empty() { "" } else { "\r\n" };
             info.0.extend([gap, "# ", name, "\r\n"]);
             write(server, &mut info);
         }
     }
     let text = server.shards.long_names().spell_out(info.0);
-    if as_sentinel { text.replacen("redis_mode:standalone", "redis_mode:sentinel", 1) } else { text }
+    if as_sentinel {
+        text.replacen("redis_mode:standalone", "redis_mode:sentinel", 1)
+    } else {
+        text
+    }
 }
 
 /// The text of `INFO`. Writing to a string does not fail.
@@ -107,7 +128,10 @@ impl Info {
     }
 
     fn add_percentage(&mut self, name: &str, part: u64, whole: u64) {
-        self.add(name, format!("{:.2}%", 100.0 * part as f64 / whole.max(1) as f64));
+        self.add(
+            name,
+            format!("{:.2}%", 100.0 * part as f64 / whole.max(1) as f64),
+        );
     }
 
     /// Adds an amount of memory in bytes, and in the largest unit that it fills.
@@ -133,8 +157,15 @@ fn server(server: &Server, info: &mut Info) {
     info.add("arch_bits", usize::BITS);
     info.add("multiplexing_api", "epoll");
     info.add("run_id", run_id(server));
-    info.add("executable", std::env::current_exe().unwrap_or_default().display());
-    info.add("config_file", file.map(|file| file.path.display().to_string()).unwrap_or_default());
+    info.add(
+        "executable",
+        std::env::current_exe().unwrap_or_default().display(),
+    );
+    info.add(
+        "config_file",
+        file.map(|file| file.path.display().to_string())
+            .unwrap_or_default(),
+    );
     info.add("process_id", std::process::id());
     info.add("tcp_port", server.startup.port);
     info.add("server_time_usec", 1000 * server.now());
@@ -153,20 +184,52 @@ fn run_id(server: &Server) -> String {
 fn clients(Server { shards, global, .. }: &Server, info: &mut Info) {
     info.add("connected_clients", global.clients.len());
     info.add("maxclients", global.config.max_clients);
-    info.add("blocked_clients", shards.sum(|shard| shard.requests.blocked_clients() as u64));
-    info.add("clients_waiting_at_home", shards.sum(|shard| shard.site.waiting_clients() as u64));
+    info.add(
+        "blocked_clients",
+        shards.sum(|shard| shard.requests.blocked_clients() as u64),
+    );
+    info.add(
+        "clients_waiting_at_home",
+        shards.sum(|shard| shard.site.waiting_clients() as u64),
+    );
     let buffers = || global.clients.iter().map(|client| &client.buffers);
     info.add(
         "client_recent_max_input_buffer",
-        buffers().map(|all| all.get(Buffer::Input)).max().unwrap_or(0),
+        buffers()
+            .map(|all| all.get(Buffer::Input))
+            .max()
+            .unwrap_or(0),
     );
-    info.add("client_recent_max_output_buffer", buffers().map(Buffers::output).max().unwrap_or(0));
+    info.add(
+        "client_recent_max_output_buffer",
+        buffers().map(Buffers::output).max().unwrap_or(0),
+    );
     info.add_zeros(&["cluster_connections"]);
     info.add("tracking_clients", global.tracking.len());
-    info.add("pubsub_clients", global.clients.iter().filter(|client| client.is_subscriber()).count());
-    info.add("watching_clients", global.clients.iter().filter(|client| client.is_watching()).count());
-    info.add("total_watched_keys", shards.sum(|shard| shard.site.store.watches.count_watched() as u64));
-    info.add("total_blocking_keys", shards.sum(|shard| shard.requests.blocking_keys() as u64));
+    info.add(
+        "pubsub_clients",
+        global
+            .clients
+            .iter()
+            .filter(|client| client.is_subscriber())
+            .count(),
+    );
+    info.add(
+        "watching_clients",
+        global
+            .clients
+            .iter()
+            .filter(|client| client.is_watching())
+            .count(),
+    );
+    info.add(
+        "total_watched_keys",
+        shards.sum(|shard| shard.site.store.watches.count_watched() as u64),
+    );
+    info.add(
+        "total_blocking_keys",
+        shards.sum(|shard| shard.requests.blocking_keys() as u64),
+    );
     info.add(
         "total_blocking_keys_on_nokey",
         shards.sum(|shard| shard.requests.keys_awaited_by_groups() as u64),
@@ -186,15 +249,25 @@ fn memory(server: &Server, info: &mut Info) {
     info.add("used_memory_startup", memory.startup);
     info.add("used_memory_overhead", memory.overhead());
     info.add("used_memory_dataset", memory.dataset());
-    info.add_percentage("used_memory_dataset_perc", memory.dataset(), memory.used - memory.startup);
+    info.add_percentage(
+        "used_memory_dataset_perc",
+        memory.dataset(),
+        memory.used - memory.startup,
+    );
     info.add("allocator_allocated", memory.allocated);
     info.add("allocator_resident", memory.resident);
     info.add("mem_allocator", "mimalloc");
     info.add("mem_clients_normal", memory.clients);
-    info.add("mem_not_counted_for_evict", server.global.clients.budget().total());
+    info.add(
+        "mem_not_counted_for_evict",
+        server.global.clients.budget().total(),
+    );
     info.add("mem_clients_slaves", memory.links);
     info.add("mem_aof_buffer", memory.wal);
-    info.add("mem_fragmentation_bytes", memory.resident.saturating_sub(memory.allocated));
+    info.add(
+        "mem_fragmentation_bytes",
+        memory.resident.saturating_sub(memory.allocated),
+    );
     info.add_flag("lazyfree_pending_objects", shard.is_freeing());
     info.add("number_of_cached_scripts", scripts);
     info.add_size("used_memory_scripts", script_memory as u64);
@@ -205,22 +278,38 @@ fn memory(server: &Server, info: &mut Info) {
     // Scripts leave no memory in the interpreter.
     info.add_size("used_memory_lua", 0);
     info.add_size("used_memory_vm_total", 0);
-    info.add_zeros(&["used_memory_vm_eval", "used_memory_vm_functions", "mem_cluster_links"]);
-    info.add_zeros(&["mem_replication_backlog", "mem_total_replication_buffers", "active_defrag_running"]);
+    info.add_zeros(&[
+        "used_memory_vm_eval",
+        "used_memory_vm_functions",
+        "mem_cluster_links",
+    ]);
+    info.add_zeros(&[
+        "mem_replication_backlog",
+        "mem_total_replication_buffers",
+        "active_defrag_running",
+    ]);
     info.add("maxmemory_policy", shard.site.store.eviction.policy().0);
-    info.add("mem_fragmentation_ratio", format!("{:.2}", memory.fragmentation()));
+    info.add(
+        "mem_fragmentation_ratio",
+        format!("{:.2}", memory.fragmentation()),
+    );
 }
 
 /// Writes the state of the WAL. Redis calls it an AOF, and a snapshot a rewrite.
 fn persistence(server: &Server, info: &mut Info) {
-    let Shard { site, wal, saves, .. } = server.shards.first();
+    let Shard {
+        site, wal, saves, ..
+    } = server.shards.first();
     let snapshots = wal.disk().snapshots();
     let problem = wal.disk().problem();
     let status = |has_failed| if has_failed { "err" } else { "ok" };
     info.add_flag("loading", server.shards.first().awaits_snapshot());
     info.add("log_bytes", wal.end().since(wal.begin()));
     info.add("log_bytes_not_written", wal.disk().sent() - wal.written().0);
-    info.add("log_fsyncs", server.shards.sum(|shard| shard.wal.disk().syncs()));
+    info.add(
+        "log_fsyncs",
+        server.shards.sum(|shard| shard.wal.disk().syncs()),
+    );
     info.add("disk_errors", wal.disk().errors());
     info.add_flag("aof_enabled", true);
     info.add_flag("aof_rewrite_in_progress", site.is_snapshotting());
@@ -233,19 +322,46 @@ fn persistence(server: &Server, info: &mut Info) {
     info.add("rdb_changes_since_last_save", 0_u64);
     info.add_flag("rdb_bgsave_in_progress", saves.is_running());
     info.add("aof_last_write_status", status(problem.is_some()));
-    info.add("aof_last_bgrewrite_status", status(snapshots.completed < snapshots.ended));
+    info.add(
+        "aof_last_bgrewrite_status",
+        status(snapshots.completed < snapshots.ended),
+    );
     info.add("rdb_last_bgsave_status", status(saves.problem().is_some()));
-    info.add_zeros(&["async_loading", "aof_rewrite_scheduled", "rdb_last_cow_size", "aof_last_cow_size"]);
-    info.add_zeros(&["aof_pending_rewrite", "current_cow_size", "current_cow_peak", "current_fork_perc"]);
+    info.add_zeros(&[
+        "async_loading",
+        "aof_rewrite_scheduled",
+        "rdb_last_cow_size",
+        "aof_last_cow_size",
+    ]);
+    info.add_zeros(&[
+        "aof_pending_rewrite",
+        "current_cow_size",
+        "current_cow_peak",
+        "current_fork_perc",
+    ]);
     info.add_zeros(&["module_fork_in_progress", "module_fork_last_cow_size"]);
     // -1 stands for an unknown duration.
-    for name in ["rdb_last_bgsave", "rdb_current_bgsave", "aof_last_rewrite", "aof_current_rewrite"] {
+    for name in [
+        "rdb_last_bgsave",
+        "rdb_current_bgsave",
+        "aof_last_rewrite",
+        "aof_current_rewrite",
+    ] {
         info.add(&format!("{name}_time_sec"), -1_i64);
     }
     info.add("log_problem", problem.unwrap_or_default());
 }
 
-fn stats(Server { shards, global, command_stats, acl, .. }: &Server, info: &mut Info) {
+fn stats(
+    Server {
+        shards,
+        global,
+        command_stats,
+        acl,
+        ..
+    }: &Server,
+    info: &mut Info,
+) {
     let [commands, input, output] = global.counters.rates.latest();
     let clients = global.clients.counts();
     info.add("total_connections_received", clients.received);
@@ -258,27 +374,69 @@ fn stats(Server { shards, global, command_stats, acl, .. }: &Server, info: &mut 
     info.add("instantaneous_output_kbps", output / 1024);
     info.add("rejected_connections", clients.rejected);
     info.add("expired_keys", super::lookups(shards, |it| it.expired));
-    info.add("expired_subkeys", super::lookups(shards, |it| it.expired_fields));
+    info.add(
+        "expired_subkeys",
+        super::lookups(shards, |it| it.expired_fields),
+    );
     info.add("evicted_keys", super::lookups(shards, |it| it.evicted));
     info.add("evicted_clients", clients.evicted);
-    info.add("client_output_buffer_limit_disconnections", clients.over_output_limit);
+    info.add(
+        "client_output_buffer_limit_disconnections",
+        clients.over_output_limit,
+    );
     info.add("keyspace_hits", super::lookups(shards, |it| it.found));
     info.add("keyspace_misses", super::lookups(shards, |it| it.missed));
-    info.add("pubsub_channels", global.broker.channels().count(TopicKind::Channel));
-    info.add("pubsub_patterns", global.broker.channels().count(TopicKind::Pattern));
-    info.add("pubsubshard_channels", global.broker.channels().count(TopicKind::ShardChannel));
+    info.add(
+        "pubsub_channels",
+        global.broker.channels().count(TopicKind::Channel),
+    );
+    info.add(
+        "pubsub_patterns",
+        global.broker.channels().count(TopicKind::Pattern),
+    );
+    info.add(
+        "pubsubshard_channels",
+        global.broker.channels().count(TopicKind::ShardChannel),
+    );
     info.add("pubsub_weakened", global.broker.weakened());
-    info.add("tracking_total_keys", shards.first().site.store.tracking.read_keys());
+    info.add(
+        "tracking_total_keys",
+        shards.first().site.store.tracking.read_keys(),
+    );
     info.add("tracking_total_prefixes", global.tracking.count_prefixes());
-    acl.log.totals().for_each(|(name, denials)| info.add(name, denials));
-    info.add("total_races", RaceKind::ALL.into_iter().map(|kind| races::total(shards, kind)).sum::<u64>());
+    acl.log
+        .totals()
+        .for_each(|(name, denials)| info.add(name, denials));
+    info.add(
+        "total_races",
+        RaceKind::ALL
+            .into_iter()
+            .map(|kind| races::total(shards, kind))
+            .sum::<u64>(),
+    );
     info.add("races_unchecked_changes", races::unchecked(shards));
     info.add("total_error_replies", command_stats.errors());
-    info.add_zeros(&["sync_full", "sync_partial_ok", "sync_partial_err", "slave_expires_tracked_keys"]);
+    info.add_zeros(&[
+        "sync_full",
+        "sync_partial_ok",
+        "sync_partial_err",
+        "slave_expires_tracked_keys",
+    ]);
     info.add_zeros(&["latest_fork_usec", "total_forks", "migrate_cached_sockets"]);
-    info.add_zeros(&["active_defrag_hits", "active_defrag_misses", "total_active_defrag_time"]);
-    info.add_zeros(&["active_defrag_key_hits", "active_defrag_key_misses", "current_active_defrag_time"]);
-    info.add_zeros(&["io_threaded_reads_processed", "io_threaded_writes_processed"]);
+    info.add_zeros(&[
+        "active_defrag_hits",
+        "active_defrag_misses",
+        "total_active_defrag_time",
+    ]);
+    info.add_zeros(&[
+        "active_defrag_key_hits",
+        "active_defrag_key_misses",
+        "current_active_defrag_time",
+    ]);
+    info.add_zeros(&[
+        "io_threaded_reads_processed",
+        "io_threaded_writes_processed",
+    ]);
     info.add_zeros(&["unexpected_error_replies"]);
 }
 
@@ -287,8 +445,18 @@ fn replication(server: &Server, info: &mut Info) {
     let Shard { site, wal, .. } = shards.first();
     let problem = super::shared_log_problem(server);
     let following = global.migration.following();
-    info.add("role", if following.is_some() || site.only_reads() { "slave" } else { "master" });
-    if let Some(Following { source, progress, .. }) = following {
+    info.add(
+        "role",
+        if following.is_some() || site.only_reads() {
+            "slave"
+        } else {
+            "master"
+        },
+    );
+    if let Some(Following {
+        source, progress, ..
+    }) = following
+    {
         info.add("master_host", &source.host);
         info.add("master_port", source.port);
         let _ = progress.write(&mut info.0);
@@ -299,7 +467,8 @@ fn replication(server: &Server, info: &mut Info) {
         info.add("master_link_status", link_status(problem.is_none()));
         info.add_flag("slave_read_only", true);
     }
-    let evicting_peers = shards.sum(|shard| shard.links.all().filter(|link| link.may_evict()).count() as u64);
+    let evicting_peers =
+        shards.sum(|shard| shard.links.all().filter(|link| link.may_evict()).count() as u64);
     let _ = global.migration.write_info(evicting_peers, &mut info.0);
     info.add("connected_slaves", 0_u64);
     info.add("site", site.name());
@@ -317,16 +486,29 @@ fn replication(server: &Server, info: &mut Info) {
         "repl_backlog_first_byte_offset",
         "repl_backlog_histlen",
     ]);
-    info.add("format_kept_for", site.outdated().iter().map(NodeName::as_str).collect::<Vec<_>>().join(","));
+    info.add(
+        "format_kept_for",
+        site.outdated()
+            .iter()
+            .map(NodeName::as_str)
+            .collect::<Vec<_>>()
+            .join(","),
+    );
     for (index, (site, status)) in super::home_statuses(shards).into_iter().enumerate() {
-        info.add(&format!("home{index}"), format!("site={site},status={status}"));
+        info.add(
+            &format!("home{index}"),
+            format!("site={site},status={status}"),
+        );
     }
     info.add_flag("home_missing", super::lacks_home(shards));
     info.add("home_problem", super::home_problems(shards).join("; "));
     election(server, info);
     clocks(shards, info);
     if let Some((is_up, lag)) = super::shared_log_state(server) {
-        info.add("shared_log", format!("link={},lag_bytes={lag}", link_status(is_up)));
+        info.add(
+            "shared_log",
+            format!("link={},lag_bytes={lag}", link_status(is_up)),
+        );
     }
     if let Some(problem) = problem {
         info.add("shared_log_problem", problem);
@@ -334,7 +516,12 @@ fn replication(server: &Server, info: &mut Info) {
     peers(shards.first(), info);
 }
 
-fn peers(Shard { site, wal, links, .. }: &Shard, info: &mut Info) {
+fn peers(
+    Shard {
+        site, wal, links, ..
+    }: &Shard,
+    info: &mut Info,
+) {
     let known = site.peers().map(|(name, peer)| {
         format!(
             "name={name},link={},lag_bytes={},last_heard_ms={},reads_format={},tls={}",
@@ -345,21 +532,35 @@ fn peers(Shard { site, wal, links, .. }: &Shard, info: &mut Info) {
             u8::from(links.get(name).is_some_and(Link::is_encrypted))
         )
     });
-    let absent =
-        format!("link=down,lag_bytes={},last_heard_ms=-1,reads_format=0,tls=0", wal.end().since(wal.begin()));
-    let absent = site.absent_since_start().map(|name| format!("name={name},{absent}"));
-    known.chain(absent).enumerate().for_each(|(index, peer)| info.add(&format!("peer{index}"), peer));
+    let absent = format!(
+        "link=down,lag_bytes={},last_heard_ms=-1,reads_format=0,tls=0",
+        wal.end().since(wal.begin())
+    );
+    let absent = site
+        .absent_since_start()
+        .map(|name| format!("name={name},{absent}"));
+    known
+        .chain(absent)
+        .enumerate()
+        .for_each(|(index, peer)| info.add(&format!("peer{index}"), peer));
     for (index, (name, is_linked)) in site.witnesses().into_iter().enumerate() {
-        info.add(&format!("witness{index}"), format!("name={name},link={}", link_status(is_linked)));
+        info.add(
+            &format!("witness{index}"),
+            format!("name={name},link={}", link_status(is_linked)),
+        );
     }
 }
 
 /// Writes the state of the first elected home, and with ranges a line for each.
 fn election(server: &Server, info: &mut Info) {
     let all = elections(server);
-    let is_electable = |shard: &Shard| shard.site.can_elect() && shard.site.awaited_election().is_none();
+    let is_electable =
+        |shard: &Shard| shard.site.can_elect() && shard.site.awaited_election().is_none();
     info.add_flag("home_elected", !all.is_empty());
-    info.add_flag("home_electable", all.is_empty() && server.shards.iter().any(is_electable));
+    info.add_flag(
+        "home_electable",
+        all.is_empty() && server.shards.iter().any(is_electable),
+    );
     info.add_flag("home_awaits_voters", awaits_voters(server));
     let Some(first) = all.first() else { return };
     let (changes, recent_changes) = first.shard.election.leader_changes();
@@ -397,34 +598,62 @@ fn clocks(shards: &Shards, info: &mut Info) {
         None if shards.iter().any(|shard| shard.site.is_clock_unverified()) => "unverified",
         None => "ok",
     };
-    let wrong = super::peer_clocks(shards).into_iter().filter(|(_, is_wrong)| *is_wrong);
+    let wrong = super::peer_clocks(shards)
+        .into_iter()
+        .filter(|(_, is_wrong)| *is_wrong);
     info.add("clock_status", status);
     info.add("clock_skew_ms", error.unwrap_or(0));
-    info.add("clock_faults", shards.sum(|shard| shard.site.clock().faults));
-    info.add("clock_wrong_at", wrong.map(|(name, _)| name.to_string()).collect::<Vec<_>>().join(","));
+    info.add(
+        "clock_faults",
+        shards.sum(|shard| shard.site.clock().faults),
+    );
+    info.add(
+        "clock_wrong_at",
+        wrong
+            .map(|(name, _)| name.to_string())
+            .collect::<Vec<_>>()
+            .join(","),
+    );
 }
 
 fn queues(server: &Server, info: &mut Info) {
-    let queues = server.shards.iter().flat_map(|shard| shard.requests.describe_queues(&shard.site.store));
-    queues.enumerate().for_each(|(number, queue)| info.add(&format!("queue{number}"), queue));
+    let queues = server
+        .shards
+        .iter()
+        .flat_map(|shard| shard.requests.describe_queues(&shard.site.store));
+    queues
+        .enumerate()
+        .for_each(|(number, queue)| info.add(&format!("queue{number}"), queue));
 }
 
 /// Writes the settings that protect the data, without any secret.
 fn safety(server: &Server, info: &mut Info) {
     let config = &server.global.config;
     // A server that listens on loopback and announces another address is behind a proxy or a tunnel.
-    let is_forwarded = config.announce.as_deref().is_some_and(|address| !is_loopback(address));
+    let is_forwarded = config
+        .announce
+        .as_deref()
+        .is_some_and(|address| !is_loopback(address));
     info.add_flag("public_address", !config.is_local() || is_forwarded);
     info.add_flag("public_http", !config.http.is_local());
     info.add("users_without_password", server.acl.users().count_open());
-    info.add_flag("cluster_secret", config.secret.as_ref().is_some_and(|secret| !secret.is_empty()));
+    info.add_flag(
+        "cluster_secret",
+        config
+            .secret
+            .as_ref()
+            .is_some_and(|secret| !secret.is_empty()),
+    );
     info.add_flag("tls_certificate", config.tls.cert_file.is_some());
     info.add("fsync", config.fsync);
 }
 
 /// Returns true if `HOST:PORT` names this machine.
 fn is_loopback(address: &str) -> bool {
-    let host = address.rsplit_once(':').map_or(address, |(host, _)| host).trim_matches(['[', ']']);
+    let host = address
+        .rsplit_once(':')
+        .map_or(address, |(host, _)| host)
+        .trim_matches(['[', ']']);
     host == "localhost" || host.parse::<IpAddr>().is_ok_and(|ip| ip.is_loopback())
 }
 
@@ -448,10 +677,17 @@ fn cluster(server: &Server, info: &mut Info) {
 
 fn keyspace(server: &Server, info: &mut Info) {
     for database in 0..DATABASES {
-        let counts = server.shards.iter().map(|shard| shard.site.store.keys_in(database));
-        let (keys, expires) = counts.fold((0, 0), |(keys, expires), more| (keys + more.0, expires + more.1));
+        let counts = server
+            .shards
+            .iter()
+            .map(|shard| shard.site.store.keys_in(database));
+        let (keys, expires) = counts.fold((0, 0), |(keys, expires), more| {
+            (keys + more.0, expires + more.1)
+        });
         if keys > 0 {
-            let hashes = server.shards.sum(|shard| shard.site.store.hashes_with_expiries_in(database) as u64);
+            let hashes = server
+                .shards
+                .sum(|shard| shard.site.store.hashes_with_expiries_in(database) as u64);
             info.add(
                 &format!("db{database}"),
                 format!("keys={keys},expires={expires},avg_ttl=0,subexpiry={hashes}"),
@@ -461,7 +697,11 @@ fn keyspace(server: &Server, info: &mut Info) {
 }
 
 const fn mode(server: &Server) -> &'static str {
-    if server.ranges.is_some() { "cluster" } else { "standalone" }
+    if server.ranges.is_some() {
+        "cluster"
+    } else {
+        "standalone"
+    }
 }
 
 const fn link_status(is_up: bool) -> &'static str {
@@ -472,7 +712,15 @@ const fn link_status(is_up: bool) -> &'static str {
 mod tests {
     #[test]
     fn only_addresses_of_this_machine_are_loopback() {
-        assert!(["127.0.0.1:1", "[::1]:1", "localhost:1"].into_iter().all(super::is_loopback));
-        assert!(!["192.0.2.7:1", "[2001:db8::7]:1", "paris.example:1"].into_iter().any(super::is_loopback));
+        assert!(
+            ["127.0.0.1:1", "[::1]:1", "localhost:1"]
+                .into_iter()
+                .all(super::is_loopback)
+        );
+        assert!(
+            !["192.0.2.7:1", "[2001:db8::7]:1", "paris.example:1"]
+                .into_iter()
+                .any(super::is_loopback)
+        );
     }
 }

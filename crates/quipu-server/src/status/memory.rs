@@ -23,14 +23,23 @@ pub(crate) struct MemoryUsage {
 
 impl MemoryUsage {
     pub(crate) fn of(server: &Server) -> Self {
-        let Server { shards, global, startup, .. } = server;
+        let Server {
+            shards,
+            global,
+            startup,
+            ..
+        } = server;
         let used = shards.first().used_memory(global);
         Self {
             allocated: allocated(global.config.allocated),
             used,
             peak: global.counters.peak.max(used),
             startup: startup.memory.min(used),
-            clients: global.clients.iter().map(|client| client.buffers.memory() as u64).sum(),
+            clients: global
+                .clients
+                .iter()
+                .map(|client| client.buffers.memory() as u64)
+                .sum(),
             links: shards.first().link_memory(global),
             wal: shards.first().wal_memory(),
             resident: resident()[0],

@@ -46,8 +46,11 @@ fn lacks_home(shards: &Shards) -> bool {
 }
 
 pub(crate) fn home_problems(shards: &Shards) -> Vec<String> {
-    let mut all: Vec<String> =
-        shards.iter().flat_map(|shard| shard.home_health.problems()).map(str::to_owned).collect();
+    let mut all: Vec<String> = shards
+        .iter()
+        .flat_map(|shard| shard.home_health.problems())
+        .map(str::to_owned)
+        .collect();
     all.sort();
     all.dedup();
     all
@@ -56,15 +59,28 @@ pub(crate) fn home_problems(shards: &Shards) -> Vec<String> {
 /// Returns true if all shards follow their shared log, and the bytes that it lacks, or `None` without one.
 fn shared_log_state(server: &Server) -> Option<(bool, u64)> {
     server.global.config.shared_log.as_ref()?;
-    Some((server.shards.iter().all(Shard::follows_shared_log), server.shards.sum(Shard::shared_log_lag)))
+    Some((
+        server.shards.iter().all(Shard::follows_shared_log),
+        server.shards.sum(Shard::shared_log_lag),
+    ))
 }
 
 /// Returns the reason for which a shard does not follow its shared log.
 pub(crate) fn shared_log_problem(server: &Server) -> Option<String> {
     server.global.config.shared_log.as_ref()?;
-    let shard = server.shards.iter().find(|shard| !shard.follows_shared_log())?;
-    let reason = shard.logger.latest(SHARED_LOG).filter(|state| *state != IN_SYNC).unwrap_or("connecting");
-    Some(format!("the shared log is down: {}", reason.replace(['\r', '\n'], " ")))
+    let shard = server
+        .shards
+        .iter()
+        .find(|shard| !shard.follows_shared_log())?;
+    let reason = shard
+        .logger
+        .latest(SHARED_LOG)
+        .filter(|state| *state != IN_SYNC)
+        .unwrap_or("connecting");
+    Some(format!(
+        "the shared log is down: {}",
+        reason.replace(['\r', '\n'], " ")
+    ))
 }
 
 /// Returns the time by which the host's clock is ahead, in milliseconds, if some shard ignores it.

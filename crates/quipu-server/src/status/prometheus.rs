@@ -8,7 +8,9 @@ use quipu_site::{Peer, Wal, WalOffset};
 use quipu_store::{Policy, RaceKind};
 
 use super::election::{ShardElection, awaits_voters, elections};
-use super::{clock_error, home_statuses, lacks_home, lookups, peer_clocks, races, shared_log_state};
+use super::{
+    clock_error, home_statuses, lacks_home, lookups, peer_clocks, races, shared_log_state,
+};
 use crate::metrics::command_stats::CommandStats;
 use crate::metrics::counters::HttpCounters;
 use crate::metrics::process::thread_cpu_time;
@@ -26,12 +28,15 @@ pub(crate) fn response(server: &mut Server, client: &Client) -> Vec<u8> {
     } else {
         ("401 Unauthorized", MOVED.to_owned())
     };
-    let head = format!("HTTP/1.1 {status}\r\nContent-Type: text/plain; version=0.0.4\r\nContent-Length: ");
+    let head =
+        format!("HTTP/1.1 {status}\r\nContent-Type: text/plain; version=0.0.4\r\nContent-Length: ");
     format!("{head}{}\r\nConnection: close\r\n\r\n{text}", text.len()).into_bytes()
 }
 
 fn is_local(address: &str) -> bool {
-    address.parse::<SocketAddr>().is_ok_and(|address| address.ip().to_canonical().is_loopback())
+    address
+        .parse::<SocketAddr>()
+        .is_ok_and(|address| address.ip().to_canonical().is_loopback())
 }
 
 /// The number of buckets in a histogram. They end after 1, 4, 16 and so on microseconds, up to a second.
@@ -61,7 +66,15 @@ struct Page {
 impl Page {
     /// Begins a metric. It is a counter if its name says so.
     fn metric(&mut self, name: &'static str, help: &str) -> &mut Self {
-        self.begin(name, if name.ends_with("_total") { "counter" } else { "gauge" }, help)
+        self.begin(
+            name,
+            if name.ends_with("_total") {
+                "counter"
+            } else {
+                "gauge"
+            },
+            help,
+        )
     }
 
     fn begin(&mut self, name: &'static str, kind: &str, help: &str) -> &mut Self {
@@ -85,60 +98,179 @@ impl Page {
     }
 }
 
-fn totals(Server { shards, global, command_stats, .. }: &Server, page: &mut Page) {
+fn totals(
+    Server {
+        shards,
+        global,
+        command_stats,
+        ..
+    }: &Server,
+    page: &mut Page,
+) {
     let clients = global.clients.counts();
     let (dropped, disconnected) = global.broker.channels().losses();
     let blocked = shards.sum(|shard| shard.requests.blocked_clients() as u64);
     let wal_size = shards.sum(|shard| shard.wal.end().since(shard.wal.begin()));
     let disk_errors = shards.sum(|shard| shard.wal.disk().errors());
     let starts = shards.iter().map(|shard| shard.site.store.starts()).max();
-    let is_writable = shards.iter().all(|shard| shard.wal.disk().problem().is_none());
+    let is_writable = shards
+        .iter()
+        .all(|shard| shard.wal.disk().problem().is_none());
     let is_ready = !shards.iter().any(Shard::awaits_snapshot);
     let evicts = shards.first().site.store.eviction.policy().0 != Policy::None;
     for (name, help, value) in [
-        ("quipu_commands_total", "Commands executed", global.counters.commands),
-        ("quipu_connections_total", "Connections accepted", clients.received),
-        ("quipu_connections_refused_total", "Connections refused", clients.rejected),
-        ("quipu_connected_clients", "Connected clients", global.clients.len() as u64),
-        ("quipu_blocked_clients", "Clients waiting in a blocking command", blocked),
-        ("quipu_keys", "Keys visible to clients", shards.sum(|shard| shard.site.store.len() as u64)),
-        ("quipu_memory_bytes", "Memory in use", shards.first().used_memory(global)),
-        ("quipu_memory_limit_bytes", "Maximum memory, or 0 for no limit", global.config.max_memory),
-        ("quipu_keys_found_total", "Keyspace hits of read commands", lookups(shards, |it| it.found)),
-        ("quipu_keys_missed_total", "Keyspace misses of read commands", lookups(shards, |it| it.missed)),
-        ("quipu_keys_expired_total", "Expired keys", lookups(shards, |it| it.expired)),
-        ("quipu_keys_evicted_total", "Keys evicted at the memory limit", lookups(shards, |it| it.evicted)),
-        ("quipu_evicts", "1 if an eviction policy is set", evicts.into()),
-        ("quipu_input_bytes_total", "Bytes received from clients", global.counters.input),
-        ("quipu_output_bytes_total", "Bytes sent to clients", global.counters.output),
-        ("quipu_errors_total", "Error replies", command_stats.errors()),
-        ("quipu_starts", "Starts of all sites of the cluster", starts.unwrap_or(0) as u64),
+        (
+            "quipu_commands_total",
+            "Commands executed",
+            global.counters.commands,
+        ),
+        (
+            "quipu_connections_total",
+            "Connections accepted",
+            clients.received,
+        ),
+        (
+            "quipu_connections_refused_total",
+            "Connections refused",
+            clients.rejected,
+        ),
+        (
+            "quipu_connected_clients",
+            "Connected clients",
+            global.clients.len() as u64,
+        ),
+        (
+            "quipu_blocked_clients",
+            "Clients waiting in a blocking command",
+            blocked,
+        ),
+        (
+            "quipu_keys",
+            "Keys visible to clients",
+            shards.sum(|shard| shard.site.store.len() as u64),
+        ),
+        (
+            "quipu_memory_bytes",
+            "Memory in use",
+            shards.first().used_memory(global),
+        ),
+        (
+            "quipu_memory_limit_bytes",
+            "Maximum memory, or 0 for no limit",
+            global.config.max_memory,
+        ),
+        (
+            "quipu_keys_found_total",
+            "Keyspace hits of read commands",
+            lookups(shards, |it| it.found),
+        ),
+        (
+            "quipu_keys_missed_total",
+            "Keyspace misses of read commands",
+            lookups(shards, |it| it.missed),
+        ),
+        (
+            "quipu_keys_expired_total",
+            "Expired keys",
+            lookups(shards, |it| it.expired),
+        ),
+        (
+            "quipu_keys_evicted_total",
+            "Keys evicted at the memory limit",
+            lookups(shards, |it| it.evicted),
+        ),
+        (
+            "quipu_evicts",
+            "1 if an eviction policy is set",
+            evicts.into(),
+        ),
+        (
+            "quipu_input_bytes_total",
+            "Bytes received from clients",
+            global.counters.input,
+        ),
+        (
+            "quipu_output_bytes_total",
+            "Bytes sent to clients",
+            global.counters.output,
+        ),
+        (
+            "quipu_errors_total",
+            "Error replies",
+            command_stats.errors(),
+        ),
+        (
+            "quipu_starts",
+            "Starts of all sites of the cluster",
+            starts.unwrap_or(0) as u64,
+        ),
         ("quipu_log_bytes", "Size of the write-ahead log", wal_size),
-        ("quipu_log_writable", "1 if the write-ahead log is writable", is_writable.into()),
-        ("quipu_ready", "0 while the site is loading a snapshot", is_ready.into()),
-        ("quipu_clients_evicted_total", "Clients disconnected at maxmemory-clients", clients.evicted),
+        (
+            "quipu_log_writable",
+            "1 if the write-ahead log is writable",
+            is_writable.into(),
+        ),
+        (
+            "quipu_ready",
+            "0 while the site is loading a snapshot",
+            is_ready.into(),
+        ),
+        (
+            "quipu_clients_evicted_total",
+            "Clients disconnected at maxmemory-clients",
+            clients.evicted,
+        ),
         (
             "quipu_output_limit_disconnections_total",
             "Clients disconnected at client-output-buffer-limit",
             clients.over_output_limit,
         ),
-        ("quipu_disk_errors_total", "Failed writes, syncs and snapshots", disk_errors),
-        ("quipu_panics_total", "Commands that panicked", global.counters.panics),
-        ("quipu_pubsub_dropped_total", "Messages not delivered to a subscriber or a site", dropped),
-        ("quipu_pubsub_disconnected_total", "Subscriptions ended after a possible loss", disconnected),
-        ("quipu_pubsub_weakened_total", "Uses of strong channels as ordinary ones", global.broker.weakened()),
+        (
+            "quipu_disk_errors_total",
+            "Failed writes, syncs and snapshots",
+            disk_errors,
+        ),
+        (
+            "quipu_panics_total",
+            "Commands that panicked",
+            global.counters.panics,
+        ),
+        (
+            "quipu_pubsub_dropped_total",
+            "Messages not delivered to a subscriber or a site",
+            dropped,
+        ),
+        (
+            "quipu_pubsub_disconnected_total",
+            "Subscriptions ended after a possible loss",
+            disconnected,
+        ),
+        (
+            "quipu_pubsub_weakened_total",
+            "Uses of strong channels as ordinary ones",
+            global.broker.weakened(),
+        ),
     ] {
         page.metric(name, help).value(value);
     }
-    page.metric("quipu_main_thread_seconds_total", "CPU time of the thread that executes commands")
-        .value(format!("{:.2}", thread_cpu_time()));
+    page.metric(
+        "quipu_main_thread_seconds_total",
+        "CPU time of the thread that executes commands",
+    )
+    .value(format!("{:.2}", thread_cpu_time()));
 }
 
 fn http(counters: &HttpCounters, page: &mut Page) {
-    page.metric("quipu_http_sockets", "Open WebSocket connections").value(counters.sockets);
-    page.metric("quipu_http_event_streams", "Open streams of events").value(counters.streams);
-    page.metric("quipu_http_event_bytes_total", "Bytes of events").value(counters.event_bytes);
-    page.metric("quipu_http_refusals_total", "HTTP requests refused for a token, a limit or a state");
+    page.metric("quipu_http_sockets", "Open WebSocket connections")
+        .value(counters.sockets);
+    page.metric("quipu_http_event_streams", "Open streams of events")
+        .value(counters.streams);
+    page.metric("quipu_http_event_bytes_total", "Bytes of events")
+        .value(counters.event_bytes);
+    page.metric(
+        "quipu_http_refusals_total",
+        "HTTP requests refused for a token, a limit or a state",
+    );
     for (code, count) in HttpCounters::REFUSALS.iter().zip(counters.refusals) {
         page.labelled("code", code, count);
     }
@@ -147,10 +279,19 @@ fn http(counters: &HttpCounters, page: &mut Page) {
 /// Writes the number of calls of each command, their time, and how long the timed ones took.
 fn calls(stats: &CommandStats, page: &mut Page) {
     page.metric("quipu_calls_total", "Calls of a command");
-    stats.commands().for_each(|calls| page.labelled("command", calls.name(), calls.count()));
-    page.metric("quipu_call_seconds_total", "Time spent in a command, estimated from a sample");
+    stats
+        .commands()
+        .for_each(|calls| page.labelled("command", calls.name(), calls.count()));
+    page.metric(
+        "quipu_call_seconds_total",
+        "Time spent in a command, estimated from a sample",
+    );
     for calls in stats.commands() {
-        page.labelled("command", calls.name(), format!("{:.6}", calls.micros() / 1e6));
+        page.labelled(
+            "command",
+            calls.name(),
+            format!("{:.6}", calls.micros() / 1e6),
+        );
     }
     let help = "Duration of timed calls: all slow calls, and a sample of the fast ones";
     page.begin("quipu_call_duration_seconds", "histogram", help);
@@ -158,7 +299,10 @@ fn calls(stats: &CommandStats, page: &mut Page) {
         let label = format!("command=\"{}\"", calls.name());
         let (timed, seconds) = calls.timed();
         for micros in (0..BUCKETS).map(|at| f64::from(1 << (2 * at))) {
-            page.sample(&format!("_bucket{{{label},le=\"{}\"}}", micros / 1e6), calls.within(micros));
+            page.sample(
+                &format!("_bucket{{{label},le=\"{}\"}}", micros / 1e6),
+                calls.within(micros),
+            );
         }
         page.sample(&format!("_bucket{{{label},le=\"+Inf\"}}"), timed);
         page.sample(&format!("_sum{{{label}}}"), format!("{seconds:.9}"));
@@ -173,15 +317,26 @@ fn replication(server: &Server, page: &mut Page) {
     for (site, (is_up, _)) in &members {
         page.labelled("site", site, u8::from(*is_up));
     }
-    page.metric("quipu_peer_lag_bytes", "Replication lag: bytes that a site has not acknowledged");
+    page.metric(
+        "quipu_peer_lag_bytes",
+        "Replication lag: bytes that a site has not acknowledged",
+    );
     for (site, (_, lag)) in &members {
         page.labelled("site", site, *lag);
     }
     if let Some((is_up, lag)) = shared_log_state(server) {
-        page.metric("quipu_shared_log_up", "1 if the shared log is reachable").value(u8::from(is_up));
-        page.metric("quipu_shared_log_lag_bytes", "Bytes not yet appended to the shared log").value(lag);
-        page.metric("quipu_shared_log_failures_total", "Lost or silent connections to the shared log")
-            .value(server.global.counters.shared_log_failures);
+        page.metric("quipu_shared_log_up", "1 if the shared log is reachable")
+            .value(u8::from(is_up));
+        page.metric(
+            "quipu_shared_log_lag_bytes",
+            "Bytes not yet appended to the shared log",
+        )
+        .value(lag);
+        page.metric(
+            "quipu_shared_log_failures_total",
+            "Lost or silent connections to the shared log",
+        )
+        .value(server.global.counters.shared_log_failures);
     }
     page.metric(
         "quipu_home_up",
@@ -190,14 +345,20 @@ fn replication(server: &Server, page: &mut Page) {
     for (site, status) in home_statuses(&server.shards) {
         page.labelled("site", site, u8::from(status == "up"));
     }
-    page.metric("quipu_home_missing", "1 if the cluster has several sites and no home")
-        .value(u8::from(lacks_home(&server.shards)));
+    page.metric(
+        "quipu_home_missing",
+        "1 if the cluster has several sites and no home",
+    )
+    .value(u8::from(lacks_home(&server.shards)));
 }
 
 /// Writes the state of the elected home of each range. A read replica takes no part in elections.
 fn election(server: &Server, page: &mut Page) {
-    page.metric("quipu_election_awaits_voters", "1 while a home is fixed for lack of a third voter")
-        .value(u8::from(awaits_voters(server)));
+    page.metric(
+        "quipu_election_awaits_voters",
+        "1 while a home is fixed for lack of a third voter",
+    )
+    .value(u8::from(awaits_voters(server)));
     let mut all = elections(server);
     all.retain(|election| !election.shard.site.only_reads());
     let mut add = |name, help, value: &dyn Fn(&ShardElection<'_>) -> f64| {
@@ -209,29 +370,65 @@ fn election(server: &Server, page: &mut Page) {
             }
         }
     };
-    add("quipu_election_has_leader", "1 if the site knows a leader", &|it| it.status.leader.is_some().into());
-    add("quipu_election_is_leader", "1 if the site is the leader", &|it| {
-        (it.status.leader == Some(it.shard.site.name())).into()
+    add(
+        "quipu_election_has_leader",
+        "1 if the site knows a leader",
+        &|it| it.status.leader.is_some().into(),
+    );
+    add(
+        "quipu_election_is_leader",
+        "1 if the site is the leader",
+        &|it| (it.status.leader == Some(it.shard.site.name())).into(),
+    );
+    add("quipu_election_term", "The latest term", &|it| {
+        it.status.term.0 as f64
     });
-    add("quipu_election_term", "The latest term", &|it| it.status.term.0 as f64);
-    add("quipu_election_leader_changes_total", "New leaders", &|it| {
-        it.shard.election.leader_changes().0 as f64
+    add(
+        "quipu_election_leader_changes_total",
+        "New leaders",
+        &|it| it.shard.election.leader_changes().0 as f64,
+    );
+    add("quipu_election_voters", "Voters, with witnesses", &|it| {
+        it.status.voters.len() as f64
     });
-    add("quipu_election_voters", "Voters, with witnesses", &|it| it.status.voters.len() as f64);
-    add("quipu_election_spare_voters", "Reachable voters beyond a majority", &|it| it.spare_voters() as f64);
-    add("quipu_election_open_bytes", "Size of the uncommitted proposals", &|it| it.status.open.1 as f64);
-    add("quipu_election_draft_bytes", "Size of the leader's copies of keys", &|it| it.status.draft.1 as f64);
+    add(
+        "quipu_election_spare_voters",
+        "Reachable voters beyond a majority",
+        &|it| it.spare_voters() as f64,
+    );
+    add(
+        "quipu_election_open_bytes",
+        "Size of the uncommitted proposals",
+        &|it| it.status.open.1 as f64,
+    );
+    add(
+        "quipu_election_draft_bytes",
+        "Size of the leader's copies of keys",
+        &|it| it.status.draft.1 as f64,
+    );
 }
 
 fn clocks(shards: &Shards, page: &mut Page) {
     let error = clock_error(shards);
-    page.metric("quipu_clock_ok", "0 while the site ignores its host's clock")
-        .value(u8::from(error.is_none()));
-    page.metric("quipu_clock_skew_seconds", "Time by which the ignored clock is ahead")
-        .value(error.unwrap_or(0) as f64 / 1000.0);
-    page.metric("quipu_clock_faults_total", "Times that the host's clock was found wrong")
-        .value(shards.sum(|shard| shard.site.clock().faults));
-    page.metric("quipu_peer_clock_ok", "0 if the clock of a linked site is wrong");
+    page.metric(
+        "quipu_clock_ok",
+        "0 while the site ignores its host's clock",
+    )
+    .value(u8::from(error.is_none()));
+    page.metric(
+        "quipu_clock_skew_seconds",
+        "Time by which the ignored clock is ahead",
+    )
+    .value(error.unwrap_or(0) as f64 / 1000.0);
+    page.metric(
+        "quipu_clock_faults_total",
+        "Times that the host's clock was found wrong",
+    )
+    .value(shards.sum(|shard| shard.site.clock().faults));
+    page.metric(
+        "quipu_peer_clock_ok",
+        "0 if the clock of a linked site is wrong",
+    );
     for (site, is_wrong) in peer_clocks(shards) {
         page.labelled("site", site.as_str(), u8::from(!is_wrong));
     }
@@ -247,33 +444,50 @@ fn race_counts(shards: &Shards, page: &mut Page) {
         let (mut counts, others) = races::counters(shards, kind);
         *counts.entry("(other)").or_default() += others;
         for (prefix, count) in counts {
-            page.sample(&format!("{{kind=\"{kind}\",prefix=\"{}\"}}", escaped(prefix)), count);
+            page.sample(
+                &format!("{{kind=\"{kind}\",prefix=\"{}\"}}", escaped(prefix)),
+                count,
+            );
         }
     }
-    page.metric("quipu_races_unchecked_total", "Concurrent changes that were not checked for races")
-        .value(races::unchecked(shards));
+    page.metric(
+        "quipu_races_unchecked_total",
+        "Concurrent changes that were not checked for races",
+    )
+    .value(races::unchecked(shards));
 }
 
 /// Returns the other sites, whether each is linked, and its lag in bytes. The worst range counts.
 fn members(shards: &Shards) -> BTreeMap<String, (bool, u64)> {
     let mut all = BTreeMap::new();
     // Read replicas and witnesses have no replication links.
-    for Shard { site, wal, .. } in
-        shards.iter().filter(|shard| !shard.site.only_reads() && !shard.site.is_witness())
+    for Shard { site, wal, .. } in shards
+        .iter()
+        .filter(|shard| !shard.site.only_reads() && !shard.site.is_witness())
     {
-        for name in site.members().into_keys().filter(|name| name != site.name().as_str()) {
+        for name in site
+            .members()
+            .into_keys()
+            .filter(|name| name != site.name().as_str())
+        {
             let peer = site.peer(name.as_str().into());
             let (is_up, lag) = all.entry(name).or_insert((true, 0));
             *is_up &= peer.is_some_and(Peer::is_linked);
             // A member that was not linked since the start may lack the whole WAL.
-            *lag = wal.end().since(peer.map_or(WalOffset::ZERO, Peer::known).max(wal.begin())).max(*lag);
+            *lag = wal
+                .end()
+                .since(peer.map_or(WalOffset::ZERO, Peer::known).max(wal.begin()))
+                .max(*lag);
         }
     }
     all
 }
 
 fn escaped(value: &str) -> String {
-    value.replace('\\', "\\\\").replace('"', "\\\"").replace('\n', "\\n")
+    value
+        .replace('\\', "\\\\")
+        .replace('"', "\\\"")
+        .replace('\n', "\\n")
 }
 
 #[cfg(test)]
@@ -281,7 +495,11 @@ mod tests {
     #[test]
     fn only_this_machine_is_local() {
         let is_local = super::is_local;
-        assert!(is_local("127.0.0.1:5000") && is_local("[::1]:5000") && is_local("[::ffff:127.0.0.1]:5000"));
+        assert!(
+            is_local("127.0.0.1:5000")
+                && is_local("[::1]:5000")
+                && is_local("[::ffff:127.0.0.1]:5000")
+        );
         assert!(!is_local("192.0.2.7:5000") && !is_local("[2001:db8::7]:5000") && !is_local(""));
     }
 

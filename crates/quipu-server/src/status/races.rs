@@ -10,7 +10,12 @@ use crate::server::Shards;
 pub(crate) fn listed(shards: &Shards) -> Vec<Race> {
     let mut all: BTreeMap<(RaceKind, &str), Race> = BTreeMap::new();
     for race in races(shards) {
-        let entry = all.entry((race.kind, &race.prefix)).or_insert_with(|| Race { count: 0, ..race.clone() });
+        let entry = all
+            .entry((race.kind, &race.prefix))
+            .or_insert_with(|| Race {
+                count: 0,
+                ..race.clone()
+            });
         let count = entry.count + race.count;
         if race.time > entry.time {
             entry.clone_from(race);
@@ -43,5 +48,7 @@ pub(super) fn unchecked(shards: &Shards) -> u64 {
 }
 
 fn races(shards: &Shards) -> impl Iterator<Item = &Race> {
-    shards.iter().flat_map(|shard| shard.site.store.races.found.iter())
+    shards
+        .iter()
+        .flat_map(|shard| shard.site.store.races.found.iter())
 }

@@ -27,7 +27,9 @@ pub(crate) fn unreadiness(server: &Server, needs_home: bool) -> Option<String> {
     // A range that is moving here has another holder meanwhile.
     let serving = || shards.iter().filter(|shard| !shard.site.is_loading());
     if let Some(name) = serving().find_map(|shard| shard.lag.site_ahead()) {
-        return Some(format!("LOADING this site is catching up with {name}, so its reads would be stale"));
+        return Some(format!(
+            "LOADING this site is catching up with {name}, so its reads would be stale"
+        ));
     }
     if serving().any(|shard| shard.lag.is_starting() || is_behind_shared_log(shard)) {
         return Some("LOADING this site is catching up with the shared log".to_owned());
@@ -43,20 +45,32 @@ pub(crate) fn unreadiness(server: &Server, needs_home: bool) -> Option<String> {
 
 /// The home is never behind in this sense, because some site must keep its clients.
 fn is_behind_shared_log(shard: &Shard) -> bool {
-    shard.nats().is_some_and(|session| session.engine.is_behind())
+    shard
+        .nats()
+        .is_some_and(|session| session.engine.is_behind())
         && shard.deciding_site() != Some(shard.site.name())
 }
 
 fn serves_some_key(shard: &Shard) -> bool {
-    shard.site.store.homes.modes().any(|(prefix, mode)| mode != Mode::Strong || has_home(shard, prefix))
+    shard
+        .site
+        .store
+        .homes
+        .modes()
+        .any(|(prefix, mode)| mode != Mode::Strong || has_home(shard, prefix))
 }
 
 /// Returns true if the home of a prefix decides for the clients of this site, or there is none.
 fn has_home(Shard { site, election, .. }: &Shard, prefix: &[u8]) -> bool {
-    let Some((_, home)) = site.store.homes.home_of(prefix) else { return true };
+    let Some((_, home)) = site.store.homes.home_of(prefix) else {
+        return true;
+    };
     // Commands wait for a short election. Before the first leader, nothing shows that it will be short.
-    let has_had_leader =
-        || election.latest_leader().is_some() || site.election().is_some_and(|it| it.leader.is_some());
-    site.home_states().get(home.site.as_str()).is_none_or(|state| *state == HomeState::Up)
+    let has_had_leader = || {
+        election.latest_leader().is_some() || site.election().is_some_and(|it| it.leader.is_some())
+    };
+    site.home_states()
+        .get(home.site.as_str())
+        .is_none_or(|state| *state == HomeState::Up)
         && (home.site != ELECTED || has_had_leader())
 }

@@ -175,8 +175,10 @@ impl Disk {
         let (jobs, inbox) = channel();
         let (compactor_jobs, compactor_inbox) = channel();
         let directory = writer.files().clone();
-        let (sender, progress) =
-            watch::channel(DiskProgress { done: writer.end(), ..DiskProgress::default() });
+        let (sender, progress) = watch::channel(DiskProgress {
+            done: writer.end(),
+            ..DiskProgress::default()
+        });
         let state = Arc::new(DiskState {
             watermark: Watermark::create(&directory.0, writer.synced()),
             progress: sender,
@@ -194,7 +196,13 @@ impl Disk {
         state.set_problem(problem.map(ToString::to_string));
         let worker = WalThread::new(Arc::clone(&state), fsync);
         spawn_thread(move || worker.run(&inbox));
-        let disk = Self { jobs, compactor_jobs, state, progress, fsync };
+        let disk = Self {
+            jobs,
+            compactor_jobs,
+            state,
+            progress,
+            fsync,
+        };
         let compactor = Compactor::new(directory, snapshot, &disk);
         spawn_thread(move || compactor.run(&compactor_inbox));
         if problem.is_some() {
@@ -207,7 +215,9 @@ impl Disk {
     /// Appends records to the WAL, emptying the buffer. `is_urgent` means that a client waits for it.
     pub(crate) fn append(&self, records: &mut Rope, is_urgent: bool) {
         let state = &self.state;
-        state.sent.fetch_add(records.len() as u64, Ordering::Relaxed);
+        state
+            .sent
+            .fetch_add(records.len() as u64, Ordering::Relaxed);
         // A write would wait for a sync that is running. The thread also repeats what fails.
         let is_idle = self.fsync != Fsync::Always && state.busy.load(Ordering::Acquire) == 0;
         let is_written = is_idle
@@ -315,7 +325,11 @@ impl Disk {
     /// Returns the part of the WAL that is as durable as configured.
     pub(crate) fn durable(&self) -> DiskProgress {
         let progress = *self.progress.borrow();
-        let done = if self.fsync == Fsync::Always { progress.done } else { self.written() };
+        let done = if self.fsync == Fsync::Always {
+            progress.done
+        } else {
+            self.written()
+        };
         DiskProgress { done, ..progress }
     }
 
@@ -333,7 +347,11 @@ impl Disk {
             if timeout(POLL_INTERVAL, wait.recv()).await.is_ok() {
                 return true;
             }
-            refused = if self.has_problem() { refused + POLL_INTERVAL } else { Duration::ZERO };
+            refused = if self.has_problem() {
+                refused + POLL_INTERVAL
+            } else {
+                Duration::ZERO
+            };
         }
         false
     }
@@ -369,7 +387,14 @@ struct WalThread {
 
 impl WalThread {
     fn new(state: Arc<DiskState>, fsync: Fsync) -> Self {
-        Self { state, fsync, synced: instant(), is_urgent: false, was_full: false, syncing: None }
+        Self {
+            state,
+            fsync,
+            synced: instant(),
+            is_urgent: false,
+            was_full: false,
+            syncing: None,
+        }
     }
 
     fn run(mut self, inbox: &Receiver<DiskJob>) {
@@ -452,8 +477,14 @@ impl WalThread {
     fn confirm(&mut self) {
         self.is_urgent = false;
         let synced = self.state.synced.load(Ordering::Relaxed);
-        let new = DiskProgress { done: self.written(), synced, is_stuck: false };
-        self.state.progress.send_if_modified(|progress| std::mem::replace(progress, new) != new);
+        let new = DiskProgress {
+            done: self.written(),
+            synced,
+            is_stuck: false,
+        };
+        self.state
+            .progress
+            .send_if_modified(|progress| std::mem::replace(progress, new) != new);
     }
 
     /// Syncs everything that was written. If that fails, it is written again to a new file.
@@ -469,7 +500,9 @@ impl WalThread {
     }
 
     fn sync_in_background(&mut self) {
-        let Some(sync) = self.state.write(WalWriter::begin_sync) else { return };
+        let Some(sync) = self.state.write(WalWriter::begin_sync) else {
+            return;
+        };
         self.synced = instant();
         let state = Arc::clone(&self.state);
         state.busy.fetch_add(1, Ordering::Relaxed);
@@ -482,7 +515,10 @@ impl WalThread {
 
     /// Records the result of the running sync, if it has ended or `is_needed`.
     fn end_sync(&mut self, is_needed: bool) {
-        if let Some(syncing) = self.syncing.take_if(|syncing| is_needed || syncing.is_finished()) {
+        if let Some(syncing) = self
+            .syncing
+            .take_if(|syncing| is_needed || syncing.is_finished())
+        {
             let synced = syncing.join().expect("a sync does not panic");
             self.record_sync(synced);
         }
@@ -499,17 +535,24 @@ impl WalThread {
     }
 
     /// Retries until the work succeeds, and reports the error meanwhile.
-    #[expect(clippy::disallowed_methods, reason = "the disk's thread has nothing else to do")]
+    #[expect(
+        clippy::disallowed_methods,
+        reason = "the disk's thread has nothing else to do"
+    )]
     fn retry(&mut self, mut work: impl FnMut(&mut Self) -> io::Result<()>) {
         while let Err(error) = work(self) {
             lock(&self.state.status).errors += 1;
             self.state.set_problem(Some(error.to_string()));
-            self.state.progress.send_modify(|progress| progress.is_stuck = true);
+            self.state
+                .progress
+                .send_modify(|progress| progress.is_stuck = true);
             std::thread::sleep(RETRY_DELAY);
         }
         if self.state.has_problem.load(Ordering::Relaxed) {
             self.state.set_problem(None);
-            self.state.progress.send_modify(|progress| progress.is_stuck = false);
+            self.state
+                .progress
+                .send_modify(|progress| progress.is_stuck = false);
         }
     }
 }

@@ -28,14 +28,22 @@ impl Files for Directory {
     fn open(&self, name: &str) -> io::Result<OpenFile> {
         let path = self.0.join(name);
         // A backup can be read-only.
-        let file = OpenOptions::new().read(true).append(true).open(&path).or_else(|_| fs::File::open(&path));
+        let file = OpenOptions::new()
+            .read(true)
+            .append(true)
+            .open(&path)
+            .or_else(|_| fs::File::open(&path));
         Ok(OpenFile(Arc::new(file?)))
     }
 
     fn create(&self, name: &str) -> io::Result<OpenFile> {
         // A new file has no errors from the past.
         self.remove(name)?;
-        let file = OpenOptions::new().read(true).append(true).create_new(true).open(self.0.join(name))?;
+        let file = OpenOptions::new()
+            .read(true)
+            .append(true)
+            .create_new(true)
+            .open(self.0.join(name))?;
         Ok(OpenFile(Arc::new(file)))
     }
 
@@ -75,7 +83,11 @@ impl File for OpenFile {
     fn mark(&self) -> io::Result<u128> {
         let about = self.0.metadata()?;
         // A file system can use the number of a deleted file again.
-        let born = about.created().ok().and_then(|time| time.duration_since(UNIX_EPOCH).ok());
-        Ok(u128::from(about.ino()) << 64 | born.map_or(0, |time| time.as_nanos() & u128::from(u64::MAX)))
+        let born = about
+            .created()
+            .ok()
+            .and_then(|time| time.duration_since(UNIX_EPOCH).ok());
+        Ok(u128::from(about.ino()) << 64
+            | born.map_or(0, |time| time.as_nanos() & u128::from(u64::MAX)))
     }
 }

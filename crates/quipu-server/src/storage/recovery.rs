@@ -44,7 +44,11 @@ pub(crate) struct Recovered {
     pub(crate) notes: Vec<String>,
 }
 
-pub(crate) fn recover(config: &Config, dir: &Path, incarnation: u64) -> Result<Recovered, StartError> {
+pub(crate) fn recover(
+    config: &Config,
+    dir: &Path,
+    incarnation: u64,
+) -> Result<Recovered, StartError> {
     fs::create_dir_all(dir).map_err(unusable(dir))?;
     let lock = lock(dir)?;
     let has_open_metrics = has_open_metrics(dir) && config.http.metrics.is_none();
@@ -55,8 +59,13 @@ pub(crate) fn recover(config: &Config, dir: &Path, incarnation: u64) -> Result<R
     if has_lost_manifest(&files).map_err(unusable(dir))? {
         return Err(unreadable(OpenError::Missing("folder".to_owned())));
     }
-    let Found { mut content, tail, lacks_snapshot, is_torn, mut notes } =
-        open(&files, me, incarnation).map_err(unreadable)?;
+    let Found {
+        mut content,
+        tail,
+        lacks_snapshot,
+        is_torn,
+        mut notes,
+    } = open(&files, me, incarnation).map_err(unreadable)?;
     if lacks_snapshot && config.peers.is_empty() {
         return Err(StartError::LacksSnapshot(dir.to_path_buf()));
     }
@@ -66,7 +75,9 @@ pub(crate) fn recover(config: &Config, dir: &Path, incarnation: u64) -> Result<R
     if is_torn {
         // The writer removes the evidence.
         let marked = data_dir::mark_behind(&files, true);
-        marked.or_else(|error| if is_full(&error) { Ok(()) } else { Err(error) }).map_err(unusable(dir))?;
+        marked
+            .or_else(|error| if is_full(&error) { Ok(()) } else { Err(error) })
+            .map_err(unusable(dir))?;
     }
     let snapshot = tail.snapshot;
     let mut writer = WalWriter::new(files.clone(), tail);
@@ -84,7 +95,10 @@ pub(crate) fn recover(config: &Config, dir: &Path, incarnation: u64) -> Result<R
         Err(error) => return Err(unusable(dir)(error)),
     }
     if let lost @ 1.. = Watermark::read(dir).saturating_sub(writer.end()) {
-        content.store.directories.set_own(data_dir::renumber(&files, new).map_err(unusable(dir))?);
+        content
+            .store
+            .directories
+            .set_own(data_dir::renumber(&files, new).map_err(unusable(dir))?);
         notes.push(format!(
             "the write-ahead log has lost {lost} bytes that were on disk: the site fetches them from the others, \
              and votes only after a leader has added it again"
@@ -96,7 +110,16 @@ pub(crate) fn recover(config: &Config, dir: &Path, incarnation: u64) -> Result<R
     let end = writer.end();
     let disk = Disk::start(writer, snapshot, config.fsync, problem.as_ref());
     let wal = FileWal::new(files, WalOffset(end), disk);
-    Ok(Recovered { content, wal, site, previous_name, lock, has_open_metrics, is_behind, notes })
+    Ok(Recovered {
+        content,
+        wal,
+        site,
+        previous_name,
+        lock,
+        has_open_metrics,
+        is_behind,
+        notes,
+    })
 }
 
 /// Returns true if the manifest was deleted. Without it, a lost end of the WAL would not be noticed. A
@@ -142,7 +165,9 @@ fn unusable(path: &Path) -> impl FnOnce(io::Error) -> StartError {
 }
 
 fn check_empty(dir: &Path) -> io::Result<()> {
-    fs::read_dir(dir)?.next().map_or(Ok(()), |_| Err(io::Error::other("the directory is not empty")))
+    fs::read_dir(dir)?.next().map_or(Ok(()), |_| {
+        Err(io::Error::other("the directory is not empty"))
+    })
 }
 
 /// Locks a directory, so that no other program uses it.
@@ -168,9 +193,14 @@ pub fn repair(
 ) -> Result<Repaired, StartError> {
     fs::metadata(damaged.join("lock")).map_err(unusable(damaged))?;
     let _lock = lock(damaged)?;
-    fs::create_dir_all(new).and_then(|()| check_empty(new)).map_err(unusable(new))?;
+    fs::create_dir_all(new)
+        .and_then(|()| check_empty(new))
+        .map_err(unusable(new))?;
     let from = Directory(damaged.to_path_buf());
-    let name = site.map(str::to_owned).or_else(|| read_name(&from).ok().flatten()).unwrap_or_default();
+    let name = site
+        .map(str::to_owned)
+        .or_else(|| read_name(&from).ok().flatten())
+        .unwrap_or_default();
     let me = alone.then(|| ReplicaId::new(NodeName::new(&name), fastrand::u64(1..)));
     let unreadable = |error| StartError::Directory(damaged.to_path_buf(), error);
     data_dir::repair(&from, &Directory(new.to_path_buf()), site, me, progress).map_err(unreadable)
@@ -181,24 +211,39 @@ pub fn repair(
 /// # Errors
 /// [`StartError`] if a directory cannot be used.
 pub fn backup(data: &Path, to: &Path, mut progress: impl FnMut(u64)) -> Result<u64, StartError> {
-    let names = Directory(data.to_path_buf()).list().map_err(unusable(data))?;
+    let names = Directory(data.to_path_buf())
+        .list()
+        .map_err(unusable(data))?;
     let files = |begin| names.iter().filter(move |name| name.starts_with(begin));
     let is_sharded = files("range-").next().is_some();
     if !is_sharded && !data.join("site").exists() {
-        return Err(unusable(data)(io::Error::other("this is not a data directory of `quipu serve`")));
+        return Err(unusable(data)(io::Error::other(
+            "this is not a data directory of `quipu serve`",
+        )));
     }
     let mut size = 0;
     let mut copy = || {
         // The directory has all data, and the users.
-        fs::DirBuilder::new().recursive(true).mode(0o700).create(to)?;
+        fs::DirBuilder::new()
+            .recursive(true)
+            .mode(0o700)
+            .create(to)?;
         check_empty(to)?;
         if !is_sharded {
-            return data_dir::backup(&Directory(data.into()), &Directory(to.into()), &mut progress);
+            return data_dir::backup(
+                &Directory(data.into()),
+                &Directory(to.into()),
+                &mut progress,
+            );
         }
         for range in files("range-") {
             fs::create_dir(to.join(range))?;
             let progress = |bytes| progress(size + bytes);
-            size += data_dir::backup(&Directory(data.join(range)), &Directory(to.join(range)), progress)?;
+            size += data_dir::backup(
+                &Directory(data.join(range)),
+                &Directory(to.join(range)),
+                progress,
+            )?;
         }
         for held in files("held-") {
             fs::copy(data.join(held), to.join(held))?;
@@ -215,7 +260,10 @@ pub(crate) fn save_name(dir: &Path, name: &str) -> Result<(), StartError> {
 
 /// Returns the site's name: the configured one, the one in the directory, or `site-` and random digits. Also
 /// returns the directory's previous name, if it is another one.
-fn site_name(config: &Config, directory: &Directory) -> Result<(String, Option<String>), StartError> {
+fn site_name(
+    config: &Config,
+    directory: &Directory,
+) -> Result<(String, Option<String>), StartError> {
     let known = match (read_name(directory), &config.site) {
         (Err(_), Some(_)) => None,
         (known, _) => known.map_err(|error| StartError::Directory(directory.0.clone(), error))?,

@@ -93,13 +93,17 @@ impl FileWal {
     /// Frees frames in memory that are on disk: those before `needed`, and the oldest if there are too many.
     pub(crate) fn free_frames(&mut self, needed: WalOffset) {
         let synced = self.synced();
-        while let Some(&CachedFrame { next, ref frame, .. }) = self.recent.front()
+        while let Some(&CachedFrame {
+            next, ref frame, ..
+        }) = self.recent.front()
             && next <= synced
             && (next <= needed || self.cached_bytes() > MAX_CACHED)
         {
             self.recent_bytes -= frame.bytes.memory();
-            self.shared_bytes -=
-                self.shared.pop_front_if(|(end, _)| *end == next).map_or(0, |(_, length)| length);
+            self.shared_bytes -= self
+                .shared
+                .pop_front_if(|(end, _)| *end == next)
+                .map_or(0, |(_, length)| length);
             self.recent.pop_front();
         }
         self.read.take_if(|cached| cached.next <= needed);
@@ -113,20 +117,34 @@ impl FileWal {
         let synced = self.synced();
         let unsynced = self.end.since(synced + self.shared_after(synced) as u64);
         let unsynced = usize::try_from(unsynced.max(self.disk.memory())).unwrap_or(0);
-        let frames = self.recent_bytes + self.read.as_ref().map_or(0, |read| read.frame.bytes.memory());
-        self.unwritten.memory() + self.recent.capacity() * size_of::<CachedFrame>() + frames + unsynced
+        let frames = self.recent_bytes
+            + self
+                .read
+                .as_ref()
+                .map_or(0, |read| read.frame.bytes.memory());
+        self.unwritten.memory()
+            + self.recent.capacity() * size_of::<CachedFrame>()
+            + frames
+            + unsynced
     }
 
     /// Returns the keys that frames change which the operating system does not have.
     pub(crate) fn unwritten_keys(&self) -> BTreeSet<Vec<u8>> {
         let written = self.written();
         let frames = self.recent.iter().filter(|cached| cached.next > written);
-        frames.flat_map(|cached| keys_of(&cached.frame.bytes).0).collect()
+        frames
+            .flat_map(|cached| keys_of(&cached.frame.bytes).0)
+            .collect()
     }
 
     pub(crate) fn drop_before(&mut self, until: WalOffset) {
         self.refresh_segments();
-        let count = self.segments.iter().skip(1).take_while(|next| **next <= until.0).count();
+        let count = self
+            .segments
+            .iter()
+            .skip(1)
+            .take_while(|next| **next <= until.0)
+            .count();
         if count > 0 {
             self.segments.drain(..count);
             self.disk.drop_before(until.0);
@@ -141,7 +159,12 @@ impl FileWal {
 
     /// Returns the length of the shared values in the recent frames after a position.
     fn shared_after(&self, position: WalOffset) -> usize {
-        self.shared.iter().rev().take_while(|(end, _)| *end > position).map(|(_, length)| length).sum()
+        self.shared
+            .iter()
+            .rev()
+            .take_while(|(end, _)| *end > position)
+            .map(|(_, length)| length)
+            .sum()
     }
 
     /// Lists the segments again. Some that this side no longer needs may not be deleted yet.
@@ -152,17 +175,28 @@ impl FileWal {
     }
 
     fn entry(&mut self, position: WalOffset, extent: Extent) -> Option<Entry<'_>> {
-        let at = self.recent.binary_search_by_key(&position, |cached| cached.position);
+        let at = self
+            .recent
+            .binary_search_by_key(&position, |cached| cached.position);
         if at.is_err() {
             // The previous frame can be large too, so it goes first.
-            self.read.take_if(|cached| cached.position != position || cached.extent < extent);
+            self.read
+                .take_if(|cached| cached.position != position || cached.extent < extent);
             if self.read.is_none() {
                 self.read = Some(self.read_file(position, extent).ok()?);
             }
         }
 
-        let cached = if let Ok(at) = at { self.recent.get(at) } else { self.read.as_ref() };
-        cached.map(|cached| Entry { frame: &cached.frame, since: cached.since, next: cached.next })
+        let cached = if let Ok(at) = at {
+            self.recent.get(at)
+        } else {
+            self.read.as_ref()
+        };
+        cached.map(|cached| Entry {
+            frame: &cached.frame,
+            since: cached.since,
+            next: cached.next,
+        })
     }
 
     fn read_file(&mut self, position: WalOffset, extent: Extent) -> io::Result<CachedFrame> {
@@ -170,16 +204,23 @@ impl FileWal {
             // The position may be in a file that is newer than the known segments.
             self.refresh_segments();
             self.open = None;
-            self.read_from_known(position, extent).or_else(|error| match extent {
-                // The beginning of a frame with very many changes is no valid frame.
-                Extent::Header => self.read_from_known(position, Extent::Whole),
-                Extent::Whole => Err(error),
-            })
+            self.read_from_known(position, extent)
+                .or_else(|error| match extent {
+                    // The beginning of a frame with very many changes is no valid frame.
+                    Extent::Header => self.read_from_known(position, Extent::Whole),
+                    Extent::Whole => Err(error),
+                })
         })
     }
 
     fn read_from_known(&mut self, position: WalOffset, extent: Extent) -> io::Result<CachedFrame> {
-        let base = self.segments.iter().rev().find(|base| **base <= position.0).copied().unwrap_or(0);
+        let base = self
+            .segments
+            .iter()
+            .rev()
+            .find(|base| **base <= position.0)
+            .copied()
+            .unwrap_or(0);
         let (_, file) = match &mut self.open {
             Some(open) if open.0 == base => open,
             other => other.insert((base, self.directory.open(&file_name("log", base))?)),
@@ -190,14 +231,24 @@ impl FileWal {
         };
 
         let (frame, size, extent) = match record {
-            SkimmedRecord::Beginning { content, size } => (Frame::from_bytes(content), size, Extent::Header),
+            SkimmedRecord::Beginning { content, size } => {
+                (Frame::from_bytes(content), size, Extent::Header)
+            }
             SkimmedRecord::Whole(bytes) => {
-                let [record] = records(&bytes).0[..] else { return Err(io::ErrorKind::InvalidData.into()) };
+                let [record] = records(&bytes).0[..] else {
+                    return Err(io::ErrorKind::InvalidData.into());
+                };
                 (Frame::from_bytes(record), bytes.len() as u64, Extent::Whole)
             }
         };
         let frame = frame.map_err(io::Error::other)?;
-        Ok(CachedFrame { position, next: position + size, since: SteadyTime::ZERO, frame, extent })
+        Ok(CachedFrame {
+            position,
+            next: position + size,
+            since: SteadyTime::ZERO,
+            frame,
+            extent,
+        })
     }
 }
 

@@ -81,7 +81,11 @@ pub(super) struct Decision {
 
 impl Adversary {
     pub(super) fn new() -> Self {
-        Self { order: Order::new(), keys: BTreeMap::new(), callers: BTreeMap::new() }
+        Self {
+            order: Order::new(),
+            keys: BTreeMap::new(),
+            callers: BTreeMap::new(),
+        }
     }
 
     /// Carries out one request. None if the store does not know such a request, or will not carry it out.
@@ -93,10 +97,16 @@ impl Adversary {
         observing: bool,
     ) -> Served {
         let Some(decision) = self.decide(caller, request, intent) else {
-            return Served { answer: None, observation: None };
+            return Served {
+                answer: None,
+                observation: None,
+            };
         };
         let observation = observing.then(|| Box::new(self.observe(request, &decision)));
-        Served { answer: Some(decision.answer), observation }
+        Served {
+            answer: Some(decision.answer),
+            observation,
+        }
     }
 
     /// Finds the operation's place in the order, and puts it there.
@@ -146,7 +156,11 @@ impl Adversary {
             stands.refused = here.answer.is_err();
         }
         self.callers.insert(caller, stands);
-        Decision { answer: here.answer, place, changed }
+        Decision {
+            answer: here.answer,
+            place,
+            changed,
+        }
     }
 
     /// After every operation on the key so far; if refused there, after every operation at all.
@@ -169,11 +183,21 @@ impl Adversary {
         stands.place = place;
         stands.refused = false;
         self.callers.insert(caller, stands);
-        Decision { answer: verdict.answer, place, changed }
+        Decision {
+            answer: verdict.answer,
+            place,
+            changed,
+        }
     }
 
     /// Limits refusals: an old state may not repeatedly refuse a swap that the newest state would accept.
-    fn refuses_too_long(&self, key: &Value, stands: &Caller, request: &KvRequest, here: &Verdict) -> bool {
+    fn refuses_too_long(
+        &self,
+        key: &Value,
+        stands: &Caller,
+        request: &KvRequest,
+        here: &Verdict,
+    ) -> bool {
         let KvRequest::CompareAndSwap { .. } = request else {
             return false;
         };
@@ -194,12 +218,17 @@ impl Adversary {
             return None;
         }
         let history = self.keys.get(key)?;
-        let (earlier, later) = history.puts.split_at(self.puts_until(history, stands.place));
+        let (earlier, later) = history
+            .puts
+            .split_at(self.puts_until(history, stands.place));
         let (_, ended) = later.split_last()?;
         if earlier.last().is_some_and(|put| put.to == *from) {
             return Some(stands.place);
         }
-        ended.iter().find(|put| put.to == *from).map(|put| put.place)
+        ended
+            .iter()
+            .find(|put| put.to == *from)
+            .map(|put| put.place)
     }
 
     /// Takes the key in the past and immediately records that it is given back there.
@@ -219,9 +248,17 @@ impl Adversary {
         self.record(caller, back, request, Some(from.clone()));
         stands.place = place;
         stands.refused = false;
-        stands.debt = Some(Debt { key: key.clone(), owed: from.clone(), place: back });
+        stands.debt = Some(Debt {
+            key: key.clone(),
+            owed: from.clone(),
+            place: back,
+        });
         self.callers.insert(caller, stands);
-        Some(Decision { answer: Ok(Answer::Swapped), place, changed: true })
+        Some(Decision {
+            answer: Ok(Answer::Swapped),
+            place,
+            changed: true,
+        })
     }
 
     /// With an open debt, every operation of the caller comes before the payment, or is the payment.
@@ -247,14 +284,22 @@ impl Adversary {
             stands.refused = false;
             stands.debt = None;
             self.callers.insert(caller, stands);
-            return Some(Decision { answer: here.answer, place, changed: true });
+            return Some(Decision {
+                answer: here.answer,
+                place,
+                changed: true,
+            });
         }
         let lawful = self.is_unseen_after(key, stands.place);
         lawful.then(|| self.place_here(caller, stands, request, here, true))
     }
 
     fn caller(&self, caller: Endpoint) -> Caller {
-        let newcomer = || Caller { place: Order::START, refused: false, debt: None };
+        let newcomer = || Caller {
+            place: Order::START,
+            refused: false,
+            debt: None,
+        };
         self.callers.get(&caller).cloned().unwrap_or_else(newcomer)
     }
 
@@ -286,7 +331,10 @@ impl Adversary {
             return true;
         };
         let label = |place: Option<Place>| place.map_or(u64::MAX, |place| self.order.label(place));
-        let put = history.puts.get(self.puts_until(history, place)).map(|put| put.place);
+        let put = history
+            .puts
+            .get(self.puts_until(history, place))
+            .map(|put| put.place);
         let look = history.looks.get(self.looks_until(history, place)).copied();
         // A swap is both a put and a look, at one place.
         look.is_none() && put.is_none() || label(put) < label(look)
@@ -295,13 +343,17 @@ impl Adversary {
     /// The number of puts at or before `place`.
     fn puts_until(&self, history: &History, place: Place) -> usize {
         let label = self.order.label(place);
-        history.puts.partition_point(|put| self.order.label(put.place) <= label)
+        history
+            .puts
+            .partition_point(|put| self.order.label(put.place) <= label)
     }
 
     /// The number of looks at or before `place`.
     fn looks_until(&self, history: &History, place: Place) -> usize {
         let label = self.order.label(place);
-        history.looks.partition_point(|look| self.order.label(*look) <= label)
+        history
+            .looks
+            .partition_point(|look| self.order.label(*look) <= label)
     }
 
     /// Records an operation and the value that it put under its key.
@@ -315,7 +367,10 @@ impl Adversary {
         let Some(history) = self.keys.get(key) else {
             return;
         };
-        let (puts, looks) = (self.puts_until(history, place), self.looks_until(history, place));
+        let (puts, looks) = (
+            self.puts_until(history, place),
+            self.looks_until(history, place),
+        );
         if let Some(history) = self.keys.get_mut(key) {
             if let Some(to) = put {
                 history.puts.insert(puts, Put { place, by, to });
@@ -337,7 +392,9 @@ impl Adversary {
                 .map(|put| (self.order.label(put.place), &put.to))
                 .filter(|(label, _)| *label != here)
         };
-        let held = others().find(|(label, _)| *label < here).map(|(_, value)| value.clone());
+        let held = others()
+            .find(|(label, _)| *label < here)
+            .map(|(_, value)| value.clone());
         let latest = others().next().map(|(_, value)| value.clone());
         let mut changes: Vec<(u64, StoreChange)> = Vec::new();
         for (key, history) in &self.keys {

@@ -15,7 +15,10 @@ struct Recorded {
 
 impl Recorded {
     fn new() -> Self {
-        Self { store: Adversary::new(), done: Vec::new() }
+        Self {
+            store: Adversary::new(),
+            done: Vec::new(),
+        }
     }
 
     fn ask(
@@ -36,7 +39,8 @@ impl Recorded {
     }
 
     fn does(&mut self, caller: Endpoint, request: &KvRequest) -> Result<Answer, KvError> {
-        self.ask(caller, request, Intent::Unknown).expect("without debts, everything is answered")
+        self.ask(caller, request, Intent::Unknown)
+            .expect("without debts, everything is answered")
     }
 
     fn reads(&mut self, caller: Endpoint, key: &str) -> Option<i64> {
@@ -48,8 +52,15 @@ impl Recorded {
 
     /// Checks that the store's own order explains every answer.
     fn check(mut self) -> Result<(), String> {
-        self.done.sort_by_key(|(place, _)| self.store.order.label(*place));
-        explains(&self.done.into_iter().map(|(_, done)| done).collect::<Vec<_>>())
+        self.done
+            .sort_by_key(|(place, _)| self.store.order.label(*place));
+        explains(
+            &self
+                .done
+                .into_iter()
+                .map(|(_, done)| done)
+                .collect::<Vec<_>>(),
+        )
     }
 }
 
@@ -62,8 +73,14 @@ fn every_answer_is_explained_by_one_order_of_all_operations() {
         for step in 0..rng.below(60) {
             let caller = Endpoint::Node(u16::try_from(rng.below(callers)).unwrap());
             let key = ["a", "b", "c"][rng.index(usize::try_from(keys).unwrap())];
-            let mut value =
-                || i64::try_from(if rng.chance(0.2) { 1000 + step } else { rng.below(values) }).unwrap();
+            let mut value = || {
+                i64::try_from(if rng.chance(0.2) {
+                    1000 + step
+                } else {
+                    rng.below(values)
+                })
+                .unwrap()
+            };
             let (from, to) = (value(), value());
             let request = match rng.below(4) {
                 0 => read(key),
@@ -88,7 +105,11 @@ struct Locker {
 
 impl Locker {
     fn go_on(&mut self, store: &mut Recorded) {
-        let intent = if self.adds { Intent::Unknown } else { Intent::ReadsOnly };
+        let intent = if self.adds {
+            Intent::Unknown
+        } else {
+            Intent::ReadsOnly
+        };
         match self.step {
             0 => {
                 self.attempts += 1;
@@ -104,7 +125,10 @@ impl Locker {
                 self.step = if self.adds { 2 } else { 3 };
             }
             2 => {
-                store.ask(self.me, &write("sum", self.sum + 1), intent).unwrap().unwrap();
+                store
+                    .ask(self.me, &write("sum", self.sum + 1), intent)
+                    .unwrap()
+                    .unwrap();
                 self.step = 3;
             }
             _ => {
@@ -124,8 +148,13 @@ fn locks_taken_in_the_past_are_explained_too_and_make_reads_stale() {
         let mut rng = Rng::new(seed);
         let mut store = Recorded::new();
         store.does(N0, &create("lock", 0, 0)).unwrap();
-        let locker =
-            |number| Locker { me: Endpoint::Node(number), adds: false, step: 0, sum: 0, attempts: 0 };
+        let locker = |number| Locker {
+            me: Endpoint::Node(number),
+            adds: false,
+            step: 0,
+            sum: 0,
+            attempts: 0,
+        };
         let mut lockers = [locker(0), locker(1), locker(2)];
         let (mut written, mut turn) = (0, 0);
         for _ in 0..200 {
@@ -140,7 +169,10 @@ fn locks_taken_in_the_past_are_explained_too_and_make_reads_stale() {
             match (locker.step, locker.adds) {
                 (3, false) => stale += u32::from(locker.sum < known),
                 (3, true) => {
-                    assert_eq!(locker.sum, written, "seed {seed}: an add under the lock is never lost");
+                    assert_eq!(
+                        locker.sum, written,
+                        "seed {seed}: an add under the lock is never lost"
+                    );
                     written += 1;
                 }
                 _ => {}
@@ -162,10 +194,18 @@ fn in_debt_what_cannot_be_placed_in_the_past_is_not_done() {
     for caller in [N0, N1] {
         store.does(caller, &create("lock", 0, 0)).unwrap();
     }
-    for request in [cas("lock", 0, 1), read("sum"), write("sum", 5), cas("lock", 1, 0)] {
+    for request in [
+        cas("lock", 0, 1),
+        read("sum"),
+        write("sum", 5),
+        cas("lock", 1, 0),
+    ] {
         store.does(N0, &request).ok();
     }
-    assert_eq!(store.ask(N1, &cas("lock", 0, 1), Intent::ReadsOnly), Some(Ok(Answer::Swapped)));
+    assert_eq!(
+        store.ask(N1, &cas("lock", 0, 1), Intent::ReadsOnly),
+        Some(Ok(Answer::Swapped))
+    );
     assert_eq!(store.reads(N1, "sum"), None, "the sum is not there yet");
     assert_eq!(store.ask(N1, &write("sum", 7), Intent::ReadsOnly), None);
     assert_eq!(store.ask(N1, &cas("lock", 1, 2), Intent::ReadsOnly), None);
@@ -212,7 +252,11 @@ fn a_change_that_nobody_saw_before_it_was_overwritten_does_not_count() {
     store.does(N0, &write("sum", 5)).unwrap();
     store.does(N0, &write("fence", 1)).unwrap();
     store.does(N1, &write("fence", 2)).unwrap();
-    assert_eq!(store.reads(N1, "sum"), None, "n1's fence may stand before n0's, which overwrote it");
+    assert_eq!(
+        store.reads(N1, "sum"),
+        None,
+        "n1's fence may stand before n0's, which overwrote it"
+    );
     assert_eq!(store.check(), Ok(()));
 }
 
@@ -223,7 +267,11 @@ fn a_fence_whose_old_value_the_writer_has_seen_works() {
     store.does(N0, &write("sum", 5)).unwrap();
     store.does(N0, &create("fence", 0, 1)).unwrap();
     store.does(N1, &write("fence", 2)).unwrap();
-    assert_eq!(store.reads(N1, "sum"), Some(5), "n0 saw that n1 had not written yet");
+    assert_eq!(
+        store.reads(N1, "sum"),
+        Some(5),
+        "n0 saw that n1 had not written yet"
+    );
     assert_eq!(store.check(), Ok(()));
 }
 
@@ -232,13 +280,23 @@ fn a_refused_swap_brings_the_caller_to_the_newest_state() {
     let mut store = Recorded::new();
     store.does(N0, &create("sum", 0, 0)).unwrap();
     assert_eq!(store.reads(N1, "sum"), None, "the oldest state is empty");
-    assert_eq!(store.does(N1, &cas("sum", 7, 8)), Err(KvError::PreconditionFailed));
+    assert_eq!(
+        store.does(N1, &cas("sum", 7, 8)),
+        Err(KvError::PreconditionFailed)
+    );
     for sum in 0..40 {
         store.does(N0, &cas("sum", sum, sum + 1)).unwrap();
     }
     assert_eq!(store.reads(N1, "sum"), Some(0), "as old as lawful");
-    assert_eq!(store.does(N1, &cas("sum", 0, 1)), Err(KvError::PreconditionFailed));
-    assert_eq!(store.reads(N1, "sum"), Some(40), "after a refusal, the newest");
+    assert_eq!(
+        store.does(N1, &cas("sum", 0, 1)),
+        Err(KvError::PreconditionFailed)
+    );
+    assert_eq!(
+        store.reads(N1, "sum"),
+        Some(40),
+        "after a refusal, the newest"
+    );
     assert_eq!(store.check(), Ok(()));
 }
 
@@ -246,9 +304,16 @@ fn a_refused_swap_brings_the_caller_to_the_newest_state() {
 fn an_old_state_does_not_refuse_twice() {
     let mut store = Recorded::new();
     store.does(N0, &write("lock", 1)).unwrap();
-    assert_eq!(store.does(N1, &cas("lock", 0, 1)), Err(KvError::PreconditionFailed));
+    assert_eq!(
+        store.does(N1, &cas("lock", 0, 1)),
+        Err(KvError::PreconditionFailed)
+    );
     store.does(N0, &write("lock", 0)).unwrap();
-    assert_eq!(store.does(N1, &cas("lock", 0, 1)), Err(KvError::PreconditionFailed), "out of the past");
+    assert_eq!(
+        store.does(N1, &cas("lock", 0, 1)),
+        Err(KvError::PreconditionFailed),
+        "out of the past"
+    );
     assert_eq!(store.does(N1, &cas("lock", 0, 1)), Ok(Answer::Swapped));
     assert_eq!(store.check(), Ok(()));
 }
@@ -271,14 +336,21 @@ fn a_chain_of_swaps_to_fresh_values_stays_linearizable_and_live() {
             let to = (from / 1000 + delta) * 1000 + tag;
             if let Ok(Answer::Swapped) = store.does(me, &create("chain", from, to)) {
                 sum += delta;
-                assert_eq!(to / 1000, sum, "seed {seed}: each success sees all earlier ones");
+                assert_eq!(
+                    to / 1000,
+                    sum,
+                    "seed {seed}: each success sees all earlier ones"
+                );
                 known[number] = Some(to);
                 in_vain = 0;
             } else {
                 known[number] = store.reads(me, "chain");
                 in_vain += 1;
             }
-            assert!(in_vain < 30, "seed {seed}: a refusal, a read and a swap make progress");
+            assert!(
+                in_vain < 30,
+                "seed {seed}: a refusal, a read and a swap make progress"
+            );
         }
         assert!(sum > 50, "seed {seed}");
         assert_eq!(store.check(), Ok(()), "seed {seed}");
@@ -293,7 +365,17 @@ fn an_observation_counts_the_changes_and_names_those_missed() {
     }
     let served = store.handle(N1, &read("sum"), Intent::Unknown, true);
     let observation = served.observation.unwrap();
-    assert_eq!((observation.picked, observation.newest, observation.changed), (0, 3, false));
+    assert_eq!(
+        (observation.picked, observation.newest, observation.changed),
+        (0, 3, false)
+    );
     let missed: Vec<String> = observation.missed.iter().map(ToString::to_string).collect();
-    assert_eq!(missed, ["sum created as 1 by n0", "sum 1 -> 2 by n0", "sum 2 -> 3 by n0"]);
+    assert_eq!(
+        missed,
+        [
+            "sum created as 1 by n0",
+            "sum 1 -> 2 by n0",
+            "sum 2 -> 3 by n0"
+        ]
+    );
 }

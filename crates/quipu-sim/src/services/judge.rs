@@ -20,23 +20,38 @@ impl Verdict {
 /// Judges a request on a state in which its key holds `held`.
 pub(super) fn judge(held: Option<&Value>, request: &KvRequest) -> Verdict {
     match (request, held) {
-        (KvRequest::Read { .. }, Some(held)) => {
-            Verdict { answer: Ok(Answer::Value(held.clone())), put: None }
-        }
-        (KvRequest::Write { value, .. }, _) => {
-            Verdict { answer: Ok(Answer::Written), put: Some(value.clone()) }
-        }
-        (KvRequest::CompareAndSwap { from, to, .. }, Some(held)) if held == from => {
-            Verdict { answer: Ok(Answer::Swapped), put: Some(to.clone()) }
-        }
-        (KvRequest::CompareAndSwap { .. }, Some(_)) => {
-            Verdict { answer: Err(KvError::PreconditionFailed), put: None }
-        }
-        (KvRequest::CompareAndSwap { to, create_if_not_exists: true, .. }, None) => {
-            Verdict { answer: Ok(Answer::Swapped), put: Some(to.clone()) }
-        }
+        (KvRequest::Read { .. }, Some(held)) => Verdict {
+            answer: Ok(Answer::Value(held.clone())),
+            put: None,
+        },
+        (KvRequest::Write { value, .. }, _) => Verdict {
+            answer: Ok(Answer::Written),
+            put: Some(value.clone()),
+        },
+        (KvRequest::CompareAndSwap { from, to, .. }, Some(held)) if held == from => Verdict {
+            answer: Ok(Answer::Swapped),
+            put: Some(to.clone()),
+        },
+        (KvRequest::CompareAndSwap { .. }, Some(_)) => Verdict {
+            answer: Err(KvError::PreconditionFailed),
+            put: None,
+        },
+        (
+            KvRequest::CompareAndSwap {
+                to,
+                create_if_not_exists: true,
+                ..
+            },
+            None,
+        ) => Verdict {
+            answer: Ok(Answer::Swapped),
+            put: Some(to.clone()),
+        },
         (KvRequest::Read { .. } | KvRequest::CompareAndSwap { .. } | KvRequest::Timestamp, _) => {
-            Verdict { answer: Err(KvError::KeyDoesNotExist), put: None }
+            Verdict {
+                answer: Err(KvError::KeyDoesNotExist),
+                put: None,
+            }
         }
     }
 }
@@ -44,9 +59,9 @@ pub(super) fn judge(held: Option<&Value>, request: &KvRequest) -> Verdict {
 /// The key a request is about; none if a key-value store does not know such a request.
 pub(super) const fn key_of(request: &KvRequest) -> Option<&Value> {
     match request {
-        KvRequest::Read { key } | KvRequest::Write { key, .. } | KvRequest::CompareAndSwap { key, .. } => {
-            Some(key)
-        }
+        KvRequest::Read { key }
+        | KvRequest::Write { key, .. }
+        | KvRequest::CompareAndSwap { key, .. } => Some(key),
         KvRequest::Timestamp => None,
     }
 }

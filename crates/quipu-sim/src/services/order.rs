@@ -29,7 +29,13 @@ impl Order {
     pub(super) const START: Place = Place(0);
 
     pub(super) fn new() -> Self {
-        Self { links: vec![Link { label: 0, next: None }], last: Self::START }
+        Self {
+            links: vec![Link {
+                label: 0,
+                next: None,
+            }],
+            last: Self::START,
+        }
     }
 
     /// The place after everything so far.
@@ -49,7 +55,11 @@ impl Order {
 
     /// The later of two places.
     pub(super) fn later(&self, one: Place, other: Place) -> Place {
-        if self.label(one) >= self.label(other) { one } else { other }
+        if self.label(one) >= self.label(other) {
+            one
+        } else {
+            other
+        }
     }
 
     /// Creates a place directly after `before`, in amortised constant time.
@@ -58,7 +68,8 @@ impl Order {
             self.spread();
         }
         let label = self.label(before) + (self.room_after(before) / 2).min(STRIDE);
-        let place = Place(u32::try_from(self.links.len()).expect("a run has fewer than 2^32 operations"));
+        let place =
+            Place(u32::try_from(self.links.len()).expect("a run has fewer than 2^32 operations"));
         let next = self.next(before);
         self.links.push(Link { label, next });
         self.links[before.0 as usize].next = Some(place);
@@ -106,12 +117,19 @@ mod tests {
             let mut list = vec![Order::START];
             for _ in 0..2000 {
                 // Mostly around one place, so that labels run out.
-                let index = if rng.chance(0.9) { 0 } else { rng.index(list.len()) };
+                let index = if rng.chance(0.9) {
+                    0
+                } else {
+                    rng.index(list.len())
+                };
                 let place = order.insert_after(list[index]);
                 list.insert(index + 1, place);
             }
             assert_eq!(walk(&order), list, "seed {seed}");
-            assert!(list.is_sorted_by_key(|place| order.label(*place)), "seed {seed}");
+            assert!(
+                list.is_sorted_by_key(|place| order.label(*place)),
+                "seed {seed}"
+            );
             assert_eq!(order.last(), list[list.len() - 1]);
         }
     }

@@ -25,8 +25,13 @@ pub(super) fn explains(order: &[Done]) -> Result<(), String> {
         if lawful != done.answer {
             return Err(format!("{done:?} should be {lawful:?}"));
         }
-        if last.insert(done.caller, done.serial).is_some_and(|before| before > done.serial) {
-            return Err(format!("{done:?} stands after a later operation of its caller"));
+        if last
+            .insert(done.caller, done.serial)
+            .is_some_and(|before| before > done.serial)
+        {
+            return Err(format!(
+                "{done:?} stands after a later operation of its caller"
+            ));
         }
     }
     Ok(())
@@ -34,12 +39,21 @@ pub(super) fn explains(order: &[Done]) -> Result<(), String> {
 
 fn answer(map: &mut BTreeMap<Value, Value>, request: &KvRequest) -> Result<Answer, KvError> {
     match request {
-        KvRequest::Read { key } => map.get(key).cloned().map(Answer::Value).ok_or(KvError::KeyDoesNotExist),
+        KvRequest::Read { key } => map
+            .get(key)
+            .cloned()
+            .map(Answer::Value)
+            .ok_or(KvError::KeyDoesNotExist),
         KvRequest::Write { key, value } => {
             map.insert(key.clone(), value.clone());
             Ok(Answer::Written)
         }
-        KvRequest::CompareAndSwap { key, from, to, create_if_not_exists } => {
+        KvRequest::CompareAndSwap {
+            key,
+            from,
+            to,
+            create_if_not_exists,
+        } => {
             match map.get(key) {
                 Some(held) if held != from => return Err(KvError::PreconditionFailed),
                 None if !create_if_not_exists => return Err(KvError::KeyDoesNotExist),
@@ -57,7 +71,10 @@ pub(super) fn read(key: &str) -> KvRequest {
 }
 
 pub(super) fn write(key: &str, value: i64) -> KvRequest {
-    KvRequest::Write { key: key.into(), value: value.into() }
+    KvRequest::Write {
+        key: key.into(),
+        value: value.into(),
+    }
 }
 
 pub(super) fn cas(key: &str, from: i64, to: i64) -> KvRequest {

@@ -26,7 +26,11 @@ impl Replicas {
     }
 
     /// Carries out one request; no answer if the store does not know such a request.
-    pub(super) fn handle(&mut self, request: &KvRequest, rng: &mut Rng) -> Option<Result<Answer, KvError>> {
+    pub(super) fn handle(
+        &mut self,
+        request: &KvRequest,
+        rng: &mut Rng,
+    ) -> Option<Result<Answer, KvError>> {
         let key = key_of(request)?;
         let source = rng.index(self.0.len());
         let target = rng.index(self.0.len());
@@ -49,7 +53,10 @@ impl Replicas {
         into.clock = into.clock.max(from.clock);
         for (key, entry) in from.entries {
             // At equal timestamps the source wins.
-            let newer_here = into.entries.get(&key).is_some_and(|(timestamp, _)| *timestamp > entry.0);
+            let newer_here = into
+                .entries
+                .get(&key)
+                .is_some_and(|(timestamp, _)| *timestamp > entry.0);
             if !newer_here {
                 into.entries.insert(key, entry);
             }
@@ -60,7 +67,11 @@ impl Replicas {
 /// This store ignores `create_if_not_exists`.
 fn without_creation(request: &KvRequest) -> KvRequest {
     let mut request = request.clone();
-    if let KvRequest::CompareAndSwap { create_if_not_exists, .. } = &mut request {
+    if let KvRequest::CompareAndSwap {
+        create_if_not_exists,
+        ..
+    } = &mut request
+    {
         *create_if_not_exists = false;
     }
     request

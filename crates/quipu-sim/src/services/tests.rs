@@ -10,14 +10,20 @@ fn services(model: SeqKvModel, seed: u64) -> Services {
 
 /// Asks a store and returns the integer that it answers.
 fn int(services: &mut Services, service: Service, caller: Endpoint, key: &str) -> Option<i64> {
-    match services.handle(service, caller, &read(key), Intent::Unknown).answer {
+    match services
+        .handle(service, caller, &read(key), Intent::Unknown)
+        .answer
+    {
         Some(Ok(Answer::Value(value))) => value.as_int().map(|int| i64::try_from(int).unwrap()),
         _ => None,
     }
 }
 
 fn seq(services: &mut Services, caller: Endpoint, request: &KvRequest) -> Result<Answer, KvError> {
-    services.handle(Service::SeqKv, caller, request, Intent::Unknown).answer.unwrap()
+    services
+        .handle(Service::SeqKv, caller, request, Intent::Unknown)
+        .answer
+        .unwrap()
 }
 
 /// `seq-kv` after `count` writes by n0.
@@ -46,7 +52,11 @@ fn reads_until_newest(model: SeqKvModel, seed: u64, count: i64) -> Vec<i64> {
 
 #[test]
 fn every_model_is_found_by_its_name() {
-    for model in [SeqKvModel::Maelstrom, SeqKvModel::Strict, SeqKvModel::Adversary] {
+    for model in [
+        SeqKvModel::Maelstrom,
+        SeqKvModel::Strict,
+        SeqKvModel::Adversary,
+    ] {
         assert_eq!(model.to_string().parse(), Ok(model));
     }
     assert!("lenient".parse::<SeqKvModel>().is_err());
@@ -63,7 +73,9 @@ fn a_first_read_after_100_foreign_writes_is_current_in_4_of_100() {
 
 #[test]
 fn it_takes_about_five_reads_to_meet_the_newest_state() {
-    let reads: usize = (0..2000).map(|seed| reads_until_newest(SeqKvModel::Maelstrom, seed, 100).len()).sum();
+    let reads: usize = (0..2000)
+        .map(|seed| reads_until_newest(SeqKvModel::Maelstrom, seed, 100).len())
+        .sum();
     let mean = reads as f64 / 2000.0;
     assert!((4.0..6.0).contains(&mean), "{mean}");
 }
@@ -71,20 +83,29 @@ fn it_takes_about_five_reads_to_meet_the_newest_state() {
 /// Twelve reads in a row by n1, after `count` writes.
 fn session(model: SeqKvModel, seed: u64, count: i64) -> Vec<i64> {
     let mut services = after_writes(model, seed, count);
-    (0..12).map(|_| int(&mut services, Service::SeqKv, N1, "x").unwrap_or(0)).collect()
+    (0..12)
+        .map(|_| int(&mut services, Service::SeqKv, N1, "x").unwrap_or(0))
+        .collect()
 }
 
 #[test]
 fn readers_far_behind_go_back_in_time_as_often_as_in_the_original() {
     for (count, expected) in [(31, 0.0), (40, 0.18), (100, 0.45), (300, 0.70)] {
-        let backwards = share(4000, |seed| !session(SeqKvModel::Maelstrom, seed, count).is_sorted());
-        assert!((backwards - expected).abs() < 0.03, "{backwards} after {count} writes");
+        let backwards = share(4000, |seed| {
+            !session(SeqKvModel::Maelstrom, seed, count).is_sorted()
+        });
+        assert!(
+            (backwards - expected).abs() < 0.03,
+            "{backwards} after {count} writes"
+        );
     }
 }
 
 #[test]
 fn a_strict_store_never_goes_back_in_time() {
-    let backwards = share(500, |seed| !session(SeqKvModel::Strict, seed, 100).is_sorted());
+    let backwards = share(500, |seed| {
+        !session(SeqKvModel::Strict, seed, 100).is_sorted()
+    });
     assert!(backwards <= 0.0, "{backwards}");
 }
 
@@ -123,7 +144,11 @@ fn a_swap_refused_by_the_newest_state_leaves_a_duplicate_state() {
         if observation.newest == 3 {
             assert_eq!(served.answer, Some(Err(KvError::PreconditionFailed)));
             assert!(!observation.changed);
-            assert_eq!(int(&mut services, Service::SeqKv, N1, "x"), Some(2), "the caller is up to date");
+            assert_eq!(
+                int(&mut services, Service::SeqKv, N1, "x"),
+                Some(2),
+                "the caller is up to date"
+            );
             return;
         }
     }
@@ -139,7 +164,10 @@ fn every_answer_of_a_strict_store_is_explained_by_the_order_of_its_states() {
         for serial in 0..200 {
             let caller = Endpoint::Node(u16::try_from(rng.below(3)).unwrap());
             let key = ["a", "b", "c"][rng.index(3)];
-            let (from, to) = (i64::try_from(rng.below(4)).unwrap(), i64::try_from(rng.below(4)).unwrap());
+            let (from, to) = (
+                i64::try_from(rng.below(4)).unwrap(),
+                i64::try_from(rng.below(4)).unwrap(),
+            );
             let request = match rng.below(5) {
                 0 => write(key, to),
                 1 => create(key, from, to),
@@ -148,7 +176,15 @@ fn every_answer_of_a_strict_store_is_explained_by_the_order_of_its_states() {
             };
             let served = services.handle(Service::SeqKv, caller, &request, Intent::Unknown);
             let state = served.observation.unwrap().picked;
-            done.push((state, Done { serial, caller, request, answer: served.answer.unwrap() }));
+            done.push((
+                state,
+                Done {
+                    serial,
+                    caller,
+                    request,
+                    answer: served.answer.unwrap(),
+                },
+            ));
         }
         // The operation that created a state precedes all others that saw it.
         done.sort_by_key(|(state, done)| (*state, done.serial));
@@ -164,10 +200,17 @@ fn an_observation_tells_what_the_state_lacked() {
         let served = services.handle(Service::SeqKv, N1, &read("x"), Intent::Unknown);
         let observation = served.observation.unwrap();
         assert_eq!(observation.newest, 3);
-        let states: Vec<u64> = observation.missed.iter().map(|change| change.state).collect();
+        let states: Vec<u64> = observation
+            .missed
+            .iter()
+            .map(|change| change.state)
+            .collect();
         assert_eq!(states, (observation.picked + 1..=3).collect::<Vec<_>>());
         if observation.picked == 1 {
-            assert_eq!(observation.to_string(), "state 1 of 3; missed 2 changes, last: x 2 -> 3 by n0");
+            assert_eq!(
+                observation.to_string(),
+                "state 1 of 3; missed 2 changes, last: x 2 -> 3 by n0"
+            );
         }
     }
 }
@@ -181,7 +224,11 @@ fn looking_on_changes_no_answer() {
         (0..500)
             .map(|step| {
                 let caller = Endpoint::Node(u16::try_from(rng.below(3)).unwrap());
-                let request = if rng.chance(0.4) { write("x", step) } else { read("x") };
+                let request = if rng.chance(0.4) {
+                    write("x", step)
+                } else {
+                    read("x")
+                };
                 seq(&mut services, caller, &request)
             })
             .collect::<Vec<_>>()
@@ -193,19 +240,43 @@ fn looking_on_changes_no_answer() {
 fn lin_kv_is_one_map_and_the_oracle_counts() {
     let mut services = services(SeqKvModel::Maelstrom, 1);
     let mut ask = |service, caller, request: &KvRequest| {
-        services.handle(service, caller, request, Intent::Unknown).answer
+        services
+            .handle(service, caller, request, Intent::Unknown)
+            .answer
     };
-    assert_eq!(ask(Service::LinKv, N0, &read("x")), Some(Err(KvError::KeyDoesNotExist)));
-    assert_eq!(ask(Service::LinKv, N0, &create("x", 0, 1)), Some(Ok(Answer::Swapped)));
-    assert_eq!(ask(Service::LinKv, N1, &cas("x", 0, 2)), Some(Err(KvError::PreconditionFailed)));
-    assert_eq!(ask(Service::LinKv, N1, &read("x")), Some(Ok(Answer::Value(1i64.into()))));
-    assert_eq!(ask(Service::LinTso, N0, &KvRequest::Timestamp), Some(Ok(Answer::Timestamp(0))));
-    assert_eq!(ask(Service::LinTso, N1, &KvRequest::Timestamp), Some(Ok(Answer::Timestamp(1))));
+    assert_eq!(
+        ask(Service::LinKv, N0, &read("x")),
+        Some(Err(KvError::KeyDoesNotExist))
+    );
+    assert_eq!(
+        ask(Service::LinKv, N0, &create("x", 0, 1)),
+        Some(Ok(Answer::Swapped))
+    );
+    assert_eq!(
+        ask(Service::LinKv, N1, &cas("x", 0, 2)),
+        Some(Err(KvError::PreconditionFailed))
+    );
+    assert_eq!(
+        ask(Service::LinKv, N1, &read("x")),
+        Some(Ok(Answer::Value(1i64.into())))
+    );
+    assert_eq!(
+        ask(Service::LinTso, N0, &KvRequest::Timestamp),
+        Some(Ok(Answer::Timestamp(0)))
+    );
+    assert_eq!(
+        ask(Service::LinTso, N1, &KvRequest::Timestamp),
+        Some(Ok(Answer::Timestamp(1)))
+    );
 }
 
 #[test]
 fn a_service_does_not_answer_what_it_does_not_know() {
-    for model in [SeqKvModel::Maelstrom, SeqKvModel::Strict, SeqKvModel::Adversary] {
+    for model in [
+        SeqKvModel::Maelstrom,
+        SeqKvModel::Strict,
+        SeqKvModel::Adversary,
+    ] {
         let mut services = services(model, 1);
         for (service, request) in [
             (Service::SeqKv, KvRequest::Timestamp),
@@ -213,7 +284,12 @@ fn a_service_does_not_answer_what_it_does_not_know() {
             (Service::LwwKv, KvRequest::Timestamp),
             (Service::LinTso, read("x")),
         ] {
-            assert_eq!(services.handle(service, N0, &request, Intent::Unknown).answer, None);
+            assert_eq!(
+                services
+                    .handle(service, N0, &request, Intent::Unknown)
+                    .answer,
+                None
+            );
         }
     }
 }
@@ -233,6 +309,8 @@ fn lww_kv_shows_a_caller_its_own_write_about_every_second_time() {
 #[test]
 fn lww_kv_does_not_create_by_swapping() {
     let mut services = services(SeqKvModel::Maelstrom, 5);
-    let answer = services.handle(Service::LwwKv, N0, &create("x", 0, 1), Intent::Unknown).answer;
+    let answer = services
+        .handle(Service::LwwKv, N0, &create("x", 0, 1), Intent::Unknown)
+        .answer;
     assert_eq!(answer, Some(Err(KvError::KeyDoesNotExist)));
 }

@@ -43,7 +43,13 @@ pub(super) struct Versions {
 
 impl Versions {
     pub(super) const fn new(lookback: Lookback) -> Self {
-        Self { lookback, newest: 0, keys: BTreeMap::new(), callers: BTreeMap::new(), recent: VecDeque::new() }
+        Self {
+            lookback,
+            newest: 0,
+            keys: BTreeMap::new(),
+            callers: BTreeMap::new(),
+            recent: VecDeque::new(),
+        }
     }
 
     /// Carries out one request. None if the store does not know such a request.
@@ -55,7 +61,10 @@ impl Versions {
         observing: bool,
     ) -> Served {
         let Some(key) = key_of(request) else {
-            return Served { answer: None, observation: None };
+            return Served {
+                answer: None,
+                observation: None,
+            };
         };
         let picked = self.pick(caller, rng);
         let state = self.newest - (self.newest - picked) % STATES;
@@ -64,7 +73,10 @@ impl Versions {
         if verdict.change(held).is_none() {
             self.callers.insert(caller, picked);
             let observation = observing.then(|| Box::new(self.observe(request, key, state)));
-            return Served { answer: Some(verdict.answer), observation };
+            return Served {
+                answer: Some(verdict.answer),
+                observation,
+            };
         }
         let held = self.held(key, self.newest).cloned();
         let verdict = judge(held.as_ref(), request);
@@ -88,7 +100,10 @@ impl Versions {
             }
             self.put(key, to);
         }
-        Served { answer: Some(verdict.answer), observation }
+        Served {
+            answer: Some(verdict.answer),
+            observation,
+        }
     }
 
     fn pick(&self, caller: Endpoint, rng: &mut Rng) -> u64 {
@@ -106,7 +121,11 @@ impl Versions {
 
     fn held(&self, key: &Value, state: u64) -> Option<&Value> {
         let versions = self.keys.get(key)?;
-        versions.iter().rev().find(|(since, _)| *since <= state).map(|(_, value)| value)
+        versions
+            .iter()
+            .rev()
+            .find(|(since, _)| *since <= state)
+            .map(|(_, value)| value)
     }
 
     fn put(&mut self, key: &Value, value: Value) {
@@ -121,7 +140,8 @@ impl Versions {
                 }
             }
             None => {
-                self.keys.insert(key.clone(), VecDeque::from([(newest, value)]));
+                self.keys
+                    .insert(key.clone(), VecDeque::from([(newest, value)]));
             }
         }
     }
@@ -130,12 +150,23 @@ impl Versions {
         if self.recent.len() == MISSED_TOLD {
             self.recent.pop_front();
         }
-        self.recent.push_back(StoreChange { state: self.newest, by, key: key.clone(), from, to: to.clone() });
+        self.recent.push_back(StoreChange {
+            state: self.newest,
+            by,
+            key: key.clone(),
+            from,
+            to: to.clone(),
+        });
     }
 
     /// The observation of a request that ran on `state` and changed nothing.
     fn observe(&self, request: &KvRequest, key: &Value, state: u64) -> Observation {
-        let missed = self.recent.iter().filter(|change| change.state > state).cloned().collect();
+        let missed = self
+            .recent
+            .iter()
+            .filter(|change| change.state > state)
+            .cloned()
+            .collect();
         Observation {
             request: request.clone(),
             held: self.held(key, state).cloned(),

@@ -41,7 +41,11 @@ struct Entry {
 impl Agenda {
     pub(super) fn push(&mut self, at: Time, errand: Errand) {
         self.order += 1;
-        self.entries.push(Reverse(Entry { at, order: self.order, errand }));
+        self.entries.push(Reverse(Entry {
+            at,
+            order: self.order,
+            errand,
+        }));
     }
 
     pub(super) fn next_due(&self) -> Option<Time> {

@@ -3,8 +3,8 @@
 use std::sync::Arc;
 
 use quipu_node::{
-    Effect, Event, Identity, Node, NodeId, OpenQuestions, QuestionId, REPLY_WITHIN, Record, ReplyTo, Rng,
-    Seat, Time,
+    Effect, Event, Identity, Node, NodeId, OpenQuestions, QuestionId, REPLY_WITHIN, Record,
+    ReplyTo, Rng, Seat, Time,
 };
 
 use super::agenda::Task;
@@ -62,7 +62,11 @@ impl Place {
         boot: u64,
     ) -> Vec<Record> {
         let me = names[usize::from(number)].clone();
-        let identity = Identity { me, nodes: Arc::clone(names), boot };
+        let identity = Identity {
+            me,
+            nodes: Arc::clone(names),
+            boot,
+        };
         self.seat = Some(Seat::new(node, identity, self.rng.fork()));
         self.disk.recovered()
     }
@@ -142,19 +146,43 @@ impl Place {
         if self.requests.len() >= MANY_REQUESTS {
             self.requests.retain(|open| open.deadline >= now);
         }
-        self.requests.push(OpenRequest { client, msg_id, deadline, reads });
-        ReplyTo { client: name, msg_id, deadline }
+        self.requests.push(OpenRequest {
+            client,
+            msg_id,
+            deadline,
+            reads,
+        });
+        ReplyTo {
+            client: name,
+            msg_id,
+            deadline,
+        }
     }
 
     /// Marks a request as answered. False if it was not open.
     pub(super) fn close_request(&mut self, client: u32, msg_id: i64) -> bool {
-        let found = self.requests.iter().position(|open| (open.client, open.msg_id) == (client, msg_id));
-        found.map(|index| self.requests.swap_remove(index)).is_some()
+        let found = self
+            .requests
+            .iter()
+            .position(|open| (open.client, open.msg_id) == (client, msg_id));
+        found
+            .map(|index| self.requests.swap_remove(index))
+            .is_some()
     }
 
     /// The intent of the node that asked this question. It is known if the node serves only reads and still waits.
-    pub(super) fn intent(&self, now: Time, life: u32, question: QuestionId, reliable: bool) -> Intent {
-        let mut current = self.requests.iter().filter(|open| open.deadline >= now).peekable();
+    pub(super) fn intent(
+        &self,
+        now: Time,
+        life: u32,
+        question: QuestionId,
+        reliable: bool,
+    ) -> Intent {
+        let mut current = self
+            .requests
+            .iter()
+            .filter(|open| open.deadline >= now)
+            .peekable();
         let waits = self.life == life && self.questions.is_open(question);
         if reliable && waits && current.peek().is_some() && current.all(|open| open.reads) {
             Intent::ReadsOnly

@@ -4,12 +4,12 @@ use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
 use quipu_node::{
-    Answer, Cx, Event, KvError, KvRequest, Node, PeerMessage, Record, Reply, Request, Service, Time, Timer,
-    Value,
+    Answer, Cx, Event, KvError, KvRequest, Node, PeerMessage, Record, Reply, Request, Service,
+    Time, Timer, Value,
 };
 use quipu_sim::{
-    Distribution, Endpoint, Fault, Latency, NetworkConfig, Partition, SeqKvModel, Sim, SimConfig, TraceEvent,
-    TraceKind,
+    Distribution, Endpoint, Fault, Latency, NetworkConfig, Partition, SeqKvModel, Sim, SimConfig,
+    TraceEvent, TraceKind,
 };
 
 fn ms(millis: u64) -> Time {
@@ -21,7 +21,10 @@ fn sim<N: Node + 'static>(config: SimConfig, seed: u64, make: fn() -> N) -> Sim 
 }
 
 fn traced() -> SimConfig {
-    SimConfig { trace: true, ..SimConfig::default() }
+    SimConfig {
+        trace: true,
+        ..SimConfig::default()
+    }
 }
 
 /// A diary: every add is persisted before it is acknowledged, and a read returns the number of entries.
@@ -32,7 +35,10 @@ impl Node for Diary {
     fn step(&mut self, cx: &mut Cx<'_>, event: Event) {
         match event {
             Event::Start { recovered } => self.0 = recovered.len(),
-            Event::Request { from, request: Request::Add(_) } => {
+            Event::Request {
+                from,
+                request: Request::Add(_),
+            } => {
                 self.0 += 1;
                 cx.persist(Record(vec![1]));
                 cx.reply(from, Reply::AddOk);
@@ -44,8 +50,15 @@ impl Node for Diary {
 }
 
 fn disk(sync_ms: u64) -> SimConfig {
-    let network = NetworkConfig { hop: Duration::ZERO, ..NetworkConfig::default() };
-    SimConfig { network, disk_sync: Duration::from_millis(sync_ms), ..SimConfig::default() }
+    let network = NetworkConfig {
+        hop: Duration::ZERO,
+        ..NetworkConfig::default()
+    };
+    SimConfig {
+        network,
+        disk_sync: Duration::from_millis(sync_ms),
+        ..SimConfig::default()
+    }
 }
 
 fn restart(sim: &mut Sim) {
@@ -56,7 +69,9 @@ fn restart(sim: &mut Sim) {
 /// The number of entries in n0's diary.
 fn entries(sim: &mut Sim) -> Reply {
     sim.request(99, 0, 1, Request::Read);
-    sim.run_until(sim.now() + Duration::from_secs(1)).expect("the diary answers").reply
+    sim.run_until(sim.now() + Duration::from_secs(1))
+        .expect("the diary answers")
+        .reply
 }
 
 #[test]
@@ -80,7 +95,11 @@ fn a_crash_drops_the_unsynced_tail_and_what_waited_for_it() {
     sim.request(0, 0, 2, Request::Add(1));
     assert_eq!(sim.run_until(ms(12)).unwrap().msg_id, 1);
     restart(&mut sim);
-    assert_eq!(sim.run_until(ms(100)), None, "the second add was never durable, so never acknowledged");
+    assert_eq!(
+        sim.run_until(ms(100)),
+        None,
+        "the second add was never durable, so never acknowledged"
+    );
     assert_eq!(entries(&mut sim), Reply::Counter(1));
 }
 
@@ -91,20 +110,36 @@ fn a_dead_node_hears_nothing_and_the_restarted_one_is_new() {
     sim.request(0, 0, 1, Request::Read);
     assert_eq!(sim.run_until(ms(100)), None);
     sim.inject(&Fault::Restart(vec![0]));
-    assert_eq!(sim.run_until(ms(200)), None, "what came while it was dead is lost");
+    assert_eq!(
+        sim.run_until(ms(200)),
+        None,
+        "what came while it was dead is lost"
+    );
     assert_eq!(entries(&mut sim), Reply::Counter(0));
-    let kinds: Vec<TraceKind> = sim.take_trace().into_iter().map(|event| event.kind).collect();
+    let kinds: Vec<TraceKind> = sim
+        .take_trace()
+        .into_iter()
+        .map(|event| event.kind)
+        .collect();
     assert!(kinds.contains(&TraceKind::Crashed) && kinds.contains(&TraceKind::Restarted));
 }
 
 #[test]
 fn a_fault_that_does_not_apply_changes_nothing() {
     let mut sim = sim(traced(), 1, Diary::default);
-    for fault in [Fault::Restart(vec![0]), Fault::Resume(vec![0]), Fault::Kill(vec![9]), Fault::Pause(vec![])]
-    {
+    for fault in [
+        Fault::Restart(vec![0]),
+        Fault::Resume(vec![0]),
+        Fault::Kill(vec![9]),
+        Fault::Pause(vec![]),
+    ] {
         sim.inject(&fault);
     }
-    assert!(sim.take_trace().iter().all(|event| event.kind == TraceKind::Fault));
+    assert!(
+        sim.take_trace()
+            .iter()
+            .all(|event| event.kind == TraceKind::Fault)
+    );
     assert_eq!(entries(&mut sim), Reply::Counter(0));
 }
 
@@ -123,7 +158,13 @@ impl Node for Clock {
             Event::Request { from, .. } => {
                 let now = i64::try_from(cx.now().as_nanos() / 1_000_000).expect("a short run");
                 let fields = Value::List(vec![self.0.into(), now.into()].into());
-                cx.reply(from, Reply::Custom { kind: "clock_ok".into(), fields });
+                cx.reply(
+                    from,
+                    Reply::Custom {
+                        kind: "clock_ok".into(),
+                        fields,
+                    },
+                );
             }
             _ => {}
         }
@@ -142,12 +183,18 @@ fn a_paused_node_takes_nothing_while_time_moves_on() {
         panic!("a clock's reply");
     };
     // The request came before the sixth tick was due, so it is handled first, but only when the pause ends.
-    assert_eq!(fields, Value::List(vec![5i64.into(), 3000i64.into()].into()));
+    assert_eq!(
+        fields,
+        Value::List(vec![5i64.into(), 3000i64.into()].into())
+    );
     sim.request(0, 0, 2, Request::Read);
     let Reply::Custom { fields, .. } = sim.run_until(ms(3009)).unwrap().reply else {
         panic!("a clock's reply");
     };
-    assert_eq!(fields, Value::List(vec![6i64.into(), 3001i64.into()].into()));
+    assert_eq!(
+        fields,
+        Value::List(vec![6i64.into(), 3001i64.into()].into())
+    );
 }
 
 #[test]
@@ -155,7 +202,10 @@ fn a_reply_after_the_deadline_is_dropped_and_counted() {
     let mut sim = sim(SimConfig::default(), 1, Diary::default);
     sim.run_until(ms(1));
     sim.request(7, 0, 3, Request::Add(1));
-    let slow = SimConfig { disk_sync: Duration::from_secs(5), ..SimConfig::default() };
+    let slow = SimConfig {
+        disk_sync: Duration::from_secs(5),
+        ..SimConfig::default()
+    };
     let mut late = Sim::new(slow, 1, Box::new(|| Box::new(Diary::default())));
     late.request(7, 0, 3, Request::Add(1));
     assert!(sim.run_until(ms(9000)).is_some());
@@ -183,7 +233,11 @@ fn a_request_is_answered_at_most_once() {
     sim.request(0, 0, 1, Request::Read);
     assert!(sim.run_until(ms(100)).is_some());
     assert_eq!(sim.run_until(ms(100)), None);
-    assert!(sim.take_trace().iter().any(|event| event.kind == TraceKind::Unwanted));
+    assert!(
+        sim.take_trace()
+            .iter()
+            .any(|event| event.kind == TraceKind::Unwanted)
+    );
 }
 
 /// Asks the requested question and answers with the result. Counts the answers to all its questions.
@@ -198,7 +252,10 @@ impl Node for Asker {
             Event::Request { from, request } => {
                 // A timestamp is unknown to seq-kv, which then does not answer.
                 let question = if request == Request::Read {
-                    KvRequest::Write { key: "x".into(), value: Value::from(1i64) }
+                    KvRequest::Write {
+                        key: "x".into(),
+                        value: Value::from(1i64),
+                    }
                 } else {
                     KvRequest::Timestamp
                 };
@@ -207,7 +264,11 @@ impl Node for Asker {
             }
             Event::Answer { question, result } => {
                 self.answers.lock().expect("one thread").push(result);
-                let index = self.open.iter().position(|(id, _)| *id == question).expect("asked once");
+                let index = self
+                    .open
+                    .iter()
+                    .position(|(id, _)| *id == question)
+                    .expect("asked once");
                 let (_, from) = self.open.remove(index);
                 cx.reply(from, Reply::AddOk);
             }
@@ -221,13 +282,28 @@ fn every_question_is_answered_exactly_once_whatever_the_network_does() {
     for (loss, duplicate) in [(0.0, 0.0), (0.3, 0.0), (0.0, 1.0), (0.2, 0.5)] {
         let answers = Arc::new(Mutex::new(Vec::new()));
         let shared = Arc::clone(&answers);
-        let network = NetworkConfig { loss, duplicate, ..NetworkConfig::default() };
-        let config = SimConfig { network, ..SimConfig::default() };
-        let make =
-            move || -> Box<dyn Node> { Box::new(Asker { open: Vec::new(), answers: Arc::clone(&shared) }) };
+        let network = NetworkConfig {
+            loss,
+            duplicate,
+            ..NetworkConfig::default()
+        };
+        let config = SimConfig {
+            network,
+            ..SimConfig::default()
+        };
+        let make = move || -> Box<dyn Node> {
+            Box::new(Asker {
+                open: Vec::new(),
+                answers: Arc::clone(&shared),
+            })
+        };
         let mut sim = Sim::new(config, 4, Box::new(make));
         for msg_id in 0..200 {
-            let request = if msg_id % 10 == 0 { Request::Generate } else { Request::Read };
+            let request = if msg_id % 10 == 0 {
+                Request::Generate
+            } else {
+                Request::Read
+            };
             sim.request(0, 0, msg_id, request);
         }
         let mut replies = 0;
@@ -235,9 +311,15 @@ fn every_question_is_answered_exactly_once_whatever_the_network_does() {
             replies += 1;
         }
         let answers = answers.lock().unwrap();
-        let unknown = answers.iter().filter(|result| matches!(result, Err(KvError::Unknown(_)))).count();
+        let unknown = answers
+            .iter()
+            .filter(|result| matches!(result, Err(KvError::Unknown(_))))
+            .count();
         assert_eq!((replies, answers.len()), (200, 200));
-        assert!(unknown >= 20 && (loss > 0.0) == (unknown > 20), "{unknown} timed out at {loss}");
+        assert!(
+            unknown >= 20 && (loss > 0.0) == (unknown > 20),
+            "{unknown} timed out at {loss}"
+        );
     }
 }
 
@@ -255,16 +337,28 @@ impl Node for Busy {
             Event::Timer(timer) => {
                 let peers: Vec<_> = cx.peers().cloned().collect();
                 if let Some(peer) = cx.rng().pick(&peers).cloned() {
-                    cx.send(&peer, PeerMessage::Custom { content: self.0.into() });
+                    cx.send(
+                        &peer,
+                        PeerMessage::Custom {
+                            content: self.0.into(),
+                        },
+                    );
                 }
                 let after = cx.rng().exponential(Duration::from_millis(20));
                 cx.set_timer(after, timer);
             }
             Event::Request { from, .. } => {
                 self.0 += 1;
-                let request = KvRequest::Write { key: "x".into(), value: self.0.into() };
+                let request = KvRequest::Write {
+                    key: "x".into(),
+                    value: self.0.into(),
+                };
                 cx.ask(Service::SeqKv, request, Duration::from_secs(1));
-                cx.ask(Service::SeqKv, KvRequest::Read { key: "x".into() }, Duration::from_secs(1));
+                cx.ask(
+                    Service::SeqKv,
+                    KvRequest::Read { key: "x".into() },
+                    Duration::from_secs(1),
+                );
                 cx.persist(Record(vec![0]));
                 cx.reply(from, Reply::Counter(self.0.into()));
             }
@@ -275,10 +369,26 @@ impl Node for Busy {
 
 /// Two seconds of a busy cluster, with every kind of fault.
 fn everything(seed: u64, seq_kv: SeqKvModel) -> Vec<TraceEvent> {
-    let latency = Latency { mean: Duration::from_millis(5), distribution: Distribution::Exponential };
-    let network =
-        NetworkConfig { latency, loss: 0.02, duplicate: 0.02, reorder: 0.02, ..NetworkConfig::default() };
-    let mut sim = sim(SimConfig { network, seq_kv, ..traced() }, seed, Busy::default);
+    let latency = Latency {
+        mean: Duration::from_millis(5),
+        distribution: Distribution::Exponential,
+    };
+    let network = NetworkConfig {
+        latency,
+        loss: 0.02,
+        duplicate: 0.02,
+        reorder: 0.02,
+        ..NetworkConfig::default()
+    };
+    let mut sim = sim(
+        SimConfig {
+            network,
+            seq_kv,
+            ..traced()
+        },
+        seed,
+        Busy::default,
+    );
     let faults = [
         Fault::Partition(Partition::isolating(&[2], 3)),
         Fault::Kill(vec![0]),
@@ -293,7 +403,12 @@ fn everything(seed: u64, seq_kv: SeqKvModel) -> Vec<TraceEvent> {
         if step % 20 == 10 {
             sim.inject(&faults[step / 20 % faults.len()]);
         }
-        sim.request([0, 1, 2, 3, 4][step % 5], [0, 1, 2][step % 3], msg_id, Request::Read);
+        sim.request(
+            [0, 1, 2, 3, 4][step % 5],
+            [0, 1, 2][step % 3],
+            msg_id,
+            Request::Read,
+        );
         while sim.run_until(ms(now)).is_some() {}
     }
     sim.take_trace()
@@ -301,7 +416,11 @@ fn everything(seed: u64, seq_kv: SeqKvModel) -> Vec<TraceEvent> {
 
 #[test]
 fn the_same_seed_gives_the_identical_trace() {
-    for seq_kv in [SeqKvModel::Maelstrom, SeqKvModel::Strict, SeqKvModel::Adversary] {
+    for seq_kv in [
+        SeqKvModel::Maelstrom,
+        SeqKvModel::Strict,
+        SeqKvModel::Adversary,
+    ] {
         let first = everything(1, seq_kv);
         assert!(first.len() > 1000, "{}", first.len());
         assert_eq!(first, everything(1, seq_kv));
@@ -323,11 +442,16 @@ fn a_partition_silences_peers_but_not_the_services() {
     let received = |from: Endpoint, to: Endpoint| {
         trace
             .iter()
-            .filter(|event| event.kind == TraceKind::Received && (event.from, event.to) == (from, to))
+            .filter(|event| {
+                event.kind == TraceKind::Received && (event.from, event.to) == (from, to)
+            })
             .count()
     };
     assert_eq!(received(Endpoint::Node(1), Endpoint::Node(0)), 0);
-    assert_eq!(received(Endpoint::Node(0), Endpoint::Service(Service::SeqKv)), 40);
+    assert_eq!(
+        received(Endpoint::Node(0), Endpoint::Service(Service::SeqKv)),
+        40
+    );
 }
 
 #[test]
@@ -347,11 +471,21 @@ fn a_trace_tells_which_state_of_the_store_was_seen() {
 #[test]
 fn without_a_trace_the_run_is_the_same() {
     let run = |trace| {
-        let mut sim = sim(SimConfig { trace, ..SimConfig::default() }, 3, Busy::default);
+        let mut sim = sim(
+            SimConfig {
+                trace,
+                ..SimConfig::default()
+            },
+            3,
+            Busy::default,
+        );
         let mut replies = Vec::new();
         for msg_id in 0..50 {
             sim.request(0, 0, msg_id, Request::Read);
-            replies.extend(sim.run_until(sim.now() + Duration::from_secs(1)).map(|reply| (sim.now(), reply)));
+            replies.extend(
+                sim.run_until(sim.now() + Duration::from_secs(1))
+                    .map(|reply| (sim.now(), reply)),
+            );
         }
         replies
     };

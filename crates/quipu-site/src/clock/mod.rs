@@ -78,8 +78,8 @@ impl Clock {
             _ => Trust::Unconfirmed,
         };
         // After a quick restart, the WAL shows that the clock has not jumped.
-        let is_verified =
-            trust == Trust::Confirmed || !is_new && written.0.abs_diff(now.wall.0) <= MAX_CLOCK_SKEW;
+        let is_verified = trust == Trust::Confirmed
+            || !is_new && written.0.abs_diff(now.wall.0) <= MAX_CLOCK_SKEW;
         self.unverified = Some(now).filter(|_| !is_verified);
         self.rule = Some(Vote::new(now, trust, members));
     }
@@ -93,15 +93,23 @@ impl Clock {
         if now.steady.since(steady) > MAX_CLOCK_SKEW && rule.members > 0 {
             rule.peers.clear();
             self.exchanges.clear();
-            let wall = self.unverified.map_or_else(|| time(before, steady), |since| since.wall);
-            self.unverified = Some(Now { wall, steady: now.steady });
+            let wall = self
+                .unverified
+                .map_or_else(|| time(before, steady), |since| since.wall);
+            self.unverified = Some(Now {
+                wall,
+                steady: now.steady,
+            });
         }
         (has_moved || self.is_unverified()).then_some(Due(before))
     }
 
     /// Counts the other members. Returns true if they are the first, and clients await their clocks.
     pub(crate) fn set_members(&mut self, members: usize) -> bool {
-        let before = self.rule.as_mut().map(|rule| std::mem::replace(&mut rule.members, members));
+        let before = self
+            .rule
+            .as_mut()
+            .map(|rule| std::mem::replace(&mut rule.members, members));
         before == Some(0) && members > 0 && self.is_unverified()
     }
 
@@ -110,7 +118,10 @@ impl Clock {
         let rule = self.rule.as_ref()?;
         if is_new && self.exchanges.is_empty() {
             let wall = time(rule.offset(), rule.steady);
-            self.unverified.get_or_insert(Now { wall, steady: rule.steady });
+            self.unverified.get_or_insert(Now {
+                wall,
+                steady: rule.steady,
+            });
         }
         Some(Due(rule.offset()))
     }
@@ -119,12 +130,19 @@ impl Clock {
     pub(crate) fn next_reading(&mut self, name: NodeName) -> Option<Reading> {
         let rule = self.rule.as_ref()?;
         let sent = rule.steady;
-        let exchange =
-            Some(self.exchanges.entry(name).or_default()).filter(|exchange| sent >= exchange.due)?;
-        exchange.due = sent + if self.unverified.is_some() { INTERVAL / 10 } else { INTERVAL };
+        let exchange = Some(self.exchanges.entry(name).or_default())
+            .filter(|exchange| sent >= exchange.due)?;
+        exchange.due = sent
+            + if self.unverified.is_some() {
+                INTERVAL / 10
+            } else {
+                INTERVAL
+            };
         Some(Reading {
             sent,
-            echo: exchange.heard.map_or(SteadyTime::ZERO, |(theirs, ours)| theirs + sent.since(ours)),
+            echo: exchange
+                .heard
+                .map_or(SteadyTime::ZERO, |(theirs, ours)| theirs + sent.since(ours)),
             time: time(rule.offset(), sent),
             host: time(rule.host, sent),
             has_jumped: rule.jumped.is_some(),
@@ -135,7 +153,14 @@ impl Clock {
     /// Receives a reading of a linked site. Returns `None` if it is ignored.
     pub(crate) fn receive(&mut self, name: NodeName, reading: Reading) -> Option<Due> {
         let rule = self.rule.as_mut()?;
-        let Reading { sent, echo, time, host, has_jumped, trust } = reading;
+        let Reading {
+            sent,
+            echo,
+            time,
+            host,
+            has_jumped,
+            trust,
+        } = reading;
         let exchange = self.exchanges.entry(name).or_default();
         if exchange.heard.is_some_and(|(latest, _)| sent < latest) {
             return None;
@@ -145,17 +170,26 @@ impl Clock {
         }
         // An echo can be too late, because steady clocks run at slightly different rates.
         let echo = Some(echo.min(rule.steady)).filter(|echo| *echo > SteadyTime::ZERO);
-        let is_fresh = echo.is_some_and(|echo| self.unverified.is_none_or(|since| echo >= since.steady));
+        let is_fresh =
+            echo.is_some_and(|echo| self.unverified.is_none_or(|since| echo >= since.steady));
         // Only a round trip tells a clock that is behind from a message that is late.
         if !is_fresh && offset(time, rule.steady) < rule.offset() - MAX_SKEW {
             return None;
         }
         let span = |time| {
             let min = offset(time, rule.steady);
-            Span { min, max: echo.map_or(min + MAX_SKEW, |echo| offset(time, echo)) }
+            Span {
+                min,
+                max: echo.map_or(min + MAX_SKEW, |echo| offset(time, echo)),
+            }
         };
-        let mut voter =
-            Voter { time: span(time), host: span(host), has_jumped, is_wrong: time != host, trust };
+        let mut voter = Voter {
+            time: span(time),
+            host: span(host),
+            has_jumped,
+            is_wrong: time != host,
+            trust,
+        };
         if let Some(earlier) = rule.peers.get(&name) {
             voter.time = voter.time.within(earlier.time);
             voter.host = voter.host.within(earlier.host);
@@ -174,9 +208,17 @@ impl Clock {
 
     /// Ends the wait for another site's clock if one has arrived, or none can be expected.
     pub(crate) fn verify(&mut self, is_loading: bool, is_alone: bool, has_links: bool) {
-        let (Some(rule), Some(since)) = (&mut self.rule, &mut self.unverified) else { return };
+        let (Some(rule), Some(since)) = (&mut self.rule, &mut self.unverified) else {
+            return;
+        };
         let timeout = match has_links || self.expects_link {
-            true if self.exchanges.values().any(|exchange| exchange.heard.is_some()) => ROUND_TRIP_TIMEOUT,
+            true if self
+                .exchanges
+                .values()
+                .any(|exchange| exchange.heard.is_some()) =>
+            {
+                ROUND_TRIP_TIMEOUT
+            }
             true => READING_TIMEOUT,
             false => LINK_TIMEOUT,
         };
@@ -196,10 +238,13 @@ impl Clock {
     pub(crate) fn decide(&mut self, Due(before): Due) -> Option<(WallTime, bool)> {
         let rule = self.rule.as_mut()?;
         rule.decide();
-        let decision = (time(rule.offset(), rule.steady), (rule.offset() - before).abs() > MAX_SKEW);
+        let decision = (
+            time(rule.offset(), rule.steady),
+            (rule.offset() - before).abs() > MAX_SKEW,
+        );
         let error = rule.kept.map(|kept| rule.host - kept);
-        let error =
-            error.map(|lead| i64::try_from(lead).unwrap_or(if lead < 0 { i64::MIN } else { i64::MAX }));
+        let error = error
+            .map(|lead| i64::try_from(lead).unwrap_or(if lead < 0 { i64::MIN } else { i64::MAX }));
         self.note_error(error);
         Some(decision).filter(|_| !self.is_unverified())
     }
@@ -215,8 +260,14 @@ impl Clock {
     /// Returns the host's clocks with the site's time in place of the wall clock.
     #[inline]
     pub(crate) fn correct(&self, now: Now) -> Now {
-        let wall = self.rule.as_ref().map_or(now.wall, |rule| time(rule.offset(), now.steady));
-        Now { wall: self.unverified.map_or(wall, |since| since.wall), ..now }
+        let wall = self
+            .rule
+            .as_ref()
+            .map_or(now.wall, |rule| time(rule.offset(), now.steady));
+        Now {
+            wall: self.unverified.map_or(wall, |since| since.wall),
+            ..now
+        }
     }
 
     #[inline]
@@ -235,12 +286,17 @@ impl Clock {
 
     pub(crate) fn is_wrong(&self, name: NodeName) -> bool {
         let Some(rule) = &self.rule else { return false };
-        rule.peers.get(&name).is_some_and(|peer| peer.is_wrong || rule.differs(peer.time))
+        rule.peers
+            .get(&name)
+            .is_some_and(|peer| peer.is_wrong || rule.differs(peer.time))
     }
 
     /// Returns true if a linked site may become a home: its clock was compared, and is right.
     pub(crate) fn is_right(&self, name: NodeName) -> bool {
-        self.rule.as_ref().is_none_or(|rule| rule.peers.contains_key(&name)) && !self.is_wrong(name)
+        self.rule
+            .as_ref()
+            .is_none_or(|rule| rule.peers.contains_key(&name))
+            && !self.is_wrong(name)
     }
 
     /// Notes the host clock's error. Peers and the operator learn at once if it is ignored or used again.
@@ -249,7 +305,9 @@ impl Clock {
             return;
         }
         self.state.faults += u64::from(error.is_some());
-        self.exchanges.values_mut().for_each(|exchange| exchange.due = SteadyTime::ZERO);
+        self.exchanges
+            .values_mut()
+            .for_each(|exchange| exchange.due = SteadyTime::ZERO);
         if self.events.len() == MAX_EVENTS {
             self.events.remove(0);
         }

@@ -66,7 +66,10 @@ pub(super) struct Vote {
 
 impl Span {
     const fn exact(offset: i128) -> Self {
-        Self { min: offset, max: offset }
+        Self {
+            min: offset,
+            max: offset,
+        }
     }
 
     pub(super) fn distance(self, other: Self) -> i128 {
@@ -75,21 +78,35 @@ impl Span {
 
     /// Narrows a measurement by an earlier one, unless the clock has changed since.
     pub(super) fn within(self, earlier: Self) -> Self {
-        let both = Self { min: self.min.max(earlier.min), max: self.max.min(earlier.max) };
+        let both = Self {
+            min: self.min.max(earlier.min),
+            max: self.max.min(earlier.max),
+        };
         if both.min <= both.max { both } else { self }
     }
 }
 
 impl Voter {
     const fn vote(&self) -> Span {
-        if self.has_jumped { self.time } else { self.host }
+        if self.has_jumped {
+            self.time
+        } else {
+            self.host
+        }
     }
 }
 
 impl Vote {
     pub(super) fn new(now: Now, trust: Trust, members: usize) -> Self {
         let host = offset(now.wall, now.steady);
-        Self { steady: now.steady, host, anchor: host, trust, members, ..Self::default() }
+        Self {
+            steady: now.steady,
+            host,
+            anchor: host,
+            trust,
+            members,
+            ..Self::default()
+        }
     }
 
     /// Reads the host's clocks. Returns true if the wall clock has moved noticeably, so a decision is due.
@@ -102,7 +119,8 @@ impl Vote {
         let step = (self.host - before).abs();
         let sum = (self.host - self.anchor).abs();
         if step.max(sum) > MAX_SKEW {
-            self.kept.get_or_insert(if step > MAX_SKEW { before } else { self.anchor });
+            self.kept
+                .get_or_insert(if step > MAX_SKEW { before } else { self.anchor });
             self.jumped = Some(now.steady);
             self.anchor = self.host;
             return true;
@@ -112,7 +130,11 @@ impl Vote {
 
     pub(super) fn decide(&mut self) {
         // A clock near the limit would otherwise be used and ignored in turn.
-        let limit = if self.kept.is_some() { MAX_SKEW / 2 } else { MAX_SKEW };
+        let limit = if self.kept.is_some() {
+            MAX_SKEW / 2
+        } else {
+            MAX_SKEW
+        };
         let is_undone = self.jumped.is_some() && (self.host - self.offset()).abs() <= limit;
         if is_undone || self.is_corrected(limit) {
             self.jumped = None;
@@ -121,7 +143,10 @@ impl Vote {
         let winner = self.winner(limit);
         if self.jumped.is_none() && winner.distance(Span::exact(self.host)) <= limit {
             self.kept = None;
-        } else if self.kept.is_none_or(|kept| winner.distance(Span::exact(kept)) > MAX_DRIFT) {
+        } else if self
+            .kept
+            .is_none_or(|kept| winner.distance(Span::exact(kept)) > MAX_DRIFT)
+        {
             self.kept = Some(winner.min);
         }
         if self.peers.values().any(|peer| !self.differs(peer.time)) {
@@ -141,8 +166,11 @@ impl Vote {
 
     /// Returns true if the host clock has jumped to the right time.
     fn is_corrected(&self, limit: i128) -> bool {
-        let Some(jumped) = self.jumped else { return false };
-        let agrees = |peer: &Voter| (peer.host.max - self.host).max(self.host - peer.host.min) <= limit;
+        let Some(jumped) = self.jumped else {
+            return false;
+        };
+        let agrees =
+            |peer: &Voter| (peer.host.max - self.host).max(self.host - peer.host.min) <= limit;
         let has_lasted = self.steady.since(jumped) >= JUMP_TIMEOUT;
         self.peers.len() + 1 >= self.majority()
             && self.peers.values().all(agrees)
@@ -158,10 +186,20 @@ impl Vote {
             trust: self.trust,
         };
         let voters = || std::iter::once(&me).chain(self.peers.values());
-        let support = |vote: Span| voters().filter(|voter| voter.vote().distance(vote) <= limit).count();
-        voters().map(Voter::vote).find(|vote| support(*vote) >= self.majority()).unwrap_or_else(|| {
-            voters().min_by_key(|voter| (Reverse(voter.trust), voter.time.max)).unwrap_or(&me).time
-        })
+        let support = |vote: Span| {
+            voters()
+                .filter(|voter| voter.vote().distance(vote) <= limit)
+                .count()
+        };
+        voters()
+            .map(Voter::vote)
+            .find(|vote| support(*vote) >= self.majority())
+            .unwrap_or_else(|| {
+                voters()
+                    .min_by_key(|voter| (Reverse(voter.trust), voter.time.max))
+                    .unwrap_or(&me)
+                    .time
+            })
     }
 
     /// Returns the number of votes that are a majority. A site that is joining is linked, but no member yet.

@@ -42,10 +42,24 @@ fn name(at: usize) -> NodeName {
 fn open(at: usize, incarnation: u64, format: u8, wall: u64, wal: TestWal) -> Host {
     let mut store = store(name(at).as_str(), incarnation);
     let mut buffer = CausalBuffer::default();
-    wal.memory.frames.iter().for_each(|(frame, _)| buffer.replay(&mut store, frame.bytes.clone()).unwrap());
+    wal.memory
+        .frames
+        .iter()
+        .for_each(|(frame, _)| buffer.replay(&mut store, frame.bytes.clone()).unwrap());
     store.set_time(wall);
     let cluster = NonZeroU64::new(1).filter(|_| at == 0);
-    Host { wal, ..Host::open(store, Settings { cluster, format, ..Settings::new(name(at).as_str()) }, 7) }
+    Host {
+        wal,
+        ..Host::open(
+            store,
+            Settings {
+                cluster,
+                format,
+                ..Settings::new(name(at).as_str())
+            },
+            7,
+        )
+    }
 }
 
 impl Cluster {
@@ -60,8 +74,19 @@ impl Cluster {
 
     fn join(&mut self, lead: i64, format: u8) {
         let at = self.hosts.len();
-        let site = open(at, 1, format, (BEGIN + self.now).saturating_add_signed(lead), TestWal::default());
-        self.hosts.push(Machine { site, format, lead, steady_lead: 0 });
+        let site = open(
+            at,
+            1,
+            format,
+            (BEGIN + self.now).saturating_add_signed(lead),
+            TestWal::default(),
+        );
+        self.hosts.push(Machine {
+            site,
+            format,
+            lead,
+            steady_lead: 0,
+        });
         self.read(at);
         self.link(at).pass(2000);
         assert!(!self.hosts[at].site.is_loading());
@@ -72,7 +97,13 @@ impl Cluster {
         self.unlink(at);
         let wall = (BEGIN + self.now).saturating_add_signed(lead);
         let host = &mut self.hosts[at];
-        host.site = open(at, self.now, host.format, wall, std::mem::take(&mut host.site.wal));
+        host.site = open(
+            at,
+            self.now,
+            host.format,
+            wall,
+            std::mem::take(&mut host.site.wal),
+        );
         host.lead = lead;
         self.read(at);
     }
@@ -86,7 +117,8 @@ impl Cluster {
     }
 
     fn unlink(&mut self, at: usize) {
-        self.network.retain(|(_, from, to, _)| *from != at && *to != at);
+        self.network
+            .retain(|(_, from, to, _)| *from != at && *to != at);
         for other in (0..self.hosts.len()).filter(|other| *other != at) {
             self.step(at, Input::Unlinked(name(other)));
             self.step(other, Input::Unlinked(name(at)));
@@ -94,7 +126,9 @@ impl Cluster {
     }
 
     fn clocks(&self, at: usize) -> Now {
-        let Machine { lead, steady_lead, .. } = self.hosts[at];
+        let Machine {
+            lead, steady_lead, ..
+        } = self.hosts[at];
         Now {
             wall: WallTime((BEGIN + self.now).saturating_add_signed(lead)),
             steady: SteadyTime(1 + self.now + steady_lead),
@@ -105,7 +139,11 @@ impl Cluster {
     fn read(&mut self, at: usize) {
         let now = self.clocks(at);
         let host = &mut self.hosts[at];
-        if host.format == FORMAT { host.site.set_time(now) } else { host.site.store.set_time(now.wall.0) }
+        if host.format == FORMAT {
+            host.site.set_time(now)
+        } else {
+            host.site.store.set_time(now.wall.0)
+        }
     }
 
     fn step(&mut self, at: usize, input: Input<'_>) {
@@ -113,10 +151,13 @@ impl Cluster {
         for effect in self.hosts[at].site.step_and_save(input) {
             match effect {
                 Effect::Send(to, message) => {
-                    let to = (0..self.hosts.len()).find(|other| name(*other) == to).unwrap();
+                    let to = (0..self.hosts.len())
+                        .find(|other| name(*other) == to)
+                        .unwrap();
                     let is_reading = matches!(Message::decode(&message), Some(Message::Clock(_)));
                     assert!(!is_reading || self.hosts[to].format == FORMAT);
-                    self.network.push_back((self.now + self.delay, at, to, message.into_vec()));
+                    self.network
+                        .push_back((self.now + self.delay, at, to, message.into_vec()));
                 }
                 Effect::LinkState(_, state) => self.has_warned |= state == CLOCKS_DIFFER,
                 _ => {}
@@ -129,10 +170,13 @@ impl Cluster {
             self.now += 250;
             for at in 0..self.hosts.len() {
                 self.step(at, Input::Tick);
-                (0..self.hosts.len()).for_each(|other| self.step(at, Input::Room(name(other), 1 << 20)));
+                (0..self.hosts.len())
+                    .for_each(|other| self.step(at, Input::Room(name(other), 1 << 20)));
             }
             let now = self.now;
-            while let Some((_, from, to, message)) = self.network.pop_front_if(|(time, ..)| *time <= now) {
+            while let Some((_, from, to, message)) =
+                self.network.pop_front_if(|(time, ..)| *time <= now)
+            {
                 self.step(to, Input::Received(name(from), &message));
             }
         }
@@ -151,8 +195,14 @@ impl Cluster {
         for at in 0..self.hosts.len() {
             self.read(at);
             let site = &self.hosts[at].site;
-            let error = site.store.now().abs_diff((BEGIN + self.now).saturating_add_signed(lead));
-            assert!(error <= 1500 + self.delay, "the time of s{at} is off by {error} ms");
+            let error = site
+                .store
+                .now()
+                .abs_diff((BEGIN + self.now).saturating_add_signed(lead));
+            assert!(
+                error <= 1500 + self.delay,
+                "the time of s{at} is off by {error} ms"
+            );
             assert_eq!(site.clock().error.is_some(), wrong.contains(&at), "s{at}");
         }
     }
@@ -172,7 +222,10 @@ fn a_jump_is_ignored_before_any_heartbeat() {
         cluster.expect(0, &[]);
         assert_eq!(cluster.call(sites - 1, "TTL lock"), Reply::Integer(5));
         let events = cluster.hosts[0].site.take_clock_events();
-        assert_eq!(events, [Some(lead), None].map(|error| ClockState { error, faults: 1 }));
+        assert_eq!(
+            events,
+            [Some(lead), None].map(|error| ClockState { error, faults: 1 })
+        );
     }
 }
 
@@ -242,8 +295,25 @@ fn of_two_unconfirmed_times_the_earlier_wins_unless_the_wal_refutes_it() {
         let mut cluster = Cluster::of(&[0, 0]);
         cluster.restart(0, lead);
         cluster.pass(5000);
-        assert_eq!(cluster.hosts[0].site.replica.clock().rule.as_ref().unwrap().trust, trust);
-        cluster.hosts[1].site.replica.clock_mut().rule.as_mut().unwrap().trust = Trust::Unconfirmed;
+        assert_eq!(
+            cluster.hosts[0]
+                .site
+                .replica
+                .clock()
+                .rule
+                .as_ref()
+                .unwrap()
+                .trust,
+            trust
+        );
+        cluster.hosts[1]
+            .site
+            .replica
+            .clock_mut()
+            .rule
+            .as_mut()
+            .unwrap()
+            .trust = Trust::Unconfirmed;
         cluster.link(0).pass(1000).expect(0, &[0]);
     }
 }
@@ -303,7 +373,13 @@ fn a_pause_or_a_slow_link_is_no_wrong_clock() {
         cluster.now += 20_000;
         cluster.unlink(0);
         cluster.link(0).pass(35_000).expect(0, &[]);
-        assert!(!cluster.has_warned && cluster.hosts.iter().all(|host| host.site.clock().faults == 0));
+        assert!(
+            !cluster.has_warned
+                && cluster
+                    .hosts
+                    .iter()
+                    .all(|host| host.site.clock().faults == 0)
+        );
     }
 }
 
@@ -319,7 +395,10 @@ fn the_heartbeats_of_older_releases_are_compared() {
         cluster.read(1);
         cluster.pass(1000);
         let site = &cluster.hosts[1].site;
-        assert_eq!((site.store.now(), site.clock().error), (BEGIN + cluster.now, None));
+        assert_eq!(
+            (site.store.now(), site.clock().error),
+            (BEGIN + cluster.now, None)
+        );
         assert!(site.has_wrong_clock(name(0)));
     }
 }
@@ -339,5 +418,8 @@ fn a_site_with_a_wrong_clock_does_not_become_the_home() {
     assert_eq!(cluster.hosts[0].site.hand_over(now), Some(name(2)));
     cluster.hosts[1].lead = 0;
     cluster.pass(1000);
-    assert_eq!(cluster.call(2, "QUIPU.HOME * s1"), Reply::Status("OK".into()));
+    assert_eq!(
+        cluster.call(2, "QUIPU.HOME * s1"),
+        Reply::Status("OK".into())
+    );
 }

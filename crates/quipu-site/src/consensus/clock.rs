@@ -48,26 +48,40 @@ impl ChainClock {
         if let Some(samples) = self.terms.get_mut(&term) {
             samples.heartbeats += 1;
             if samples.heartbeats == WINDOW {
-                *samples = LagSamples { current: i64::MAX, previous: samples.current, heartbeats: 0 };
+                *samples = LagSamples {
+                    current: i64::MAX,
+                    previous: samples.current,
+                    heartbeats: 0,
+                };
             }
         }
         self.observe(term, time, now);
     }
 
     pub(super) fn set(&mut self, term: Term, lag: i64) {
-        self.terms.insert(term, LagSamples { current: lag, previous: lag, heartbeats: 0 });
+        self.terms.insert(
+            term,
+            LagSamples {
+                current: lag,
+                previous: lag,
+                heartbeats: 0,
+            },
+        );
         if self.terms.len() > MAX_TERMS {
             self.terms.pop_first();
         }
     }
 
     pub(super) fn lag(&self, term: Term) -> Option<i64> {
-        self.terms.get(&term).map(|samples| samples.current.min(samples.previous))
+        self.terms
+            .get(&term)
+            .map(|samples| samples.current.min(samples.previous))
     }
 
     /// Returns a lower bound of the clock of a term's leader.
     pub(super) fn time(&self, term: Term, now: Now) -> Option<WallTime> {
-        self.lag(term).map(|lag| WallTime(now.wall.0.saturating_add_signed(lag.saturating_neg())))
+        self.lag(term)
+            .map(|lag| WallTime(now.wall.0.saturating_add_signed(lag.saturating_neg())))
     }
 
     /// Returns the lag for a new leader whose last entry has this term. It never runs ahead of its own clock.
@@ -81,7 +95,9 @@ impl ChainClock {
 }
 
 fn difference(left: WallTime, right: WallTime) -> i64 {
-    left.0.checked_signed_diff(right.0).unwrap_or(if left > right { i64::MAX } else { i64::MIN })
+    left.0
+        .checked_signed_diff(right.0)
+        .unwrap_or(if left > right { i64::MAX } else { i64::MIN })
 }
 
 /// The time for which this site has been running, in milliseconds.
@@ -95,7 +111,11 @@ pub(super) struct Uptime {
 
 impl Uptime {
     pub(super) fn new(now: Now, timeout: u64) -> Self {
-        Self { now: 0, steady: now.steady, max_step: MAX_TICK.max(timeout / 4) }
+        Self {
+            now: 0,
+            steady: now.steady,
+            max_step: MAX_TICK.max(timeout / 4),
+        }
     }
 
     pub(super) fn advance(&mut self, now: Now) {

@@ -24,8 +24,14 @@ pub(super) struct Acknowledgements {
 
 impl Acknowledgements {
     pub(super) fn push(&mut self, position: Position, wal_end: WalOffset) {
-        let latest = self.unsynced.back().map_or(self.synced, |(latest, _)| *latest);
-        assert!(position.term >= latest.term, "{position:?} is acknowledged after {latest:?}");
+        let latest = self
+            .unsynced
+            .back()
+            .map_or(self.synced, |(latest, _)| *latest);
+        assert!(
+            position.term >= latest.term,
+            "{position:?} is acknowledged after {latest:?}"
+        );
         self.unsynced.truncate(MAX_SYNCS - 1);
         self.unsynced.push_back((position, wal_end));
     }
@@ -57,6 +63,9 @@ pub(super) fn is_committed(
     acknowledged: impl Fn(&Voter) -> Position,
 ) -> bool {
     // An acknowledgement from a later term can be for a log without this entry.
-    let has_entry = |acknowledged: Position| acknowledged.term == position.term && acknowledged >= position;
-    is_majority(log.voters_at(position.index), |voter| has_entry(acknowledged(voter)))
+    let has_entry =
+        |acknowledged: Position| acknowledged.term == position.term && acknowledged >= position;
+    is_majority(log.voters_at(position.index), |voter| {
+        has_entry(acknowledged(voter))
+    })
 }

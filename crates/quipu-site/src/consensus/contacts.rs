@@ -26,7 +26,10 @@ struct Contact {
 
 impl Contacts {
     pub(super) const fn new(timeout: u64) -> Self {
-        Self { sites: BTreeMap::new(), timeout }
+        Self {
+            sites: BTreeMap::new(),
+            timeout,
+        }
     }
 
     pub(super) fn set_linked(&mut self, name: NodeName, is_linked: bool) {
@@ -47,51 +50,80 @@ impl Contacts {
 
     /// Notes that a site's latest heartbeat still holds.
     pub(super) fn note_alive(&mut self, name: NodeName, now: u64) {
-        let Some(contact) = self.sites.get_mut(&name).filter(|contact| contact.is_greeted) else { return };
+        let Some(contact) = self
+            .sites
+            .get_mut(&name)
+            .filter(|contact| contact.is_greeted)
+        else {
+            return;
+        };
         contact.heard_at = Some(now);
-        if contact.latest.as_ref().is_some_and(|latest| latest.hears_receiver) {
+        if contact
+            .latest
+            .as_ref()
+            .is_some_and(|latest| latest.hears_receiver)
+        {
             contact.connected_at = Some(now);
         }
     }
 
     /// Forgets the sites that are neither linked nor voters.
     pub(super) fn prune(&mut self, voters: &[Voter]) {
-        self.sites
-            .retain(|name, contact| contact.is_linked || voters.iter().any(|voter| voter.name == *name));
+        self.sites.retain(|name, contact| {
+            contact.is_linked || voters.iter().any(|voter| voter.name == *name)
+        });
     }
 
     pub(super) fn linked(&self) -> impl Iterator<Item = NodeName> {
-        self.sites.iter().filter(|(_, contact)| contact.is_linked).map(|(name, _)| *name)
+        self.sites
+            .iter()
+            .filter(|(_, contact)| contact.is_linked)
+            .map(|(name, _)| *name)
     }
 
     pub(super) fn is_linked(&self, name: NodeName) -> bool {
-        self.sites.get(&name).is_some_and(|contact| contact.is_linked)
+        self.sites
+            .get(&name)
+            .is_some_and(|contact| contact.is_linked)
     }
 
     /// Returns true if a site was heard within the timeout.
     pub(super) fn hears(&self, name: NodeName, now: u64) -> bool {
-        self.sites.get(&name).is_some_and(|contact| self.is_recent(contact.heard_at, now))
+        self.sites
+            .get(&name)
+            .is_some_and(|contact| self.is_recent(contact.heard_at, now))
     }
 
     /// Returns true if messages have passed in both directions within the timeout.
     pub(super) fn is_connected(&self, voter: &Voter, now: u64) -> bool {
-        self.of(voter).is_some_and(|contact| self.is_recent(contact.connected_at, now))
+        self.of(voter)
+            .is_some_and(|contact| self.is_recent(contact.connected_at, now))
     }
 
     /// Returns the time since messages last passed in both directions, or since this site's start.
     pub(super) fn absence(&self, voter: &Voter, now: u64) -> u64 {
-        now - self.of(voter).and_then(|contact| contact.connected_at).unwrap_or(0)
+        now - self
+            .of(voter)
+            .and_then(|contact| contact.connected_at)
+            .unwrap_or(0)
     }
 
     /// Returns the latest heartbeats of all sites.
     pub(super) fn heartbeats(&self) -> impl Iterator<Item = &RaftHeartbeat> {
-        self.sites.values().filter_map(|contact| contact.latest.as_ref())
+        self.sites
+            .values()
+            .filter_map(|contact| contact.latest.as_ref())
     }
 
     /// Returns the latest heartbeats of the sites that a message would reach now.
     pub(super) fn reachable(&self, now: u64) -> impl Iterator<Item = &RaftHeartbeat> {
-        let is_up = move |contact: &&Contact| contact.is_greeted && self.is_recent(contact.heard_at, now);
-        let heartbeats = self.sites.values().filter(is_up).filter_map(|contact| contact.latest.as_ref());
+        let is_up =
+            move |contact: &&Contact| contact.is_greeted && self.is_recent(contact.heard_at, now);
+        let heartbeats = self
+            .sites
+            .values()
+            .filter(is_up)
+            .filter_map(|contact| contact.latest.as_ref());
         heartbeats.filter(|heartbeat| heartbeat.hears_receiver)
     }
 
@@ -101,12 +133,16 @@ impl Contacts {
     }
 
     pub(super) fn acknowledged(&self, voter: &Voter) -> Position {
-        self.latest_of(voter).map(|latest| latest.acknowledged).unwrap_or_default()
+        self.latest_of(voter)
+            .map(|latest| latest.acknowledged)
+            .unwrap_or_default()
     }
 
     /// Returns the latest entry that a site has acknowledged or applied.
     pub(super) fn progress(&self, voter: &Voter) -> Position {
-        self.latest_of(voter).map(|latest| latest.acknowledged.max(latest.applied)).unwrap_or_default()
+        self.latest_of(voter)
+            .map(|latest| latest.acknowledged.max(latest.applied))
+            .unwrap_or_default()
     }
 
     fn latest_of(&self, voter: &Voter) -> Option<&RaftHeartbeat> {

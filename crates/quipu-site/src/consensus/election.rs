@@ -53,7 +53,9 @@ impl Elections {
 impl Raft {
     /// Starts an election at once, without a pre-vote. It deposes a healthy leader.
     pub(crate) fn campaign(&mut self, host: &mut dyn RaftHost) {
-        let Some(ballot) = self.next_ballot(false, host) else { return };
+        let Some(ballot) = self.next_ballot(false, host) else {
+            return;
+        };
         self.observe_term(ballot.term, host);
         debug!(term = %ballot.term, last = %ballot.last, "standing for election");
         self.role = RaftRole::Candidate(Campaign::new(ballot));
@@ -77,7 +79,11 @@ impl Raft {
     /// Schedules a pre-vote after `delay`, and a random part of half the timeout that keeps candidates apart.
     pub(super) fn reset_election_timer(&mut self, delay: u64, host: &mut dyn RaftHost) {
         let jitter = host.random((self.options.timeout / 2).max(1));
-        self.elections.deadline = self.uptime.now().saturating_add(delay).saturating_add(jitter);
+        self.elections.deadline = self
+            .uptime
+            .now()
+            .saturating_add(delay)
+            .saturating_add(jitter);
     }
 
     pub(super) fn tick_follower(&mut self, host: &mut dyn RaftHost) {
@@ -125,7 +131,10 @@ impl Raft {
             return;
         }
         // A voter has one vote in a term.
-        let is_free = self.log.voted_for().is_none_or(|candidate| candidate == ballot.candidate);
+        let is_free = self
+            .log
+            .voted_for()
+            .is_none_or(|candidate| candidate == ballot.candidate);
         if ballot.term == self.term() && is_free {
             self.grant_vote(ballot, host);
         } else {
@@ -136,7 +145,10 @@ impl Raft {
     /// Sends the granted vote once it is on disk.
     pub(super) fn send_synced_vote(&mut self, host: &mut dyn RaftHost) {
         // A voter that forgot its vote in a power cut could vote again.
-        let synced = self.elections.unsynced_vote.take_if(|(_, end)| *end <= host.synced());
+        let synced = self
+            .elections
+            .unsynced_vote
+            .take_if(|(_, end)| *end <= host.synced());
         let Some((ballot, _)) = synced else { return };
         if ballot.candidate == self.me {
             self.reset_election_timer(self.options.timeout / 2, host);
@@ -144,7 +156,15 @@ impl Raft {
         } else {
             self.reset_election_timer(self.options.timeout, host);
             let clock = self.log.clock().time(ballot.last.term, host.now());
-            self.send(ballot.candidate.name, RaftMessage::Vote { voter: self.me, ballot, clock }, host);
+            self.send(
+                ballot.candidate.name,
+                RaftMessage::Vote {
+                    voter: self.me,
+                    ballot,
+                    clock,
+                },
+                host,
+            );
         }
     }
 
@@ -155,14 +175,18 @@ impl Raft {
         clock: Option<WallTime>,
         host: &mut dyn RaftHost,
     ) {
-        let Some(campaign) = self.role.campaign_mut(ballot) else { return };
+        let Some(campaign) = self.role.campaign_mut(ballot) else {
+            return;
+        };
         if self.log.voters().contains(&voter) && !campaign.votes.contains(&voter) {
             debug!(term = %ballot.term, voter = %voter.name, pre_vote = ballot.is_pre_vote, "received a vote");
             campaign.votes.push(voter);
         }
         // The candidate may not have heard the previous leader.
         if let Some(time) = clock {
-            self.log.clock_mut().observe(ballot.last.term, time, host.now());
+            self.log
+                .clock_mut()
+                .observe(ballot.last.term, time, host.now());
         }
         // Without its own vote on disk, a site could lead the same term again after a power cut.
         let has_own_vote = campaign.votes.contains(&self.me);
@@ -177,7 +201,9 @@ impl Raft {
 
     /// Asks the voters whether this site could win. A site that cannot win thus deposes no leader.
     fn start_pre_vote(&mut self, host: &mut dyn RaftHost) {
-        let Some(ballot) = self.next_ballot(true, host) else { return };
+        let Some(ballot) = self.next_ballot(true, host) else {
+            return;
+        };
         self.reset_election_timer(self.options.timeout / 2, host);
         debug!(term = %ballot.term, last = %ballot.last, "starting a pre-vote");
         self.role.begin_pre_vote(ballot);
@@ -202,7 +228,15 @@ impl Raft {
             self.elections.deadline = self.elections.deadline.max(pause);
             self.role.end_pre_vote();
         }
-        self.send(ballot.candidate.name, RaftMessage::Vote { voter: self.me, ballot, clock: None }, host);
+        self.send(
+            ballot.candidate.name,
+            RaftMessage::Vote {
+                voter: self.me,
+                ballot,
+                clock: None,
+            },
+            host,
+        );
     }
 
     pub(super) fn grant_vote(&mut self, ballot: Ballot, host: &mut dyn RaftHost) {
@@ -214,7 +248,12 @@ impl Raft {
 
     /// Records why a candidate gets no vote. The candidate is not told.
     fn refuse_vote(&self, ballot: Ballot, reason: &str) {
-        let Ballot { candidate, term, last, is_pre_vote } = ballot;
+        let Ballot {
+            candidate,
+            term,
+            last,
+            is_pre_vote,
+        } = ballot;
         debug!(
             %term,
             candidate = %candidate.name,
@@ -236,7 +275,15 @@ impl Raft {
     fn next_ballot(&self, is_pre_vote: bool, host: &dyn RaftHost) -> Option<Ballot> {
         let is_complete = !host.is_loading() && !self.log.has_gap();
         let can_lead = self.voters().contains(&self.me) && !self.me.is_witness && is_complete;
-        let term = self.term().next().filter(|_| can_lead && !self.is_leader())?;
-        Some(Ballot { candidate: self.me, term, last: self.log.last(), is_pre_vote })
+        let term = self
+            .term()
+            .next()
+            .filter(|_| can_lead && !self.is_leader())?;
+        Some(Ballot {
+            candidate: self.me,
+            term,
+            last: self.log.last(),
+            is_pre_vote,
+        })
     }
 }

@@ -36,9 +36,15 @@ impl Raft {
     pub(crate) fn route(&self) -> Option<NodeName> {
         let is_reachable = |name: &NodeName| {
             self.is_leader()
-                || self.contacts.reachable(self.uptime.now()).any(|site| site.sender.name == *name)
+                || self
+                    .contacts
+                    .reachable(self.uptime.now())
+                    .any(|site| site.sender.name == *name)
         };
-        self.leader().filter(is_reachable).or_else(|| self.relay()).or(self.role.followed())
+        self.leader()
+            .filter(is_reachable)
+            .or_else(|| self.relay())
+            .or(self.role.followed())
     }
 
     /// Returns a follower that hears the leader, and can pass requests on to it.
@@ -61,14 +67,22 @@ impl Raft {
     }
 
     pub(super) fn receive_heartbeat(&mut self, heartbeat: RaftHeartbeat, host: &mut dyn RaftHost) {
-        let RaftHeartbeat { sender, term, leader_clock, applied, .. } = heartbeat;
+        let RaftHeartbeat {
+            sender,
+            term,
+            leader_clock,
+            applied,
+            ..
+        } = heartbeat;
         self.observe_term(term, host);
         let had_leader = self.role.followed().is_some();
         if term == self.term() && !self.is_leader() {
             if let Some(time) = leader_clock {
                 self.follow(sender.name, host);
                 if !host.is_loading() {
-                    self.log.clock_mut().observe_heartbeat(term, time, host.now());
+                    self.log
+                        .clock_mut()
+                        .observe_heartbeat(term, time, host.now());
                 }
                 if self.me.is_witness && !heartbeat.voters.is_empty() {
                     self.log.set_applied_voters(&heartbeat.voters);
@@ -98,20 +112,34 @@ impl Raft {
     }
 
     pub(super) fn send_heartbeat(&self, to: NodeName, host: &mut dyn RaftHost) {
-        let needs_voters =
-            self.is_leader() && self.contacts.latest(to).is_some_and(|latest| latest.sender.is_witness);
-        let followed = self.role.followed().and_then(|name| self.contacts.latest(name));
+        let needs_voters = self.is_leader()
+            && self
+                .contacts
+                .latest(to)
+                .is_some_and(|latest| latest.sender.is_witness);
+        let followed = self
+            .role
+            .followed()
+            .and_then(|name| self.contacts.latest(name));
         let heartbeat = RaftHeartbeat {
             sender: self.me,
             term: self.term(),
             leader_clock: self.is_leader().then(|| host.now().wall.before(self.lag())),
             acknowledged: self.acknowledgements.synced(),
             applied: self.log.applied(),
-            leader: if self.is_leader() { Some(self.me) } else { followed.map(|site| site.sender) },
+            leader: if self.is_leader() {
+                Some(self.me)
+            } else {
+                followed.map(|site| site.sender)
+            },
             hears_receiver: self.contacts.hears(to, self.uptime.now()),
             may_vote: self.options.may_vote,
             is_loading: host.is_loading(),
-            voters: if needs_voters { self.voters().to_vec() } else { Vec::new() },
+            voters: if needs_voters {
+                self.voters().to_vec()
+            } else {
+                Vec::new()
+            },
         };
         self.send(to, RaftMessage::Heartbeat(heartbeat), host);
     }
@@ -135,9 +163,12 @@ impl Raft {
         if self.role.followed() != Some(leader) {
             debug!(term = %self.term(), %leader, last = %self.log.last(), "following a leader");
         }
-        self.role = RaftRole::Follower { leader: Some(leader) };
+        self.role = RaftRole::Follower {
+            leader: Some(leader),
+        };
         self.least_lag = 0;
-        self.elections.note_leader(self.log.term(), self.uptime.now());
+        self.elections
+            .note_leader(self.log.term(), self.uptime.now());
         self.reset_election_timer(self.options.timeout, host);
     }
 

@@ -54,7 +54,9 @@ impl Raft {
         if let RaftRole::Leader(leadership) = &mut self.role {
             leadership.lag = lag;
             let term = self.log.term();
-            self.log.clock_mut().set(term, lag.try_into().unwrap_or(i64::MAX));
+            self.log
+                .clock_mut()
+                .set(term, lag.try_into().unwrap_or(i64::MAX));
         }
     }
 
@@ -67,7 +69,11 @@ impl Raft {
 
     /// Begins to transfer the leadership to a voter, or to the most up-to-date one. Returns the successor, or
     /// `None` if it cannot lead now. If it has not taken over after two timeouts, this site continues.
-    pub(crate) fn transfer(&mut self, to: Option<NodeName>, host: &mut dyn RaftHost) -> Option<NodeName> {
+    pub(crate) fn transfer(
+        &mut self,
+        to: Option<NodeName>,
+        host: &mut dyn RaftHost,
+    ) -> Option<NodeName> {
         self.uptime.advance(host.now());
         let now = self.uptime.now();
         let can_lead = |site: &&RaftHeartbeat| {
@@ -76,12 +82,20 @@ impl Raft {
                 && site.may_vote
                 && !site.is_loading
         };
-        let sites = self.contacts.reachable(now).filter(can_lead).map(|site| site.sender);
+        let sites = self
+            .contacts
+            .reachable(now)
+            .filter(can_lead)
+            .map(|site| site.sender);
         let successor = sites
             .filter(|site| to.is_none_or(|name| name == site.name))
             .max_by_key(|site| self.contacts.progress(site))?;
         let deadline = now.saturating_add(self.options.timeout.saturating_mul(2));
-        self.role.leadership_mut()?.transfer = Some(LeaderTransfer { successor, deadline, is_sent: false });
+        self.role.leadership_mut()?.transfer = Some(LeaderTransfer {
+            successor,
+            deadline,
+            is_sent: false,
+        });
         debug!(term = %self.term(), successor = %successor.name, "transferring the leadership");
         self.continue_transfer(host);
         Some(successor.name)
@@ -90,45 +104,75 @@ impl Raft {
     /// Returns true if this site leads, and has committed entries that it had not sent to a site.
     pub(crate) fn has_skipped(&self, name: NodeName) -> bool {
         self.role.leadership().is_some_and(|leadership| {
-            leadership.streams.get(&name).is_none_or(|stream| stream.sent() < self.log.applied())
+            leadership
+                .streams
+                .get(&name)
+                .is_none_or(|stream| stream.sent() < self.log.applied())
         })
     }
 
     /// Returns the number of milliseconds by which the leader keeps the chain's clock behind its own.
     pub(crate) fn lag(&self) -> u64 {
-        self.role.leadership().map_or(0, |leadership| leadership.lag)
+        self.role
+            .leadership()
+            .map_or(0, |leadership| leadership.lag)
     }
 
     /// Returns true if this site leads, transfers nothing, and has room for more open entries. The first entry
     /// of a term must be proposed in any case, because it commits the inherited ones.
     pub(crate) fn accepts_proposals(&self) -> bool {
-        self.role.leadership().is_some_and(|leadership| leadership.transfer.is_none())
+        self.role
+            .leadership()
+            .is_some_and(|leadership| leadership.transfer.is_none())
             && self.open_bytes() < MAX_OPEN_BYTES
     }
 
     /// Returns the voters that the leader should propose now, if they differ from the current ones.
     pub(crate) fn next_voters(&self) -> Option<Vec<Voter>> {
-        if !self.may_change_voters() || !self.accepts_proposals() || !self.members.contains(&self.me.name) {
+        if !self.may_change_voters()
+            || !self.accepts_proposals()
+            || !self.members.contains(&self.me.name)
+        {
             return None;
         }
         let now = self.uptime.now();
-        let recent = self.role.leadership()?.position_before(self.timeouts(IN_SYNC_WITHIN), now);
-        let is_in_sync = |site: &RaftHeartbeat| site.applied.term == self.term() && site.applied >= recent;
+        let recent = self
+            .role
+            .leadership()?
+            .position_before(self.timeouts(IN_SYNC_WITHIN), now);
+        let is_in_sync =
+            |site: &RaftHeartbeat| site.applied.term == self.term() && site.applied >= recent;
         let is_fit = |site: &&RaftHeartbeat| {
-            let is_ready = self.is_member(&site.sender) && (site.sender.is_witness || is_in_sync(site));
+            let is_ready =
+                self.is_member(&site.sender) && (site.sender.is_witness || is_in_sync(site));
             is_ready && site.may_vote && !site.is_loading
         };
-        let mut spares: Vec<Voter> =
-            self.contacts.reachable(now).filter(is_fit).map(|site| site.sender).collect();
+        let mut spares: Vec<Voter> = self
+            .contacts
+            .reachable(now)
+            .filter(is_fit)
+            .map(|site| site.sender)
+            .collect();
         spares.retain(|spare| !self.voters().contains(spare));
-        let seats: Vec<Seat> = self.voters().iter().map(|voter| self.seat(*voter)).collect();
+        let seats: Vec<Seat> = self
+            .voters()
+            .iter()
+            .map(|voter| self.seat(*voter))
+            .collect();
         voters::next(self.me, &seats, &spares)
     }
 
     pub(super) fn take_office(&mut self, host: &mut dyn RaftHost) {
         let term = self.term();
-        assert_eq!(self.log.voted_for(), Some(self.me), "a leader without its own vote in term {term}");
-        assert!(!self.me.is_witness && !self.is_leader(), "a witness or a leader wins term {term}");
+        assert_eq!(
+            self.log.voted_for(),
+            Some(self.me),
+            "a leader without its own vote in term {term}"
+        );
+        assert!(
+            !self.me.is_witness && !self.is_leader(),
+            "a witness or a leader wins term {term}"
+        );
         let since = self.uptime.now();
         self.elections.note_leader(self.log.term(), since);
         self.role = RaftRole::Leader(Leadership {
@@ -161,7 +205,9 @@ impl Raft {
     pub(super) fn tick_leader(&mut self, host: &mut dyn RaftHost) {
         let (now, kept) = (self.uptime.now(), self.timeouts(IN_SYNC_WITHIN));
         let is_connected = self.is_connected_to_majority();
-        let RaftRole::Leader(leadership) = &mut self.role else { return };
+        let RaftRole::Leader(leadership) = &mut self.role else {
+            return;
+        };
         // The voters that still hear an isolated leader would refuse to elect another one.
         let is_isolated = !is_connected && now - leadership.since >= self.options.timeout;
         if is_isolated {
@@ -172,13 +218,24 @@ impl Raft {
         }
 
         leadership.history.push_back((now, self.log.last()));
-        while leadership.history.get(1).is_some_and(|(time, _)| now - time >= kept) {
+        while leadership
+            .history
+            .get(1)
+            .is_some_and(|(time, _)| now - time >= kept)
+        {
             leadership.history.pop_front();
         }
-        leadership.streams.retain(|name, _| self.contacts.is_linked(*name));
-        leadership.transfer.take_if(|transfer| now >= transfer.deadline);
+        leadership
+            .streams
+            .retain(|name, _| self.contacts.is_linked(*name));
+        leadership
+            .transfer
+            .take_if(|transfer| now >= transfer.deadline);
         // A leader never removes itself from the voters. Its successor does.
-        if !self.options.may_vote && leadership.transfer.is_none() && self.log.applied() == self.log.last() {
+        if !self.options.may_vote
+            && leadership.transfer.is_none()
+            && self.log.applied() == self.log.last()
+        {
             self.transfer(None, host);
         }
         self.probe_followers(host);
@@ -187,7 +244,13 @@ impl Raft {
 
     /// Tells the successor to start its election, once it has the whole log.
     pub(super) fn continue_transfer(&mut self, host: &mut dyn RaftHost) {
-        let RaftRole::Leader(Leadership { transfer: Some(transfer), .. }) = &mut self.role else { return };
+        let RaftRole::Leader(Leadership {
+            transfer: Some(transfer),
+            ..
+        }) = &mut self.role
+        else {
+            return;
+        };
         if !transfer.is_sent && self.contacts.progress(&transfer.successor) >= self.log.last() {
             transfer.is_sent = true;
             let successor = transfer.successor.name;
@@ -197,12 +260,17 @@ impl Raft {
 
     /// Sends the witness the leader's position, if open entries cannot be committed without it.
     pub(super) fn inform_witness(&self, host: &mut dyn RaftHost) {
-        let RaftRole::Leader(leadership) = &self.role else { return };
+        let RaftRole::Leader(leadership) = &self.role else {
+            return;
+        };
         let overdue = || leadership.position_before(self.options.timeout, self.uptime.now());
         let keeps_up = |voter: &Voter| {
-            *voter == self.me || self.is_connected(voter) && self.contacts.progress(voter) >= overdue()
+            *voter == self.me
+                || self.is_connected(voter) && self.contacts.progress(voter) >= overdue()
         };
-        let Some(witness) = witness::needed(self.voters(), keeps_up) else { return };
+        let Some(witness) = witness::needed(self.voters(), keeps_up) else {
+            return;
+        };
         // If a power cut took this position from the leader, the witness would refuse every candidate.
         let position = self.acknowledgements.synced();
         let is_open = position.term == self.term() && position > self.log.applied();
@@ -221,9 +289,15 @@ impl Raft {
     }
 
     fn seat(&self, voter: Voter) -> Seat {
-        let absence = if voter == self.me { 0 } else { self.contacts.absence(&voter, self.uptime.now()) };
-        let has_left =
-            self.contacts.latest(voter.name).is_some_and(|site| site.sender != voter || !site.may_vote);
+        let absence = if voter == self.me {
+            0
+        } else {
+            self.contacts.absence(&voter, self.uptime.now())
+        };
+        let has_left = self
+            .contacts
+            .latest(voter.name)
+            .is_some_and(|site| site.sender != voter || !site.may_vote);
         Seat {
             voter,
             is_connected: voter == self.me

@@ -73,8 +73,19 @@ impl RaftLog {
         match body {
             RecordBody::Vote { term, voted_for } => (self.term, self.voted_for) = (term, voted_for),
             RecordBody::Witnessed(position) => self.witnessed = position,
-            RecordBody::Entry { position, previous, time, voters } => {
-                let entry = RaftEntry { position, previous, time, voters, frame: frame.into() };
+            RecordBody::Entry {
+                position,
+                previous,
+                time,
+                voters,
+            } => {
+                let entry = RaftEntry {
+                    position,
+                    previous,
+                    time,
+                    voters,
+                    frame: frame.into(),
+                };
                 if !entry.is_well_formed() {
                     return Err(FrameError::Malformed { at: 0 });
                 }
@@ -110,7 +121,13 @@ impl RaftLog {
     }
 
     /// Ends the replay, and joins the open entries to the store's latest one.
-    pub(super) fn resume(&mut self, chain: ReplicaId, directory: u64, applied: Position, voters: Vec<Voter>) {
+    pub(super) fn resume(
+        &mut self,
+        chain: ReplicaId,
+        directory: u64,
+        applied: Position,
+        voters: Vec<Voter>,
+    ) {
         self.claim(RecordOwner { chain, directory });
         self.applied_voters = voters;
         // The predecessor of the first entry was applied once, even if its frame now waits for others.
@@ -120,16 +137,28 @@ impl RaftLog {
 
     #[must_use]
     pub(super) fn set_vote(&mut self, term: Term, voted_for: Option<Voter>) -> Rope {
-        assert!(term >= self.term, "the term goes back from {} to {term}", self.term);
+        assert!(
+            term >= self.term,
+            "the term goes back from {} to {term}",
+            self.term
+        );
         let is_free = term > self.term || self.voted_for.is_none() || self.voted_for == voted_for;
-        assert!(is_free, "a second vote in term {term}: for {voted_for:?} after {:?}", self.voted_for);
+        assert!(
+            is_free,
+            "a second vote in term {term}: for {voted_for:?} after {:?}",
+            self.voted_for
+        );
         (self.term, self.voted_for) = (term, voted_for);
         self.vote_record()
     }
 
     #[must_use]
     pub(super) fn set_witnessed(&mut self, position: Position) -> Rope {
-        assert!(position > self.last(), "a witness goes back from {:?} to {position:?}", self.last());
+        assert!(
+            position > self.last(),
+            "a witness goes back from {:?} to {position:?}",
+            self.last()
+        );
         self.witnessed = position;
         self.record(RecordBody::Witnessed(position))
     }
@@ -137,11 +166,26 @@ impl RaftLog {
     /// Appends a new entry after its predecessor, which the log must contain.
     #[must_use]
     pub(super) fn append(&mut self, entry: RaftEntry) -> Rope {
-        let RaftEntry { position, previous, .. } = entry;
-        assert!(entry.is_well_formed(), "the entry {position:?} cannot follow {previous:?}");
-        assert!(position.term <= self.term, "the entry {position:?} is from after term {}", self.term);
-        assert!(self.contains(previous), "the log lacks {previous:?}, the predecessor of {position:?}");
-        assert!(previous.index >= self.commit_index, "the entry {position:?} replaces a committed one");
+        let RaftEntry {
+            position, previous, ..
+        } = entry;
+        assert!(
+            entry.is_well_formed(),
+            "the entry {position:?} cannot follow {previous:?}"
+        );
+        assert!(
+            position.term <= self.term,
+            "the entry {position:?} is from after term {}",
+            self.term
+        );
+        assert!(
+            self.contains(previous),
+            "the log lacks {previous:?}, the predecessor of {position:?}"
+        );
+        assert!(
+            previous.index >= self.commit_index,
+            "the entry {position:?} replaces a committed one"
+        );
 
         if let Some(voters) = &entry.voters {
             let names: Vec<&str> = voters.iter().map(|voter| voter.name.as_str()).collect();
@@ -159,11 +203,20 @@ impl RaftLog {
 
     /// Removes the entries up to a committed one, and all entries that conflict with it.
     pub(super) fn set_applied(&mut self, applied: Position) {
-        assert!(applied.index >= self.applied.index, "{applied:?} is applied after {:?}", self.applied);
+        assert!(
+            applied.index >= self.applied.index,
+            "{applied:?} is applied after {:?}",
+            self.applied
+        );
         self.applied = applied;
         self.remove_up_to(applied.index);
         // Entries that do not descend from a committed one can never be committed.
-        if self.open.front().is_some_and(|next| next.previous != applied) && !self.has_gap() {
+        if self
+            .open
+            .front()
+            .is_some_and(|next| next.previous != applied)
+            && !self.has_gap()
+        {
             self.remove_after(0);
         }
         self.commit(applied);
@@ -203,13 +256,17 @@ impl RaftLog {
 
     /// Returns the end of the log, which elections compare.
     pub(super) fn last(&self) -> Position {
-        self.open.back().map_or(self.applied.max(self.witnessed), |entry| entry.position)
+        self.open
+            .back()
+            .map_or(self.applied.max(self.witnessed), |entry| entry.position)
     }
 
     /// Returns true if the store lacks committed entries before the open ones. This happens after a start, while
     /// replayed frames wait for others. The site keeps what it has acknowledged, but neither commits nor leads.
     pub(super) fn has_gap(&self) -> bool {
-        self.open.front().is_some_and(|next| next.previous.index > self.applied.index)
+        self.open
+            .front()
+            .is_some_and(|next| next.previous.index > self.applied.index)
     }
 
     /// Returns true if a position is that of an open entry, or of the latest applied one.
@@ -220,14 +277,19 @@ impl RaftLog {
     /// Returns the latest open entry that every log with an entry at `position` has: one of the same term, and
     /// no later. The entries of a term come from one leader, which only appends.
     pub(super) fn latest_implied_by(&self, position: Position) -> Option<Position> {
-        let count = self.open.partition_point(|entry| entry.position <= position);
+        let count = self
+            .open
+            .partition_point(|entry| entry.position <= position);
         let latest = self.open.get(count.checked_sub(1)?)?.position;
         (latest.term == position.term).then_some(latest)
     }
 
     /// Returns the open entries after an index.
     pub(super) fn after(&self, index: u64) -> Iter<'_, RaftEntry> {
-        self.open.range(self.open.partition_point(|entry| entry.position.index <= index)..)
+        self.open.range(
+            self.open
+                .partition_point(|entry| entry.position.index <= index)..,
+        )
     }
 
     /// Returns the latest voters, whether their entry is committed or not.
@@ -248,7 +310,10 @@ impl RaftLog {
     /// Forgets the state of another chain, or of the directory that this one is a copy of.
     fn claim(&mut self, owner: RecordOwner) {
         if self.owner != Some(owner) {
-            *self = Self { owner: Some(owner), ..Self::default() };
+            *self = Self {
+                owner: Some(owner),
+                ..Self::default()
+            };
         }
     }
 
@@ -256,16 +321,28 @@ impl RaftLog {
         // The entries after the predecessor are those of a deposed leader.
         self.remove_after(entry.previous.index);
         // Only in a replay: the predecessor arrived as a committed frame, and replaced the open entries.
-        if self.open.back().is_some_and(|last| last.position != entry.previous) {
+        if self
+            .open
+            .back()
+            .is_some_and(|last| last.position != entry.previous)
+        {
             self.remove_after(0);
         }
-        self.voter_changes.extend(entry.voters.clone().map(|voters| (entry.position.index, voters)));
+        self.voter_changes.extend(
+            entry
+                .voters
+                .clone()
+                .map(|voters| (entry.position.index, voters)),
+        );
         self.open_bytes += entry.bytes();
         self.open.push_back(entry);
     }
 
     fn remove_up_to(&mut self, index: u64) {
-        while let Some(entry) = self.open.pop_front_if(|entry| entry.position.index <= index) {
+        while let Some(entry) = self
+            .open
+            .pop_front_if(|entry| entry.position.index <= index)
+        {
             self.open_bytes -= entry.bytes();
         }
         self.voter_changes.retain(|(at, _)| *at > index);
@@ -282,13 +359,25 @@ impl RaftLog {
     }
 
     fn vote_record(&self) -> Rope {
-        self.record(RecordBody::Vote { term: self.term, voted_for: self.voted_for })
+        self.record(RecordBody::Vote {
+            term: self.term,
+            voted_for: self.voted_for,
+        })
     }
 
     fn entry_record(&self, entry: &RaftEntry) -> Rope {
-        let RaftEntry { position, previous, time, .. } = *entry;
-        let mut record =
-            self.record(RecordBody::Entry { position, previous, time, voters: entry.voters.clone() });
+        let RaftEntry {
+            position,
+            previous,
+            time,
+            ..
+        } = *entry;
+        let mut record = self.record(RecordBody::Entry {
+            position,
+            previous,
+            time,
+            voters: entry.voters.clone(),
+        });
         record.append(&entry.frame);
         record
     }
@@ -300,6 +389,8 @@ impl RaftLog {
             _ => self.last().term,
         };
         let lag = self.clock.lag(term).map(|lag| (term, lag));
-        self.owner.map(|owner| RaftRecord { owner, lag, body }.encode()).unwrap_or_default()
+        self.owner
+            .map(|owner| RaftRecord { owner, lag, body }.encode())
+            .unwrap_or_default()
     }
 }

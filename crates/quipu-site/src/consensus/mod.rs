@@ -145,18 +145,29 @@ impl Raft {
     }
 
     /// Handles a message from a linked site.
-    pub(crate) fn receive(&mut self, from: NodeName, message: RaftMessage<'_>, host: &mut dyn RaftHost) {
+    pub(crate) fn receive(
+        &mut self,
+        from: NodeName,
+        message: RaftMessage<'_>,
+        host: &mut dyn RaftHost,
+    ) {
         self.uptime.advance(host.now());
         match message {
             RaftMessage::Heartbeat(heartbeat) if heartbeat.sender.name == from => {
                 self.receive_heartbeat(heartbeat, host);
             }
             RaftMessage::Append(append) => self.receive_append(from, append, host),
-            RaftMessage::Reject { term, round, last } => self.receive_reject(from, term, round, last, host),
+            RaftMessage::Reject { term, round, last } => {
+                self.receive_reject(from, term, round, last, host)
+            }
             RaftMessage::RequestVote(ballot) if ballot.candidate.name == from => {
                 self.receive_vote_request(ballot, host);
             }
-            RaftMessage::Vote { voter, ballot, clock } if voter.name == from => {
+            RaftMessage::Vote {
+                voter,
+                ballot,
+                clock,
+            } if voter.name == from => {
                 self.receive_vote(voter, ballot, clock, host);
             }
             RaftMessage::TimeoutNow(term) if term == self.term() => {
@@ -194,7 +205,11 @@ impl Raft {
 
     /// Returns the leader, if it is this site or this site hears it.
     pub(crate) fn leader(&self) -> Option<NodeName> {
-        if self.is_leader() { Some(self.me.name) } else { self.role.followed() }
+        if self.is_leader() {
+            Some(self.me.name)
+        } else {
+            self.role.followed()
+        }
     }
 
     /// Returns the voters. A change counts from its proposal on.
@@ -223,7 +238,9 @@ impl Raft {
 
     /// Returns true if the latest heartbeat of another site says that it [is loading](RaftHost::is_loading).
     pub(crate) fn is_loading(&self, name: NodeName) -> bool {
-        self.contacts.latest(name).is_some_and(|site| site.is_loading)
+        self.contacts
+            .latest(name)
+            .is_some_and(|site| site.is_loading)
     }
 
     /// Returns records that replace all earlier ones. See [`RaftLog::checkpoint`].
@@ -234,9 +251,17 @@ impl Raft {
     pub(crate) fn status(&self) -> RaftStatus {
         RaftStatus {
             leader: self.leader(),
-            connected_voters: self.voters().iter().filter(|voter| self.is_connected(voter)).count(),
+            connected_voters: self
+                .voters()
+                .iter()
+                .filter(|voter| self.is_connected(voter))
+                .count(),
             elections: self.elections.leaders_seen(),
-            silence: if self.is_leader() { 0 } else { self.elections.silence(self.uptime.now()) },
+            silence: if self.is_leader() {
+                0
+            } else {
+                self.elections.silence(self.uptime.now())
+            },
         }
     }
 }

@@ -26,9 +26,17 @@ pub(super) struct RecordOwner {
 #[derive(Serialize, Deserialize)]
 pub(super) enum RecordBody {
     /// The current term, and the vote in it.
-    Vote { term: Term, voted_for: Option<Voter> },
+    Vote {
+        term: Term,
+        voted_for: Option<Voter>,
+    },
     /// An accepted entry. Its frame follows the record.
-    Entry { position: Position, previous: Position, time: WallTime, voters: Option<Vec<Voter>> },
+    Entry {
+        position: Position,
+        previous: Position,
+        time: WallTime,
+        voters: Option<Vec<Voter>>,
+    },
     /// The position that a witness has acknowledged.
     Witnessed(Position),
 }
@@ -41,6 +49,8 @@ impl RaftRecord {
 
     pub(super) fn encode(&self) -> Rope {
         let bytes = postcard::to_extend(self, Vec::with_capacity(128));
-        bytes.expect("a record has no part that cannot be encoded").into()
+        bytes
+            .expect("a record has no part that cannot be encoded")
+            .into()
     }
 }

@@ -15,7 +15,9 @@ impl Raft {
     pub(crate) fn propose(&mut self, entry: RaftEntry, host: &mut dyn RaftHost) -> bool {
         let follows = entry.previous == self.log.last() && entry.position.term == self.term();
         let is_safe = entry.voters.as_ref().is_none_or(|new| {
-            self.may_change_voters() && is_single_change(self.voters(), new) && new.contains(&self.me)
+            self.may_change_voters()
+                && is_single_change(self.voters(), new)
+                && new.contains(&self.me)
         });
         if !(self.is_leader() && follows && is_safe && entry.is_well_formed()) {
             self.resign("an own entry cannot follow the log", host);
@@ -33,7 +35,13 @@ impl Raft {
     /// Sends a follower its next entries, until they exceed `room` bytes.
     pub(crate) fn send_entries(&mut self, to: NodeName, mut room: usize, host: &mut dyn RaftHost) {
         let is_follower = self.followers().any(|follower| follower.name == to);
-        let Some(leadership) = self.role.leadership_mut().filter(|_| is_follower && room > 0) else { return };
+        let Some(leadership) = self
+            .role
+            .leadership_mut()
+            .filter(|_| is_follower && room > 0)
+        else {
+            return;
+        };
         let stream = leadership.stream(to);
         while room > 0
             && let Some(append) = stream.next(&self.log, &mut room)
@@ -47,7 +55,12 @@ impl Raft {
 
     /// Notes the store's latest entry, and the voters after it. The entry may have come from
     /// [`next_committed`](Self::next_committed), as an ordinary frame, or in a snapshot.
-    pub(crate) fn note_applied(&mut self, position: Position, voters: &[Voter], host: &mut dyn RaftHost) {
+    pub(crate) fn note_applied(
+        &mut self,
+        position: Position,
+        voters: &[Voter],
+        host: &mut dyn RaftHost,
+    ) {
         if position.index <= self.log.applied().index {
             return;
         }
@@ -80,10 +93,13 @@ impl Raft {
 
     /// Asks the followers that are behind whether they have lost entries.
     pub(super) fn probe_followers(&mut self, host: &mut dyn RaftHost) {
-        let is_behind =
-            |voter: &Voter| self.open().len() > 0 && self.contacts.progress(voter) < self.log.last();
+        let is_behind = |voter: &Voter| {
+            self.open().len() > 0 && self.contacts.progress(voter) < self.log.last()
+        };
         let behind: Vec<Voter> = self.followers().filter(is_behind).collect();
-        let RaftRole::Leader(leadership) = &mut self.role else { return };
+        let RaftRole::Leader(leadership) = &mut self.role else {
+            return;
+        };
         for follower in behind {
             leadership.stream(follower.name).request_probe();
             host.wake(follower.name);
@@ -98,7 +114,13 @@ impl Raft {
         last: Position,
         host: &mut dyn RaftHost,
     ) {
-        let Some(leadership) = self.role.leadership_mut().filter(|_| term == self.log.term()) else { return };
+        let Some(leadership) = self
+            .role
+            .leadership_mut()
+            .filter(|_| term == self.log.term())
+        else {
+            return;
+        };
         let stream = leadership.stream(from);
         if round == stream.round() {
             debug!(%term, follower = %from, %last, "resending entries");
@@ -107,8 +129,19 @@ impl Raft {
         }
     }
 
-    pub(super) fn receive_append(&mut self, from: NodeName, append: Append<'_>, host: &mut dyn RaftHost) {
-        let Append { term, round, committed, previous, .. } = append;
+    pub(super) fn receive_append(
+        &mut self,
+        from: NodeName,
+        append: Append<'_>,
+        host: &mut dyn RaftHost,
+    ) {
+        let Append {
+            term,
+            round,
+            committed,
+            previous,
+            ..
+        } = append;
         self.observe_term(term, host);
         // This site may have voted in a later term for a site that lacks these entries.
         let is_current = term == self.term();
@@ -120,7 +153,15 @@ impl Raft {
         self.accept_held(host);
         self.learn_commit(committed);
         if is_probe && self.held.has_lost(previous, &self.log) {
-            self.send(from, RaftMessage::Reject { term, round, last: self.log.last() }, host);
+            self.send(
+                from,
+                RaftMessage::Reject {
+                    term,
+                    round,
+                    last: self.log.last(),
+                },
+                host,
+            );
         }
     }
 
@@ -141,7 +182,9 @@ impl Raft {
         let before = self.log.last();
         // No site could apply a committed entry whose causal past was lost with the leader.
         while let Some(entry) = self.held.take_next(&self.log, |entry| host.has_past(entry)) {
-            self.log.clock_mut().observe(entry.position.term, entry.time, host.now());
+            self.log
+                .clock_mut()
+                .observe(entry.position.term, entry.time, host.now());
             host.append(self.log.append(entry));
         }
         if self.log.last() != before {
@@ -166,7 +209,8 @@ impl Raft {
         if self.me.is_witness {
             self.send_heartbeats(host);
         } else {
-            self.followers().for_each(|voter| self.send_heartbeat(voter.name, host));
+            self.followers()
+                .for_each(|voter| self.send_heartbeat(voter.name, host));
         }
         self.advance_commit();
         self.inform_witness(host);
@@ -186,12 +230,22 @@ impl Raft {
             return;
         }
         let own = self.acknowledgements.synced();
-        let acknowledged =
-            |voter: &Voter| if *voter == self.me { own } else { self.contacts.acknowledged(voter) };
-        let positions = self.contacts.heartbeats().map(|site| site.acknowledged).chain([own]);
+        let acknowledged = |voter: &Voter| {
+            if *voter == self.me {
+                own
+            } else {
+                self.contacts.acknowledged(voter)
+            }
+        };
+        let positions = self
+            .contacts
+            .heartbeats()
+            .map(|site| site.acknowledged)
+            .chain([own]);
         let entries = positions.filter_map(|position| self.log.latest_implied_by(position));
-        if let Some(position) =
-            entries.filter(|position| is_committed(&self.log, *position, acknowledged)).max()
+        if let Some(position) = entries
+            .filter(|position| is_committed(&self.log, *position, acknowledged))
+            .max()
         {
             self.log.commit(position);
         }
@@ -199,6 +253,9 @@ impl Raft {
 
     /// Returns the other linked voters that keep a log.
     fn followers(&self) -> impl Iterator<Item = Voter> {
-        self.voters().iter().copied().filter(|voter| !voter.is_witness && self.contacts.is_linked(voter.name))
+        self.voters()
+            .iter()
+            .copied()
+            .filter(|voter| !voter.is_witness && self.contacts.is_linked(voter.name))
     }
 }

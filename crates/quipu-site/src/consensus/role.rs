@@ -33,7 +33,10 @@ pub(super) struct Campaign {
 
 impl Campaign {
     pub(super) const fn new(ballot: Ballot) -> Self {
-        Self { ballot, votes: Vec::new() }
+        Self {
+            ballot,
+            votes: Vec::new(),
+        }
     }
 }
 
@@ -48,7 +51,10 @@ impl RaftRole {
             Self::Candidate(candidacy) => Some(candidacy),
             Self::Leader(_) => unreachable!("a leader stands for term {}", ballot.term),
         };
-        *self = Self::PreCandidate { pre_vote: Campaign::new(ballot), candidacy };
+        *self = Self::PreCandidate {
+            pre_vote: Campaign::new(ballot),
+            candidacy,
+        };
     }
 
     /// Gives up a running pre-vote, and returns to the role before it.
@@ -62,32 +68,49 @@ impl RaftRole {
     pub(super) fn campaign_mut(&mut self, ballot: Ballot) -> Option<&mut Campaign> {
         let campaign = match self {
             Self::PreCandidate { pre_vote, .. } if ballot.is_pre_vote => pre_vote,
-            Self::PreCandidate { candidacy: Some(candidacy), .. } | Self::Candidate(candidacy) => candidacy,
+            Self::PreCandidate {
+                candidacy: Some(candidacy),
+                ..
+            }
+            | Self::Candidate(candidacy) => candidacy,
             _ => return None,
         };
         (campaign.ballot == ballot).then_some(campaign)
     }
 
     pub(super) const fn leadership_mut(&mut self) -> Option<&mut Leadership> {
-        if let Self::Leader(leadership) = self { Some(leadership) } else { None }
+        if let Self::Leader(leadership) = self {
+            Some(leadership)
+        } else {
+            None
+        }
     }
 
     pub(super) const fn leadership(&self) -> Option<&Leadership> {
-        if let Self::Leader(leadership) = self { Some(leadership) } else { None }
+        if let Self::Leader(leadership) = self {
+            Some(leadership)
+        } else {
+            None
+        }
     }
 
     /// Returns the ballot of the latest running campaign.
     pub(super) const fn ballot(&self) -> Option<Ballot> {
         match self {
-            Self::PreCandidate { pre_vote: campaign, .. } | Self::Candidate(campaign) => {
-                Some(campaign.ballot)
+            Self::PreCandidate {
+                pre_vote: campaign, ..
             }
+            | Self::Candidate(campaign) => Some(campaign.ballot),
             Self::Follower { .. } | Self::Leader(_) => None,
         }
     }
 
     /// Returns the other site that leads the current term, while it is heard.
     pub(super) const fn followed(&self) -> Option<NodeName> {
-        if let Self::Follower { leader } = self { *leader } else { None }
+        if let Self::Follower { leader } = self {
+            *leader
+        } else {
+            None
+        }
     }
 }

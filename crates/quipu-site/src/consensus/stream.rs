@@ -32,12 +32,21 @@ pub(super) struct EntryStream {
 impl EntryStream {
     /// Returns the next entries, or else a probe if one is due. It takes at least one entry, whatever the room.
     pub(super) fn next<'a>(&mut self, log: &'a RaftLog, room: &mut usize) -> Option<Append<'a>> {
-        let previous = if self.sent.index > log.applied().index { self.sent } else { log.applied() };
+        let previous = if self.sent.index > log.applied().index {
+            self.sent
+        } else {
+            log.applied()
+        };
         let (mut entries, mut bytes) = (Vec::new(), 0);
         for entry in log.after(previous.index) {
             let RaftEntry { position, time, .. } = *entry;
             let frame = Bytes::new(&entry.frame);
-            entries.push(AppendedEntry { position, time, voters: entry.voters.clone(), frame });
+            entries.push(AppendedEntry {
+                position,
+                time,
+                voters: entry.voters.clone(),
+                frame,
+            });
             self.sent = position;
             bytes += entry.bytes();
             if bytes >= MAX_MESSAGE_BYTES.min(*room) {
@@ -92,9 +101,24 @@ impl HeldEntries {
     pub(super) fn extend(&mut self, append: Append<'_>) {
         self.committed = append.committed;
         let mut previous = append.previous;
-        for AppendedEntry { position, time, voters, frame } in append.entries {
-            let entry = RaftEntry { position, previous, time, voters, frame: (&frame[..]).into() };
-            if !entry.is_well_formed() || position.term > append.term || self.bytes >= MAX_HELD_BYTES {
+        for AppendedEntry {
+            position,
+            time,
+            voters,
+            frame,
+        } in append.entries
+        {
+            let entry = RaftEntry {
+                position,
+                previous,
+                time,
+                voters,
+                frame: (&frame[..]).into(),
+            };
+            if !entry.is_well_formed()
+                || position.term > append.term
+                || self.bytes >= MAX_HELD_BYTES
+            {
                 return;
             }
             previous = position;
@@ -112,10 +136,15 @@ impl HeldEntries {
         loop {
             let entry = self.entries.front()?;
             // A repeated entry must not cut off its successors, and no entry replaces a committed one.
-            let is_new = !log.contains(entry.position) && entry.previous.index >= log.commit_index();
+            let is_new =
+                !log.contains(entry.position) && entry.previous.index >= log.commit_index();
             // Log matching: two logs that share an entry share all earlier ones.
             let follows = log.contains(entry.previous);
-            let must_wait = if follows { !is_ready(entry) } else { self.arrives_as_frame(entry.previous) };
+            let must_wait = if follows {
+                !is_ready(entry)
+            } else {
+                self.arrives_as_frame(entry.previous)
+            };
             if is_new && must_wait {
                 return None;
             }

@@ -24,7 +24,8 @@ pub(super) fn is_majority(voters: &[Voter], condition: impl Fn(&Voter) -> bool) 
 
 /// Returns true if two lists differ by at most one voter.
 pub(super) fn is_single_change(old: &[Voter], new: &[Voter]) -> bool {
-    let missing = |from: &[Voter], to: &[Voter]| from.iter().filter(|voter| !to.contains(voter)).count();
+    let missing =
+        |from: &[Voter], to: &[Voter]| from.iter().filter(|voter| !to.contains(voter)).count();
     missing(old, new) + missing(new, old) <= 1
 }
 
@@ -32,17 +33,35 @@ pub(super) fn is_single_change(old: &[Voter], new: &[Voter]) -> bool {
 pub(super) fn next(leader: Voter, seats: &[Seat], spares: &[Voter]) -> Option<Vec<Voter>> {
     let voters: Vec<Voter> = seats.iter().map(|seat| seat.voter).collect();
     // Two lost voters of five would make the next loss end all decisions. One of three does not.
-    let present = seats.iter().filter(|seat| !seat.is_long_absent).map(|seat| &seat.voter);
-    let sites = present.chain(spares).filter(|site| !site.is_witness).count();
+    let present = seats
+        .iter()
+        .filter(|seat| !seat.is_long_absent)
+        .map(|seat| &seat.voter);
+    let sites = present
+        .chain(spares)
+        .filter(|site| !site.is_witness)
+        .count();
     let wanted = if sites >= 5 { 5 } else { 3 };
 
     // The new voters commit the change, so a majority of them must be connected.
-    let is_connected = |voter: &Voter| seats.iter().any(|seat| seat.voter == *voter && seat.is_connected);
+    let is_connected = |voter: &Voter| {
+        seats
+            .iter()
+            .any(|seat| seat.voter == *voter && seat.is_connected)
+    };
     let remove = |is_due: &dyn Fn(&Seat, &[Voter]) -> bool| {
-        seats.iter().rev().filter(|seat| seat.voter != leader).find_map(|seat| {
-            let rest: Vec<Voter> = voters.iter().copied().filter(|voter| *voter != seat.voter).collect();
-            (is_due(seat, &rest) && is_majority(&rest, is_connected)).then_some(rest)
-        })
+        seats
+            .iter()
+            .rev()
+            .filter(|seat| seat.voter != leader)
+            .find_map(|seat| {
+                let rest: Vec<Voter> = voters
+                    .iter()
+                    .copied()
+                    .filter(|voter| *voter != seat.voter)
+                    .collect();
+                (is_due(seat, &rest) && is_majority(&rest, is_connected)).then_some(rest)
+            })
     };
     let add = || {
         let spare = best_spare(&voters, spares).filter(|_| voters.len() < wanted)?;
@@ -54,7 +73,9 @@ pub(super) fn next(leader: Voter, seats: &[Seat], spares: &[Voter]) -> Option<Ve
     remove(&|seat, _| seat.is_obsolete)
         .or_else(add)
         .or_else(|| {
-            remove(&|seat, rest| seat.is_long_absent && (is_surplus || best_spare(rest, spares).is_some()))
+            remove(&|seat, rest| {
+                seat.is_long_absent && (is_surplus || best_spare(rest, spares).is_some())
+            })
         })
         .or_else(|| remove(&|seat, _| seat.voter.is_witness && has_full_spare))
         .or_else(|| remove(&|seat, _| is_surplus && (seat.voter.is_witness || !seat.is_connected)))
@@ -65,6 +86,9 @@ pub(super) fn next(leader: Voter, seats: &[Seat], spares: &[Voter]) -> Option<Ve
 fn best_spare(voters: &[Voter], spares: &[Voter]) -> Option<Voter> {
     let needs_witness = voters.len() < 3 && voters.iter().all(|voter| !voter.is_witness);
     let is_new = |spare: &&Voter| voters.iter().all(|voter| voter.name != spare.name);
-    let best = spares.iter().filter(is_new).min_by_key(|spare| spare.is_witness)?;
+    let best = spares
+        .iter()
+        .filter(is_new)
+        .min_by_key(|spare| spare.is_witness)?;
     (!best.is_witness || needs_witness).then_some(*best)
 }

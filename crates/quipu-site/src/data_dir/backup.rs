@@ -23,15 +23,28 @@ pub fn backup<F: Files>(from: &F, to: &F, mut progress: impl FnMut(u64)) -> io::
 }
 
 fn copy<F: Files>(from: &F, to: &F, progress: &mut impl FnMut(u64)) -> io::Result<u64> {
-    let name = read_name(from).map_err(io::Error::other)?.ok_or(io::ErrorKind::NotFound)?;
+    let name = read_name(from)
+        .map_err(io::Error::other)?
+        .ok_or(io::ErrorKind::NotFound)?;
     let must = Manifest::read(from)?;
     let mut found = Manifest::found(from)?;
     // The site may have begun a new file since it has written the list.
-    found.segments.retain(|segment| must.segments.first().is_none_or(|first| segment >= first));
-    let manifest = Manifest { snapshot: found.snapshot, segments: found.segments, ..must };
+    found
+        .segments
+        .retain(|segment| must.segments.first().is_none_or(|first| segment >= first));
+    let manifest = Manifest {
+        snapshot: found.snapshot,
+        segments: found.segments,
+        ..must
+    };
     let mut size = 0;
-    let snapshot = manifest.snapshot.map(|snapshot| file_name("copy", snapshot));
-    let segments = manifest.segments.iter().map(|segment| file_name("log", *segment));
+    let snapshot = manifest
+        .snapshot
+        .map(|snapshot| file_name("copy", snapshot));
+    let segments = manifest
+        .segments
+        .iter()
+        .map(|segment| file_name("log", *segment));
     // The snapshot needs the WAL up to its end, so that comes later.
     for name in snapshot.into_iter().chain(segments) {
         let source = from.open(&name)?;

@@ -89,14 +89,38 @@ fn read(file: &impl File) -> io::Result<(Identity, bool)> {
     let text = String::from_utf8_lossy(&read_all(file)?).into_owned();
     let mut lines = text.lines();
     let is_same = lines.next() == Some(&file.mark()?.to_string());
-    let mut numbers =
-        || lines.next().unwrap_or_default().split(' ').filter_map(|one| one.parse().ok()).collect();
-    Ok((Identity { own: numbers(), former: numbers() }, is_same))
+    let mut numbers = || {
+        lines
+            .next()
+            .unwrap_or_default()
+            .split(' ')
+            .filter_map(|one| one.parse().ok())
+            .collect()
+    };
+    Ok((
+        Identity {
+            own: numbers(),
+            former: numbers(),
+        },
+        is_same,
+    ))
 }
 
 fn write(files: &impl Files, identity: &Identity) -> io::Result<()> {
-    let line = |numbers: &[u64]| numbers.iter().map(u64::to_string).collect::<Vec<_>>().join(" ");
+    let line = |numbers: &[u64]| {
+        numbers
+            .iter()
+            .map(u64::to_string)
+            .collect::<Vec<_>>()
+            .join(" ")
+    };
     replace_with(files, NAME, |file| {
-        Ok(format!("{}\n{}\n{}\n", file.mark()?, line(&identity.own), line(&identity.former)).into_bytes())
+        Ok(format!(
+            "{}\n{}\n{}\n",
+            file.mark()?,
+            line(&identity.own),
+            line(&identity.former)
+        )
+        .into_bytes())
     })
 }

@@ -24,10 +24,19 @@ pub struct Keeper<F: Files> {
 impl<F: Files> Keeper<F> {
     /// Continues with a directory whose newest snapshot covers the WAL before this position.
     pub fn new(files: F, snapshot: Option<u64>) -> Self {
-        let lacks_snapshot =
-            snapshot.is_none() && Manifest::read(&files).is_ok_and(|manifest| manifest.lacks_snapshot);
-        let manifest = Manifest { snapshot, lacks_snapshot, ..Manifest::default() };
-        Self { files, manifest, snapshot: None, error: None }
+        let lacks_snapshot = snapshot.is_none()
+            && Manifest::read(&files).is_ok_and(|manifest| manifest.lacks_snapshot);
+        let manifest = Manifest {
+            snapshot,
+            lacks_snapshot,
+            ..Manifest::default()
+        };
+        Self {
+            files,
+            manifest,
+            snapshot: None,
+            error: None,
+        }
     }
 
     /// Notes that the WAL builds on content that is lost, until a snapshot is complete.
@@ -61,7 +70,9 @@ impl<F: Files> Keeper<F> {
     pub fn end_snapshot(&mut self, position: u64) -> Option<u64> {
         let (file, size) = self.snapshot.take()?;
         let name = file_name("copy", position);
-        let renamed = file.sync().and_then(|()| self.files.rename(UNFINISHED, &name));
+        let renamed = file
+            .sync()
+            .and_then(|()| self.files.rename(UNFINISHED, &name));
         if let Err(error) = renamed.and_then(|()| self.files.sync()) {
             self.give_up(error);
             return None;
@@ -88,18 +99,26 @@ impl<F: Files> Keeper<F> {
     /// # Errors
     /// An error of the disk. The next call tries everything again.
     pub fn note(&mut self, segments: &[u64], synced: u64) -> io::Result<()> {
-        let manifest = Manifest { segments: segments.to_vec(), synced, ..self.manifest };
+        let manifest = Manifest {
+            segments: segments.to_vec(),
+            synced,
+            ..self.manifest
+        };
         let written = manifest.write(&self.files);
         let mut replaced = self.files.list()?;
         let has_list = replaced.iter().any(|name| name == Manifest::NAME);
-        replaced.retain(|name| manifest.is_replaced(name) || written.is_ok() && name == Manifest::OUTDATED);
+        replaced.retain(|name| {
+            manifest.is_replaced(name) || written.is_ok() && name == Manifest::OUTDATED
+        });
         if written.is_err() && has_list && !replaced.is_empty() {
             // Deleting files must be possible if the disk is full, and an old list would miss them.
             let renamed = self.files.rename(Manifest::NAME, Manifest::OUTDATED);
             renamed.or_else(|_| self.files.remove(Manifest::NAME))?;
             self.files.sync()?;
         }
-        replaced.iter().try_for_each(|name| self.files.remove(name))?;
+        replaced
+            .iter()
+            .try_for_each(|name| self.files.remove(name))?;
         written?;
         self.manifest = manifest;
         Ok(())

@@ -28,7 +28,10 @@ pub fn file_name(kind: &str, position: u64) -> String {
 
 /// Returns true if the directory has its manifest, or has put it aside on a full disk.
 pub fn has_manifest(files: &impl Files) -> io::Result<bool> {
-    Ok(files.list()?.iter().any(|name| name == Manifest::NAME || name == Manifest::OUTDATED))
+    Ok(files
+        .list()?
+        .iter()
+        .any(|name| name == Manifest::NAME || name == Manifest::OUTDATED))
 }
 
 /// Returns the position in the name of a file of this kind.
@@ -50,7 +53,8 @@ impl Manifest {
             file => file?,
         };
         let text = String::from_utf8_lossy(&read_all(&file)?).into_owned();
-        Self::parse(&text).ok_or_else(|| io::Error::new(io::ErrorKind::InvalidData, "it is damaged"))
+        Self::parse(&text)
+            .ok_or_else(|| io::Error::new(io::ErrorKind::InvalidData, "it is damaged"))
     }
 
     fn parse(text: &str) -> Option<Self> {
@@ -96,25 +100,43 @@ impl Manifest {
     pub(super) fn found(files: &impl Files) -> io::Result<Self> {
         let names = files.list()?;
         let of = |kind: &str| {
-            let mut positions: Vec<u64> = names.iter().filter_map(|name| position(name, kind)).collect();
+            let mut positions: Vec<u64> = names
+                .iter()
+                .filter_map(|name| position(name, kind))
+                .collect();
             positions.sort_unstable();
             positions
         };
-        Ok(Self { snapshot: of("copy").pop(), segments: of("log"), ..Self::default() })
+        Ok(Self {
+            snapshot: of("copy").pop(),
+            segments: of("log"),
+            ..Self::default()
+        })
     }
 
     /// Returns the name of a file that must be there, but is not in `found`.
-    pub(super) fn missing_in(&self, found: &Self, files: &impl Files) -> io::Result<Option<String>> {
+    pub(super) fn missing_in(
+        &self,
+        found: &Self,
+        files: &impl Files,
+    ) -> io::Result<Option<String>> {
         if let Some(snapshot) = self.snapshot.filter(|_| found.snapshot < self.snapshot) {
             return Ok(Some(file_name("copy", snapshot)));
         }
         let missing = self.missing_segments(found).next();
-        Ok(if missing.is_some() && self.is_outdated(found, files)? { None } else { missing })
+        Ok(if missing.is_some() && self.is_outdated(found, files)? {
+            None
+        } else {
+            missing
+        })
     }
 
     /// Returns the names of the files of the WAL that must be there, but are not in `found`.
     pub(super) fn missing_segments(&self, found: &Self) -> impl Iterator<Item = String> {
-        let missing = self.segments.iter().filter(|segment| found.segments.binary_search(segment).is_err());
+        let missing = self
+            .segments
+            .iter()
+            .filter(|segment| found.segments.binary_search(segment).is_err());
         missing.map(|segment| file_name("log", *segment))
     }
 
@@ -126,6 +148,10 @@ impl Manifest {
             return Ok(true);
         }
         // The newest file was empty if it begins at the synced position.
-        Ok(newest == Some(self.synced) && files.open(&file_name("log", self.synced))?.read(0, &mut [0])? > 0)
+        Ok(newest == Some(self.synced)
+            && files
+                .open(&file_name("log", self.synced))?
+                .read(0, &mut [0])?
+                > 0)
     }
 }

@@ -37,7 +37,9 @@ pub use backup::backup;
 pub use identity::{identify, is_behind, mark_behind, renumber};
 pub use keeper::Keeper;
 pub use manifest::{file_name, has_manifest};
-pub use open::{Found, OpenError, SkimmedRecord, open, read_name, read_record, skim_record, write_name};
+pub use open::{
+    Found, OpenError, SkimmedRecord, open, read_name, read_record, skim_record, write_name,
+};
 pub use record::{HEAD, Rest, append_record, record, records, rest};
 pub use repair::{Lost, Repaired, repair};
 pub use writer::{PendingSync, Synced, Tail, WalWriter};

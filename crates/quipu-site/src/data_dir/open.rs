@@ -60,16 +60,31 @@ pub fn open(files: &impl Files, me: ReplicaId, seed: u64) -> Result<Found, OpenE
         return Err(OpenError::Missing(name));
     }
     // A power cut can bring back files that were deleted.
-    found.segments.retain(|base| must.segments.first().is_none_or(|first| base >= first));
+    found
+        .segments
+        .retain(|base| must.segments.first().is_none_or(|first| base >= first));
     let last_snapshot = found.snapshot.unwrap_or(0);
     let store = match found.snapshot {
         None => Store::new(me, seed),
         Some(snapshot) => load_snapshot(files, &file_name("copy", snapshot), me, seed)?,
     };
-    let tail = Tail { segments: found.segments, snapshot: found.snapshot, ..Tail::default() };
-    let content = Opened { last_snapshot: WalOffset(last_snapshot), ..Opened::from(store) };
+    let tail = Tail {
+        segments: found.segments,
+        snapshot: found.snapshot,
+        ..Tail::default()
+    };
+    let content = Opened {
+        last_snapshot: WalOffset(last_snapshot),
+        ..Opened::from(store)
+    };
     let lacks_snapshot = must.lacks_snapshot && found.snapshot.is_none();
-    let mut found = Found { content, tail, lacks_snapshot, is_torn: false, notes: Vec::new() };
+    let mut found = Found {
+        content,
+        tail,
+        lacks_snapshot,
+        is_torn: false,
+        notes: Vec::new(),
+    };
     found.replay_wal(files, must.synced.max(last_snapshot))?;
     Ok(found)
 }
@@ -79,8 +94,14 @@ impl Found {
     fn replay_wal(&mut self, files: &impl Files, least: u64) -> Result<(), OpenError> {
         self.drop_stale_segments(files)?;
         let segments = self.tail.segments.clone();
-        if segments.first().map_or(least > 0, |first| *first > self.content.last_snapshot.0) {
-            return Err(OpenError::Missing(file_name("log", self.content.last_snapshot.0)));
+        if segments
+            .first()
+            .map_or(least > 0, |first| *first > self.content.last_snapshot.0)
+        {
+            return Err(OpenError::Missing(file_name(
+                "log",
+                self.content.last_snapshot.0,
+            )));
         }
         for (index, base) in segments.iter().copied().enumerate() {
             let next = segments.get(index + 1).copied();
@@ -119,11 +140,17 @@ impl Found {
             }
             if next.is_none() {
                 // The writer needs what may not be on disk yet.
-                self.tail.unsynced.push(&bytes[distance(end, synced.max(end)).min(length)..length]);
+                self.tail
+                    .unsynced
+                    .push(&bytes[distance(end, synced.max(end)).min(length)..length]);
             }
             end += length as u64;
         }
-        let rest = if next.is_none() { read_from(&file, end - base).map_err(failed)? } else { Vec::new() };
+        let rest = if next.is_none() {
+            read_from(&file, end - base).map_err(failed)?
+        } else {
+            Vec::new()
+        };
         if end < next.unwrap_or(synced) || is_damaged(files, &rest, distance(base, end)) {
             return Err(OpenError::Damaged(name, end - base));
         }
@@ -132,8 +159,9 @@ impl Found {
         self.is_torn = !rest.is_empty();
         if self.is_torn {
             let length = rest.len();
-            self.notes
-                .push(format!("removed an incomplete write of {length} bytes from the write-ahead log"));
+            self.notes.push(format!(
+                "removed an incomplete write of {length} bytes from the write-ahead log"
+            ));
         }
         Ok(())
     }
@@ -142,7 +170,9 @@ impl Found {
     /// cut can bring back some of the files that were deleted.
     fn drop_stale_segments(&mut self, files: &impl Files) -> Result<(), OpenError> {
         let segments = &mut self.tail.segments;
-        let covered = segments.windows(2).filter(|pair| pair[1] <= self.content.last_snapshot.0);
+        let covered = segments
+            .windows(2)
+            .filter(|pair| pair[1] <= self.content.last_snapshot.0);
         let mut begin = 0;
         for (index, pair) in covered.enumerate() {
             let name = file_name("log", pair[0]);
@@ -163,16 +193,27 @@ fn is_damaged<F: Files>(_: &F, bytes: &[u8], offset: usize) -> bool {
     if rest(bytes) != Rest::Damaged {
         return false;
     }
-    let length = bytes.first_chunk().map_or(0, |length| u32::from_le_bytes(*length) as usize);
+    let length = bytes
+        .first_chunk()
+        .map_or(0, |length| u32::from_le_bytes(*length) as usize);
     let end = bytes.len().min(HEAD + length);
-    let sector_end = |from: usize| bytes.len().min(from + F::SECTOR - (offset + from) % F::SECTOR);
+    let sector_end = |from: usize| {
+        bytes
+            .len()
+            .min(from + F::SECTOR - (offset + from) % F::SECTOR)
+    };
     let sectors = std::iter::successors(Some(0), |from| Some(sector_end(*from)));
     let is_zeroed = |from| bytes[from..sector_end(from)].iter().all(|byte| *byte == 0);
     !sectors.take_while(|from| *from < end).any(is_zeroed)
 }
 
 /// Restores the store from a snapshot. Reads one record at a time: a snapshot can be as large as the store.
-fn load_snapshot(files: &impl Files, name: &str, me: ReplicaId, seed: u64) -> Result<Store, OpenError> {
+fn load_snapshot(
+    files: &impl Files,
+    name: &str,
+    me: ReplicaId,
+    seed: u64,
+) -> Result<Store, OpenError> {
     let failed = |error| OpenError::File(name.to_owned(), error);
     let file = files.open(name).map_err(failed)?;
     let mut store: Option<Store> = None;
@@ -202,9 +243,14 @@ fn read_records(file: &impl File, at: u64) -> io::Result<Rope> {
     let mut bytes = vec![0; PART];
     let read = fill(file, at, &mut bytes)?;
     bytes.truncate(read);
-    let is_long =
-        bytes.first_chunk().is_some_and(|length| u32::from_le_bytes(*length) as usize > PART - HEAD);
-    if is_long { read_record(file, at) } else { Ok(bytes.into()) }
+    let is_long = bytes
+        .first_chunk()
+        .is_some_and(|length| u32::from_le_bytes(*length) as usize > PART - HEAD);
+    if is_long {
+        read_record(file, at)
+    } else {
+        Ok(bytes.into())
+    }
 }
 
 /// Reads the record at a position, with its header. Returns fewer bytes at the end of the file.
@@ -228,11 +274,14 @@ pub enum SkimmedRecord {
 /// Reads the record at a position, but keeps only the beginning of a large one.
 pub fn skim_record(file: &impl File, at: u64) -> io::Result<SkimmedRecord> {
     let header = read_header(file, at)?;
-    let Some((length, sum)) = parse_header(&header).filter(|(length, _)| *length >= SharedBytes::MIN) else {
+    let Some((length, sum)) =
+        parse_header(&header).filter(|(length, _)| *length >= SharedBytes::MIN)
+    else {
         return read_content(file, at, header).map(SkimmedRecord::Whole);
     };
 
-    let (mut content, mut part, mut checksum) = (Vec::new(), vec![0; PART], crc32fast::Hasher::new());
+    let (mut content, mut part, mut checksum) =
+        (Vec::new(), vec![0; PART], crc32fast::Hasher::new());
     for from in (0..length).step_by(PART) {
         let part = &mut part[..PART.min(length - from)];
         if fill(file, at + (HEAD + from) as u64, part)? < part.len() {
@@ -247,7 +296,10 @@ pub fn skim_record(file: &impl File, at: u64) -> io::Result<SkimmedRecord> {
     if checksum.finalize() != sum {
         return Err(io::ErrorKind::InvalidData.into());
     }
-    Ok(SkimmedRecord::Beginning { content, size: (HEAD + length) as u64 })
+    Ok(SkimmedRecord::Beginning {
+        content,
+        size: (HEAD + length) as u64,
+    })
 }
 
 fn read_header(file: &impl File, at: u64) -> io::Result<Vec<u8>> {
@@ -259,7 +311,9 @@ fn read_header(file: &impl File, at: u64) -> io::Result<Vec<u8>> {
 
 /// Appends the content of the record at a position to the `bytes` of its header.
 fn read_content(file: &impl File, at: u64, mut bytes: Vec<u8>) -> io::Result<Rope> {
-    let Some((mut left, _)) = parse_header(&bytes) else { return Ok(bytes.into()) };
+    let Some((mut left, _)) = parse_header(&bytes) else {
+        return Ok(bytes.into());
+    };
     // Memory is allocated for what is there, not for a length that may be damaged.
     if left > PART && file.read(at + (HEAD + left - 1) as u64, &mut [0])? == 1 {
         bytes.reserve_exact(left);

@@ -54,14 +54,22 @@ pub fn rest(bytes: &[u8]) -> Rest {
     // values that were made to look like many beginnings.
     let mut limit = HASHED * bytes.len();
     for at in 1..bytes.len() {
-        let Some((record, sum)) = candidate(&bytes[at..]) else { continue };
+        let Some((record, sum)) = candidate(&bytes[at..]) else {
+            continue;
+        };
         if crc32fast::hash(record) == sum {
             return Rest::Damaged;
         }
-        let Some(less) = limit.checked_sub(record.len()) else { break };
+        let Some(less) = limit.checked_sub(record.len()) else {
+            break;
+        };
         limit = less;
     }
-    if bytes.is_empty() { Rest::Nothing } else { Rest::Incomplete }
+    if bytes.is_empty() {
+        Rest::Nothing
+    } else {
+        Rest::Incomplete
+    }
 }
 
 pub(super) fn first(bytes: &[u8]) -> Option<&[u8]> {
@@ -79,7 +87,10 @@ fn candidate(bytes: &[u8]) -> Option<(&[u8], u32)> {
 /// Returns the length and the checksum that the header of a record announces.
 pub(super) fn parse_header(bytes: &[u8]) -> Option<(usize, u32)> {
     let [a, b, c, d, sum @ ..] = *bytes.first_chunk::<HEAD>()?;
-    Some((u32::from_le_bytes([a, b, c, d]) as usize, u32::from_le_bytes(sum)))
+    Some((
+        u32::from_le_bytes([a, b, c, d]) as usize,
+        u32::from_le_bytes(sum),
+    ))
 }
 
 #[cfg(test)]
@@ -89,20 +100,32 @@ mod tests {
     #[test]
     fn records_end_at_the_first_that_is_torn_or_damaged() {
         let mut bytes = [record(b"one"), record(b"two"), record(b"three")].concat();
-        assert_eq!(records(&bytes), (vec![&b"one"[..], b"two", b"three"], bytes.len()));
+        assert_eq!(
+            records(&bytes),
+            (vec![&b"one"[..], b"two", b"three"], bytes.len())
+        );
         let whole = bytes.len();
         bytes.truncate(whole - 1);
-        assert_eq!(records(&bytes), (vec![&b"one"[..], b"two"], whole - HEAD - 5));
+        assert_eq!(
+            records(&bytes),
+            (vec![&b"one"[..], b"two"], whole - HEAD - 5)
+        );
         bytes[HEAD] ^= 1;
         assert_eq!(records(&bytes), (vec![], 0));
-        assert_eq!((records(&[0; 64]), rest(&[0; 64])), ((vec![], 0), Rest::Incomplete));
+        assert_eq!(
+            (records(&[0; 64]), rest(&[0; 64])),
+            ((vec![], 0), Rest::Incomplete)
+        );
     }
 
     #[test]
     fn damage_before_a_valid_record_is_no_incomplete_write() {
         let mut bytes = [record(b"one"), record(b"two")].concat();
         assert_eq!(rest(&bytes[bytes.len()..]), Rest::Nothing);
-        assert_eq!(rest(&bytes[..bytes.len() - 1][HEAD + 3..]), Rest::Incomplete);
+        assert_eq!(
+            rest(&bytes[..bytes.len() - 1][HEAD + 3..]),
+            Rest::Incomplete
+        );
         bytes[HEAD] ^= 1;
         assert_eq!(rest(&bytes), Rest::Damaged);
     }

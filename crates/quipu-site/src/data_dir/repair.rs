@@ -10,7 +10,9 @@ use quipu_store::{Cursor, FORMAT, RESERVED, Receipt, Store, keys_of};
 use super::manifest::{Manifest, file_name};
 
 use super::record::{HEAD, first, records};
-use super::{File, Files, Keeper, OpenError, distance, read_all, read_name, read_record, write_name};
+use super::{
+    File, Files, Keeper, OpenError, distance, read_all, read_name, read_record, write_name,
+};
 use crate::settings::Settings;
 use crate::site::Site;
 
@@ -52,15 +54,36 @@ pub fn repair<F: Files>(
     mut progress: impl FnMut(&str),
 ) -> Result<Repaired, OpenError> {
     let failed = |error| OpenError::File("folder".to_owned(), error);
-    let known = if name.is_some() { None } else { read_name(from)? };
-    let name = name.map(str::to_owned).or(known).ok_or_else(|| OpenError::Missing("site".to_owned()))?;
+    let known = if name.is_some() {
+        None
+    } else {
+        read_name(from)?
+    };
+    let name = name
+        .map(str::to_owned)
+        .or(known)
+        .ok_or_else(|| OpenError::Missing("site".to_owned()))?;
     let found = Manifest::found(from).map_err(failed)?;
     let must = Manifest::read(from).unwrap_or_default();
-    let mut repair = Repair { from, to, found: &found, must: &must, done: Repaired::default() };
+    let mut repair = Repair {
+        from,
+        to,
+        found: &found,
+        must: &must,
+        done: Repaired::default(),
+    };
     repair.done.lacks_manifest = must == Manifest::default();
-    repair.done.lost.extend(must.missing_segments(&found).map(|file| Lost { file, from: 0, until: 0 }));
+    repair
+        .done
+        .lost
+        .extend(must.missing_segments(&found).map(|file| Lost {
+            file,
+            from: 0,
+            until: 0,
+        }));
     let begins_late = found.snapshot.is_none() && found.segments.first() > Some(&0);
-    repair.done.lacks_snapshot = must.lacks_snapshot || must.snapshot > found.snapshot || begins_late;
+    repair.done.lacks_snapshot =
+        must.lacks_snapshot || must.snapshot > found.snapshot || begins_late;
     match alone {
         None => repair.salvage(&mut progress).map_err(failed)?,
         Some(me) => repair.go_on_alone(me, &mut progress).map_err(failed)?,
@@ -87,8 +110,9 @@ impl<F: Files> Repair<'_, F> {
         let snapshot = found.snapshot.filter(|snapshot| {
             progress(&file_name("copy", *snapshot));
             keeper.begin_snapshot();
-            let is_whole =
-                self.read_snapshot(*snapshot, |part| keeper.add_part(&part.into())).unwrap_or(false);
+            let is_whole = self
+                .read_snapshot(*snapshot, |part| keeper.add_part(&part.into()))
+                .unwrap_or(false);
             self.done.lacks_snapshot |= !is_whole;
             is_whole
         });
@@ -157,8 +181,11 @@ impl<F: Files> Repair<'_, F> {
             self.done.keys.extend(store.names());
         }
         self.done.keys.remove(RESERVED);
-        let settings =
-            Settings { cluster: NonZeroU64::new(seed), format: store.format(), ..Settings::new("") };
+        let settings = Settings {
+            cluster: NonZeroU64::new(seed),
+            format: store.format(),
+            ..Settings::new("")
+        };
         let mut site = Site::open(store.into(), settings, seed);
         site.leave(seed.max(1));
         save(to, &mut site.store)
@@ -181,7 +208,11 @@ impl<F: Files> Repair<'_, F> {
                 _ if bytes.is_empty() => return Ok(is_whole && at > 0),
                 _ => {
                     is_whole = false;
-                    self.done.lost.push(Lost { file: name.clone(), from: at, until: next });
+                    self.done.lost.push(Lost {
+                        file: name.clone(),
+                        from: at,
+                        until: next,
+                    });
                 }
             }
             at = next;
@@ -196,8 +227,11 @@ impl<F: Files> Repair<'_, F> {
         let listed = self.must.segments.iter().find(|segment| **segment > base);
         let next = self.found.segments.get(index + 1).or(listed).copied();
         bytes.truncate(next.map_or(bytes.len(), |next| distance(base, next)));
-        let lost =
-            |from: usize, until: usize| Lost { file: name.clone(), from: from as u64, until: until as u64 };
+        let lost = |from: usize, until: usize| Lost {
+            file: name.clone(),
+            from: from as u64,
+            until: until as u64,
+        };
         let mut salvaged = Salvaged::default();
         let mut at = 0;
         while at < bytes.len() {
@@ -237,7 +271,9 @@ fn save<F: Files>(to: &F, store: &mut Store) -> io::Result<()> {
         keeper.add_part(&chunk);
         from = next;
     }
-    keeper.end_snapshot(0).ok_or_else(|| io::Error::other("the snapshot cannot be written"))?;
+    keeper
+        .end_snapshot(0)
+        .ok_or_else(|| io::Error::other("the snapshot cannot be written"))?;
     keeper.note(&[], 0)
 }
 
@@ -257,8 +293,12 @@ struct Salvaged {
 fn next_record(bytes: &[u8], damaged: usize) -> usize {
     let is_valid = |at: &usize| {
         // A frame begins with its format and its author's name length, so few checksums are needed.
-        matches!(bytes.get(at + HEAD..at + HEAD + 2), Some([4..=FORMAT, 1..=16]))
-            && first(&bytes[*at..]).is_some()
+        matches!(
+            bytes.get(at + HEAD..at + HEAD + 2),
+            Some([4..=FORMAT, 1..=16])
+        ) && first(&bytes[*at..]).is_some()
     };
-    (damaged + 1..bytes.len()).find(is_valid).unwrap_or(bytes.len())
+    (damaged + 1..bytes.len())
+        .find(is_valid)
+        .unwrap_or(bytes.len())
 }

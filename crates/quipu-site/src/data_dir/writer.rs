@@ -54,7 +54,10 @@ pub struct Synced {
 impl<F: File> PendingSync<F> {
     /// Waits for the disk.
     pub fn run(self) -> Synced {
-        Synced { until: self.until, result: self.file.sync() }
+        Synced {
+            until: self.until,
+            result: self.file.sync(),
+        }
     }
 }
 
@@ -62,7 +65,14 @@ impl<F: Files> WalWriter<F> {
     /// Continues the WAL of a directory. The first [`write`](Self::write) begins a new file.
     pub fn new(files: F, tail: Tail) -> Self {
         let written = tail.synced;
-        Self { files, tail, file: None, written, is_torn: false, syncing: None }
+        Self {
+            files,
+            tail,
+            file: None,
+            written,
+            is_torn: false,
+            syncing: None,
+        }
     }
 
     /// The files of the directory.
@@ -120,14 +130,20 @@ impl<F: Files> WalWriter<F> {
             self.sync()?;
             self.file = None;
         }
-        let Some(file) = &self.file else { return self.begin_file() };
+        let Some(file) = &self.file else {
+            return self.begin_file();
+        };
         let end = self.end();
         if self.written < end {
             if self.is_torn {
                 file.cut(self.written - self.base())?;
             }
             self.is_torn = true;
-            append_rope(file, &self.tail.unsynced, distance(self.tail.synced, self.written))?;
+            append_rope(
+                file,
+                &self.tail.unsynced,
+                distance(self.tail.synced, self.written),
+            )?;
             self.is_torn = false;
             self.written = end;
         }
@@ -136,10 +152,15 @@ impl<F: Files> WalWriter<F> {
 
     /// Begins to sync what was written. Returns `None` if nothing is to be synced, or a sync is running.
     pub fn begin_sync(&mut self) -> Option<PendingSync<F::File>> {
-        let file =
-            self.file.as_ref().filter(|_| self.syncing.is_none() && self.written > self.tail.synced)?;
+        let file = self
+            .file
+            .as_ref()
+            .filter(|_| self.syncing.is_none() && self.written > self.tail.synced)?;
         self.syncing = Some(self.written);
-        Some(PendingSync { file: file.clone(), until: self.written })
+        Some(PendingSync {
+            file: file.clone(),
+            until: self.written,
+        })
     }
 
     /// Notes the result of a sync.
@@ -169,12 +190,19 @@ impl<F: Files> WalWriter<F> {
     /// # Errors
     /// The error of the sync. The next [`write`](Self::write) begins a new file.
     pub fn sync(&mut self) -> io::Result<()> {
-        self.begin_sync().map_or(Ok(()), |sync| self.end_sync(sync.run()))
+        self.begin_sync()
+            .map_or(Ok(()), |sync| self.end_sync(sync.run()))
     }
 
     /// Omits the files with only records before a position. The [`Keeper`](super::Keeper) deletes them.
     pub fn drop_before(&mut self, position: u64) {
-        let count = self.tail.segments.iter().skip(1).take_while(|next| **next <= position).count();
+        let count = self
+            .tail
+            .segments
+            .iter()
+            .skip(1)
+            .take_while(|next| **next <= position)
+            .count();
         self.tail.segments.drain(..count);
     }
 
@@ -191,8 +219,10 @@ impl<F: Files> WalWriter<F> {
         if self.tail.segments.last() != Some(&base) {
             // Nothing after the new file's beginning counts in the previous one. Format 4 reads it.
             if let Some(previous) = self.tail.segments.last() {
-                let _ =
-                    self.files.open(&file_name("log", *previous)).and_then(|file| file.cut(base - previous));
+                let _ = self
+                    .files
+                    .open(&file_name("log", *previous))
+                    .and_then(|file| file.cut(base - previous));
             }
             self.tail.segments.push(base);
         }

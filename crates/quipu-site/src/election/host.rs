@@ -57,7 +57,10 @@ impl RaftHost for Host<'_, '_> {
 
     fn has_past(&self, entry: &RaftEntry) -> bool {
         let seen = Frame::seen_by(&entry.frame);
-        seen.is_ok_and(|seen| seen.into_iter().all(|change| self.cx.store.knows_change(change)))
+        seen.is_ok_and(|seen| {
+            seen.into_iter()
+                .all(|change| self.cx.store.knows_change(change))
+        })
     }
 
     fn is_loading(&self) -> bool {
@@ -84,5 +87,6 @@ impl RaftHost for Host<'_, '_> {
 /// Appends a record of Raft's log to the WAL, behind everything that the site has applied or made.
 pub(super) fn append(record: &Rope, cx: &mut Cx<'_>) {
     cx.commit();
-    cx.wal.append(Frame::local(cx.store.id(), record), cx.now.steady);
+    cx.wal
+        .append(Frame::local(cx.store.id(), record), cx.now.steady);
 }

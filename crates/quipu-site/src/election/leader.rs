@@ -2,8 +2,8 @@
 
 use quipu_crdt::{NodeName, wire};
 use quipu_store::{
-    AwaitedElection, ChainReport, ELECTED, Frame, FrameError, Position, Store, Term, Voter, continue_chain,
-    draft,
+    AwaitedElection, ChainReport, ELECTED, Frame, FrameError, Position, Store, Term, Voter,
+    continue_chain, draft,
 };
 
 use super::host::Host;
@@ -40,7 +40,9 @@ pub(super) struct Leader {
 impl Leader {
     /// Takes office: applies the inherited entries to a new draft, and proposes the first entry of the term.
     pub(super) fn new(raft: &mut Raft, host: &mut Host<'_, '_>) -> Result<Self, FrameError> {
-        let inherited = raft.open().map(|entry| Frame::from_bytes(entry.frame.clone()));
+        let inherited = raft
+            .open()
+            .map(|entry| Frame::from_bytes(entry.frame.clone()));
         let inherited = inherited.collect::<Result<Vec<_>, _>>()?;
         let seed = host.cx.random(..);
         let mut draft = draft::new(host.cx.store, host.chain, &inherited, seed)?;
@@ -86,7 +88,9 @@ impl Leader {
 
     /// Returns true if [`Self::serve`] has something to do.
     pub(super) fn has_work(&self, raft: &Raft, store: &Store) -> bool {
-        (self.homes.has_requests() || self.draft.watches.has_ready() || draft::has_news(&self.draft, store))
+        (self.homes.has_requests()
+            || self.draft.watches.has_ready()
+            || draft::has_news(&self.draft, store))
             && raft.accepts_proposals()
             && self.catching_up.is_none()
     }
@@ -108,15 +112,30 @@ impl Leader {
             return Ok(arrival);
         }
         match postcard::take_from_bytes(envelope.content) {
-            Ok((Message::Requests { incarnation, version, before, requests }, rest))
-                if incarnation.node == site =>
-            {
+            Ok((
+                Message::Requests {
+                    incarnation,
+                    version,
+                    before,
+                    requests,
+                },
+                rest,
+            )) if incarnation.node == site => {
                 let version = wire::decode(version).map_err(Reason::damaged)?;
-                self.homes.receive(incarnation, before, version, requests, peers, &mut self.draft);
-                self.homes.receive_previews(site, postcard::from_bytes(rest).unwrap_or_default());
+                self.homes.receive(
+                    incarnation,
+                    before,
+                    version,
+                    requests,
+                    peers,
+                    &mut self.draft,
+                );
+                self.homes
+                    .receive_previews(site, postcard::from_bytes(rest).unwrap_or_default());
             }
             Ok((Message::Script { hash, text }, _)) => {
-                self.homes.receive_script(site, hash, text.map(|text| &text[..]));
+                self.homes
+                    .receive_script(site, hash, text.map(|text| &text[..]));
             }
             _ => return Err(Reason::damaged(())),
         }
@@ -143,9 +162,22 @@ impl Leader {
             host.state.handover = Some(handover);
             return;
         }
-        let Cx { store, replica, wal, now, .. } = host.cx;
+        let Cx {
+            store,
+            replica,
+            wal,
+            now,
+            ..
+        } = host.cx;
         let source = Some(&mut **store);
-        let cx = &mut Cx { store: &mut self.draft, source, replica, wal: *wal, now: *now, out: &mut effects };
+        let cx = &mut Cx {
+            store: &mut self.draft,
+            source,
+            replica,
+            wal: *wal,
+            now: *now,
+            out: &mut effects,
+        };
         self.homes.serve(peers, cx);
         // Results reach the sites with the commit.
         while self.homes.take_answered().is_some() {}
@@ -154,19 +186,37 @@ impl Leader {
         if !effects.is_empty() {
             self.effects.push((raft.position(), effects));
         }
-        self.successor = successor.map(|site| (site, raft.position())).or(self.successor);
+        self.successor = successor
+            .map(|site| (site, raft.position()))
+            .or(self.successor);
     }
 
     /// Releases the effects of the entries up to a committed position, and hands over if an operator has asked.
-    pub(super) fn note_committed(&mut self, committed: Position, raft: &mut Raft, host: &mut Host<'_, '_>) {
+    pub(super) fn note_committed(
+        &mut self,
+        committed: Position,
+        raft: &mut Raft,
+        host: &mut Host<'_, '_>,
+    ) {
         // The entry of a later leader says nothing about those of this one.
-        let is_committed = |position: Position| position.term == committed.term && position <= committed;
-        let released = self.effects.extract_if(.., |(position, _)| is_committed(*position));
-        host.cx.out.extend(released.flat_map(|(_, effects)| effects));
-        if self.catching_up.take_if(|position| is_committed(*position)).is_some() {
+        let is_committed =
+            |position: Position| position.term == committed.term && position <= committed;
+        let released = self
+            .effects
+            .extract_if(.., |(position, _)| is_committed(*position));
+        host.cx
+            .out
+            .extend(released.flat_map(|(_, effects)| effects));
+        if self
+            .catching_up
+            .take_if(|position| is_committed(*position))
+            .is_some()
+        {
             self.end_lag(raft);
         }
-        if let Some((site, _)) = self.successor.take_if(|(_, position)| is_committed(*position))
+        if let Some((site, _)) = self
+            .successor
+            .take_if(|(_, position)| is_committed(*position))
             && site != host.cx.name()
         {
             raft.transfer(Some(site), host);
@@ -178,7 +228,13 @@ impl Leader {
         let now = host.cx.now;
         while let Some((site, session)) = self.sessions.end_silent(peers, host.cx.store, now) {
             self.homes.unlink(site, &mut self.draft);
-            host.cx.send(session.via, &Message::SessionLost { site: site.as_str(), session: session.number });
+            host.cx.send(
+                session.via,
+                &Message::SessionLost {
+                    site: site.as_str(),
+                    session: session.number,
+                },
+            );
         }
         if !raft.accepts_proposals() || self.catching_up.is_some() {
             return;
@@ -237,8 +293,12 @@ impl Leader {
         let mut earlier = host.state.handover.take();
         while let Some(handover) = Handover::next(&self.draft, Some(name), peers, now) {
             // The first measurement is the most exact one.
-            let handover = earlier.take_if(|earlier| earlier.is_same_move(&handover)).unwrap_or(handover);
-            if handover.lag > self.draft.lag() || WallTime(self.draft.now()) > self.running_time(now) {
+            let handover = earlier
+                .take_if(|earlier| earlier.is_same_move(&handover))
+                .unwrap_or(handover);
+            if handover.lag > self.draft.lag()
+                || WallTime(self.draft.now()) > self.running_time(now)
+            {
                 return Err(handover);
             }
             handover.confirm(&mut self.draft);
@@ -253,13 +313,19 @@ impl Leader {
         if sites < 2 || sites + members::witnesses(cx.store).len() < 3 {
             for prefix in members::prefixes_of(&self.draft, ELECTED) {
                 self.draft.set_home(&prefix, cx.name().as_str(), false);
-                self.draft.await_election(&prefix, Some(AwaitedElection::Suspended));
+                self.draft
+                    .await_election(&prefix, Some(AwaitedElection::Suspended));
             }
         }
     }
 
     /// Proposes an entry with the term, and with new voters if there are any.
-    fn propose_empty(&mut self, voters: Option<Vec<Voter>>, raft: &mut Raft, host: &mut Host<'_, '_>) {
+    fn propose_empty(
+        &mut self,
+        voters: Option<Vec<Voter>>,
+        raft: &mut Raft,
+        host: &mut Host<'_, '_>,
+    ) {
         self.enter(host.cx);
         continue_chain(&mut self.draft, self.term, voters.clone());
         self.leave(voters, raft, host);
@@ -273,7 +339,10 @@ impl Leader {
 
     /// Sets the draft's time. It stands still while a move is unconfirmed, whose clock may be slower.
     fn advance_clock(&mut self, now: Now) {
-        let limit = self.draft.handed_over().map_or(u64::MAX, |_| self.draft.now() + self.draft.lag());
+        let limit = self
+            .draft
+            .handed_over()
+            .map_or(u64::MAX, |_| self.draft.now() + self.draft.lag());
         self.draft.set_time(now.wall.0.min(limit));
     }
 
@@ -290,10 +359,15 @@ impl Leader {
         // running clock, and the next leader would end locks early.
         let time = WallTime(self.draft.now()).min(self.running_time(host.cx.now));
         let proposed = raft.position().index;
-        let mut frames = draft::open_frames(&self.draft).filter(|frame| frame.last > proposed).peekable();
+        let mut frames = draft::open_frames(&self.draft)
+            .filter(|frame| frame.last > proposed)
+            .peekable();
         while let Some(frame) = frames.next() {
             let entry = RaftEntry {
-                position: Position { term: self.term, index: frame.last },
+                position: Position {
+                    term: self.term,
+                    index: frame.last,
+                },
                 previous: raft.position(),
                 time,
                 voters: voters.take_if(|_| frames.peek().is_none()),

@@ -104,7 +104,10 @@ pub enum Presence {
 
 impl Election {
     pub(crate) fn new(recovered: RaftLog) -> Self {
-        Self { recovered, ..Self::default() }
+        Self {
+            recovered,
+            ..Self::default()
+        }
     }
 
     /// Does everything that new frames, messages, requests or a sync have made possible.
@@ -140,7 +143,10 @@ impl Election {
             let mut sites = members::names(host.cx.store);
             sites.extend(members::witnesses(host.cx.store));
             raft.tick(&sites, host);
-            if let Some(leader) = leader.as_mut().filter(|leader| may_decide && leads(raft, leader)) {
+            if let Some(leader) = leader
+                .as_mut()
+                .filter(|leader| may_decide && leads(raft, leader))
+            {
                 leader.tick(raft, peers, host);
             }
         });
@@ -155,7 +161,11 @@ impl Election {
         cx: &mut Cx<'_>,
     ) {
         // A witness has no store from which it could learn of a chain.
-        let known = self.joined.as_ref().map(|joined| joined.chain).or_else(|| self.recovered.chain());
+        let known = self
+            .joined
+            .as_ref()
+            .map(|joined| joined.chain)
+            .or_else(|| self.recovered.chain());
         if cx.replica.is_witness() && known < Some(chain) {
             self.join(chain, peers, cx);
         }
@@ -187,8 +197,21 @@ impl Election {
         self.links.unlink(name);
         self.router.unlink(name);
         self.host.linked.remove(&name);
-        if let Some(Joined { chain, raft, leader, .. }) = &mut self.joined {
-            raft.unlink(name, &mut Host { chain: *chain, state: &mut self.host, cx });
+        if let Some(Joined {
+            chain,
+            raft,
+            leader,
+            ..
+        }) = &mut self.joined
+        {
+            raft.unlink(
+                name,
+                &mut Host {
+                    chain: *chain,
+                    state: &mut self.host,
+                    cx,
+                },
+            );
             if let Some(leader) = leader {
                 leader.unlink(name);
             }
@@ -210,10 +233,10 @@ impl Election {
     /// Repeats the log in the WAL if a snapshot has begun, because a start reads only the records behind that.
     pub(crate) fn checkpoint(&mut self, snapshot: Option<WalOffset>, cx: &mut Cx<'_>) {
         if std::mem::replace(&mut self.checkpoint, snapshot) != snapshot {
-            let records = self
-                .joined
-                .as_ref()
-                .map_or_else(|| self.recovered.checkpoint(), |joined| joined.raft.checkpoint());
+            let records = self.joined.as_ref().map_or_else(
+                || self.recovered.checkpoint(),
+                |joined| joined.raft.checkpoint(),
+            );
             for record in &records {
                 host::append(record, cx);
             }
@@ -222,7 +245,8 @@ impl Election {
 
     /// Lets another voter lead, if this site does. Returns that voter.
     pub(crate) fn hand_over(&mut self, cx: &mut Cx<'_>) -> Option<NodeName> {
-        self.with_raft(cx, |joined, host| joined.raft.transfer(None, host)).flatten()
+        self.with_raft(cx, |joined, host| joined.raft.transfer(None, host))
+            .flatten()
     }
 
     /// Makes the site decide nothing more.
@@ -255,17 +279,25 @@ impl Election {
     }
 
     pub(crate) fn release_copies(&mut self, store: &mut Store) {
-        if let Some(leader) = self.joined.as_mut().and_then(|joined| joined.leader.as_mut()) {
+        if let Some(leader) = self
+            .joined
+            .as_mut()
+            .and_then(|joined| joined.leader.as_mut())
+        {
             leader.release_copies(store);
         }
     }
 
     pub(crate) fn copied_bytes(&self) -> Option<u64> {
-        Some(draft::copied_bytes(self.joined.as_ref()?.leader.as_ref()?.draft()))
+        Some(draft::copied_bytes(
+            self.joined.as_ref()?.leader.as_ref()?.draft(),
+        ))
     }
 
     pub(crate) fn uncommitted_bytes(&self) -> usize {
-        self.joined.as_ref().map_or(0, |joined| joined.raft.uncommitted_bytes())
+        self.joined
+            .as_ref()
+            .map_or(0, |joined| joined.raft.uncommitted_bytes())
     }
 
     /// Returns true if a voter, which can be this site, says that it accepts no entries now.
@@ -273,17 +305,25 @@ impl Election {
         if voter == me {
             self.host.is_unwritable
         } else {
-            self.active().is_some_and(|joined| joined.raft.is_loading(voter))
+            self.active()
+                .is_some_and(|joined| joined.raft.is_loading(voter))
         }
     }
 
     /// Returns the latest term, and true if this site is its leader.
     pub(crate) fn leadership(&self) -> Option<(Term, bool)> {
-        self.active().map(|joined| (joined.raft.term(), joined.raft.is_leader()))
+        self.active()
+            .map(|joined| (joined.raft.term(), joined.raft.is_leader()))
     }
 
     pub(crate) fn status(&self, store: &Store) -> Option<ElectionStatus> {
-        let Some(Joined { raft, leader, applied, .. }) = self.active() else {
+        let Some(Joined {
+            raft,
+            leader,
+            applied,
+            ..
+        }) = self.active()
+        else {
             // A read replica knows only the committed entries.
             let (chain, report) = (store.homes.chain()?, ChainReport::of(store)?);
             let (term, voters, applied) = (chain.term, chain.voters.clone(), report.position);
@@ -295,7 +335,13 @@ impl Election {
                 ..ElectionStatus::default()
             });
         };
-        let RaftStatus { leader: heard, connected_voters, elections, silence, .. } = raft.status();
+        let RaftStatus {
+            leader: heard,
+            connected_voters,
+            elections,
+            silence,
+            ..
+        } = raft.status();
         Some(ElectionStatus {
             leader: heard.or_else(|| raft.relayed_leader()),
             is_relayed: self.router.route().is_some_and(|route| route.is_relayed),
@@ -308,7 +354,9 @@ impl Election {
             applied: *applied,
             position: raft.position(),
             open: (raft.open().len(), raft.open_bytes()),
-            draft: leader.as_ref().map_or((0, 0), |leader| draft::memory(leader.draft())),
+            draft: leader
+                .as_ref()
+                .map_or((0, 0), |leader| draft::memory(leader.draft())),
         })
     }
 
@@ -322,7 +370,11 @@ impl Election {
         work: impl FnOnce(&mut Joined, &mut Host<'_, '_>) -> T,
     ) -> Option<T> {
         let joined = self.joined.as_mut().filter(|_| self.is_active)?;
-        let mut host = Host { chain: joined.chain, state: &mut self.host, cx };
+        let mut host = Host {
+            chain: joined.chain,
+            state: &mut self.host,
+            cx,
+        };
         while let Some(name) = host.state.linked.pop_first() {
             joined.raft.link(name, &mut host);
         }
@@ -339,7 +391,10 @@ impl Election {
         self.follow_store(peers, cx);
         if self.with_raft(cx, Joined::advance) == Some(true) {
             // The clients of these sites may wait for a result in the new entries.
-            let fed: Vec<NodeName> = peers.linked_names().filter(|name| self.feeds(Some(*name))).collect();
+            let fed: Vec<NodeName> = peers
+                .linked_names()
+                .filter(|name| self.feeds(Some(*name)))
+                .collect();
             self.host.woken.extend(fed);
         }
         // The latest entry can have ended the chain.
@@ -347,11 +402,27 @@ impl Election {
         let route = self.active().and_then(Joined::route);
         peers.note_vacancy(self.is_active && route.is_none(), cx.store);
         self.router.follow(route, homes, &mut self.host, cx);
-        let Some(Joined { chain, raft, leader: Some(leader), .. }) = &mut self.joined else { return };
+        let Some(Joined {
+            chain,
+            raft,
+            leader: Some(leader),
+            ..
+        }) = &mut self.joined
+        else {
+            return;
+        };
         self.router.deliver_own(homes, leader, peers, cx);
         if !self.is_closed && leader.has_work(raft, cx.store) {
             leader.homes_mut().executor.clone_from(&homes.executor);
-            leader.serve(raft, peers, &mut Host { chain: *chain, state: &mut self.host, cx });
+            leader.serve(
+                raft,
+                peers,
+                &mut Host {
+                    chain: *chain,
+                    state: &mut self.host,
+                    cx,
+                },
+            );
         }
     }
 
@@ -361,7 +432,12 @@ impl Election {
             return;
         }
         match cx.store.homes.chain().map(|chain| chain.id) {
-            Some(chain) if self.joined.as_ref().is_none_or(|joined| joined.chain != chain) => {
+            Some(chain)
+                if self
+                    .joined
+                    .as_ref()
+                    .is_none_or(|joined| joined.chain != chain) =>
+            {
                 self.join(chain, peers, cx);
             }
             chain => self.is_active = chain.is_some(),
@@ -381,20 +457,44 @@ impl Election {
         self.resign(cx.store);
         let settings = cx.replica.settings();
         let directory = cx.store.directories.own();
-        let me = Voter { name: cx.name(), directory, is_witness: settings.role == Role::Witness };
+        let me = Voter {
+            name: cx.name(),
+            directory,
+            is_witness: settings.role == Role::Witness,
+        };
         let options = RaftOptions {
             timeout: settings.failover_after,
             may_vote: settings.role != Role::NonVoter && directory != 0,
         };
-        let applied = ChainReport::of(cx.store).map_or_else(Position::default, |report| report.position);
-        let voters = cx.store.homes.chain().map(|chain| chain.voters.clone()).unwrap_or_default();
+        let applied =
+            ChainReport::of(cx.store).map_or_else(Position::default, |report| report.position);
+        let voters = cx
+            .store
+            .homes
+            .chain()
+            .map(|chain| chain.voters.clone())
+            .unwrap_or_default();
         // The site that begins a chain lists itself first.
         let is_founder = applied == Position::default() && voters.first() == Some(&me);
         let log = std::mem::take(&mut self.recovered);
-        let host = &mut Host { chain, state: &mut self.host, cx };
+        let host = &mut Host {
+            chain,
+            state: &mut self.host,
+            cx,
+        };
         let raft = Raft::new(chain, me, options, log, applied, voters, host);
-        self.host.linked.extend(peers.linked_names().chain(self.links.iter().map(|(name, _)| name)));
-        self.joined = Some(Joined { chain, raft, leader: None, applied, is_founder });
+        self.host.linked.extend(
+            peers
+                .linked_names()
+                .chain(self.links.iter().map(|(name, _)| name)),
+        );
+        self.joined = Some(Joined {
+            chain,
+            raft,
+            leader: None,
+            applied,
+            is_founder,
+        });
         self.is_active = true;
     }
 }
@@ -434,7 +534,8 @@ impl Joined {
             return false;
         };
         self.applied = position;
-        self.raft.note_applied(position, &chain.voters.clone(), host);
+        self.raft
+            .note_applied(position, &chain.voters.clone(), host);
         if let Some(leader) = &mut self.leader {
             leader.note_committed(position, &mut self.raft, host);
         }
@@ -443,7 +544,11 @@ impl Joined {
 
     fn route(&self) -> Option<Route> {
         let next_hop = self.raft.route()?;
-        Some(Route { next_hop, is_relayed: self.raft.leader() != Some(next_hop), term: self.raft.term() })
+        Some(Route {
+            next_hop,
+            is_relayed: self.raft.leader() != Some(next_hop),
+            term: self.raft.term(),
+        })
     }
 }
 

@@ -40,14 +40,21 @@ impl Router {
     ) {
         if self.session.follow(route, cx.now) {
             homes.requests.unlink(NodeName::new(ELECTED));
-            host.woken.extend(route.map(|route| route.next_hop).filter(|site| *site != cx.name()));
+            host.woken.extend(
+                route
+                    .map(|route| route.next_hop)
+                    .filter(|site| *site != cx.name()),
+            );
         }
     }
 
     pub(super) fn tick(&mut self, peers: &Peers, cx: &mut Cx<'_>) {
         self.session.end_if_broken(None);
-        self.relayed
-            .retain(|name, _| peers.get_linked(*name).is_some_and(|peer| peer.backlog().has_requests));
+        self.relayed.retain(|name, _| {
+            peers
+                .get_linked(*name)
+                .is_some_and(|peer| peer.backlog().has_requests)
+        });
         // The leader has no link whose end would tell it that this site is gone.
         if let Some(route) = self.route().filter(|route| route.is_relayed) {
             let me = cx.name();
@@ -82,7 +89,13 @@ impl Router {
 
 impl Election {
     /// Sends the due requests for the elected home, if their route begins with the link to a site.
-    pub(crate) fn send_requests(&mut self, to: NodeName, homes: &mut Homes, peers: &Peers, cx: &mut Cx<'_>) {
+    pub(crate) fn send_requests(
+        &mut self,
+        to: NodeName,
+        homes: &mut Homes,
+        peers: &Peers,
+        cx: &mut Cx<'_>,
+    ) {
         if self.next_hop() == Some(to) {
             let me = cx.name();
             for content in next_messages(homes, peers, cx) {
@@ -99,12 +112,22 @@ impl Election {
         peers: &Peers,
         cx: &mut Cx<'_>,
     ) -> Result<(), Reason> {
-        let is_delivered = match self.joined.as_mut().and_then(|joined| joined.leader.as_mut()) {
+        let is_delivered = match self
+            .joined
+            .as_mut()
+            .and_then(|joined| joined.leader.as_mut())
+        {
             Some(leader) => leader.receive(via, envelope, peers, cx)? != Arrival::Stray,
             None => envelope.site == via.as_str() && self.relay(envelope, cx),
         };
         if !is_delivered {
-            cx.send(via, &Message::SessionLost { site: envelope.site, session: envelope.session });
+            cx.send(
+                via,
+                &Message::SessionLost {
+                    site: envelope.site,
+                    session: envelope.session,
+                },
+            );
         }
         Ok(())
     }
@@ -120,7 +143,9 @@ impl Election {
 
     /// Sends an envelope on to the leader. Returns false if this site hears none, or its link is congested.
     fn relay(&mut self, envelope: Envelope<'_>, cx: &mut Cx<'_>) -> bool {
-        let Some(route) = self.router.route().filter(|route| !route.is_relayed) else { return false };
+        let Some(route) = self.router.route().filter(|route| !route.is_relayed) else {
+            return false;
+        };
         let relayed = self.router.relayed.entry(route.next_hop).or_default();
         if *relayed >= MAX_RELAYED {
             return false;
@@ -136,6 +161,12 @@ impl Election {
 fn next_messages(homes: &mut Homes, peers: &Peers, cx: &mut Cx<'_>) -> Vec<quipu_store::Rope> {
     let begin = cx.out.len();
     homes.send_requests(NodeName::new(ELECTED), peers, cx);
-    let message = |effect| if let Effect::Send(_, message) = effect { Some(message) } else { None };
+    let message = |effect| {
+        if let Effect::Send(_, message) = effect {
+            Some(message)
+        } else {
+            None
+        }
+    };
     cx.out.drain(begin..).filter_map(message).collect()
 }

@@ -42,7 +42,12 @@ impl OwnSession {
         let is_new = self.route != route;
         if is_new {
             // The clock also orders the sessions of different incarnations.
-            *self = Self { route, number: now.wall.0.max(self.number + 1), sent: 0, is_lost: false };
+            *self = Self {
+                route,
+                number: now.wall.0.max(self.number + 1),
+                sent: 0,
+                is_lost: false,
+            };
         }
         is_new
     }
@@ -53,14 +58,20 @@ impl OwnSession {
 
     /// Ends the session if it is lost, or if the link to its next hop is `unlinked`.
     pub(super) fn end_if_broken(&mut self, unlinked: Option<NodeName>) {
-        self.route.take_if(|route| self.is_lost || unlinked == Some(route.next_hop));
+        self.route
+            .take_if(|route| self.is_lost || unlinked == Some(route.next_hop));
     }
 
     /// Puts an encoded message into the next envelope.
     pub(super) fn wrap<'a>(&mut self, site: &'a str, content: &'a [u8]) -> Message<'a> {
         self.sent += 1;
         let content = Bytes::new(content);
-        Message::ForLeader(Envelope { site, session: self.number, sequence: self.sent - 1, content })
+        Message::ForLeader(Envelope {
+            site,
+            session: self.number,
+            sequence: self.sent - 1,
+            content,
+        })
     }
 }
 
@@ -93,17 +104,32 @@ pub(super) enum Arrival {
 impl Sessions {
     pub(super) fn receive(&mut self, via: NodeName, envelope: Envelope<'_>, now: Now) -> Arrival {
         let site = NodeName::new(envelope.site);
-        let Envelope { session: number, sequence, .. } = envelope;
+        let Envelope {
+            session: number,
+            sequence,
+            ..
+        } = envelope;
         let known = self.0.get(&site);
         // A relay can deliver a whole earlier session late, even that of an earlier incarnation.
-        let arrival = if sequence == 0 && (via == site || known.is_none_or(|known| known.number < number)) {
+        let arrival = if sequence == 0
+            && (via == site || known.is_none_or(|known| known.number < number))
+        {
             Arrival::First
-        } else if known.is_some_and(|known| (known.number, known.next) == (number, Some(sequence))) {
+        } else if known.is_some_and(|known| (known.number, known.next) == (number, Some(sequence)))
+        {
             Arrival::Next
         } else {
             return Arrival::Stray;
         };
-        self.0.insert(site, Session { number, via, next: sequence.checked_add(1), heard: now.steady });
+        self.0.insert(
+            site,
+            Session {
+                number,
+                via,
+                next: sequence.checked_add(1),
+                heard: now.steady,
+            },
+        );
         arrival
     }
 
@@ -126,9 +152,14 @@ impl Sessions {
         self.end_where(&|_, session| session.via == link)
     }
 
-    fn end_where(&mut self, ends: &dyn Fn(NodeName, &Session) -> bool) -> Option<(NodeName, Session)> {
-        let (site, session) =
-            self.0.iter_mut().find(|(site, session)| session.next.is_some() && ends(**site, session))?;
+    fn end_where(
+        &mut self,
+        ends: &dyn Fn(NodeName, &Session) -> bool,
+    ) -> Option<(NodeName, Session)> {
+        let (site, session) = self
+            .0
+            .iter_mut()
+            .find(|(site, session)| session.next.is_some() && ends(**site, session))?;
         session.next = None;
         Some((*site, *session))
     }
@@ -139,7 +170,12 @@ mod tests {
     use super::*;
 
     fn receive(sessions: &mut Sessions, via: &str, session: u64, sequence: u64) -> Arrival {
-        let envelope = Envelope { site: "oslo", session, sequence, content: Bytes::new(b"") };
+        let envelope = Envelope {
+            site: "oslo",
+            session,
+            sequence,
+            content: Bytes::new(b""),
+        };
         sessions.receive(via.into(), envelope, Now::default())
     }
 

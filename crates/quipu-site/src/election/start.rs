@@ -13,13 +13,20 @@ pub(crate) fn tick(links: &VoteLinks, homes: &Homes, peers: &Peers, cx: &mut Cx<
         return;
     }
     if cx.store.format() >= ELECTIONS {
-        links.iter().for_each(|(name, hello)| _ = members::set_witness(cx.store, name, Some(&hello.address)));
+        links.iter().for_each(|(name, hello)| {
+            _ = members::set_witness(cx.store, name, Some(&hello.address))
+        });
     }
     let candidates = candidates(links, peers, cx);
     cx.store.peers.note_candidates(candidates);
     let decides = homes.readiness.decides(cx.store, cx.replica);
     for (prefix, _) in cx.store.awaited_elections() {
-        let site = cx.store.homes.all().get(&prefix).map(|home| home.site.as_str());
+        let site = cx
+            .store
+            .homes
+            .all()
+            .get(&prefix)
+            .map(|home| home.site.as_str());
         let is_over = match site {
             Some(site) if site == cx.name().as_str() => decides && elect(&prefix, cx.store),
             Some(site) => site == ELECTED,
@@ -40,8 +47,17 @@ fn elect(prefix: &[u8], store: &mut Store) -> bool {
     if elect_home(store, prefix) {
         return true;
     }
-    let founder = store.homes.home_of(b"").map(|(_, home)| home.site.clone()).unwrap_or_default();
-    if store.peers.candidates().iter().any(|voter| voter.name.as_str() == founder) {
+    let founder = store
+        .homes
+        .home_of(b"")
+        .map(|(_, home)| home.site.clone())
+        .unwrap_or_default();
+    if store
+        .peers
+        .candidates()
+        .iter()
+        .any(|voter| voter.name.as_str() == founder)
+    {
         store.set_home(prefix, &founder, false);
     }
     false
@@ -49,15 +65,31 @@ fn elect(prefix: &[u8], store: &mut Store) -> bool {
 
 /// Returns this site, the members that are in sync with it, and then the witnesses.
 fn candidates(links: &VoteLinks, peers: &Peers, cx: &Cx<'_>) -> Vec<Voter> {
-    let own = Some(cx.store.directories.own()).filter(|_| cx.replica.settings().role == Role::Voter);
+    let own =
+        Some(cx.store.directories.own()).filter(|_| cx.replica.settings().role == Role::Voter);
     let others = members::others(cx.store).into_iter().map(|name| {
         let is_fit = peers.was_in_sync(name) && peers.is_reachable(name.as_str(), cx.store);
-        (name, peers.get_linked(name).filter(|_| is_fit).and_then(Peer::voter), false)
+        (
+            name,
+            peers
+                .get_linked(name)
+                .filter(|_| is_fit)
+                .and_then(Peer::voter),
+            false,
+        )
     });
-    let witnesses = links.iter().map(|(name, hello)| (name, Some(hello.directory), true));
-    let all = std::iter::once((cx.name(), own, false)).chain(others).chain(witnesses);
+    let witnesses = links
+        .iter()
+        .map(|(name, hello)| (name, Some(hello.directory), true));
+    let all = std::iter::once((cx.name(), own, false))
+        .chain(others)
+        .chain(witnesses);
     all.filter_map(|(name, directory, is_witness)| {
-        Some(Voter { name, directory: directory.filter(|number| *number != 0)?, is_witness })
+        Some(Voter {
+            name,
+            directory: directory.filter(|number| *number != 0)?,
+            is_witness,
+        })
     })
     .collect()
 }

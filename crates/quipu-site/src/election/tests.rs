@@ -27,13 +27,25 @@ impl Cluster {
             let cluster = Settings::new(name).cluster.filter(|_| at == 0);
             Host::open(
                 store(name, 1),
-                Settings { cluster, role: *role, elects: true, ..Settings::new(name) },
+                Settings {
+                    cluster,
+                    role: *role,
+                    elects: true,
+                    ..Settings::new(name)
+                },
                 at as u64,
             )
         };
         let hosts = roles.iter().enumerate().map(open).collect();
         let (isolated, cut, effects) = Default::default();
-        let mut cluster = Self { hosts, now: 1_000_000, skews: [0; 4], isolated, cut, effects };
+        let mut cluster = Self {
+            hosts,
+            now: 1_000_000,
+            skews: [0; 4],
+            isolated,
+            cut,
+            effects,
+        };
         for to in 1..roles.len() {
             for from in 0..to {
                 let [one, other] = cluster.hosts.get_disjoint_mut([from, to]).unwrap();
@@ -65,8 +77,15 @@ impl Cluster {
                 self.step(at, Input::Tick);
             }
             for _ in 0..3 {
-                for (from, to) in (0..self.hosts.len()).flat_map(|from| (0..4).map(move |to| (from, to))) {
-                    if let Some(name) = self.hosts.get(to).filter(|_| from != to).map(|host| host.name()) {
+                for (from, to) in
+                    (0..self.hosts.len()).flat_map(|from| (0..4).map(move |to| (from, to)))
+                {
+                    if let Some(name) = self
+                        .hosts
+                        .get(to)
+                        .filter(|_| from != to)
+                        .map(|host| host.name())
+                    {
                         self.step(from, Input::Poll);
                         self.step(from, Input::Room(name, 1 << 20));
                     }
@@ -77,23 +96,41 @@ impl Cluster {
 
     fn step(&mut self, at: usize, input: Input<'_>) {
         let mut queue = std::collections::VecDeque::new();
-        queue.extend(self.hosts[at].step_and_save(input).into_iter().map(|effect| (at, effect)));
+        queue.extend(
+            self.hosts[at]
+                .step_and_save(input)
+                .into_iter()
+                .map(|effect| (at, effect)),
+        );
         while let Some((from, effect)) = queue.pop_front() {
             let Effect::Send(name, message) = effect else {
                 self.effects.push((from, effect));
                 continue;
             };
-            let to = self.hosts.iter().position(|host| host.name() == name).unwrap();
+            let to = self
+                .hosts
+                .iter()
+                .position(|host| host.name() == name)
+                .unwrap();
             let is_cut = self.cut.contains(&[from, to]) || self.cut.contains(&[to, from]);
             if !is_cut && !self.isolated.contains(&from) && !self.isolated.contains(&to) {
                 let input = Input::Received(self.hosts[from].name(), &message);
-                queue.extend(self.hosts[to].step_and_save(input).into_iter().map(|effect| (to, effect)));
+                queue.extend(
+                    self.hosts[to]
+                        .step_and_save(input)
+                        .into_iter()
+                        .map(|effect| (to, effect)),
+                );
             }
         }
     }
 
     fn leaders(&self) -> Vec<usize> {
-        let leads = |at: &usize| self.hosts[*at].leadership().is_some_and(|(_, is_leader)| is_leader);
+        let leads = |at: &usize| {
+            self.hosts[*at]
+                .leadership()
+                .is_some_and(|(_, is_leader)| is_leader)
+        };
         (0..self.hosts.len()).filter(leads).collect()
     }
 
@@ -110,7 +147,9 @@ impl Cluster {
     }
 
     fn reply(&self, request: (usize, u64)) -> Option<Reply> {
-        let Outcome::Reply(recorded) = self.outcome(request)? else { panic!("{:?}", self.outcome(request)) };
+        let Outcome::Reply(recorded) = self.outcome(request)? else {
+            panic!("{:?}", self.outcome(request))
+        };
         let mut replies = Replies::default();
         play(recorded, &mut replies);
         replies.take().pop()
@@ -124,9 +163,15 @@ impl Cluster {
 
     /// Takes a lock for a second, and checks that it is still held after a hand-over to oslo.
     fn assert_lock_survives_hand_over(&mut self) {
-        assert_eq!(self.decide(0, "SET lock paris NX PX 1000"), Some(Reply::Status("OK".into())));
+        assert_eq!(
+            self.decide(0, "SET lock paris NX PX 1000"),
+            Some(Reply::Status("OK".into()))
+        );
         self.decide(0, "QUIPU.HOME * AUTO oslo");
-        assert_eq!(self.decide(2, "SET lock oslo NX PX 1000"), Some(Reply::Null));
+        assert_eq!(
+            self.decide(2, "SET lock oslo NX PX 1000"),
+            Some(Reply::Null)
+        );
         assert_eq!(self.leaders(), [2]);
     }
 }
@@ -155,25 +200,43 @@ fn the_proposal_of_a_deposed_leader_has_no_effect_and_its_request_runs_once() {
     cluster.isolated.push(0);
     let requests = [0, 1].map(|at| cluster.ask(at, task("LPOP jobs")));
     cluster.run(2500);
-    assert_eq!(requests.map(|request| cluster.reply(request)), [None, Some(bulk("a"))]);
+    assert_eq!(
+        requests.map(|request| cluster.reply(request)),
+        [None, Some(bulk("a"))]
+    );
     assert_eq!(cluster.hosts[0].call("LLEN jobs"), Reply::Integer(3));
     cluster.isolated.clear();
     cluster.run(2000);
     assert_eq!(cluster.reply(requests[0]), Some(bulk("b")));
-    assert!(cluster.hosts.iter_mut().all(|host| host.call("LLEN jobs") == Reply::Integer(1)));
+    assert!(
+        cluster
+            .hosts
+            .iter_mut()
+            .all(|host| host.call("LLEN jobs") == Reply::Integer(1))
+    );
 }
 
 #[test]
 fn a_message_is_published_only_after_the_commit() {
     let mut cluster = Cluster::of_three();
     let count = |cluster: &Cluster| {
-        cluster.effects.iter().filter(|(_, effect)| matches!(effect, Effect::Publish { .. })).count()
+        cluster
+            .effects
+            .iter()
+            .filter(|(_, effect)| matches!(effect, Effect::Publish { .. }))
+            .count()
     };
-    cluster.hosts.iter_mut().for_each(|host| host.wal.written = Some(WalOffset(0)));
+    cluster
+        .hosts
+        .iter_mut()
+        .for_each(|host| host.wal.written = Some(WalOffset(0)));
     cluster.ask(1, task("PUBLISH news hello"));
     cluster.run(200);
     assert_eq!(count(&cluster), 0);
-    cluster.hosts.iter_mut().for_each(|host| host.wal.written = None);
+    cluster
+        .hosts
+        .iter_mut()
+        .for_each(|host| host.wal.written = None);
     cluster.run(200);
     assert_eq!(count(&cluster), 1);
 }
@@ -182,14 +245,29 @@ fn a_message_is_published_only_after_the_commit() {
 fn a_watch_notices_an_open_proposal_whose_change_was_undone() {
     let mut cluster = Cluster::of_three();
     cluster.decide(0, "SETNX k 1");
-    cluster.hosts.iter_mut().for_each(|host| host.wal.written = Some(WalOffset(0)));
+    cluster
+        .hosts
+        .iter_mut()
+        .for_each(|host| host.wal.written = Some(WalOffset(0)));
     for line in ["GETSET k 2", "GETSET k 1"] {
         cluster.decide(0, line);
     }
-    let watched = Some(vec![(b"k".to_vec().into(), cluster.hosts[1].watch_digest(b"k"))]);
-    let request = cluster.ask(1, Task { watched, ..task("SET k 3") });
+    let watched = Some(vec![(
+        b"k".to_vec().into(),
+        cluster.hosts[1].watch_digest(b"k"),
+    )]);
+    let request = cluster.ask(
+        1,
+        Task {
+            watched,
+            ..task("SET k 3")
+        },
+    );
     cluster.run(100);
-    cluster.hosts.iter_mut().for_each(|host| host.wal.written = None);
+    cluster
+        .hosts
+        .iter_mut()
+        .for_each(|host| host.wal.written = None);
     cluster.run(200);
     assert_eq!(cluster.reply(request), Some(Reply::Null));
 }
@@ -198,13 +276,27 @@ fn a_watch_notices_an_open_proposal_whose_change_was_undone() {
 fn a_blocked_client_follows_the_leader() {
     let mut cluster = Cluster::of_three();
     let now = cluster.hosts[2].now;
-    let request = (2, cluster.hosts[2].wait(task("BLPOP jobs 0"), now).unwrap_err());
-    assert_eq!(cluster.decide(2, "QUIPU.HOME * AUTO tokyo"), Some(Reply::Status("OK".into())));
-    assert_eq!((cluster.leaders(), cluster.hosts[1].waiting_clients()), (vec![1], 1));
+    let request = (
+        2,
+        cluster.hosts[2]
+            .wait(task("BLPOP jobs 0"), now)
+            .unwrap_err(),
+    );
+    assert_eq!(
+        cluster.decide(2, "QUIPU.HOME * AUTO tokyo"),
+        Some(Reply::Status("OK".into()))
+    );
+    assert_eq!(
+        (cluster.leaders(), cluster.hosts[1].waiting_clients()),
+        (vec![1], 1)
+    );
     cluster.hosts[1].call("RPUSH jobs a");
     assert!(cluster.hosts[1].needs_poll());
     cluster.run(100);
-    assert_eq!(cluster.reply(request), Some(Reply::Array(vec![bulk("jobs"), bulk("a")])));
+    assert_eq!(
+        cluster.reply(request),
+        Some(Reply::Array(vec![bulk("jobs"), bulk("a")]))
+    );
 }
 
 #[test]
@@ -213,9 +305,15 @@ fn a_site_that_does_not_hear_the_leader_asks_through_a_relay() {
     cluster.cut.push([0, 2]);
     let request = cluster.ask(2, task("SETNX lock oslo"));
     cluster.run(2000);
-    assert_eq!((cluster.reply(request), cluster.leaders()), (Some(Reply::Integer(1)), vec![0]));
+    assert_eq!(
+        (cluster.reply(request), cluster.leaders()),
+        (Some(Reply::Integer(1)), vec![0])
+    );
     let status = cluster.hosts[2].election().unwrap();
-    assert_eq!((status.leader, status.is_relayed), (Some("paris".into()), true));
+    assert_eq!(
+        (status.leader, status.is_relayed),
+        (Some("paris".into()), true)
+    );
 }
 
 #[test]
@@ -227,20 +325,33 @@ fn clients_wait_five_seconds_for_a_leader_and_are_then_refused_at_once() {
     cluster.run(4000);
     assert_eq!(cluster.outcome(request), None);
     cluster.run(1000);
-    assert!(matches!(cluster.outcome(request), Some(Outcome::Refused(_))));
+    assert!(matches!(
+        cluster.outcome(request),
+        Some(Outcome::Refused(_))
+    ));
     let now = cluster.hosts[2].now;
-    assert!(cluster.hosts[2].site.ask(task("SETNX lock oslo"), now).is_err());
+    assert!(
+        cluster.hosts[2]
+            .site
+            .ask(task("SETNX lock oslo"), now)
+            .is_err()
+    );
 }
 
 #[test]
 fn two_sites_fail_over_with_a_witness_that_has_no_content() {
     let mut cluster = Cluster::new(&[Role::Voter, Role::Voter, Role::Witness]);
-    assert_eq!(cluster.decide(0, "SETNX lock paris"), Some(Reply::Integer(1)));
+    assert_eq!(
+        cluster.decide(0, "SETNX lock paris"),
+        Some(Reply::Integer(1))
+    );
     cluster.isolated.push(0);
     let request = cluster.ask(1, task("SETNX lock tokyo"));
     cluster.run(2500);
     assert_eq!(cluster.reply(request), Some(Reply::Integer(0)));
-    assert!(!cluster.hosts[2].store.has(b"lock") && !cluster.hosts[1].members().contains_key("oslo"));
+    assert!(
+        !cluster.hosts[2].store.has(b"lock") && !cluster.hosts[1].members().contains_key("oslo")
+    );
 }
 
 #[test]
@@ -249,33 +360,48 @@ fn the_home_becomes_fixed_on_request_and_when_two_sites_are_left() {
     cluster.decide(2, "QUIPU.HOME * tokyo");
     cluster.run(500);
     assert!(cluster.hosts.iter().all(|host| host.election().is_none()));
-    assert_eq!(cluster.hosts[1].call("QUIPU.HOME * AUTO"), Reply::Status("OK".into()));
+    assert_eq!(
+        cluster.hosts[1].call("QUIPU.HOME * AUTO"),
+        Reply::Status("OK".into())
+    );
     cluster.run(500);
     assert_eq!(cluster.leaders(), [1]);
     cluster.isolated.push(2);
     (0..2).for_each(|at| cluster.step(at, Input::Unlinked("oslo".into())));
     assert_eq!(cluster.hosts[0].forget("oslo"), Ok(true));
     cluster.run(1000);
-    assert_eq!(cluster.hosts[0].store.homes.home_of(b"").unwrap().1.site, "tokyo");
+    assert_eq!(
+        cluster.hosts[0].store.homes.home_of(b"").unwrap().1.site,
+        "tokyo"
+    );
 }
 
 #[test]
 fn elections_resume_after_a_site_that_is_alive_was_forgotten() {
     // In the second case, only a prefix is elected, and another site than its leader can begin a chain.
-    for lines in
-        [&[][..], &["QUIPU.HOME ids: AUTO", "QUIPU.CONSISTENCY ids: DECISIONS", "QUIPU.HOME * tokyo"]]
-    {
+    for lines in [
+        &[][..],
+        &[
+            "QUIPU.HOME ids: AUTO",
+            "QUIPU.CONSISTENCY ids: DECISIONS",
+            "QUIPU.HOME * tokyo",
+        ],
+    ] {
         let mut cluster = Cluster::of_three();
         for line in lines {
             cluster.decide(0, line);
         }
-        let state = |host: &mut Host| ["QUIPU.HOME", "QUIPU.CONSISTENCY"].map(|line| host.call(line));
+        let state =
+            |host: &mut Host| ["QUIPU.HOME", "QUIPU.CONSISTENCY"].map(|line| host.call(line));
         let before = state(&mut cluster.hosts[0]);
         cluster.isolated.push(2);
         cluster.hosts[0].store.remove_reserved(b"oslo");
         cluster.run(1000);
         assert_eq!(cluster.hosts[1].election(), None);
-        assert_eq!(cluster.hosts[1].awaited_election(), Some(AwaitedElection::Suspended));
+        assert_eq!(
+            cluster.hosts[1].awaited_election(),
+            Some(AwaitedElection::Suspended)
+        );
         cluster.isolated.clear();
         for at in 0..2 {
             cluster.step(at, Input::Unlinked("oslo".into()));
@@ -284,8 +410,17 @@ fn elections_resume_after_a_site_that_is_alive_was_forgotten() {
             one.connect(oslo);
         }
         cluster.run(3000);
-        assert_eq!((state(&mut cluster.hosts[2]), cluster.hosts[2].awaited_election()), (before, None));
-        assert_eq!(cluster.decide(2, "SETNX ids:lock oslo"), Some(Reply::Integer(1)));
+        assert_eq!(
+            (
+                state(&mut cluster.hosts[2]),
+                cluster.hosts[2].awaited_election()
+            ),
+            (before, None)
+        );
+        assert_eq!(
+            cluster.decide(2, "SETNX ids:lock oslo"),
+            Some(Reply::Integer(1))
+        );
     }
 }
 
@@ -293,10 +428,16 @@ fn elections_resume_after_a_site_that_is_alive_was_forgotten() {
 fn a_command_on_all_keys_runs_at_the_home_of_strong_ones() {
     let mut cluster = Cluster::of_three();
     let at_home = |cluster: &Cluster| {
-        [&["FLUSHALL"][..], &["FLUSHDB", "ASYNC"], &["SWAPDB", "0", "1"]].map(|args| {
+        [
+            &["FLUSHALL"][..],
+            &["FLUSHDB", "ASYNC"],
+            &["SWAPDB", "0", "1"],
+        ]
+        .map(|args| {
             let args: Vec<&[u8]> = args.iter().map(|arg| arg.as_bytes()).collect();
             let command = CommandSpec::find(&args).unwrap();
-            cluster.hosts[2].place(Database::STORED, command, &args[1..], false) != Place::Everywhere
+            cluster.hosts[2].place(Database::STORED, command, &args[1..], false)
+                != Place::Everywhere
         })
     };
     for (line, expected) in [
@@ -323,7 +464,12 @@ fn a_voter_whose_disk_hangs_is_no_spare_for_any_site() {
     for (hangs, presence) in [(true, Presence::Stalled), (false, Presence::Reachable)] {
         cluster.hosts[2].note_unwritable(hangs);
         cluster.run(200);
-        assert!(cluster.hosts.iter().all(|host| host.presence_of(&oslo) == presence));
+        assert!(
+            cluster
+                .hosts
+                .iter()
+                .all(|host| host.presence_of(&oslo) == presence)
+        );
     }
 }
 
@@ -332,12 +478,24 @@ fn a_read_writes_its_reply_to_no_log_unless_the_value_has_changed() {
     let mut cluster = Cluster::of_three();
     let [old, new] = ["a", "b"].map(|letter| letter.repeat(10_000));
     cluster.decide(0, &format!("SETNX page {old}"));
-    let written = |cluster: &Cluster| cluster.hosts.iter().map(|host| host.wal.end().0).sum::<u64>();
+    let written = |cluster: &Cluster| {
+        cluster
+            .hosts
+            .iter()
+            .map(|host| host.wal.end().0)
+            .sum::<u64>()
+    };
     let before = written(&cluster);
     for at in 0..3 {
         assert_eq!(cluster.decide(at, "GET page"), Some(bulk(&old)));
     }
-    let request = cluster.ask(1, Task { watched: Some(Vec::new()), ..task("GET page") });
+    let request = cluster.ask(
+        1,
+        Task {
+            watched: Some(Vec::new()),
+            ..task("GET page")
+        },
+    );
     cluster.run(200);
     assert_eq!(cluster.reply(request), Some(Reply::Array(vec![bulk(&old)])));
     assert!(written(&cluster) - before < 10_000);
@@ -345,7 +503,10 @@ fn a_read_writes_its_reply_to_no_log_unless_the_value_has_changed() {
     let lines = ["GET page", &format!("SET page {new}"), "GET page"];
     let requests = lines.map(|line| cluster.ask(2, task(line)));
     cluster.run(200);
-    assert_eq!([0, 2].map(|at| cluster.reply(requests[at])), [Some(bulk(&old)), Some(bulk(&new))]);
+    assert_eq!(
+        [0, 2].map(|at| cluster.reply(requests[at])),
+        [Some(bulk(&old)), Some(bulk(&new))]
+    );
 }
 
 #[test]
@@ -353,11 +514,19 @@ fn an_idle_cluster_writes_nothing_once_its_expired_keys_are_removed() {
     let mut cluster = Cluster::of_three();
     cluster.decide(1, "SET lock tokyo NX PX 500");
     cluster.run(15_000);
-    let frames =
-        |cluster: &Cluster| cluster.hosts.iter().map(|host| host.wal.memory.frames.len()).sum::<usize>();
+    let frames = |cluster: &Cluster| {
+        cluster
+            .hosts
+            .iter()
+            .map(|host| host.wal.memory.frames.len())
+            .sum::<usize>()
+    };
     let before = frames(&cluster);
     cluster.run(15_000);
-    assert_eq!((frames(&cluster), cluster.hosts[0].store.keys.expiring()), (before, 0));
+    assert_eq!(
+        (frames(&cluster), cluster.hosts[0].store.keys.expiring()),
+        (before, 0)
+    );
 }
 
 #[test]
@@ -375,20 +544,39 @@ fn a_slow_leader_leaves_no_lag_behind_and_its_locks_keep_their_time() {
     cluster.decide(0, "QUIPU.HOME * AUTO tokyo");
     cluster.run(3000);
     cluster.decide(0, "SET lock tokyo NX PX 3000");
-    let script = ["EVAL", "redis.call('HSET',KEYS[1],'a',1) redis.call('PEXPIRE',KEYS[1],3000)", "1", "hash"];
-    cluster
-        .ask(0, Task { commands: vec![script.map(serde_bytes::ByteBuf::from).into()], ..task("GET hash") });
+    let script = [
+        "EVAL",
+        "redis.call('HSET',KEYS[1],'a',1) redis.call('PEXPIRE',KEYS[1],3000)",
+        "1",
+        "hash",
+    ];
+    cluster.ask(
+        0,
+        Task {
+            commands: vec![script.map(serde_bytes::ByteBuf::from).into()],
+            ..task("GET hash")
+        },
+    );
     cluster.decide(0, "QUIPU.HOME * AUTO oslo");
     cluster.run(200);
     cluster.decide(0, "SET fresh paris NX PX 1000");
-    let Reply::Integer(left) = cluster.hosts[0].call("PTTL fresh") else { panic!() };
+    let Reply::Integer(left) = cluster.hosts[0].call("PTTL fresh") else {
+        panic!()
+    };
     assert!((700..=1000).contains(&left), "{left}");
     cluster.run(1500);
-    let take =
-        |cluster: &mut Cluster| ["SETNX lock oslo", "SETNX hash oslo"].map(|line| cluster.decide(2, line));
-    assert_eq!(take(&mut cluster), [0, 0].map(|number| Some(Reply::Integer(number))));
+    let take = |cluster: &mut Cluster| {
+        ["SETNX lock oslo", "SETNX hash oslo"].map(|line| cluster.decide(2, line))
+    };
+    assert_eq!(
+        take(&mut cluster),
+        [0, 0].map(|number| Some(Reply::Integer(number)))
+    );
     cluster.run(800);
-    assert_eq!(take(&mut cluster), [1, 1].map(|number| Some(Reply::Integer(number))));
+    assert_eq!(
+        take(&mut cluster),
+        [1, 1].map(|number| Some(Reply::Integer(number)))
+    );
 }
 
 #[test]
@@ -439,10 +627,22 @@ fn the_first_leader_continues_its_clock_as_a_fixed_home_also_after_a_restart() {
 
 #[test]
 fn the_time_of_a_witness_runs_without_clock_readings() {
-    let mut witness =
-        Host::open(store("oslo", 1), Settings { role: Role::Witness, ..Settings::new("oslo") }, 1);
+    let mut witness = Host::open(
+        store("oslo", 1),
+        Settings {
+            role: Role::Witness,
+            ..Settings::new("oslo")
+        },
+        1,
+    );
     for millis in [1_000_000, 1_000_500] {
-        witness.set_time(Now { wall: WallTime(millis), steady: SteadyTime(millis) });
-        assert_eq!((witness.store.now(), witness.is_clock_unverified()), (millis, false));
+        witness.set_time(Now {
+            wall: WallTime(millis),
+            steady: SteadyTime(millis),
+        });
+        assert_eq!(
+            (witness.store.now(), witness.is_clock_unverified()),
+            (millis, false)
+        );
     }
 }

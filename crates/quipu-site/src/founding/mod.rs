@@ -54,14 +54,22 @@ struct Answers {
 impl Founding {
     /// Creates the state. `is_empty` is false if the data directory has any changes.
     pub(crate) fn new(settings: &Settings, is_empty: bool) -> Self {
-        let sites: BTreeMap<_, _> = settings.peers.iter().map(|peer| (peer.clone(), None)).collect();
+        let sites: BTreeMap<_, _> = settings
+            .peers
+            .iter()
+            .map(|peer| (peer.clone(), None))
+            .collect();
         // A single other address may be a load balancer, which sometimes leads back to this site.
         let is_template = sites.len() > 1 || sites.contains_key(&settings.address);
         if !is_template || !is_empty || settings.address.starts_with(ON_SHARED_LOG) {
             return Self::default();
         }
         let addresses: Vec<&str> = sites.keys().map(String::as_str).collect();
-        Self { list: crc32fast::hash(addresses.join(",").as_bytes()).max(1), sites, paused_until: None }
+        Self {
+            list: crc32fast::hash(addresses.join(",").as_bytes()).max(1),
+            sites,
+            paused_until: None,
+        }
     }
 
     /// Notes the hello of any site, even one that is not authenticated yet.
@@ -72,32 +80,60 @@ impl Founding {
     }
 
     /// Notes the hello of the authenticated site at `address`, which was dialled at the time `asked`.
-    pub(crate) fn note_answer(&mut self, address: &str, theirs: &Hello, asked: SteadyTime, now: SteadyTime) {
+    pub(crate) fn note_answer(
+        &mut self,
+        address: &str,
+        theirs: &Hello,
+        asked: SteadyTime,
+        now: SteadyTime,
+    ) {
         if theirs.role == Role::Witness {
             // A witness has no content that a new cluster could lose.
             self.sites.remove(address);
         }
-        let Some(answers) = self.sites.get_mut(address) else { return };
+        let Some(answers) = self.sites.get_mut(address) else {
+            return;
+        };
         let incarnation = theirs.incarnation;
-        let first =
-            answers.filter(|earlier| earlier.incarnation == incarnation).map_or(now, |earlier| earlier.first);
-        *answers = (theirs.founding == self.list).then_some(Answers { incarnation, first, asked });
+        let first = answers
+            .filter(|earlier| earlier.incarnation == incarnation)
+            .map_or(now, |earlier| earlier.first);
+        *answers = (theirs.founding == self.list).then_some(Answers {
+            incarnation,
+            first,
+            asked,
+        });
     }
 
     /// Returns true if this site, which has neither a cluster nor a link, must found the cluster now.
     pub(crate) fn tick(&mut self, me: ReplicaId, now: SteadyTime) -> bool {
         self.paused_until = self.paused_until.filter(|until| now < *until);
-        let Some(all) = self.sites.values().copied().collect::<Option<Vec<Answers>>>() else { return false };
+        let Some(all) = self
+            .sites
+            .values()
+            .copied()
+            .collect::<Option<Vec<Answers>>>()
+        else {
+            return false;
+        };
         let mut incarnations = BTreeSet::new();
         let first_round_end = all.iter().map(|answers| answers.first).max().unwrap_or(now);
         self.paused_until.is_none()
             && all.first().is_some_and(|lowest| lowest.incarnation == me)
-            && all.iter().all(|answers| incarnations.insert(answers.incarnation))
-            && all.iter().all(|answers| answers.asked >= first_round_end + BETWEEN_ROUNDS)
+            && all
+                .iter()
+                .all(|answers| incarnations.insert(answers.incarnation))
+            && all
+                .iter()
+                .all(|answers| answers.asked >= first_round_end + BETWEEN_ROUNDS)
     }
 
     /// Returns [`Hello::founding`] for this site while it has neither a cluster nor a link.
     pub(crate) const fn offer(&self) -> u32 {
-        if self.paused_until.is_none() { self.list } else { 0 }
+        if self.paused_until.is_none() {
+            self.list
+        } else {
+            0
+        }
     }
 }

@@ -11,7 +11,11 @@ const NAMES: [&str; 3] = ["a", "b", "c"];
 const STEP: u64 = 250;
 
 fn settings(name: &str, peers: &[&str]) -> Settings {
-    Settings { cluster: None, peers: peers.iter().map(ToString::to_string).collect(), ..Settings::new(name) }
+    Settings {
+        cluster: None,
+        peers: peers.iter().map(ToString::to_string).collect(),
+        ..Settings::new(name)
+    }
 }
 
 fn new_site(name: &str, peers: &[&str]) -> Host {
@@ -26,7 +30,10 @@ fn hello(name: &str, peers: &[&str]) -> Hello {
 fn founds(site: &mut Host, answers: &[Hello], times: &[u64]) -> bool {
     for time in times {
         let now = site.at(*time).now;
-        NAMES.iter().zip(answers).for_each(|(address, answer)| site.note_answer(address, answer, now, now));
+        NAMES
+            .iter()
+            .zip(answers)
+            .for_each(|(address, answer)| site.note_answer(address, answer, now, now));
         site.step(Input::Tick);
     }
     !site.is_loading()
@@ -62,9 +69,16 @@ fn every_address_must_answer_as_a_distinct_new_site_with_the_same_list() {
         assert!(!founds(&mut new_site("a", &NAMES), &answers, &[0, 5000]));
     }
     let mut site = new_site("a", &NAMES);
-    let restarted = Hello { incarnation: store("c", 2).id(), ..c.clone() };
+    let restarted = Hello {
+        incarnation: store("c", 2).id(),
+        ..c.clone()
+    };
     assert!(!founds(&mut site, &[a.clone(), b.clone(), c], &[0]));
-    assert!(!founds(&mut site, &[a.clone(), b.clone(), restarted.clone()], &[5000]));
+    assert!(!founds(
+        &mut site,
+        &[a.clone(), b.clone(), restarted.clone()],
+        &[5000]
+    ));
     assert!(founds(&mut site, &[a, b, restarted], &[10_000]));
 }
 
@@ -80,8 +94,16 @@ fn a_hello_from_a_cluster_pauses_the_founding() {
 
 #[test]
 fn a_single_address_must_be_the_announced_one() {
-    assert!(founds(&mut new_site("a", &["a"]), &[hello("a", &["a"])], &[0, 5000]));
-    assert!(!founds(&mut new_site("pod", &["a"]), &[hello("pod", &["a"])], &[0, 5000]));
+    assert!(founds(
+        &mut new_site("a", &["a"]),
+        &[hello("a", &["a"])],
+        &[0, 5000]
+    ));
+    assert!(!founds(
+        &mut new_site("pod", &["a"]),
+        &[hello("pod", &["a"])],
+        &[0, 5000]
+    ));
 }
 
 #[test]
@@ -89,7 +111,13 @@ fn the_list_follows_what_earlier_releases_read() {
     let hello = hello("a", &NAMES);
     let bytes = hello.encode();
     assert_eq!(Hello::decode(&bytes), Ok(hello.clone()));
-    assert_eq!(Hello::decode(&bytes[..bytes.len() - 4]), Ok(Hello { founding: 0, ..hello }));
+    assert_eq!(
+        Hello::decode(&bytes[..bytes.len() - 4]),
+        Ok(Hello {
+            founding: 0,
+            ..hello
+        })
+    );
 }
 
 /// A running site, reduced to what the founding depends on.
@@ -139,7 +167,11 @@ impl World {
     fn start(&mut self, at: usize) {
         let incarnation = ReplicaId::new(NAMES[at].into(), self.random.u64(..));
         let founding = Founding::new(&settings(NAMES[at], &NAMES), self.volumes[at] == 0);
-        self.processes[at].get_or_insert(Process { incarnation, founding, snapshot: None });
+        self.processes[at].get_or_insert(Process {
+            incarnation,
+            founding,
+            snapshot: None,
+        });
     }
 
     /// Starts or kills a site, with or without its volume.
@@ -172,34 +204,73 @@ impl World {
         let later = self.now + self.random.u64(..=delay);
         let Some(answer) = &dial.answer else {
             let (process, cluster) = (self.processes[dial.to].as_ref()?, self.volumes[dial.to]);
-            let founding =
-                if cluster == 0 && process.snapshot.is_none() { process.founding.offer() } else { 0 };
-            let answer = Hello { incarnation: process.incarnation, cluster, founding, ..self.blank.clone() };
-            self.dials.push(Dial { arrives: later, answer: Some(answer), ..*dial });
+            let founding = if cluster == 0 && process.snapshot.is_none() {
+                process.founding.offer()
+            } else {
+                0
+            };
+            let answer = Hello {
+                incarnation: process.incarnation,
+                cluster,
+                founding,
+                ..self.blank.clone()
+            };
+            self.dials.push(Dial {
+                arrives: later,
+                answer: Some(answer),
+                ..*dial
+            });
             return None;
         };
-        let process =
-            self.processes[dial.from].as_mut().filter(|process| process.incarnation == dial.asker)?;
+        let process = self.processes[dial.from]
+            .as_mut()
+            .filter(|process| process.incarnation == dial.asker)?;
         process.founding.note_hello(answer, SteadyTime(self.now));
-        process.founding.note_answer(NAMES[dial.to], answer, SteadyTime(dial.asked), SteadyTime(self.now));
+        process.founding.note_answer(
+            NAMES[dial.to],
+            answer,
+            SteadyTime(dial.asked),
+            SteadyTime(self.now),
+        );
         // A link begins only if the other end is still there. Its snapshot can then outlive it.
         let is_there = self.processes[dial.to].as_ref()?.incarnation == answer.incarnation;
         if is_there && answer.cluster != 0 && self.volumes[dial.from] == 0 {
-            self.processes[dial.from].as_mut()?.snapshot.get_or_insert((answer.cluster, later + 2 * delay));
+            self.processes[dial.from]
+                .as_mut()?
+                .snapshot
+                .get_or_insert((answer.cluster, later + 2 * delay));
         }
         Some(())
     }
 
     fn tick(&mut self, from: usize, delay: u64) {
-        let joining = self.processes.iter().flatten().filter_map(|process| process.snapshot);
+        let joining = self
+            .processes
+            .iter()
+            .flatten()
+            .filter_map(|process| process.snapshot);
         let exists = self.volumes != [0; 3] || joining.count() > 0;
-        let Some(process) = self.processes[from].as_mut().filter(|_| self.volumes[from] == 0) else { return };
-        if let Some((cluster, _)) = process.snapshot.take_if(|(_, arrives)| *arrives <= self.now) {
+        let Some(process) = self.processes[from]
+            .as_mut()
+            .filter(|_| self.volumes[from] == 0)
+        else {
+            return;
+        };
+        if let Some((cluster, _)) = process
+            .snapshot
+            .take_if(|(_, arrives)| *arrives <= self.now)
+        {
             self.volumes[from] = cluster;
         } else if process.snapshot.is_none()
-            && process.founding.tick(process.incarnation, SteadyTime(self.now))
+            && process
+                .founding
+                .tick(process.incarnation, SteadyTime(self.now))
         {
-            assert!(!exists, "a second cluster with seed {}", self.random.get_seed());
+            assert!(
+                !exists,
+                "a second cluster with seed {}",
+                self.random.get_seed()
+            );
             self.founded += 1;
             self.volumes[from] = self.founded;
         }
@@ -227,7 +298,14 @@ impl World {
 
 #[test]
 fn every_order_of_starting_forms_one_cluster() {
-    for order in [[0, 1, 2], [0, 2, 1], [1, 0, 2], [1, 2, 0], [2, 0, 1], [2, 1, 0]] {
+    for order in [
+        [0, 1, 2],
+        [0, 2, 1],
+        [1, 0, 2],
+        [1, 2, 0],
+        [2, 0, 1],
+        [2, 1, 0],
+    ] {
         for pause in [0, 1, 10, 100] {
             let mut world = World::new(pause);
             for at in order {

@@ -35,9 +35,19 @@ pub(super) struct BlockedClient {
 }
 
 impl Blocked {
-    pub(super) fn add(&mut self, to: ReplyTo, mut task: Task, escrow: &mut Escrow, store: &mut Store) {
-        let Some(command) = task.waits().filter(|_| !self.has(to.id())) else { return };
-        let Ok(database) = store.database(task.database) else { return };
+    pub(super) fn add(
+        &mut self,
+        to: ReplyTo,
+        mut task: Task,
+        escrow: &mut Escrow,
+        store: &mut Store,
+    ) {
+        let Some(command) = task.waits().filter(|_| !self.has(to.id())) else {
+            return;
+        };
+        let Ok(database) = store.database(task.database) else {
+            return;
+        };
         if let Some(args) = with_places(store, database, command, &task.arguments()) {
             // The client waits for what comes after the present entries.
             task.commands[0].splice(1.., args.into_iter().map(ByteBuf::from));
@@ -53,8 +63,15 @@ impl Blocked {
         }
     }
 
-    pub(super) fn remove_if(&mut self, store: &mut Store, goes: impl Fn(&BlockedClient, &Store) -> bool) {
-        let gone = self.clients.iter().filter(|(_, client)| goes(client, store));
+    pub(super) fn remove_if(
+        &mut self,
+        store: &mut Store,
+        goes: impl Fn(&BlockedClient, &Store) -> bool,
+    ) {
+        let gone = self
+            .clients
+            .iter()
+            .filter(|(_, client)| goes(client, store));
         for ticket in gone.map(|(ticket, _)| *ticket).collect::<Vec<_>>() {
             self.take(ticket, store);
         }
@@ -65,8 +82,13 @@ impl Blocked {
         self.tickets.remove(&client.to.id());
         for (name, wanted) in &client.wanted {
             store.watches.end_wait(name);
-            let Some(kinds) = self.keys.get_mut(name) else { continue };
-            if kinds.get_mut(wanted).is_some_and(|tickets| tickets.remove(&ticket) && tickets.is_empty()) {
+            let Some(kinds) = self.keys.get_mut(name) else {
+                continue;
+            };
+            if kinds
+                .get_mut(wanted)
+                .is_some_and(|tickets| tickets.remove(&ticket) && tickets.is_empty())
+            {
                 kinds.remove(wanted);
             }
             if kinds.is_empty() {
@@ -80,13 +102,18 @@ impl Blocked {
     /// Lets clients wait for the keys that their databases have after `SWAPDB`. They keep their tickets.
     pub(super) fn follow_databases(&mut self, escrow: &mut Escrow, store: &mut Store) {
         for ticket in self.clients.keys().copied().collect::<Vec<_>>() {
-            let Some(mut client) = self.take(ticket, store) else { continue };
+            let Some(mut client) = self.take(ticket, store) else {
+                continue;
+            };
             let database = store.database(client.task.database);
             if let (Some(command), Ok(database)) = (client.task.waits(), database) {
                 client.wanted = Wanted::of(store, database, command, &client.task.arguments());
             }
             self.insert(ticket, client, escrow, store);
-            self.clients[&ticket].wanted.iter().for_each(|(name, _)| store.watches.note_ready(name));
+            self.clients[&ticket]
+                .wanted
+                .iter()
+                .for_each(|(name, _)| store.watches.note_ready(name));
         }
     }
 
@@ -121,7 +148,9 @@ impl Blocked {
     /// Returns the first ticket for each thing that clients want of a key.
     pub(super) fn firsts(&self, name: &[u8]) -> BTreeSet<(u64, Wanted)> {
         let kinds = self.keys.get(name).into_iter().flatten();
-        kinds.filter_map(|(wanted, tickets)| Some((*tickets.first()?, wanted.clone()))).collect()
+        kinds
+            .filter_map(|(wanted, tickets)| Some((*tickets.first()?, wanted.clone())))
+            .collect()
     }
 
     /// Returns the first ticket of the clients that want this of a key.
@@ -130,21 +159,41 @@ impl Blocked {
     }
 
     pub(crate) fn buyers(&self, name: &[u8]) -> Buyers {
-        let tickets = self.keys.get(name).into_iter().flat_map(BTreeMap::values).flatten();
-        let mut all: Vec<_> =
-            tickets.filter_map(|ticket| Some((*ticket, self.task(*ticket)?.units()?))).collect();
+        let tickets = self
+            .keys
+            .get(name)
+            .into_iter()
+            .flat_map(BTreeMap::values)
+            .flatten();
+        let mut all: Vec<_> = tickets
+            .filter_map(|ticket| Some((*ticket, self.task(*ticket)?.units()?)))
+            .collect();
         all.sort_unstable();
-        Buyers { all, newest: self.last }
+        Buyers {
+            all,
+            newest: self.last,
+        }
     }
 
-    fn insert(&mut self, ticket: u64, client: BlockedClient, escrow: &mut Escrow, store: &mut Store) {
+    fn insert(
+        &mut self,
+        ticket: u64,
+        client: BlockedClient,
+        escrow: &mut Escrow,
+        store: &mut Store,
+    ) {
         let is_buyer = client.task.units().is_some();
         for (name, wanted) in &client.wanted {
             if is_buyer {
                 escrow.note_buyer(name);
             }
             store.watches.await_key(name);
-            self.keys.entry(name.clone()).or_default().entry(wanted.clone()).or_default().insert(ticket);
+            self.keys
+                .entry(name.clone())
+                .or_default()
+                .entry(wanted.clone())
+                .or_default()
+                .insert(ticket);
         }
         self.tickets.insert(client.to.id(), ticket);
         self.clients.insert(ticket, client);

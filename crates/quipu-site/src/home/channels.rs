@@ -40,7 +40,9 @@ enum Inquiry<'a> {
 
 impl<'a> Inquiry<'a> {
     fn parse(call: &'a [&'a [u8]]) -> Option<Self> {
-        let [name, subcommand, args @ ..] = call else { return None };
+        let [name, subcommand, args @ ..] = call else {
+            return None;
+        };
         if !name.eq_ignore_ascii_case(b"pubsub") {
             return None;
         }
@@ -63,9 +65,10 @@ pub(crate) fn place(store: &Store, call: &[&[u8]]) -> Place {
     }
     match Inquiry::parse(call) {
         Some(Inquiry::Channels(_, pattern)) => place_of(store, literal_prefix(pattern)),
-        Some(Inquiry::Subscribers(_, channels)) => {
-            channels.iter().map(|channel| place_of(store, channel)).fold(Place::Everywhere, Place::and)
-        }
+        Some(Inquiry::Subscribers(_, channels)) => channels
+            .iter()
+            .map(|channel| place_of(store, channel))
+            .fold(Place::Everywhere, Place::and),
         Some(Inquiry::Patterns) => place_of(store, b""),
         None => Place::Everywhere,
     }
@@ -74,7 +77,9 @@ pub(crate) fn place(store: &Store, call: &[&[u8]]) -> Place {
 /// Returns the place of a call that counts the subscribers of one channel, if some are at this site.
 pub(crate) fn place_of_count(store: &Store, audience: &Audience, call: &[&[u8]]) -> Place {
     match Inquiry::parse(call) {
-        Some(Inquiry::Subscribers(kind, [channel])) if audience.is_subscribed_here(kind, channel) => {
+        Some(Inquiry::Subscribers(kind, [channel]))
+            if audience.is_subscribed_here(kind, channel) =>
+        {
             place_from(store, channel, Mode::Decisions)
         }
         _ => Place::Everywhere,
@@ -83,7 +88,11 @@ pub(crate) fn place_of_count(store: &Store, audience: &Audience, call: &[&[u8]])
 
 /// Returns true if the channels of a topic have the mode `strong`, whether or not that has an effect here.
 pub(crate) fn has_strong_mode(store: &Store, kind: TopicKind, name: &[u8]) -> bool {
-    let channel = if kind == TopicKind::Pattern { literal_prefix(name) } else { name };
+    let channel = if kind == TopicKind::Pattern {
+        literal_prefix(name)
+    } else {
+        name
+    };
     !SENTINEL_CHANNELS.contains(&channel) && store.homes.mode_of(key_of(channel)) == Mode::Strong
 }
 
@@ -94,11 +103,20 @@ pub(crate) fn homes_of(store: &Store, kind: TopicKind, name: &[u8]) -> TopicHome
         _ => None,
     };
     if kind != TopicKind::Pattern {
-        return TopicHomes { required: home(name), optional: Vec::new() };
+        return TopicHomes {
+            required: home(name),
+            optional: Vec::new(),
+        };
     }
     let literal = literal_prefix(name);
-    let mut homes = TopicHomes { required: home(literal), optional: Vec::new() };
-    let longer = store.homes.modes().filter(|(prefix, _)| prefix.starts_with(key_of(literal)));
+    let mut homes = TopicHomes {
+        required: home(literal),
+        optional: Vec::new(),
+    };
+    let longer = store
+        .homes
+        .modes()
+        .filter(|(prefix, _)| prefix.starts_with(key_of(literal)));
     for site in longer.filter_map(|(prefix, _)| home(prefix)) {
         if homes.required != Some(site) && !homes.optional.contains(&site) {
             homes.optional.push(site);
@@ -145,7 +163,10 @@ pub(crate) fn answer(store: &Store, audience: &Audience, call: &[&[u8]], out: &m
         }
         Some(Inquiry::Patterns) => {
             let includes = |pattern: &[u8]| is_strong(b"") || is_strong(literal_prefix(pattern));
-            write_count(audience.topics(TopicKind::Pattern, &includes).len() as u64, out);
+            write_count(
+                audience.topics(TopicKind::Pattern, &includes).len() as u64,
+                out,
+            );
         }
     }
 }
@@ -154,7 +175,9 @@ pub(crate) fn answer(store: &Store, audience: &Audience, call: &[&[u8]], out: &m
 pub(super) fn write_receivers(audience: &Audience, message: Publication<'_>, out: &mut dyn Output) {
     let Publication { kind, channel, .. } = message;
     write_count(
-        audience.local_receivers(kind, channel).saturating_add(audience.remote_receivers(kind, channel)),
+        audience
+            .local_receivers(kind, channel)
+            .saturating_add(audience.remote_receivers(kind, channel)),
         out,
     );
 }
@@ -177,14 +200,19 @@ fn place_from(store: &Store, channel: &[u8], from: Mode) -> Place {
 
 /// Returns the name that decides the mode of a channel: its own, or the key whose notifications it carries.
 fn key_of(channel: &[u8]) -> &[u8] {
-    let Some(rest) = channel.strip_prefix(b"__keyspace@") else { return channel };
+    let Some(rest) = channel.strip_prefix(b"__keyspace@") else {
+        return channel;
+    };
     let digits = rest.iter().take_while(|byte| byte.is_ascii_digit()).count();
     rest[digits..].strip_prefix(b"__:").unwrap_or(channel)
 }
 
 /// Returns the beginning that all names which match a pattern have in common.
 fn literal_prefix(pattern: &[u8]) -> &[u8] {
-    pattern.split(|byte| b"*?[\\".contains(byte)).next().unwrap_or_default()
+    pattern
+        .split(|byte| b"*?[\\".contains(byte))
+        .next()
+        .unwrap_or_default()
 }
 
 #[cfg(test)]
@@ -207,9 +235,21 @@ mod tests {
             (TopicKind::Pattern, "lock:?", "tokyo", "oslo"),
             (TopicKind::Pattern, "l[a-z]*", "", "tokyo oslo"),
         ] {
-            let sites = |names: &str| names.split_whitespace().map(NodeName::new).collect::<Vec<_>>();
-            let expected = TopicHomes { required: sites(required).pop(), optional: sites(optional) };
-            assert_eq!(homes_of(&paris.store, kind, name.as_bytes()), expected, "{name}");
+            let sites = |names: &str| {
+                names
+                    .split_whitespace()
+                    .map(NodeName::new)
+                    .collect::<Vec<_>>()
+            };
+            let expected = TopicHomes {
+                required: sites(required).pop(),
+                optional: sites(optional),
+            };
+            assert_eq!(
+                homes_of(&paris.store, kind, name.as_bytes()),
+                expected,
+                "{name}"
+            );
         }
     }
 }

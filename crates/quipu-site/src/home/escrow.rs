@@ -82,22 +82,39 @@ impl Escrow {
 
     /// Forgets a stock without buyers, unless it has sold much.
     pub(super) fn expire(&mut self, stock: &[u8], now: SteadyTime) {
-        if self.rounds.get(stock).is_some_and(|round| now.since(round.since) >= BUSY) {
+        if self
+            .rounds
+            .get(stock)
+            .is_some_and(|round| now.since(round.since) >= BUSY)
+        {
             self.rounds.remove(stock);
         }
     }
 
     /// Judges the buyers of a stock if its round is over, and begins the next round for the remaining ones.
-    pub(super) fn judge(&mut self, name: &[u8], buyers: &Buyers, peers: &Peers, cx: &Cx<'_>) -> Verdict {
-        let Some(round) = self.rounds.get_mut(name).filter(|round| round.is_over(peers, cx)) else {
+    pub(super) fn judge(
+        &mut self,
+        name: &[u8],
+        buyers: &Buyers,
+        peers: &Peers,
+        cx: &Cx<'_>,
+    ) -> Verdict {
+        let Some(round) = self
+            .rounds
+            .get_mut(name)
+            .filter(|round| round.is_over(peers, cx))
+        else {
             return Verdict::default();
         };
         let stock = stock_of(cx.store, name);
         let mut verdict = Verdict::default();
         let mut wanted: i64 = 0;
         for &(ticket, units) in &buyers.all {
-            let refusal =
-                || stock.refusal(units, |site: &str| round.has_answered(NodeName::new(site), cx.store));
+            let refusal = || {
+                stock.refusal(units, |site: &str| {
+                    round.has_answered(NodeName::new(site), cx.store)
+                })
+            };
             match (ticket <= round.newest).then(refusal).flatten() {
                 Some(refusal) => verdict.refused.push((ticket, refusal)),
                 None => wanted = wanted.saturating_add(units),
@@ -108,10 +125,26 @@ impl Escrow {
             self.last += 1;
             let needed = (wanted - stock.here).max(0);
             let is_busy = round.demand.number > 0 && cx.now.steady.since(round.since) < BUSY;
-            let more = if is_busy { round.demand.more.saturating_mul(2).max(needed) } else { 0 };
-            let asked = peers.reading(EXTENDED_MESSAGES).map(|site| (site, Grant::Unsent)).collect();
-            let demand = Demand { number: self.last, needed, more };
-            *round = Round { demand, since: cx.now.steady, newest: buyers.newest, asked };
+            let more = if is_busy {
+                round.demand.more.saturating_mul(2).max(needed)
+            } else {
+                0
+            };
+            let asked = peers
+                .reading(EXTENDED_MESSAGES)
+                .map(|site| (site, Grant::Unsent))
+                .collect();
+            let demand = Demand {
+                number: self.last,
+                needed,
+                more,
+            };
+            *round = Round {
+                demand,
+                since: cx.now.steady,
+                newest: buyers.newest,
+                asked,
+            };
         }
         verdict
     }
@@ -119,16 +152,39 @@ impl Escrow {
     /// Sends the requests that a site has to receive now.
     pub(crate) fn send(&mut self, site: NodeName, cx: &mut Cx<'_>) {
         for (name, round) in &mut self.rounds {
-            let Some(grant @ Grant::Unsent) = round.asked.get_mut(&site) else { continue };
+            let Some(grant @ Grant::Unsent) = round.asked.get_mut(&site) else {
+                continue;
+            };
             *grant = Grant::Awaited;
-            let Demand { number, needed, more } = round.demand;
-            cx.send(site, &Message::EscrowRequest { stock: Bytes::new(name), number, needed, more });
+            let Demand {
+                number,
+                needed,
+                more,
+            } = round.demand;
+            cx.send(
+                site,
+                &Message::EscrowRequest {
+                    stock: Bytes::new(name),
+                    number,
+                    needed,
+                    more,
+                },
+            );
         }
     }
 
     /// Notes the answer of a site, which has transferred what it could up to this version.
-    pub(crate) fn note_grant(&mut self, site: NodeName, stock: &[u8], number: u64, version: VersionVector) {
-        let round = self.rounds.get_mut(stock).filter(|round| round.demand.number == number);
+    pub(crate) fn note_grant(
+        &mut self,
+        site: NodeName,
+        stock: &[u8],
+        number: u64,
+        version: VersionVector,
+    ) {
+        let round = self
+            .rounds
+            .get_mut(stock)
+            .filter(|round| round.demand.number == number);
         if let Some(grant) = round.and_then(|round| round.asked.get_mut(&site)) {
             *grant = Grant::Given(version);
         }
@@ -147,7 +203,8 @@ impl Escrow {
 impl Round {
     /// Returns true if all linked sites have answered, or their time is over.
     fn is_over(&self, peers: &Peers, cx: &Cx<'_>) -> bool {
-        let has_ended = |site: &NodeName| !peers.is_linked(*site) || self.has_answered(*site, cx.store);
+        let has_ended =
+            |site: &NodeName| !peers.is_linked(*site) || self.has_answered(*site, cx.store);
         cx.now.steady.since(self.since) >= MAX_SILENCE || self.asked.keys().all(has_ended)
     }
 
@@ -159,7 +216,13 @@ impl Round {
 
 /// Transfers units to a site that has buyers, and answers. At most half of what is not needed there leaves
 /// this site. A site that is loading does not answer.
-pub(crate) fn grant(site: NodeName, stock: &[u8], demand: Demand, buyers: &Buyers, cx: &mut Cx<'_>) {
+pub(crate) fn grant(
+    site: NodeName,
+    stock: &[u8],
+    demand: Demand,
+    buyers: &Buyers,
+    cx: &mut Cx<'_>,
+) {
     if cx.replica.is_loading() {
         return;
     }
@@ -172,21 +235,34 @@ pub(crate) fn grant(site: NodeName, stock: &[u8], demand: Demand, buyers: &Buyer
     }
     let version = wire::encode(&cx.store.frontier());
     let version = Bytes::new(&version);
-    cx.send(site, &Message::EscrowGrant { stock: Bytes::new(stock), number: demand.number, version });
+    cx.send(
+        site,
+        &Message::EscrowGrant {
+            stock: Bytes::new(stock),
+            number: demand.number,
+            version,
+        },
+    );
 }
 
 /// Returns the error for a buyer who has found too few units, if there is no other site that could be asked.
 pub(super) fn refuse_at_once(task: &Task, store: &Store, peers: &Peers) -> Option<String> {
-    let units = task.units().filter(|_| peers.reading(EXTENDED_MESSAGES).next().is_none())?;
+    let units = task
+        .units()
+        .filter(|_| peers.reading(EXTENDED_MESSAGES).next().is_none())?;
     let name = store.database(task.database).ok()?.name_of(&task.key);
     stock_of(store, &name).refusal(units, |_| false)
 }
 
 /// Transfers all units of the stocks at some cells to another site. Returns false if none can.
 pub(crate) fn give_stocks_away(cells: Range<u32>, store: &mut Store, peers: &Peers) -> bool {
-    let successor = peers.reading(EXTENDED_MESSAGES).max_by_key(|site| peers.get(*site).map(Peer::known));
+    let successor = peers
+        .reading(EXTENDED_MESSAGES)
+        .max_by_key(|site| peers.get(*site).map(Peer::known));
     let mut stocks = own_stocks(store, cells).into_iter();
-    stocks.all(|(name, units)| successor.is_some_and(|site| give_stock(store, &name, units, site.as_str())))
+    stocks.all(|(name, units)| {
+        successor.is_some_and(|site| give_stock(store, &name, units, site.as_str()))
+    })
 }
 
 #[cfg(test)]
@@ -198,8 +274,21 @@ mod tests {
     use crate::{Effect, Input, Wal};
 
     fn answer(host: &mut Host, site: &str, needed: i64) {
-        let demand = Demand { number: 1, needed, more: 0 };
-        grant(site.into(), b"tickets", demand, &Buyers { all: Vec::new(), newest: 0 }, &mut host.cx());
+        let demand = Demand {
+            number: 1,
+            needed,
+            more: 0,
+        };
+        grant(
+            site.into(),
+            b"tickets",
+            demand,
+            &Buyers {
+                all: Vec::new(),
+                newest: 0,
+            },
+            &mut host.cx(),
+        );
     }
 
     #[test]
@@ -223,9 +312,17 @@ mod tests {
         let [mut paris, mut tokyo] = ["paris", "tokyo"].map(Host::new);
         paris.learn(tokyo.store.take_frames());
         answer(&mut paris, "oslo", 5);
-        let Some(Effect::Send(_, message)) = paris.out.pop() else { panic!("no answer") };
+        let Some(Effect::Send(_, message)) = paris.out.pop() else {
+            panic!("no answer")
+        };
         let grant = Message::decode(&message);
-        let Some(Message::EscrowGrant { version, .. }) = grant else { panic!("no grant") };
-        assert!(wire::decode::<VersionVector>(version).unwrap().includes(&tokyo.store.version()));
+        let Some(Message::EscrowGrant { version, .. }) = grant else {
+            panic!("no grant")
+        };
+        assert!(
+            wire::decode::<VersionVector>(version)
+                .unwrap()
+                .includes(&tokyo.store.version())
+        );
     }
 }

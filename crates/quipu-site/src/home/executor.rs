@@ -4,7 +4,9 @@ use std::panic::RefUnwindSafe;
 use std::sync::Arc;
 use std::time::Duration;
 
-use quipu_store::host_commands::{FUNCTION, SCRIPT, SELECT, is_stateless, run_script_command, run_stateless};
+use quipu_store::host_commands::{
+    FUNCTION, SCRIPT, SELECT, is_stateless, run_script_command, run_stateless,
+};
 use quipu_store::key_spec::KeyRange;
 use quipu_store::{
     BatchErrors, Caller, CommandSpec, Gauges, Output, Recording, Replies, Reply, Script, Store,
@@ -26,7 +28,8 @@ const TOO_LARGE: &str =
     "ERR the reply is too large for a command that runs at the home: ask for less at a time";
 
 /// The error in place of a reply beyond the limit, if the command may have changed something.
-const RAN_TOO_LARGE: &str = "ERR the command has run at the home, but its reply is too large to be returned";
+const RAN_TOO_LARGE: &str =
+    "ERR the command has run at the home, but its reply is too large to be returned";
 
 /// The error for a command that would take something after its transaction's reply reached the limit.
 const NOT_RUN: &str =
@@ -84,21 +87,32 @@ impl Executor {
         self.guard.as_ref().map(|guard| (guard.gauges().clock)())
     }
 
-    pub(super) fn run(&self, task: &Task, readiness: &Readiness, mut scope: TaskScope<'_>) -> Vec<u8> {
+    pub(super) fn run(
+        &self,
+        task: &Task,
+        readiness: &Readiness,
+        mut scope: TaskScope<'_>,
+    ) -> Vec<u8> {
         let store = &mut *scope.store;
-        draft::measure_copies(store, self.guard.as_ref().and_then(|guard| guard.gauges().allocated));
+        draft::measure_copies(
+            store,
+            self.guard
+                .as_ref()
+                .and_then(|guard| guard.gauges().allocated),
+        );
         let mut reply = Recording::default();
         if let Some(watched) = &task.watched {
             load_watched(task, store, scope.source.as_deref_mut());
-            if watched
-                .iter()
-                .any(|(name, digest)| !is_digest(digest) || quipu_store::digest(store, name) != *digest)
-            {
+            if watched.iter().any(|(name, digest)| {
+                !is_digest(digest) || quipu_store::digest(store, name) != *digest
+            }) {
                 return record(Recording::null_array);
             }
             reply.array(task.commands.len());
         }
-        let limit = self.max_reply.map_or(MAX_REPLY, |bytes| bytes.min(MAX_REPLY));
+        let limit = self
+            .max_reply
+            .map_or(MAX_REPLY, |bytes| bytes.min(MAX_REPLY));
         let guard = self.guard.as_deref();
         let mut client = TaskCaller {
             task,
@@ -127,7 +141,11 @@ impl Executor {
             if task.watched.is_some() && begins_batch(&args) {
                 if !matches!(decode(own)[..], [Reply::Status(_)]) {
                     // The transaction ends with this error, or with null as after `WATCH`.
-                    return if is_null(own) { record(Recording::null_array) } else { own.to_vec() };
+                    return if is_null(own) {
+                        record(Recording::null_array)
+                    } else {
+                        own.to_vec()
+                    };
                 }
                 batch = BatchErrors::begin(client.scope.store, &args);
             } else if let Some(batch) = &mut batch
@@ -140,7 +158,10 @@ impl Executor {
             client.execute(CommandSpec::find(&args), &args, &mut Recording::default());
         }
         if client.has_written {
-            task.watched.iter().flatten().for_each(|(name, _)| announce_watched(client.scope.store, name));
+            task.watched
+                .iter()
+                .flatten()
+                .for_each(|(name, _)| announce_watched(client.scope.store, name));
         }
         reply.0
     }
@@ -149,13 +170,20 @@ impl Executor {
 /// Copies the keys that a task watches into a draft. Does nothing if there is no `source`.
 pub(super) fn load_watched(task: &Task, store: &mut Store, source: Option<&mut Store>) {
     if let Some(source) = source {
-        task.watched.iter().flatten().for_each(|(name, _)| draft::load(store, source, name));
+        task.watched
+            .iter()
+            .flatten()
+            .for_each(|(name, _)| draft::load(store, source, name));
     }
 }
 
 /// Adds again what the commands of a task have taken, beginning with the last. Returns false if nothing.
 pub(crate) fn put_back(task: &Task, result: &[u8], store: &mut Store) -> bool {
-    let Some(database) = store.database(task.database).ok().filter(|_| task.can_put_back()) else {
+    let Some(database) = store
+        .database(task.database)
+        .ok()
+        .filter(|_| task.can_put_back())
+    else {
         return false;
     };
     let mut has_added = false;
@@ -164,14 +192,21 @@ pub(crate) fn put_back(task: &Task, result: &[u8], store: &mut Store) -> bool {
         let args = arg_slices(args);
         let addition = match (task.units(), &decode(reply)[..]) {
             // A buyer with an id asks again.
-            (Some(_), [Reply::Integer(_)]) if args.len() == 4 => {
-                Some([args[0], b"ADD", args[2], args[3]].map(<[u8]>::to_vec).into())
-            }
+            (Some(_), [Reply::Integer(_)]) if args.len() == 4 => Some(
+                [args[0], b"ADD", args[2], args[3]]
+                    .map(<[u8]>::to_vec)
+                    .into(),
+            ),
             (_, replies) => addition_of(&args, replies.iter().flat_map(texts).collect()),
         };
         if let Some(args) = addition {
             let args: Vec<&[u8]> = args.iter().map(Vec::as_slice).collect();
-            if !return_elements(store, &database.name_of(args[1]), args[0] == b"LPUSH", reply) {
+            if !return_elements(
+                store,
+                &database.name_of(args[1]),
+                args[0] == b"LPUSH",
+                reply,
+            ) {
                 execute(store, database, &args, &mut Replies::default());
             }
             has_added = true;
@@ -219,7 +254,11 @@ fn addition_of(args: &[&[u8]], mut taken: Vec<Vec<u8>>) -> Option<Vec<Vec<u8>>> 
     let command = CommandSpec::find(args).filter(|_| !taken.is_empty())?;
     let undo = command.undo(&args[1..])?;
     // The reply names the key if the call can have several.
-    let key = if command.key_range == KeyRange::FIRST { args[1].to_vec() } else { taken.remove(0) };
+    let key = if command.key_range == KeyRange::FIRST {
+        args[1].to_vec()
+    } else {
+        taken.remove(0)
+    };
     // What was taken last comes first, and a score before its member.
     taken.reverse();
     Some([vec![undo.as_bytes().to_vec(), key], taken].concat())
@@ -253,8 +292,9 @@ impl TaskCaller<'_> {
     fn execute_within_limit(&mut self, args: &[&[u8]], reply: &mut Recording) {
         let command = CommandSpec::find(args);
         if command.is_some_and(|command| command.grows) && !self.has_memory_for(args) {
-            return reply
-                .error("OOM this transaction needs too much memory at the home: the command has not run");
+            return reply.error(
+                "OOM this transaction needs too much memory at the home: the command has not run",
+            );
         }
         let begin = reply.0.len();
         if command.is_some_and(|command| command.hands_out(&args[1..])) {
@@ -266,21 +306,37 @@ impl TaskCaller<'_> {
         let limit = (begin + MIN_REPLY).max(if self.is_full { 0 } else { self.limit });
         if !reply.within(limit, |reply| self.execute(command, args, reply)) {
             self.is_full = true;
-            reply.error(if command.is_none_or(|command| command.writes) { RAN_TOO_LARGE } else { TOO_LARGE });
+            reply.error(if command.is_none_or(|command| command.writes) {
+                RAN_TOO_LARGE
+            } else {
+                TOO_LARGE
+            });
         }
     }
 
     /// Returns false if the commands before this one have taken far more memory than their arguments.
     fn has_memory_for(&mut self, args: &[&[u8]]) -> bool {
-        let Some(count) = self.gauges().and_then(|gauges| gauges.allocated) else { return true };
+        let Some(count) = self.gauges().and_then(|gauges| gauges.allocated) else {
+            return true;
+        };
         let allocated = i128::from(count()) - i128::from(draft::copied_bytes(self.scope.store));
-        let ceiling = self.ceiling.get_or_insert(allocated + i128::from(MAX_GROWTH));
+        let ceiling = self
+            .ceiling
+            .get_or_insert(allocated + i128::from(MAX_GROWTH));
         // An argument is also copied into the key and into the frame.
-        *ceiling += args.iter().map(|arg| 4 * (arg.len() as i128 + 32)).sum::<i128>();
+        *ceiling += args
+            .iter()
+            .map(|arg| 4 * (arg.len() as i128 + 32))
+            .sum::<i128>();
         allocated <= *ceiling
     }
 
-    fn execute(&mut self, command: Option<&'static CommandSpec>, args: &[&[u8]], out: &mut dyn Output) {
+    fn execute(
+        &mut self,
+        command: Option<&'static CommandSpec>,
+        args: &[&[u8]],
+        out: &mut dyn Output,
+    ) {
         self.is_in_script = command.is_some_and(CommandSpec::is_script);
         match command {
             Some(command) if command.is_script() && command.takes(args.len()) => {
@@ -296,8 +352,12 @@ impl TaskCaller<'_> {
             None if FUNCTION.is_called_by(args) => {
                 run_function_command(self.scope.store, &args[1..], out);
             }
-            None if SCRIPT.is_called_by(args) => run_script_command(self.scope.store, &args[1..], out),
-            None if SELECT.is_called_by(args) => self.select(args.get(1).copied().unwrap_or_default(), out),
+            None if SCRIPT.is_called_by(args) => {
+                run_script_command(self.scope.store, &args[1..], out)
+            }
+            None if SELECT.is_called_by(args) => {
+                self.select(args.get(1).copied().unwrap_or_default(), out)
+            }
             None if is_stateless(args) => run_stateless(self, args, out),
             None if self.call_other(args, out) => {}
             None => out.error("ERR a home cannot run this command"),
@@ -305,7 +365,9 @@ impl TaskCaller<'_> {
     }
 
     fn select(&mut self, number: &[u8], out: &mut dyn Output) {
-        let number = parse_integer(number).and_then(|number| number.try_into().ok()).unwrap_or(usize::MAX);
+        let number = parse_integer(number)
+            .and_then(|number| number.try_into().ok())
+            .unwrap_or(usize::MAX);
         match self.scope.store.database(number) {
             Ok(_) => {
                 self.database = number;
@@ -317,12 +379,22 @@ impl TaskCaller<'_> {
 
     /// Lets the host publish a message, unless its channel has another home.
     fn publish(&mut self, args: &[&[u8]], message: Publication<'_>, reply: &mut dyn Output) {
-        let TaskScope { store, peers, out, .. } = &mut self.scope;
+        let TaskScope {
+            store, peers, out, ..
+        } = &mut self.scope;
         if let Some(problem) = channels::refusal(store, args) {
             return reply.error(&problem);
         }
-        let Publication { kind, channel, payload } = message;
-        out.push(Effect::Publish { kind, channel: channel.to_vec(), payload: payload.to_vec() });
+        let Publication {
+            kind,
+            channel,
+            payload,
+        } = message;
+        out.push(Effect::Publish {
+            kind,
+            channel: channel.to_vec(),
+            payload: payload.to_vec(),
+        });
         channels::write_receivers(&peers.audience, message, reply);
     }
 }
@@ -333,8 +405,14 @@ impl Caller for TaskCaller<'_> {
     }
 
     fn call(&mut self, command: &'static CommandSpec, args: &[&[u8]], out: &mut dyn Output) {
-        if self.scope.replica.refusal(command.grows && !self.scope.store.scripts.allows_oom()).is_some() {
-            return out.error("OOM command not allowed when used memory > 'maxmemory' of the home.");
+        if self
+            .scope
+            .replica
+            .refusal(command.grows && !self.scope.store.scripts.allows_oom())
+            .is_some()
+        {
+            return out
+                .error("OOM command not allowed when used memory > 'maxmemory' of the home.");
         }
         if let Err(problem) = self.admit(args) {
             return out.error(&problem);
@@ -344,8 +422,17 @@ impl Caller for TaskCaller<'_> {
             Err(problem) => return out.error(problem),
         };
         self.has_written |= command.writes;
-        let call = CommandCall { database, command, arguments: &args[1..] };
-        let TaskScope { store, source, replica, .. } = &mut self.scope;
+        let call = CommandCall {
+            database,
+            command,
+            arguments: &args[1..],
+        };
+        let TaskScope {
+            store,
+            source,
+            replica,
+            ..
+        } = &mut self.scope;
         if let Some(problem) = self.readiness.refusal(call, store, replica) {
             return out.error(&problem);
         }
@@ -355,7 +442,9 @@ impl Caller for TaskCaller<'_> {
             None => quipu_store::run(store, database, command, &args[1..], out),
         };
         match &mut self.reads {
-            Some(reads) if self.is_in_script => reads.observe(self.database, command, args, out, &mut run),
+            Some(reads) if self.is_in_script => {
+                reads.observe(self.database, command, args, out, &mut run)
+            }
             _ => run(out),
         }
     }
@@ -371,7 +460,9 @@ impl Caller for TaskCaller<'_> {
     }
 
     fn allows(&self, args: &[&[u8]]) -> Option<bool> {
-        let Some(guard) = self.guard else { return CommandSpec::find(args).map(|_| true) };
+        let Some(guard) = self.guard else {
+            return CommandSpec::find(args).map(|_| true);
+        };
         guard.allows(&self.task.user, args)
     }
 
@@ -398,7 +489,9 @@ impl Caller for TaskCaller<'_> {
         match (self.admit(args), Publication::of_call(args)) {
             (Err(problem), _) => out.error(&problem),
             (Ok(()), Some(message)) => self.publish(args, message, out),
-            (Ok(()), None) => channels::answer(self.scope.store, &self.scope.peers.audience, args, out),
+            (Ok(()), None) => {
+                channels::answer(self.scope.store, &self.scope.peers.audience, args, out)
+            }
         }
         true
     }
@@ -463,7 +556,10 @@ mod tests {
             ("GETDEL k", "v", ""),
         ] {
             let args: Vec<&[u8]> = line.split(' ').map(str::as_bytes).collect();
-            let taken = taken.split_whitespace().map(|arg| arg.as_bytes().to_vec()).collect();
+            let taken = taken
+                .split_whitespace()
+                .map(|arg| arg.as_bytes().to_vec())
+                .collect();
             let args = addition_of(&args, taken).unwrap_or_default().join(&b' ');
             assert_eq!(String::from_utf8_lossy(&args), addition, "{line}");
         }

@@ -87,7 +87,11 @@ impl Inbox {
     }
 
     pub(super) fn note_heartbeat(&mut self, now: SteadyTime) {
-        if self.heard.replace(now).is_some_and(|earlier| now.since(earlier) >= STALL) {
+        if self
+            .heard
+            .replace(now)
+            .is_some_and(|earlier| now.since(earlier) >= STALL)
+        {
             self.paused_until = now + PAUSE_AFTER_STALL;
         }
     }
@@ -103,8 +107,11 @@ impl Inbox {
         if now < self.paused_until {
             return None;
         }
-        let can_run =
-            |serial: &mut u64| self.requests.get(serial).is_some_and(|next| store.knows(&next.version));
+        let can_run = |serial: &mut u64| {
+            self.requests
+                .get(serial)
+                .is_some_and(|next| store.knows(&next.version))
+        };
         let serial = self.order.pop_front_if(can_run)?;
         let request = self.requests.remove(&serial)?;
         self.bytes -= request.task.size();
@@ -126,7 +133,10 @@ impl Inbox {
                 && !store.answers.is_answered(to.incarnation, *serial)
         });
         let is_here = |key: &[u8]| {
-            store.homes.home_of(key).is_some_and(|(_, home)| home.site == store.id().node.as_str())
+            store
+                .homes
+                .home_of(key)
+                .is_some_and(|(_, home)| home.site == store.id().node.as_str())
         };
         self.skipped.range(..to.number).any(|(_, key)| is_here(key))
     }
@@ -148,7 +158,8 @@ impl Inbox {
     /// Notes that all results are in the WAL before this position.
     pub(super) fn note_commit(&mut self, end: WalOffset) {
         if self.has_uncommitted() {
-            self.committed.push_back((end, std::mem::take(&mut self.uncommitted)));
+            self.committed
+                .push_back((end, std::mem::take(&mut self.uncommitted)));
         }
     }
 

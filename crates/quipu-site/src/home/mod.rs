@@ -82,7 +82,11 @@ struct ReplyTo {
 
 impl ReplyTo {
     fn own(number: u64, store: &Store) -> Self {
-        Self { incarnation: store.id(), number, before: 0 }
+        Self {
+            incarnation: store.id(),
+            number,
+            before: 0,
+        }
     }
 
     const fn id(self) -> (ReplicaId, u64) {
@@ -100,7 +104,10 @@ struct Limits {
 
 impl Default for Limits {
     fn default() -> Self {
-        Self { open: 256 << 20, unconfirmed: 16 << 20 }
+        Self {
+            open: 256 << 20,
+            unconfirmed: 16 << 20,
+        }
     }
 }
 
@@ -127,17 +134,34 @@ pub(crate) struct Homes {
 impl Homes {
     /// Creates the state of a site that has just read its data directory. `is_new` is true if that was empty.
     pub(crate) fn new(is_new: bool, store: &mut Store, replica: &Replica) -> Self {
-        Self { readiness: Readiness::new(is_new, store, replica), ..Self::default() }
+        Self {
+            readiness: Readiness::new(is_new, store, replica),
+            ..Self::default()
+        }
     }
 
     /// Creates the state of a new leader's draft. A draft has all earlier decisions.
     pub(crate) fn for_draft() -> Self {
-        Self { readiness: Readiness::ready(), ..Self::default() }
+        Self {
+            readiness: Readiness::ready(),
+            ..Self::default()
+        }
     }
 
     /// Returns the reply to a command that can block, or else the number of its request.
-    pub(crate) fn wait(&mut self, task: Task, scope: TaskScope<'_>, now: Now) -> Result<Vec<u8>, u64> {
-        let TaskScope { store, replica, peers, out, .. } = scope;
+    pub(crate) fn wait(
+        &mut self,
+        task: Task,
+        scope: TaskScope<'_>,
+        now: Now,
+    ) -> Result<Vec<u8>, u64> {
+        let TaskScope {
+            store,
+            replica,
+            peers,
+            out,
+            ..
+        } = scope;
         let decides = self.readiness.decides(store, replica);
         let is_home = task.commands.is_empty() || !is_elsewhere(&task, store, replica);
         let runs_here = is_home && (decides || task.waits_everywhere()) && !replica.is_loading();
@@ -145,7 +169,13 @@ impl Homes {
             let reply = self.executor.run(
                 &task,
                 &self.readiness,
-                TaskScope { store, source: None, replica, peers, out },
+                TaskScope {
+                    store,
+                    source: None,
+                    replica,
+                    peers,
+                    out,
+                },
             );
             if !is_null(&reply) {
                 return Ok(reply);
@@ -157,16 +187,23 @@ impl Homes {
         if !self.has_room_for(&task) {
             return Ok(error(Task::NO_ROOM));
         }
-        let number = self.requests.open(Arc::new(task.clone()), store, replica, now);
+        let number = self
+            .requests
+            .open(Arc::new(task.clone()), store, replica, now);
         if runs_here {
-            self.blocked.add(ReplyTo::own(number, store), task, &mut self.escrow, store);
+            self.blocked
+                .add(ReplyTo::own(number, store), task, &mut self.escrow, store);
         }
         Err(number)
     }
 
     pub(crate) fn send_requests(&mut self, home: NodeName, peers: &Peers, cx: &mut Cx<'_>) {
         self.follow_moves(cx);
-        let format = if home.as_str() == ELECTED { FORMAT } else { peers.get(home).map_or(0, Peer::reads) };
+        let format = if home.as_str() == ELECTED {
+            FORMAT
+        } else {
+            peers.get(home).map_or(0, Peer::reads)
+        };
         self.requests.send(home, format, cx);
     }
 
@@ -200,7 +237,9 @@ impl Homes {
         if self.sorted_by != revision {
             self.sorted_by = revision;
             // The sites of these clients ask the new home.
-            self.blocked.remove_if(cx.store, |client, store| is_elsewhere(&client.task, store, cx.replica));
+            self.blocked.remove_if(cx.store, |client, store| {
+                is_elsewhere(&client.task, store, cx.replica)
+            });
             self.requests.reschedule(cx.store, cx.replica);
         }
     }
@@ -210,7 +249,9 @@ impl Homes {
         loop {
             // The request before can have moved the home.
             self.follow_moves(cx);
-            let Some((number, task)) = self.requests.next_own(cx.store) else { return };
+            let Some((number, task)) = self.requests.next_own(cx.store) else {
+                return;
+            };
             let to = ReplyTo::own(number, cx.store);
             match task {
                 None => self.reply(to, Vec::new(), cx),
@@ -234,14 +275,23 @@ impl Homes {
         store: &mut Store,
     ) {
         let name = incarnation.node;
-        if self.inboxes.entry(name).or_default().set_incarnation(incarnation) {
+        if self
+            .inboxes
+            .entry(name)
+            .or_default()
+            .set_incarnation(incarnation)
+        {
             self.forget_received(name, store);
         }
         let version = Arc::new(version);
         let known = peers.get_linked(name).map_or(WalOffset::MAX, Peer::known);
         let inbox = self.inboxes.entry(name).or_default();
         for (number, task) in requests {
-            let to = ReplyTo { incarnation, number, before };
+            let to = ReplyTo {
+                incarnation,
+                number,
+                before,
+            };
             // The peer has the same limit, unless it runs an older release. It repeats what is left out.
             if inbox.bytes() < self.limits.open || task.commands.is_empty() {
                 inbox.add(ReceivedRequest {
@@ -256,7 +306,11 @@ impl Homes {
     }
 
     /// Receives the digests of a peer's previews, by the serial numbers of its requests.
-    pub(crate) fn receive_previews(&mut self, name: NodeName, previews: Vec<(u64, PreviewDigests)>) {
+    pub(crate) fn receive_previews(
+        &mut self,
+        name: NodeName,
+        previews: Vec<(u64, PreviewDigests)>,
+    ) {
         let inbox = self.inboxes.entry(name).or_default();
         for (serial, digests) in previews {
             inbox.add_previews(serial, digests);
@@ -264,13 +318,20 @@ impl Homes {
     }
 
     pub(crate) fn note_heartbeat(&mut self, name: NodeName, now: Now) {
-        self.inboxes.entry(name).or_default().note_heartbeat(now.steady);
+        self.inboxes
+            .entry(name)
+            .or_default()
+            .note_heartbeat(now.steady);
     }
 
     /// Receives a script that a peer's requests call by its hash, or its removal.
     pub(crate) fn receive_script(&mut self, name: NodeName, hash: &[u8], text: Option<&[u8]>) {
         // The peer has the same limit.
-        self.inboxes.entry(name).or_default().scripts.set(hash, text);
+        self.inboxes
+            .entry(name)
+            .or_default()
+            .scripts
+            .set(hash, text);
     }
 
     /// Returns true if received requests have not run yet.
@@ -289,7 +350,8 @@ impl Homes {
         self.orphans.settle(peers, cx);
         self.positions.note(cx.wal.end(), cx.now);
         self.follow_moves(cx);
-        let has_work = cx.store.watches.has_ready() || self.blocked.is_stalled() || self.has_requests();
+        let has_work =
+            cx.store.watches.has_ready() || self.blocked.is_stalled() || self.has_requests();
         if has_work && !cx.replica.is_loading() {
             cx.store.set_time(cx.now.wall.0);
             if cx.source.is_none() {
@@ -341,7 +403,8 @@ impl Homes {
     }
 
     fn forget_received(&mut self, name: NodeName, store: &mut Store) {
-        self.blocked.remove_if(store, |client, _| client.to.incarnation.node == name);
+        self.blocked
+            .remove_if(store, |client, _| client.to.incarnation.node == name);
         self.inboxes.entry(name).and_modify(Inbox::clear);
     }
 
@@ -364,12 +427,19 @@ impl Homes {
 
     /// Replies to a request. For another site's client, the reply becomes a change, committed later.
     fn reply(&mut self, to: ReplyTo, reply: Vec<u8>, cx: &mut Cx<'_>) {
-        let ReplyTo { incarnation, number, before } = to;
+        let ReplyTo {
+            incarnation,
+            number,
+            before,
+        } = to;
         if incarnation == cx.store.id() {
             return self.requests.end_own(number, reply, &mut self.blocked, cx);
         }
         cx.store.answer(incarnation, number, before, &reply);
-        self.inboxes.entry(incarnation.node).or_default().note_result(&reply);
+        self.inboxes
+            .entry(incarnation.node)
+            .or_default()
+            .note_result(&reply);
         self.answered.insert(incarnation.node);
     }
 
@@ -383,9 +453,25 @@ impl Homes {
     }
 
     fn run(&self, task: &Task, peers: &Peers, cx: &mut Cx<'_>) -> Vec<u8> {
-        let Cx { store, source, replica, out, .. } = cx;
+        let Cx {
+            store,
+            source,
+            replica,
+            out,
+            ..
+        } = cx;
         let source = source.as_deref_mut();
-        self.executor.run(task, &self.readiness, TaskScope { store, source, replica, peers, out })
+        self.executor.run(
+            task,
+            &self.readiness,
+            TaskScope {
+                store,
+                source,
+                replica,
+                peers,
+                out,
+            },
+        )
     }
 
     /// Appends new results to the WAL. Others get them once they are durable.
@@ -393,7 +479,9 @@ impl Homes {
         if self.inboxes.values().any(Inbox::has_uncommitted) {
             cx.commit();
             cx.hold_back_results();
-            self.inboxes.values_mut().for_each(|inbox| inbox.note_commit(cx.wal.end()));
+            self.inboxes
+                .values_mut()
+                .for_each(|inbox| inbox.note_commit(cx.wal.end()));
         }
     }
 
@@ -403,8 +491,10 @@ impl Homes {
         for name in self.inboxes.keys().copied().collect::<Vec<_>>() {
             while self.decides(cx)
                 && !self.is_congested(name, peers, cx)
-                && let Some(request) =
-                    self.inboxes.get_mut(&name).and_then(|inbox| inbox.pop(cx.store, cx.now.steady))
+                && let Some(request) = self
+                    .inboxes
+                    .get_mut(&name)
+                    .and_then(|inbox| inbox.pop(cx.store, cx.now.steady))
             {
                 self.serve_request(request, peers, cx);
                 // The request can have added elements.
@@ -418,14 +508,24 @@ impl Homes {
     }
 
     fn serve_request(&mut self, request: ReceivedRequest, peers: &Peers, cx: &mut Cx<'_>) {
-        let ReceivedRequest { version, known, to, mut task, previews } = request;
+        let ReceivedRequest {
+            version,
+            known,
+            to,
+            mut task,
+            previews,
+        } = request;
         let is_for_us = if task.commands.is_empty() {
             // After a move, the new home may have run the cancelled task, so only it can deny a result.
             let has_key = cx.source.is_some()
-                || peers.get(to.incarnation.node).is_some_and(|peer| peer.reads() >= CANCELS_WITH_KEY);
+                || peers
+                    .get(to.incarnation.node)
+                    .is_some_and(|peer| peer.reads() >= CANCELS_WITH_KEY);
             !(has_key && is_elsewhere(&task, cx.store, cx.replica))
         } else {
-            !self.is_closed && !is_elsewhere(&task, cx.store, cx.replica) && !self.blocked.has(to.id())
+            !self.is_closed
+                && !is_elsewhere(&task, cx.store, cx.replica)
+                && !self.blocked.has(to.id())
         };
         if cx.store.answers.is_answered(to.incarnation, to.number) {
             return;
@@ -482,7 +582,11 @@ impl Homes {
             if let Some(client) = self.blocked.take(ticket, cx.store) {
                 self.serve_client(client, peers, cx);
             }
-            firsts.extend(self.blocked.first(name, &wanted).map(|ticket| (ticket, wanted)));
+            firsts.extend(
+                self.blocked
+                    .first(name, &wanted)
+                    .map(|ticket| (ticket, wanted)),
+            );
         }
     }
 
@@ -491,7 +595,8 @@ impl Homes {
         let BlockedClient { to, task, .. } = client;
         let is_remote = to.incarnation != cx.store.id();
         if is_elsewhere(&task, cx.store, cx.replica)
-            || is_remote && (self.is_closed || cx.store.answers.is_answered(to.incarnation, to.number))
+            || is_remote
+                && (self.is_closed || cx.store.answers.is_answered(to.incarnation, to.number))
         {
             return;
         }
@@ -504,7 +609,11 @@ impl Homes {
                 task,
                 previews: Vec::new(),
             };
-            return self.inboxes.entry(to.incarnation.node).or_default().add(request);
+            return self
+                .inboxes
+                .entry(to.incarnation.node)
+                .or_default()
+                .add(request);
         }
         let reply = self.run_for(to, &task, peers, cx);
         self.reply(to, reply, cx);
@@ -518,6 +627,8 @@ impl Homes {
         } else {
             peers.get(name).map_or(WalOffset::ZERO, Peer::known)
         };
-        self.inboxes.get_mut(&name).is_some_and(|inbox| inbox.unconfirmed(known) >= self.limits.unconfirmed)
+        self.inboxes
+            .get_mut(&name)
+            .is_some_and(|inbox| inbox.unconfirmed(known) >= self.limits.unconfirmed)
     }
 }

@@ -32,17 +32,23 @@ impl Orphans {
     pub(crate) fn save(&self, open: &Requests, incarnation: ReplicaId) -> Option<Vec<u8>> {
         let mut all = self.requests.clone();
         for (home, serial, task) in open.sent().filter(|(.., task)| task.can_put_back()) {
-            all.entry(home.to_string()).or_default().insert((incarnation, serial), task.clone());
+            all.entry(home.to_string())
+                .or_default()
+                .insert((incarnation, serial), task.clone());
         }
-        let bytes =
-            postcard::to_extend(&all, vec![FORMAT]).expect("a task has no part that cannot be encoded");
+        let bytes = postcard::to_extend(&all, vec![FORMAT])
+            .expect("a task has no part that cannot be encoded");
         (!all.is_empty()).then_some(bytes)
     }
 
     /// Decodes saved requests, whose results can come after this WAL position. Returns false if damaged.
     pub(crate) fn adopt(&mut self, bytes: &[u8], position: WalOffset) -> bool {
-        let [..=FORMAT, bytes @ ..] = bytes else { return false };
-        postcard::from_bytes(bytes).map(|requests| *self = Self { requests, position }).is_ok()
+        let [..=FORMAT, bytes @ ..] = bytes else {
+            return false;
+        };
+        postcard::from_bytes(bytes)
+            .map(|requests| *self = Self { requests, position })
+            .is_ok()
     }
 
     /// Puts back the elements in new results of these requests.
@@ -52,7 +58,11 @@ impl Orphans {
         }
         self.position = wal::scan(cx.wal, self.position, |frame| {
             for (id, reply) in results_of(&frame.bytes) {
-                if let Some(task) = self.requests.values_mut().find_map(|tasks| tasks.remove(&id)) {
+                if let Some(task) = self
+                    .requests
+                    .values_mut()
+                    .find_map(|tasks| tasks.remove(&id))
+                {
                     put_back(&task, reply, cx.store);
                 }
             }
@@ -61,9 +71,17 @@ impl Orphans {
         let mut awaited = members::others(cx.store);
         awaited.retain(|name| !peers.was_in_sync(*name));
         // An entry from after this start follows all that an elected home had proposed before.
-        let is_open =
-            |report: ChainReport| peers.started().is_none_or(|started| report.time < started + OPEN_FOR);
-        awaited.extend(ChainReport::of(cx.store).is_some_and(is_open).then(|| NodeName::new(ELECTED)));
-        self.requests.retain(|home, _| awaited.contains(&NodeName::new(home)));
+        let is_open = |report: ChainReport| {
+            peers
+                .started()
+                .is_none_or(|started| report.time < started + OPEN_FOR)
+        };
+        awaited.extend(
+            ChainReport::of(cx.store)
+                .is_some_and(is_open)
+                .then(|| NodeName::new(ELECTED)),
+        );
+        self.requests
+            .retain(|home, _| awaited.contains(&NodeName::new(home)));
     }
 }

@@ -25,18 +25,28 @@ pub(super) struct Previews(Vec<(usize, Vec<u8>)>);
 impl Previews {
     /// Runs the reads of a task on the site's own store. Their replies take about `room` bytes at most.
     pub(super) fn of(task: &Task, store: &mut Store, mut room: usize) -> Self {
-        let Ok(database) = store.database(task.database) else { return Self::default() };
+        let Ok(database) = store.database(task.database) else {
+            return Self::default();
+        };
         let mut previews = Vec::new();
         for (at, args) in task.commands.iter().enumerate() {
             let args = arg_slices(args);
             let is_read = |command: &&CommandSpec| {
-                !command.writes && !command.is_script() && command.blocking.is_none() && command.is_store()
+                !command.writes
+                    && !command.is_script()
+                    && command.blocking.is_none()
+                    && command.is_store()
             };
-            let Some(command) = CommandSpec::find(&args).filter(is_read).filter(|_| room > 0) else {
+            let Some(command) = CommandSpec::find(&args)
+                .filter(is_read)
+                .filter(|_| room > 0)
+            else {
                 continue;
             };
             let mut reply = Recording::default();
-            if !reply.within(room, |reply| quipu_store::run(store, database, command, &args[1..], reply)) {
+            if !reply.within(room, |reply| {
+                quipu_store::run(store, database, command, &args[1..], reply)
+            }) {
                 // Each further attempt could take as long.
                 break;
             }
@@ -53,7 +63,10 @@ impl Previews {
     }
 
     pub(super) fn digests(&self) -> PreviewDigests {
-        self.0.iter().map(|(at, reply)| (*at, digest_of_reply(reply))).collect()
+        self.0
+            .iter()
+            .map(|(at, reply)| (*at, digest_of_reply(reply)))
+            .collect()
     }
 
     /// Puts the previews in place of the markers in a result.
@@ -63,7 +76,9 @@ impl Previews {
         }
         let marker = status(SAME);
         replace(task.watched.is_some(), &result, |at, reply| {
-            find(&self.0, at).filter(|_| reply == marker).map(Vec::as_slice)
+            find(&self.0, at)
+                .filter(|_| reply == marker)
+                .map(Vec::as_slice)
         })
     }
 }
@@ -75,7 +90,9 @@ pub(super) fn abbreviate(task: &Task, digests: &PreviewDigests, result: Vec<u8>)
     }
     let marker = status(SAME);
     replace(task.watched.is_some(), &result, |at, reply| {
-        find(digests, at).filter(|digest| **digest == digest_of_reply(reply)).map(|_| &marker[..])
+        find(digests, at)
+            .filter(|digest| **digest == digest_of_reply(reply))
+            .map(|_| &marker[..])
     })
 }
 
@@ -85,7 +102,11 @@ fn replace<'a>(
     result: &[u8],
     new: impl Fn(usize, &[u8]) -> Option<&'a [u8]>,
 ) -> Vec<u8> {
-    let replies = if is_transaction { elements_of(result).unwrap_or_default() } else { result };
+    let replies = if is_transaction {
+        elements_of(result).unwrap_or_default()
+    } else {
+        result
+    };
     let mut replaced = result[..result.len() - replies.len()].to_vec();
     for (at, reply) in split_replies(replies).enumerate() {
         replaced.extend_from_slice(new(at, reply).unwrap_or(reply));
@@ -94,5 +115,8 @@ fn replace<'a>(
 }
 
 fn find<T>(by_index: &[(usize, T)], at: usize) -> Option<&T> {
-    by_index.binary_search_by_key(&at, |(at, _)| *at).ok().map(|found| &by_index[found].1)
+    by_index
+        .binary_search_by_key(&at, |(at, _)| *at)
+        .ok()
+        .map(|found| &by_index[found].1)
 }

@@ -93,10 +93,17 @@ pub(crate) struct Handover {
 
 impl Handover {
     /// Returns the next move to a store. `leader` is this site's name if the store is a draft.
-    pub(crate) fn next(store: &Store, leader: Option<NodeName>, peers: &Peers, now: Now) -> Option<Self> {
+    pub(crate) fn next(
+        store: &Store,
+        leader: Option<NodeName>,
+        peers: &Peers,
+        now: Now,
+    ) -> Option<Self> {
         let (prefix, time) = store.handed_over()?;
         // The time since a hand-over from before this start says nothing about the clocks.
-        let is_recent = peers.started().is_some_and(|started| time + MAX_CLOCK_SKEW >= started);
+        let is_recent = peers
+            .started()
+            .is_some_and(|started| time + MAX_CLOCK_SKEW >= started);
         let lag = match leader.and_then(|leader| store.homes.lag_at_move_from(&prefix, leader)) {
             Some(lag) => lag,
             None if is_recent => now.wall.since(WallTime(time)).min(MAX_CLOCK_SKEW),
@@ -117,11 +124,13 @@ impl Handover {
 impl Readiness {
     /// Returns the readiness of a site that has read its directory. `is_new` is true if that was empty.
     pub(super) fn new(is_new: bool, store: &mut Store, replica: &Replica) -> Self {
-        let is_alone = members::others(store).is_empty() && (is_new || replica.settings().peers.is_empty());
+        let is_alone =
+            members::others(store).is_empty() && (is_new || replica.settings().peers.is_empty());
         // Such moves come from the WAL.
         store.homes.take_forced();
         Self {
-            is_ready: is_alone && !replica.uses_shared_log() && !replica.is_loading() || replica.only_reads(),
+            is_ready: is_alone && !replica.uses_shared_log() && !replica.is_loading()
+                || replica.only_reads(),
             checked: (replica.is_loading(), false),
             follows: store.restore_lag(),
             ..Self::default()
@@ -130,7 +139,11 @@ impl Readiness {
 
     /// Returns the readiness of a store that has all decisions.
     pub(super) fn ready() -> Self {
-        Self { is_ready: true, has_started: true, ..Self::default() }
+        Self {
+            is_ready: true,
+            has_started: true,
+            ..Self::default()
+        }
     }
 
     pub(crate) fn note_behind(&mut self, store: &mut Store) {
@@ -147,12 +160,21 @@ impl Readiness {
     }
 
     pub(crate) fn note_heartbeat(&mut self, name: NodeName, heartbeat: &Heartbeat, store: &Store) {
-        let missing = || heartbeat.version.iter().filter(|change| !store.knows_change(*change));
+        let missing = || {
+            heartbeat
+                .version
+                .iter()
+                .filter(|change| !store.knows_change(*change))
+        };
         let has_lost = missing().any(|(author, _)| author.node == store.id().node);
-        let is_first = self.awaited.get(&name).is_none_or(|(known, _)| *known != heartbeat.incarnation);
+        let is_first = self
+            .awaited
+            .get(&name)
+            .is_none_or(|(known, _)| *known != heartbeat.incarnation);
         // The target stays, or a site that keeps writing would always be ahead.
         if is_first || has_lost && !self.has_lost_to(name, store) {
-            self.awaited.insert(name, (heartbeat.incarnation, missing().collect()));
+            self.awaited
+                .insert(name, (heartbeat.incarnation, missing().collect()));
         }
         self.is_ready &= !has_lost;
     }
@@ -166,7 +188,13 @@ impl Readiness {
     }
 
     /// Lets the site decide as a home, if no other one can have decisions that it lacks.
-    pub(crate) fn check(&mut self, others: &[NodeName], store: &mut Store, sources: Sources<'_>, now: Now) {
+    pub(crate) fn check(
+        &mut self,
+        others: &[NodeName],
+        store: &mut Store,
+        sources: Sources<'_>,
+        now: Now,
+    ) {
         if let Some(forced) = store.homes.take_forced() {
             self.await_linked(forced, sources.peers);
         }
@@ -180,7 +208,8 @@ impl Readiness {
         self.ahead = self.sites_ahead(others, awaits_absent, store, sources);
         let is_complete = !awaits_absent || self.knows_sources(others, is_early, sources);
         let is_ready = self.ahead.is_empty() && is_complete || self.has_all_of_homes(store);
-        let is_only_absent = !is_early && !self.ahead.iter().any(|name| sources.peers.is_linked(*name));
+        let is_only_absent =
+            !is_early && !self.ahead.iter().any(|name| sources.peers.is_linked(*name));
         self.has_started |= is_ready || is_only_absent || waited >= MAX_START_DELAY;
         if is_ready {
             self.is_ready = true;
@@ -193,12 +222,17 @@ impl Readiness {
     /// Takes the homes that other sites have handed over. If this site's clock is ahead of theirs, it stands
     /// still for that time, and the site decides nothing meanwhile: otherwise locks would end too early.
     pub(crate) fn take_over(&mut self, store: &mut Store, sources: Sources<'_>, now: Now) {
-        let Sources { replica, peers, is_shared_log_open } = sources;
+        let Sources {
+            replica,
+            peers,
+            is_shared_log_open,
+        } = sources;
         if replica.is_loading() || replica.only_reads() || replica.clock().is_unverified() {
             return;
         }
         // A move by force, a snapshot and the opening of the shared log do not wait for a tick.
-        if store.homes.is_forced() || !self.is_ready && self.checked != (false, is_shared_log_open) {
+        if store.homes.is_forced() || !self.is_ready && self.checked != (false, is_shared_log_open)
+        {
             self.check(&members::others(store), store, sources, now);
         }
         // An earlier incarnation may have taken the home already, and passed it on.
@@ -218,7 +252,10 @@ impl Readiness {
     ///
     /// The locks are prolonged by as much. A site that lacks decisions would miss some of them, and waits.
     fn catch_up(&mut self, store: &mut Store, replica: &Replica, now: Now) {
-        if store.lag() <= MAX_LAG || now.steady < self.next_catch_up || !self.decides(store, replica) {
+        if store.lag() <= MAX_LAG
+            || now.steady < self.next_catch_up
+            || !self.decides(store, replica)
+        {
             return;
         }
         if !store.end_lag() {
@@ -243,7 +280,12 @@ impl Readiness {
     }
 
     /// Moves this site's homes to the linked member that has most of its WAL, and returns that member.
-    pub(crate) fn hand_over(&self, store: &mut Store, sources: Sources<'_>, now: Now) -> Option<NodeName> {
+    pub(crate) fn hand_over(
+        &self,
+        store: &mut Store,
+        sources: Sources<'_>,
+        now: Now,
+    ) -> Option<NodeName> {
         let Sources { replica, peers, .. } = sources;
         let prefixes = members::prefixes_of(store, store.id().node.as_str());
         if prefixes.is_empty() || !self.is_ready || replica.is_loading() {
@@ -251,8 +293,9 @@ impl Readiness {
         }
         // The store's clock may still be ahead of that of the previous home.
         let time = store.now().min(now.wall.before(store.lag()).0);
-        let linked =
-            members::others(store).into_iter().filter_map(|name| Some((name, peers.get_linked(name)?)));
+        let linked = members::others(store)
+            .into_iter()
+            .filter_map(|name| Some((name, peers.get_linked(name)?)));
         let fit = linked.filter(|(name, peer)| peer.time() > 0 && replica.clock().is_right(*name));
         let (successor, _) = fit.max_by_key(|(_, peer)| peer.known())?;
         for prefix in prefixes {
@@ -281,30 +324,50 @@ impl Readiness {
     pub(crate) fn is_here(&self, place: &Place, store: &Store, replica: &Replica) -> bool {
         match place {
             Place::Everywhere => true,
-            Place::Home { site, .. } => site == store.id().node.as_str() && self.decides(store, replica),
+            Place::Home { site, .. } => {
+                site == store.id().node.as_str() && self.decides(store, replica)
+            }
             Place::Several => false,
         }
     }
 
     /// Returns the error for a command that a script or a transaction cannot run here.
-    pub(crate) fn refusal(&self, call: CommandCall<'_>, store: &Store, replica: &Replica) -> Option<String> {
-        match self.may_forward(store, replica).then(|| routing::place(store, call, true))? {
+    pub(crate) fn refusal(
+        &self,
+        call: CommandCall<'_>,
+        store: &Store,
+        replica: &Replica,
+    ) -> Option<String> {
+        match self
+            .may_forward(store, replica)
+            .then(|| routing::place(store, call, true))?
+        {
             place if self.is_here(&place, store, replica) => None,
             Place::Home { site, .. } => {
                 let site = routing::shown(&site);
-                Some(format!("CROSSSLOT {site} decides about this key: pass it to the script in KEYS"))
+                Some(format!(
+                    "CROSSSLOT {site} decides about this key: pass it to the script in KEYS"
+                ))
             }
             _ => Some(SEVERAL.to_owned()),
         }
     }
 
-    pub(crate) fn states<'a>(&self, store: &'a Store, peers: &Peers) -> BTreeMap<&'a str, HomeState> {
+    pub(crate) fn states<'a>(
+        &self,
+        store: &'a Store,
+        peers: &Peers,
+    ) -> BTreeMap<&'a str, HomeState> {
         let state = |site: &str| {
             if site == store.id().node.as_str() && !self.is_ready {
                 let (linked, absent) = self.ahead.iter().partition(|name| peers.is_linked(**name));
                 return HomeState::CatchingUp { linked, absent };
             }
-            if peers.is_reachable(site, store) { HomeState::Up } else { HomeState::Unreachable }
+            if peers.is_reachable(site, store) {
+                HomeState::Up
+            } else {
+                HomeState::Unreachable
+            }
         };
         home_sites(store).map(|site| (site, state(site))).collect()
     }
@@ -316,7 +379,11 @@ impl Readiness {
         self.is_forced |= forced == Forced::Here;
         for (name, (incarnation, awaited)) in &mut self.awaited {
             if let Some(peer) = peers.get_linked(*name) {
-                *awaited = peer.reported().iter().filter(|(author, _)| author != incarnation).collect();
+                *awaited = peer
+                    .reported()
+                    .iter()
+                    .filter(|(author, _)| author != incarnation)
+                    .collect();
             }
         }
     }
@@ -331,10 +398,16 @@ impl Readiness {
     ) -> Vec<NodeName> {
         let peers = sources.peers;
         // The shared log has what its members have sent.
-        let on_shared_log =
-            if sources.is_shared_log_open { members::on_shared_log(store) } else { Vec::new() };
+        let on_shared_log = if sources.is_shared_log_open {
+            members::on_shared_log(store)
+        } else {
+            Vec::new()
+        };
         let is_expected = |name: NodeName| {
-            let ended = peers.get(name).and_then(Peer::unlinked).filter(|_| self.ahead.contains(&name));
+            let ended = peers
+                .get(name)
+                .and_then(Peer::unlinked)
+                .filter(|_| self.ahead.contains(&name));
             let may_return = ended.is_some_and(|time| store.now() < time + LINK_TIMEOUT);
             awaits_absent && !on_shared_log.contains(&name)
                 || !self.is_forced && (may_return || self.has_lost_to(name, store))
@@ -364,11 +437,19 @@ impl Readiness {
 
     /// Returns true if another site has reported changes of this one that are missing here.
     fn has_lost_changes(&self, store: &Store) -> bool {
-        !self.is_ready && self.awaited.keys().any(|name| self.has_lost_to(*name, store))
+        !self.is_ready
+            && self
+                .awaited
+                .keys()
+                .any(|name| self.has_lost_to(*name, store))
     }
 
     fn has_lost_to(&self, name: NodeName, store: &Store) -> bool {
-        let mut awaited = self.awaited.get(&name).into_iter().flat_map(|(_, awaited)| awaited);
+        let mut awaited = self
+            .awaited
+            .get(&name)
+            .into_iter()
+            .flat_map(|(_, awaited)| awaited);
         awaited.any(|change| change.0.node == store.id().node && !store.knows_change(*change))
     }
 
@@ -379,7 +460,12 @@ impl Readiness {
 }
 
 fn home_sites(store: &Store) -> impl Iterator<Item = &str> {
-    store.homes.all().values().map(|home| home.site.as_str()).filter(|site| !site.is_empty())
+    store
+        .homes
+        .all()
+        .values()
+        .map(|home| home.site.as_str())
+        .filter(|site| !site.is_empty())
 }
 
 #[cfg(test)]

@@ -105,7 +105,9 @@ impl Request {
     /// Returns the task for this site's present version, unless the request is withdrawn.
     fn current_task(&self, store: &Store) -> Option<Arc<Task>> {
         let mut task = self.withdrawal.is_none().then(|| Arc::clone(&self.task))?;
-        if !versioned_keys(&task).map(|name| store.watches.changes_of(name)).eq(self.changes.iter().copied())
+        if !versioned_keys(&task)
+            .map(|name| store.watches.changes_of(name))
+            .eq(self.changes.iter().copied())
         {
             watch::settle(Arc::make_mut(&mut task), false);
         }
@@ -121,7 +123,11 @@ impl Requests {
         replica: &Replica,
         now: Now,
     ) -> u64 {
-        if task.watched.as_ref().is_some_and(|watched| !watched.is_empty()) {
+        if task
+            .watched
+            .as_ref()
+            .is_some_and(|watched| !watched.is_empty())
+        {
             watch::add_versions(Arc::make_mut(&mut task), store);
         }
         self.incarnation = Some(store.id());
@@ -138,7 +144,9 @@ impl Requests {
             waits: task.waits().is_some(),
             withdrawal: None,
             previews: Previews::default(),
-            changes: versioned_keys(&task).map(|name| store.watches.watch(name)).collect(),
+            changes: versioned_keys(&task)
+                .map(|name| store.watches.watch(name))
+                .collect(),
             task,
         };
         if !request.waits {
@@ -158,7 +166,9 @@ impl Requests {
         store: &mut Store,
         replica: &Replica,
     ) {
-        let Some(request) = self.open.get_mut(&number) else { return };
+        let Some(request) = self.open.get_mut(&number) else {
+            return;
+        };
         if request.serial.is_none() {
             self.close(number, blocked, store);
         } else if request.withdrawal != Some(Withdrawal::Cancelled) {
@@ -172,7 +182,10 @@ impl Requests {
     /// Withdraws the requests of all clients that wait for an element.
     pub(crate) fn recall(&mut self, blocked: &mut Blocked, store: &mut Store, replica: &Replica) {
         self.recalled = self.last;
-        let waiting = self.open.iter().filter(|(_, request)| request.waits && request.withdrawal.is_none());
+        let waiting = self
+            .open
+            .iter()
+            .filter(|(_, request)| request.waits && request.withdrawal.is_none());
         for number in waiting.map(|(number, _)| *number).collect::<Vec<_>>() {
             self.withdraw(number, Withdrawal::Recalled, blocked, store, replica);
         }
@@ -187,17 +200,32 @@ impl Requests {
 
     /// Sends all requests again over the next link to a home.
     pub(crate) fn unlink(&mut self, home: NodeName) {
-        let Some(RequestQueue { unsent, repeats, scripts, .. }) = self.outboxes.get_mut(&home) else {
+        let Some(RequestQueue {
+            unsent,
+            repeats,
+            scripts,
+            ..
+        }) = self.outboxes.get_mut(&home)
+        else {
             return;
         };
         *scripts = LinkScripts::default();
-        unsent.extend(std::mem::take(repeats).into_iter().flatten().map(|(_, number)| number));
+        unsent.extend(
+            std::mem::take(repeats)
+                .into_iter()
+                .flatten()
+                .map(|(_, number)| number),
+        );
     }
 
     /// Sends the due requests to a home that reads this format.
     pub(super) fn send(&mut self, home: NodeName, format: u8, cx: &mut Cx<'_>) {
         let incarnation = cx.store.id();
-        if !self.outboxes.get_mut(&home).is_some_and(|outbox| outbox.prepare(incarnation, cx.now.steady)) {
+        if !self
+            .outboxes
+            .get_mut(&home)
+            .is_some_and(|outbox| outbox.prepare(incarnation, cx.now.steady))
+        {
             return;
         }
         let mut requests = Vec::new();
@@ -208,17 +236,31 @@ impl Requests {
             size += task.size();
             requests.push((serial, task));
         }
-        let needs_all = requests.iter().any(|(_, task)| versioned_keys(task).next().is_some());
-        let version = wire::encode(&if needs_all { cx.store.version() } else { cx.store.frontier() });
+        let needs_all = requests
+            .iter()
+            .any(|(_, task)| versioned_keys(task).next().is_some());
+        let version = wire::encode(&if needs_all {
+            cx.store.version()
+        } else {
+            cx.store.frontier()
+        });
         let version = Bytes::new(&version);
         let digests = |(serial, _): &(u64, _)| {
             let digests = self.open.get(self.sent.get(serial)?)?.previews.digests();
             (!digests.is_empty()).then_some((*serial, digests))
         };
         let previews: Vec<_> = requests.iter().filter_map(digests).collect();
-        let requests = requests.iter().map(|(serial, task)| (*serial, Cow::Borrowed(&**task))).collect();
-        let mut message =
-            Message::Requests { incarnation, version, before: self.before(), requests }.encode();
+        let requests = requests
+            .iter()
+            .map(|(serial, task)| (*serial, Cow::Borrowed(&**task)))
+            .collect();
+        let mut message = Message::Requests {
+            incarnation,
+            version,
+            before: self.before(),
+            requests,
+        }
+        .encode();
         if home.as_str() == ELECTED && !previews.is_empty() {
             // Existing kinds of messages never change, so the digests follow this one.
             message.extend(postcard::to_extend(&previews, Vec::new()).unwrap_or_default());
@@ -228,13 +270,25 @@ impl Requests {
 
     /// Returns true if requests for a home wait to be sent.
     pub(crate) fn has_unsent(&self, home: NodeName) -> bool {
-        self.outboxes.get(&home).is_some_and(|outbox| !outbox.unsent.is_empty())
+        self.outboxes
+            .get(&home)
+            .is_some_and(|outbox| !outbox.unsent.is_empty())
     }
 
     /// Takes the next request whose home is this site, with its task unless it is withdrawn.
     pub(super) fn next_own(&mut self, store: &Store) -> Option<(u64, Option<Task>)> {
-        let number = self.outboxes.get_mut(&store.id().node)?.unsent.pop_first()?;
-        Some((number, self.open.get(&number)?.current_task(store).map(Arc::unwrap_or_clone)))
+        let number = self
+            .outboxes
+            .get_mut(&store.id().node)?
+            .unsent
+            .pop_first()?;
+        Some((
+            number,
+            self.open
+                .get(&number)?
+                .current_task(store)
+                .map(Arc::unwrap_or_clone),
+        ))
     }
 
     /// Ends the requests whose results have arrived in the frames of their homes.
@@ -243,7 +297,8 @@ impl Requests {
             // A snapshot has replaced the content, and the results would go to the earlier incarnation.
             while let Some(number) = self.open.keys().next().copied() {
                 let request = self.close(number, blocked, cx.store);
-                if request.is_some_and(|request| request.withdrawal != Some(Withdrawal::Cancelled)) {
+                if request.is_some_and(|request| request.withdrawal != Some(Withdrawal::Cancelled))
+                {
                     cx.out.push(Effect::Answer(number, Outcome::Unknown));
                 }
             }
@@ -257,7 +312,13 @@ impl Requests {
         }
     }
 
-    pub(super) fn end_own(&mut self, number: u64, reply: Vec<u8>, blocked: &mut Blocked, cx: &mut Cx<'_>) {
+    pub(super) fn end_own(
+        &mut self,
+        number: u64,
+        reply: Vec<u8>,
+        blocked: &mut Blocked,
+        cx: &mut Cx<'_>,
+    ) {
         // The asked site can become the home again, and must not run the request then. It needs no reply.
         if let Some(serial) = self.open.get(&number).and_then(|request| request.serial) {
             cx.store.answer(cx.store.id(), serial, self.before(), &[]);
@@ -269,10 +330,13 @@ impl Requests {
     pub(super) fn time_out(&mut self, blocked: &mut Blocked, peers: &Peers, cx: &mut Cx<'_>) {
         let now = cx.now.steady;
         for number in self.timed.iter().copied().collect::<Vec<_>>() {
-            let Some(request) = self.open.get_mut(&number) else { continue };
+            let Some(request) = self.open.get_mut(&number) else {
+                continue;
+            };
             let silence = peers.silence_of(request.home.as_str(), cx.store);
-            request.present =
-                request.present.max(silence.map_or(SteadyTime::ZERO, |silence| now.before(silence)));
+            request.present = request
+                .present
+                .max(silence.map_or(SteadyTime::ZERO, |silence| now.before(silence)));
             if let Some((_, time)) = self
                 .outboxes
                 .get(&request.home)
@@ -285,8 +349,11 @@ impl Requests {
             if now.since(request.present) >= max_silence(request.home.as_str())
                 || now.since(request.since) >= TIMEOUT
             {
-                let outcome =
-                    request.serial.map_or(Outcome::Refused(request.home.to_string()), |_| Outcome::Unknown);
+                let outcome = request
+                    .serial
+                    .map_or(Outcome::Refused(request.home.to_string()), |_| {
+                        Outcome::Unknown
+                    });
                 self.withdraw(number, Withdrawal::Cancelled, blocked, cx.store, cx.replica);
                 cx.out.push(Effect::Answer(number, outcome));
             }
@@ -311,39 +378,72 @@ impl Requests {
 
     /// Returns the homes of the open requests from before the latest recall.
     pub(crate) fn undrained(&self) -> impl Iterator<Item = NodeName> {
-        self.open.range(..=self.recalled).map(|(_, request)| request.home)
+        self.open
+            .range(..=self.recalled)
+            .map(|(_, request)| request.home)
     }
 
     /// Returns the home, the serial number and the task of each open request that was sent.
     pub(super) fn sent(&self) -> impl Iterator<Item = (NodeName, u64, &Task)> {
-        self.open.values().filter_map(|request| Some((request.home, request.serial?, &*request.task)))
+        self.open
+            .values()
+            .filter_map(|request| Some((request.home, request.serial?, &*request.task)))
     }
 
     /// Returns the serial number before which all requests have their results.
     fn before(&self) -> u64 {
-        self.sent.keys().next().copied().unwrap_or(self.last_serial + 1)
+        self.sent
+            .keys()
+            .next()
+            .copied()
+            .unwrap_or(self.last_serial + 1)
     }
 
     /// Puts a request into the outbox of its present home, which gets it at once.
     fn schedule(&mut self, number: u64, store: &Store, replica: &Replica) {
-        let Some(request) = self.open.get_mut(&number) else { return };
-        self.outboxes.entry(request.home).and_modify(|outbox| outbox.remove(number, request.repeat));
-        request.home = home_of(&request.task, store, replica).map_or(store.id().node, NodeName::new);
-        self.outboxes.entry(request.home).or_default().unsent.insert(number);
+        let Some(request) = self.open.get_mut(&number) else {
+            return;
+        };
+        self.outboxes
+            .entry(request.home)
+            .and_modify(|outbox| outbox.remove(number, request.repeat));
+        request.home =
+            home_of(&request.task, store, replica).map_or(store.id().node, NodeName::new);
+        self.outboxes
+            .entry(request.home)
+            .or_default()
+            .unsent
+            .insert(number);
     }
 
     /// Returns the serial number and the task of the next request for a home, and counts it as sent.
-    fn next_to_send(&mut self, home: NodeName, format: u8, cx: &mut Cx<'_>) -> Option<(u64, Arc<Task>)> {
+    fn next_to_send(
+        &mut self,
+        home: NodeName,
+        format: u8,
+        cx: &mut Cx<'_>,
+    ) -> Option<(u64, Arc<Task>)> {
         let outbox = self.outboxes.get_mut(&home)?;
         let number = outbox.unsent.pop_first()?;
         let request = self.open.get_mut(&number)?;
-        let cancellation = || Arc::new(Task { key: request.task.key.clone(), ..Task::default() });
+        let cancellation = || {
+            Arc::new(Task {
+                key: request.task.key.clone(),
+                ..Task::default()
+            })
+        };
         let mut task = request.current_task(cx.store).unwrap_or_else(cancellation);
-        outbox.scripts.prepare(&mut task, format, cx.store, |script| {
-            cx.out.push(Effect::Send(home, script.encode().into()));
-        });
+        outbox
+            .scripts
+            .prepare(&mut task, format, cx.store, |script| {
+                cx.out.push(Effect::Send(home, script.encode().into()));
+            });
         if request.serial.is_none() && home.as_str() == ELECTED && cx.store.format() >= PREVIEWS {
-            request.previews = Previews::of(&task, cx.store, MAX_PREVIEWS.saturating_sub(self.preview_bytes));
+            request.previews = Previews::of(
+                &task,
+                cx.store,
+                MAX_PREVIEWS.saturating_sub(self.preview_bytes),
+            );
             self.preview_bytes += request.previews.bytes();
         }
         let serial = *request.serial.get_or_insert_with(|| {
@@ -357,30 +457,40 @@ impl Requests {
     }
 
     fn end(&mut self, number: u64, reply: Vec<u8>, blocked: &mut Blocked, cx: &mut Cx<'_>) {
-        let Some(request) = self.close(number, blocked, cx.store) else { return };
+        let Some(request) = self.close(number, blocked, cx.store) else {
+            return;
+        };
         if !request.waits {
-            self.outboxes.entry(request.home).and_modify(|outbox| outbox.answered = (number, cx.now.steady));
+            self.outboxes
+                .entry(request.home)
+                .and_modify(|outbox| outbox.answered = (number, cx.now.steady));
         }
         match request.withdrawal {
             Some(Withdrawal::Cancelled) => _ = put_back(&request.task, &reply, cx.store),
             Some(Withdrawal::Recalled) if reply.is_empty() => {}
-            _ => cx
-                .out
-                .push(Effect::Answer(number, Outcome::Reply(request.previews.expand(&request.task, reply)))),
+            _ => cx.out.push(Effect::Answer(
+                number,
+                Outcome::Reply(request.previews.expand(&request.task, reply)),
+            )),
         }
     }
 
     /// Removes a request from everything that refers to it.
     fn close(&mut self, number: u64, blocked: &mut Blocked, store: &mut Store) -> Option<Request> {
         let request = self.open.remove(&number)?;
-        self.outboxes.entry(request.home).and_modify(|outbox| outbox.remove(number, request.repeat));
+        self.outboxes
+            .entry(request.home)
+            .and_modify(|outbox| outbox.remove(number, request.repeat));
         self.bytes -= request.size;
         self.preview_bytes -= request.previews.bytes();
         self.timed.remove(&number);
         if let Some(serial) = request.serial {
             self.sent.remove(&serial);
         }
-        blocked.remove((self.incarnation.unwrap_or_else(|| store.id()), number), store);
+        blocked.remove(
+            (self.incarnation.unwrap_or_else(|| store.id()), number),
+            store,
+        );
         versioned_keys(&request.task).for_each(|name| store.watches.unwatch(name));
         Some(request)
     }
@@ -413,7 +523,8 @@ impl RequestQueue {
 
     /// Notes that a request of this size was sent, and returns the time at which it is sent again.
     fn note_sent(&mut self, number: u64, size: usize, waits: bool, now: SteadyTime) -> SteadyTime {
-        let repeat = now + if waits { AGAIN_WAITING } else { AGAIN } + (size / BYTES_PER_MILLISECOND) as u64;
+        let repeat =
+            now + if waits { AGAIN_WAITING } else { AGAIN } + (size / BYTES_PER_MILLISECOND) as u64;
         self.repeats[usize::from(waits)].insert((repeat, number));
         repeat
     }
@@ -428,8 +539,10 @@ impl RequestQueue {
             }
         }
         // A message of a new incarnation, even an empty one, makes the home forget the earlier one's clients.
-        let is_due =
-            !self.unsent.is_empty() || self.incarnation.is_some_and(|earlier| earlier != incarnation);
+        let is_due = !self.unsent.is_empty()
+            || self
+                .incarnation
+                .is_some_and(|earlier| earlier != incarnation);
         if is_due {
             self.incarnation = Some(incarnation);
         }

@@ -40,7 +40,11 @@ pub const SEVERAL: &str = "CROSSSLOT these keys have different homes: QUIPU.HOME
 
 /// Returns the name of a home in a message to a client.
 pub(super) fn shown(home: &str) -> &str {
-    if home == ELECTED { "the elected home" } else { home }
+    if home == ELECTED {
+        "the elected home"
+    } else {
+        home
+    }
 }
 
 /// A command with its arguments, in a database.
@@ -53,17 +57,25 @@ pub(crate) struct CommandCall<'a> {
 
 /// Returns the place at which a command runs. With `reads_here`, reading commands run everywhere.
 pub(crate) fn place(store: &Store, call: CommandCall<'_>, reads_here: bool) -> Place {
-    let CommandCall { database, command, arguments } = call;
+    let CommandCall {
+        database,
+        command,
+        arguments,
+    } = call;
     let from = match command.needs_home(store, database, arguments) {
         // A move needs the consent of the home, whatever runs there.
         true if command.has(flag::CONFIGURES) => Mode::Local,
         true => Mode::Decisions,
-        false if command.has(flag::CONFIGURES) || reads_here && !command.writes => return Place::Everywhere,
+        false if command.has(flag::CONFIGURES) || reads_here && !command.writes => {
+            return Place::Everywhere;
+        }
         false => Mode::Strong,
     };
     match command.only_key(arguments) {
         Some(key) => place_of(store, key, from),
-        None if matches!(command.name, "flushall" | "flushdb" | "swapdb") => place_of_all_keys(store),
+        None if matches!(command.name, "flushall" | "flushdb" | "swapdb") => {
+            place_of_all_keys(store)
+        }
         None => place_of_keys(store, call, from),
     }
 }
@@ -72,15 +84,22 @@ pub(crate) fn place(store: &Store, call: CommandCall<'_>, reads_here: bool) -> P
 /// every cluster has count only if they are in use, so that a flush needs no home without strong keys.
 #[cold]
 fn place_of_all_keys(store: &Store) -> Place {
-    let is_default =
-        |prefix: &[u8]| presets().any(|preset| preset.is_default && preset.prefix.as_bytes() == prefix);
-    let mut strong =
-        store.homes.modes().filter(|(_, mode)| *mode == Mode::Strong).map(|(prefix, _)| prefix).peekable();
+    let is_default = |prefix: &[u8]| {
+        presets().any(|preset| preset.is_default && preset.prefix.as_bytes() == prefix)
+    };
+    let mut strong = store
+        .homes
+        .modes()
+        .filter(|(_, mode)| *mode == Mode::Strong)
+        .map(|(prefix, _)| prefix)
+        .peekable();
     if strong.peek().is_none() {
         return Place::Everywhere;
     }
     let mut chosen = strong.filter(|prefix| !is_default(prefix));
-    let Some(key) = chosen.next().or_else(|| store.any_strong_key()) else { return Place::Everywhere };
+    let Some(key) = chosen.next().or_else(|| store.any_strong_key()) else {
+        return Place::Everywhere;
+    };
 
     // A home that is cut off would go on deciding about keys that seem to be gone.
     let first = site_of(store, key);
@@ -88,22 +107,38 @@ fn place_of_all_keys(store: &Store) -> Place {
         let home = site_of(store, prefix).filter(|_| store.homes.mode_of(prefix) == Mode::Strong);
         home != first && home.is_some_and(|site| !store.is_present(site))
     };
-    if chosen.any(is_absent) || store.homes.all().iter().any(|(prefix, _)| is_absent(prefix)) {
+    if chosen.any(is_absent)
+        || store
+            .homes
+            .all()
+            .iter()
+            .any(|(prefix, _)| is_absent(prefix))
+    {
         return Place::Several;
     }
     place_of(store, key, Mode::Strong)
 }
 
 fn place_of_keys(store: &Store, call: CommandCall<'_>, from: Mode) -> Place {
-    let keys = call.command.keys_in(call.arguments).map(|at| place_of(store, call.arguments[at], from));
-    keys.reduce(Place::and).unwrap_or_else(|| place_of(store, b"", from))
+    let keys = call
+        .command
+        .keys_in(call.arguments)
+        .map(|at| place_of(store, call.arguments[at], from));
+    keys.reduce(Place::and)
+        .unwrap_or_else(|| place_of(store, b"", from))
 }
 
 /// Returns a key's place for a command that runs at the home in the mode `from`, and in stronger ones.
 #[inline]
 pub(crate) fn place_of(store: &Store, key: &[u8], from: Mode) -> Place {
-    match (store.homes.mode_of(key) >= from).then(|| site_of(store, key)).flatten() {
-        Some(site) => Place::Home { site: site.to_owned(), key: key.to_vec() },
+    match (store.homes.mode_of(key) >= from)
+        .then(|| site_of(store, key))
+        .flatten()
+    {
+        Some(site) => Place::Home {
+            site: site.to_owned(),
+            key: key.to_vec(),
+        },
         None => Place::Everywhere,
     }
 }
@@ -112,12 +147,18 @@ pub(crate) fn place_of(store: &Store, key: &[u8], from: Mode) -> Place {
 ///
 /// A task that was meant for the home stays there if the mode changes. Otherwise it could run at both sites.
 pub(crate) fn home_of<'a>(task: &Task, store: &'a Store, replica: &Replica) -> Option<&'a str> {
-    let is_bound = task.waits_from().is_none_or(|from| store.homes.mode_of(&task.key) >= from);
+    let is_bound = task
+        .waits_from()
+        .is_none_or(|from| store.homes.mode_of(&task.key) >= from);
     site_of(store, &task.key).filter(|_| is_bound && !replica.only_reads())
 }
 
 fn site_of<'a>(store: &'a Store, key: &[u8]) -> Option<&'a str> {
-    store.homes.home_of(key).map(|(_, home)| home.site.as_str()).filter(|site| !site.is_empty())
+    store
+        .homes
+        .home_of(key)
+        .map(|(_, home)| home.site.as_str())
+        .filter(|site| !site.is_empty())
 }
 
 pub(super) fn is_elsewhere(task: &Task, store: &Store, replica: &Replica) -> bool {
@@ -136,7 +177,10 @@ mod tests {
         paris.link_to("tokyo", 1);
         paris.store.set_mode(b"", Some(Mode::Strong));
         paris.store.set_home(b"jp:", "tokyo", false);
-        assert_eq!(place_of_all_keys(&paris.store), place_of(&paris.store, b"", Mode::Strong));
+        assert_eq!(
+            place_of_all_keys(&paris.store),
+            place_of(&paris.store, b"", Mode::Strong)
+        );
 
         paris.step(Input::Unlinked("tokyo".into()));
         assert_eq!(place_of_all_keys(&paris.store), Place::Several);

@@ -62,7 +62,11 @@ impl ReadList {
         out: &mut dyn Output,
         run: &mut dyn FnMut(&mut dyn Output),
     ) {
-        let is_declared = |key: &&[u8]| self.declared.binary_search_by(|known| known[..].cmp(key)).is_ok();
+        let is_declared = |key: &&[u8]| {
+            self.declared
+                .binary_search_by(|known| known[..].cmp(key))
+                .is_ok()
+        };
         if command.writes || command.keys_of(args).iter().all(is_declared) {
             return run(out);
         }
@@ -79,7 +83,11 @@ impl ReadList {
         }
 
         let args = args.iter().copied().map(ByteBuf::from).collect();
-        self.reads.push(ListedRead { database, args, digest: reply.as_deref().map(digest_of_reply) });
+        self.reads.push(ListedRead {
+            database,
+            args,
+            digest: reply.as_deref().map(digest_of_reply),
+        });
     }
 
     /// Writes the reply to `QUIPU.READS`. It is null if there are too many reads.
@@ -92,14 +100,24 @@ impl ReadList {
 }
 
 /// Returns the reads that a result lists, or `None` if they are unknown.
-pub(crate) fn undeclared_reads(task: &Task, result: &[u8], store: &mut Store) -> Option<Vec<UndeclaredRead>> {
-    let replies = if task.watched.is_some() { elements_of(result).unwrap_or_default() } else { result };
+pub(crate) fn undeclared_reads(
+    task: &Task,
+    result: &[u8],
+    store: &mut Store,
+) -> Option<Vec<UndeclaredRead>> {
+    let replies = if task.watched.is_some() {
+        elements_of(result).unwrap_or_default()
+    } else {
+        result
+    };
     let Some(reply) = split_replies(replies).nth(task.commands.len().checked_sub(1)?) else {
         // The commands have not run.
         return Some(Vec::new());
     };
 
-    let [Reply::Bulk(list)] = &decode(reply)[..] else { return None };
+    let [Reply::Bulk(list)] = &decode(reply)[..] else {
+        return None;
+    };
     let reads: Vec<ListedRead> = postcard::from_bytes(list).ok()?;
     reads.iter().map(|read| repeat(read, store)).collect()
 }
@@ -117,12 +135,22 @@ fn repeat(read: &ListedRead, store: &mut Store) -> Option<UndeclaredRead> {
         let reply = record(&mut |out| quipu_store::run(store, database, command, &args[1..], out));
         reply.is_none_or(|reply| digest_of_reply(&reply) != digest)
     });
-    let keys = command.keys_of(&args).into_iter().map(<[u8]>::to_vec).collect();
-    Some(UndeclaredRead { database: read.database, keys, is_stale })
+    let keys = command
+        .keys_of(&args)
+        .into_iter()
+        .map(<[u8]>::to_vec)
+        .collect();
+    Some(UndeclaredRead {
+        database: read.database,
+        keys,
+        is_stale,
+    })
 }
 
 /// Returns the recorded reply of a read, unless it is too large.
 fn record(run: &mut dyn FnMut(&mut dyn Output)) -> Option<Vec<u8>> {
     let mut reply = Recording::default();
-    reply.within(MAX_REPLY, |reply| run(reply)).then_some(reply.0)
+    reply
+        .within(MAX_REPLY, |reply| run(reply))
+        .then_some(reply.0)
 }

@@ -49,16 +49,22 @@ impl LinkScripts {
         mut send: impl FnMut(&Message<'_>),
     ) {
         for at in 0..task.commands.len() {
-            let Some((hash, by_text)) = called_script(&task.commands[at]) else { continue };
+            let Some((hash, by_text)) = called_script(&task.commands[at]) else {
+                continue;
+            };
             let text = store.scripts.text(hash);
             // A script that was flushed here is removed there, too.
             if self.texts.contains_key(hash) == text.is_some() {
                 continue;
             }
             if format >= SCRIPTS && self.set(hash, text) {
-                send(&Message::Script { hash: Bytes::new(hash), text: text.map(Bytes::new) });
+                send(&Message::Script {
+                    hash: Bytes::new(hash),
+                    text: text.map(Bytes::new),
+                });
             } else if let Some(text) = text {
-                Arc::make_mut(task).commands[at].splice(..2, [ByteBuf::from(by_text), ByteBuf::from(text)]);
+                Arc::make_mut(task).commands[at]
+                    .splice(..2, [ByteBuf::from(by_text), ByteBuf::from(text)]);
             }
         }
     }

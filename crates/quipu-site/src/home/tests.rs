@@ -14,7 +14,10 @@ use crate::protocol::{SteadyTime, WallTime};
 use crate::testing::{Host, call, store, task};
 use crate::{Effect, Input, Now, Outcome, Settings, Task};
 
-const NOW: Now = Now { wall: WallTime(10_000), steady: SteadyTime(10_000) };
+const NOW: Now = Now {
+    wall: WallTime(10_000),
+    steady: SteadyTime(10_000),
+};
 const PARIS: usize = 0;
 const TOKYO: usize = 1;
 
@@ -34,13 +37,26 @@ impl Pair {
     }
 
     fn with_format(format: u8) -> Self {
-        let [mut paris, mut tokyo] = ["paris", "tokyo"]
-            .map(|name| Host::open(store(name, 1), Settings { format, ..Settings::new(name) }, 7));
+        let [mut paris, mut tokyo] = ["paris", "tokyo"].map(|name| {
+            Host::open(
+                store(name, 1),
+                Settings {
+                    format,
+                    ..Settings::new(name)
+                },
+                7,
+            )
+        });
         paris.connect(&mut tokyo);
         paris.add_member("tokyo");
         tokyo.add_member("paris");
 
-        let mut pair = Self { sites: [paris, tokyo], now: NOW, answers: BTreeMap::new(), traffic: 0 };
+        let mut pair = Self {
+            sites: [paris, tokyo],
+            now: NOW,
+            answers: BTreeMap::new(),
+            traffic: 0,
+        };
         pair.pass(300);
         pair.sites[PARIS].store.set_home(b"", "paris", true);
         pair.pass(300);
@@ -104,7 +120,10 @@ impl Pair {
 
     fn pass(&mut self, millis: u64) {
         for _ in 0..millis / 100 {
-            self.now = Now { wall: self.now.wall + 100, steady: self.now.steady + 100 };
+            self.now = Now {
+                wall: self.now.wall + 100,
+                steady: self.now.steady + 100,
+            };
             self.step(PARIS, Input::Tick);
             self.step(TOKYO, Input::Tick);
             self.exchange();
@@ -123,9 +142,14 @@ impl Pair {
             match effect {
                 Effect::Send(_, message) => messages.push(message.into_vec()),
                 Effect::Answer(number, Outcome::Reply(reply)) => {
-                    assert_eq!(self.answers.insert((at, number), shown(&decode(&reply))), None);
+                    assert_eq!(
+                        self.answers.insert((at, number), shown(&decode(&reply))),
+                        None
+                    );
                 }
-                Effect::Answer(number, other) => _ = self.answers.insert((at, number), format!("{other:?}")),
+                Effect::Answer(number, other) => {
+                    _ = self.answers.insert((at, number), format!("{other:?}"))
+                }
                 _ => {}
             }
         }
@@ -136,7 +160,11 @@ impl Pair {
 /// Returns the task of a transaction without watched keys.
 fn transaction(lines: &[&str]) -> Task {
     let commands = lines.iter().flat_map(|line| task(line).commands).collect();
-    Task { commands, watched: Some(Vec::new()), ..Task::default() }
+    Task {
+        commands,
+        watched: Some(Vec::new()),
+        ..Task::default()
+    }
 }
 
 /// Returns replies as text. Long strings appear as their lengths.
@@ -154,7 +182,10 @@ fn shown(replies: &[Reply]) -> String {
 
 /// Returns paris and tokyo with a link, but before any message.
 fn linked() -> [Host; 2] {
-    let [mut paris, mut tokyo] = ["paris", "tokyo"].map(|name| Host { now: NOW, ..Host::new(name) });
+    let [mut paris, mut tokyo] = ["paris", "tokyo"].map(|name| Host {
+        now: NOW,
+        ..Host::new(name)
+    });
     paris.connect(&mut tokyo);
     [paris, tokyo]
 }
@@ -185,7 +216,9 @@ fn a_request_runs_once_if_its_home_comes_here_and_goes_back() {
         assert_eq!(paris.ask(task("INCR n"), NOW), Ok(number));
         let (mut cx, homes, peers) = paris.parts();
         homes.send_requests("tokyo".into(), peers, &mut cx);
-        let Some(Effect::Send(_, request)) = paris.out.pop() else { panic!("no request") };
+        let Some(Effect::Send(_, request)) = paris.out.pop() else {
+            panic!("no request")
+        };
         tokyo.receive("paris", &[request.into_vec()]);
     }
     // The client of the second request leaves.
@@ -198,7 +231,10 @@ fn a_request_runs_once_if_its_home_comes_here_and_goes_back() {
     let mut messages = paris.send("tokyo", 1 << 20);
     messages.reverse();
     tokyo.receive("paris", &messages);
-    assert_eq!([paris.call("GET n"), tokyo.call("GET n")], [b"2"; 2].map(|two| Reply::Bulk(two.to_vec())));
+    assert_eq!(
+        [paris.call("GET n"), tokyo.call("GET n")],
+        [b"2"; 2].map(|two| Reply::Bulk(two.to_vec()))
+    );
 }
 
 /// The first request of a new home moves the home away again. The second one then waits for the other site.

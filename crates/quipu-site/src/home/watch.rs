@@ -54,9 +54,18 @@ impl Positions {
 
     /// Searches the changes of the watched keys that a site lacked. It had `version`, and had confirmed the WAL
     /// before `known`.
-    pub(super) fn check(&self, task: &mut Task, version: &VersionVector, known: WalOffset, cx: &mut Cx<'_>) {
+    pub(super) fn check(
+        &self,
+        task: &mut Task,
+        version: &VersionVector,
+        known: WalOffset,
+        cx: &mut Cx<'_>,
+    ) {
         let names: Vec<&[u8]> = versioned_keys(task).collect();
-        match self.back_from(known).find_map(|start| search(&names, version, start, cx)) {
+        match self
+            .back_from(known)
+            .find_map(|start| search(&names, version, start, cx))
+        {
             Some(SearchResult::Nothing) => check_expiry(task, cx.store),
             Some(SearchResult::Change | SearchResult::TooMuch) | None => settle(task, false),
         }
@@ -65,8 +74,12 @@ impl Positions {
     /// Returns `known` and earlier positions, at distances that double.
     fn back_from(&self, known: WalOffset) -> impl Iterator<Item = WalOffset> {
         let earlier = (1_usize..).zip(self.ends.iter().filter(move |end| **end < known));
-        let earlier = earlier.filter(|(count, _)| count.is_power_of_two()).map(|(_, end)| *end);
-        std::iter::once(known).chain(earlier).chain(self.ends.back().copied())
+        let earlier = earlier
+            .filter(|(count, _)| count.is_power_of_two())
+            .map(|(_, end)| *end);
+        std::iter::once(known)
+            .chain(earlier)
+            .chain(self.ends.back().copied())
     }
 }
 
@@ -76,16 +89,29 @@ pub(super) fn is_digest(bytes: &[u8; 20]) -> bool {
 
 /// Returns what a task needs to know about a watched key with this stored name.
 pub(crate) fn digest(name: &[u8], store: &mut Store) -> [u8; 20] {
-    let is_small =
-        store.format() < FORMAT_BY_VERSION || store.lacks_value(name) || quipu_store::is_small(store, name);
-    if is_small { quipu_store::digest(store, name) } else { BY_VERSION }
+    let is_small = store.format() < FORMAT_BY_VERSION
+        || store.lacks_value(name)
+        || quipu_store::is_small(store, name);
+    if is_small {
+        quipu_store::digest(store, name)
+    } else {
+        BY_VERSION
+    }
 }
 
 /// Makes a task watch its small keys by version, too.
 pub(super) fn add_versions(task: &mut Task, store: &Store) {
-    if let Some(watched) = task.watched.as_mut().filter(|_| store.format() >= FORMAT_BY_VERSION) {
+    if let Some(watched) = task
+        .watched
+        .as_mut()
+        .filter(|_| store.format() >= FORMAT_BY_VERSION)
+    {
         let small = watched.iter().filter(|(_, digest)| is_digest(digest));
-        watched.extend(small.map(|(name, _)| (name.clone(), ALSO_BY_VERSION)).collect::<Vec<_>>());
+        watched.extend(
+            small
+                .map(|(name, _)| (name.clone(), ALSO_BY_VERSION))
+                .collect::<Vec<_>>(),
+        );
     }
 }
 
@@ -95,7 +121,11 @@ pub(super) fn versioned_keys(task: &Task) -> impl Iterator<Item = &[u8]> {
 }
 
 fn keys_with(task: &Task, mark: [u8; 20]) -> impl Iterator<Item = &[u8]> {
-    task.watched.iter().flatten().filter(move |(_, digest)| *digest == mark).map(|(name, _)| &name[..])
+    task.watched
+        .iter()
+        .flatten()
+        .filter(move |(_, digest)| *digest == mark)
+        .map(|(name, _)| &name[..])
 }
 
 /// Ends the comparison of large keys that have no new changes. Expiry is the only thing left to look for.
@@ -106,10 +136,15 @@ pub(super) fn check_expiry(task: &mut Task, store: &Store) {
 
 /// Ends the comparison by version with its result.
 pub(super) fn settle(task: &mut Task, is_unchanged: bool) {
-    let Some(watched) = &mut task.watched else { return };
+    let Some(watched) = &mut task.watched else {
+        return;
+    };
     let is_versioned = |digest: &[u8; 20]| [BY_VERSION, ALSO_BY_VERSION].contains(digest);
     watched.retain(|(_, digest)| !(is_unchanged && is_versioned(digest)));
-    watched.iter_mut().filter(|(_, digest)| is_versioned(digest)).for_each(|(_, digest)| *digest = CHANGED);
+    watched
+        .iter_mut()
+        .filter(|(_, digest)| is_versioned(digest))
+        .for_each(|(_, digest)| *digest = CHANGED);
 }
 
 /// The result of a search for changes.
@@ -151,5 +186,9 @@ fn search(
     }
     // The proposals of an elected home are not in the WAL yet.
     let proposed = draft::open_frames(cx.store).find_map(check);
-    proposed.or_else(|| checked.includes(&cx.store.version()).then_some(SearchResult::Nothing))
+    proposed.or_else(|| {
+        checked
+            .includes(&cx.store.version())
+            .then_some(SearchResult::Nothing)
+    })
 }

@@ -17,7 +17,12 @@ const ASK_EVERY: u64 = 1000;
 
 /// Folds the edits that no site can still precede, and writes the strings anew on which sites may differ.
 /// `others` includes the sites that are joining over links.
-pub(super) fn fold(others: &[NodeName], peers: &Peers, shared_log: Option<&SharedLog>, cx: &mut Cx<'_>) {
+pub(super) fn fold(
+    others: &[NodeName],
+    peers: &Peers,
+    shared_log: Option<&SharedLog>,
+    cx: &mut Cx<'_>,
+) {
     if !cx.store.keys.has_edits() || cx.replica.is_loading() || cx.replica.clock().is_unverified() {
         return;
     }
@@ -38,14 +43,20 @@ pub(super) fn fold_read_only(members: &[NodeName], asked: &mut SteadyTime, cx: &
     if !cx.store.keys.has_edits() || cx.replica.is_loading() {
         return;
     }
-    let old =
-        CommonProgress { version: cx.store.version(), time: cx.store.now().saturating_sub(MAX_CLOCK_SKEW) };
+    let old = CommonProgress {
+        version: cx.store.version(),
+        time: cx.store.now().saturating_sub(MAX_CLOCK_SKEW),
+    };
     let conflicts = fold_edits(cx.store, members, &CommonProgress::default(), &old, None);
 
     if cx.store.format() >= EDITS && cx.now.steady.since(*asked) >= ASK_EVERY {
         *asked = cx.now.steady;
         for (key, site) in conflicts.into_iter().take(MAX_REWRITTEN) {
-            let member = if members.contains(&site) { Some(site) } else { members.first().copied() };
+            let member = if members.contains(&site) {
+                Some(site)
+            } else {
+                members.first().copied()
+            };
             if let Some(member) = member {
                 cx.send(member, &Message::EditConflict(Bytes::new(&key)));
             }
@@ -54,7 +65,14 @@ pub(super) fn fold_read_only(members: &[NodeName], asked: &mut SteadyTime, cx: &
 }
 
 fn progress(sites: &[NodeName], peers: &Peers, store: &Store) -> CommonProgress {
-    let clocks = sites.iter().map(|name| peers.get(*name).map_or(0, Peer::time));
-    let time = clocks.chain(ChainReport::of(store).map(|report| report.time)).fold(store.now(), u64::min);
-    CommonProgress { version: peers.known_by_all(sites, store), time }
+    let clocks = sites
+        .iter()
+        .map(|name| peers.get(*name).map_or(0, Peer::time));
+    let time = clocks
+        .chain(ChainReport::of(store).map(|report| report.time))
+        .fold(store.now(), u64::min);
+    CommonProgress {
+        version: peers.known_by_all(sites, store),
+        time,
+    }
 }

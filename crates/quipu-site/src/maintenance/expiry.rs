@@ -29,7 +29,10 @@ pub(crate) fn expire(
         return false;
     }
     let mut others = members::others(store);
-    let hidden = others.iter().map(|name| peers.get(*name).map_or(0, Peer::time)).min();
+    let hidden = others
+        .iter()
+        .map(|name| peers.get(*name).map_or(0, Peer::time))
+        .min();
     let decided = ChainReport::of(store).map_or(u64::MAX, |report| report.time);
     let mut count = store.expire(
         0,
@@ -53,9 +56,18 @@ pub(crate) fn expire(
 pub(crate) fn announce_absence(peers: &mut Peers, shared_log: Option<&SharedLog>, cx: &mut Cx<'_>) {
     let absence = Absence::new(cx.store, peers, shared_log);
     if cx.store.format() >= EXTENDED_MESSAGES && !absence.since.is_empty() {
-        let members = absence.since.iter().map(|(name, since)| (name.as_str(), *since)).collect();
-        let message = Message::Absent { time: absence.until, members };
-        peers.reading(EXTENDED_MESSAGES).for_each(|name| cx.send(name, &message));
+        let members = absence
+            .since
+            .iter()
+            .map(|(name, since)| (name.as_str(), *since))
+            .collect();
+        let message = Message::Absent {
+            time: absence.until,
+            members,
+        };
+        peers
+            .reading(EXTENDED_MESSAGES)
+            .for_each(|name| cx.send(name, &message));
     }
 }
 
@@ -71,7 +83,9 @@ impl Absence {
     fn new(store: &Store, peers: &mut Peers, shared_log: Option<&SharedLog>) -> Self {
         let now = store.now();
         let started = peers.begin_absences(now);
-        let absent = members::others(store).into_iter().filter(|name| !peers.is_linked(*name));
+        let absent = members::others(store)
+            .into_iter()
+            .filter(|name| !peers.is_linked(*name));
         let since = |name| {
             let unlinked = peers.get(name).and_then(Peer::unlinked).unwrap_or(started);
             match shared_log {
@@ -82,14 +96,22 @@ impl Absence {
             }
         };
         let until = shared_log.map_or(now, |shared_log| shared_log.silent_until(now));
-        Self { since: absent.map(|name| (name, since(name))).collect(), until }
+        Self {
+            since: absent.map(|name| (name, since(name))).collect(),
+            until,
+        }
     }
 
     /// Returns the time since which these members can have received nothing from any site, and the time that
     /// all linked sites have reached. Returns `None` if no member is absent, or if one of them may be linked
     /// to another site. Format 4 does not tell.
     fn common(&self, store: &Store, peers: &Peers) -> Option<(u64, u64)> {
-        let mut since = self.since.values().copied().max().filter(|_| store.format() >= EXTENDED_MESSAGES)?;
+        let mut since = self
+            .since
+            .values()
+            .copied()
+            .max()
+            .filter(|_| store.format() >= EXTENDED_MESSAGES)?;
         let mut until = self.until;
         for (_, peer) in peers.linked() {
             let (time, theirs) = peer.absent();
@@ -99,7 +121,10 @@ impl Absence {
             }
         }
         // The clocks of the absent members are not known.
-        Some((since.saturating_add(MAX_CLOCK_SKEW), until.saturating_sub(MAX_CLOCK_SKEW)))
-            .filter(|(since, until)| since < until)
+        Some((
+            since.saturating_add(MAX_CLOCK_SKEW),
+            until.saturating_sub(MAX_CLOCK_SKEW),
+        ))
+        .filter(|(since, until)| since < until)
     }
 }

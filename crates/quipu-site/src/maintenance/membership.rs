@@ -30,9 +30,18 @@ impl Membership {
         others.clone_into(&mut self.others);
         let newest = cx.replica.settings().format;
         let reads = |name| peers.get_linked(name).map_or(OLDEST, Peer::reads);
-        self.outdated = peers.with_joining(others).filter(|name| reads(*name) < newest).collect();
+        self.outdated = peers
+            .with_joining(others)
+            .filter(|name| reads(*name) < newest)
+            .collect();
         if !cx.replica.is_loading() {
-            cx.store.write_format(self.outdated.iter().copied().map(reads).fold(newest, u8::min));
+            cx.store.write_format(
+                self.outdated
+                    .iter()
+                    .copied()
+                    .map(reads)
+                    .fold(newest, u8::min),
+            );
             self.has_set_modes =
                 self.has_set_modes || members::set_modes(cx.store, &cx.replica.settings().modes);
         }
@@ -45,17 +54,32 @@ impl Membership {
         }
         self.next_dial = cx.now.steady + cx.random(DIAL_EVERY);
         let members = members::addresses(cx.store);
-        let is_absent =
-            |name| name != cx.store.id().node && !peers.is_linked(name) && votes.get(name).is_none();
-        let absent = members.iter().filter(|(name, _)| is_absent(NodeName::new(name)));
-        let is_unknown =
-            |peer: &&String| !members.values().any(|address| address == *peer) && !votes.has_address(peer);
+        let is_absent = |name| {
+            name != cx.store.id().node && !peers.is_linked(name) && votes.get(name).is_none()
+        };
+        let absent = members
+            .iter()
+            .filter(|(name, _)| is_absent(NodeName::new(name)));
+        let is_unknown = |peer: &&String| {
+            !members.values().any(|address| address == *peer) && !votes.has_address(peer)
+        };
         let unknown = cx.replica.settings().peers.iter().filter(is_unknown);
-        cx.out.extend(absent.map(|(_, address)| address).chain(unknown).cloned().map(Effect::Dial));
+        cx.out.extend(
+            absent
+                .map(|(_, address)| address)
+                .chain(unknown)
+                .cloned()
+                .map(Effect::Dial),
+        );
         // A witness knows only the sites that it has met.
-        let witnesses = members::witnesses(cx.store).into_iter().filter(|name| votes.get(*name).is_none());
-        cx.out
-            .extend(witnesses.filter_map(|name| members::witness_address(cx.store, name)).map(Effect::Dial));
+        let witnesses = members::witnesses(cx.store)
+            .into_iter()
+            .filter(|name| votes.get(*name).is_none());
+        cx.out.extend(
+            witnesses
+                .filter_map(|name| members::witness_address(cx.store, name))
+                .map(Effect::Dial),
+        );
     }
 
     /// Makes the next [`Membership::dial`] ask for links, however recent the latest attempt is.

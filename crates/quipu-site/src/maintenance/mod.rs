@@ -27,7 +27,9 @@ pub(crate) fn trim_wal(limit: WalOffset, others: &[NodeName], peers: &mut Peers,
         let on_shared_log = members::on_shared_log(cx.store);
         on_links.retain(|name| !on_shared_log.contains(name));
     }
-    cx.out.push(Effect::DropWalBefore(limit.min(peers.needed(&on_links, cx.store))));
+    cx.out.push(Effect::DropWalBefore(
+        limit.min(peers.needed(&on_links, cx.store)),
+    ));
 }
 
 /// Drops the store's metadata that no member can need any more, and frees removed content that is left.
@@ -41,11 +43,16 @@ pub(crate) fn collect_garbage(
     // `FLUSHALL` can be one change if this site lacks nothing that a member may have forgotten. A site
     // without a disk may have nobody to ask, and a snapshot does not tell what the flush must leave.
     let is_in_sync = |name: &NodeName| peers.get_linked(*name).is_some_and(Peer::was_in_sync);
-    cx.store.recent.allow_flush(!cx.replica.uses_shared_log() && others.iter().all(is_in_sync));
+    cx.store
+        .recent
+        .allow_flush(!cx.replica.uses_shared_log() && others.iter().all(is_in_sync));
     if others.iter().all(|name| peers.get(*name).is_some()) {
         // A site can have flushed before it was forgotten, and return.
-        let has_change = |author, number| peers.versions().all(|version| version.of(author) >= number);
-        cx.store.recent.forget(has_change, peers.versions().next().is_none());
+        let has_change =
+            |author, number| peers.versions().all(|version| version.of(author) >= number);
+        cx.store
+            .recent
+            .forget(has_change, peers.versions().next().is_none());
     }
     drop(cx.store.keys.take_lazy_free());
     peers.collect_read_keys(cx.store);
@@ -56,13 +63,18 @@ pub(crate) fn collect_garbage(
     cx.store.expect_others(shared_log.is_some());
     cx.store.settle(&writers);
     if cx.store.keys.has_ids() && !cx.replica.clock().is_unverified() {
-        cx.store.forget_ids(others, &peers.known_by_all(others, cx.store));
+        cx.store
+            .forget_ids(others, &peers.known_by_all(others, cx.store));
     }
     edits::fold(&writers, peers, shared_log, cx);
 }
 
 /// Drops the metadata a read replica does not need. Its expired keys stay hidden until a member removes them.
-pub(crate) fn collect_read_only(members: &[NodeName], requests: &mut ValueRequests, cx: &mut Cx<'_>) {
+pub(crate) fn collect_read_only(
+    members: &[NodeName],
+    requests: &mut ValueRequests,
+    cx: &mut Cx<'_>,
+) {
     drop(cx.store.keys.take_read());
     drop(cx.store.keys.take_lazy_free());
     cx.store.settle(members);
@@ -90,7 +102,10 @@ mod tests {
         let mut expired_after = |version: &VersionVector, wall, time| {
             paris.at(wall).hear(tokyo, version, time);
             paris.step(Input::Tick);
-            (paris.store.keys.expired(0, wall).len(), paris.store.version())
+            (
+                paris.store.keys.expired(0, wall).len(),
+                paris.store.version(),
+            )
         };
         // Tokyo's clock has passed the expiry, but a client there could still prolong it.
         let (expired, version) = expired_after(&VersionVector::default(), 5000, 5000);
@@ -132,7 +147,14 @@ mod tests {
             paris.at(20_000).call("SET k v EX 5");
             paris.step(Input::Tick);
             let members = since.map(|since| ("oslo", since)).into_iter().collect();
-            paris.at(60_000).receive("tokyo", &[Message::Absent { time: 60_000, members }.encode()]);
+            paris.at(60_000).receive(
+                "tokyo",
+                &[Message::Absent {
+                    time: 60_000,
+                    members,
+                }
+                .encode()],
+            );
             paris.hear(tokyo, &paris.store.version(), 60_000);
             paris.step(Input::Tick);
             assert_eq!(paris.store.keys.expiring() > 0, is_kept, "{since:?}");
@@ -140,7 +162,8 @@ mod tests {
     }
 
     #[test]
-    fn a_site_merges_its_edits_from_the_first_link_of_a_new_site_until_that_can_no_longer_be_joining() {
+    fn a_site_merges_its_edits_from_the_first_link_of_a_new_site_until_that_can_no_longer_be_joining()
+     {
         let mut paris = Host::new("paris");
         paris.store.write_format(FORMAT);
         paris.at(1000).step(Input::Tick);

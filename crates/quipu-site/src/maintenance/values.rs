@@ -46,17 +46,27 @@ impl ValueRequests {
         let now = cx.now.steady;
         let missing = cx.store.missing();
         // Two sites that go on patching the same key could otherwise exchange its value all the time.
-        let is_missing = |key: &Vec<u8>| missing.binary_search_by(|(missing, _)| missing.cmp(key)).is_ok();
+        let is_missing = |key: &Vec<u8>| {
+            missing
+                .binary_search_by(|(missing, _)| missing.cmp(key))
+                .is_ok()
+        };
         self.keys.retain(|key, asked| {
             if !is_missing(key) {
-                *asked = Asked { since: now, complete: now, ..*asked };
+                *asked = Asked {
+                    since: now,
+                    complete: now,
+                    ..*asked
+                };
             }
             asked.next > now || is_missing(key)
         });
         let members = (!missing.is_empty()).then(|| members::names(cx.store));
         // A value can only count as lost while all members are linked.
-        let members =
-            members.filter(|all| all.iter().all(|name| *name == cx.name() || peers.is_linked(*name)));
+        let members = members.filter(|all| {
+            all.iter()
+                .all(|name| *name == cx.name() || peers.is_linked(*name))
+        });
         let mut count = 0;
         for (key, author) in missing {
             let asked = self.keys.entry(key.clone()).or_insert(Asked {
@@ -68,7 +78,11 @@ impl ValueRequests {
                 None => asked.complete = now,
                 Some(members) if now.since(asked.complete) >= LOST => {
                     // One site settles the value for all: the author's, or the first if that was forgotten.
-                    let judge = if members.contains(&author) { Some(&author) } else { members.first() };
+                    let judge = if members.contains(&author) {
+                        Some(&author)
+                    } else {
+                        members.first()
+                    };
                     if judge == Some(&cx.name()) {
                         cx.store.give_up(&key);
                     }
@@ -81,11 +95,14 @@ impl ValueRequests {
             count += 1;
             asked.next = now + AGAIN;
             let is_late = now.since(asked.since) >= AUTHOR_ONLY;
-            let linked =
-                peers.linked_names().filter(|name| *name == author || is_late || !peers.is_linked(author));
+            let linked = peers
+                .linked_names()
+                .filter(|name| *name == author || is_late || !peers.is_linked(author));
             // Usually the author of the other change lacks the value as well, and asks first.
             let unlinked = (cx.replica.only_reads() && is_late).then_some(author);
-            linked.chain(unlinked).for_each(|name| cx.send(name, &Message::MissingValue(Bytes::new(&key))));
+            linked
+                .chain(unlinked)
+                .for_each(|name| cx.send(name, &Message::MissingValue(Bytes::new(&key))));
         }
     }
 }
@@ -116,9 +133,15 @@ mod tests {
     #[test]
     fn a_site_that_only_reads_asks_the_author_if_no_member_has_done_so() {
         let mut reader = lacking("tokyo", ON_SHARED_LOG);
-        let request = Effect::Send("paris".into(), Message::MissingValue(Bytes::new(b"k")).encode().into());
+        let request = Effect::Send(
+            "paris".into(),
+            Message::MissingValue(Bytes::new(b"k")).encode().into(),
+        );
         let asks = |time| reader.at(time).step(Input::Tick).contains(&request);
-        assert_eq!([0, AUTHOR_ONLY - AGAIN, AUTHOR_ONLY].map(asks), [false, false, true]);
+        assert_eq!(
+            [0, AUTHOR_ONLY - AGAIN, AUTHOR_ONLY].map(asks),
+            [false, false, true]
+        );
     }
 
     #[test]

@@ -71,7 +71,8 @@ pub enum Effect {
 pub const IN_SYNC: &str = "in sync";
 
 /// The state of a link that is in sync, but whose other site has a wrong host clock.
-pub const CLOCKS_DIFFER: &str = "in sync, but the clocks of the two sites differ by more than 10 seconds";
+pub const CLOCKS_DIFFER: &str =
+    "in sync, but the clocks of the two sites differ by more than 10 seconds";
 
 /// The end of a request.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -95,12 +96,18 @@ pub struct Reason {
 
 impl Reason {
     pub(crate) fn local(text: impl Into<String>) -> Self {
-        Self { text: text.into(), is_for_both: false }
+        Self {
+            text: text.into(),
+            is_for_both: false,
+        }
     }
 
     /// Creates a reason that both operators must know.
     pub(crate) fn for_both(text: impl Into<String>) -> Self {
-        Self { text: text.into(), is_for_both: true }
+        Self {
+            text: text.into(),
+            is_for_both: true,
+        }
     }
 
     /// Creates the reason for a message that cannot be decoded, whatever the error.

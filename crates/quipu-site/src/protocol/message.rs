@@ -256,7 +256,9 @@ impl<'a> Message<'a> {
     /// Encodes the message.
     pub fn encode(&self) -> Vec<u8> {
         let content = match self {
-            Self::Frame(bytes) | Self::SnapshotHead(bytes) | Self::SnapshotChunk(bytes) => bytes.len(),
+            Self::Frame(bytes) | Self::SnapshotHead(bytes) | Self::SnapshotChunk(bytes) => {
+                bytes.len()
+            }
             Self::Published { channel, payload } | Self::ShardPublished { channel, payload } => {
                 channel.len() + payload.len()
             }
@@ -330,8 +332,8 @@ impl Hello {
 
     /// Encodes the message.
     pub fn encode(&self) -> Vec<u8> {
-        let mut bytes =
-            postcard::to_extend(self, vec![Self::BEGIN]).expect("a hello has no part that cannot be encoded");
+        let mut bytes = postcard::to_extend(self, vec![Self::BEGIN])
+            .expect("a hello has no part that cannot be encoded");
         bytes.extend([self.formats.0, self.formats.1]);
         bytes.extend(self.directory.to_le_bytes());
         if self.founding != 0 || self.role != Role::Voter {
@@ -356,9 +358,13 @@ impl Hello {
         let (mut hello, rest) = postcard::take_from_bytes::<Self>(rest).map_err(malformed)?;
         if let [oldest, newest, ref rest @ ..] = *rest {
             hello.formats = (oldest, newest);
-            hello.directory = rest.first_chunk().map_or(0, |directory| u64::from_le_bytes(*directory));
-            hello.founding =
-                rest.get(8..).and_then(<[u8]>::first_chunk).map_or(0, |list| u32::from_le_bytes(*list));
+            hello.directory = rest
+                .first_chunk()
+                .map_or(0, |directory| u64::from_le_bytes(*directory));
+            hello.founding = rest
+                .get(8..)
+                .and_then(<[u8]>::first_chunk)
+                .map_or(0, |list| u32::from_le_bytes(*list));
             hello.role = match rest.get(12) {
                 None | Some(0) => Role::Voter,
                 Some(2) => Role::Witness,
@@ -395,26 +401,61 @@ mod tests {
             sent: SteadyTime::ZERO,
             arrived: SteadyTime::ZERO,
         };
-        let requests = Message::Requests { incarnation, version: bytes, before: 0, requests: Vec::new() };
+        let requests = Message::Requests {
+            incarnation,
+            version: bytes,
+            before: 0,
+            requests: Vec::new(),
+        };
         for (message, class) in [
             (heartbeat, Class::Heartbeat),
-            (Message::Clock(postcard::from_bytes(&[0; 64]).unwrap()), Class::Heartbeat),
+            (
+                Message::Clock(postcard::from_bytes(&[0; 64]).unwrap()),
+                Class::Heartbeat,
+            ),
             (Message::Diverged(Divergence::default()), Class::Heartbeat),
             (Message::Frame(bytes), Class::Data),
             (Message::SnapshotHead(bytes), Class::Data),
             (Message::SnapshotChunk(bytes), Class::Data),
             (Message::SnapshotEnd(bytes), Class::Data),
-            (Message::Published { channel: bytes, payload: bytes }, Class::PubSub),
-            (Message::ShardPublished { channel: bytes, payload: bytes }, Class::PubSub),
-            (Message::Subscriptions { counts: Vec::new(), barrier: None }, Class::Request),
+            (
+                Message::Published {
+                    channel: bytes,
+                    payload: bytes,
+                },
+                Class::PubSub,
+            ),
+            (
+                Message::ShardPublished {
+                    channel: bytes,
+                    payload: bytes,
+                },
+                Class::PubSub,
+            ),
+            (
+                Message::Subscriptions {
+                    counts: Vec::new(),
+                    barrier: None,
+                },
+                Class::Request,
+            ),
             (Message::MissingValue(bytes), Class::Request),
             (Message::EditConflict(bytes), Class::Request),
-            (Message::Absent { time: 0, members: Vec::new() }, Class::Request),
+            (
+                Message::Absent {
+                    time: 0,
+                    members: Vec::new(),
+                },
+                Class::Request,
+            ),
             (requests, Class::Request),
         ] {
             let encoded = message.encode();
             assert_eq!(Class::of(&encoded), class);
-            assert_eq!(Message::is_frame(&encoded), matches!(message, Message::Frame(_)));
+            assert_eq!(
+                Message::is_frame(&encoded),
+                matches!(message, Message::Frame(_))
+            );
             let is_periodic = matches!(
                 message,
                 Message::MissingValue(_) | Message::Absent { .. } | Message::EditConflict(_)
@@ -426,16 +467,33 @@ mod tests {
     #[test]
     fn ropes_have_the_encoding_of_their_bytes() {
         let rope = Rope::from(vec![7; 300]);
-        assert_eq!(*Message::encode_frame(&rope), Message::Frame(Bytes::new(&rope)).encode());
-        assert_eq!(*Message::encode_chunk(&rope), Message::SnapshotChunk(Bytes::new(&rope)).encode());
+        assert_eq!(
+            *Message::encode_frame(&rope),
+            Message::Frame(Bytes::new(&rope)).encode()
+        );
+        assert_eq!(
+            *Message::encode_chunk(&rope),
+            Message::SnapshotChunk(Bytes::new(&rope)).encode()
+        );
     }
 
     #[test]
     fn formats_follow_what_the_first_release_reads() {
-        let hello = Hello { formats: (4, 9), directory: 7, ..Host::new("paris").hello(2, Vec::new()) };
+        let hello = Hello {
+            formats: (4, 9),
+            directory: 7,
+            ..Host::new("paris").hello(2, Vec::new())
+        };
         let bytes = hello.encode();
         assert_eq!(Hello::decode(&bytes), Ok(hello.clone()));
         let old = Hello::decode(&bytes[..bytes.len() - 10]);
-        assert_eq!(old, Ok(Hello { formats: (4, 4), directory: 0, ..hello }));
+        assert_eq!(
+            old,
+            Ok(Hello {
+                formats: (4, 4),
+                directory: 0,
+                ..hello
+            })
+        );
     }
 }

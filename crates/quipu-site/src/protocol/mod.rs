@@ -15,8 +15,8 @@ mod time;
 mod topic;
 
 pub use event::{
-    CLOCKS_DIFFER, Effect, EngineReply, EngineRequest, IN_SYNC, Input, Outcome, Reason, SnapshotStep,
-    StoredMessage,
+    CLOCKS_DIFFER, Effect, EngineReply, EngineRequest, IN_SYNC, Input, Outcome, Reason,
+    SnapshotStep, StoredMessage,
 };
 pub(crate) use message::{BARRIERS, EXTENDED_MESSAGES};
 pub use message::{Class, Divergence, Envelope, Hello, Message, Role};

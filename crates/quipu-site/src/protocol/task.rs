@@ -27,13 +27,14 @@ pub struct Task {
 
 impl Task {
     /// The error for a task for which a site has no [room](crate::Site::has_room_for).
-    pub const NO_ROOM: &str =
-        "OOM too many bytes of commands wait for their home or for an element: the command has not run";
+    pub const NO_ROOM: &str = "OOM too many bytes of commands wait for their home or for an element: the command has not run";
 
     /// Returns the keys for whose elements the task waits.
     pub fn sources(&self) -> Vec<&[u8]> {
         let args = self.arguments();
-        self.waits().map(|command| command.sources(&args).map(|at| args[at]).collect()).unwrap_or_default()
+        self.waits()
+            .map(|command| command.sources(&args).map(|at| args[at]).collect())
+            .unwrap_or_default()
     }
 
     /// Asks the home for the [undeclared reads](crate::Site::undeclared_reads) of the scripts. No command may follow.
@@ -59,7 +60,13 @@ impl Task {
 
     /// Returns the weakest mode in which the task runs at the home, if it is a command that waits.
     pub(crate) fn waits_from(&self) -> Option<Mode> {
-        self.waits().map(|command| if command.has_home() { Mode::Decisions } else { Mode::Strong })
+        self.waits().map(|command| {
+            if command.has_home() {
+                Mode::Decisions
+            } else {
+                Mode::Strong
+            }
+        })
     }
 
     /// Returns the number of units that the only command takes from a stock.
@@ -70,7 +77,8 @@ impl Task {
     /// Returns true if the task may take something. A transaction of several commands may also have used it.
     pub(crate) fn can_put_back(&self) -> bool {
         let takes = |args: &Vec<ByteBuf>| {
-            CommandSpec::find(args).is_some_and(|command| command.hands_out(&arg_slices(&args[1..])))
+            CommandSpec::find(args)
+                .is_some_and(|command| command.hands_out(&arg_slices(&args[1..])))
         };
         (self.watched.is_none() || self.commands.len() == 1)
             && (self.units().is_some() || self.commands.iter().any(takes))
@@ -78,19 +86,32 @@ impl Task {
 
     /// Returns the arguments of the only command, without its name.
     pub(crate) fn arguments(&self) -> Vec<&[u8]> {
-        self.commands.first().map(|args| arg_slices(&args[1..])).unwrap_or_default()
+        self.commands
+            .first()
+            .map(|args| arg_slices(&args[1..]))
+            .unwrap_or_default()
     }
 
     /// Returns the approximate memory of the task, in bytes.
     pub(crate) fn size(&self) -> usize {
-        let args = self.commands.iter().flatten().chain(self.watched.iter().flatten().map(|(name, _)| name));
-        size_of::<Self>() + self.key.len() + args.map(|arg| size_of::<ByteBuf>() + arg.len()).sum::<usize>()
+        let args = self
+            .commands
+            .iter()
+            .flatten()
+            .chain(self.watched.iter().flatten().map(|(name, _)| name));
+        size_of::<Self>()
+            + self.key.len()
+            + args
+                .map(|arg| size_of::<ByteBuf>() + arg.len())
+                .sum::<usize>()
     }
 
     fn can_wait(&self) -> Option<&'static CommandSpec> {
         #[cfg(test)]
         crate::testing::count_work();
-        let [args] = &self.commands[..] else { return None };
+        let [args] = &self.commands[..] else {
+            return None;
+        };
         CommandSpec::find(args).filter(|command| command.can_wait() && self.watched.is_none())
     }
 }

@@ -36,25 +36,39 @@ pub struct Publication<'a> {
 impl<'a> Publication<'a> {
     /// Returns a message on an ordinary channel.
     pub const fn new(channel: &'a [u8], payload: &'a [u8]) -> Self {
-        Self { kind: TopicKind::Channel, channel, payload }
+        Self {
+            kind: TopicKind::Channel,
+            channel,
+            payload,
+        }
     }
 
     /// Returns the message of a valid call of `PUBLISH` or `SPUBLISH`.
     pub fn of_call(call: &[&'a [u8]]) -> Option<Self> {
-        let [_, channel, payload] = *call else { return None };
+        let [_, channel, payload] = *call else {
+            return None;
+        };
         if SPUBLISH.is_called_by(call) {
-            return Some(Self { kind: TopicKind::ShardChannel, channel, payload });
+            return Some(Self {
+                kind: TopicKind::ShardChannel,
+                channel,
+                payload,
+            });
         }
-        PUBLISH.is_called_by(call).then_some(Self::new(channel, payload))
+        PUBLISH
+            .is_called_by(call)
+            .then_some(Self::new(channel, payload))
     }
 
     /// Decodes a [`Message::Published`] or a [`Message::ShardPublished`].
     pub fn decode(message: &'a [u8]) -> Option<Self> {
         match Message::decode(message)? {
             Message::Published { channel, payload } => Some(Self::new(channel, payload)),
-            Message::ShardPublished { channel, payload } => {
-                Some(Self { kind: TopicKind::ShardChannel, channel, payload })
-            }
+            Message::ShardPublished { channel, payload } => Some(Self {
+                kind: TopicKind::ShardChannel,
+                channel,
+                payload,
+            }),
             _ => None,
         }
     }
@@ -64,7 +78,9 @@ impl<'a> Publication<'a> {
         let (channel, payload) = (Bytes::new(self.channel), Bytes::new(self.payload));
         match self.kind {
             TopicKind::ShardChannel => Message::ShardPublished { channel, payload }.encode(),
-            TopicKind::Channel | TopicKind::Pattern => Message::Published { channel, payload }.encode(),
+            TopicKind::Channel | TopicKind::Pattern => {
+                Message::Published { channel, payload }.encode()
+            }
         }
     }
 }

@@ -57,7 +57,9 @@ impl CausalBuffer {
     /// frames for the WAL, or none if some are missing.
     pub(super) fn free(&mut self, store: &mut Store, unseen: Vec<Frame>) -> Vec<Frame> {
         let mut learned = Vec::new();
-        let frames = self.stuck.and_then(|incarnation| self.early.get_mut(&incarnation));
+        let frames = self
+            .stuck
+            .and_then(|incarnation| self.early.get_mut(&incarnation));
         if let Some(mut stuck) = frames.and_then(BTreeMap::first_entry)
             && store.receive_flush(&stuck.get_mut().bytes, unseen) == Ok(Receipt::Applied)
         {
@@ -102,7 +104,12 @@ impl CausalBuffer {
     }
 
     /// Applies a frame and adds it to `learned`, after earlier own changes. Returns true if it has to wait.
-    fn add(&mut self, store: &mut Store, frame: Frame, learned: &mut Vec<Frame>) -> Result<bool, FrameError> {
+    fn add(
+        &mut self,
+        store: &mut Store,
+        frame: Frame,
+        learned: &mut Vec<Frame>,
+    ) -> Result<bool, FrameError> {
         match store.receive(&frame.bytes)? {
             Receipt::Known => return Ok(false),
             Receipt::Applied => {
@@ -113,7 +120,10 @@ impl CausalBuffer {
             Receipt::Forgotten => self.stuck = Some(frame.incarnation),
             Receipt::Early => {}
         }
-        self.early.entry(frame.incarnation).or_default().insert(frame.first, frame);
+        self.early
+            .entry(frame.incarnation)
+            .or_default()
+            .insert(frame.first, frame);
         Ok(true)
     }
 }
@@ -137,7 +147,10 @@ mod tests {
         let mut buffer = CausalBuffer::default();
         let learned = |bytes| buffer.receive(&mut oslo, bytes).unwrap().len();
         // The second site's frames all wait for frames of the first one.
-        assert_eq!(sent.into_iter().rev().flatten().map(learned).sum::<usize>(), 20_000);
+        assert_eq!(
+            sent.into_iter().rev().flatten().map(learned).sum::<usize>(),
+            20_000
+        );
         assert!(buffer.is_empty());
     }
 }

@@ -17,7 +17,10 @@ pub(crate) struct Confirmed {
 impl Confirmed {
     /// Creates the state of a site that has read this version from its directory.
     pub(super) const fn new(version: VersionVector) -> Self {
-        Self { version, next: None }
+        Self {
+            version,
+            next: None,
+        }
     }
 
     /// Returns a heartbeat's version. Own changes always count: others need them before removing expired
@@ -52,7 +55,9 @@ mod tests {
     fn reported(host: &mut Host) -> VersionVector {
         let messages = host.send("tokyo", 0);
         let first = Message::decode(&messages[0]);
-        let Some(Message::Heartbeat { version, .. }) = first else { panic!("no heartbeat") };
+        let Some(Message::Heartbeat { version, .. }) = first else {
+            panic!("no heartbeat")
+        };
         quipu_crdt::wire::decode(version).unwrap()
     }
 
@@ -65,7 +70,10 @@ mod tests {
         paris.learn(write(&mut tokyo.store, "INCR n"));
         let first = tokyo.store.version().of(other);
         let early = reported(&mut paris);
-        assert_eq!((early.of(me), early.of(other)), (paris.store.version().of(me), 0));
+        assert_eq!(
+            (early.of(me), early.of(other)),
+            (paris.store.version().of(me), 0)
+        );
         assert!(paris.has_unconfirmed());
         paris.wal.written = Some(paris.wal.end());
         paris.learn(write(&mut tokyo.store, "INCR n"));

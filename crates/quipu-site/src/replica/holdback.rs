@@ -36,8 +36,16 @@ impl Holdback {
 
     /// Returns the position up to which others may have this site's own frames.
     pub(super) fn sendable(&mut self, wal: &dyn Wal) -> WalOffset {
-        let results = if self.has_unwritten_results(wal) { wal.durable() } else { wal.end() };
-        let escrow = if self.has_unsynced_escrow(wal) { wal.synced() } else { wal.end() };
+        let results = if self.has_unwritten_results(wal) {
+            wal.durable()
+        } else {
+            wal.end()
+        };
+        let escrow = if self.has_unsynced_escrow(wal) {
+            wal.synced()
+        } else {
+            wal.end()
+        };
         self.has_withheld |= results.min(escrow) < wal.end();
         results.min(escrow)
     }

@@ -14,26 +14,41 @@ const WITNESS: &[u8] = b"\0witness:";
 
 pub(crate) fn addresses(store: &Store) -> BTreeMap<String, String> {
     let text = |bytes: &[u8]| String::from_utf8_lossy(bytes).into_owned();
-    let pairs = store.reserved_pairs().map(|(name, address)| (text(name), text(&address)));
-    pairs.filter(|(name, _)| !name.is_empty() && !name.starts_with('\0')).collect()
+    let pairs = store
+        .reserved_pairs()
+        .map(|(name, address)| (text(name), text(&address)));
+    pairs
+        .filter(|(name, _)| !name.is_empty() && !name.starts_with('\0'))
+        .collect()
 }
 
 pub(crate) fn names(store: &Store) -> Vec<NodeName> {
-    addresses(store).keys().map(|name| NodeName::new(name)).collect()
+    addresses(store)
+        .keys()
+        .map(|name| NodeName::new(name))
+        .collect()
 }
 
 pub(crate) fn others(store: &Store) -> Vec<NodeName> {
-    names(store).into_iter().filter(|name| *name != store.id().node).collect()
+    names(store)
+        .into_iter()
+        .filter(|name| *name != store.id().node)
+        .collect()
 }
 
 pub(crate) fn on_shared_log(store: &Store) -> Vec<NodeName> {
-    let members = addresses(store).into_iter().filter(|(_, address)| address.starts_with(ON_SHARED_LOG));
+    let members = addresses(store)
+        .into_iter()
+        .filter(|(_, address)| address.starts_with(ON_SHARED_LOG));
     members.map(|(name, _)| NodeName::new(&name)).collect()
 }
 
 /// Returns the cluster's number, or 0 if the site has not joined one.
 pub(crate) fn cluster(store: &Store) -> u64 {
-    store.reserved_field(b"").and_then(|number| String::from_utf8_lossy(&number).parse().ok()).unwrap_or(0)
+    store
+        .reserved_field(b"")
+        .and_then(|number| String::from_utf8_lossy(&number).parse().ok())
+        .unwrap_or(0)
 }
 
 /// Founds a cluster. This site becomes its home, unless its format is that of a release without homes.
@@ -53,7 +68,9 @@ pub(crate) fn found(store: &mut Store, number: u64, settings: &Settings) {
 /// Returns the witnesses that have linked to a member, and were not forgotten since.
 pub(crate) fn witnesses(store: &Store) -> Vec<NodeName> {
     let fields = store.reserved_fields(WITNESS).into_iter();
-    fields.map(|(field, _)| NodeName::new(&String::from_utf8_lossy(&field[WITNESS.len()..]))).collect()
+    fields
+        .map(|(field, _)| NodeName::new(&String::from_utf8_lossy(&field[WITNESS.len()..])))
+        .collect()
 }
 
 /// Returns the address at which a witness has linked last.
@@ -76,7 +93,10 @@ pub(crate) fn set_witness(store: &mut Store, name: NodeName, address: Option<&st
 /// Binds a witness to the cluster of a site, and notes that site's address for dialling.
 pub(crate) fn note_site_of_witness(store: &mut Store, site: &Hello) {
     let name = NodeName::new(&site.site);
-    for (field, value) in [("", &site.cluster.to_string()), (name.as_str(), &site.address)] {
+    for (field, value) in [
+        ("", &site.cluster.to_string()),
+        (name.as_str(), &site.address),
+    ] {
         if store.reserved_field(field.as_bytes()).as_deref() != Some(value.as_bytes()) {
             store.write_reserved(field.as_bytes(), value.as_bytes());
         }
@@ -123,11 +143,20 @@ fn take_homes_of(store: &mut Store, name: &str) {
 
 /// Returns the prefixes of the keys whose home a site is.
 pub(crate) fn prefixes_of(store: &Store, site: &str) -> Vec<Vec<u8>> {
-    store.homes.all().iter().filter(|(_, home)| home.site == site).map(|(prefix, _)| prefix.clone()).collect()
+    store
+        .homes
+        .all()
+        .iter()
+        .filter(|(_, home)| home.site == site)
+        .map(|(prefix, _)| prefix.clone())
+        .collect()
 }
 
 pub(super) fn has_address(store: &Store, address: &str) -> bool {
-    store.reserved_field(store.id().node.as_str().as_bytes()).as_deref() == Some(address.as_bytes())
+    store
+        .reserved_field(store.id().node.as_str().as_bytes())
+        .as_deref()
+        == Some(address.as_bytes())
 }
 
 pub(crate) fn set_address(store: &mut Store, address: &str) {

@@ -59,7 +59,12 @@ pub(crate) struct Replica {
 
 impl Replica {
     /// Creates the state for a store read from disk. One without a cluster founds one, or waits for data.
-    pub(crate) fn new(store: &mut Store, buffer: CausalBuffer, settings: Settings, seed: u64) -> Self {
+    pub(crate) fn new(
+        store: &mut Store,
+        buffer: CausalBuffer,
+        settings: Settings,
+        seed: u64,
+    ) -> Self {
         let mut replica = Self {
             rng: fastrand::Rng::with_seed(seed),
             clock: Clock::default(),
@@ -112,7 +117,10 @@ impl Replica {
 
     /// Returns true if the site should ask a peer with this version for a snapshot now, for a stuck frame.
     pub(crate) fn requests_snapshot(&mut self, theirs: &VersionVector, now: Now) -> bool {
-        let is_helpful = self.buffer.stuck().is_some_and(|flush| theirs.of(flush.incarnation) >= flush.last);
+        let is_helpful = self
+            .buffer
+            .stuck()
+            .is_some_and(|flush| theirs.of(flush.incarnation) >= flush.last);
         let is_due = is_helpful && now.steady >= self.next_request;
         if is_due {
             self.next_request = now.steady + STUCK_INTERVAL;
@@ -145,7 +153,8 @@ impl Replica {
     /// Returns the reason for which a command is refused. `grows` is true if it can need more memory.
     #[inline]
     pub(crate) fn refusal(&self, grows: bool) -> Option<Refusal> {
-        self.refusal.filter(|refusal| *refusal == Refusal::Loading || grows)
+        self.refusal
+            .filter(|refusal| *refusal == Refusal::Loading || grows)
     }
 
     #[inline]
@@ -268,7 +277,10 @@ impl Cx<'_> {
 
     /// Returns a new incarnation of this site and a seed, for the store that a snapshot fills.
     pub(crate) fn new_incarnation(&mut self) -> (ReplicaId, u64) {
-        (ReplicaId::new(self.name(), self.random(..)), self.random(..))
+        (
+            ReplicaId::new(self.name(), self.random(..)),
+            self.random(..),
+        )
     }
 
     /// Applies the whole WAL to another store. Returns the frames that are too early for it.
@@ -276,12 +288,19 @@ impl Cx<'_> {
         self.commit();
         let mut buffer = CausalBuffer::default();
         // The WAL holds only valid frames.
-        wal::scan(self.wal, WalOffset::ZERO, |frame| _ = buffer.replay(store, frame.bytes.clone()));
+        wal::scan(self.wal, WalOffset::ZERO, |frame| {
+            _ = buffer.replay(store, frame.bytes.clone())
+        });
         buffer
     }
 
     /// Replaces the store. Clients are refused until its content has reached the version `target`.
-    pub(crate) fn replace_store(&mut self, mut store: Store, buffer: CausalBuffer, target: VersionVector) {
+    pub(crate) fn replace_store(
+        &mut self,
+        mut store: Store,
+        buffer: CausalBuffer,
+        target: VersionVector,
+    ) {
         debug!(incarnation = %store.id(), "a snapshot replaces the content");
         store.take_place_of(self.store);
         *self.store = store;
@@ -316,7 +335,10 @@ impl Cx<'_> {
         for frame in frames {
             // A start replays the WAL, and peers are sent it in order, so it must have only applied frames.
             let last = (frame.incarnation, frame.last);
-            assert!(self.store.knows_change(last), "{last:?} is logged, but not applied");
+            assert!(
+                self.store.knows_change(last),
+                "{last:?} is logged, but not applied"
+            );
             self.wal.append(frame, self.now.steady);
         }
     }
@@ -338,10 +360,13 @@ mod tests {
         // Nothing is remembered in memory.
         tokyo.store.recent.limit(0);
         tokyo.cx().commit();
-        let frames = ["SET k v", "FLUSHALL", "SET k v", "FLUSHALL"].map(|line| write(&mut paris.store, line));
+        let frames = ["SET k v", "FLUSHALL", "SET k v", "FLUSHALL"]
+            .map(|line| write(&mut paris.store, line));
         tokyo.learn(frames.into_iter().flatten().rev());
         assert!(tokyo.replica.buffer.is_empty());
-        assert!(tokyo.store.has(b"tokyo0") && !tokyo.store.has(b"paris0") && !tokyo.store.has(b"k"));
+        assert!(
+            tokyo.store.has(b"tokyo0") && !tokyo.store.has(b"paris0") && !tokyo.store.has(b"k")
+        );
     }
 
     #[test]
@@ -350,7 +375,11 @@ mod tests {
         paris.step(crate::Input::Tick);
         let members = paris.members();
         paris.call("SWAPDB 0 1");
-        assert!(paris.store.has(&paris.store.database(1).unwrap().name_of(b"paris0")));
+        assert!(
+            paris
+                .store
+                .has(&paris.store.database(1).unwrap().name_of(b"paris0"))
+        );
         assert_eq!((paris.store.keys_in(1).0, paris.members()), (20, members));
     }
 }

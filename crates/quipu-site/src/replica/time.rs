@@ -20,7 +20,8 @@ impl Replica {
     #[cold]
     pub(crate) fn start_clock(&mut self, store: &Store, now: Now) {
         let voters = self.voters(members::others(store).len());
-        self.clock.start(now, voters, WallTime(store.latest_write()), self.is_new());
+        self.clock
+            .start(now, voters, WallTime(store.latest_write()), self.is_new());
     }
 
     #[inline]
@@ -30,7 +31,10 @@ impl Replica {
 
     /// Notes the number of other members. Returns true if clients now wait for their clocks.
     pub(crate) fn tick_clock(&mut self, members: usize) -> (bool, Option<Due>) {
-        (self.clock.set_members(self.voters(members)), self.clock.tick(self.is_new()))
+        (
+            self.clock.set_members(self.voters(members)),
+            self.clock.tick(self.is_new()),
+        )
     }
 
     /// Returns the reading to send to a linked site, if one is due.
@@ -55,12 +59,23 @@ impl Replica {
     }
 
     /// Chooses the site's time, and sets the store's clock if that has jumped or is verified now.
-    pub(crate) fn decide_time(&mut self, store: &mut Store, due: Due, has_links: bool) -> TimeChange {
+    pub(crate) fn decide_time(
+        &mut self,
+        store: &mut Store,
+        due: Due,
+        has_links: bool,
+    ) -> TimeChange {
         let was_unverified = self.clock.is_unverified();
         if was_unverified {
-            self.clock.verify(self.is_loading(), members::others(store).is_empty(), has_links);
+            self.clock.verify(
+                self.is_loading(),
+                members::others(store).is_empty(),
+                has_links,
+            );
         }
-        let Some((WallTime(now), has_jumped)) = self.clock.decide(due) else { return TimeChange::default() };
+        let Some((WallTime(now), has_jumped)) = self.clock.decide(due) else {
+            return TimeChange::default();
+        };
         let is_ahead = store.now() > now.saturating_add(MAX_CLOCK_SKEW);
         if is_ahead {
             store.set_time_back(now);
@@ -72,7 +87,10 @@ impl Replica {
         if was_unverified {
             self.register(store);
         }
-        TimeChange { needs_snapshot: is_ahead && !self.is_loading(), has_jumped }
+        TimeChange {
+            needs_snapshot: is_ahead && !self.is_loading(),
+            has_jumped,
+        }
     }
 
     #[inline]

@@ -41,12 +41,18 @@ struct RemoteAudience {
 impl Audience {
     /// Notes that this site has one subscriber of a topic more, or one less.
     pub fn note(&mut self, kind: TopicKind, name: &[u8], has_grown: bool) {
-        let number = self.here.of(kind, name).saturating_add_signed(if has_grown { 1 } else { -1 });
+        let number = self
+            .here
+            .of(kind, name)
+            .saturating_add_signed(if has_grown { 1 } else { -1 });
         self.here.set(kind, name, number);
         for site in self.sites.values_mut().filter(|site| site.knows(kind)) {
             // Short subscriptions leave nothing behind, so a slow link holds no more names than both sites know.
             let topic = (kind, name.to_vec());
-            let is_unknown = site.unsent.remove(&topic).unwrap_or(has_grown && number == 1);
+            let is_unknown = site
+                .unsent
+                .remove(&topic)
+                .unwrap_or(has_grown && number == 1);
             if number > 0 || !is_unknown {
                 site.unsent.insert(topic, is_unknown);
             }
@@ -56,7 +62,10 @@ impl Audience {
     /// Asks a site to confirm that it counts this site's present subscribers. Returns the number of this
     /// barrier, or `None` without a link. A confirmation also stands for all lower numbers.
     pub fn add_barrier(&mut self, site: NodeName) -> Option<u64> {
-        let site = self.sites.get_mut(&site).filter(|site| site.format >= Some(BARRIERS))?;
+        let site = self
+            .sites
+            .get_mut(&site)
+            .filter(|site| site.format >= Some(BARRIERS))?;
         self.last_barrier += 1;
         site.unsent_barrier = Some(self.last_barrier);
         site.unsent_barrier
@@ -69,29 +78,42 @@ impl Audience {
 
     /// Forgets the unlinked sites that are no longer members.
     pub(crate) fn retain_members(&mut self, members: &[NodeName]) {
-        self.sites.retain(|name, site| site.format.is_some() || members.contains(name));
+        self.sites
+            .retain(|name, site| site.format.is_some() || members.contains(name));
     }
 
     /// Begins a link to a site that reads formats up to `newest`.
     pub(crate) fn link(&mut self, name: NodeName, newest: u8) {
-        let mut site = RemoteAudience { format: Some(newest), ..RemoteAudience::default() };
+        let mut site = RemoteAudience {
+            format: Some(newest),
+            ..RemoteAudience::default()
+        };
         let kinds = TopicKind::ALL.into_iter().filter(|kind| site.knows(*kind));
-        let topics =
-            kinds.flat_map(|kind| self.here.names(kind).map(move |name| ((kind, name.to_vec()), true)));
+        let topics = kinds.flat_map(|kind| {
+            self.here
+                .names(kind)
+                .map(move |name| ((kind, name.to_vec()), true))
+        });
         site.unsent = topics.collect();
         self.sites.insert(name, site);
     }
 
     pub(crate) fn unlink(&mut self, name: NodeName) {
         if let Some(site) = self.sites.get_mut(&name) {
-            *site = RemoteAudience { counts: std::mem::take(&mut site.counts), ..RemoteAudience::default() };
+            *site = RemoteAudience {
+                counts: std::mem::take(&mut site.counts),
+                ..RemoteAudience::default()
+            };
         }
     }
 
     /// Sends the next changed numbers to a site, if there are any. Returns true if it then has all.
     pub(crate) fn send(&mut self, to: NodeName, out: &mut Vec<Effect>) -> bool {
-        let has_news = |site: &&mut RemoteAudience| !site.unsent.is_empty() || site.unsent_barrier.is_some();
-        let Some(site) = self.sites.get_mut(&to).filter(has_news) else { return true };
+        let has_news =
+            |site: &&mut RemoteAudience| !site.unsent.is_empty() || site.unsent_barrier.is_some();
+        let Some(site) = self.sites.get_mut(&to).filter(has_news) else {
+            return true;
+        };
         let mut topics = Vec::new();
         let mut bytes = 0;
         while bytes < MAX_MESSAGE
@@ -100,14 +122,21 @@ impl Audience {
             bytes += NAME_OVERHEAD + topic.1.len();
             topics.push(topic);
         }
-        let counts = topics.iter().map(|(kind, name)| (*kind, Bytes::new(name), self.here.of(*kind, name)));
+        let counts = topics
+            .iter()
+            .map(|(kind, name)| (*kind, Bytes::new(name), self.here.of(*kind, name)));
         let is_complete = site.unsent.is_empty();
         let message = if site.format >= Some(BARRIERS) {
             let barrier = site.unsent_barrier.take_if(|_| is_complete);
-            Message::Subscriptions { counts: counts.collect(), barrier }
+            Message::Subscriptions {
+                counts: counts.collect(),
+                barrier,
+            }
         } else {
             Message::Subscribers(
-                counts.map(|(kind, name, n)| (kind == TopicKind::Pattern, name, n)).collect(),
+                counts
+                    .map(|(kind, name, n)| (kind == TopicKind::Pattern, name, n))
+                    .collect(),
             )
         };
         out.push(Effect::Send(to, message.encode().into()));
@@ -131,40 +160,64 @@ impl Audience {
 
     /// Returns the number of clients of the linked sites that receive a message on a channel.
     pub fn remote_receivers(&self, kind: TopicKind, channel: &[u8]) -> u64 {
-        self.linked().map(|counts| counts.receivers(kind, channel)).fold(0, u64::saturating_add)
+        self.linked()
+            .map(|counts| counts.receivers(kind, channel))
+            .fold(0, u64::saturating_add)
     }
 
     /// Returns true if another site has last reported a receiver of a channel.
     pub fn has_receiver(&self, site: NodeName, kind: TopicKind, channel: &[u8]) -> bool {
-        self.sites.get(&site).is_some_and(|site| site.counts.receivers(kind, channel) > 0)
+        self.sites
+            .get(&site)
+            .is_some_and(|site| site.counts.receivers(kind, channel) > 0)
     }
 
     /// Returns true if a linked site has a receiver of a channel, or runs a release that does not report them.
     pub fn may_receive(&self, site: NodeName, kind: TopicKind, channel: &[u8]) -> bool {
         self.has_receiver(site, kind, channel)
-            || self.sites.get(&site).is_some_and(|site| !site.knows(TopicKind::Channel))
+            || self
+                .sites
+                .get(&site)
+                .is_some_and(|site| !site.knows(TopicKind::Channel))
     }
 
     /// Returns the number of subscribers of exactly this topic, here and at the linked sites.
     pub(crate) fn subscribers(&self, kind: TopicKind, name: &[u8]) -> u64 {
-        self.linked().map(|counts| counts.of(kind, name)).fold(self.here.of(kind, name), u64::saturating_add)
+        self.linked()
+            .map(|counts| counts.of(kind, name))
+            .fold(self.here.of(kind, name), u64::saturating_add)
     }
 
     /// Returns the topics with subscribers here, and those at linked sites for which `includes` is true.
-    pub(crate) fn topics(&self, kind: TopicKind, includes: &dyn Fn(&[u8]) -> bool) -> BTreeSet<&[u8]> {
-        let remote = self.linked().flat_map(|counts| counts.names(kind)).filter(|name| includes(name));
+    pub(crate) fn topics(
+        &self,
+        kind: TopicKind,
+        includes: &dyn Fn(&[u8]) -> bool,
+    ) -> BTreeSet<&[u8]> {
+        let remote = self
+            .linked()
+            .flat_map(|counts| counts.names(kind))
+            .filter(|name| includes(name));
         self.here.names(kind).chain(remote).collect()
     }
 
     fn linked(&self) -> impl Iterator<Item = &SubscriberCounts> {
-        self.sites.values().filter(|site| site.format.is_some()).map(|site| &site.counts)
+        self.sites
+            .values()
+            .filter(|site| site.format.is_some())
+            .map(|site| &site.counts)
     }
 }
 
 impl RemoteAudience {
     /// Returns true if the site is linked, and its release exchanges the numbers of this kind.
     fn knows(&self, kind: TopicKind) -> bool {
-        self.format >= Some(if kind == TopicKind::ShardChannel { BARRIERS } else { EXTENDED_MESSAGES })
+        self.format
+            >= Some(if kind == TopicKind::ShardChannel {
+                BARRIERS
+            } else {
+                EXTENDED_MESSAGES
+            })
     }
 }
 
@@ -187,8 +240,11 @@ impl SubscriberCounts {
 
     fn receivers(&self, kind: TopicKind, channel: &[u8]) -> u64 {
         let patterns = self.0[TopicKind::Pattern as usize].iter();
-        let matching = patterns.filter(|(pattern, _)| kind == TopicKind::Channel && fits(pattern, channel));
-        matching.map(|(_, number)| *number).fold(self.of(kind, channel), u64::saturating_add)
+        let matching =
+            patterns.filter(|(pattern, _)| kind == TopicKind::Channel && fits(pattern, channel));
+        matching
+            .map(|(_, number)| *number)
+            .fold(self.of(kind, channel), u64::saturating_add)
     }
 }
 
@@ -201,7 +257,9 @@ mod tests {
     fn next(audience: &mut Audience, to: &str) -> Vec<u8> {
         let mut out = Vec::new();
         audience.send(to.into(), &mut out);
-        let [Effect::Send(_, message)] = &out[..] else { return Vec::new() };
+        let [Effect::Send(_, message)] = &out[..] else {
+            return Vec::new();
+        };
         message.to_vec()
     }
 

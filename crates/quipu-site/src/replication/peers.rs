@@ -9,8 +9,8 @@ use serde_bytes::Bytes;
 use super::audience::Audience;
 use super::progress::{FrameProgress, Sender};
 use crate::protocol::{
-    CLOCKS_DIFFER, EXTENDED_MESSAGES, Effect, Hello, IN_SYNC, MAX_CLOCK_SKEW, Message, Reason, Role,
-    SteadyTime, WalOffset,
+    CLOCKS_DIFFER, EXTENDED_MESSAGES, Effect, Hello, IN_SYNC, MAX_CLOCK_SKEW, Message, Reason,
+    Role, SteadyTime, WalOffset,
 };
 use crate::replica::{Cx, Replica, members, version_up_to};
 use crate::settings::ON_SHARED_LOG;
@@ -23,7 +23,11 @@ const MAX_VACANCY: u64 = 5000;
 
 /// Returns the time without a sign after which a site counts as unreachable, in milliseconds.
 pub(crate) fn max_silence(site: &str) -> u64 {
-    if site == ELECTED { MAX_VACANCY } else { MAX_SILENCE }
+    if site == ELECTED {
+        MAX_VACANCY
+    } else {
+        MAX_SILENCE
+    }
 }
 
 /// Time for which a site may lack changes that the WAL no longer has, before it receives a snapshot, in
@@ -53,7 +57,10 @@ pub(crate) struct Peers {
 
 impl Peers {
     pub(crate) fn new(at_start: VersionVector) -> Self {
-        Self { at_start, ..Self::default() }
+        Self {
+            at_start,
+            ..Self::default()
+        }
     }
 
     /// Begins a link, unless there is one. Returns true if it is new.
@@ -69,8 +76,14 @@ impl Peers {
         if theirs.incarnation == store.id() {
             return refused("this address leads back to the same site");
         }
-        if name == me || self.get_linked(name).is_some_and(|peer| !peer.has_been(theirs.incarnation)) {
-            return refused(&format!("two sites have the name {name}: give each its own with --site"));
+        if name == me
+            || self
+                .get_linked(name)
+                .is_some_and(|peer| !peer.has_been(theirs.incarnation))
+        {
+            return refused(&format!(
+                "two sites have the name {name}: give each its own with --site"
+            ));
         }
         if theirs.cluster != 0 && ![0, theirs.cluster].contains(&members::cluster(store)) {
             return refused(
@@ -96,10 +109,16 @@ impl Peers {
         self.forgotten.remove(&name);
         store.expect_others(true);
         store.peers.note_linked(name.as_str(), true);
-        store.directories.note_other(name.as_str(), theirs.directory);
-        let is_on_shared_log = replica.uses_shared_log() && theirs.address.starts_with(ON_SHARED_LOG);
+        store
+            .directories
+            .note_other(name.as_str(), theirs.directory);
+        let is_on_shared_log =
+            replica.uses_shared_log() && theirs.address.starts_with(ON_SHARED_LOG);
         self.audience.link(name, newest);
-        self.all.entry(name).or_default().link(theirs, is_on_shared_log);
+        self.all
+            .entry(name)
+            .or_default()
+            .link(theirs, is_on_shared_log);
         Ok(true)
     }
 
@@ -109,7 +128,12 @@ impl Peers {
         self.forgotten.insert(name, version.unwrap_or_default());
     }
 
-    pub(crate) fn receive_heartbeat(&mut self, name: NodeName, heartbeat: Heartbeat, cx: &mut Cx<'_>) {
+    pub(crate) fn receive_heartbeat(
+        &mut self,
+        name: NodeName,
+        heartbeat: Heartbeat,
+        cx: &mut Cx<'_>,
+    ) {
         let has_ours = heartbeat.version.includes(&self.at_start);
         if let Some(peer) = self.all.get_mut(&name) {
             peer.receive(name, heartbeat, has_ours, cx);
@@ -120,7 +144,10 @@ impl Peers {
     pub(crate) fn collect_read_keys(&mut self, store: &mut Store) {
         let keys = store.keys.take_read();
         if !keys.is_empty() {
-            let keys = keys.iter().map(|(key, count)| (Bytes::new(key), *count)).collect();
+            let keys = keys
+                .iter()
+                .map(|(key, count)| (Bytes::new(key), *count))
+                .collect();
             self.read_keys = (self.read_keys.0 + 1, Message::ReadKeys(keys).encode());
         }
     }
@@ -128,7 +155,10 @@ impl Peers {
     /// Sends the latest message about keys that were read here, unless the site has it.
     pub(crate) fn send_read_keys(&mut self, name: NodeName, cx: &mut Cx<'_>) {
         let (number, message) = &self.read_keys;
-        let peer = self.all.get_mut(&name).filter(|peer| peer.reads() >= EXTENDED_MESSAGES);
+        let peer = self
+            .all
+            .get_mut(&name)
+            .filter(|peer| peer.reads() >= EXTENDED_MESSAGES);
         if peer.is_some_and(|peer| std::mem::replace(&mut peer.read_keys, *number) != *number) {
             cx.out.push(Effect::Send(name, message.clone().into()));
         }
@@ -137,10 +167,18 @@ impl Peers {
     /// Returns the first position of the WAL that a linked site or one of these members can need.
     pub(crate) fn needed(&mut self, members: &[NodeName], store: &Store) -> WalOffset {
         let has_stranger = members.iter().any(|name| !self.all.contains_key(name));
-        let peers = self.all.iter_mut().filter(|(name, peer)| peer.is_linked() || members.contains(name));
-        peers
-            .map(|(_, peer)| peer.needed(store))
-            .fold(if has_stranger { WalOffset::ZERO } else { WalOffset::MAX }, WalOffset::min)
+        let peers = self
+            .all
+            .iter_mut()
+            .filter(|(name, peer)| peer.is_linked() || members.contains(name));
+        peers.map(|(_, peer)| peer.needed(store)).fold(
+            if has_stranger {
+                WalOffset::ZERO
+            } else {
+                WalOffset::MAX
+            },
+            WalOffset::min,
+        )
     }
 
     /// Lets the store fold the increments of this site's earlier incarnations, once all members have them. A
@@ -165,7 +203,9 @@ impl Peers {
     pub(crate) fn restart_absences(&mut self, time: u64) {
         self.started = self.started.map(|_| time);
         self.vacant_since = self.vacant_since.map(|_| time);
-        self.all.values_mut().for_each(|peer| peer.unlinked = peer.unlinked.map(|_| time));
+        self.all
+            .values_mut()
+            .for_each(|peer| peer.unlinked = peer.unlinked.map(|_| time));
     }
 
     /// Notes whether the elected home lacks a leader that this site can reach.
@@ -219,12 +259,17 @@ impl Peers {
 
     /// Returns the names of the linked sites that read a format.
     pub(crate) fn reading(&self, format: u8) -> impl Iterator<Item = NodeName> {
-        self.linked().filter(move |(_, peer)| peer.reads() >= format).map(|(name, _)| name)
+        self.linked()
+            .filter(move |(_, peer)| peer.reads() >= format)
+            .map(|(name, _)| name)
     }
 
     /// Returns these members, and then the sites that are joining.
     pub(crate) fn with_joining(&self, members: &[NodeName]) -> impl Iterator<Item = NodeName> {
-        members.iter().copied().chain(self.linked_names().filter(|name| !members.contains(name)))
+        members
+            .iter()
+            .copied()
+            .chain(self.linked_names().filter(|name| !members.contains(name)))
     }
 
     /// Returns these members, and then the sites that are joining or have lost their link while they were.
@@ -234,15 +279,24 @@ impl Peers {
         now: u64,
     ) -> impl Iterator<Item = NodeName> {
         let is_recent = move |peer: &Peer| {
-            peer.is_linked() || peer.unlinked.is_some_and(|since| now < since + JOINS_WITHIN)
+            peer.is_linked()
+                || peer
+                    .unlinked
+                    .is_some_and(|since| now < since + JOINS_WITHIN)
         };
-        let strangers = self.iter().filter(move |(name, peer)| !members.contains(name) && is_recent(peer));
-        members.iter().copied().chain(strangers.map(|(name, _)| name))
+        let strangers = self
+            .iter()
+            .filter(move |(name, peer)| !members.contains(name) && is_recent(peer));
+        members
+            .iter()
+            .copied()
+            .chain(strangers.map(|(name, _)| name))
     }
 
     /// Returns true if no linked site on the shared log has a name before this one.
     pub(crate) fn is_first_on_shared_log(&self, me: NodeName) -> bool {
-        self.linked().all(|(name, peer)| !peer.is_on_shared_log || name > me)
+        self.linked()
+            .all(|(name, peer)| !peer.is_on_shared_log || name > me)
     }
 
     pub(crate) const fn started(&self) -> Option<u64> {
@@ -255,26 +309,42 @@ impl Peers {
             return Some(0);
         }
         if site == ELECTED {
-            return Some(self.vacant_since.map_or(0, |since| store.now().saturating_sub(since)));
+            return Some(
+                self.vacant_since
+                    .map_or(0, |since| store.now().saturating_sub(since)),
+            );
         }
-        Some(store.now().saturating_sub(self.get_linked(NodeName::new(site))?.heard()))
+        Some(
+            store
+                .now()
+                .saturating_sub(self.get_linked(NodeName::new(site))?.heard()),
+        )
     }
 
     pub(crate) fn is_reachable(&self, site: &str, store: &Store) -> bool {
-        self.silence_of(site, store).is_some_and(|silence| silence < max_silence(site))
+        self.silence_of(site, store)
+            .is_some_and(|silence| silence < max_silence(site))
     }
 
     /// Returns the versions of all sites, including the forgotten ones.
     pub(crate) fn versions(&self) -> impl Iterator<Item = &VersionVector> {
-        self.all.values().map(|peer| &peer.version).chain(self.forgotten.values())
+        self.all
+            .values()
+            .map(|peer| &peer.version)
+            .chain(self.forgotten.values())
     }
 
     /// Returns the changes that this site and all these others have, and that an elected home has seen.
     pub(crate) fn known_by_all(&self, others: &[NodeName], store: &Store) -> VersionVector {
         let mut common = VersionVector::default();
-        for (incarnation, number) in ChainReport::version(store).unwrap_or_else(|| store.version()).iter() {
-            let known =
-                others.iter().map(|name| self.get(*name).map_or(0, |peer| peer.version.of(incarnation)));
+        for (incarnation, number) in ChainReport::version(store)
+            .unwrap_or_else(|| store.version())
+            .iter()
+        {
+            let known = others.iter().map(|name| {
+                self.get(*name)
+                    .map_or(0, |peer| peer.version.of(incarnation))
+            });
             common.join(&version_up_to(incarnation, known.fold(number, u64::min)));
         }
         common
@@ -378,7 +448,11 @@ impl Peer {
 
     /// Returns all changes that the site has reported, once a heartbeat has come over its present link.
     pub const fn latest_report(&self) -> Option<&VersionVector> {
-        if self.is_linked && self.arrived.0 > 0 { Some(self.reported()) } else { None }
+        if self.is_linked && self.arrived.0 > 0 {
+            Some(self.reported())
+        } else {
+            None
+        }
     }
 
     /// Returns the number of the site's directory, if the site can vote.
@@ -440,7 +514,8 @@ impl Peer {
         self.incarnation = Some(hello.incarnation);
         self.linked_as = self.incarnation;
         self.reads = hello.formats.1;
-        self.voter = Some(hello.directory).filter(|directory| *directory != 0 && hello.role == Role::Voter);
+        self.voter =
+            Some(hello.directory).filter(|directory| *directory != 0 && hello.role == Role::Voter);
         self.arrived = SteadyTime::ZERO;
         self.progress.rewind();
         if hello.cluster == 0 && !is_on_shared_log {
@@ -474,14 +549,27 @@ impl Peer {
 
     pub(crate) fn note_absent(&mut self, time: u64, members: &[(&str, u64)]) {
         if self.absent.0 <= time {
-            self.absent = (time, members.iter().map(|(name, since)| (NodeName::new(name), *since)).collect());
+            self.absent = (
+                time,
+                members
+                    .iter()
+                    .map(|(name, since)| (NodeName::new(name), *since))
+                    .collect(),
+            );
         }
     }
 
     /// Receives a heartbeat. `has_ours` is true if it includes what this site had at its start.
     fn receive(&mut self, name: NodeName, heartbeat: Heartbeat, has_ours: bool, cx: &mut Cx<'_>) {
-        let Heartbeat { incarnation, version, time, sent, arrived } = heartbeat;
-        self.progress.note_version(incarnation, &version, arrived, cx.now.steady);
+        let Heartbeat {
+            incarnation,
+            version,
+            time,
+            sent,
+            arrived,
+        } = heartbeat;
+        self.progress
+            .note_version(incarnation, &version, arrived, cx.now.steady);
         // A heartbeat can be overtaken by a later one.
         if !self.writes_as(incarnation) || sent >= self.arrived {
             self.heard = cx.store.now();
@@ -494,7 +582,14 @@ impl Peer {
                 self.version = version;
                 self.was_in_sync |= has_ours;
                 if !cx.replica.is_loading() {
-                    cx.show(name, if cx.replica.clock().is_wrong(name) { CLOCKS_DIFFER } else { IN_SYNC });
+                    cx.show(
+                        name,
+                        if cx.replica.clock().is_wrong(name) {
+                            CLOCKS_DIFFER
+                        } else {
+                            IN_SYNC
+                        },
+                    );
                 }
             }
         }
@@ -511,7 +606,16 @@ impl Peer {
         let version = Bytes::new(version);
         let time = cx.store.now();
         let sent = cx.now.steady;
-        cx.send(name, &Message::Heartbeat { incarnation, version, time, sent, arrived: self.arrived });
+        cx.send(
+            name,
+            &Message::Heartbeat {
+                incarnation,
+                version,
+                time,
+                sent,
+                arrived: self.arrived,
+            },
+        );
     }
 
     /// Sends what the site lacks, unless the shared log brings them. Returns false if a read fails.
@@ -525,9 +629,19 @@ impl Peer {
     ) -> bool {
         let me = cx.name();
         // A voter accepts a proposal only with its causal past.
-        let absent = self.absent.1.keys().copied().filter(|_| cx.store.homes.chain().is_some());
+        let absent = self
+            .absent
+            .1
+            .keys()
+            .copied()
+            .filter(|_| cx.store.homes.chain().is_some());
         let urgent: Vec<NodeName> = absent.collect();
-        let sender = Sender { name: me, until: cx.sendable(), owns_chain, urgent: &urgent };
+        let sender = Sender {
+            name: me,
+            until: cx.sendable(),
+            owns_chain,
+            urgent: &urgent,
+        };
         self.is_idle = true;
         if self.is_on_shared_log {
             self.pass_known(cx);
@@ -538,11 +652,16 @@ impl Peer {
             return true;
         }
         let mut send = |frame: &Frame| {
-            cx.out.push(Effect::Send(name, Message::encode_frame(&frame.bytes)));
+            cx.out
+                .push(Effect::Send(name, Message::encode_frame(&frame.bytes)));
         };
-        let Ok(size) = self.progress.next(cx.wal, sender, cx.now.steady, room, &mut send) else {
+        let Ok(size) = self
+            .progress
+            .next(cx.wal, sender, cx.now.steady, room, &mut send)
+        else {
             if self.has_snapshot() && !cx.replica.is_loading() {
-                let reason = format!("the log of {me} cannot be read, and {name} lacks a part of it");
+                let reason =
+                    format!("the log of {me} cannot be read, and {name} lacks a part of it");
                 self.begin_snapshot(name, &reason, cx);
             }
             return false;
@@ -570,7 +689,12 @@ impl Peer {
     ///
     /// # Errors
     /// This site got a snapshot itself meanwhile. The link ends, and the transfer begins again later.
-    pub(crate) fn send_snapshot(&mut self, to: NodeName, room: usize, cx: &mut Cx<'_>) -> Result<(), Reason> {
+    pub(crate) fn send_snapshot(
+        &mut self,
+        to: NodeName,
+        room: usize,
+        cx: &mut Cx<'_>,
+    ) -> Result<(), Reason> {
         if matches!(self.transfer, Transfer::Wanted) {
             self.snapshot_until = Some(cx.wal.end());
         }
@@ -581,20 +705,33 @@ impl Peer {
             Transfer::Wanted => {
                 // The WAL is kept as before: the site may refuse the snapshot, and then needs other frames.
                 self.snapshot_version = cx.store.version();
-                cx.send(to, &Message::SnapshotHead(Bytes::new(&cx.store.snapshot_head())));
-                self.transfer = Transfer::Chunk(Cursor::default(), cx.store.id(), cx.store.flushes());
+                cx.send(
+                    to,
+                    &Message::SnapshotHead(Bytes::new(&cx.store.snapshot_head())),
+                );
+                self.transfer =
+                    Transfer::Chunk(Cursor::default(), cx.store.id(), cx.store.flushes());
             }
             Transfer::Chunk(_, source, _) if source != cx.store.id() => {
-                return Err(Reason::local("snapshot transfer aborted: this site is itself loading one"));
+                return Err(Reason::local(
+                    "snapshot transfer aborted: this site is itself loading one",
+                ));
             }
             // The rest of the snapshot would be that of another content.
-            Transfer::Chunk(.., flushes) if flushes != cx.store.flushes() => self.transfer = Transfer::Wanted,
+            Transfer::Chunk(.., flushes) if flushes != cx.store.flushes() => {
+                self.transfer = Transfer::Wanted
+            }
             Transfer::Chunk(from, source, flushes) => {
                 let (chunk, next) = cx.store.snapshot_chunk(from, room);
                 cx.out.push(Effect::Send(to, Message::encode_chunk(&chunk)));
-                self.transfer = next.map_or(Transfer::None, |next| Transfer::Chunk(next, source, flushes));
+                self.transfer = next.map_or(Transfer::None, |next| {
+                    Transfer::Chunk(next, source, flushes)
+                });
                 if next.is_none() {
-                    cx.send(to, &Message::SnapshotEnd(Bytes::new(&wire::encode(&cx.store.version()))));
+                    cx.send(
+                        to,
+                        &Message::SnapshotEnd(Bytes::new(&wire::encode(&cx.store.version()))),
+                    );
                 }
             }
         }
@@ -609,8 +746,9 @@ impl Peer {
 
     /// Returns the first position of the WAL that the site can need.
     fn needed(&mut self, store: &Store) -> WalOffset {
-        let (version, known) =
-            self.reached.get_or_insert_with(|| (self.progress.version().clone(), self.progress.known()));
+        let (version, known) = self
+            .reached
+            .get_or_insert_with(|| (self.progress.version().clone(), self.progress.known()));
         if store.knows(version) {
             self.needed = *known;
             self.reached = None;
@@ -660,17 +798,35 @@ mod tests {
     #[test]
     fn a_late_handshake_of_a_joining_site_is_not_a_second_site() {
         let mut paris = Host::new("paris");
-        let mut tokyo =
-            Host::open(store("tokyo", 1), Settings { cluster: None, ..Settings::new("tokyo") }, 7);
+        let mut tokyo = Host::open(
+            store("tokyo", 1),
+            Settings {
+                cluster: None,
+                ..Settings::new("tokyo")
+            },
+            7,
+        );
         let late = tokyo.hello(0, Vec::new());
         paris.connect(&mut tokyo);
         for _ in 0..3 {
             paris.tick_towards(&mut tokyo);
             tokyo.tick_towards(&mut paris);
         }
-        assert!(!paris.peer(tokyo.name()).unwrap().writes_as(late.incarnation));
+        assert!(
+            !paris
+                .peer(tokyo.name())
+                .unwrap()
+                .writes_as(late.incarnation)
+        );
         assert_eq!(paris.link(&late), Ok(false));
-        assert!(paris.link(&Hello { incarnation: store("tokyo", 2).id(), ..late }).is_err());
+        assert!(
+            paris
+                .link(&Hello {
+                    incarnation: store("tokyo", 2).id(),
+                    ..late
+                })
+                .is_err()
+        );
     }
 
     /// A flush can arrive after a later heartbeat, and then needs the frames that its author lacked.
@@ -680,9 +836,16 @@ mod tests {
         let other = paris.link_to("tokyo", 1);
         paris.cx().commit();
         let end = paris.wal.end();
-        paris.hear(other, &paris.store.version().joined(&tokyo.store.version()), 1);
+        paris.hear(
+            other,
+            &paris.store.version().joined(&tokyo.store.version()),
+            1,
+        );
         assert_eq!(paris.peer(other.node).unwrap().known(), end);
-        assert_eq!(paris.site.peers.needed(&[], &paris.site.store), WalOffset::ZERO);
+        assert_eq!(
+            paris.site.peers.needed(&[], &paris.site.store),
+            WalOffset::ZERO
+        );
         paris.learn(tokyo.store.take_frames());
         assert_eq!(paris.site.peers.needed(&[], &paris.site.store), end);
     }

@@ -102,7 +102,10 @@ impl FrameProgress {
     ) {
         if self.incarnation != Some(peer) {
             // After a start the peer may have less than before.
-            *self = Self { incarnation: Some(peer), ..Self::default() };
+            *self = Self {
+                incarnation: Some(peer),
+                ..Self::default()
+            };
         }
         self.arrived = self.arrived.max(arrived);
         if !self.version.includes(version) {
@@ -180,7 +183,9 @@ impl FrameProgress {
         self.others = self.others.max(self.known);
         let mut size = 0;
         while size < limit && self.in_flight + size < WINDOW {
-            let Some(frame) = self.next_frame(wal, me, now, &mut steps)? else { break };
+            let Some(frame) = self.next_frame(wal, me, now, &mut steps)? else {
+                break;
+            };
             size += frame.bytes.len();
             send(frame);
         }
@@ -209,7 +214,11 @@ impl FrameProgress {
         while steps > 0
             && let Some(after) = self.after_known(wal)?
         {
-            assert!(after > self.known, "the frame at {} ends at {after}", self.known);
+            assert!(
+                after > self.known,
+                "the frame at {} ends at {after}",
+                self.known
+            );
             self.known = after;
             steps -= 1;
         }
@@ -263,7 +272,11 @@ impl FrameProgress {
         if position >= wal.end() {
             return Ok(None);
         }
-        if let Some(lacked) = self.lacked.as_ref().filter(|lacked| lacked.position == position) {
+        if let Some(lacked) = self
+            .lacked
+            .as_ref()
+            .filter(|lacked| lacked.position == position)
+        {
             return Ok((!self.lacks(&lacked.last)).then_some(lacked.next));
         }
         let Entry { frame, next, .. } = wal.skim(position).ok_or(Forgotten)?;
@@ -273,7 +286,12 @@ impl FrameProgress {
         // The WAL holds only valid frames.
         let mut needs = frame.seen().unwrap_or_default();
         needs.push((frame.incarnation, frame.first - 1));
-        self.lacked = Some(Lacked { position, next, last: (frame.incarnation, frame.last), needs });
+        self.lacked = Some(Lacked {
+            position,
+            next,
+            last: (frame.incarnation, frame.last),
+            needs,
+        });
         Ok(None)
     }
 
@@ -287,9 +305,18 @@ impl FrameProgress {
             return !self.version.includes(version);
         }
         // The peer has all earlier frames of the WAL, so whatever else this frame builds on is older.
-        self.lacked.as_ref().is_some_and(|Lacked { position, last, needs, .. }| {
-            *position == self.known && self.lacks(last) && needs.iter().any(|change| self.lacks(change))
-        })
+        self.lacked.as_ref().is_some_and(
+            |Lacked {
+                 position,
+                 last,
+                 needs,
+                 ..
+             }| {
+                *position == self.known
+                    && self.lacks(last)
+                    && needs.iter().any(|change| self.lacks(change))
+            },
+        )
     }
 
     fn lacks(&self, (incarnation, number): &(ReplicaId, u64)) -> bool {
@@ -318,15 +345,19 @@ mod tests {
         fn with_frames(count: usize) -> Self {
             let mut link = Self::default();
             let mut store = store("paris", 1);
-            (0..count).for_each(|_| link.wal.append(write(&mut store, "INCR k").remove(0), SteadyTime::ZERO));
+            (0..count).for_each(|_| {
+                link.wal
+                    .append(write(&mut store, "INCR k").remove(0), SteadyTime::ZERO)
+            });
             link
         }
 
         /// Receives a heartbeat of a peer that has this many frames.
         fn hear(&mut self, frames: usize, arrived: u64, now: u64) {
             let last = self.wal.memory.frames[..frames].last();
-            let version =
-                last.map(|(frame, _)| version_up_to(frame.incarnation, frame.last)).unwrap_or_default();
+            let version = last
+                .map(|(frame, _)| version_up_to(frame.incarnation, frame.last))
+                .unwrap_or_default();
             self.peer.note_version(
                 ReplicaId::new("tokyo".into(), 1),
                 &version,
@@ -337,8 +368,17 @@ mod tests {
 
         fn send(&mut self, now: u64) -> usize {
             let mut sent = 0;
-            let own = Sender { name: "paris".into(), until: self.wal.end(), owns_chain: false, urgent: &[] };
-            self.peer.next(&mut self.wal, own, SteadyTime(now), usize::MAX, &mut |_| sent += 1).unwrap();
+            let own = Sender {
+                name: "paris".into(),
+                until: self.wal.end(),
+                owns_chain: false,
+                urgent: &[],
+            };
+            self.peer
+                .next(&mut self.wal, own, SteadyTime(now), usize::MAX, &mut |_| {
+                    sent += 1
+                })
+                .unwrap();
             sent
         }
     }
@@ -351,7 +391,10 @@ mod tests {
             link.send(now)
         };
         // Heartbeats that were sent after the frame arrive after it.
-        assert_eq!((1..600).map(|tenth| call(100 * tenth, 100)).sum::<usize>(), 1);
+        assert_eq!(
+            (1..600).map(|tenth| call(100 * tenth, 100)).sum::<usize>(),
+            1
+        );
         assert_eq!(call(60_000, 59_900), 1);
     }
 

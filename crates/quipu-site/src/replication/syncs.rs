@@ -62,7 +62,10 @@ impl Syncs {
 
     /// Returns the number of linked peers that have the WAL on their disks up to a position.
     pub fn count_peers(&self, position: WalOffset) -> usize {
-        self.links.values().filter(|link| link.synced >= position).count()
+        self.links
+            .values()
+            .filter(|link| link.synced >= position)
+            .count()
     }
 
     /// Sends a peer the request and the answer that are due.
@@ -79,8 +82,9 @@ impl Syncs {
             cx.send(name, &Message::SyncRequest(link.asked));
         }
         // A snapshot that the site has received is not in its WAL.
-        let is_synced =
-            |(_, end): &mut (WalOffset, WalOffset)| *end <= cx.wal.synced() && !cx.replica.is_loading();
+        let is_synced = |(_, end): &mut (WalOffset, WalOffset)| {
+            *end <= cx.wal.synced() && !cx.replica.is_loading()
+        };
         if let Some((position, _)) = link.owed.take_if(is_synced) {
             cx.send(name, &Message::Synced(position));
         }
@@ -92,7 +96,11 @@ impl Syncs {
     }
 
     pub(crate) fn receive_answer(&mut self, name: NodeName, position: WalOffset) {
-        if let Some(link) = self.links.get_mut(&name).filter(|link| link.asked == position) {
+        if let Some(link) = self
+            .links
+            .get_mut(&name)
+            .filter(|link| link.asked == position)
+        {
             link.synced = position;
         }
     }

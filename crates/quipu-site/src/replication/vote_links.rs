@@ -27,9 +27,13 @@ impl VoteLinks {
             return refused("this address leads back to the same site");
         }
         let is_member = !replica.is_witness() && members::names(store).contains(&name);
-        let is_taken = self.get(name).is_some_and(|known| known.directory != theirs.directory);
+        let is_taken = self
+            .get(name)
+            .is_some_and(|known| known.directory != theirs.directory);
         if name == store.id().node || is_member || is_taken {
-            return refused(&format!("two sites have the name {name}: give each its own with --site"));
+            return refused(&format!(
+                "two sites have the name {name}: give each its own with --site"
+            ));
         }
         if theirs.formats.1.min(replica.settings().format) < ELECTIONS {
             return refused(&format!(
@@ -39,11 +43,18 @@ impl VoteLinks {
         if replica.is_witness() && theirs.role == Role::Witness {
             return refused("both sites are witnesses: a witness links only to sites with content");
         }
-        if if replica.is_witness() { theirs.cluster } else { ours } == 0 {
+        if if replica.is_witness() {
+            theirs.cluster
+        } else {
+            ours
+        } == 0
+        {
             return refused("a witness links to a site only after that has joined a cluster");
         }
         if ours != 0 && theirs.cluster != 0 && ours != theirs.cluster {
-            return refused("the witness belongs to another cluster: start it with an empty data directory");
+            return refused(
+                "the witness belongs to another cluster: start it with an empty data directory",
+            );
         }
         if self.0.contains_key(&name) {
             return Ok(false);

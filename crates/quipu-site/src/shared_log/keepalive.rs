@@ -36,7 +36,8 @@ impl Keepalives {
     pub(super) fn tick(&mut self, is_open: bool, peers: &Peers, store: &Store) {
         let others = members::others(store);
         self.heard.retain(|name, _| others.contains(name));
-        self.is_needed = store.format() >= KEEPALIVES && others.iter().any(|name| !peers.is_linked(*name));
+        self.is_needed =
+            store.format() >= KEEPALIVES && others.iter().any(|name| !peers.is_linked(*name));
         if is_open {
             self.open_until = store.now();
         }
@@ -65,7 +66,11 @@ impl Keepalives {
     pub(super) fn silent_since(&self, name: NodeName, is_open: bool) -> u64 {
         let heard = self.heard.get(&name).map_or(0, |heard| heard + INTERVAL);
         // Without a session, the member's messages do not arrive here, but this site appends nothing either.
-        if is_open { heard } else { heard.max(self.open_until) }
+        if is_open {
+            heard
+        } else {
+            heard.max(self.open_until)
+        }
     }
 
     /// Returns a time before which all appended messages were read here.

@@ -61,7 +61,10 @@ impl Loss {
             self.reread = self.until;
             return true;
         }
-        self.since.get_or_insert(Now { wall: WallTime(cx.store.now()), ..cx.now });
+        self.since.get_or_insert(Now {
+            wall: WallTime(cx.store.now()),
+            ..cx.now
+        });
         show(LOST, cx);
         false
     }
@@ -77,13 +80,19 @@ impl Loss {
 
     /// Returns true if this site may write a snapshot that closes a gap. `is_first` marks the usual writer.
     pub(super) fn may_close_gap(&self, is_first: bool, peers: &Peers, cx: &Cx<'_>) -> bool {
-        let Some(since) = self.since else { return false };
+        let Some(since) = self.since else {
+            return false;
+        };
         let has_waited = cx.now.steady >= since.steady + DELAY;
         if !self.has_missed() {
             return is_first || has_waited;
         }
         // A peer's time advances only while this site has all changes of that peer.
-        let is_past = |name| peers.get(name).is_some_and(|peer| peer.time() >= since.wall.0);
+        let is_past = |name| {
+            peers
+                .get(name)
+                .is_some_and(|peer| peer.time() >= since.wall.0)
+        };
         has_waited && peers.with_joining(&members::others(cx.store)).all(is_past)
     }
 }

@@ -35,7 +35,8 @@ use serde::{Deserialize, Serialize};
 use serde_bytes::Bytes;
 
 use crate::protocol::{
-    Effect, EngineReply, EngineRequest, IN_SYNC, Message, Now, Reason, SteadyTime, StoredMessage, WalOffset,
+    Effect, EngineReply, EngineRequest, IN_SYNC, Message, Now, Reason, SteadyTime, StoredMessage,
+    WalOffset,
 };
 use crate::replica::{Cx, members, version_up_to};
 use crate::replication::{FrameProgress, JOINS_WITHIN, Peers, Sender};
@@ -193,8 +194,9 @@ impl SharedLog {
         }
         if !self.joining.is_empty() {
             let members = members::names(cx.store);
-            self.joining
-                .retain(|name, since| !members.contains(name) && cx.now.steady < *since + JOINS_WITHIN);
+            self.joining.retain(|name, since| {
+                !members.contains(name) && cx.now.steady < *since + JOINS_WITHIN
+            });
         }
         self.keepalives.tick(self.is_open(), peers, cx.store);
         self.append_frames(cx);
@@ -210,7 +212,8 @@ impl SharedLog {
         let is_complete =
             !cx.replica.is_loading() && cx.replica.buffer().is_empty() && self.incoming.is_empty();
         let begin = (is_due && is_complete && !cx.replica.only_reads()).then_some(self.read);
-        self.saver.tick(begin, self.covered(), self.progress.known(), cx);
+        self.saver
+            .tick(begin, self.covered(), self.progress.known(), cx);
     }
 
     /// Returns the position of the site's WAL from which the shared log may need frames again.
@@ -243,11 +246,16 @@ impl SharedLog {
             }
         }
         self.check_gap(cx);
-        let is_complete = self.is_open() && !self.is_incomplete() && cx.replica.buffer().stuck().is_none();
-        if !is_complete || !cx.replica.is_loading() || cx.replica.has_reached_target(cx.store).is_some() {
+        let is_complete =
+            self.is_open() && !self.is_incomplete() && cx.replica.buffer().stuck().is_none();
+        if !is_complete
+            || !cx.replica.is_loading()
+            || cx.replica.has_reached_target(cx.store).is_some()
+        {
             return;
         }
-        let is_founder = self.founder == Some(cx.name()) && self.newest.is_none() && !cx.replica.only_reads();
+        let is_founder =
+            self.founder == Some(cx.name()) && self.newest.is_none() && !cx.replica.only_reads();
         if members::cluster(cx.store) == 0 && is_founder {
             members::found(cx.store, self.owner, cx.replica.settings());
         }
@@ -268,7 +276,11 @@ impl SharedLog {
     /// Returns the changes that each site which is no member yet has before it writes. A new site reads up to its
     /// first message, so these are the changes that were read here without meeting such a message.
     pub(crate) fn preceding_joins(&self) -> VersionVector {
-        if self.joining.is_empty() { self.seen.clone() } else { VersionVector::default() }
+        if self.joining.is_empty() {
+            self.seen.clone()
+        } else {
+            VersionVector::default()
+        }
     }
 
     /// Returns true if the engine has removed messages that no snapshot covers.
@@ -288,7 +300,11 @@ impl SharedLog {
 
     /// Returns the time up to which [`SharedLog::silent_since`] is known to hold, at most `time`.
     pub(crate) fn silent_until(&self, time: u64) -> u64 {
-        if self.is_open() { self.keepalives.read_until().min(time) } else { time }
+        if self.is_open() {
+            self.keepalives.read_until().min(time)
+        } else {
+            time
+        }
     }
 
     fn begin_session(&mut self, first: u64, last: u64, own: u64, cx: &mut Cx<'_>) {
@@ -342,7 +358,8 @@ impl SharedLog {
 
     fn note_stored(&mut self, version: &VersionVector, now: Now) {
         let incarnation = ReplicaId::new(NodeName::new(ON_SHARED_LOG), self.incarnation);
-        self.progress.note_version(incarnation, version, now.steady, now.steady);
+        self.progress
+            .note_version(incarnation, version, now.steady, now.steady);
     }
 
     fn note_seen(&mut self, version: &VersionVector, now: Now) {
@@ -365,19 +382,30 @@ impl SharedLog {
             return;
         }
         cx.commit();
-        let own = Sender { name: cx.name(), until: cx.sendable(), owns_chain: self.owns_chain, urgent: &[] };
+        let own = Sender {
+            name: cx.name(),
+            until: cx.sendable(),
+            owns_chain: self.owns_chain,
+            urgent: &[],
+        };
         let mut frames = Vec::new();
         let mut last = VersionVector::default();
         let mut add = |frame: &Frame| {
             let bytes = std::mem::take(&mut frames);
-            frames = postcard::to_extend(Bytes::new(&frame.bytes), bytes).expect("bytes can be encoded");
+            frames =
+                postcard::to_extend(Bytes::new(&frame.bytes), bytes).expect("bytes can be encoded");
             last.join(&version_up_to(frame.incarnation, frame.last));
         };
-        let sent = self.progress.next(cx.wal, own, cx.now.steady, self.outgoing.batch(), &mut add);
+        let sent = self
+            .progress
+            .next(cx.wal, own, cx.now.steady, self.outgoing.batch(), &mut add);
         if sent.is_err() || self.progress.lacks_forgotten(cx.wal, &cx.store.version()) {
             self.saver.require();
         }
-        let announces = self.newest.as_ref().is_some_and(|newest| newest.is_unannounced);
+        let announces = self
+            .newest
+            .as_ref()
+            .is_some_and(|newest| newest.is_unannounced);
         let idle = cx.now.steady.since(self.outgoing.latest());
         if !frames.is_empty() || announces || self.keepalives.is_due(idle) {
             self.append(0, &frames, last, cx);
@@ -391,19 +419,31 @@ impl SharedLog {
         let announced = self.newest.as_ref().filter(|newest| newest.is_unannounced);
         let announced = announced.map(|newest| (newest.position, wire::encode(&newest.version)));
         let head = Head {
-            cluster: Some(members::cluster(cx.store)).filter(|number| *number != 0).unwrap_or(founded),
+            cluster: Some(members::cluster(cx.store))
+                .filter(|number| *number != 0)
+                .unwrap_or(founded),
             incarnation: cx.store.id(),
             number: self.messages,
-            snapshot: announced.as_ref().map(|(position, version)| (*position, Bytes::new(version))),
+            snapshot: announced
+                .as_ref()
+                .map(|(position, version)| (*position, Bytes::new(version))),
         };
-        self.outgoing.begin([&postcard::to_allocvec(&head).expect("a head can be encoded"), frames].concat());
+        self.outgoing.begin(
+            [
+                &postcard::to_allocvec(&head).expect("a head can be encoded"),
+                frames,
+            ]
+            .concat(),
+        );
         self.appending = Some((last, announced.is_some()));
         self.append_part(cx);
     }
 
     /// Appends the next part of the content that is under way. Returns false if there is none.
     fn append_part(&mut self, cx: &mut Cx<'_>) -> bool {
-        let Some(part) = self.outgoing.next(cx.now.steady) else { return false };
+        let Some(part) = self.outgoing.next(cx.now.steady) else {
+            return false;
+        };
         request(EngineRequest::Append(self.own, part), cx);
         true
     }
@@ -434,8 +474,10 @@ impl SharedLog {
             if stored.position == self.read.position
                 && self.read.checksum.is_some_and(|before| before != checksum)
             {
-                self.is_snapshot_ahead =
-                    self.newest.as_ref().is_some_and(|newest| newest.position == stored.position);
+                self.is_snapshot_ahead = self
+                    .newest
+                    .as_ref()
+                    .is_some_and(|newest| newest.position == stored.position);
                 self.forget(cx.now);
                 self.loss.forget_read();
                 return self.end_session(cx.now.steady);
@@ -467,17 +509,23 @@ impl SharedLog {
             self.loss.note_removed(stored.position - 1);
             self.incoming = Incoming::default();
         }
-        self.read = Mark { position: stored.position, checksum: Some(checksum) };
+        self.read = Mark {
+            position: stored.position,
+            checksum: Some(checksum),
+        };
         self.keepalives.note_site(stored.site, cx.store.now());
         self.saver.note_message(stored.message.len());
-        self.incoming.add(stored, cx.now.steady).unwrap_or_else(|Orphan| {
-            self.loss.note_removed(stored.position);
-            None
-        })
+        self.incoming
+            .add(stored, cx.now.steady)
+            .unwrap_or_else(|Orphan| {
+                self.loss.note_removed(stored.position);
+                None
+            })
     }
 
     fn apply(&mut self, content: &[u8], cx: &mut Cx<'_>) -> Result<(), Reason> {
-        let (head, mut rest) = postcard::take_from_bytes::<Head<'_>>(content).map_err(Reason::damaged)?;
+        let (head, mut rest) =
+            postcard::take_from_bytes::<Head<'_>>(content).map_err(Reason::damaged)?;
         self.check_cluster(head.cluster, cx.store)?;
         if ![0, self.owner].contains(&head.cluster) {
             return Ok(());
@@ -488,7 +536,12 @@ impl SharedLog {
         // The first part of the snapshot has shown what was there when the session began.
         let is_new = self.read.position + u64::from(cx.replica.only_reads()) > self.fence;
         if let Some((position, version)) = head.snapshot.filter(|_| is_new) {
-            self.note_snapshot(position, wire::decode(version).map_err(Reason::damaged)?, false, cx.now);
+            self.note_snapshot(
+                position,
+                wire::decode(version).map_err(Reason::damaged)?,
+                false,
+                cx.now,
+            );
         }
         let is_own = head.incarnation == cx.store.id();
         if is_own {
@@ -496,11 +549,18 @@ impl SharedLog {
         }
         let mut last = VersionVector::default();
         while !rest.is_empty() {
-            let (bytes, more) = postcard::take_from_bytes::<&Bytes>(rest).map_err(Reason::damaged)?;
+            let (bytes, more) =
+                postcard::take_from_bytes::<&Bytes>(rest).map_err(Reason::damaged)?;
             rest = more;
             let frame = Frame::from_bytes(bytes.to_vec())?;
             // A message that comes late can follow others that the engine has lost.
-            if frame.first <= self.seen.of(frame.incarnation).max(last.of(frame.incarnation)) + 1 {
+            if frame.first
+                <= self
+                    .seen
+                    .of(frame.incarnation)
+                    .max(last.of(frame.incarnation))
+                    + 1
+            {
                 last.join(&version_up_to(frame.incarnation, frame.last));
             }
             if !is_own {
@@ -528,11 +588,21 @@ impl SharedLog {
     fn note_snapshot(&mut self, position: u64, version: VersionVector, is_own: bool, now: Now) {
         self.note_seen(&version, now);
         self.saver.note_snapshot(position, now.steady);
-        self.newest = Some(Newest { position, version, is_unannounced: is_own });
+        self.newest = Some(Newest {
+            position,
+            version,
+            is_unannounced: is_own,
+        });
     }
 
     /// Receives a part of the newest snapshot, or learns that there is none.
-    fn load(&mut self, part: Option<&[u8]>, snapshots: &mut Snapshots, peers: &mut Peers, cx: &mut Cx<'_>) {
+    fn load(
+        &mut self,
+        part: Option<&[u8]>,
+        snapshots: &mut Snapshots,
+        peers: &mut Peers,
+        cx: &mut Cx<'_>,
+    ) {
         let result = match self.stage {
             Stage::Choosing => self.choose(part, cx),
             Stage::Loading => self.load_part(part, snapshots, peers, cx),
@@ -564,7 +634,9 @@ impl SharedLog {
     }
 
     fn lacks_snapshot(&self, store: &Store) -> bool {
-        self.newest.as_ref().is_some_and(|newest| !store.knows(&newest.version))
+        self.newest
+            .as_ref()
+            .is_some_and(|newest| !store.knows(&newest.version))
     }
 
     /// Returns the position up to which the newest snapshot covers the shared log, or 0.
@@ -574,7 +646,10 @@ impl SharedLog {
 
     /// Loads the whole snapshot if this site lacks changes that may be nowhere else, or else reads messages.
     fn choose(&mut self, title: Option<&[u8]>, cx: &mut Cx<'_>) -> Result<(), String> {
-        let title: Option<Title<'_>> = title.map(postcard::from_bytes).transpose().map_err(|_| DAMAGED)?;
+        let title: Option<Title<'_>> = title
+            .map(postcard::from_bytes)
+            .transpose()
+            .map_err(|_| DAMAGED)?;
         let position = title.as_ref().map_or(0, |title| title.mark.position);
         if self.covered() > position {
             // The engine has lost the newest snapshot.
@@ -585,7 +660,8 @@ impl SharedLog {
             self.saver.require();
         }
         if let Some(title) = title {
-            self.check_cluster(title.cluster, cx.store).map_err(|reason| reason.text)?;
+            self.check_cluster(title.cluster, cx.store)
+                .map_err(|reason| reason.text)?;
             let version: VersionVector = wire::decode(title.version).map_err(|_| DAMAGED)?;
             self.note_snapshot(position, version.clone(), false, cx.now);
             self.checksum = title.mark.checksum;
@@ -594,7 +670,8 @@ impl SharedLog {
                 request(EngineRequest::LoadMore, cx);
                 return Ok(());
             }
-            if cx.store.knows(&version) && self.read.position < position && !self.is_snapshot_ahead {
+            if cx.store.knows(&version) && self.read.position < position && !self.is_snapshot_ahead
+            {
                 self.read = title.mark;
                 self.incoming = Incoming::default();
                 // The messages that were read before are not compared, so they can be lost.
@@ -616,17 +693,25 @@ impl SharedLog {
         let (incarnation, seed) = cx.new_incarnation();
         match part.and_then(Message::decode).ok_or(DAMAGED)? {
             Message::SnapshotHead(head) => {
-                let store = Store::restore(incarnation, seed, head).map_err(|error| error.to_string())?;
+                let store =
+                    Store::restore(incarnation, seed, head).map_err(|error| error.to_string())?;
                 self.loading = Some(Box::new(store));
             }
             Message::SnapshotChunk(chunk) => {
-                self.loading.as_mut().ok_or(DAMAGED)?.add_chunk(chunk).map_err(|error| error.to_string())?;
+                self.loading
+                    .as_mut()
+                    .ok_or(DAMAGED)?
+                    .add_chunk(chunk)
+                    .map_err(|error| error.to_string())?;
             }
             Message::SnapshotEnd(version) => {
                 let target = wire::decode(version).map_err(|_| DAMAGED)?;
                 let store = self.loading.take().ok_or(DAMAGED)?;
                 let newest = self.newest.as_ref().filter(|_| !self.is_snapshot_ahead);
-                let mark = newest.map(|newest| Mark { position: newest.position, checksum: self.checksum });
+                let mark = newest.map(|newest| Mark {
+                    position: newest.position,
+                    checksum: self.checksum,
+                });
                 self.read = mark.unwrap_or_default();
                 self.incoming = Incoming::default();
                 if !snapshots.install(*store, target, peers, cx) {
@@ -646,7 +731,10 @@ impl SharedLog {
         self.stage = Stage::Reading;
         self.must_load = false;
         self.behind_since = None;
-        request(EngineRequest::Read(self.read.position - u64::from(self.read.checksum.is_some())), cx);
+        request(
+            EngineRequest::Read(self.read.position - u64::from(self.read.checksum.is_some())),
+            cx,
+        );
     }
 }
 

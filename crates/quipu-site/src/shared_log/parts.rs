@@ -41,7 +41,13 @@ pub(super) struct OutgoingContent {
 
 impl Default for OutgoingContent {
     fn default() -> Self {
-        Self { content: Vec::new(), sent: 0, limit: 2 * BATCH, in_flight: 0, latest: SteadyTime::ZERO }
+        Self {
+            content: Vec::new(),
+            sent: 0,
+            limit: 2 * BATCH,
+            in_flight: 0,
+            latest: SteadyTime::ZERO,
+        }
     }
 }
 
@@ -107,8 +113,14 @@ impl Incoming {
     }
 
     /// Returns the content that a message completes, or `None` if that has further parts.
-    pub(super) fn add(&mut self, stored: &StoredMessage, now: SteadyTime) -> Result<Option<Vec<u8>>, Orphan> {
-        let Some((flags, part)) = stored.message.split_first() else { return Ok(None) };
+    pub(super) fn add(
+        &mut self,
+        stored: &StoredMessage,
+        now: SteadyTime,
+    ) -> Result<Option<Vec<u8>>, Orphan> {
+        let Some((flags, part)) = stored.message.split_first() else {
+            return Ok(None);
+        };
         let mut content = match self.0.remove(&stored.site) {
             _ if flags & FIRST != 0 => Vec::new(),
             Some((_, content)) => content,

@@ -82,13 +82,24 @@ impl Saver {
 
     /// Begins a snapshot if `begin` has its last message, or ends the unfinished one. `newest` is the
     /// position of the newest complete one, and the shared log has the WAL up to `known`.
-    pub(super) fn tick(&mut self, begin: Option<Mark>, newest: u64, known: WalOffset, cx: &mut Cx<'_>) {
+    pub(super) fn tick(
+        &mut self,
+        begin: Option<Mark>,
+        newest: u64,
+        known: WalOffset,
+        cx: &mut Cx<'_>,
+    ) {
         match (&mut self.saving, begin) {
             // An older snapshot must not take the place of one that another site has completed meanwhile.
-            (Some(saving), _) if saving.mark.position < newest && !self.is_required => self.cancel(),
+            (Some(saving), _) if saving.mark.position < newest && !self.is_required => {
+                self.cancel()
+            }
             (Some(saving), _) if matches!(saving.next, SaveStep::Waits(end) if known >= end) => {
                 saving.next = SaveStep::Ends;
-                request(EngineRequest::Save(SnapshotStep::End(saving.mark.position)), cx);
+                request(
+                    EngineRequest::Save(SnapshotStep::End(saving.mark.position)),
+                    cx,
+                );
             }
             (None, Some(mark)) => self.begin(mark, cx),
             _ => {}
@@ -109,20 +120,36 @@ impl Saver {
             SaveStep::Title => {
                 let version = wire::encode(&saving.version);
                 let cluster = members::cluster(cx.store);
-                let title = Title { cluster, mark: saving.mark, version: Bytes::new(&version) };
-                (postcard::to_allocvec(&title).expect("a title can be encoded"), SaveStep::Head)
+                let title = Title {
+                    cluster,
+                    mark: saving.mark,
+                    version: Bytes::new(&version),
+                };
+                (
+                    postcard::to_allocvec(&title).expect("a title can be encoded"),
+                    SaveStep::Head,
+                )
             }
             SaveStep::Head => {
                 let head = cx.store.snapshot_head();
-                (Message::SnapshotHead(Bytes::new(&head)).encode(), SaveStep::Chunk(Cursor::default()))
+                (
+                    Message::SnapshotHead(Bytes::new(&head)).encode(),
+                    SaveStep::Chunk(Cursor::default()),
+                )
             }
             SaveStep::Chunk(from) => {
                 let (chunk, next) = cx.store.snapshot_chunk(from, cx.replica.settings().chunk);
-                (Message::encode_chunk(&chunk).into_vec(), next.map_or(SaveStep::End, SaveStep::Chunk))
+                (
+                    Message::encode_chunk(&chunk).into_vec(),
+                    next.map_or(SaveStep::End, SaveStep::Chunk),
+                )
             }
             SaveStep::End => {
                 let version = wire::encode(&cx.store.version());
-                (Message::SnapshotEnd(Bytes::new(&version)).encode(), SaveStep::Waits(cx.wal.end()))
+                (
+                    Message::SnapshotEnd(Bytes::new(&version)).encode(),
+                    SaveStep::Waits(cx.wal.end()),
+                )
             }
         };
         saving.next = next;
@@ -134,8 +161,13 @@ impl Saver {
     fn begin(&mut self, mark: Mark, cx: &mut Cx<'_>) {
         cx.commit();
         let source = (cx.store.id(), cx.store.flushes());
-        self.saving =
-            Some(Saving { mark, version: cx.store.version(), source, next: SaveStep::Title, size: 0 });
+        self.saving = Some(Saving {
+            mark,
+            version: cx.store.version(),
+            source,
+            next: SaveStep::Title,
+            size: 0,
+        });
         request(EngineRequest::Save(SnapshotStep::Begin), cx);
     }
 
@@ -144,7 +176,10 @@ impl Saver {
         self.is_required = false;
         self.size = saving.size;
         self.flushes = saving.source.1;
-        if let Some((before, _)) = self.covered.take_if(|(_, since)| cx.now.steady >= *since + SYNCED_AFTER) {
+        if let Some((before, _)) = self
+            .covered
+            .take_if(|(_, since)| cx.now.steady >= *since + SYNCED_AFTER)
+        {
             request(EngineRequest::Trim(before + 1), cx);
         }
         Some((saving.mark.position, saving.version))

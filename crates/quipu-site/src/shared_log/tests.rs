@@ -10,32 +10,55 @@ use crate::testing::{Host, store, write};
 use crate::{Effect, Input, Settings, SnapshotStep};
 
 fn site(name: &str, cluster: u64) -> Host {
-    let settings =
-        Settings { cluster: NonZeroU64::new(cluster), ..Settings::new(format!("{ON_SHARED_LOG}{name}")) };
+    let settings = Settings {
+        cluster: NonZeroU64::new(cluster),
+        ..Settings::new(format!("{ON_SHARED_LOG}{name}"))
+    };
     Host::open(store(name, 1), settings, cluster)
 }
 
 /// Begins a session on an empty shared log, and returns the site's first message at this position.
 fn begin(host: &mut Host, position: u64) -> StoredMessage {
-    let out = host.step(Input::SharedLog(EngineReply::Began { first: 1, last: 0, own: 0 }));
-    let [Effect::SharedLog(EngineRequest::Append(0, message))] = &out[..] else { panic!("{out:?}") };
-    StoredMessage { position, site: host.name(), message: message.clone() }
+    let out = host.step(Input::SharedLog(EngineReply::Began {
+        first: 1,
+        last: 0,
+        own: 0,
+    }));
+    let [Effect::SharedLog(EngineRequest::Append(0, message))] = &out[..] else {
+        panic!("{out:?}")
+    };
+    StoredMessage {
+        position,
+        site: host.name(),
+        message: message.clone(),
+    }
 }
 
 /// Lets a site whose first message has this position read messages, and returns the effects.
 fn read(host: &mut Host, position: u64, messages: &[StoredMessage]) -> Vec<Effect> {
-    let replies = [EngineReply::Appended(position), EngineReply::Part(None), EngineReply::Read(messages)];
-    replies.into_iter().flat_map(|reply| host.step(Input::SharedLog(reply))).collect()
+    let replies = [
+        EngineReply::Appended(position),
+        EngineReply::Part(None),
+        EngineReply::Read(messages),
+    ];
+    replies
+        .into_iter()
+        .flat_map(|reply| host.step(Input::SharedLog(reply)))
+        .collect()
 }
 
 #[test]
-fn a_shared_log_belongs_to_the_site_whose_message_comes_first_even_if_it_still_founds_its_cluster() {
+fn a_shared_log_belongs_to_the_site_whose_message_comes_first_even_if_it_still_founds_its_cluster()
+{
     let mut sites = [site("paris", 0), site("stray", 5)];
     let stored = [begin(&mut sites[0], 1), begin(&mut sites[1], 2)];
-    let is_complaint =
-        |effect: &&Effect| matches!(effect, Effect::LinkState(_, text) if text.contains("another cluster"));
-    let complaints =
-        |at: usize| read(&mut sites[at], stored[at].position, &stored).iter().filter(is_complaint).count();
+    let is_complaint = |effect: &&Effect| matches!(effect, Effect::LinkState(_, text) if text.contains("another cluster"));
+    let complaints = |at: usize| {
+        read(&mut sites[at], stored[at].position, &stored)
+            .iter()
+            .filter(is_complaint)
+            .count()
+    };
     assert_eq!([0, 1].map(complaints), [0, 1]);
     assert!(!sites[0].is_loading());
 }
@@ -47,8 +70,11 @@ fn frames_are_appended_only_after_the_first_message_of_the_session_was_read() {
     let fence = [begin(&mut paris, 1)];
     paris.call("INCR n");
     let appends = |reply| {
-        let out = [reply, Room].map(|reply| paris.step(Input::SharedLog(reply))).concat();
-        out.iter().any(|effect| matches!(effect, Effect::SharedLog(EngineRequest::Append(1, _))))
+        let out = [reply, Room]
+            .map(|reply| paris.step(Input::SharedLog(reply)))
+            .concat();
+        out.iter()
+            .any(|effect| matches!(effect, Effect::SharedLog(EngineRequest::Append(1, _))))
     };
     let steps = [Appended(1), Part(None), Read(&[]), Read(&fence)];
     assert_eq!(steps.map(appends), [false, false, false, true]);
@@ -64,7 +90,9 @@ fn no_snapshot_begins_while_a_frame_waits_for_another_one() {
     paris.shared_log.as_mut().unwrap().saver.require();
     let snapshots = [second, first].map(|frames| {
         paris.learn(frames);
-        paris.step(Input::Tick).contains(&Effect::SharedLog(EngineRequest::Save(SnapshotStep::Begin)))
+        paris
+            .step(Input::Tick)
+            .contains(&Effect::SharedLog(EngineRequest::Save(SnapshotStep::Begin)))
     });
     assert_eq!(snapshots, [false, true]);
 }
@@ -94,7 +122,10 @@ struct Node {
 impl World {
     /// Returns a cluster whose members all know each other.
     fn with(names: &[&str]) -> Self {
-        let mut world = Self { now: 1_000_000, ..Self::default() };
+        let mut world = Self {
+            now: 1_000_000,
+            ..Self::default()
+        };
         for name in names {
             world.add(name);
             world.run(1);
@@ -127,7 +158,9 @@ impl World {
     fn step(&mut self, at: usize, input: Input<'_>) {
         for effect in self.sites[at].at(self.now).step_and_save(input) {
             match effect {
-                Effect::SharedLog(begin @ EngineRequest::Begin) => self.nodes[at].requests = [begin].into(),
+                Effect::SharedLog(begin @ EngineRequest::Begin) => {
+                    self.nodes[at].requests = [begin].into()
+                }
                 Effect::SharedLog(request) => self.nodes[at].requests.push_back(request),
                 Effect::LinkState(_, text) => self.nodes[at].state = text.into_owned(),
                 _ => {}
@@ -149,23 +182,43 @@ impl World {
     fn answer(&mut self, at: usize) -> bool {
         let node = &mut self.nodes[at];
         let messages = &mut self.messages;
-        let next = |after: u64| messages.iter().find(|stored| stored.position > after).cloned();
+        let next = |after: u64| {
+            messages
+                .iter()
+                .find(|stored| stored.position > after)
+                .cloned()
+        };
         let is_ready = |request: &EngineRequest| !matches!(request, EngineRequest::Read(after) if next(*after).is_none());
         let ready = node.requests.iter().position(is_ready);
-        let Some(request) = ready.and_then(|at| node.requests.remove(at)) else { return false };
+        let Some(request) = ready.and_then(|at| node.requests.remove(at)) else {
+            return false;
+        };
         let site = self.sites[at].name();
-        let own = messages.iter().rfind(|stored| stored.site == site).map_or(0, |stored| stored.position);
+        let own = messages
+            .iter()
+            .rfind(|stored| stored.site == site)
+            .map_or(0, |stored| stored.position);
         let (stored, part): (Vec<StoredMessage>, _);
         let reply = match request {
             EngineRequest::Begin => {
-                let first = messages.first().map_or(self.last + 1, |stored| stored.position);
-                EngineReply::Began { first, last: self.last, own }
+                let first = messages
+                    .first()
+                    .map_or(self.last + 1, |stored| stored.position);
+                EngineReply::Began {
+                    first,
+                    last: self.last,
+                    own,
+                }
             }
             EngineRequest::Append(after, message)
                 if after == own && self.max_message.is_none_or(|max| message.len() <= max) =>
             {
                 self.last += 1;
-                messages.push(StoredMessage { position: self.last, site, message });
+                messages.push(StoredMessage {
+                    position: self.last,
+                    site,
+                    message,
+                });
                 EngineReply::Appended(self.last)
             }
             EngineRequest::Append(..) | EngineRequest::Trim(_) => EngineReply::Failed,
@@ -216,10 +269,15 @@ fn a_new_site_waits_until_a_snapshot_covers_removed_messages() {
         world.sites[0].call("SET k v");
         world.run(1);
         let removed = world.last;
-        world.messages.retain(|stored| stored.position != removed && !is_prefix);
+        world
+            .messages
+            .retain(|stored| stored.position != removed && !is_prefix);
         let tokyo = world.add("tokyo");
         world.run(10);
-        assert!(world.sites[tokyo].is_loading(), "{has_snapshot} {is_prefix}");
+        assert!(
+            world.sites[tokyo].is_loading(),
+            "{has_snapshot} {is_prefix}"
+        );
         assert!(world.nodes[tokyo].state.contains("has lost messages"));
         world.step(0, Input::SharedLog(EngineReply::Removed(removed)));
         world.run(5);
@@ -278,7 +336,11 @@ fn an_edit_merges_with_the_write_of_a_new_site_that_its_author_does_not_know() {
         world.nodes[tokyo].is_down = false;
         world.run(5);
         for site in &mut world.sites {
-            assert_eq!(site.call("GET k"), Reply::Bulk(b"tokyoparis".to_vec()), "{is_paris_cut_off}");
+            assert_eq!(
+                site.call("GET k"),
+                Reply::Bulk(b"tokyoparis".to_vec()),
+                "{is_paris_cut_off}"
+            );
         }
     }
 }
@@ -297,7 +359,13 @@ fn after_first_part() -> World {
     let mut world = World::with(&["paris", "tokyo"]);
     world.sites[0].call(&format!("SET k {}", "x".repeat(1 << 20)));
     world.tick();
-    while world.sites[1].shared_log.as_ref().unwrap().incoming.is_empty() {
+    while world.sites[1]
+        .shared_log
+        .as_ref()
+        .unwrap()
+        .incoming
+        .is_empty()
+    {
         assert!(world.answer(1) || world.answer(0));
     }
     world
@@ -352,6 +420,10 @@ fn expired_keys_stay_only_for_a_member_that_can_have_read_them() {
             world.run(1);
             world.step(0, Input::Tick);
         }
-        assert_eq!(world.sites[0].store.keys.expiring() > 0, is_kept, "{down:?}");
+        assert_eq!(
+            world.sites[0].store.keys.expiring() > 0,
+            is_kept,
+            "{down:?}"
+        );
     }
 }

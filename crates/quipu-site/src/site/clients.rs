@@ -37,14 +37,21 @@ impl Site {
     /// Returns true if a command on one key runs at every site. It is a quick test for most calls:
     /// [`Site::place`] decides about the others.
     #[inline]
-    pub fn is_plainly_local(&self, database: usize, command: &CommandSpec, arguments: &[&[u8]]) -> bool {
+    pub fn is_plainly_local(
+        &self,
+        database: usize,
+        command: &CommandSpec,
+        arguments: &[&[u8]],
+    ) -> bool {
         let decides = || {
             self.store
                 .database(database)
                 .is_ok_and(|database| command.needs_home(&self.store, database, arguments))
         };
         command.is_store()
-            && command.only_key(arguments).is_some_and(|key| self.store.homes.mode_of(key) != Mode::Strong)
+            && command
+                .only_key(arguments)
+                .is_some_and(|key| self.store.homes.mode_of(key) != Mode::Strong)
             && !(command.may_need_home(arguments.len()) && decides())
     }
 
@@ -56,7 +63,15 @@ impl Site {
         arguments: &[&[u8]],
         reads_here: bool,
     ) -> Place {
-        routing::place(&self.store, CommandCall { database, command, arguments }, reads_here)
+        routing::place(
+            &self.store,
+            CommandCall {
+                database,
+                command,
+                arguments,
+            },
+            reads_here,
+        )
     }
 
     /// Returns a key's place for a command that runs at the home in the mode `from`, and in stronger ones.
@@ -66,7 +81,11 @@ impl Site {
 
     /// Returns the place of a call of `PUBLISH`, `SPUBLISH` or `PUBSUB`. Other calls run everywhere.
     pub fn place_of_pubsub(&self, call: &[&[u8]]) -> Place {
-        if self.only_reads() { Place::Everywhere } else { channels::place(&self.store, call) }
+        if self.only_reads() {
+            Place::Everywhere
+        } else {
+            channels::place(&self.store, call)
+        }
     }
 
     /// Returns the place of a call of `PUBSUB NUMSUB` on an ordinary channel, while its home is linked.
@@ -81,7 +100,8 @@ impl Site {
     /// Returns true if a topic has the mode `strong`, and this shard or read replica treats it as an ordinary one.
     #[inline]
     pub fn weakens_topic(&self, kind: TopicKind, name: &[u8]) -> bool {
-        (self.store.is_range() || self.only_reads()) && channels::has_strong_mode(&self.store, kind, name)
+        (self.store.is_range() || self.only_reads())
+            && channels::has_strong_mode(&self.store, kind, name)
     }
 
     /// Returns the reads on undeclared keys in the result of a task that has [asked](Task::ask_for_reads) for them.
@@ -97,7 +117,11 @@ impl Site {
 
     /// Returns the other sites that must know a subscription before it is confirmed.
     pub fn homes_of_topic(&self, kind: TopicKind, name: &[u8]) -> TopicHomes {
-        if self.only_reads() { TopicHomes::default() } else { channels::homes_of(&self.store, kind, name) }
+        if self.only_reads() {
+            TopicHomes::default()
+        } else {
+            channels::homes_of(&self.store, kind, name)
+        }
     }
 
     /// Writes the reply to a call of `PUBSUB`, from what this site knows.
@@ -117,7 +141,9 @@ impl Site {
 
     /// Returns true if commands with this place can run here and now.
     pub fn is_here(&self, place: &Place) -> bool {
-        self.homes.readiness.is_here(place, &self.store, &self.replica)
+        self.homes
+            .readiness
+            .is_here(place, &self.store, &self.replica)
     }
 
     /// Returns the error for a command of a script or a transaction whose keys have another home.
@@ -127,7 +153,15 @@ impl Site {
         command: &CommandSpec,
         arguments: &[&[u8]],
     ) -> Option<String> {
-        self.homes.readiness.refusal(CommandCall { database, command, arguments }, &self.store, &self.replica)
+        self.homes.readiness.refusal(
+            CommandCall {
+                database,
+                command,
+                arguments,
+            },
+            &self.store,
+            &self.replica,
+        )
     }
 
     /// Returns what a [task](Task::watched) needs to know about a watched key with this stored name.
@@ -151,49 +185,102 @@ impl Site {
         if !self.is_reachable(home) {
             return Err(home.to_owned());
         }
-        Ok(self.homes.requests.open(task, &mut self.store, &self.replica, now))
+        Ok(self
+            .homes
+            .requests
+            .open(task, &mut self.store, &self.replica, now))
     }
 
     /// Returns the site to which an open request goes. The world should offer room to its link at once.
     pub fn asked_site(&self, number: u64) -> Option<NodeName> {
-        self.homes.requests.home_of(number).and_then(|home| self.next_hop(home))
+        self.homes
+            .requests
+            .home_of(number)
+            .and_then(|home| self.next_hop(home))
     }
 
     /// Returns true if a request is open, and its home is the elected one.
     pub fn awaits_elected_home(&self, number: u64) -> bool {
-        self.homes.requests.home_of(number).is_some_and(|home| home.as_str() == ELECTED)
+        self.homes
+            .requests
+            .home_of(number)
+            .is_some_and(|home| home.as_str() == ELECTED)
     }
 
     /// Takes a site for whose clients there are new results. The world should offer room to its link at once.
     pub fn take_answered_site(&mut self) -> Option<NodeName> {
-        self.homes.take_answered().or_else(|| self.election.take_woken())
+        self.homes
+            .take_answered()
+            .or_else(|| self.election.take_woken())
     }
 
     /// Executes a command that waits for an element, if this site is the home and there is one. Otherwise
     /// returns the number of the request. [`Effect::Answer`] has its reply, and [`Site::abandon`] ends it.
     pub fn wait(&mut self, task: Task, now: Now) -> Result<Vec<u8>, u64> {
-        let Self { store, replica, peers, homes, .. } = self;
-        homes.wait(task, TaskScope { store, source: None, replica, peers, out: &mut Vec::new() }, now)
+        let Self {
+            store,
+            replica,
+            peers,
+            homes,
+            ..
+        } = self;
+        homes.wait(
+            task,
+            TaskScope {
+                store,
+                source: None,
+                replica,
+                peers,
+                out: &mut Vec::new(),
+            },
+            now,
+        )
     }
 
     /// Serves the blocked clients for whom there are elements now.
     pub fn serve_waiting(&mut self, wal: &mut impl Wal, now: Now, out: &mut Vec<Effect>) {
-        let cx = &mut Cx { store: &mut self.store, source: None, replica: &mut self.replica, wal, now, out };
+        let cx = &mut Cx {
+            store: &mut self.store,
+            source: None,
+            replica: &mut self.replica,
+            wal,
+            now,
+            out,
+        };
         self.homes.serve_blocked(&self.peers, cx);
     }
 
     /// Ends the wait for an element. Returns true if another site decides about it, and an answer follows: an
     /// element that is on its way, or an empty reply. Otherwise there is none.
     pub fn end_waiting(&mut self, number: u64) -> bool {
-        let Homes { requests, blocked, .. } = &mut self.homes;
-        requests.withdraw(number, Withdrawal::TimedOut, blocked, &mut self.store, &self.replica);
-        self.homes.requests.home_of(number).is_some_and(|home| self.is_reachable(home.as_str()))
+        let Homes {
+            requests, blocked, ..
+        } = &mut self.homes;
+        requests.withdraw(
+            number,
+            Withdrawal::TimedOut,
+            blocked,
+            &mut self.store,
+            &self.replica,
+        );
+        self.homes
+            .requests
+            .home_of(number)
+            .is_some_and(|home| self.is_reachable(home.as_str()))
     }
 
     /// Notes that the client of a request has gone.
     pub fn abandon(&mut self, number: u64) {
-        let Homes { requests, blocked, .. } = &mut self.homes;
-        requests.withdraw(number, Withdrawal::Cancelled, blocked, &mut self.store, &self.replica);
+        let Homes {
+            requests, blocked, ..
+        } = &mut self.homes;
+        requests.withdraw(
+            number,
+            Withdrawal::Cancelled,
+            blocked,
+            &mut self.store,
+            &self.replica,
+        );
     }
 
     /// Puts back what a task has taken for a client that has gone. An element of a list returns to its
@@ -205,7 +292,11 @@ impl Site {
 
     /// Returns the number of clients of all sites that wait here for elements.
     pub fn waiting_clients(&self) -> usize {
-        self.homes.blocked.len() + self.election.leader_homes().map_or(0, |homes| homes.blocked.len())
+        self.homes.blocked.len()
+            + self
+                .election
+                .leader_homes()
+                .map_or(0, |homes| homes.blocked.len())
     }
 
     /// Returns true if buyers of a stock wait for other sites.
@@ -263,8 +354,14 @@ impl Site {
         let now = self.read_clock(now);
         self.take_over(now);
         let is_shared_log_open = self.known_to_shared_log().is_some();
-        let sources = Sources { replica: &self.replica, peers: &self.peers, is_shared_log_open };
-        self.homes.readiness.hand_over(&mut self.store, sources, now)
+        let sources = Sources {
+            replica: &self.replica,
+            peers: &self.peers,
+            is_shared_log_open,
+        };
+        self.homes
+            .readiness
+            .hand_over(&mut self.store, sources, now)
     }
 
     /// Transfers all units of the stocks at some cells to another site. Returns false if none can.
@@ -275,17 +372,22 @@ impl Site {
     /// Takes back the requests of all clients that wait for an element, before a stop. Those for whom the
     /// home has already taken one still get it. The others get no answer.
     pub fn recall_requests(&mut self) {
-        self.homes.requests.recall(&mut self.homes.blocked, &mut self.store, &self.replica);
+        self.homes
+            .requests
+            .recall(&mut self.homes.blocked, &mut self.store, &self.replica);
     }
 
     /// Returns an item for each request from before the [recall](Site::recall_requests) that has no result
     /// yet: true if its home is linked. A home may have taken elements for these requests.
     pub fn undrained_requests(&self) -> impl Iterator<Item = bool> {
         let is_linked = |site| site == self.name() || self.peers.is_linked(site);
-        self.homes.requests.undrained().map(move |home| match home.as_str() {
-            ELECTED => self.is_reachable(ELECTED),
-            _ => is_linked(home),
-        })
+        self.homes
+            .requests
+            .undrained()
+            .map(move |home| match home.as_str() {
+                ELECTED => self.is_reachable(ELECTED),
+                _ => is_linked(home),
+            })
     }
 
     /// Executes no further requests of other sites. Their results could not leave this site before it stops.
@@ -296,7 +398,9 @@ impl Site {
 
     /// Returns the encoded requests that were sent and have no result, for the next start, if there are any.
     pub fn save_orphans(&self) -> Option<Vec<u8>> {
-        self.homes.orphans.save(&self.homes.requests, self.store.id())
+        self.homes
+            .orphans
+            .save(&self.homes.requests, self.store.id())
     }
 
     /// Takes over what [`Site::save_orphans`] has returned, before the first link. Returns false if damaged.
@@ -306,7 +410,11 @@ impl Site {
 
     /// Returns the site over whose link requests for a home travel.
     fn next_hop(&self, home: NodeName) -> Option<NodeName> {
-        if home.as_str() == ELECTED { self.election.next_hop() } else { Some(home) }
+        if home.as_str() == ELECTED {
+            self.election.next_hop()
+        } else {
+            Some(home)
+        }
     }
 
     /// Returns the state of the elected home, if some keys have one.
@@ -342,7 +450,14 @@ impl Site {
         out: &mut Vec<Effect>,
     ) -> Option<NodeName> {
         let now = self.read_clock(now);
-        let cx = &mut Cx { store: &mut self.store, source: None, replica: &mut self.replica, wal, now, out };
+        let cx = &mut Cx {
+            store: &mut self.store,
+            source: None,
+            replica: &mut self.replica,
+            wal,
+            now,
+            out,
+        };
         self.election.hand_over(cx)
     }
 
@@ -359,6 +474,8 @@ impl Site {
     /// Returns the witnesses of the cluster, each with true if it is linked to this site.
     pub fn witnesses(&self) -> Vec<(NodeName, bool)> {
         let witnesses = members::witnesses(&self.store).into_iter();
-        witnesses.map(|name| (name, self.election.links.get(name).is_some())).collect()
+        witnesses
+            .map(|name| (name, self.election.links.get(name).is_some()))
+            .collect()
     }
 }

@@ -8,7 +8,9 @@ use super::{Io, Site};
 use crate::clock::READINGS;
 use crate::election::Presence;
 use crate::home::escrow::{self, Demand};
-use crate::protocol::{Effect, Hello, Message, Now, Reading, Reason, Role, TopicKind, Trust, WallTime};
+use crate::protocol::{
+    Effect, Hello, Message, Now, Reading, Reason, Role, TopicKind, Trust, WallTime,
+};
 use crate::replica::Cx;
 use crate::replication::{Backlog, Heartbeat, Peer};
 use crate::wal::Wal;
@@ -25,7 +27,11 @@ impl Site {
             proof: proof.into(),
             formats: (OLDEST, self.replica.settings().format),
             directory: self.store.directories.own(),
-            founding: if self.is_unattached() { self.founding.offer() } else { 0 },
+            founding: if self.is_unattached() {
+                self.founding.offer()
+            } else {
+                0
+            },
             role: self.replica.settings().role,
         }
     }
@@ -37,7 +43,8 @@ impl Site {
 
     /// Notes the first message of the authenticated site at `address`, which was dialled at the time `asked`.
     pub fn note_answer(&mut self, address: &str, theirs: &Hello, asked: Now, now: Now) {
-        self.founding.note_answer(address, theirs, asked.steady, now.steady);
+        self.founding
+            .note_answer(address, theirs, asked.steady, now.steady);
     }
 
     /// Begins a link to the site that sent this message. Returns false if the sites are already linked.
@@ -49,7 +56,9 @@ impl Site {
         let is_joining = self.cluster() == 0;
         let has_witness = theirs.role == Role::Witness || self.is_witness();
         let is_new = if has_witness {
-            self.election.links.link(theirs, &mut self.store, &self.replica)?
+            self.election
+                .links
+                .link(theirs, &mut self.store, &self.replica)?
         } else if self.election.links.get(name).is_some() {
             return Err(Reason::for_both(format!(
                 "a witness has the name {name}: give each site its own with --site"
@@ -73,7 +82,8 @@ impl Site {
 
     /// Notes that a site counts as alive now, although a script at either end holds up its heartbeats.
     pub fn note_alive(&mut self, name: NodeName) {
-        self.peers.update(name, |peer| peer.note_alive(self.store.now()));
+        self.peers
+            .update(name, |peer| peer.note_alive(self.store.now()));
         self.election.note_alive(name);
     }
 
@@ -85,7 +95,8 @@ impl Site {
     /// Returns whether a voter can take part in elections, as far as this site can tell.
     pub fn presence_of(&self, voter: &Voter) -> Presence {
         let directory = if voter.name == self.name() {
-            Some(self.store.directories.own()).filter(|_| self.replica.settings().role != Role::NonVoter)
+            Some(self.store.directories.own())
+                .filter(|_| self.replica.settings().role != Role::NonVoter)
         } else if let Some(hello) = self.election.links.get(voter.name) {
             Some(hello.directory).filter(|_| hello.role != Role::NonVoter)
         } else if self.is_reachable(voter.name.as_str()) {
@@ -109,7 +120,11 @@ impl Site {
 
     /// Returns the reason for which a fixed home becomes an elected one as soon as there are enough voters.
     pub fn awaited_election(&self) -> Option<AwaitedElection> {
-        self.store.awaited_elections().into_iter().map(|(_, reason)| reason).max()
+        self.store
+            .awaited_elections()
+            .into_iter()
+            .map(|(_, reason)| reason)
+            .max()
     }
 
     /// Returns true if own frames were held back since the last call, because the WAL did not have them yet.
@@ -139,7 +154,9 @@ impl Site {
 
     /// Returns the linked sites, and the other members that were linked since the start.
     pub fn peers(&self) -> impl Iterator<Item = (NodeName, &Peer)> {
-        self.peers.iter().filter(|(name, peer)| peer.is_linked() || self.membership.others().contains(name))
+        self.peers
+            .iter()
+            .filter(|(name, peer)| peer.is_linked() || self.membership.others().contains(name))
     }
 
     /// Returns true if a site is this one, or is linked and not silent.
@@ -149,12 +166,20 @@ impl Site {
 
     /// Returns the members that were not linked since the start.
     pub fn absent_since_start(&self) -> impl Iterator<Item = NodeName> {
-        self.membership.others().iter().copied().filter(|name| self.peer(*name).is_none())
+        self.membership
+            .others()
+            .iter()
+            .copied()
+            .filter(|name| self.peer(*name).is_none())
     }
 
     /// Returns the sites that keep this one on an older format: they run an older release, or are not linked.
     pub fn outdated(&self) -> &[NodeName] {
-        if self.store.format() < self.replica.settings().format { self.membership.outdated() } else { &[] }
+        if self.store.format() < self.replica.settings().format {
+            self.membership.outdated()
+        } else {
+            &[]
+        }
     }
 
     pub(super) fn unlink(&mut self, name: NodeName) {
@@ -167,17 +192,33 @@ impl Site {
         self.snapshots.unlink(name);
         self.syncs.unlink(name);
         self.peers.audience.unlink(name);
-        self.peers.update(name, |peer| peer.unlink(self.store.now()));
+        self.peers
+            .update(name, |peer| peer.unlink(self.store.now()));
     }
 
     /// Sends a heartbeat, the frames that the peer lacks and requests, or else the next part of a snapshot.
-    pub(super) fn send(&mut self, name: NodeName, room: usize, io: &mut Io<'_>) -> Result<(), Reason> {
+    pub(super) fn send(
+        &mut self,
+        name: NodeName,
+        room: usize,
+        io: &mut Io<'_>,
+    ) -> Result<(), Reason> {
         if self.election.links.get(name).is_some() {
-            self.election.send_entries(name, room, &mut io.cx(&mut self.store, &mut self.replica));
+            self.election
+                .send_entries(name, room, &mut io.cx(&mut self.store, &mut self.replica));
             return Ok(());
         }
-        let takes_readings = self.peers.is_linked(name) && self.exchanges_readings(name) == Some(true);
-        let Self { store, replica, peers, snapshots, homes, election, .. } = self;
+        let takes_readings =
+            self.peers.is_linked(name) && self.exchanges_readings(name) == Some(true);
+        let Self {
+            store,
+            replica,
+            peers,
+            snapshots,
+            homes,
+            election,
+            ..
+        } = self;
         let cx = &mut io.cx(store, replica);
         if takes_readings && let Some(reading) = cx.replica.next_reading(name) {
             cx.send(name, &Message::Clock(reading));
@@ -186,9 +227,13 @@ impl Site {
         let version = wire::encode(&cx.confirmed());
         let may_request_snapshot = snapshots.rejoin.may_request_snapshot(name, peers, cx);
         // A request finds the subscribers that this site had when it was made.
-        let has_requests = peers.get(name).is_none_or(|peer| peer.backlog().has_requests);
+        let has_requests = peers
+            .get(name)
+            .is_none_or(|peer| peer.backlog().has_requests);
         let may_request = !has_requests && peers.audience.send(name, cx.out);
-        let Some(peer) = peers.get_mut(name).filter(|peer| peer.is_linked()) else { return Ok(()) };
+        let Some(peer) = peers.get_mut(name).filter(|peer| peer.is_linked()) else {
+            return Ok(());
+        };
         if peer.gets_snapshot() {
             return peer.send_snapshot(name, room, cx);
         }
@@ -197,9 +242,14 @@ impl Site {
         }
         peer.send_heartbeat(name, &version, cx);
         self.syncs.send(name, peer, cx);
-        snapshots.rejoin.send(name, snapshots.is_receiving(), peers, cx);
+        snapshots
+            .rejoin
+            .send(name, snapshots.is_receiving(), peers, cx);
         let owns_chain = election.feeds(Some(name));
-        if peers.get_mut(name).is_some_and(|peer| peer.send_frames(name, room, owns_chain, cx)) {
+        if peers
+            .get_mut(name)
+            .is_some_and(|peer| peer.send_frames(name, room, owns_chain, cx))
+        {
             if peers.get(name).is_some_and(|peer| !peer.backlog().has_data) {
                 election.send_entries(name, room, cx);
             }
@@ -214,28 +264,62 @@ impl Site {
         Ok(())
     }
 
-    pub(super) fn receive(&mut self, name: NodeName, message: &[u8], io: &mut Io<'_>) -> Result<(), Reason> {
+    pub(super) fn receive(
+        &mut self,
+        name: NodeName,
+        message: &[u8],
+        io: &mut Io<'_>,
+    ) -> Result<(), Reason> {
         let decode = |version: &[u8]| wire::decode(version).map_err(Reason::damaged);
-        let Self { store, replica, peers, snapshots, homes, election, .. } = self;
+        let Self {
+            store,
+            replica,
+            peers,
+            snapshots,
+            homes,
+            election,
+            ..
+        } = self;
         let cx = &mut io.cx(store, replica);
-        match Message::decode(message).ok_or(()).map_err(Reason::damaged)? {
+        match Message::decode(message)
+            .ok_or(())
+            .map_err(Reason::damaged)?
+        {
             Message::Raft { chain, message } | Message::Entries { chain, message } => {
                 election.receive(name, chain, message, peers, cx);
             }
             _ if election.links.get(name).is_some() => {}
             Message::ForLeader(envelope) => election.receive_envelope(name, envelope, peers, cx)?,
             Message::SessionLost { site, session } => election.receive_lost(site, session, cx),
-            Message::Heartbeat { incarnation, version, time, sent, arrived } => {
-                let heartbeat = Heartbeat { incarnation, version: decode(version)?, time, sent, arrived };
+            Message::Heartbeat {
+                incarnation,
+                version,
+                time,
+                sent,
+                arrived,
+            } => {
+                let heartbeat = Heartbeat {
+                    incarnation,
+                    version: decode(version)?,
+                    time,
+                    sent,
+                    arrived,
+                };
                 self.receive_heartbeat(name, heartbeat, io);
             }
             Message::Frame(frame) => cx.learn(frame[..].into())?,
-            Message::Absent { time, members } => peers.update(name, |peer| peer.note_absent(time, &members)),
+            Message::Absent { time, members } => {
+                peers.update(name, |peer| peer.note_absent(time, &members))
+            }
             Message::Problem(problem) => cx.show(name, problem.to_owned()),
             Message::Stuck => peers.update(name, |peer| refill(name, peer, cx)),
             Message::Subscribers(counts) => {
                 for (is_pattern, topic, number) in counts {
-                    let kind = if is_pattern { TopicKind::Pattern } else { TopicKind::Channel };
+                    let kind = if is_pattern {
+                        TopicKind::Pattern
+                    } else {
+                        TopicKind::Channel
+                    };
                     peers.audience.learn(name, kind, topic, number);
                 }
             }
@@ -243,7 +327,8 @@ impl Site {
                 for (kind, topic, number) in counts {
                     peers.audience.learn(name, kind, topic, number);
                 }
-                cx.out.extend(barrier.map(|barrier| Effect::Subscribers(name, barrier)));
+                cx.out
+                    .extend(barrier.map(|barrier| Effect::Subscribers(name, barrier)));
             }
             Message::SyncRequest(position) => self.syncs.receive_request(name, position, cx.wal),
             Message::Synced(position) => {
@@ -258,19 +343,50 @@ impl Site {
             Message::EditConflict(key) => doubt_string(cx.store, key),
             // The host delivers published messages.
             Message::Published { .. } | Message::ShardPublished { .. } => {}
-            Message::Requests { incarnation, version, before, requests } => {
+            Message::Requests {
+                incarnation,
+                version,
+                before,
+                requests,
+            } => {
                 let version = decode(version)?;
                 // An earlier incarnation has no clients any more.
-                if peers.get(name).is_some_and(|peer| peer.writes_as(incarnation)) {
+                if peers
+                    .get(name)
+                    .is_some_and(|peer| peer.writes_as(incarnation))
+                {
                     homes.receive(incarnation, before, version, requests, peers, cx.store);
                 }
             }
-            Message::Script { hash, text } => homes.receive_script(name, hash, text.map(|text| &text[..])),
-            Message::EscrowRequest { stock, number, needed, more } => {
-                escrow::grant(name, stock, Demand { number, needed, more }, &homes.blocked.buyers(stock), cx);
+            Message::Script { hash, text } => {
+                homes.receive_script(name, hash, text.map(|text| &text[..]))
             }
-            Message::EscrowGrant { stock, number, version } => {
-                homes.escrow.note_grant(name, stock, number, decode(version)?);
+            Message::EscrowRequest {
+                stock,
+                number,
+                needed,
+                more,
+            } => {
+                escrow::grant(
+                    name,
+                    stock,
+                    Demand {
+                        number,
+                        needed,
+                        more,
+                    },
+                    &homes.blocked.buyers(stock),
+                    cx,
+                );
+            }
+            Message::EscrowGrant {
+                stock,
+                number,
+                version,
+            } => {
+                homes
+                    .escrow
+                    .note_grant(name, stock, number, decode(version)?);
             }
             Message::SnapshotHead(head) => {
                 let (incarnation, seed) = cx.new_incarnation();
@@ -278,11 +394,14 @@ impl Site {
                 snapshots.receive_head(name, store, peers);
             }
             Message::SnapshotChunk(chunk) => snapshots.receive_chunk(name, chunk)?,
-            Message::SnapshotEnd(version) => snapshots.receive_end(name, decode(version)?, peers, cx)?,
+            Message::SnapshotEnd(version) => {
+                snapshots.receive_end(name, decode(version)?, peers, cx)?
+            }
         }
         self.open_if_complete();
         if let Some(peer) = self.peers.get(name) {
-            self.syncs.send(name, peer, &mut io.cx(&mut self.store, &mut self.replica));
+            self.syncs
+                .send(name, peer, &mut io.cx(&mut self.store, &mut self.replica));
         }
         Ok(())
     }
@@ -290,20 +409,45 @@ impl Site {
     fn receive_heartbeat(&mut self, name: NodeName, heartbeat: Heartbeat, io: &mut Io<'_>) {
         // A site that sends no readings always uses its host clock.
         if self.exchanges_readings(name) == Some(false) {
-            let Heartbeat { time, sent, arrived: echo, .. } = heartbeat;
+            let Heartbeat {
+                time,
+                sent,
+                arrived: echo,
+                ..
+            } = heartbeat;
             let trust = Trust::Unconfirmed;
             let time = WallTime(time);
-            self.receive_reading(name, Reading { sent, echo, time, host: time, has_jumped: false, trust });
+            self.receive_reading(
+                name,
+                Reading {
+                    sent,
+                    echo,
+                    time,
+                    host: time,
+                    has_jumped: false,
+                    trust,
+                },
+            );
         }
         self.homes.note_heartbeat(name, io.now);
-        self.election.leader_homes_mut().into_iter().for_each(|homes| homes.note_heartbeat(name, io.now));
-        self.homes.readiness.note_heartbeat(name, &heartbeat, &self.store);
-        self.peers.receive_heartbeat(name, heartbeat, &mut io.cx(&mut self.store, &mut self.replica));
+        self.election
+            .leader_homes_mut()
+            .into_iter()
+            .for_each(|homes| homes.note_heartbeat(name, io.now));
+        self.homes
+            .readiness
+            .note_heartbeat(name, &heartbeat, &self.store);
+        self.peers.receive_heartbeat(
+            name,
+            heartbeat,
+            &mut io.cx(&mut self.store, &mut self.replica),
+        );
     }
 
     /// Returns whether both this site and a known peer have a release with clock readings.
     fn exchanges_readings(&self, name: NodeName) -> Option<bool> {
-        self.peer(name).map(|peer| peer.reads().min(self.replica.settings().format) >= READINGS)
+        self.peer(name)
+            .map(|peer| peer.reads().min(self.replica.settings().format) >= READINGS)
     }
 }
 

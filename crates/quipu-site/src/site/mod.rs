@@ -70,9 +70,16 @@ impl Opened {
         let Some(record) = Frame::local_record(bytes) else {
             return self.waiting.replay(&mut self.store, bytes.into());
         };
-        let applied = self.log.chain().and_then(|chain| ChainReport::latest(&self.store, chain));
+        let applied = self
+            .log
+            .chain()
+            .and_then(|chain| ChainReport::latest(&self.store, chain));
         let applied = applied.map(|(_, position)| position).unwrap_or_default();
-        self.log.replay(record, applied).map_err(|_| FrameError::Malformed { at: bytes.len() - record.len() })
+        self.log
+            .replay(record, applied)
+            .map_err(|_| FrameError::Malformed {
+                at: bytes.len() - record.len(),
+            })
     }
 }
 
@@ -96,7 +103,14 @@ struct Io<'a> {
 
 impl Io<'_> {
     fn cx<'a>(&'a mut self, store: &'a mut Store, replica: &'a mut Replica) -> Cx<'a> {
-        Cx { store, source: None, replica, wal: self.wal, now: self.now, out: self.out }
+        Cx {
+            store,
+            source: None,
+            replica,
+            wal: self.wal,
+            now: self.now,
+            out: self.out,
+        }
     }
 }
 
@@ -105,9 +119,17 @@ impl Site {
     /// before the first client: changes can still wait for it, if the WAL has a `FLUSHALL` whose author
     /// lacked what the snapshot has.
     pub fn open(directory: Opened, settings: Settings, seed: u64) -> Self {
-        let Opened { mut store, waiting, last_snapshot, log } = directory;
+        let Opened {
+            mut store,
+            waiting,
+            last_snapshot,
+            log,
+        } = directory;
         let version = store.version();
-        let founding = Founding::new(&settings, version == VersionVector::default() && waiting.is_empty());
+        let founding = Founding::new(
+            &settings,
+            version == VersionVector::default() && waiting.is_empty(),
+        );
         let replica = Replica::new(&mut store, waiting, settings, seed);
         Self {
             homes: Homes::new(version == VersionVector::default(), &mut store, &replica),
@@ -131,7 +153,11 @@ impl Site {
 
     /// Takes an event, and adds its effects to `out`.
     pub fn step(&mut self, input: Input<'_>, wal: &mut impl Wal, now: Now, out: &mut Vec<Effect>) {
-        let io = &mut Io { wal, now: self.read_clock(now), out };
+        let io = &mut Io {
+            wal,
+            now: self.read_clock(now),
+            out,
+        };
         let cx = &mut io.cx(&mut self.store, &mut self.replica);
         match input {
             Input::Tick if cx.replica.is_witness() => self.tick_witness(io),
@@ -155,14 +181,19 @@ impl Site {
             Input::Received(name, message) => {
                 let result = self.receive(name, message, io);
                 self.serve_requests(io);
-                io.out.extend(result.err().map(|reason| Effect::Unlink(name, reason)));
+                io.out
+                    .extend(result.err().map(|reason| Effect::Unlink(name, reason)));
             }
             Input::Room(name, room) => {
                 let result = self.send(name, room, io);
-                io.out.extend(result.err().map(|reason| Effect::Unlink(name, reason)));
+                io.out
+                    .extend(result.err().map(|reason| Effect::Unlink(name, reason)));
             }
         }
-        self.election.checkpoint(self.snapshots.begun(), &mut io.cx(&mut self.store, &mut self.replica));
+        self.election.checkpoint(
+            self.snapshots.begun(),
+            &mut io.cx(&mut self.store, &mut self.replica),
+        );
         self.request_sync(io.wal);
     }
 
@@ -175,7 +206,13 @@ impl Site {
     /// Removes some expired values that no member can prolong any more. Returns true if there may be more.
     /// Each tick does this once; a server can do it again between its clients.
     pub fn expire(&mut self, now: Now) -> bool {
-        expiry::expire(&mut self.store, &self.replica, &mut self.peers, self.shared_log.as_ref(), now)
+        expiry::expire(
+            &mut self.store,
+            &self.replica,
+            &mut self.peers,
+            self.shared_log.as_ref(),
+            now,
+        )
     }
 
     /// Makes the site save a snapshot as soon as it may, however short its WAL is.
@@ -265,7 +302,10 @@ impl Site {
 
     /// Returns true if the site writes to a shared log, and has no session with it.
     pub fn misses_shared_log(&self) -> bool {
-        self.shared_log.as_ref().is_some_and(|log| log.known().is_none()) && !self.is_witness()
+        self.shared_log
+            .as_ref()
+            .is_some_and(|log| log.known().is_none())
+            && !self.is_witness()
     }
 
     /// Returns true if the site uses a shared log that lacks messages which no snapshot covers.
@@ -301,9 +341,18 @@ impl Site {
     fn assert_wal(&self, wal: &dyn Wal) {
         let (begin, end) = (wal.begin(), wal.end());
         let snapshot = self.snapshots.newest();
-        assert!(snapshot <= end, "the snapshot at {snapshot} is beyond the WAL, which ends at {end}");
-        assert!(begin <= snapshot, "the WAL begins at {begin}, after the newest snapshot at {snapshot}");
-        assert!(wal.synced() <= end, "the WAL is synced beyond its end at {end}");
+        assert!(
+            snapshot <= end,
+            "the snapshot at {snapshot} is beyond the WAL, which ends at {end}"
+        );
+        assert!(
+            begin <= snapshot,
+            "the WAL begins at {begin}, after the newest snapshot at {snapshot}"
+        );
+        assert!(
+            wal.synced() <= end,
+            "the WAL is synced beyond its end at {end}"
+        );
     }
 
     /// Does the periodic work of a witness. Its store has only the addresses of the sites.
@@ -349,8 +398,10 @@ impl Site {
         } = self;
         let cx = &mut io.cx(store, replica);
         snapshots.rejoin.tick(others, peers, cx);
-        let releasable =
-            shared_log.as_mut().map_or(WalOffset::MAX, |log| log.needed(cx)).min(snapshots.newest());
+        let releasable = shared_log
+            .as_mut()
+            .map_or(WalOffset::MAX, |log| log.needed(cx))
+            .min(snapshots.newest());
         if let Some(shared_log) = shared_log.as_mut().filter(|_| cx.replica.only_reads()) {
             homes.readiness.note_read_only();
             maintenance::collect_read_only(others, missing_values, cx);
@@ -363,7 +414,11 @@ impl Site {
         peers.audience.retain_members(others);
         maintenance::trim_wal(releasable, others, peers, cx);
         maintenance::collect_garbage(others, peers, shared_log.as_ref(), cx);
-        let sources = Sources { replica: cx.replica, peers, is_shared_log_open };
+        let sources = Sources {
+            replica: cx.replica,
+            peers,
+            is_shared_log_open,
+        };
         homes.readiness.check(others, cx.store, sources, cx.now);
         homes.readiness.reduce_lag(cx.store, cx.now);
         expiry::expire(cx.store, cx.replica, peers, shared_log.as_ref(), cx.now);
@@ -373,9 +428,14 @@ impl Site {
     }
 
     fn serve_requests(&mut self, io: &mut Io<'_>) {
-        self.election.poll(&mut self.homes, &mut self.peers, &mut io.cx(&mut self.store, &mut self.replica));
+        self.election.poll(
+            &mut self.homes,
+            &mut self.peers,
+            &mut io.cx(&mut self.store, &mut self.replica),
+        );
         self.take_over(io.now);
-        self.homes.serve(&self.peers, &mut io.cx(&mut self.store, &mut self.replica));
+        self.homes
+            .serve(&self.peers, &mut io.cx(&mut self.store, &mut self.replica));
     }
 
     fn poll(&mut self, io: &mut Io<'_>) {
@@ -393,13 +453,24 @@ impl Site {
 
     fn take_over(&mut self, now: Now) {
         let is_shared_log_open = self.known_to_shared_log().is_some();
-        let sources = Sources { replica: &self.replica, peers: &self.peers, is_shared_log_open };
-        self.homes.readiness.take_over(&mut self.store, sources, now);
+        let sources = Sources {
+            replica: &self.replica,
+            peers: &self.peers,
+            is_shared_log_open,
+        };
+        self.homes
+            .readiness
+            .take_over(&mut self.store, sources, now);
     }
 
     fn open_if_complete(&mut self) {
-        if !self.shared_log.as_ref().is_some_and(SharedLog::is_incomplete) {
-            self.snapshots.open_if_complete(&mut self.store, &mut self.replica);
+        if !self
+            .shared_log
+            .as_ref()
+            .is_some_and(SharedLog::is_incomplete)
+        {
+            self.snapshots
+                .open_if_complete(&mut self.store, &mut self.replica);
         }
     }
 
@@ -462,14 +533,21 @@ impl Site {
 
     fn receive_reading(&mut self, name: NodeName, reading: Reading) {
         if let Some(due) = self.replica.receive_reading(name, reading) {
-            self.peers.update(name, |peer| peer.note_time(reading.time.0));
+            self.peers
+                .update(name, |peer| peer.note_time(reading.time.0));
             self.decide_time(due);
         }
     }
 
     #[cold]
     fn decide_time(&mut self, due: Due) {
-        let Self { store, replica, peers, snapshots, .. } = self;
+        let Self {
+            store,
+            replica,
+            peers,
+            snapshots,
+            ..
+        } = self;
         let change = replica.decide_time(store, due, peers.linked().next().is_some());
         if change.needs_snapshot {
             snapshots.request();
@@ -478,7 +556,9 @@ impl Site {
             peers.restart_absences(store.now());
         }
         let own = replica.clock().state().error.map(|_| store.id().node);
-        let wrong = peers.linked_names().filter(|name| !replica.clock().is_right(*name));
+        let wrong = peers
+            .linked_names()
+            .filter(|name| !replica.clock().is_right(*name));
         store.peers.note_wrong_clocks(wrong.chain(own).collect());
     }
 }

@@ -42,7 +42,10 @@ pub(crate) struct Snapshots {
 
 impl Snapshots {
     pub(crate) fn new(newest: WalOffset) -> Self {
-        Self { newest, ..Self::default() }
+        Self {
+            newest,
+            ..Self::default()
+        }
     }
 
     /// Asks for a snapshot, so that a start does not depend on the WAL so far.
@@ -52,19 +55,27 @@ impl Snapshots {
 
     pub(crate) fn save_if_due(&mut self, peers: &mut Peers, cx: &mut Cx<'_>) {
         // The WAL may become as large as the snapshot, so that snapshots of much content are rare.
-        let is_long = cx.wal.end().since(self.newest) > cx.replica.settings().snapshot_after.max(self.size);
+        let is_long =
+            cx.wal.end().since(self.newest) > cx.replica.settings().snapshot_after.max(self.size);
         // After a flush there is little content, and a snapshot frees the disk.
-        let is_needed = self.is_requested || self.awaited.is_some() || self.flushes != cx.store.flushes();
-        let is_free = self.unfinished.is_none() && self.ended >= self.begun && cx.now.steady >= self.next;
+        let is_needed =
+            self.is_requested || self.awaited.is_some() || self.flushes != cx.store.flushes();
+        let is_free =
+            self.unfinished.is_none() && self.ended >= self.begun && cx.now.steady >= self.next;
         // Content from another site has changes that this one has not received yet. A start could not tell
         // them from others, so that content is saved once they have arrived.
-        if (is_long || is_needed) && is_free && cx.replica.has_reached_target(cx.store) != Some(false) {
+        if (is_long || is_needed)
+            && is_free
+            && cx.replica.has_reached_target(cx.store) != Some(false)
+        {
             self.begin(peers, cx);
         }
     }
 
     pub(crate) fn save_chunk(&mut self, peers: &mut Peers, cx: &mut Cx<'_>) {
-        let Some((position, from)) = self.unfinished else { return };
+        let Some((position, from)) = self.unfinished else {
+            return;
+        };
         cx.commit();
         if self.flushes != cx.store.flushes() {
             return self.begin(peers, cx);
@@ -95,9 +106,9 @@ impl Snapshots {
     }
 
     pub(crate) fn receive_chunk(&mut self, name: NodeName, chunk: &[u8]) -> Result<(), Reason> {
-        self.incoming
-            .get_mut(&name)
-            .map_or(Ok(()), |snapshot| snapshot.add_chunk(chunk).map_err(Reason::damaged))
+        self.incoming.get_mut(&name).map_or(Ok(()), |snapshot| {
+            snapshot.add_chunk(chunk).map_err(Reason::damaged)
+        })
     }
 
     /// Uses the complete snapshot of a linked site, in place of the content or beside it, or refuses it. Its
@@ -109,7 +120,9 @@ impl Snapshots {
         peers: &mut Peers,
         cx: &mut Cx<'_>,
     ) -> Result<(), Reason> {
-        let Some(mut snapshot) = self.incoming.remove(&name) else { return Ok(()) };
+        let Some(mut snapshot) = self.incoming.remove(&name) else {
+            return Ok(());
+        };
         if self.rejoin.has_joined_since(name, peers, cx) {
             // Loading it would interrupt the clients. The peer sends another one if its WAL is not enough.
             return self.rejoin.refuse(name, target, peers, cx);
@@ -194,7 +207,9 @@ impl Snapshots {
             cx.commit();
         }
         cx.out.push(Effect::Snapshot(SnapshotStep::Begin));
-        cx.out.push(Effect::Snapshot(SnapshotStep::Part(cx.store.snapshot_head().into())));
+        cx.out.push(Effect::Snapshot(SnapshotStep::Part(
+            cx.store.snapshot_head().into(),
+        )));
         self.unfinished = Some((cx.wal.end(), Cursor::default()));
         self.begun = Some(cx.wal.end());
         self.awaited = self.awaited.and(self.begun);
@@ -241,9 +256,13 @@ mod tests {
             for message in paris.send("oslo", 100) {
                 match Message::decode(&message).unwrap() {
                     Message::SnapshotHead(head) => {
-                        snapshots.push(Store::restore(ReplicaId::new("oslo".into(), 1), 7, head).unwrap());
+                        snapshots.push(
+                            Store::restore(ReplicaId::new("oslo".into(), 1), 7, head).unwrap(),
+                        );
                     }
-                    Message::SnapshotChunk(chunk) => snapshots.last_mut().unwrap().add_chunk(chunk).unwrap(),
+                    Message::SnapshotChunk(chunk) => {
+                        snapshots.last_mut().unwrap().add_chunk(chunk).unwrap()
+                    }
                     _ => return assert!(snapshots.last().unwrap().has(RESERVED)),
                 }
             }
@@ -259,7 +278,9 @@ mod tests {
         fill(&mut paris);
         // The site has the snapshot, and what only its own WAL had.
         assert!(paris.store.has(b"tokyo0") && paris.store.has(b"paris0"));
-        assert!(matches!(paris.step(Input::Room(oslo, 100))[..], [Effect::Unlink(name, _)] if name == oslo));
+        assert!(
+            matches!(paris.step(Input::Room(oslo, 100))[..], [Effect::Unlink(name, _)] if name == oslo)
+        );
     }
 
     #[test]
@@ -280,7 +301,14 @@ mod tests {
             paris.wal.damaged = Some(0);
             if has_all {
                 paris.cx().commit();
-                tokyo.learn(paris.wal.memory.frames.iter().map(|(frame, _)| frame.clone()));
+                tokyo.learn(
+                    paris
+                        .wal
+                        .memory
+                        .frames
+                        .iter()
+                        .map(|(frame, _)| frame.clone()),
+                );
             }
             paris.connect(&mut tokyo);
             let mut messages = Vec::new();
@@ -294,8 +322,13 @@ mod tests {
                 messages.extend(paris.tick_towards(&mut tokyo));
                 messages.extend(tokyo.tick_towards(&mut paris));
             }
-            assert_eq!((paris.store.version(), tokyo.store.has(b"paris19")), (tokyo.store.version(), true));
-            messages.retain(|message| matches!(Message::decode(message), Some(Message::SnapshotHead(_))));
+            assert_eq!(
+                (paris.store.version(), tokyo.store.has(b"paris19")),
+                (tokyo.store.version(), true)
+            );
+            messages.retain(|message| {
+                matches!(Message::decode(message), Some(Message::SnapshotHead(_)))
+            });
             assert_eq!(messages.len(), 1);
         }
     }

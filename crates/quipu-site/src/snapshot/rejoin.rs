@@ -63,7 +63,13 @@ struct Refused {
 impl Rejoin {
     /// Begins anew with a site. `is_joining` is true if this one is empty.
     pub(crate) fn link(&mut self, name: NodeName, is_joining: bool) {
-        self.links.insert(name, Negotiation { is_joining, ..Negotiation::default() });
+        self.links.insert(
+            name,
+            Negotiation {
+                is_joining,
+                ..Negotiation::default()
+            },
+        );
     }
 
     pub(crate) fn forget(&mut self, name: NodeName) {
@@ -81,14 +87,19 @@ impl Rejoin {
         let is_partner = self.merge_partner(peers, cx) == Some(name);
         if is_partner && self.unmerged.replace(cx.store.snapshot()).is_none() {
             self.is_merging = true;
-            cx.show(name, "both sites have writes that no log has any more: merging");
+            cx.show(
+                name,
+                "both sites have writes that no log has any more: merging",
+            );
         }
         is_partner
     }
 
     /// Merges any content that was set aside. Returns false if that fails, and nothing may be saved.
     pub(super) fn merge(&mut self, peers: &mut Peers, cx: &mut Cx<'_>) -> bool {
-        let Some(own) = self.unmerged.take() else { return true };
+        let Some(own) = self.unmerged.take() else {
+            return true;
+        };
         cx.commit();
         if cx.store.merge(own).is_err() {
             let problem = "the snapshots have too many incarnations to be merged: restart this site without the other one";
@@ -109,10 +120,17 @@ impl Rejoin {
     pub(super) fn accept(&mut self, name: NodeName) {
         self.needs_merge = None;
         if let Some(link) = self.links.get_mut(&name) {
-            *link = Negotiation { theirs: link.theirs, ..Negotiation::default() };
+            *link = Negotiation {
+                theirs: link.theirs,
+                ..Negotiation::default()
+            };
         }
         // The earlier refusals were about other content.
-        for refused in self.links.values_mut().filter_map(|link| link.refused.as_mut()) {
+        for refused in self
+            .links
+            .values_mut()
+            .filter_map(|link| link.refused.as_mut())
+        {
             refused.ours = None;
         }
     }
@@ -140,7 +158,11 @@ impl Rejoin {
             )));
         }
         let ours = (!is_joining && !cx.replica.is_loading()).then(|| cx.store.version());
-        link.refused = Some(Refused { target, lacked: 0, ours });
+        link.refused = Some(Refused {
+            target,
+            lacked: 0,
+            ours,
+        });
         Ok(())
     }
 
@@ -153,14 +175,25 @@ impl Rejoin {
         let version = cx.store.version();
         let mut has_progress = false;
         for (name, link) in &mut self.links {
-            let Some(mut refused) = link.refused.take() else { continue };
-            let lacked = refused.target.iter().map(|(author, last)| last.saturating_sub(version.of(author)));
+            let Some(mut refused) = link.refused.take() else {
+                continue;
+            };
+            let lacked = refused
+                .target
+                .iter()
+                .map(|(author, last)| last.saturating_sub(version.of(author)));
             let lacked = lacked.fold(0, u64::saturating_add);
             has_progress |= lacked < std::mem::replace(&mut refused.lacked, lacked);
-            refused.ours.take_if(|ours| peers.get(*name).is_some_and(|peer| peer.reported().includes(ours)));
+            refused.ours.take_if(|ours| {
+                peers
+                    .get(*name)
+                    .is_some_and(|peer| peer.reported().includes(ours))
+            });
             link.refused = Some(refused).filter(|_| lacked > 0);
         }
-        let Some(name) = self.diverged(peers).next() else { return };
+        let Some(name) = self.diverged(peers).next() else {
+            return;
+        };
         if has_progress || cx.replica.is_loading() || self.has_other_source(&version, peers) {
             return;
         }
@@ -177,9 +210,14 @@ impl Rejoin {
 
     pub(crate) fn receive(&mut self, name: NodeName, state: Divergence, peers: &mut Peers) {
         let link = self.links.get_mut(&name);
-        let Some(link) = link.filter(|link| link.theirs.sent <= state.sent) else { return };
+        let Some(link) = link.filter(|link| link.theirs.sent <= state.sent) else {
+            return;
+        };
         link.theirs = state;
-        if let Some(peer) = peers.get_mut(name).filter(|peer| state.wants_snapshot && !peer.gets_snapshot()) {
+        if let Some(peer) = peers
+            .get_mut(name)
+            .filter(|peer| state.wants_snapshot && !peer.gets_snapshot())
+        {
             peer.forget_snapshot();
         }
     }
@@ -191,35 +229,50 @@ impl Rejoin {
             sent: cx.now.steady,
             needs_merge: self.needs_merge.is_some(),
             is_merging: self.is_merging,
-            wants_snapshot: has_refused && !is_receiving && self.may_request_snapshot(name, peers, cx),
+            wants_snapshot: has_refused
+                && !is_receiving
+                && self.may_request_snapshot(name, peers, cx),
         };
-        if (state.needs_merge || state.is_merging || state.wants_snapshot) && can_merge(name, peers, cx) {
+        if (state.needs_merge || state.is_merging || state.wants_snapshot)
+            && can_merge(name, peers, cx)
+        {
             cx.send(name, &Message::Diverged(state));
         }
     }
 
     /// Returns false if a peer's next snapshot would only be refused again.
     pub(crate) fn may_request_snapshot(&self, name: NodeName, peers: &Peers, cx: &Cx<'_>) -> bool {
-        self.diverged(peers).all(|other| other != name) || self.merge_partner(peers, cx) == Some(name)
+        self.diverged(peers).all(|other| other != name)
+            || self.merge_partner(peers, cx) == Some(name)
     }
 
     /// Returns the refused snapshots of linked sites.
     fn refusals<'a>(&'a self, peers: &'a Peers) -> impl Iterator<Item = (NodeName, &'a Refused)> {
-        let refusals = self.links.iter().filter_map(|(name, link)| Some((*name, link.refused.as_ref()?)));
+        let refusals = self
+            .links
+            .iter()
+            .filter_map(|(name, link)| Some((*name, link.refused.as_ref()?)));
         refusals.filter(|(name, _)| peers.is_linked(*name))
     }
 
     /// Returns the linked sites of which neither the WAL nor the snapshot has what this site needs.
     fn diverged<'a>(&'a self, peers: &'a Peers) -> impl Iterator<Item = NodeName> {
-        self.refusals(peers).filter(|(_, refused)| refused.ours.is_some()).map(|(name, _)| name)
+        self.refusals(peers)
+            .filter(|(_, refused)| refused.ours.is_some())
+            .map(|(name, _)| name)
     }
 
     /// Returns true if a peer's WAL or snapshot may still supply a refused change. `version` is this site's.
     fn has_other_source(&self, version: &VersionVector, peers: &Peers) -> bool {
-        let mut sources = peers.linked().filter(|(name, _)| self.diverged(peers).all(|other| other != *name));
+        let mut sources = peers
+            .linked()
+            .filter(|(name, _)| self.diverged(peers).all(|other| other != *name));
         sources.any(|(_, peer)| {
-            let mut changes = self.refusals(peers).flat_map(|(_, refused)| refused.target.iter());
-            let has_more = |(author, last)| peer.reported().of(author).min(last) > version.of(author);
+            let mut changes = self
+                .refusals(peers)
+                .flat_map(|(_, refused)| refused.target.iter());
+            let has_more =
+                |(author, last)| peer.reported().of(author).min(last) > version.of(author);
             peer.arrived() == SteadyTime::ZERO || changes.any(has_more)
         })
     }
@@ -227,10 +280,12 @@ impl Rejoin {
     /// Returns the site whose next snapshot is merged here. Only one site merges at a time, because the
     /// results of two merges would have to be merged again.
     fn merge_partner(&self, peers: &Peers, cx: &Cx<'_>) -> Option<NodeName> {
-        self.needs_merge.filter(|since| cx.now.steady >= *since + MERGE_DELAY)?;
+        self.needs_merge
+            .filter(|since| cx.now.steady >= *since + MERGE_DELAY)?;
         let state = |name| self.state_of(name, peers).unwrap_or_default();
-        let goes_first =
-            |name: &NodeName| state(*name).is_merging || *name > cx.name() && state(*name).needs_merge;
+        let goes_first = |name: &NodeName| {
+            state(*name).is_merging || *name > cx.name() && state(*name).needs_merge
+        };
         let partner = self.diverged(peers).find(|name| state(*name).needs_merge);
         partner.filter(|_| !self.links.keys().any(goes_first))
     }
@@ -243,7 +298,10 @@ impl Rejoin {
 }
 
 fn can_merge(name: NodeName, peers: &Peers, cx: &Cx<'_>) -> bool {
-    let common = peers.get(name).map_or(0, Peer::reads).min(cx.replica.settings().format);
+    let common = peers
+        .get(name)
+        .map_or(0, Peer::reads)
+        .min(cx.replica.settings().format);
     common >= MERGES && !cx.replica.uses_shared_log()
 }
 

@@ -10,8 +10,8 @@ mod simulated;
 
 use quipu_crdt::{NodeName, ReplicaId};
 use quipu_site::data_dir::{
-    File as _, Files as _, Keeper, PendingSync, WalWriter, append_record, file_name, has_manifest, identify,
-    open,
+    File as _, Files as _, Keeper, PendingSync, WalWriter, append_record, file_name, has_manifest,
+    identify, open,
 };
 use quipu_store::{Cursor, Database, Replies, Reply, Rope, Store, execute};
 use simulated::{Disk, Open};
@@ -39,7 +39,11 @@ struct Counts(Vec<(u64, i64)>);
 impl Counts {
     /// Returns the count in the WAL up to a position.
     fn at(&self, position: u64) -> i64 {
-        self.0.iter().rev().find(|(end, _)| *end <= position).map_or(0, |(_, count)| *count)
+        self.0
+            .iter()
+            .rev()
+            .find(|(end, _)| *end <= position)
+            .map_or(0, |(_, count)| *count)
     }
 }
 
@@ -61,17 +65,34 @@ impl Process {
         }
         let keeper = Keeper::new(disk.clone(), opened.tail.snapshot);
         let writer = WalWriter::new(disk.clone(), opened.tail);
-        Ok(Self { store: opened.content.store, writer, keeper, has_file: false, sync: None, snapshot: None })
+        Ok(Self {
+            store: opened.content.store,
+            writer,
+            keeper,
+            has_file: false,
+            sync: None,
+            snapshot: None,
+        })
     }
 
     /// Executes commands, and adds their frame to the WAL.
     fn commit(&mut self, rng: &mut fastrand::Rng) {
         for _ in 0..rng.usize(1..4) {
-            execute(&mut self.store, Database::STORED, &[b"INCR", b"k"], &mut Replies::default());
+            execute(
+                &mut self.store,
+                Database::STORED,
+                &[b"INCR", b"k"],
+                &mut Replies::default(),
+            );
         }
         if rng.u8(..4) == 0 {
             let (key, value) = ([rng.u8(b'a'..b'g')], vec![rng.u8(..2); rng.usize(..100)]);
-            execute(&mut self.store, Database::STORED, &[b"SET", &key, &value], &mut Replies::default());
+            execute(
+                &mut self.store,
+                Database::STORED,
+                &[b"SET", &key, &value],
+                &mut Replies::default(),
+            );
         }
         for frame in self.store.take_frames() {
             let mut record = Rope::default();
@@ -116,7 +137,9 @@ fn run(seed: u64) -> Result<usize, String> {
         match rng.u8(..100) {
             0..40 => {
                 process.commit(&mut rng);
-                counts.0.push((process.writer.end(), count(&mut process.store)));
+                counts
+                    .0
+                    .push((process.writer.end(), count(&mut process.store)));
             }
             40..65 => process.has_file |= process.writer.write().is_ok(),
             65..72 => process.sync = process.sync.take().or_else(|| process.writer.begin_sync()),
@@ -126,8 +149,16 @@ fn run(seed: u64) -> Result<usize, String> {
                 }
             }
             80..87 => process.snapshot(),
-            87..90 => _ = process.keeper.note(process.writer.segments(), process.writer.synced()),
-            90..93 => disk.set_room(if rng.bool() { rng.usize(..300) } else { usize::MAX }),
+            87..90 => {
+                _ = process
+                    .keeper
+                    .note(process.writer.segments(), process.writer.synced())
+            }
+            90..93 => disk.set_room(if rng.bool() {
+                rng.usize(..300)
+            } else {
+                usize::MAX
+            }),
             93..95 => disk.set_failing(if rng.bool() { rng.usize(1..4) } else { 0 }),
             _ => {
                 let has_power = rng.bool();
@@ -136,12 +167,21 @@ fn run(seed: u64) -> Result<usize, String> {
                 }
                 let made = count(&mut process.store);
                 // Until a process has begun its file, a power cut can bring back what the previous one wrote.
-                max = if process.has_file { made } else { made.max(max) };
+                max = if process.has_file {
+                    made
+                } else {
+                    made.max(max)
+                };
                 incarnation += 1;
                 process = Process::start(&disk, incarnation)?;
-                let (found, least) = (count(&mut process.store), if has_power { written } else { synced });
+                let (found, least) = (
+                    count(&mut process.store),
+                    if has_power { written } else { synced },
+                );
                 if !(least..=max).contains(&found) {
-                    return Err(format!("{found} are there, {least} were confirmed, and {max} made"));
+                    return Err(format!(
+                        "{found} are there, {least} were confirmed, and {max} made"
+                    ));
                 }
                 counts.0.retain(|(_, count)| *count <= found);
                 (written, synced) = (found.min(written), found.min(synced));
@@ -161,7 +201,9 @@ fn run(seed: u64) -> Result<usize, String> {
 
 /// Returns a number from the environment.
 fn setting(name: &str) -> Option<u64> {
-    std::env::var(name).ok().and_then(|value| value.parse().ok())
+    std::env::var(name)
+        .ok()
+        .and_then(|value| value.parse().ok())
 }
 
 #[test]
@@ -194,8 +236,15 @@ fn a_missing_emptied_or_shortened_file_is_named() {
             process.snapshot();
         }
     }
-    process.keeper.note(process.writer.segments(), process.writer.synced()).unwrap();
-    let names = disk.list().unwrap().into_iter().filter(|name| name.contains("-0"));
+    process
+        .keeper
+        .note(process.writer.segments(), process.writer.synced())
+        .unwrap();
+    let names = disk
+        .list()
+        .unwrap()
+        .into_iter()
+        .filter(|name| name.contains("-0"));
     let names: Vec<String> = names.collect();
     assert!(names.len() > 5 && names[0].starts_with("copy"), "{names:?}");
     for name in names {
@@ -207,7 +256,10 @@ fn a_missing_emptied_or_shortened_file_is_named() {
                 Some(left) => disk.open(&name).unwrap().cut(left as u64).unwrap(),
             }
             let problem = Process::start(&disk, 2).err().unwrap_or_default();
-            assert!(problem.contains(&name), "{name} with {left:?} of {length} bytes: {problem}");
+            assert!(
+                problem.contains(&name),
+                "{name} with {left:?} of {length} bytes: {problem}"
+            );
         }
     }
 }
@@ -218,26 +270,37 @@ fn a_file_counts_only_up_to_the_beginning_of_the_next() {
     let mut process = Process::start(&disk, 1).unwrap();
     let mut commit = |process: &mut Process| {
         process.commit(&mut rng);
-        process.writer.write().and_then(|()| process.writer.sync()).unwrap();
+        process
+            .writer
+            .write()
+            .and_then(|()| process.writer.sync())
+            .unwrap();
         process.writer.synced()
     };
     let middle = commit(&mut process);
-    process.keeper.note(process.writer.segments(), middle).unwrap();
+    process
+        .keeper
+        .note(process.writer.segments(), middle)
+        .unwrap();
     let other = disk.copy();
     commit(&mut process);
     // Another process has continued from the middle.
     let mut process = Process::start(&other, 2).unwrap();
     commit(&mut process);
     let name = file_name("log", middle);
-    disk.create(&name).unwrap().append(&other.open(&name).unwrap().bytes()).unwrap();
+    disk.create(&name)
+        .unwrap()
+        .append(&other.open(&name).unwrap().bytes())
+        .unwrap();
     let mut found = Process::start(&disk, 3).unwrap();
     assert_eq!(count(&mut found.store), count(&mut process.store));
 }
 
 #[test]
 fn a_copied_directory_has_another_number() {
-    let (disk, number) =
-        (Disk::new(1), |disk: &Disk, new, has_moved| identify(disk, new, has_moved).unwrap());
+    let (disk, number) = (Disk::new(1), |disk: &Disk, new, has_moved| {
+        identify(disk, new, has_moved).unwrap()
+    });
     assert_eq!([1, 2].map(|new| number(&disk, new, false)), [[1], [1]]);
     let snapshot = disk.copy();
     disk.cut_power();
@@ -254,7 +317,11 @@ fn a_full_disk_does_not_look_like_a_deleted_manifest() {
     let mut process = Process::start(&disk, 1).unwrap();
     while process.writer.segments().len() < 3 {
         process.commit(&mut rng);
-        process.writer.write().and_then(|()| process.writer.sync()).unwrap();
+        process
+            .writer
+            .write()
+            .and_then(|()| process.writer.sync())
+            .unwrap();
     }
     let (logs, synced) = (process.writer.segments(), process.writer.synced());
     process.keeper.note(logs, synced).unwrap();

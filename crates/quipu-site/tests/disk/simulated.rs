@@ -97,7 +97,11 @@ impl Disk {
     /// Changes the content of all files of the WAL on the disk.
     pub(crate) fn change_wals(&self, mut change: impl FnMut(&mut Vec<u8>)) {
         let State { nodes, names, .. } = &mut *self.0.borrow_mut();
-        for node in names.iter().filter(|(name, _)| name.starts_with("log-0")).map(|(_, node)| *node) {
+        for node in names
+            .iter()
+            .filter(|(name, _)| name.starts_with("log-0"))
+            .map(|(_, node)| *node)
+        {
             let node = &mut nodes[node];
             change(&mut node.bytes);
             node.saved.clone_from(&node.bytes);
@@ -106,7 +110,14 @@ impl Disk {
 
     /// Cuts the power. Each sector and each name that was not synced is lost or not, whatever happens to the others.
     pub(crate) fn cut_power(&self) {
-        let State { rng, nodes, names, saved_names, faults, .. } = &mut *self.0.borrow_mut();
+        let State {
+            rng,
+            nodes,
+            names,
+            saved_names,
+            faults,
+            ..
+        } = &mut *self.0.borrow_mut();
         for node in nodes.iter_mut() {
             let dirty = std::mem::take(&mut node.dirty);
             *faults += node.save(dirty.into_iter().filter(|_| rng.bool()));
@@ -161,7 +172,10 @@ impl Files for Disk {
 
     fn open(&self, name: &str) -> io::Result<Open> {
         let node = *self.0.borrow().names.get(name).ok_or(ErrorKind::NotFound)?;
-        Ok(Open { disk: self.clone(), node })
+        Ok(Open {
+            disk: self.clone(),
+            node,
+        })
     }
 
     fn create(&self, name: &str) -> io::Result<Open> {
@@ -173,7 +187,10 @@ impl Files for Disk {
         state.nodes.push(Node::default());
         let node = state.nodes.len() - 1;
         state.names.insert(name.to_owned(), node);
-        Ok(Open { disk: self.clone(), node })
+        Ok(Open {
+            disk: self.clone(),
+            node,
+        })
     }
 
     fn rename(&self, from: &str, to: &str) -> io::Result<()> {
@@ -184,7 +201,12 @@ impl Files for Disk {
     }
 
     fn remove(&self, name: &str) -> io::Result<()> {
-        self.0.borrow_mut().names.remove(name).map(|_| ()).ok_or(ErrorKind::NotFound.into())
+        self.0
+            .borrow_mut()
+            .names
+            .remove(name)
+            .map(|_| ())
+            .ok_or(ErrorKind::NotFound.into())
     }
 
     fn sync(&self) -> io::Result<()> {
@@ -209,7 +231,9 @@ impl State {
 impl File for Open {
     fn read(&self, at: u64, into: &mut [u8]) -> io::Result<usize> {
         let bytes = &self.disk.0.borrow().nodes[self.node].bytes;
-        let from = bytes.len().min(usize::try_from(at).expect("files are small"));
+        let from = bytes
+            .len()
+            .min(usize::try_from(at).expect("files are small"));
         let length = into.len().min(bytes.len() - from);
         into[..length].copy_from_slice(&bytes[from..from + length]);
         Ok(length)
@@ -222,7 +246,8 @@ impl File for Open {
         let node = &mut state.nodes[self.node];
         let begin = node.bytes.len();
         node.bytes.extend_from_slice(&bytes[..length]);
-        node.dirty.extend(begin / SECTOR..node.bytes.len().div_ceil(SECTOR));
+        node.dirty
+            .extend(begin / SECTOR..node.bytes.len().div_ceil(SECTOR));
         if length < bytes.len() {
             state.faults += 1;
             return Err(ErrorKind::StorageFull.into());
@@ -232,7 +257,8 @@ impl File for Open {
 
     fn cut(&self, length: u64) -> io::Result<()> {
         let node = &mut self.disk.0.borrow_mut().nodes[self.node];
-        node.bytes.truncate(usize::try_from(length).expect("files are small"));
+        node.bytes
+            .truncate(usize::try_from(length).expect("files are small"));
         Ok(())
     }
 

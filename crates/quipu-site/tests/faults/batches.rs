@@ -12,7 +12,10 @@ impl World {
     pub(crate) fn count_batch(&mut self, at: usize) {
         let known = self.number(at, "xp");
         let next = known + self.rng.u64(1..9);
-        let lines = [format!("QUIPU.FROM xp {next} AFTER {known}"), format!("INCRBY xv {}", next - known)];
+        let lines = [
+            format!("QUIPU.FROM xp {next} AFTER {known}"),
+            format!("INCRBY xv {}", next - known),
+        ];
         let now = self.clocks(at);
         let site = self.site(at);
         site.store.set_time(now.wall.0);
@@ -25,10 +28,17 @@ impl World {
             }
             return;
         }
-        let Place::Home { key, .. } = place else { unreachable!("there is one home") };
+        let Place::Home { key, .. } = place else {
+            unreachable!("there is one home")
+        };
         let args = |line: &String| line.split(' ').map(ByteBuf::from).collect();
         let commands = lines.iter().map(args).collect();
-        let task = Task { key: ByteBuf::from(key), commands, watched: Some(Vec::new()), ..Task::default() };
+        let task = Task {
+            key: ByteBuf::from(key),
+            commands,
+            watched: Some(Vec::new()),
+            ..Task::default()
+        };
         self.send_task(at, &lines[0], task);
     }
 
@@ -44,6 +54,7 @@ impl World {
     }
 
     fn number(&mut self, at: usize, key: &str) -> u64 {
-        text(self.call(at, &format!("GET {key}"))).map_or(0, |number| number.parse().expect("a number"))
+        text(self.call(at, &format!("GET {key}")))
+            .map_or(0, |number| number.parse().expect("a number"))
     }
 }

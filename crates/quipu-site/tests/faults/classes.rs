@@ -98,21 +98,71 @@ const CALM: Class = Class {
     shared_log: false,
 };
 
-const STOCKS: Class = Class { kills: true, clients: Clients::Stocks, ..CALM };
+const STOCKS: Class = Class {
+    kills: true,
+    clients: Clients::Stocks,
+    ..CALM
+};
 
-const STRONG: Class = Class { loses: true, clients: Clients::Strong, ..CALM };
+const STRONG: Class = Class {
+    loses: true,
+    clients: Clients::Strong,
+    ..CALM
+};
 
-const SHARED_LOG: Class = Class { shared_log: true, ..CALM };
+const SHARED_LOG: Class = Class {
+    shared_log: true,
+    ..CALM
+};
 
 pub(crate) const CLASSES: [Class; 40] = [
-    Class { name: "partitions", event: Event::Cut, ..CALM },
-    Class { name: "lost, repeated and reordered messages", loses: true, ..CALM },
-    Class { name: "killed processes and partitions", kills: true, event: Event::Cut, ..CALM },
-    Class { name: "power cuts: lost tail, torn record", power: true, kills: true, event: Event::Cut, ..CALM },
-    Class { name: "damaged records", kills: true, event: Event::Damage, ..CALM },
-    Class { name: "restored old directories", kills: true, event: Event::Backup, ..CALM },
-    Class { name: "copied directories that run twice", kills: true, event: Event::Twin, ..CALM },
-    Class { name: "long absence of a forgotten site", keeps: 10, event: Event::Forget, ..CALM },
+    Class {
+        name: "partitions",
+        event: Event::Cut,
+        ..CALM
+    },
+    Class {
+        name: "lost, repeated and reordered messages",
+        loses: true,
+        ..CALM
+    },
+    Class {
+        name: "killed processes and partitions",
+        kills: true,
+        event: Event::Cut,
+        ..CALM
+    },
+    Class {
+        name: "power cuts: lost tail, torn record",
+        power: true,
+        kills: true,
+        event: Event::Cut,
+        ..CALM
+    },
+    Class {
+        name: "damaged records",
+        kills: true,
+        event: Event::Damage,
+        ..CALM
+    },
+    Class {
+        name: "restored old directories",
+        kills: true,
+        event: Event::Backup,
+        ..CALM
+    },
+    Class {
+        name: "copied directories that run twice",
+        kills: true,
+        event: Event::Twin,
+        ..CALM
+    },
+    Class {
+        name: "long absence of a forgotten site",
+        keeps: 10,
+        event: Event::Forget,
+        ..CALM
+    },
     Class {
         name: "halves that forget each other",
         sites: 4,
@@ -121,13 +171,45 @@ pub(crate) const CLASSES: [Class; 40] = [
         event: Event::Split,
         ..CALM
     },
-    Class { name: "sites that join while others write", kills: true, event: Event::Join, ..CALM },
-    Class { name: "clocks that jump, and partitions", kills: true, event: Event::Clock, ..CALM },
-    Class { name: "a wrong clock at one of three sites", event: Event::WrongClock, ..CALM },
-    Class { name: "a wrong clock at one of two sites", sites: 2, event: Event::WrongClock, ..CALM },
-    Class { name: "a wrong clock and a shared log", event: Event::WrongClock, ..SHARED_LOG },
-    Class { name: "releases that change one site at a time", event: Event::Upgrade, ..CALM },
-    Class { name: "keys that expire while sites are apart", kills: true, event: Event::Expiry, ..CALM },
+    Class {
+        name: "sites that join while others write",
+        kills: true,
+        event: Event::Join,
+        ..CALM
+    },
+    Class {
+        name: "clocks that jump, and partitions",
+        kills: true,
+        event: Event::Clock,
+        ..CALM
+    },
+    Class {
+        name: "a wrong clock at one of three sites",
+        event: Event::WrongClock,
+        ..CALM
+    },
+    Class {
+        name: "a wrong clock at one of two sites",
+        sites: 2,
+        event: Event::WrongClock,
+        ..CALM
+    },
+    Class {
+        name: "a wrong clock and a shared log",
+        event: Event::WrongClock,
+        ..SHARED_LOG
+    },
+    Class {
+        name: "releases that change one site at a time",
+        event: Event::Upgrade,
+        ..CALM
+    },
+    Class {
+        name: "keys that expire while sites are apart",
+        kills: true,
+        event: Event::Expiry,
+        ..CALM
+    },
     Class {
         name: "patches and killed processes",
         clients: Clients::Strings,
@@ -177,14 +259,51 @@ pub(crate) const CLASSES: [Class; 40] = [
         event: Event::Backup,
         ..CALM
     },
-    Class { name: "strong mode, killed processes and partitions", kills: true, event: Event::Cut, ..STRONG },
-    Class { name: "strong mode and clean stops", event: Event::Stop, ..STRONG },
-    Class { name: "pipelines and killed processes", clients: Clients::Pipelines, kills: true, ..CALM },
-    Class { name: "pipelines and clean stops", clients: Clients::Pipelines, event: Event::Stop, ..CALM },
-    Class { name: "stocks, partitions and killed processes", loses: true, event: Event::Cut, ..STOCKS },
-    Class { name: "stocks and power cuts", power: true, event: Event::Cut, ..STOCKS },
-    Class { name: "stocks and restored old directories", event: Event::Backup, ..STOCKS },
-    Class { name: "stocks and copied directories that run twice", event: Event::Twin, ..STOCKS },
+    Class {
+        name: "strong mode, killed processes and partitions",
+        kills: true,
+        event: Event::Cut,
+        ..STRONG
+    },
+    Class {
+        name: "strong mode and clean stops",
+        event: Event::Stop,
+        ..STRONG
+    },
+    Class {
+        name: "pipelines and killed processes",
+        clients: Clients::Pipelines,
+        kills: true,
+        ..CALM
+    },
+    Class {
+        name: "pipelines and clean stops",
+        clients: Clients::Pipelines,
+        event: Event::Stop,
+        ..CALM
+    },
+    Class {
+        name: "stocks, partitions and killed processes",
+        loses: true,
+        event: Event::Cut,
+        ..STOCKS
+    },
+    Class {
+        name: "stocks and power cuts",
+        power: true,
+        event: Event::Cut,
+        ..STOCKS
+    },
+    Class {
+        name: "stocks and restored old directories",
+        event: Event::Backup,
+        ..STOCKS
+    },
+    Class {
+        name: "stocks and copied directories that run twice",
+        event: Event::Twin,
+        ..STOCKS
+    },
     Class {
         name: "stocks and long absence of a forgotten site",
         kills: false,
@@ -210,10 +329,30 @@ pub(crate) const CLASSES: [Class; 40] = [
         event: Event::Cut,
         ..SHARED_LOG
     },
-    Class { name: "a shared log and sites that join", kills: true, event: Event::Join, ..SHARED_LOG },
-    Class { name: "a shared log and expiry", kills: true, event: Event::Expiry, ..SHARED_LOG },
-    Class { name: "a shared log that loses its end", kills: true, event: Event::Fallback, ..SHARED_LOG },
-    Class { name: "a shared log and sites without disks", kills: true, event: Event::Diskless, ..SHARED_LOG },
+    Class {
+        name: "a shared log and sites that join",
+        kills: true,
+        event: Event::Join,
+        ..SHARED_LOG
+    },
+    Class {
+        name: "a shared log and expiry",
+        kills: true,
+        event: Event::Expiry,
+        ..SHARED_LOG
+    },
+    Class {
+        name: "a shared log that loses its end",
+        kills: true,
+        event: Event::Fallback,
+        ..SHARED_LOG
+    },
+    Class {
+        name: "a shared log and sites without disks",
+        kills: true,
+        event: Event::Diskless,
+        ..SHARED_LOG
+    },
     Class {
         name: "a shared log and patches",
         clients: Clients::Strings,
@@ -232,9 +371,17 @@ pub(crate) const CLASSES: [Class; 40] = [
 /// Runs one seed, and returns the events before a failure.
 pub(crate) fn run(class: Class, seed: u64, sabotage: Option<Sabotage>) -> Result<(), String> {
     let mut world = World::new(class, seed, sabotage);
-    let result = if class.event == Event::WrongClock { world.play_clocks() } else { play(&mut world) };
+    let result = if class.event == Event::WrongClock {
+        world.play_clocks()
+    } else {
+        play(&mut world)
+    };
     result.map_err(|problem| {
-        format!("{}, seed {seed}: {problem}\n{}", class.name, world.events.unwrap_or_default().join("\n"))
+        format!(
+            "{}, seed {seed}: {problem}\n{}",
+            class.name,
+            world.events.unwrap_or_default().join("\n")
+        )
     })
 }
 
@@ -301,7 +448,11 @@ fn play(world: &mut World) -> Result<(), String> {
         }
         world.calm()?;
     }
-    if world.places.iter().all(|place| place.is_on_shared_log) { world.join_alone() } else { Ok(()) }
+    if world.places.iter().all(|place| place.is_on_shared_log) {
+        world.join_alone()
+    } else {
+        Ok(())
+    }
 }
 
 impl World {
@@ -321,7 +472,9 @@ impl World {
         self.stop(site);
         if self.class.power {
             self.places[site].directory.cut_power(&mut self.rng);
-            self.places[site].directory.set_failing(self.rng.usize(2..8));
+            self.places[site]
+                .directory
+                .set_failing(self.rng.usize(2..8));
         }
         if self.class.event == Event::Diskless {
             self.places[site].directory = Directory::default();
@@ -366,7 +519,11 @@ impl World {
             }
             Event::Clock => {
                 self.places[site].lead = self.rng.i64(-8..8) * 3_000;
-                if self.rng.bool() { self.cuts.clear() } else { self.cut(site) }
+                if self.rng.bool() {
+                    self.cuts.clear()
+                } else {
+                    self.cut(site)
+                }
             }
             Event::Upgrade => self.install(site),
             Event::Stop => self.stop_home(site),
@@ -395,7 +552,13 @@ impl World {
     /// Gives a site that writes patches the current release, if the site exists. Clients go on during the switch.
     fn install_edits(&mut self, site: usize) {
         self.writes_patches = false;
-        let Some(place) = self.places.get_mut(site).filter(|place| place.format != FORMAT) else { return };
+        let Some(place) = self
+            .places
+            .get_mut(site)
+            .filter(|place| place.format != FORMAT)
+        else {
+            return;
+        };
 
         place.format = FORMAT;
         if place.site.is_some() {
@@ -421,7 +584,11 @@ impl World {
             self.running().into_iter().for_each(|site| self.round(site));
             while self.deliver() {}
         });
-        match self.running().into_iter().find(|site| self.site(*site).store.format() != FORMAT) {
+        match self
+            .running()
+            .into_iter()
+            .find(|site| self.site(*site).store.format() != FORMAT)
+        {
             Some(site) => Err(format!("s{site} keeps the older format")),
             None => Ok(()),
         }

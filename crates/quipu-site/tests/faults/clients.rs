@@ -20,11 +20,19 @@ fn is_stream(key: &str) -> bool {
 
 /// Returns the parts of a list.
 pub(crate) fn parts(reply: Reply) -> Vec<Reply> {
-    if let Reply::Array(parts) = reply { parts } else { Vec::new() }
+    if let Reply::Array(parts) = reply {
+        parts
+    } else {
+        Vec::new()
+    }
 }
 
 pub(crate) fn text(reply: Reply) -> Option<String> {
-    if let Reply::Bulk(text) = reply { String::from_utf8(text).ok() } else { None }
+    if let Reply::Bulk(text) = reply {
+        String::from_utf8(text).ok()
+    } else {
+        None
+    }
 }
 
 impl World {
@@ -34,7 +42,8 @@ impl World {
             return;
         }
         for _ in 0..self.rng.usize(1..4) {
-            if self.writes_patches || self.class.clients == Clients::Strings && self.rng.u8(..4) > 0 {
+            if self.writes_patches || self.class.clients == Clients::Strings && self.rng.u8(..4) > 0
+            {
                 self.patch(site);
             } else {
                 self.execute(site);
@@ -68,30 +77,92 @@ impl World {
             _ => 0..17,
         };
         let (name, command, change) = match self.rng.u8(kinds) {
-            0..=4 => (format!("c{key}"), format!("INCRBY c{key} {by}"), Change::Step(None, by)),
-            5 => (format!("c{key}"), format!("DEL c{key}"), Change::Clear(None)),
-            6 => (format!("c{key}"), format!("SET c{key} {by}"), Change::Write(None, by)),
-            7 | 8 => (format!("s{key}"), format!("SADD s{key} {part}"), Change::Add(part)),
-            9 => (format!("s{key}"), format!("SREM s{key} {part}"), Change::Remove(part)),
-            10 => (format!("s{key}"), format!("DEL s{key}"), Change::Clear(None)),
-            11 | 12 => {
-                (format!("h{key}"), format!("HINCRBY h{key} {part} {by}"), Change::Step(Some(part), by))
-            }
-            13 => (format!("h{key}"), format!("HSET h{key} {part} {by}"), Change::Write(Some(part), by)),
-            14 => (format!("h{key}"), format!("HDEL h{key} {part}"), Change::Clear(Some(part))),
+            0..=4 => (
+                format!("c{key}"),
+                format!("INCRBY c{key} {by}"),
+                Change::Step(None, by),
+            ),
+            5 => (
+                format!("c{key}"),
+                format!("DEL c{key}"),
+                Change::Clear(None),
+            ),
+            6 => (
+                format!("c{key}"),
+                format!("SET c{key} {by}"),
+                Change::Write(None, by),
+            ),
+            7 | 8 => (
+                format!("s{key}"),
+                format!("SADD s{key} {part}"),
+                Change::Add(part),
+            ),
+            9 => (
+                format!("s{key}"),
+                format!("SREM s{key} {part}"),
+                Change::Remove(part),
+            ),
+            10 => (
+                format!("s{key}"),
+                format!("DEL s{key}"),
+                Change::Clear(None),
+            ),
+            11 | 12 => (
+                format!("h{key}"),
+                format!("HINCRBY h{key} {part} {by}"),
+                Change::Step(Some(part), by),
+            ),
+            13 => (
+                format!("h{key}"),
+                format!("HSET h{key} {part} {by}"),
+                Change::Write(Some(part), by),
+            ),
+            14 => (
+                format!("h{key}"),
+                format!("HDEL h{key} {part}"),
+                Change::Clear(Some(part)),
+            ),
             15 => {
                 let element = self.history.0.len();
-                (format!("p{key}"), format!("PFADD p{key} {element}"), Change::Sketch(element))
+                (
+                    format!("p{key}"),
+                    format!("PFADD p{key} {element}"),
+                    Change::Sketch(element),
+                )
             }
-            16 if self.rng.bool() => (format!("p{key}"), format!("DEL p{key}"), Change::Clear(None)),
-            16 => (format!("h{key}"), format!("DEL h{key}"), Change::Clear(None)),
-            17 => (format!("e{key}"), format!("INCRBY e{key} {by}"), Change::Step(None, by)),
+            16 if self.rng.bool() => (
+                format!("p{key}"),
+                format!("DEL p{key}"),
+                Change::Clear(None),
+            ),
+            16 => (
+                format!("h{key}"),
+                format!("DEL h{key}"),
+                Change::Clear(None),
+            ),
+            17 => (
+                format!("e{key}"),
+                format!("INCRBY e{key} {by}"),
+                Change::Step(None, by),
+            ),
             // A written value ends the expiry, so it is rare.
-            18 if by >= 8 => (format!("e{key}"), format!("SET e{key} {by}"), Change::Write(None, by)),
-            _ if by == 1 => (format!("e{key}"), format!("PERSIST e{key}"), Change::Expire(u64::MAX)),
+            18 if by >= 8 => (
+                format!("e{key}"),
+                format!("SET e{key} {by}"),
+                Change::Write(None, by),
+            ),
+            _ if by == 1 => (
+                format!("e{key}"),
+                format!("PERSIST e{key}"),
+                Change::Expire(u64::MAX),
+            ),
             _ => {
                 let expiry = self.site(site).store.now() + 1000 * by.unsigned_abs();
-                (format!("e{key}"), format!("EXPIRE e{key} {by}"), Change::Expire(expiry))
+                (
+                    format!("e{key}"),
+                    format!("EXPIRE e{key} {by}"),
+                    Change::Expire(expiry),
+                )
             }
         };
         self.refresh(site, &name, &change);
@@ -107,7 +178,12 @@ impl World {
                 self.problem.get_or_insert(problem);
             }
         }
-        if finds || matches!(change, Change::Step(..) | Change::Write(..) | Change::Add(_)) {
+        if finds
+            || matches!(
+                change,
+                Change::Step(..) | Change::Write(..) | Change::Add(_)
+            )
+        {
             let ends_expiry = matches!(change, Change::Write(None, _));
             self.note(site, name.clone(), change, seen.clone());
             if ends_expiry {
@@ -141,11 +217,24 @@ impl World {
         if self.rng.u8(..3) == 0 && !matches!(self.class.event, Event::Twin | Event::Backup) {
             return self.set_bit(site);
         }
-        let (key, part, by) = (format!("z{}", self.rng.u8(..2)), self.rng.u8(..3), self.rng.i64(1..10));
+        let (key, part, by) = (
+            format!("z{}", self.rng.u8(..2)),
+            self.rng.u8(..3),
+            self.rng.i64(1..10),
+        );
         let (command, change) = match self.rng.u8(..12) {
-            0..5 => (format!("ZINCRBY {key} {by} {part}"), Change::Step(Some(part), by)),
-            5 | 6 => (format!("ZADD {key} {by} {part}"), Change::Write(Some(part), by)),
-            7 | 8 => (format!("ZADD {key} GT CH {by}0 {part}"), Change::Raise(part, 10 * by)),
+            0..5 => (
+                format!("ZINCRBY {key} {by} {part}"),
+                Change::Step(Some(part), by),
+            ),
+            5 | 6 => (
+                format!("ZADD {key} {by} {part}"),
+                Change::Write(Some(part), by),
+            ),
+            7 | 8 => (
+                format!("ZADD {key} GT CH {by}0 {part}"),
+                Change::Raise(part, 10 * by),
+            ),
             9 | 10 => (format!("ZREM {key} {part}"), Change::Clear(Some(part))),
             _ => (format!("DEL {key}"), Change::Clear(None)),
         };
@@ -168,15 +257,32 @@ impl World {
         let before = self.list(site, &key);
         let index = self.rng.usize(..before.len().max(1));
         let chosen = before.get(index).copied().unwrap_or_default();
-        let push = |end| Change::Element { place: value, value, end };
+        let push = |end| Change::Element {
+            place: value,
+            value,
+            end,
+        };
         let (command, change) = match self.rng.u8(..14) {
             0..4 => (format!("RPUSH {key} {value}"), Some(push(Some(End::Tail)))),
             4..6 => (format!("LPUSH {key} {value}"), Some(push(Some(End::Head)))),
-            6 => (format!("LINSERT {key} BEFORE {chosen} {value}"), Some(push(None))),
-            7 => (format!("LINSERT {key} AFTER {chosen} {value}"), Some(push(None))),
+            6 => (
+                format!("LINSERT {key} BEFORE {chosen} {value}"),
+                Some(push(None)),
+            ),
+            7 => (
+                format!("LINSERT {key} AFTER {chosen} {value}"),
+                Some(push(None)),
+            ),
             8 => {
                 let place = self.history.place_of(&key, chosen).unwrap_or(value);
-                (format!("LSET {key} {index} {value}"), Some(Change::Element { place, value, end: None }))
+                (
+                    format!("LSET {key} {index} {value}"),
+                    Some(Change::Element {
+                        place,
+                        value,
+                        end: None,
+                    }),
+                )
             }
             9 => (format!("LPOP {key}"), None),
             10 => (format!("RPOP {key} 2"), None),
@@ -192,7 +298,11 @@ impl World {
         let (key, value) = (format!("q{}", self.rng.u8(2..4)), self.history.0.len());
         let before = self.list(site, &key);
         let left = self.rng.usize(..=before.len());
-        let add = Change::Element { place: value, value, end: Some(End::Tail) };
+        let add = Change::Element {
+            place: value,
+            value,
+            end: Some(End::Tail),
+        };
         let (command, change) = match self.rng.u8(..10) {
             0..6 => (format!("XADD {key} * v {value}"), Some(add)),
             6 => (format!("XTRIM {key} MAXLEN {left}"), None),
@@ -219,7 +329,9 @@ impl World {
         self.trace(|| format!("s{site}: {command} -> {reply:?}"));
         let after = self.list(site, &key);
         let taken = before.iter().filter(|value| !after.contains(value));
-        let taken = taken.filter_map(|value| self.history.place_of(&key, *value)).collect();
+        let taken = taken
+            .filter_map(|value| self.history.place_of(&key, *value))
+            .collect();
         // Nothing happens to a missing element, or at a site of an earlier release.
         if before != after {
             self.note(site, key, change.unwrap_or(Change::Take(taken)), seen);
@@ -229,17 +341,31 @@ impl World {
     /// Returns the values of a list, or of the entries of a stream.
     fn list(&mut self, site: usize, key: &str) -> Vec<usize> {
         let is_stream = is_stream(key);
-        let command = if is_stream { format!("XRANGE {key} - +") } else { format!("LRANGE {key} 0 -1") };
+        let command = if is_stream {
+            format!("XRANGE {key} - +")
+        } else {
+            format!("LRANGE {key} 0 -1")
+        };
         let elements = parts(self.call(site, &command)).into_iter();
-        let value = |element| if is_stream { parts(parts(element).pop()?).pop() } else { Some(element) };
-        elements.filter_map(|element| text(value(element)?)?.parse().ok()).collect()
+        let value = |element| {
+            if is_stream {
+                parts(parts(element).pop()?).pop()
+            } else {
+                Some(element)
+            }
+        };
+        elements
+            .filter_map(|element| text(value(element)?)?.parse().ok())
+            .collect()
     }
 
     /// Returns the ids of the entries that a reader finds in a stream.
     fn ids(&mut self, site: usize, key: &str) -> Vec<String> {
         let streams = parts(self.call(site, &format!("XREAD STREAMS {key} 0"))).into_iter();
         let entries = streams.flat_map(|stream| parts(stream).pop().map(parts).unwrap_or_default());
-        entries.filter_map(|entry| text(parts(entry).swap_remove(0))).collect()
+        entries
+            .filter_map(|entry| text(parts(entry).swap_remove(0)))
+            .collect()
     }
 
     /// Changes a long string.
@@ -252,7 +378,14 @@ impl World {
         let time = self.history.time_of_edit(&key, &seen, author, now);
         let edit = |edit: TextEdit| {
             let command = edit.command(&key);
-            (command, if merges { Change::Edit { time, edit } } else { Change::Text(edit.on(shown)) })
+            (
+                command,
+                if merges {
+                    Change::Edit { time, edit }
+                } else {
+                    Change::Text(edit.on(shown))
+                },
+            )
         };
         let (command, change) = match self.rng.u8(..12) {
             0 => (format!("DEL {key}"), Change::Clear(None)),
@@ -260,8 +393,14 @@ impl World {
                 let text = format!("{number}-").repeat(LONG / 2);
                 (format!("SET {key} {text}"), Change::Text(text))
             }
-            3..6 => edit(TextEdit::Overwrite { from: self.rng.usize(..LONG), part: format!("<{number}>") }),
-            6 | 7 => edit(TextEdit::Add { at: self.rng.usize(..2), by: self.rng.u8(1..64) }),
+            3..6 => edit(TextEdit::Overwrite {
+                from: self.rng.usize(..LONG),
+                part: format!("<{number}>"),
+            }),
+            6 | 7 => edit(TextEdit::Add {
+                at: self.rng.usize(..2),
+                by: self.rng.u8(1..64),
+            }),
             _ => edit(TextEdit::Append(format!("+{number}"))),
         };
         let reply = self.call(site, &command);
@@ -273,13 +412,20 @@ impl World {
 
     /// Removes all keys.
     fn flush(&mut self, site: usize) {
-        let (seen, flushes) = (self.site(site).store.version(), self.site(site).store.flushes());
+        let (seen, flushes) = (
+            self.site(site).store.version(),
+            self.site(site).store.flushes(),
+        );
         let reply = self.call(site, "FLUSHALL");
         let is_one_change = self.site(site).store.flushes() > flushes;
         self.trace(|| format!("s{site}: FLUSHALL -> {reply:?}"));
         let keys: BTreeSet<String> = self.history.0.iter().map(|one| one.key.clone()).collect();
         for key in keys {
-            let change = if is_one_change { Change::Flush } else { Change::Clear(None) };
+            let change = if is_one_change {
+                Change::Flush
+            } else {
+                Change::Clear(None)
+            };
             self.note(site, key, change, seen.clone());
         }
     }
@@ -299,7 +445,15 @@ impl World {
     pub(crate) fn note(&mut self, site: usize, key: String, change: Change, seen: VersionVector) {
         let store = &self.site(site).store;
         let (incarnation, time) = (store.id(), store.now());
-        self.history.0.push(Operation { key, change, incarnation, frame: None, seen, time, is_safe: false });
+        self.history.0.push(Operation {
+            key,
+            change,
+            incarnation,
+            frame: None,
+            seen,
+            time,
+            is_safe: false,
+        });
     }
 
     /// Records that an incarnation removes its expiries of keys whose content others have removed.
@@ -329,17 +483,26 @@ impl World {
     pub(crate) fn commit_expired(&mut self, site: usize) {
         let (version, incarnation) = (self.site(site).store.version(), self.site(site).store.id());
         for frame in self.commit_frames(site) {
-            for key in frame.removed_keys().iter().map(|key| String::from_utf8_lossy(key)) {
+            for key in frame
+                .removed_keys()
+                .iter()
+                .map(|key| String::from_utf8_lossy(key))
+            {
                 let members = self.site(site).members();
                 // Whatever a member had said about its clock, it is at least as late now.
-                let clocks = self.running().into_iter().map(|other| self.site(other).store.now());
+                let clocks = self
+                    .running()
+                    .into_iter()
+                    .map(|other| self.site(other).store.now());
                 let hidden = clocks.min().unwrap_or(0);
                 let is_member = |one: &&Operation| {
                     !self.twins.contains(&one.incarnation)
                         && members.contains_key(one.incarnation.node.as_str())
                 };
-                let longer =
-                    self.history.longer_expiry(&key, &version, incarnation, hidden).filter(is_member);
+                let longer = self
+                    .history
+                    .longer_expiry(&key, &version, incarnation, hidden)
+                    .filter(is_member);
                 if let Some(longer) = longer {
                     let problem = format!("s{site} removes {key} in spite of {longer:?}");
                     self.problem.get_or_insert(problem);
@@ -360,8 +523,11 @@ impl World {
             let is_known = |incarnation, number: Option<u64>| {
                 number.is_some_and(|number| version.of(incarnation) >= number)
             };
-            if let Some(lost) =
-                self.history.0.iter().find(|one| one.is_safe && !is_known(one.incarnation, one.frame))
+            if let Some(lost) = self
+                .history
+                .0
+                .iter()
+                .find(|one| one.is_safe && !is_known(one.incarnation, one.frame))
             {
                 return Err(format!("s{site} lacks {lost:?}"));
             }
@@ -381,8 +547,12 @@ impl World {
             }
             for site in self.running().into_iter().filter(|_| is_stream(key)) {
                 let (ids, entries) = (self.ids(site, key), self.list(site, key));
-                if ids.iter().collect::<BTreeSet<_>>().len() != entries.len() || ids.len() != entries.len() {
-                    return Err(format!("a reader of {key} at s{site} finds {ids:?} instead of {entries:?}"));
+                if ids.iter().collect::<BTreeSet<_>>().len() != entries.len()
+                    || ids.len() != entries.len()
+                {
+                    return Err(format!(
+                        "a reader of {key} at s{site} finds {ids:?} instead of {entries:?}"
+                    ));
                 }
             }
         }
@@ -393,9 +563,15 @@ impl World {
     pub(crate) fn check_content(&mut self, site: usize) -> Result<(), String> {
         let (version, incarnation) = (self.site(site).store.version(), self.site(site).store.id());
         // The other checks know the keys with expiries.
-        let keys = self.history.0.iter().map(|one| &one.key).filter(|key| !key.starts_with('x'));
+        let keys = self
+            .history
+            .0
+            .iter()
+            .map(|one| &one.key)
+            .filter(|key| !key.starts_with('x'));
         let keys: BTreeSet<String> = keys.cloned().collect();
-        keys.iter().try_for_each(|key| self.check_key(site, key, &version, incarnation))
+        keys.iter()
+            .try_for_each(|key| self.check_key(site, key, &version, incarnation))
     }
 
     fn check_key(
@@ -405,14 +581,28 @@ impl World {
         version: &VersionVector,
         incarnation: ReplicaId,
     ) -> Result<(), String> {
-        if self.site(site).store.missing().iter().any(|(missing, _)| missing == key.as_bytes()) {
+        if self
+            .site(site)
+            .store
+            .missing()
+            .iter()
+            .any(|(missing, _)| missing == key.as_bytes())
+        {
             // The site does not show the value that it has asked for.
             return Ok(());
         }
-        let all = || self.history.0.iter().filter(|one| one.key == key).map(|one| &one.change);
+        let all = || {
+            self.history
+                .0
+                .iter()
+                .filter(|one| one.key == key)
+                .map(|one| &one.change)
+        };
         let is_step = |change: &Change| matches!(change, Change::Step(..) | Change::Once(..));
         if self.has_merged
-            && all().filter(|step| is_step(step)).any(|step| all().any(|other| other.covers(step)))
+            && all()
+                .filter(|step| is_step(step))
+                .any(|step| all().any(|other| other.covers(step)))
         {
             // A merge can bring back the removed part of a sum. Sites with the same version still agree.
             let mut same = self.open_sites();
@@ -420,7 +610,10 @@ impl World {
                 self.site(*other).store.version() == *version
                     && self.site(*other).store.now() == self.site(site).store.now()
             });
-            let shown: BTreeSet<String> = same.into_iter().map(|other| self.shown(other, key)).collect();
+            let shown: BTreeSet<String> = same
+                .into_iter()
+                .map(|other| self.shown(other, key))
+                .collect();
             return if shown.len() > 1 {
                 Err(format!("{key} differs after a merge: {shown:?}"))
             } else {
@@ -443,7 +636,9 @@ impl World {
         } else if is_right {
             Ok(())
         } else {
-            Err(format!("s{site} shows {key} = {shown}, its history says {wanted}"))
+            Err(format!(
+                "s{site} shows {key} = {shown}, its history says {wanted}"
+            ))
         }
     }
 
@@ -459,22 +654,29 @@ impl World {
                 (0..3).map(&mut field).collect::<Vec<_>>().join(" ")
             }
             "z" => {
-                let mut score = |member: u8| text(&self.call(site, &format!("ZSCORE {key} {member}")));
+                let mut score =
+                    |member: u8| text(&self.call(site, &format!("ZSCORE {key} {member}")));
                 (0..3).map(&mut score).collect::<Vec<_>>().join(" ")
             }
             "s" => match self.call(site, &format!("SMEMBERS {key}")) {
                 Reply::Array(members) => {
-                    let members = members.iter().map(|member| text(member).parse().unwrap_or(u8::MAX));
+                    let members = members
+                        .iter()
+                        .map(|member| text(member).parse().unwrap_or(u8::MAX));
                     format!("{:?}", members.collect::<BTreeSet<u8>>())
                 }
                 other => format!("{other:?}"),
             },
             "b" => {
-                let bits =
-                    (0..9).filter(|bit| self.call(site, &format!("GETBIT {key} {bit}")) == Reply::Integer(1));
+                let bits = (0..9).filter(|bit| {
+                    self.call(site, &format!("GETBIT {key} {bit}")) == Reply::Integer(1)
+                });
                 format!("{:?}", bits.collect::<BTreeSet<u8>>())
             }
-            "q" => format!("{:?}", self.list(site, key).into_iter().collect::<BTreeSet<_>>()),
+            "q" => format!(
+                "{:?}",
+                self.list(site, key).into_iter().collect::<BTreeSet<_>>()
+            ),
             "p" => text(&self.call(site, &format!("PFCOUNT {key}"))),
             _ => text(&self.call(site, &format!("GET {key}"))),
         }

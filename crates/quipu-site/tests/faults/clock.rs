@@ -35,7 +35,11 @@ impl World {
 
     /// Returns the time at which a run begins.
     pub(crate) fn beginning(event: Event) -> u64 {
-        if event == Event::WrongClock { BEGIN } else { 10_000 }
+        if event == Event::WrongClock {
+            BEGIN
+        } else {
+            10_000
+        }
     }
 
     /// Runs one seed.
@@ -54,10 +58,12 @@ impl World {
                     self.set_clock(wrong, true);
                 }
                 3 => self.set_clock(wrong, false),
-                4 => (0..self.class.sites).filter(|other| *other != at).for_each(|other| {
-                    self.cuts.extend([(at, other), (other, at)]);
-                    self.unlink(at, other);
-                }),
+                4 => (0..self.class.sites)
+                    .filter(|other| *other != at)
+                    .for_each(|other| {
+                        self.cuts.extend([(at, other), (other, at)]);
+                        self.unlink(at, other);
+                    }),
                 5 => self.restart_with_clock(at, wrong, &mut written)?,
                 _ => {}
             }
@@ -76,7 +82,11 @@ impl World {
     }
 
     fn set_clock(&mut self, at: usize, is_wrong: bool) {
-        let error = if is_wrong { WRONG[self.rng.usize(..WRONG.len())] } else { self.rng.i64(0..RIGHT) };
+        let error = if is_wrong {
+            WRONG[self.rng.usize(..WRONG.len())]
+        } else {
+            self.rng.i64(0..RIGHT)
+        };
         let lead = if self.rng.bool() { error } else { -error };
         self.places[at].lead = lead;
         self.trace(|| format!("the clock of s{at} is ahead by {lead}"));
@@ -92,7 +102,11 @@ impl World {
         self.settle_clocks(written)?;
         if self.rng.bool() {
             let (now, is_wrong) = (self.clocks(at), self.places[wrong].lead.abs() > RIGHT);
-            if self.site(at).hand_over(now).is_some_and(|heir| is_wrong && self.is_named(wrong, heir)) {
+            if self
+                .site(at)
+                .hand_over(now)
+                .is_some_and(|heir| is_wrong && self.is_named(wrong, heir))
+            {
                 return Err(format!("s{wrong} becomes the home with a wrong clock"));
             }
         }
@@ -124,8 +138,10 @@ impl World {
                 return Err(format!("s{at} uses the time {time} at {}", self.now));
             }
             if self.rng.u8(..8) == 0 {
-                let (key, ttl) =
-                    (format!("xc{}", written.len()), [5_000, 15_000, 600_000][self.rng.usize(..3)]);
+                let (key, ttl) = (
+                    format!("xc{}", written.len()),
+                    [5_000, 15_000, 600_000][self.rng.usize(..3)],
+                );
                 self.call(at, &format!("SET {key} v PX {ttl}"));
                 self.sync(at);
                 written.push((key, self.now + ttl));
@@ -143,7 +159,10 @@ impl World {
         match self.call(at, &format!("PEXPIRETIME {key}")) {
             Reply::Integer(-2) if *expiry <= self.now + 2 * MAX_ERROR => Ok(()),
             Reply::Integer(time) if time.unsigned_abs().abs_diff(*expiry) <= MAX_ERROR => Ok(()),
-            reply => Err(format!("{key} expires at {expiry}, but s{at} replies {reply:?} at {}", self.now)),
+            reply => Err(format!(
+                "{key} expires at {expiry}, but s{at} replies {reply:?} at {}",
+                self.now
+            )),
         }
     }
 }

@@ -4,8 +4,8 @@ use std::io;
 
 use quipu_crdt::{NodeName, ReplicaId};
 use quipu_site::data_dir::{
-    Files, HEAD, Keeper, OpenError, PendingSync, Tail, WalWriter, append_record, file_name, identify,
-    is_behind, mark_behind, open, record, records,
+    Files, HEAD, Keeper, OpenError, PendingSync, Tail, WalWriter, append_record, file_name,
+    identify, is_behind, mark_behind, open, record, records,
 };
 use quipu_site::{Entry, Opened, SnapshotStep, SteadyTime, Wal, WalOffset};
 use quipu_store::{Frame, Rope};
@@ -55,14 +55,29 @@ impl<const SEGMENT: u64> Default for Directory<SEGMENT> {
 impl<const SEGMENT: u64> Directory<SEGMENT> {
     fn new(disk: Disk) -> Self {
         let writer = WalWriter::new(Segmented(disk.clone()), Tail::default());
-        let wal = DirectoryWal { writer, frames: Vec::new(), running_sync: None, syncs_always: false };
+        let wal = DirectoryWal {
+            writer,
+            frames: Vec::new(),
+            running_sync: None,
+            syncs_always: false,
+        };
         let keeper = Keeper::new(disk.clone(), None);
-        Self { keeper, disk, wal, last_snapshot: 0, is_torn: false, incarnation: None }
+        Self {
+            keeper,
+            disk,
+            wal,
+            last_snapshot: 0,
+            is_torn: false,
+            incarnation: None,
+        }
     }
 
     /// Returns a copy of the directory, which nobody uses.
     pub(crate) fn copy(&self) -> Self {
-        Self { incarnation: self.incarnation, ..Self::new(self.disk.copy()) }
+        Self {
+            incarnation: self.incarnation,
+            ..Self::new(self.disk.copy())
+        }
     }
 
     /// Reads the directory. `reuses` makes the site write under the same incarnation as before, and `ignores_checksums` accepts records with a
@@ -80,9 +95,13 @@ impl<const SEGMENT: u64> Directory<SEGMENT> {
         let me = self.incarnation.filter(|_| reuses).unwrap_or(new);
         self.incarnation = Some(me);
         let mut found = open(&self.disk, me, incarnation)?;
-        let numbers =
-            std::iter::repeat_with(|| identify(&self.disk, incarnation, false)).find_map(Result::ok);
-        found.content.store.directories.set_own(numbers.expect("some attempt succeeds"));
+        let numbers = std::iter::repeat_with(|| identify(&self.disk, incarnation, false))
+            .find_map(Result::ok);
+        found
+            .content
+            .store
+            .directories
+            .set_own(numbers.expect("some attempt succeeds"));
         self.keeper = Keeper::new(self.disk.clone(), found.tail.snapshot);
         self.last_snapshot = found.content.last_snapshot.0;
         self.is_torn = found.is_torn;
@@ -110,8 +129,16 @@ impl<const SEGMENT: u64> Directory<SEGMENT> {
     /// Writes and syncs the WAL, however often that fails.
     pub(crate) fn sync(&mut self) {
         self.end_sync();
-        while self.wal.writer.write().and_then(|()| self.wal.writer.sync()).is_err() {}
-        let _ = self.keeper.note(self.wal.writer.segments(), self.wal.writer.synced());
+        while self
+            .wal
+            .writer
+            .write()
+            .and_then(|()| self.wal.writer.sync())
+            .is_err()
+        {}
+        let _ = self
+            .keeper
+            .note(self.wal.writer.segments(), self.wal.writer.synced());
     }
 
     /// Begins a sync that takes time. Returns false if one is running, or if everything is on disk.
@@ -122,7 +149,9 @@ impl<const SEGMENT: u64> Directory<SEGMENT> {
 
     /// Completes the running sync, if there is one. Returns false if it fails.
     pub(crate) fn end_sync(&mut self) -> bool {
-        let Some(sync) = self.wal.running_sync.take() else { return true };
+        let Some(sync) = self.wal.running_sync.take() else {
+            return true;
+        };
         let result = self.wal.writer.end_sync(sync.run());
         self.wal.write();
         result.is_ok()
@@ -158,7 +187,10 @@ impl<const SEGMENT: u64> Directory<SEGMENT> {
 
     /// Returns the frames of the WAL from a number on.
     pub(crate) fn since(&self, number: usize) -> Vec<Frame> {
-        self.wal.frames[number..].iter().map(|kept| kept.frame.clone()).collect()
+        self.wal.frames[number..]
+            .iter()
+            .map(|kept| kept.frame.clone())
+            .collect()
     }
 
     /// Returns the number of an incarnation's last change before a position of the WAL.
@@ -173,7 +205,9 @@ impl<const SEGMENT: u64> Directory<SEGMENT> {
 
     pub(crate) fn drop_wal_before(&mut self, position: u64) {
         self.wal.writer.drop_before(position);
-        let _ = self.keeper.note(self.wal.writer.segments(), self.wal.writer.synced());
+        let _ = self
+            .keeper
+            .note(self.wal.writer.segments(), self.wal.writer.synced());
         let WalOffset(begin) = self.wal.begin();
         self.wal.frames.retain(|kept| kept.at >= begin);
     }
@@ -211,7 +245,10 @@ impl<const SEGMENT: u64> DirectoryWal<SEGMENT> {
         self.frames.clear();
         let wals = self.writer.segments();
         for (index, base) in wals.iter().enumerate() {
-            let mut bytes = disk.open(&file_name("log", *base)).expect("the file is there").bytes();
+            let mut bytes = disk
+                .open(&file_name("log", *base))
+                .expect("the file is there")
+                .bytes();
             if let Some(next) = wals.get(index + 1) {
                 bytes.truncate(usize::try_from(next - base).expect("a file is small"));
             }
@@ -219,7 +256,12 @@ impl<const SEGMENT: u64> DirectoryWal<SEGMENT> {
             for record in records(&bytes).0 {
                 let next = at + (HEAD + record.len()) as u64;
                 let frame = Frame::from_bytes(record.to_vec()).expect("a frame of its own");
-                self.frames.push(Kept { frame, at, next, since: SteadyTime::ZERO });
+                self.frames.push(Kept {
+                    frame,
+                    at,
+                    next,
+                    since: SteadyTime::ZERO,
+                });
                 at = next;
             }
         }
@@ -236,7 +278,11 @@ impl<const SEGMENT: u64> Wal for DirectoryWal<SEGMENT> {
     }
 
     fn durable(&self) -> WalOffset {
-        if self.syncs_always { self.synced() } else { self.end() }
+        if self.syncs_always {
+            self.synced()
+        } else {
+            self.end()
+        }
     }
 
     fn synced(&self) -> WalOffset {
@@ -244,9 +290,18 @@ impl<const SEGMENT: u64> Wal for DirectoryWal<SEGMENT> {
     }
 
     fn read(&mut self, position: WalOffset) -> Option<Entry<'_>> {
-        let at = self.frames.binary_search_by_key(&position.0, |kept| kept.at).ok()?;
-        let Kept { frame, next, since, .. } = self.frames.get(at)?;
-        Some(Entry { frame, since: *since, next: WalOffset(*next) })
+        let at = self
+            .frames
+            .binary_search_by_key(&position.0, |kept| kept.at)
+            .ok()?;
+        let Kept {
+            frame, next, since, ..
+        } = self.frames.get(at)?;
+        Some(Entry {
+            frame,
+            since: *since,
+            next: WalOffset(*next),
+        })
     }
 
     /// Appends a frame, which a killed process does not lose.
@@ -257,7 +312,12 @@ impl<const SEGMENT: u64> Wal for DirectoryWal<SEGMENT> {
         if self.running_sync.is_none() {
             self.write();
         }
-        self.frames.push(Kept { frame, at, next: self.writer.end(), since: now });
+        self.frames.push(Kept {
+            frame,
+            at,
+            next: self.writer.end(),
+            since: now,
+        });
     }
 }
 
@@ -297,7 +357,9 @@ fn unchecked(mut bytes: &[u8]) -> Vec<u8> {
     let mut resealed = Vec::new();
     while let Some((head, rest)) = bytes.split_at_checked(HEAD) {
         let length = u32::from_le_bytes([head[0], head[1], head[2], head[3]]) as usize;
-        let Some((content, rest)) = rest.split_at_checked(length).filter(|_| length > 0) else { break };
+        let Some((content, rest)) = rest.split_at_checked(length).filter(|_| length > 0) else {
+            break;
+        };
         resealed.extend(record(content));
         bytes = rest;
     }

@@ -41,7 +41,12 @@ impl World {
         let (key, kind) = (self.rng.usize(..4), self.rng.u8(..20));
         let by = [3_000, 9_000, 30_000][self.rng.usize(..3)];
         let name = format!("x{key}");
-        let used = self.history.0.iter().filter(|one| one.key == name).filter_map(Operation::value);
+        let used = self
+            .history
+            .0
+            .iter()
+            .filter(|one| one.key == name)
+            .filter_map(Operation::value);
         let value = used.max().map_or(0, |last| last + 1);
         let (now, shown) = (self.site(site).store.now(), self.shown_values(site, key));
         let until = self.shown_expiry(site, key);
@@ -51,11 +56,20 @@ impl World {
             0..9 => match key {
                 0 => (format!("SADD x0 {value}"), Change::Value(value)),
                 1 => (format!("HSET x1 {value} 1"), Change::Value(value)),
-                _ => (format!("INCRBY {name} {}", 1_u64 << value), Change::Value(value)),
+                _ => (
+                    format!("INCRBY {name} {}", 1_u64 << value),
+                    Change::Value(value),
+                ),
             },
             _ if shown.is_empty() => return,
-            9..17 => (format!("PEXPIRE {name} {by}"), Change::Prolong(now + by, shown.clone())),
-            17 | 18 if has_expiry => (format!("PERSIST {name}"), Change::Prolong(u64::MAX, shown.clone())),
+            9..17 => (
+                format!("PEXPIRE {name} {by}"),
+                Change::Prolong(now + by, shown.clone()),
+            ),
+            17 | 18 if has_expiry => (
+                format!("PERSIST {name}"),
+                Change::Prolong(u64::MAX, shown.clone()),
+            ),
             19 => (format!("DEL {name}"), Change::Clear(None)),
             _ => return,
         };
@@ -76,7 +90,9 @@ impl World {
     fn remove_elsewhere(&mut self, site: usize, key: usize) {
         let mut others = self.open_sites();
         others.retain(|other| *other != site && !self.places[*other].only_reads);
-        let Some(other) = self.rng.choice(others) else { return };
+        let Some(other) = self.rng.choice(others) else {
+            return;
+        };
         let seen = self.site(other).store.version();
         if self.call(other, &format!("DEL x{key}")) == Reply::Integer(1) {
             self.trace(|| format!("s{other}: DEL x{key}"));
@@ -87,7 +103,9 @@ impl World {
 
     /// Returns the expiry that a site shows, if there is one.
     fn shown_expiry(&mut self, site: usize, key: usize) -> Option<u64> {
-        let Reply::Integer(until) = self.call(site, &format!("PEXPIRETIME x{key}")) else { return None };
+        let Reply::Integer(until) = self.call(site, &format!("PEXPIRETIME x{key}")) else {
+            return None;
+        };
         u64::try_from(until).ok()
     }
 
@@ -99,9 +117,13 @@ impl World {
         let shown = self.shown_values(site, key);
         let store = &self.site(site).store;
         let (version, incarnation) = (store.version(), store.id());
-        let known = self.history.known(&format!("x{key}"), &version, incarnation);
+        let known = self
+            .history
+            .known(&format!("x{key}"), &version, incarnation);
         for write in &known {
-            let Change::Retain { value, .. } = write.1.change else { continue };
+            let Change::Retain { value, .. } = write.1.change else {
+                continue;
+            };
             let ends = |by: &(usize, &Operation)| match by.1.change {
                 // A clock that is behind can set an expiry that lies before the write.
                 Change::Prolong(until, _) => until == u64::MAX || until <= write.1.time,
@@ -110,7 +132,10 @@ impl World {
                 _ => false,
             };
             if shown.contains(&value) && !known.iter().any(|by| !saw(*write, *by) && ends(by)) {
-                return Err(format!("s{site} shows x{key} without the expiry of {:?}", write.1));
+                return Err(format!(
+                    "s{site} shows x{key} without the expiry of {:?}",
+                    write.1
+                ));
             }
         }
         Ok(())
@@ -119,13 +144,17 @@ impl World {
     /// Returns the values that a site shows.
     fn shown_values(&mut self, site: usize, key: usize) -> BTreeSet<usize> {
         let number = |reply: &Reply| match reply {
-            Reply::Bulk(text) => std::str::from_utf8(text).ok().and_then(|text| text.parse().ok()),
+            Reply::Bulk(text) => std::str::from_utf8(text)
+                .ok()
+                .and_then(|text| text.parse().ok()),
             _ => None,
         };
         match key {
             0 | 1 => {
                 let command = if key == 0 { "SMEMBERS x0" } else { "HKEYS x1" };
-                let Reply::Array(names) = self.call(site, command) else { return BTreeSet::new() };
+                let Reply::Array(names) = self.call(site, command) else {
+                    return BTreeSet::new();
+                };
                 names.iter().filter_map(number).collect()
             }
             _ => {
@@ -145,46 +174,78 @@ impl World {
         {
             return;
         }
-        let slowest = all.iter().map(|at| self.site(*at).store.now()).min().unwrap_or(0);
-        let versions: Vec<_> =
-            all.iter().map(|at| (self.site(*at).store.version(), self.site(*at).store.id())).collect();
+        let slowest = all
+            .iter()
+            .map(|at| self.site(*at).store.now())
+            .min()
+            .unwrap_or(0);
+        let versions: Vec<_> = all
+            .iter()
+            .map(|at| (self.site(*at).store.version(), self.site(*at).store.id()))
+            .collect();
         for key in 0..4 {
             let name = format!("x{key}");
-            if let Some(problem) = all.iter().find_map(|at| self.check_retained(*at, key).err()) {
+            if let Some(problem) = all
+                .iter()
+                .find_map(|at| self.check_retained(*at, key).err())
+            {
                 self.problem.get_or_insert(problem);
             }
             let is_ahead = |one: &Operation| matches!(one.change, Change::Prolong(until, _) | Change::Retain { until, .. } if until > slowest);
             let is_everywhere = |one: &Operation| {
                 one.frame.is_some_and(|last| {
-                    versions.iter().all(|(version, _)| version.of(one.incarnation) >= last)
+                    versions
+                        .iter()
+                        .all(|(version, _)| version.of(one.incarnation) >= last)
                 })
             };
-            let alive = versions
-                .iter()
-                .flat_map(|(version, incarnation)| self.history.alive(&name, version, *incarnation));
+            let alive = versions.iter().flat_map(|(version, incarnation)| {
+                self.history.alive(&name, version, *incarnation)
+            });
             // A site that does not know an expiry yet can learn it before a later and shorter one.
-            let on_the_way = self.history.0.iter().filter(|one| one.key == name && !is_everywhere(one));
+            let on_the_way = self
+                .history
+                .0
+                .iter()
+                .filter(|one| one.key == name && !is_everywhere(one));
             if alive.map(|(_, one)| one).chain(on_the_way).any(is_ahead) {
                 continue;
             }
-            let all_values = self.history.0.iter().filter(|one| one.key == name && one.value().is_some());
+            let all_values = self
+                .history
+                .0
+                .iter()
+                .filter(|one| one.key == name && one.value().is_some());
             // A counter has one sum for each incarnation: a step that is on its way can prolong the earlier ones.
             let is_continued = |one: &Operation| {
-                let later = |by: &Operation| by.incarnation == one.incarnation && by.value() > one.value();
+                let later =
+                    |by: &Operation| by.incarnation == one.incarnation && by.value() > one.value();
                 key >= 2 && all_values.clone().any(|by| later(by) && !is_everywhere(by))
             };
-            let known = all_values.clone().filter(|one| is_everywhere(one) && !is_continued(one));
+            let known = all_values
+                .clone()
+                .filter(|one| is_everywhere(one) && !is_continued(one));
             let known: BTreeSet<usize> = known.filter_map(Operation::value).collect();
-            let shown: BTreeSet<usize> = all.iter().flat_map(|at| self.shown_values(*at, key)).collect();
-            self.expired.extend(known.difference(&shown).map(|value| (key, *value)));
+            let shown: BTreeSet<usize> = all
+                .iter()
+                .flat_map(|at| self.shown_values(*at, key))
+                .collect();
+            self.expired
+                .extend(known.difference(&shown).map(|value| (key, *value)));
         }
     }
 
     /// Checks the promises once all sites know the same.
     pub(crate) fn check_expiry(&mut self) -> Result<(), String> {
-        self.running().into_iter().try_for_each(|site| self.check_fields(site))?;
+        self.running()
+            .into_iter()
+            .try_for_each(|site| self.check_fields(site))?;
         for key in 0..4 {
-            let all: Vec<_> = self.running().into_iter().map(|at| self.shown_values(at, key)).collect();
+            let all: Vec<_> = self
+                .running()
+                .into_iter()
+                .map(|at| self.shown_values(at, key))
+                .collect();
             let shown = &all[0];
             if let Some(other) = all.iter().find(|other| *other != shown) {
                 return Err(format!("the sites show x{key} = {shown:?} and {other:?}"));
@@ -192,13 +253,25 @@ impl World {
             if self.class.event != Event::Expiry {
                 continue;
             }
-            if let Some(value) = shown.iter().find(|value| self.expired.contains(&(key, **value))) {
-                return Err(format!("{value} in x{key} has expired at all sites, and is back"));
+            if let Some(value) = shown
+                .iter()
+                .find(|value| self.expired.contains(&(key, **value)))
+            {
+                return Err(format!(
+                    "{value} in x{key} has expired at all sites, and is back"
+                ));
             }
-            self.running().into_iter().try_for_each(|at| self.check_retained(at, key))?;
+            self.running()
+                .into_iter()
+                .try_for_each(|at| self.check_retained(at, key))?;
             let name = format!("x{key}");
-            let all =
-                self.history.0.iter().enumerate().filter(|(_, one)| one.key == name).collect::<Vec<_>>();
+            let all = self
+                .history
+                .0
+                .iter()
+                .enumerate()
+                .filter(|(_, one)| one.key == name)
+                .collect::<Vec<_>>();
             check_lost(&all, shown)?;
             check_prolonged(&all, shown, self.now)?;
         }
@@ -209,7 +282,9 @@ impl World {
 /// Checks that each missing value was removed, or written before an expiry.
 fn check_lost(all: &[(usize, &Operation)], shown: &BTreeSet<usize>) -> Result<(), String> {
     for last in all.iter().filter(|(_, one)| one.is_safe) {
-        let Some(value) = last.1.value().filter(|value| !shown.contains(value)) else { continue };
+        let Some(value) = last.1.value().filter(|value| !shown.contains(value)) else {
+            continue;
+        };
         let is_cause = |by: &&(usize, &Operation)| match by.1.change {
             Change::Clear(_) | Change::Flush => saw(**by, *last),
             Change::Prolong(u64::MAX, _) => false,
@@ -227,27 +302,38 @@ fn check_lost(all: &[(usize, &Operation)], shown: &BTreeSet<usize>) -> Result<()
 
 /// Checks that what a client saw when it set an expiry is there until then, unless a client has changed it since, or another
 /// expiry had passed that the client did not know.
-fn check_prolonged(all: &[(usize, &Operation)], shown: &BTreeSet<usize>, now: u64) -> Result<(), String> {
+fn check_prolonged(
+    all: &[(usize, &Operation)],
+    shown: &BTreeSet<usize>,
+    now: u64,
+) -> Result<(), String> {
     for last in all.iter().filter(|(_, one)| one.is_safe) {
-        let Change::Prolong(until, values) = &last.1.change else { continue };
+        let Change::Prolong(until, values) = &last.1.change else {
+            continue;
+        };
         // A removal repeats an expiry that had passed at its site. Here, a removal can have taken what had prolonged it.
         let repeats = |by: &(usize, &Operation)| {
-            let passed =
-                |one: &Operation| matches!(one.change, Change::Prolong(until, _) if until <= by.1.time);
+            let passed = |one: &Operation| matches!(one.change, Change::Prolong(until, _) if until <= by.1.time);
             !saw(*last, *by) && all.iter().any(|one| passed(one.1) && saw(*by, *one))
         };
-        let is_undone = all.iter().filter(|by| by.0 != last.0).any(|by| match &by.1.change {
-            Change::Clear(_) | Change::Flush => saw(*by, *last) || repeats(by),
-            Change::Prolong(earlier, _) => {
-                saw(*by, *last) || !saw(*last, *by) && *earlier <= last.1.time + SKEW + INTERVAL
-            }
-            Change::Retain { until, .. } => !saw(*last, *by) && *until <= last.1.time + SKEW + INTERVAL,
-            _ => false,
-        });
+        let is_undone = all
+            .iter()
+            .filter(|by| by.0 != last.0)
+            .any(|by| match &by.1.change {
+                Change::Clear(_) | Change::Flush => saw(*by, *last) || repeats(by),
+                Change::Prolong(earlier, _) => {
+                    saw(*by, *last) || !saw(*last, *by) && *earlier <= last.1.time + SKEW + INTERVAL
+                }
+                Change::Retain { until, .. } => {
+                    !saw(*last, *by) && *until <= last.1.time + SKEW + INTERVAL
+                }
+                _ => false,
+            });
         let is_removed = |value: &usize| {
             let added = all.iter().find(|(_, one)| one.value() == Some(*value));
-            let mut removals =
-                all.iter().filter(|(_, one)| matches!(one.change, Change::Clear(_) | Change::Flush));
+            let mut removals = all
+                .iter()
+                .filter(|(_, one)| matches!(one.change, Change::Clear(_) | Change::Flush));
             added.is_some_and(|added| removals.any(|by| saw(*by, *added)))
         };
         let lost = values.difference(shown).find(|value| !is_removed(value));

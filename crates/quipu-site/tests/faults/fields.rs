@@ -13,7 +13,11 @@ impl World {
     pub(crate) fn execute_on_field(&mut self, site: usize) {
         let count = self.count_fields();
         let kind = self.rng.u8(..10);
-        let field = if kind < 2 { count } else { count.saturating_sub(self.rng.usize(1..3)) };
+        let field = if kind < 2 {
+            count
+        } else {
+            count.saturating_sub(self.rng.usize(1..3))
+        };
         let until = self.site(site).store.now() + [3_000, 9_000, 900_000][self.rng.usize(..3)];
         let expiry = |until| Change::Prolong(until, [field].into());
         let (command, changes) = match kind {
@@ -21,8 +25,14 @@ impl World {
                 format!("HSETEX xh PXAT {until} FIELDS 1 {field} v"),
                 vec![Change::Value(field), expiry(until)],
             ),
-            2..8 => (format!("HPEXPIREAT xh {until} FIELDS 1 {field}"), vec![expiry(until)]),
-            8 => (format!("HPERSIST xh FIELDS 1 {field}"), vec![expiry(u64::MAX)]),
+            2..8 => (
+                format!("HPEXPIREAT xh {until} FIELDS 1 {field}"),
+                vec![expiry(until)],
+            ),
+            8 => (
+                format!("HPERSIST xh FIELDS 1 {field}"),
+                vec![expiry(u64::MAX)],
+            ),
             _ => (format!("HDEL xh {field}"), vec![Change::Clear(None)]),
         };
         let seen = self.site(site).store.version();
@@ -40,12 +50,22 @@ impl World {
         let store = &self.site(site).store;
         let (version, incarnation, now) = (store.version(), store.id(), store.now());
         for field in 0..self.count_fields() {
-            let alive = self.history.alive(&format!("xh{field}"), &version, incarnation);
+            let alive = self
+                .history
+                .alive(&format!("xh{field}"), &version, incarnation);
             let expiry = |(_, one): &(usize, &Operation)| {
-                if let Change::Prolong(until, _) = one.change { Some(until) } else { None }
+                if let Change::Prolong(until, _) = one.change {
+                    Some(until)
+                } else {
+                    None
+                }
             };
             let has_value = alive.iter().any(|(_, one)| one.value().is_some());
-            let until = alive.iter().filter_map(expiry).max().filter(|until| has_value && *until > now);
+            let until = alive
+                .iter()
+                .filter_map(expiry)
+                .max()
+                .filter(|until| has_value && *until > now);
             // The reply is -2 without a field, and -1 without an expiry.
             let wanted = until.map_or(-2, u64::cast_signed);
             let shown = self.call(site, &format!("HPEXPIRETIME xh FIELDS 1 {field}"));
@@ -59,8 +79,12 @@ impl World {
     }
 
     fn count_fields(&self) -> usize {
-        let fields =
-            self.history.0.iter().filter(|one| one.key.starts_with("xh")).filter_map(Operation::value);
+        let fields = self
+            .history
+            .0
+            .iter()
+            .filter(|one| one.key.starts_with("xh"))
+            .filter_map(Operation::value);
         fields.max().map_or(0, |last| last + 1)
     }
 }

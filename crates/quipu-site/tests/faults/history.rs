@@ -110,9 +110,15 @@ impl History {
     ) -> Vec<(usize, &Operation)> {
         let known = self.known(key, version, incarnation);
         let removed = |(at, one): (usize, &Operation)| {
-            known.iter().any(|(by, other)| other.change.covers(&one.change) && saw((*by, other), (at, one)))
+            known
+                .iter()
+                .any(|(by, other)| other.change.covers(&one.change) && saw((*by, other), (at, one)))
         };
-        known.iter().filter(|one| !removed(**one)).copied().collect()
+        known
+            .iter()
+            .filter(|one| !removed(**one))
+            .copied()
+            .collect()
     }
 
     /// Returns the content of a key as text, and the time from which it is hidden.
@@ -122,16 +128,25 @@ impl History {
         version: &VersionVector,
         incarnation: ReplicaId,
     ) -> (String, u64) {
-        let alive: Vec<&Operation> =
-            self.alive(key, version, incarnation).into_iter().map(|(_, one)| one).collect();
+        let alive: Vec<&Operation> = self
+            .alive(key, version, incarnation)
+            .into_iter()
+            .map(|(_, one)| one)
+            .collect();
         let expiry = alive.iter().filter_map(|one| match one.change {
             Change::Expire(expiry) => Some(expiry),
             _ => None,
         });
         let expiry = expiry.max().unwrap_or(NEVER);
         let content = match &key[..1] {
-            "h" => (0..3).map(|field| value(&alive, Some(field))).collect::<Vec<_>>().join(" "),
-            "z" => (0..3).map(|member| score(&alive, member)).collect::<Vec<_>>().join(" "),
+            "h" => (0..3)
+                .map(|field| value(&alive, Some(field)))
+                .collect::<Vec<_>>()
+                .join(" "),
+            "z" => (0..3)
+                .map(|member| score(&alive, member))
+                .collect::<Vec<_>>()
+                .join(" "),
             "q" => format!("{:?}", elements(&alive)),
             "o" => self.once(key, version, incarnation),
             "s" | "b" => {
@@ -142,27 +157,43 @@ impl History {
                 format!("{:?}", members.collect::<BTreeSet<_>>())
             }
             "l" => long_string(&alive),
-            "p" => alive.iter().filter(|one| matches!(one.change, Change::Sketch(_))).count().to_string(),
+            "p" => alive
+                .iter()
+                .filter(|one| matches!(one.change, Change::Sketch(_)))
+                .count()
+                .to_string(),
             _ => value(&alive, None),
         };
         (content, expiry)
     }
 
     /// Returns the time of a site's next edit of a string, which follows all edits that the site knows.
-    pub(crate) fn time_of_edit(&self, key: &str, version: &VersionVector, by: ReplicaId, now: u64) -> u64 {
-        let times = self.alive(key, version, by).into_iter().filter_map(|(_, one)| match one.change {
-            Change::Edit { time, .. } => Some(time + u64::from(one.incarnation != by)),
-            _ => None,
-        });
+    pub(crate) fn time_of_edit(
+        &self,
+        key: &str,
+        version: &VersionVector,
+        by: ReplicaId,
+        now: u64,
+    ) -> u64 {
+        let times = self
+            .alive(key, version, by)
+            .into_iter()
+            .filter_map(|(_, one)| match one.change {
+                Change::Edit { time, .. } => Some(time + u64::from(one.incarnation != by)),
+                _ => None,
+            });
         times.fold(now, u64::max)
     }
 
     /// Returns the place of a value in a list.
     pub(crate) fn place_of(&self, key: &str, wanted: usize) -> Option<usize> {
-        self.0.iter().filter(|one| one.key == key).find_map(|one| match one.change {
-            Change::Element { place, value, .. } if value == wanted => Some(place),
-            _ => None,
-        })
+        self.0
+            .iter()
+            .filter(|one| one.key == key)
+            .find_map(|one| match one.change {
+                Change::Element { place, value, .. } if value == wanted => Some(place),
+                _ => None,
+            })
     }
 
     /// Checks that a list has each element beyond those that its author had seen when it was pushed.
@@ -181,9 +212,12 @@ impl History {
         };
         let alive = self.alive(key, version, incarnation);
         for one in &alive {
-            let Some((at, Some(end))) = index(one.1) else { continue };
+            let Some((at, Some(end))) = index(one.1) else {
+                continue;
+            };
             for other in alive.iter().filter(|other| saw(*one, **other)) {
-                let is_right = index(other.1).is_none_or(|(seen, _)| (at > seen) == (end == End::Tail));
+                let is_right =
+                    index(other.1).is_none_or(|(seen, _)| (at > seen) == (end == End::Tail));
                 if !is_right {
                     return Err(format!(
                         "{key} = {shown:?} has {:?} on the wrong side of {:?}",
@@ -209,12 +243,17 @@ impl History {
             one.key == key
                 && one.is_safe
                 && matches!(one.change, Change::Expire(expiry) if expiry > until)
-                && one.frame.is_some_and(|number| version.of(one.incarnation) < number)
+                && one
+                    .frame
+                    .is_some_and(|number| version.of(one.incarnation) < number)
         });
         // A write at the other site may have ended the old expiry there. The longer one is then for that write.
         let extends = |longer: &(usize, &Operation)| {
-            here.iter().any(|one| one.1.is_content() && saw(*longer, *one) && !self.is_removed(*longer, *one))
-                && here.iter().any(|one| one.1.is_expiry() && !self.is_removed(*longer, *one))
+            here.iter().any(|one| {
+                one.1.is_content() && saw(*longer, *one) && !self.is_removed(*longer, *one)
+            }) && here
+                .iter()
+                .any(|one| one.1.is_expiry() && !self.is_removed(*longer, *one))
         };
         let (_, longer) = longer.find(extends)?;
         Some(longer)
@@ -222,7 +261,11 @@ impl History {
 
     /// Returns true if the author of `by` had seen that `old` was removed.
     fn is_removed(&self, by: (usize, &Operation), old: (usize, &Operation)) -> bool {
-        let mut others = self.0.iter().enumerate().filter(|(_, one)| one.key == old.1.key);
+        let mut others = self
+            .0
+            .iter()
+            .enumerate()
+            .filter(|(_, one)| one.key == old.1.key);
         others.any(|one| one.1.change.covers(&old.1.change) && saw(by, one) && saw(one, old))
     }
 
@@ -238,16 +281,26 @@ impl History {
             let (_, one) = *removal;
             one.key == key
                 && one.change == Change::Expired
-                && one.frame.is_some_and(|number| version.of(one.incarnation) < number)
-                && here.iter().any(|one| one.1.is_content() && saw(*removal, *one))
+                && one
+                    .frame
+                    .is_some_and(|number| version.of(one.incarnation) < number)
+                && here
+                    .iter()
+                    .any(|one| one.1.is_content() && saw(*removal, *one))
         })?;
         Some(removal)
     }
 
     /// Returns true if others have removed the key's content and only expiries are left, one of them set under this id.
     /// The site then removes them.
-    pub(crate) fn is_given_up(&self, key: &str, version: &VersionVector, incarnation: ReplicaId) -> bool {
-        let is_own = |one: &Operation| one.incarnation == incarnation && one.key == key && one.is_expiry();
+    pub(crate) fn is_given_up(
+        &self,
+        key: &str,
+        version: &VersionVector,
+        incarnation: ReplicaId,
+    ) -> bool {
+        let is_own =
+            |one: &Operation| one.incarnation == incarnation && one.key == key && one.is_expiry();
         if !self.0.iter().any(is_own) {
             return false;
         }
@@ -279,7 +332,11 @@ impl Operation {
 
     /// Returns the value that only this operation adds.
     pub(crate) const fn value(&self) -> Option<usize> {
-        if let Change::Value(value) = self.change { Some(value) } else { None }
+        if let Change::Value(value) = self.change {
+            Some(value)
+        } else {
+            None
+        }
     }
 }
 
@@ -313,8 +370,12 @@ fn long_string(alive: &[&Operation]) -> String {
     }
     edits.sort_by_key(|(rank, ..)| *rank);
 
-    let edit = |text: Option<String>, (_, edit): (_, &TextEdit)| Some(edit.on(text.unwrap_or_default()));
-    edits.into_iter().fold(written.map(|(_, _, text)| text.clone()), edit).unwrap_or_else(|| "-".to_owned())
+    let edit =
+        |text: Option<String>, (_, edit): (_, &TextEdit)| Some(edit.on(text.unwrap_or_default()));
+    edits
+        .into_iter()
+        .fold(written.map(|(_, _, text)| text.clone()), edit)
+        .unwrap_or_else(|| "-".to_owned())
 }
 
 /// A change of a part of a string.
@@ -348,7 +409,10 @@ impl TextEdit {
             Self::Overwrite { from, part } => (*from, part.clone()),
             Self::Add { at, by } => {
                 let old = text.as_bytes().get(*at).copied().unwrap_or(0);
-                (*at, char::from((old & 0x40) | ((old + by) & 0x3f)).to_string())
+                (
+                    *at,
+                    char::from((old & 0x40) | ((old + by) & 0x3f)).to_string(),
+                )
             }
         };
 
@@ -385,10 +449,19 @@ fn score(alive: &[&Operation], member: u8) -> String {
     }
     writes.sort_unstable();
     let written = writes.into_iter().map(|(_, raises, score)| (raises, score));
-    let written = written
-        .reduce(|earlier, (raises, score)| (raises, if raises { score.max(earlier.1) } else { score }));
-    let scores: Vec<i64> = written.map(|(_, score)| score).into_iter().chain(steps).collect();
-    if scores.is_empty() { "-".to_owned() } else { scores.iter().sum::<i64>().to_string() }
+    let written = written.reduce(|earlier, (raises, score)| {
+        (raises, if raises { score.max(earlier.1) } else { score })
+    });
+    let scores: Vec<i64> = written
+        .map(|(_, score)| score)
+        .into_iter()
+        .chain(steps)
+        .collect();
+    if scores.is_empty() {
+        "-".to_owned()
+    } else {
+        scores.iter().sum::<i64>().to_string()
+    }
 }
 
 /// Returns true if the author of one operation had seen the other.
@@ -404,12 +477,20 @@ impl Change {
     /// Returns true if the change removes another one that its author had seen.
     pub(crate) fn covers(&self, other: &Self) -> bool {
         match (self, other) {
-            (Self::Clear(None) | Self::Flush | Self::Expired | Self::Write(None, _) | Self::Text(_), _)
+            (
+                Self::Clear(None)
+                | Self::Flush
+                | Self::Expired
+                | Self::Write(None, _)
+                | Self::Text(_),
+                _,
+            )
             | (Self::Expire(_), Self::Expire(_))
             | (Self::Prolong(..), Self::Prolong(..) | Self::Retain { .. }) => true,
-            (Self::Clear(field) | Self::Write(field, _), Self::Step(at, _) | Self::Write(at, _)) => {
-                field == at
-            }
+            (
+                Self::Clear(field) | Self::Write(field, _),
+                Self::Step(at, _) | Self::Write(at, _),
+            ) => field == at,
             (
                 Self::Clear(Some(member)) | Self::Write(Some(member), _) | Self::Raise(member, _),
                 Self::Raise(at, _),
@@ -417,7 +498,9 @@ impl Change {
             | (Self::Remove(member), Self::Add(at)) => member == at,
             (Self::Element { place, .. }, Self::Element { place: at, .. }) => place == at,
             (Self::Take(places), Self::Element { place, .. }) => places.contains(place),
-            (Self::Raise(member, _), Self::Step(at, _) | Self::Write(at, _)) => Some(*member) == *at,
+            (Self::Raise(member, _), Self::Step(at, _) | Self::Write(at, _)) => {
+                Some(*member) == *at
+            }
             _ => false,
         }
     }

@@ -19,11 +19,11 @@ const SKEW: i64 = 2_000;
 const DRIFT: u64 = 5;
 
 /// Takes a lock, as some libraries do. Arguments end with spaces, so the script has none.
-const LOCK: &str =
-    "if\tredis.call('EXISTS',KEYS[1])==0\tthen\treturn\tredis.call('SET',KEYS[1],ARGV[1],'PX',ARGV[2])\tend";
+const LOCK: &str = "if\tredis.call('EXISTS',KEYS[1])==0\tthen\treturn\tredis.call('SET',KEYS[1],ARGV[1],'PX',ARGV[2])\tend";
 
 /// Releases a lock if it is still the client's.
-const RELEASE: &str = "if\tredis.call('GET',KEYS[1])==ARGV[1]\tthen\treturn\tredis.call('DEL',KEYS[1])\tend";
+const RELEASE: &str =
+    "if\tredis.call('GET',KEYS[1])==ARGV[1]\tthen\treturn\tredis.call('DEL',KEYS[1])\tend";
 
 /// The elements, tokens and locks that clients have received.
 #[derive(Default)]
@@ -90,7 +90,11 @@ impl World {
     fn end_entry(&mut self, at: usize) {
         let pending = self.pending(at);
         let values = self.entries(at);
-        let is_taken = |id: &&String| values.get(*id).is_some_and(|value| self.handed.taken.contains(value));
+        let is_taken = |id: &&String| {
+            values
+                .get(*id)
+                .is_some_and(|value| self.handed.taken.contains(value))
+        };
         if let Some(id) = pending.iter().find(is_taken) {
             let reply = self.call(at, &format!("XACK xs g {id}"));
             self.trace(|| format!("s{at}: XACK {id} -> {reply:?}"));
@@ -100,14 +104,17 @@ impl World {
     /// Returns the ids of the pending entries.
     fn pending(&mut self, at: usize) -> BTreeSet<String> {
         let pending = parts(self.call(at, "XPENDING xs g - + 100000")).into_iter();
-        pending.filter_map(|one| text(parts(one).swap_remove(0))).collect()
+        pending
+            .filter_map(|one| text(parts(one).swap_remove(0)))
+            .collect()
     }
 
     /// Returns the values in the stream by id.
     fn entries(&mut self, at: usize) -> BTreeMap<String, String> {
         let entries = parts(self.call(at, "XRANGE xs - +")).into_iter().map(parts);
-        let entry =
-            |mut entry: Vec<Reply>| Some((text(entry.remove(0))?, text(parts(entry.remove(0)).pop()?)?));
+        let entry = |mut entry: Vec<Reply>| {
+            Some((text(entry.remove(0))?, text(parts(entry.remove(0)).pop()?)?))
+        };
         entries.filter_map(entry).collect()
     }
 
@@ -118,7 +125,9 @@ impl World {
         self.calm()?;
         let (entries, pending) = (self.entries(0), self.pending(0));
         let mut entries = entries.into_iter();
-        match entries.find(|(id, value)| !self.handed.taken.contains(value) && !pending.contains(id)) {
+        match entries
+            .find(|(id, value)| !self.handed.taken.contains(value) && !pending.contains(id))
+        {
             Some((id, value)) => Err(format!("nobody has received {value} with the id {id}")),
             None => Ok(()),
         }
@@ -156,7 +165,10 @@ impl World {
                 self.handed.entries += 1;
                 format!("XADD xs * v g{}", self.handed.entries)
             }
-            39..42 => format!("XREADGROUP GROUP g c{site} COUNT {} STREAMS xs >", self.rng.u8(1..3)),
+            39..42 => format!(
+                "XREADGROUP GROUP g c{site} COUNT {} STREAMS xs >",
+                self.rng.u8(1..3)
+            ),
             42 => format!("XREADGROUP GROUP g c{site} COUNT 1 BLOCK 0 STREAMS xs >"),
             43 => return self.end_entry(site),
             0..4 => {
@@ -171,7 +183,11 @@ impl World {
             }
             32 => format!("LPOP xr{}", self.rng.u8(..2)),
             33 => "BLMOVE xr0 xr1 LEFT RIGHT 0".to_owned(),
-            34..36 => format!("{} xr{} xr0 0", ["BLPOP", "BRPOP"][self.rng.usize(..2)], self.rng.u8(..2)),
+            34..36 => format!(
+                "{} xr{} xr0 0",
+                ["BLPOP", "BRPOP"][self.rng.usize(..2)],
+                self.rng.u8(..2)
+            ),
             8 => {
                 self.handed.tokens += 1;
                 format!("SET xt{0} t{0}", self.handed.tokens)
@@ -179,7 +195,10 @@ impl World {
             9 => format!("GETDEL xt{}", self.rng.usize(..=self.handed.tokens)),
             10..18 => {
                 self.handed.clients += 1;
-                let (client, millis) = (self.handed.clients, [300, 1_000, 2_000][self.rng.usize(..3)]);
+                let (client, millis) = (
+                    self.handed.clients,
+                    [300, 1_000, 2_000][self.rng.usize(..3)],
+                );
                 match self.rng.u8(..3) {
                     0 => format!("EVAL {LOCK} 1 xl {client} {millis}"),
                     _ => format!("SET xl {client} PX {millis} NX"),
@@ -204,8 +223,13 @@ impl World {
 
     /// A holder releases its lock at its own site.
     fn release(&mut self) {
-        let Some((client, (site, _))) = self.handed.holders.pop_first() else { return };
-        let is_open = self.places[site].site.as_ref().is_some_and(|site| !site.is_loading());
+        let Some((client, (site, _))) = self.handed.holders.pop_first() else {
+            return;
+        };
+        let is_open = self.places[site]
+            .site
+            .as_ref()
+            .is_some_and(|site| !site.is_loading());
         if is_open && self.rng.bool() {
             return self.ask(site, &format!("EVAL {RELEASE} 1 xl {client}"), None);
         }
@@ -218,7 +242,10 @@ impl World {
     /// A client that waits at a site closes its connection.
     fn leave(&mut self, site: usize) {
         let incarnation = self.site(site).store.id();
-        let mut calls = self.handed.waiting.range_mut((incarnation, 0)..=(incarnation, u64::MAX));
+        let mut calls = self
+            .handed
+            .waiting
+            .range_mut((incarnation, 0)..=(incarnation, u64::MAX));
         if let Some(((_, number), call)) = calls.find(|(_, call)| !call.has_left) {
             let number = *number;
             if call.waits() && self.rng.bool() {
@@ -236,7 +263,12 @@ impl World {
         let args: Vec<&[u8]> = line.split(' ').map(str::as_bytes).collect();
         let command = CommandSpec::find(&args).expect("the command exists");
         let shown = self.listed(at, &source_of(line));
-        let call = Call { line: line.to_owned(), since, shown, has_left: false };
+        let call = Call {
+            line: line.to_owned(),
+            since,
+            shown,
+            has_left: false,
+        };
         let site = self.site(at);
         site.store.set_time(now.wall.0);
         let place = match watched {
@@ -244,24 +276,46 @@ impl World {
             None => site.place(Database::STORED, command, &args[1..], false),
         };
         if command.waits(&args[1..]) {
-            return self.wait(at, call, args.iter().map(|arg| ByteBuf::from(arg.to_vec())).collect());
+            return self.wait(
+                at,
+                call,
+                args.iter().map(|arg| ByteBuf::from(arg.to_vec())).collect(),
+            );
         }
         if site.is_here(&place) {
             let reply = self.call(at, line);
             return self.finish_call(at, &call, &reply);
         }
-        let Place::Home { key, .. } = place else { unreachable!("there is one home") };
+        let Place::Home { key, .. } = place else {
+            unreachable!("there is one home")
+        };
         let args: Vec<_> = args.iter().map(|arg| ByteBuf::from(arg.to_vec())).collect();
         // Zeros make the home compare versions, as for a large key.
-        let mut digest = |key: &str| if since % 2 == 0 { [0; 20] } else { site.watch_digest(key.as_bytes()) };
+        let mut digest = |key: &str| {
+            if since % 2 == 0 {
+                [0; 20]
+            } else {
+                site.watch_digest(key.as_bytes())
+            }
+        };
         let watched = watched.map(|key| vec![(ByteBuf::from(key), digest(key))]);
-        let task = Task { key: ByteBuf::from(key), commands: vec![args], watched, ..Task::default() };
+        let task = Task {
+            key: ByteBuf::from(key),
+            commands: vec![args],
+            watched,
+            ..Task::default()
+        };
         self.ask_home(at, call, task);
     }
 
     /// Sends the task of a client that takes no element.
     pub(crate) fn send_task(&mut self, at: usize, line: &str, task: Task) {
-        let call = Call { line: line.to_owned(), since: self.now, shown: BTreeSet::new(), has_left: false };
+        let call = Call {
+            line: line.to_owned(),
+            since: self.now,
+            shown: BTreeSet::new(),
+            has_left: false,
+        };
         self.ask_home(at, call, task);
     }
 
@@ -278,8 +332,16 @@ impl World {
     /// Executes a command that waits for an element.
     fn wait(&mut self, at: usize, call: Call, args: Vec<ByteBuf>) {
         let now = self.clocks(at);
-        let key = if call.line.starts_with('X') { b"xs" } else { &args[1][..] };
-        let task = Task { key: ByteBuf::from(key), commands: vec![args], ..Task::default() };
+        let key = if call.line.starts_with('X') {
+            b"xs"
+        } else {
+            &args[1][..]
+        };
+        let task = Task {
+            key: ByteBuf::from(key),
+            commands: vec![args],
+            ..Task::default()
+        };
         match self.site(at).wait(task, now) {
             Ok(reply) => self.finish_call(at, &call, &replayed(&reply)),
             Err(number) => {
@@ -292,9 +354,17 @@ impl World {
 
     /// Ends the time of all clients that wait for elements.
     fn end_waiting(&mut self) {
-        let calls = self.handed.waiting.iter().filter(|(_, call)| call.waits() && !call.has_left);
+        let calls = self
+            .handed
+            .waiting
+            .iter()
+            .filter(|(_, call)| call.waits() && !call.has_left);
         for (incarnation, number) in calls.map(|(asked, _)| *asked).collect::<Vec<_>>() {
-            if let Some(at) = self.running().into_iter().find(|at| self.site(*at).store.id() == incarnation) {
+            if let Some(at) = self
+                .running()
+                .into_iter()
+                .find(|at| self.site(*at).store.id() == incarnation)
+            {
                 self.end_time(at, number);
             }
         }
@@ -315,11 +385,14 @@ impl World {
 
     pub(crate) fn end_call(&mut self, at: usize, number: u64, outcome: &Outcome) {
         let incarnation = self.site(at).store.id();
-        let Some(mut call) = self.handed.waiting.remove(&(incarnation, number)) else { return };
+        let Some(mut call) = self.handed.waiting.remove(&(incarnation, number)) else {
+            return;
+        };
         match outcome {
             _ if call.has_left => {
-                self.problem
-                    .get_or_insert(format!("request {number} of {incarnation} has an answer for nobody"));
+                self.problem.get_or_insert(format!(
+                    "request {number} of {incarnation} has an answer for nobody"
+                ));
             }
             Outcome::Reply(reply) => {
                 self.finish_call(at, &call, &replayed(reply));
@@ -335,19 +408,31 @@ impl World {
 
     /// Ends the calls of a site that stops.
     pub(crate) fn drop_calls(&mut self, incarnation: ReplicaId) {
-        let ended = self.handed.waiting.extract_if((incarnation, 0)..=(incarnation, u64::MAX), |_, _| true);
-        let takes =
-            |call: &Call| ["SPOP", "LPOP", "BLPOP", "BRPOP"].iter().any(|name| call.line.starts_with(name));
+        let ended = self
+            .handed
+            .waiting
+            .extract_if((incarnation, 0)..=(incarnation, u64::MAX), |_, _| true);
+        let takes = |call: &Call| {
+            ["SPOP", "LPOP", "BLPOP", "BRPOP"]
+                .iter()
+                .any(|name| call.line.starts_with(name))
+        };
         self.handed.killed += ended.filter(|(_, call)| takes(call)).count();
         self.handed.killed += self.pipelines.end_incarnation(incarnation);
     }
 
     /// Ends the calls of a site that has loaded a snapshot. It must tell each client that the outcome is unknown.
     pub(crate) fn end_incarnation(&mut self, incarnation: ReplicaId, effects: &[Effect]) {
-        for ((_, number), call) in self.handed.waiting.range((incarnation, 0)..=(incarnation, u64::MAX)) {
+        for ((_, number), call) in self
+            .handed
+            .waiting
+            .range((incarnation, 0)..=(incarnation, u64::MAX))
+        {
             if !call.has_left && !effects.contains(&Effect::Answer(*number, Outcome::Unknown)) {
-                self.problem
-                    .get_or_insert(format!("request {number} of {incarnation} has no end: {}", call.line));
+                self.problem.get_or_insert(format!(
+                    "request {number} of {incarnation} has no end: {}",
+                    call.line
+                ));
             }
         }
         self.drop_calls(incarnation);
@@ -366,15 +451,23 @@ impl World {
                 }
             }
             ("XREADGROUP", Reply::Array(_)) => {
-                let streams = parts(reply.clone()).into_iter().filter_map(|stream| parts(stream).pop());
-                let entries = streams.flat_map(parts).filter_map(|entry| parts(entry).pop());
+                let streams = parts(reply.clone())
+                    .into_iter()
+                    .filter_map(|stream| parts(stream).pop());
+                let entries = streams
+                    .flat_map(parts)
+                    .filter_map(|entry| parts(entry).pop());
                 let values = entries.filter_map(|texts| text(parts(texts).pop()?));
-                values.collect::<Vec<_>>().iter().for_each(|value| self.take(value));
+                values
+                    .collect::<Vec<_>>()
+                    .iter()
+                    .for_each(|value| self.take(value));
             }
             ("SPOP" | "LPOP", Reply::Null) if self.handed.is_calm() => {
                 let left = self.listed(at, &source_of(&call.line));
                 if let Some(missed) = call.shown.intersection(&left).next() {
-                    self.problem.get_or_insert(format!("nothing was popped, but s{at} shows {missed}"));
+                    self.problem
+                        .get_or_insert(format!("nothing was popped, but s{at} shows {missed}"));
                 }
             }
             ("SET", Reply::Status(_) | Reply::Array(_)) if args[1] == "xn" => {
@@ -382,12 +475,20 @@ impl World {
             }
             ("SET" | "EVAL", Reply::Status(_)) if args.contains(&"xl") => {
                 let at_client = if args[0] == "SET" { 2 } else { 4 };
-                let millis = args.iter().skip(at_client + 1).find_map(|arg| arg.parse::<u64>().ok());
+                let millis = args
+                    .iter()
+                    .skip(at_client + 1)
+                    .find_map(|arg| arg.parse::<u64>().ok());
                 let until = call.since + millis.expect("a time");
                 let client = args[at_client].parse().expect("a number");
-                let other = self.handed.holders.iter().find(|(_, (_, until))| *until > self.now + DRIFT);
+                let other = self
+                    .handed
+                    .holders
+                    .iter()
+                    .find(|(_, (_, until))| *until > self.now + DRIFT);
                 if let Some((other, _)) = other.filter(|_| until > self.now + DRIFT) {
-                    self.problem.get_or_insert(format!("{other} and {client} hold the lock"));
+                    self.problem
+                        .get_or_insert(format!("{other} and {client} hold the lock"));
                 }
                 self.handed.holders.insert(client, (at, until));
                 self.check_token(at, client, call.since);
@@ -399,13 +500,16 @@ impl World {
     /// Notes that a client has received something that exists once.
     fn take(&mut self, element: &str) {
         if !self.handed.taken.insert(element.to_owned()) {
-            self.problem.get_or_insert(format!("{element} is handed out twice"));
+            self.problem
+                .get_or_insert(format!("{element} is handed out twice"));
         }
     }
 
     /// Returns the members or elements that a command replies with.
     fn listed(&mut self, at: usize, line: &str) -> BTreeSet<String> {
-        let Reply::Array(members) = self.call(at, line) else { return BTreeSet::new() };
+        let Reply::Array(members) = self.call(at, line) else {
+            return BTreeSet::new();
+        };
         let text = |member| match member {
             Reply::Bulk(member) => String::from_utf8_lossy(&member).into_owned(),
             _ => String::new(),
@@ -442,11 +546,22 @@ impl World {
         let (_, lists) = self.elements(0);
         let is_neglected = |call: &Call| {
             let mut sources =
-                call.line.split(' ').skip(1).take(if call.line.starts_with("BLMOVE") { 1 } else { 2 });
+                call.line
+                    .split(' ')
+                    .skip(1)
+                    .take(if call.line.starts_with("BLMOVE") {
+                        1
+                    } else {
+                        2
+                    });
             let has_some = sources.any(|key| !lists[usize::from(key == "xr1")].is_empty());
             call.line.starts_with('B') && !call.has_left && has_some
         };
-        let (asked, call) = self.handed.waiting.iter().find(|(_, call)| is_neglected(call))?;
+        let (asked, call) = self
+            .handed
+            .waiting
+            .iter()
+            .find(|(_, call)| is_neglected(call))?;
         Some(format!("{} ({asked:?}): {lists:?}", call.line))
     }
 
@@ -469,7 +584,10 @@ impl World {
         self.calm()?;
         let mut waiting = self.handed.waiting.iter();
         if let Some(((incarnation, number), call)) = waiting.find(|(_, call)| !call.has_left) {
-            return Err(format!("request {number} of {incarnation} has no end: {}", call.line));
+            return Err(format!(
+                "request {number} of {incarnation} has no end: {}",
+                call.line
+            ));
         }
         self.check_entries()?;
         self.check_batches()?;
@@ -478,10 +596,14 @@ impl World {
             return Err(format!("{element} is handed out, and still there"));
         }
         let all = (1..=self.handed.added).map(|number| format!("e{number}"));
-        let lost: Vec<String> =
-            all.filter(|element| !left.contains(element) && !self.handed.taken.contains(element)).collect();
+        let lost: Vec<String> = all
+            .filter(|element| !left.contains(element) && !self.handed.taken.contains(element))
+            .collect();
         if lost.len() > self.handed.killed {
-            return Err(format!("{lost:?} are lost, and {} calls were killed", self.handed.killed));
+            return Err(format!(
+                "{lost:?} are lost, and {} calls were killed",
+                self.handed.killed
+            ));
         }
         Ok(())
     }
@@ -489,7 +611,10 @@ impl World {
 
 /// Returns the command that shows the elements of which another one takes one.
 fn source_of(line: &str) -> String {
-    line.strip_prefix("LPOP ").map_or("SMEMBERS xq".to_owned(), |list| format!("LRANGE {list} 0 -1"))
+    line.strip_prefix("LPOP ")
+        .map_or("SMEMBERS xq".to_owned(), |list| {
+            format!("LRANGE {list} 0 -1")
+        })
 }
 
 pub(crate) fn replayed(reply: &[u8]) -> Reply {

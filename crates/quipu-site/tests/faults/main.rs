@@ -55,13 +55,23 @@ fn seeds(count: u64) -> std::ops::Range<u64> {
 
 /// Runs the seeds of one class.
 fn search(test: &str, name: &str) {
-    let class = CLASSES.into_iter().find(|class| class.name == name).expect("the class exists");
+    let class = CLASSES
+        .into_iter()
+        .find(|class| class.name == name)
+        .expect("the class exists");
     let seeds = seeds(default_seeds(class));
-    let failed: Vec<_> =
-        seeds.clone().filter_map(|seed| Some((seed, run(class, seed, None).err()?))).collect();
-    let Some((seed, first)) = failed.first() else { return };
+    let failed: Vec<_> = seeds
+        .clone()
+        .filter_map(|seed| Some((seed, run(class, seed, None).err()?)))
+        .collect();
+    let Some((seed, first)) = failed.first() else {
+        return;
+    };
     // The first line of a failure names its seed.
-    let others: Vec<&str> = failed[1..].iter().filter_map(|(_, one)| one.lines().next()).collect();
+    let others: Vec<&str> = failed[1..]
+        .iter()
+        .filter_map(|(_, one)| one.lines().next())
+        .collect();
     panic!(
         "{} of {} seeds fail. To replay the first: QUIPU_SEED={seed} cargo test -p quipu-site --test faults -- --exact \
          class::{test}\n{first}\n{}",

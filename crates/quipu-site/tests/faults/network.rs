@@ -19,8 +19,12 @@ impl World {
         self.trace(|| format!("messages from s{from} to s{to} wait for {millis} ms"));
         let delay = self.delays.entry((from, to)).or_default();
         delay.until = self.now + millis;
-        let on_their_way = self.network.extract_if(.., |(one, other, _)| (*one, *other) == (from, to));
-        delay.messages.extend(on_their_way.map(|(.., message)| message));
+        let on_their_way = self
+            .network
+            .extract_if(.., |(one, other, _)| (*one, *other) == (from, to));
+        delay
+            .messages
+            .extend(on_their_way.map(|(.., message)| message));
     }
 
     pub(crate) fn send(&mut self, from: usize, to: usize, message: Vec<u8>) {
@@ -54,8 +58,16 @@ impl World {
 
     /// Delivers a message: the next one of a random connection, or any if messages overtake each other.
     pub(crate) fn deliver(&mut self) -> bool {
-        for ((from, to), delay) in self.delays.extract_if(.., |_, delay| delay.until <= self.now) {
-            self.network.extend(delay.messages.into_iter().map(|message| (from, to, message)));
+        for ((from, to), delay) in self
+            .delays
+            .extract_if(.., |_, delay| delay.until <= self.now)
+        {
+            self.network.extend(
+                delay
+                    .messages
+                    .into_iter()
+                    .map(|message| (from, to, message)),
+            );
         }
         if self.network.is_empty() || self.rng.bool() {
             return self.serve_shared_log() || !self.network.is_empty();
@@ -77,10 +89,12 @@ impl World {
             return true;
         }
         let name = NodeName::new(&self.places[from].name);
-        if let Some(Message::Frame(frame) | Message::SnapshotHead(frame)) = Message::decode(&message)
+        if let Some(Message::Frame(frame) | Message::SnapshotHead(frame)) =
+            Message::decode(&message)
             && frame.first() > Some(&self.places[to].format)
         {
-            self.problem.get_or_insert(format!("s{to} cannot read what s{from} sends"));
+            self.problem
+                .get_or_insert(format!("s{to} cannot read what s{from} sends"));
         }
         self.step(to, Input::Received(name, &message));
         true
@@ -89,5 +103,8 @@ impl World {
 
 fn is_of_snapshot(message: &[u8]) -> bool {
     let message = Message::decode(message);
-    matches!(message, Some(Message::SnapshotHead(_) | Message::SnapshotChunk(_) | Message::SnapshotEnd(_)))
+    matches!(
+        message,
+        Some(Message::SnapshotHead(_) | Message::SnapshotChunk(_) | Message::SnapshotEnd(_))
+    )
 }

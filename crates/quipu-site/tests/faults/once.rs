@@ -11,7 +11,11 @@ use crate::world::World;
 impl World {
     /// Changes a list or a stream, or a counter whose steps have ids.
     pub(crate) fn change_another(&mut self, site: usize) {
-        if self.rng.bool() { self.change_list(site) } else { self.count_once(site) }
+        if self.rng.bool() {
+            self.change_list(site)
+        } else {
+            self.count_once(site)
+        }
     }
 
     /// Changes a counter whose steps have ids. The number follows from the id, as with clients that repeat a command.
@@ -21,8 +25,14 @@ impl World {
         let (command, change) = match self.rng.u8(..16) {
             0 => (format!("DEL {key}"), Change::Clear(None)),
             1 => (format!("SET {key} {by}00"), Change::Write(None, 100 * by)),
-            2 => (format!("INCRBY {key} {by}000"), Change::Step(None, 1000 * by)),
-            _ => (format!("QUIPU.INCRBY {key} {by} ID {id}"), Change::Once(id, by)),
+            2 => (
+                format!("INCRBY {key} {by}000"),
+                Change::Step(None, 1000 * by),
+            ),
+            _ => (
+                format!("QUIPU.INCRBY {key} {by} ID {id}"),
+                Change::Once(id, by),
+            ),
         };
         let seen = self.site(site).store.version();
         let before = self.call(site, &format!("GET {key}"));
@@ -48,12 +58,19 @@ fn number(reply: &Reply) -> i64 {
 
 impl History {
     /// Returns the value of a counter whose steps have ids. An id counts unless a removal has taken one of its steps.
-    pub(crate) fn once(&self, key: &str, version: &VersionVector, incarnation: ReplicaId) -> String {
+    pub(crate) fn once(
+        &self,
+        key: &str,
+        version: &VersionVector,
+        incarnation: ReplicaId,
+    ) -> String {
         let alive = self.alive(key, version, incarnation);
         let places: BTreeSet<usize> = alive.iter().map(|(at, _)| *at).collect();
         let known = self.known(key, version, incarnation);
         let is_flushed = |one: &&(usize, &Operation)| {
-            known.iter().any(|other| other.1.change == Change::Flush && saw(*other, **one))
+            known
+                .iter()
+                .any(|other| other.1.change == Change::Flush && saw(*other, **one))
         };
         let mut counted: BTreeMap<u8, Vec<Counted<'_>>> = BTreeMap::new();
         for one in known.iter().filter(|one| !is_flushed(one)) {
@@ -62,19 +79,39 @@ impl History {
                 // Whoever counts an id that it has seen had forgotten it, because its time was over.
                 let seen = earlier.iter().filter(|other| saw(*one, other.operation));
                 let round = seen.map(|other| other.round + 1).max().unwrap_or(0);
-                earlier.push(Counted { operation: *one, round, by });
+                earlier.push(Counted {
+                    operation: *one,
+                    round,
+                    by,
+                });
             }
         }
         let mut rounds = BTreeMap::new();
-        for (id, Counted { operation, round, by }) in
-            counted.iter().flat_map(|(id, all)| all.iter().map(move |one| (id, one)))
+        for (
+            id,
+            Counted {
+                operation,
+                round,
+                by,
+            },
+        ) in counted
+            .iter()
+            .flat_map(|(id, all)| all.iter().map(move |one| (id, one)))
         {
             let sum = rounds.entry((id, round)).or_insert(*by);
-            *sum = if places.contains(&operation.0) { *sum } else { 0 };
+            *sum = if places.contains(&operation.0) {
+                *sum
+            } else {
+                0
+            };
         }
         let others: Vec<&Operation> = alive.iter().map(|(_, one)| *one).collect();
         let rest = value(&others, None).parse::<i64>();
-        if rest.is_err() && !others.iter().any(|one| matches!(one.change, Change::Once(..))) {
+        if rest.is_err()
+            && !others
+                .iter()
+                .any(|one| matches!(one.change, Change::Once(..)))
+        {
             return "-".to_owned();
         }
         (rest.unwrap_or(0) + rounds.values().sum::<i64>()).to_string()

@@ -43,7 +43,10 @@ impl Access {
     fn place(&self, log: &[usize]) -> Option<usize> {
         match &self.completion {
             Completion::Read { values, .. } => Some(2 * values.len()),
-            _ => log.iter().position(|value| Some(*value) == self.value).map(|index| 2 * index + 1),
+            _ => log
+                .iter()
+                .position(|value| Some(*value) == self.value)
+                .map(|index| 2 * index + 1),
         }
     }
 }
@@ -51,7 +54,10 @@ impl Access {
 /// Checks that each acknowledged append ran once, a refused one never, and any other at most once.
 pub(crate) fn check_at_most_once(history: &[&Access], log: &[usize]) -> Result<(), String> {
     for access in history {
-        let count = log.iter().filter(|value| Some(**value) == access.value).count();
+        let count = log
+            .iter()
+            .filter(|value| Some(**value) == access.value)
+            .count();
         let allowed = match access.completion {
             Completion::Appended { .. } => 1..=1,
             Completion::Unknown => 0..=1,
@@ -76,9 +82,12 @@ pub(crate) fn check_linearizable(history: &[&Access], log: &[usize]) -> Result<(
         if !fits {
             return Err(format!("{access:?} contradicts the final order {log:?}"));
         }
-        let Some(place) = access.place(log) else { continue };
-        let must_precede =
-            |earlier: &&&Access| earlier.precedes(access) || earlier.connection == access.connection;
+        let Some(place) = access.place(log) else {
+            continue;
+        };
+        let must_precede = |earlier: &&&Access| {
+            earlier.precedes(access) || earlier.connection == access.connection
+        };
         let mut earlier = history[..index].iter().filter(must_precede);
         if let Some(earlier) = earlier.find(|earlier| earlier.place(log) > Some(place)) {
             return Err(format!("{access:?} ran before {earlier:?}: {log:?}"));
@@ -91,7 +100,9 @@ pub(crate) fn check_linearizable(history: &[&Access], log: &[usize]) -> Result<(
 /// there.
 pub(crate) fn check_visibility(history: &[&Access]) -> Result<(), String> {
     for read in history {
-        let Completion::Read { values, .. } = &read.completion else { continue };
+        let Completion::Read { values, .. } = &read.completion else {
+            continue;
+        };
         let is_missed = |append: &&&Access| {
             append.precedes(read)
                 && (append.site == read.site || append.is_at_home && read.is_at_home)

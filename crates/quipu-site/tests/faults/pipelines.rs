@@ -47,7 +47,10 @@ enum Command {
 
 impl Pipelines {
     fn requests_of(&self, incarnation: ReplicaId) -> Vec<u64> {
-        self.open.range((incarnation, 0)..=(incarnation, u64::MAX)).map(|((_, number), _)| *number).collect()
+        self.open
+            .range((incarnation, 0)..=(incarnation, u64::MAX))
+            .map(|((_, number), _)| *number)
+            .collect()
     }
 
     /// Forgets the clients of an incarnation that ends. Returns the number of elements that can be lost with it.
@@ -75,7 +78,11 @@ impl World {
                 let millis = [300, 1_500, 12_000][self.rng.usize(..3)];
                 self.delay(at, other, millis);
             }
-            28 if self.pipelines.requests_of(self.places[at].incarnation()).is_empty() => {
+            28 if self
+                .pipelines
+                .requests_of(self.places[at].incarnation())
+                .is_empty() =>
+            {
                 self.trace(|| format!("s{at} flushes its scripts"));
                 self.script_command(at, &[b"FLUSH"]);
             }
@@ -100,19 +107,39 @@ impl World {
         let place = self.site(at).place_of(LIST.as_bytes(), Mode::Strong);
         let is_here = self.site(at).is_here(&place);
         // At the home, a connection waits for the results of the requests that it sent before a move.
-        if self.site(at).is_loading() || is_here && !self.pipelines.requests_of(incarnation).is_empty() {
+        if self.site(at).is_loading()
+            || is_here && !self.pipelines.requests_of(incarnation).is_empty()
+        {
             return;
         }
-        let (commands, lines): (Vec<Command>, Vec<String>) =
-            (0..self.rng.usize(1..4)).map(|_| self.draw_command(at, !is_here)).unzip();
-        let pops = commands.iter().filter(|command| matches!(command, Command::Pop)).count();
-        *self.pipelines.unanswered_pops.entry(incarnation).or_default() += pops;
+        let (commands, lines): (Vec<Command>, Vec<String>) = (0..self.rng.usize(1..4))
+            .map(|_| self.draw_command(at, !is_here))
+            .unzip();
+        let pops = commands
+            .iter()
+            .filter(|command| matches!(command, Command::Pop))
+            .count();
+        *self
+            .pipelines
+            .unanswered_pops
+            .entry(incarnation)
+            .or_default() += pops;
         if is_here {
             let replies = lines.iter().map(|line| self.call(at, line)).collect();
             return self.take_replies(at, &commands, replies);
         }
-        let args = lines.iter().map(|line| line.split(' ').map(ByteBuf::from).collect()).collect();
-        match self.site(at).ask(Task { key: ByteBuf::from(LIST), commands: args, ..Task::default() }, now) {
+        let args = lines
+            .iter()
+            .map(|line| line.split(' ').map(ByteBuf::from).collect())
+            .collect();
+        match self.site(at).ask(
+            Task {
+                key: ByteBuf::from(LIST),
+                commands: args,
+                ..Task::default()
+            },
+            now,
+        ) {
             Ok(number) => {
                 self.trace(|| format!("s{at} asks the home: {} ({number})", lines.join(", ")));
                 self.pipelines.open.insert((incarnation, number), commands);
@@ -127,15 +154,25 @@ impl World {
         match kind {
             0..2 => {
                 self.pipelines.pushes += 1;
-                (Command::Push(self.pipelines.pushes), format!("RPUSH {QUEUE} {:04}", self.pipelines.pushes))
+                (
+                    Command::Push(self.pipelines.pushes),
+                    format!("RPUSH {QUEUE} {:04}", self.pipelines.pushes),
+                )
             }
-            2..4 => (Command::Pop, format!("{} {QUEUE}", if kind == 2 { "LPOP" } else { "RPOP" })),
+            2..4 => (
+                Command::Pop,
+                format!("{} {QUEUE}", if kind == 2 { "LPOP" } else { "RPOP" }),
+            ),
             4..7 if may_be_script => {
                 let (index, line) = self.logs.invoke(LIST, true, at, connection);
                 // Only this site has loaded the script.
                 let script = format!("{APPEND}--{kind}");
-                let hash = text(self.script_command(at, &[b"LOAD", script.as_bytes()])).expect("a hash");
-                (Command::Access(index), line.replace("RPUSH", &format!("EVALSHA {hash} 1")))
+                let hash =
+                    text(self.script_command(at, &[b"LOAD", script.as_bytes()])).expect("a hash");
+                (
+                    Command::Access(index),
+                    line.replace("RPUSH", &format!("EVALSHA {hash} 1")),
+                )
             }
             _ => {
                 let key = if kind < 10 { LIST } else { STRING };
@@ -165,7 +202,9 @@ impl World {
     /// Gives the next commands at a site a new connection.
     pub(crate) fn replace_connection(&mut self, at: usize) {
         self.pipelines.closed += 1;
-        self.pipelines.connections.insert(at, self.places.len() + self.pipelines.closed);
+        self.pipelines
+            .connections
+            .insert(at, self.places.len() + self.pipelines.closed);
     }
 
     /// Moves the home between the two other sites and back, before this site hears of it. Its client keeps sending.
@@ -192,7 +231,9 @@ impl World {
     /// Passes the outcome of a request to its connection. Returns false if the request has none.
     pub(crate) fn end_pipelined(&mut self, at: usize, number: u64, outcome: &Outcome) -> bool {
         let request = (self.places[at].incarnation(), number);
-        let Some(commands) = self.pipelines.open.remove(&request) else { return false };
+        let Some(commands) = self.pipelines.open.remove(&request) else {
+            return false;
+        };
         match outcome {
             Outcome::Reply(result) => {
                 let mut replies = Replies::default();
@@ -215,7 +256,10 @@ impl World {
 
     fn take_replies(&mut self, at: usize, commands: &[Command], replies: Vec<Reply>) {
         if replies.len() != commands.len() {
-            self.problem.get_or_insert(format!("{} commands get the replies {replies:?}", commands.len()));
+            self.problem.get_or_insert(format!(
+                "{} commands get the replies {replies:?}",
+                commands.len()
+            ));
         }
         for (command, reply) in commands.iter().zip(replies) {
             match *command {
@@ -223,7 +267,10 @@ impl World {
                 Command::Push(element) => _ = self.pipelines.acknowledged.insert(element),
                 Command::Pop => {
                     let incarnation = self.places[at].incarnation();
-                    self.pipelines.unanswered_pops.entry(incarnation).and_modify(|count| *count -= 1);
+                    self.pipelines
+                        .unanswered_pops
+                        .entry(incarnation)
+                        .and_modify(|count| *count -= 1);
                     self.pipelines.popped.extend(values(reply));
                 }
             }
@@ -238,14 +285,19 @@ impl World {
         }
         let mut found = BTreeSet::new();
         let left = values(self.call(0, &format!("LRANGE {QUEUE} 0 -1")));
-        if let Some(element) =
-            left.iter().chain(&self.pipelines.popped).find(|element| !found.insert(**element))
+        if let Some(element) = left
+            .iter()
+            .chain(&self.pipelines.popped)
+            .find(|element| !found.insert(**element))
         {
             return Err(format!("the element {element} exists twice"));
         }
         let lost: Vec<_> = self.pipelines.acknowledged.difference(&found).collect();
         if lost.len() > self.handed.killed {
-            return Err(format!("{lost:?} are lost, and {} pops were killed", self.handed.killed));
+            return Err(format!(
+                "{lost:?} are lost, and {} pops were killed",
+                self.handed.killed
+            ));
         }
         Ok(())
     }

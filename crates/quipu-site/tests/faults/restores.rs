@@ -9,7 +9,11 @@ impl World {
     /// Makes a backup of a home, or restores it. Another site has all its decisions, and links late.
     pub(crate) fn restore_home(&mut self, any: usize) {
         self.cuts.clear();
-        let site = self.running().into_iter().find(|at| self.site(*at).store.homes.has_own()).unwrap_or(any);
+        let site = self
+            .running()
+            .into_iter()
+            .find(|at| self.site(*at).store.homes.has_own())
+            .unwrap_or(any);
         if self.places[site].backup.is_none() {
             return self.restore(site);
         }
@@ -45,13 +49,18 @@ impl World {
             return;
         }
         let Reply::Integer(token) = self.call(at, "QUIPU.FENCE xl") else {
-            self.problem.get_or_insert(format!("{client} holds the lock without a token"));
+            self.problem
+                .get_or_insert(format!("{client} holds the lock without a token"));
             return;
         };
-        if let Some((_, earlier)) =
-            self.handed.fences.iter().find(|(time, other)| *time < since && *other >= token)
+        if let Some((_, earlier)) = self
+            .handed
+            .fences
+            .iter()
+            .find(|(time, other)| *time < since && *other >= token)
         {
-            self.problem.get_or_insert(format!("{client} gets the token {token} after {earlier}"));
+            self.problem
+                .get_or_insert(format!("{client} gets the token {token} after {earlier}"));
         }
         self.handed.fences.push((self.now, token));
     }

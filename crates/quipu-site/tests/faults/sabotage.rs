@@ -31,13 +31,29 @@ pub(crate) enum Sabotage {
 
 /// Each sabotage with the class of faults in which it matters, and the number of seeds within which a loss must appear.
 const SABOTAGES: [(Sabotage, &str, u64); 8] = [
-    (Sabotage::ReusesIncarnation, "power cuts: lost tail, torn record", 300),
-    (Sabotage::AcknowledgesEarly, "power cuts: lost tail, torn record", 300),
+    (
+        Sabotage::ReusesIncarnation,
+        "power cuts: lost tail, torn record",
+        300,
+    ),
+    (
+        Sabotage::AcknowledgesEarly,
+        "power cuts: lost tail, torn record",
+        300,
+    ),
     (Sabotage::MendsChecksums, "damaged records", 300),
     (Sabotage::DropsWal, "partitions", 300),
-    (Sabotage::HidesArrivals, "lost, repeated and reordered messages", 300),
+    (
+        Sabotage::HidesArrivals,
+        "lost, repeated and reordered messages",
+        300,
+    ),
     (Sabotage::DropsPassedOn, "restored old directories", 300),
-    (Sabotage::HidesStarts, "power cuts: lost tail, torn record", 1000),
+    (
+        Sabotage::HidesStarts,
+        "power cuts: lost tail, torn record",
+        1000,
+    ),
     (Sabotage::StripsSeen, "partitions", 300),
 ];
 
@@ -47,12 +63,46 @@ impl Sabotage {
     /// Returns the message as it arrives, or `None` if it does not. `from` is the name of the sender.
     pub(crate) fn falsify(self, message: Vec<u8>, from: &str) -> Option<Vec<u8>> {
         match (self, Message::decode(&message)?) {
-            (Self::HidesArrivals, Message::Heartbeat { incarnation, version, time, sent, .. }) => {
-                Some(Message::Heartbeat { incarnation, version, time, sent, arrived: SteadyTime(0) }.encode())
-            }
-            (Self::HidesStarts, Message::Heartbeat { version, time, sent, arrived, .. }) => {
+            (
+                Self::HidesArrivals,
+                Message::Heartbeat {
+                    incarnation,
+                    version,
+                    time,
+                    sent,
+                    ..
+                },
+            ) => Some(
+                Message::Heartbeat {
+                    incarnation,
+                    version,
+                    time,
+                    sent,
+                    arrived: SteadyTime(0),
+                }
+                .encode(),
+            ),
+            (
+                Self::HidesStarts,
+                Message::Heartbeat {
+                    version,
+                    time,
+                    sent,
+                    arrived,
+                    ..
+                },
+            ) => {
                 let incarnation = ReplicaId::new("any".into(), 1);
-                Some(Message::Heartbeat { incarnation, version, time, sent, arrived }.encode())
+                Some(
+                    Message::Heartbeat {
+                        incarnation,
+                        version,
+                        time,
+                        sent,
+                        arrived,
+                    }
+                    .encode(),
+                )
             }
             (Self::DropsPassedOn, Message::Frame(frame)) => {
                 let (header, _) = postcard::take_from_bytes::<Header>(frame).ok()?;
@@ -74,7 +124,10 @@ impl Sabotage {
 fn if_the_world_breaks_a_promise_the_search_finds_a_loss() {
     let mut harmless = Vec::new();
     for (sabotage, name, seeds) in SABOTAGES {
-        let class = CLASSES.into_iter().find(|class| class.name == name).expect("the class exists");
+        let class = CLASSES
+            .into_iter()
+            .find(|class| class.name == name)
+            .expect("the class exists");
         // A store may also panic.
         let finds = |seed: &u64| {
             std::panic::catch_unwind(|| run(class, *seed, Some(sabotage)))

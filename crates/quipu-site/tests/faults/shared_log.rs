@@ -58,7 +58,11 @@ pub(crate) enum Answer {
 impl Answer {
     pub(crate) fn as_reply(&self) -> EngineReply<'_> {
         match self {
-            Self::Began(first, last, own) => EngineReply::Began { first: *first, last: *last, own: *own },
+            Self::Began(first, last, own) => EngineReply::Began {
+                first: *first,
+                last: *last,
+                own: *own,
+            },
             Self::Appended(position) => EngineReply::Appended(*position),
             Self::Read(messages) => EngineReply::Read(messages),
             Self::Part(part) => EngineReply::Part(part.as_deref()),
@@ -74,11 +78,16 @@ impl Engine {
     }
 
     fn own(&self, site: NodeName) -> u64 {
-        self.messages.iter().rfind(|stored| stored.site == site).map_or(0, |stored| stored.position)
+        self.messages
+            .iter()
+            .rfind(|stored| stored.site == site)
+            .map_or(0, |stored| stored.position)
     }
 
     fn after(&self, position: u64) -> &[StoredMessage] {
-        let from = usize::try_from(position).expect("few messages").saturating_sub(self.trimmed);
+        let from = usize::try_from(position)
+            .expect("few messages")
+            .saturating_sub(self.trimmed);
         self.messages.get(from..).unwrap_or_default()
     }
 
@@ -87,12 +96,18 @@ impl Engine {
             return Answer::Failed;
         }
         let position = self.last() + 1;
-        self.messages.push(StoredMessage { position, site, message });
+        self.messages.push(StoredMessage {
+            position,
+            site,
+            message,
+        });
         Answer::Appended(position)
     }
 
     fn trim(&mut self, before: u64) {
-        let gone = self.messages.partition_point(|stored| stored.position < before);
+        let gone = self
+            .messages
+            .partition_point(|stored| stored.position < before);
         self.messages.drain(..gone);
         self.trimmed += gone;
     }
@@ -118,33 +133,49 @@ impl SharedLog {
 
     pub(crate) fn end_session(&mut self, at: usize) {
         let number = self.session(at).number + 1;
-        *self.session(at) = Session { number, ..Session::default() };
+        *self.session(at) = Session {
+            number,
+            ..Session::default()
+        };
         // What a process has sent may still arrive after its end.
-        self.calls.retain(|call| call.at != at || matches!(call.ask, EngineRequest::Append(..)));
+        self.calls
+            .retain(|call| call.at != at || matches!(call.ask, EngineRequest::Append(..)));
     }
 
     pub(crate) fn answer(&mut self, at: usize, site: NodeName, ask: EngineRequest) -> Answer {
         self.session(at);
         let (engine, session) = (&mut self.engine, &mut self.sessions[at]);
         match ask {
-            EngineRequest::Begin => Answer::Began(engine.trimmed as u64 + 1, engine.last(), engine.own(site)),
-            EngineRequest::Append(after, message) => engine.append(site, after, message),
-            EngineRequest::Read(after) => {
-                Answer::Read(engine.after(after).iter().take(MAX_BATCH).cloned().collect())
+            EngineRequest::Begin => {
+                Answer::Began(engine.trimmed as u64 + 1, engine.last(), engine.own(site))
             }
+            EngineRequest::Append(after, message) => engine.append(site, after, message),
+            EngineRequest::Read(after) => Answer::Read(
+                engine
+                    .after(after)
+                    .iter()
+                    .take(MAX_BATCH)
+                    .cloned()
+                    .collect(),
+            ),
             EngineRequest::Load | EngineRequest::LoadMore => {
                 if ask == EngineRequest::Load {
                     (session.loading, session.part) = (engine.snapshot.clone(), 0);
                 }
                 session.part += 1;
-                let part = session.loading.as_ref().and_then(|snapshot| snapshot.get(session.part - 1));
+                let part = session
+                    .loading
+                    .as_ref()
+                    .and_then(|snapshot| snapshot.get(session.part - 1));
                 Answer::Part(part.cloned())
             }
             EngineRequest::Save(step) => {
                 match step {
                     SnapshotStep::Begin => session.snapshot.clear(),
                     SnapshotStep::Part(part) => session.snapshot.push(part.into_vec()),
-                    SnapshotStep::End(_) => engine.snapshot = Some(std::mem::take(&mut session.snapshot)),
+                    SnapshotStep::End(_) => {
+                        engine.snapshot = Some(std::mem::take(&mut session.snapshot))
+                    }
                 }
                 Answer::Saved
             }
@@ -177,27 +208,41 @@ impl World {
     pub(crate) fn serve_shared_log(&mut self) -> bool {
         let SharedLog { engine, calls, .. } = &self.shared_log;
         let is_first = |index: usize| {
-            let same = |call: &Call| (call.at, call.session) == (calls[index].at, calls[index].session);
+            let same =
+                |call: &Call| (call.at, call.session) == (calls[index].at, calls[index].session);
             let is_read = |call: &Call| matches!(call.ask, EngineRequest::Read(_));
-            !calls[..index].iter().any(|call| same(call) && is_read(call) == is_read(&calls[index]))
+            !calls[..index]
+                .iter()
+                .any(|call| same(call) && is_read(call) == is_read(&calls[index]))
         };
         let is_ready = |index: &usize| match &calls[*index].ask {
             EngineRequest::Read(after) => !engine.after(*after).is_empty(),
             _ => is_first(*index),
         };
-        let Some(index) = self.rng.choice((0..calls.len()).filter(is_ready).collect::<Vec<_>>()) else {
+        let Some(index) = self
+            .rng
+            .choice((0..calls.len()).filter(is_ready).collect::<Vec<_>>())
+        else {
             return false;
         };
         let Call { at, session, ask } = self.shared_log.calls.remove(index);
         if self.rng.u8(..20) == 0 {
             self.shared_log.on_disk = self.shared_log.engine.clone();
         }
-        let fault = if self.class.loses { self.rng.u8(..30) } else { u8::MAX };
+        let fault = if self.class.loses {
+            self.rng.u8(..30)
+        } else {
+            u8::MAX
+        };
         let site = NodeName::new(&self.places[at].name);
         if self.places[at].only_reads
-            && matches!(ask, EngineRequest::Append(..) | EngineRequest::Save(_) | EngineRequest::Trim(_))
+            && matches!(
+                ask,
+                EngineRequest::Append(..) | EngineRequest::Save(_) | EngineRequest::Trim(_)
+            )
         {
-            self.problem.get_or_insert(format!("s{at} only reads, and changes the shared log"));
+            self.problem
+                .get_or_insert(format!("s{at} only reads, and changes the shared log"));
         }
         let is_trim = matches!(ask, EngineRequest::Trim(_));
         match &ask {
@@ -219,7 +264,10 @@ impl World {
         if let Answer::Appended(position) = &answer {
             self.trace(|| format!("s{at} has appended {position}"));
         }
-        if self.places[at].site.is_some() && self.shared_log.session(at).number == session && !is_trim {
+        if self.places[at].site.is_some()
+            && self.shared_log.session(at).number == session
+            && !is_trim
+        {
             self.deliver_answer(at, &answer);
         }
         true
@@ -237,8 +285,18 @@ impl World {
 
     /// Returns the number of a site's last change that the shared log has.
     pub(crate) fn last_in_shared_log(&self, at: usize) -> u64 {
-        let Place { site: Some(site), directory, .. } = &self.places[at] else { return 0 };
-        directory.last_before(site.known_to_shared_log().unwrap_or(WalOffset::ZERO).0, site.store.id())
+        let Place {
+            site: Some(site),
+            directory,
+            ..
+        } = &self.places[at]
+        else {
+            return 0;
+        };
+        directory.last_before(
+            site.known_to_shared_log().unwrap_or(WalOffset::ZERO).0,
+            site.store.id(),
+        )
     }
 
     /// Lets a new site join while all others are stopped.
@@ -262,7 +320,9 @@ impl World {
             }
         }
         let found = self.site(at).store.version();
-        Err(format!("a new site finds {found:?} in the shared log instead of {version:?}"))
+        Err(format!(
+            "a new site finds {found:?} in the shared log instead of {version:?}"
+        ))
     }
 
     /// Starts a site that only reads the shared log.
@@ -274,15 +334,23 @@ impl World {
 
     /// Returns the site of this name if `at` only reads. It asks sites without a link.
     pub(crate) fn asked_by_reader(&self, at: usize, name: NodeName) -> Option<usize> {
-        let is_asked = |other: &usize| self.places[*other].site.is_some() && self.is_named(*other, name);
-        (0..self.places.len()).filter(|_| self.places[at].only_reads).find(is_asked)
+        let is_asked =
+            |other: &usize| self.places[*other].site.is_some() && self.is_named(*other, name);
+        (0..self.places.len())
+            .filter(|_| self.places[at].only_reads)
+            .find(is_asked)
     }
 
     /// Checks that no other site knows those that only read.
     pub(crate) fn check_readers(&mut self) -> Result<(), String> {
-        let readers: Vec<usize> = (0..self.places.len()).filter(|at| self.places[*at].only_reads).collect();
+        let readers: Vec<usize> = (0..self.places.len())
+            .filter(|at| self.places[*at].only_reads)
+            .collect();
         for reader in readers {
-            let (name, incarnation) = (self.places[reader].name.clone(), self.site(reader).store.id());
+            let (name, incarnation) = (
+                self.places[reader].name.clone(),
+                self.site(reader).store.id(),
+            );
             for at in self.running() {
                 let site = self.site(at);
                 let is_known =

@@ -21,7 +21,9 @@ impl World {
             for other in (0..count).filter(|other| other % 2 != site % 2) {
                 self.cuts.insert((site, other));
                 self.unlink(site, other);
-                self.site(site).forget(&format!("s{other}")).expect("the link has ended");
+                self.site(site)
+                    .forget(&format!("s{other}"))
+                    .expect("the link has ended");
             }
             self.commit(site);
         }

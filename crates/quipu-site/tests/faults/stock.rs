@@ -60,7 +60,11 @@ struct Buyer {
 impl Escrow {
     /// Returns the number of units that are certainly left.
     fn left(&self, key: usize) -> i64 {
-        let Counts { added, sold, unknown } = self.counts[key];
+        let Counts {
+            added,
+            sold,
+            unknown,
+        } = self.counts[key];
         let unsaved = self.unsaved.iter().filter(|sale| sale.key == key);
         added - sold - unknown - unsaved.map(|sale| sale.count).sum::<i64>()
     }
@@ -79,13 +83,22 @@ impl World {
                 self.trace(|| format!("s{at}: adds {} to {} -> {reply:?}", 3 * count, KEYS[key]));
                 self.sync(at);
                 self.escrow.counts[key].added += 3 * count;
-                let buyers = self.escrow.waiting.values_mut().filter(|buyer| buyer.key == key);
+                let buyers = self
+                    .escrow
+                    .waiting
+                    .values_mut()
+                    .filter(|buyer| buyer.key == key);
                 buyers.for_each(|buyer| buyer.added += 3 * count);
             }
             2 => {
                 let to = self.rng.usize(..self.places.len());
                 let reply = self.call(at, &format!("QUIPU.STOCK GIVE {} {count} s{to}", KEYS[key]));
-                self.trace(|| format!("s{at}: gives {count} of {} to s{to} -> {reply:?}", KEYS[key]));
+                self.trace(|| {
+                    format!(
+                        "s{at}: gives {count} of {} to s{to} -> {reply:?}",
+                        KEYS[key]
+                    )
+                });
             }
             3 => self.leave_shop(at),
             _ => self.buy(at, key, count),
@@ -125,17 +138,31 @@ impl World {
             // A restored directory can lack additions.
             let (total, added) = (sold + rest.left() + rest.lost, self.escrow.retried_units);
             if total > added || total < added && self.class.event != Event::Backup {
-                return Err(format!("of {added} units, s{at} has sold {sold}, and has {rest:?}"));
+                return Err(format!(
+                    "of {added} units, s{at} has sold {sold}, and has {rest:?}"
+                ));
             }
         }
         Ok(())
     }
 
     fn buy(&mut self, at: usize, key: usize, count: i64) {
-        let args =
-            ["QUIPU.STOCK", "TAKE", KEYS[key], &count.to_string()].map(|arg| ByteBuf::from(arg.as_bytes()));
-        let task = Task { key: ByteBuf::from(KEYS[key]), commands: vec![args.into()], ..Task::default() };
-        let (now, buyer) = (self.clocks(at), Buyer { key, count, least: self.escrow.left(key), added: 0 });
+        let args = ["QUIPU.STOCK", "TAKE", KEYS[key], &count.to_string()]
+            .map(|arg| ByteBuf::from(arg.as_bytes()));
+        let task = Task {
+            key: ByteBuf::from(KEYS[key]),
+            commands: vec![args.into()],
+            ..Task::default()
+        };
+        let (now, buyer) = (
+            self.clocks(at),
+            Buyer {
+                key,
+                count,
+                least: self.escrow.left(key),
+                added: 0,
+            },
+        );
         let result = self.site(at).wait(task, now);
         match result {
             Ok(reply) => self.end_purchase(at, buyer, &reply),
@@ -148,7 +175,12 @@ impl World {
 
     /// A buyer that waits closes its connection.
     fn leave_shop(&mut self, at: usize) {
-        let first = self.escrow.waiting.range((at, 0)..=(at, u64::MAX)).next().map(|(asked, _)| *asked);
+        let first = self
+            .escrow
+            .waiting
+            .range((at, 0)..=(at, u64::MAX))
+            .next()
+            .map(|(asked, _)| *asked);
         if let Some(asked) = first {
             self.escrow.waiting.remove(&asked);
             self.site(at).abandon(asked.1);
@@ -158,7 +190,9 @@ impl World {
 
     /// Ends the wait of a buyer. Returns false if the request is another one.
     pub(crate) fn serve_buyer(&mut self, at: usize, number: u64, outcome: &Outcome) -> bool {
-        let Some(buyer) = self.escrow.waiting.remove(&(at, number)) else { return false };
+        let Some(buyer) = self.escrow.waiting.remove(&(at, number)) else {
+            return false;
+        };
         match outcome {
             Outcome::Reply(reply) => self.end_purchase(at, buyer, reply),
             // The site has received all content from another one.
@@ -168,7 +202,12 @@ impl World {
     }
 
     fn end_purchase(&mut self, at: usize, buyer: Buyer, reply: &[u8]) {
-        let Buyer { key, count, least, added } = buyer;
+        let Buyer {
+            key,
+            count,
+            least,
+            added,
+        } = buyer;
         let mut replies = Replies::default();
         play(reply, &mut replies);
         let reply = replies.take().pop();
@@ -177,27 +216,48 @@ impl World {
             Some(Reply::Integer(_)) => {
                 self.commit(at);
                 let position = self.places[at].directory.wal.end();
-                self.escrow.unsaved.push(Sale { site: at, key, count, position: position.0 });
+                self.escrow.unsaved.push(Sale {
+                    site: at,
+                    key,
+                    count,
+                    position: position.0,
+                });
                 let left = self.escrow.left(key);
-                let others = self.escrow.waiting.values_mut().filter(|other| other.key == key);
+                let others = self
+                    .escrow
+                    .waiting
+                    .values_mut()
+                    .filter(|other| other.key == key);
                 others.for_each(|other| other.least = other.least.min(left - other.added));
             }
             Some(Reply::Error(error)) if error.starts_with("SOLDOUT") => {
                 // Nobody can sell the part of a copied directory or a forgotten site.
-                let is_whole = !matches!(self.class.event, Event::Backup | Event::Twin | Event::Forget);
+                let is_whole = !matches!(
+                    self.class.event,
+                    Event::Backup | Event::Twin | Event::Forget
+                );
                 if is_whole && least.min(self.escrow.left(key) - added) >= count {
-                    self.problem.get_or_insert(format!("s{at} refuses {count} of {}: {error}", KEYS[key]));
+                    self.problem
+                        .get_or_insert(format!("s{at} refuses {count} of {}: {error}", KEYS[key]));
                 }
             }
             Some(Reply::Error(error)) if error.starts_with("UNREACHABLE") => {}
-            other => _ = self.problem.get_or_insert(format!("s{at} replies to a buyer with {other:?}")),
+            other => {
+                _ = self
+                    .problem
+                    .get_or_insert(format!("s{at} replies to a buyer with {other:?}"))
+            }
         }
     }
 
     /// Syncs sales and gifts, one of so many times.
     pub(crate) fn save_escrow(&mut self, at: usize, one_of: u8) {
-        let Place { directory, site, .. } = &self.places[at];
-        if site.as_ref().is_some_and(|site| site.has_unsynced_escrow(&directory.wal))
+        let Place {
+            directory, site, ..
+        } = &self.places[at];
+        if site
+            .as_ref()
+            .is_some_and(|site| site.has_unsynced_escrow(&directory.wal))
             && self.rng.u8(..one_of) == 0
         {
             self.sync(at);
@@ -266,7 +326,11 @@ impl World {
             }
             self.running().into_iter().for_each(|at| self.sync(at));
             let counts = self.escrow.counts[key];
-            let Counts { added, sold, unknown } = counts;
+            let Counts {
+                added,
+                sold,
+                unknown,
+            } = counts;
             let rest = stock_of(&self.site(at).store, name.as_bytes());
             if rest.left() > 0 {
                 return Err(format!("{rest:?} of {name} cannot be sold at s{at}"));
@@ -274,7 +338,10 @@ impl World {
             // Copied directories and forgotten sites leave parts that nobody can sell.
             let is_lost = sold + unknown + rest.lost < added && self.class.event != Event::Backup;
             if sold > added || is_lost {
-                return Err(format!("{counts:?} do not fit for {name}, of which {} are lost", rest.lost));
+                return Err(format!(
+                    "{counts:?} do not fit for {name}, of which {} are lost",
+                    rest.lost
+                ));
             }
         }
         Ok(())

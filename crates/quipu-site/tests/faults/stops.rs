@@ -5,8 +5,13 @@ use crate::world::World;
 /// A site that knows only an earlier move cancels a request at the former home, after the present one has taken an element for it.
 #[test]
 fn a_former_home_does_not_answer_a_cancellation() {
-    let class = crate::CLASSES.into_iter().find(|class| class.name == "clean stops and lost messages");
-    assert_eq!(crate::run(class.expect("the class exists"), 2276, None), Ok(()));
+    let class = crate::CLASSES
+        .into_iter()
+        .find(|class| class.name == "clean stops and lost messages");
+    assert_eq!(
+        crate::run(class.expect("the class exists"), 2276, None),
+        Ok(())
+    );
 }
 
 /// Longest time that a stopping site needs to drain its requests, or to pass its changes on, in milliseconds.
@@ -18,7 +23,10 @@ impl World {
         self.site(at).recall_requests();
         self.trace(|| format!("s{at} recalls its requests"));
         self.run_until("the requests are drained", |world| {
-            !world.site(at).undrained_requests().any(|is_linked| is_linked)
+            !world
+                .site(at)
+                .undrained_requests()
+                .any(|is_linked| is_linked)
         });
         self.site(at).close_to_requests();
         self.site(at).undrained_requests().next().is_none()
@@ -28,7 +36,10 @@ impl World {
     pub(crate) fn hand_wal_over(&mut self, at: usize) {
         let end = quipu_site::Wal::end(&self.places[at].directory.wal);
         self.run_until("the linked sites have the WAL", |world| {
-            world.site(at).peers().all(|(_, peer)| !peer.is_linked() || peer.known() >= end)
+            world
+                .site(at)
+                .peers()
+                .all(|(_, peer)| !peer.is_linked() || peer.known() >= end)
         });
     }
 
@@ -36,7 +47,8 @@ impl World {
         let limit = self.now + MAX_DRAIN;
         while !is_reached(self) {
             if self.now >= limit {
-                self.problem.get_or_insert(format!("a stop waits in vain until {wait_for}"));
+                self.problem
+                    .get_or_insert(format!("a stop waits in vain until {wait_for}"));
                 return;
             }
             // Delays last for seconds.

@@ -48,9 +48,21 @@ impl Logs {
     ) -> (usize, String) {
         let index = self.history.len();
         self.step += 1;
-        let (value, invoked, completion) = (appends.then_some(index), self.step, Completion::Unknown);
-        self.history.push(Access { key, value, site, connection, is_at_home: true, invoked, completion });
-        (index, value.map_or_else(|| read_command(key), |value| append_command(key, value)))
+        let (value, invoked, completion) =
+            (appends.then_some(index), self.step, Completion::Unknown);
+        self.history.push(Access {
+            key,
+            value,
+            site,
+            connection,
+            is_at_home: true,
+            invoked,
+            completion,
+        });
+        (
+            index,
+            value.map_or_else(|| read_command(key), |value| append_command(key, value)),
+        )
     }
 
     /// Records the reply to an access.
@@ -62,12 +74,17 @@ impl Logs {
                 let length = usize::try_from(length).expect("a length is positive");
                 Completion::Appended {
                     at,
-                    length: if access.key == STRING { length / DIGITS } else { length },
+                    length: if access.key == STRING {
+                        length / DIGITS
+                    } else {
+                        length
+                    },
                 }
             }
-            (None, reply @ (Reply::Array(_) | Reply::Bulk(_) | Reply::Null)) => {
-                Completion::Read { at, values: values(reply) }
-            }
+            (None, reply @ (Reply::Array(_) | Reply::Bulk(_) | Reply::Null)) => Completion::Read {
+                at,
+                values: values(reply),
+            },
             (_, reply) => return Err(format!("{access:?} gets the reply {reply:?}")),
         };
         Ok(())
@@ -80,7 +97,11 @@ impl Logs {
 
     /// Checks that the accesses to a log are linearizable, given its final content.
     pub(crate) fn check(&self, key: &str, log: &[usize]) -> Result<(), String> {
-        let history: Vec<&Access> = self.history.iter().filter(|access| access.key == key).collect();
+        let history: Vec<&Access> = self
+            .history
+            .iter()
+            .filter(|access| access.key == key)
+            .collect();
         check_at_most_once(&history, log)?;
         check_linearizable(&history, log)
     }
@@ -89,7 +110,10 @@ impl Logs {
 impl World {
     /// Puts the keys that begin with `xs` into strong mode.
     pub(crate) fn begin_strong(&mut self) {
-        assert_eq!(self.call(0, "QUIPU.CONSISTENCY xs STRONG"), Reply::Status("OK".into()));
+        assert_eq!(
+            self.call(0, "QUIPU.CONSISTENCY xs STRONG"),
+            Reply::Status("OK".into())
+        );
         self.calm().expect("no fault has happened");
     }
 
@@ -119,12 +143,16 @@ impl World {
 
     /// Appends to a log or reads it, on a new connection.
     fn access(&mut self, at: usize, key: &'static str) {
-        let (index, line) = self.logs.invoke(key, self.rng.bool(), at, self.logs.history.len());
+        let (index, line) = self
+            .logs
+            .invoke(key, self.rng.bool(), at, self.logs.history.len());
         let args: Vec<&[u8]> = line.split(' ').map(str::as_bytes).collect();
         let command = CommandSpec::find(&args).expect("the command exists");
         let now = self.clocks(at);
         self.set_time(at);
-        let place = self.site(at).place(Database::STORED, command, &args[1..], false);
+        let place = self
+            .site(at)
+            .place(Database::STORED, command, &args[1..], false);
         self.logs.history[index].is_at_home = place != Place::Everywhere;
         if self.site(at).is_here(&place) {
             let reply = self.call(at, &line);
@@ -133,7 +161,14 @@ impl World {
         let commands = vec![args.iter().map(|arg| ByteBuf::from(*arg)).collect()];
         let site = self.site(at);
         let incarnation = site.store.id();
-        match site.ask(Task { key: ByteBuf::from(key), commands, ..Task::default() }, now) {
+        match site.ask(
+            Task {
+                key: ByteBuf::from(key),
+                commands,
+                ..Task::default()
+            },
+            now,
+        ) {
             Ok(number) => {
                 self.trace(|| format!("s{at} asks the home: {line} ({number})"));
                 self.logs.open.insert((incarnation, number), index);
@@ -145,7 +180,9 @@ impl World {
     /// Ends the access of a request. Returns false if the request is no access.
     pub(crate) fn end_access(&mut self, at: usize, number: u64, outcome: &Outcome) -> bool {
         let incarnation = self.site(at).store.id();
-        let Some(index) = self.logs.open.remove(&(incarnation, number)) else { return false };
+        let Some(index) = self.logs.open.remove(&(incarnation, number)) else {
+            return false;
+        };
         match outcome {
             Outcome::Reply(reply) => self.reply_to_access(at, index, replayed(reply)),
             Outcome::Refused(_) => self.logs.refuse(index),
@@ -174,9 +211,18 @@ impl World {
                     return Err(format!("{key} is {log:?} at s0, and {other:?} at s{at}"));
                 }
             }
-            let history: Vec<&Access> = self.logs.history.iter().filter(|access| access.key == key).collect();
+            let history: Vec<&Access> = self
+                .logs
+                .history
+                .iter()
+                .filter(|access| access.key == key)
+                .collect();
             check_at_most_once(&history, &log)?;
-            if key == CHANGING { check_visibility(&history) } else { check_linearizable(&history, &log) }?;
+            if key == CHANGING {
+                check_visibility(&history)
+            } else {
+                check_linearizable(&history, &log)
+            }?;
         }
         Ok(())
     }
@@ -184,9 +230,15 @@ impl World {
     /// Waits until no site has an open request, not even one whose client has gone.
     fn await_requests(&mut self) -> Result<(), String> {
         // A recall affects only blocked clients, but it lets a site list all its requests.
-        self.running().into_iter().for_each(|at| self.site(at).recall_requests());
+        self.running()
+            .into_iter()
+            .for_each(|at| self.site(at).recall_requests());
         for _ in 0..200 {
-            if self.running().into_iter().all(|at| self.site(at).undrained_requests().next().is_none()) {
+            if self
+                .running()
+                .into_iter()
+                .all(|at| self.site(at).undrained_requests().next().is_none())
+            {
                 return self.calm();
             }
             self.pass(200);
@@ -196,11 +248,18 @@ impl World {
 }
 
 fn append_command(key: &str, value: usize) -> String {
-    format!("{} {key} {value:0DIGITS$}", if key == STRING { "APPEND" } else { "RPUSH" })
+    format!(
+        "{} {key} {value:0DIGITS$}",
+        if key == STRING { "APPEND" } else { "RPUSH" }
+    )
 }
 
 pub(crate) fn read_command(key: &str) -> String {
-    if key == STRING { format!("GET {key}") } else { format!("LRANGE {key} 0 -1") }
+    if key == STRING {
+        format!("GET {key}")
+    } else {
+        format!("LRANGE {key} 0 -1")
+    }
 }
 
 /// Returns the values of a list or a string.
@@ -209,5 +268,8 @@ pub(crate) fn values(reply: Reply) -> Vec<usize> {
         Reply::Array(_) => parts(reply).into_iter().filter_map(text).collect(),
         _ => text(reply).unwrap_or_default(),
     };
-    (0..digits.len()).step_by(DIGITS).map(|at| digits[at..at + DIGITS].parse().expect("a number")).collect()
+    (0..digits.len())
+        .step_by(DIGITS)
+        .map(|at| digits[at..at + DIGITS].parse().expect("a number"))
+        .collect()
 }

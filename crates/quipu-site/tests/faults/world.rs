@@ -132,8 +132,11 @@ impl World {
         world.sync(0);
         for at in 1..class.sites {
             // The first sites begin with the same content.
-            let directory =
-                if class.shared_log { Directory::default() } else { world.places[0].directory.copy() };
+            let directory = if class.shared_log {
+                Directory::default()
+            } else {
+                world.places[0].directory.copy()
+            };
             world.add_place(directory);
             world.start(at);
             world.sync(at);
@@ -168,9 +171,14 @@ impl World {
     pub(crate) fn add_place(&mut self, directory: Directory) -> usize {
         let at = self.places.len();
         // A new site joins through any other one.
-        let peers = (0..at.max(2)).filter(|other| *other != at).map(|other| other.to_string()).collect();
-        let (name, is_on_shared_log) =
-            (format!("s{at}"), self.class.shared_log || at > 0 && self.places[0].is_on_shared_log);
+        let peers = (0..at.max(2))
+            .filter(|other| *other != at)
+            .map(|other| other.to_string())
+            .collect();
+        let (name, is_on_shared_log) = (
+            format!("s{at}"),
+            self.class.shared_log || at > 0 && self.places[0].is_on_shared_log,
+        );
         let is_old = matches!(self.class.event, Event::Upgrade | Event::Clock);
         let format = if is_old {
             OLDEST
@@ -198,12 +206,19 @@ impl World {
     }
 
     pub(crate) fn running(&self) -> Vec<usize> {
-        (0..self.places.len()).filter(|at| self.places[*at].site.is_some()).collect()
+        (0..self.places.len())
+            .filter(|at| self.places[*at].site.is_some())
+            .collect()
     }
 
     /// Returns the sites that have the cluster's content.
     pub(crate) fn open_sites(&self) -> Vec<usize> {
-        let is_open = |at: &usize| self.places[*at].site.as_ref().is_some_and(|site| !site.is_loading());
+        let is_open = |at: &usize| {
+            self.places[*at]
+                .site
+                .as_ref()
+                .is_some_and(|site| !site.is_loading())
+        };
         (0..self.places.len()).filter(is_open).collect()
     }
 
@@ -238,11 +253,24 @@ impl World {
             opened.store.remember_ids(IDS);
         }
         let is_on_shared_log = self.places[at].is_on_shared_log;
-        let address = if self.places[at].only_reads { String::new() } else { at.to_string() };
+        let address = if self.places[at].only_reads {
+            String::new()
+        } else {
+            at.to_string()
+        };
         let settings = Settings {
-            address: if is_on_shared_log { format!("{ON_SHARED_LOG}{address}") } else { address },
-            peers: if is_on_shared_log { Vec::new() } else { self.places[at].peers.clone() },
-            cluster: NonZeroU64::new(1).filter(|_| at == 0 && self.history.0.is_empty() && !is_on_shared_log),
+            address: if is_on_shared_log {
+                format!("{ON_SHARED_LOG}{address}")
+            } else {
+                address
+            },
+            peers: if is_on_shared_log {
+                Vec::new()
+            } else {
+                self.places[at].peers.clone()
+            },
+            cluster: NonZeroU64::new(1)
+                .filter(|_| at == 0 && self.history.0.is_empty() && !is_on_shared_log),
             snapshot_after: 25 * self.class.keeps as u64,
             snapshot_every: 0,
             chunk: CHUNK,
@@ -253,7 +281,13 @@ impl World {
         if self.places[at].directory.is_behind() {
             site.note_behind();
         }
-        self.trace(|| format!("s{at} starts as {} with {:?}", site.store.id(), site.store.version()));
+        self.trace(|| {
+            format!(
+                "s{at} starts as {} with {:?}",
+                site.store.id(),
+                site.store.version()
+            )
+        });
         self.places[at].site = Some(site);
         self.set_time(at);
         self.commit(at);
@@ -265,12 +299,16 @@ impl World {
     pub(crate) fn lose_directory(&mut self, at: usize, directory: Directory) {
         self.places[at].directory = directory;
         let others = self.running().into_iter().filter(|other| *other != at);
-        let versions: Vec<VersionVector> =
-            others.collect::<Vec<_>>().into_iter().map(|other| self.site(other).store.version()).collect();
+        let versions: Vec<VersionVector> = others
+            .collect::<Vec<_>>()
+            .into_iter()
+            .map(|other| self.site(other).store.version())
+            .collect();
         for one in &mut self.history.0 {
-            one.is_safe &= versions
-                .iter()
-                .any(|version| one.frame.is_some_and(|number| version.of(one.incarnation) >= number));
+            one.is_safe &= versions.iter().any(|version| {
+                one.frame
+                    .is_some_and(|number| version.of(one.incarnation) >= number)
+            });
         }
     }
 
@@ -286,7 +324,9 @@ impl World {
         if let Some(site) = self.places[at].site.take() {
             self.drop_calls(site.store.id());
             self.replace_connection(at);
-            self.history.0.retain(|one| one.incarnation != site.store.id() || one.frame.is_some());
+            self.history
+                .0
+                .retain(|one| one.incarnation != site.store.id() || one.frame.is_some());
         }
     }
 
@@ -296,15 +336,21 @@ impl World {
         let new = self.commit_frames(at);
         self.note_frames(at, new, incarnation, version);
         // What is in no frame has changed nothing.
-        self.history.0.retain(|one| one.incarnation != incarnation || one.frame.is_some());
+        self.history
+            .0
+            .retain(|one| one.incarnation != incarnation || one.frame.is_some());
     }
 
     /// Appends the changes since the last commit to the WAL, and returns the new frames.
     pub(crate) fn commit_frames(&mut self, at: usize) -> Vec<Frame> {
         let now = self.clocks(at);
-        let Place { directory, site, .. } = &mut self.places[at];
+        let Place {
+            directory, site, ..
+        } = &mut self.places[at];
         let from = directory.wal.frames.len();
-        site.as_mut().expect("the site runs").commit(&mut directory.wal, now);
+        site.as_mut()
+            .expect("the site runs")
+            .commit(&mut directory.wal, now);
         directory.since(from)
     }
 
@@ -335,22 +381,36 @@ impl World {
 
     pub(crate) fn acknowledge(&mut self, at: usize) {
         let incarnation = self.site(at).store.id();
-        let last = if self.class.event == Event::Diskless { self.last_in_shared_log(at) } else { u64::MAX };
+        let last = if self.class.event == Event::Diskless {
+            self.last_in_shared_log(at)
+        } else {
+            u64::MAX
+        };
         let is_done = |number: Option<u64>| number.is_some_and(|number| number <= last);
-        let done =
-            self.history.0.iter_mut().filter(|one| one.incarnation == incarnation && is_done(one.frame));
+        let done = self
+            .history
+            .0
+            .iter_mut()
+            .filter(|one| one.incarnation == incarnation && is_done(one.frame));
         done.for_each(|one| one.is_safe = true);
     }
 
     /// Passes an event to a site, and carries out the effects.
     pub(crate) fn step(&mut self, at: usize, input: Input<'_>) {
         self.commit(at);
-        let (now, incarnation, version) =
-            (self.clocks(at), self.site(at).store.id(), self.site(at).store.version());
+        let (now, incarnation, version) = (
+            self.clocks(at),
+            self.site(at).store.id(),
+            self.site(at).store.version(),
+        );
         let was_loading = self.site(at).is_loading();
-        let Place { directory, site, .. } = &mut self.places[at];
+        let Place {
+            directory, site, ..
+        } = &mut self.places[at];
         let (from, mut effects) = (directory.wal.frames.len(), Vec::new());
-        site.as_mut().expect("the site runs").step(input, &mut directory.wal, now, &mut effects);
+        site.as_mut()
+            .expect("the site runs")
+            .step(input, &mut directory.wal, now, &mut effects);
         let new = directory.since(from);
         self.note_frames(at, new, incarnation, version);
         if self.site(at).store.id() != incarnation {
@@ -371,19 +431,24 @@ impl World {
         match effect {
             Effect::Send(name, message) => {
                 let message = message.into_vec();
-                let linked = self.links.iter().copied().find_map(|(one, other)| match (one, other) {
-                    _ if one == at && self.is_named(other, name) => Some(other),
-                    _ if other == at && self.is_named(one, name) => Some(one),
-                    _ => None,
-                });
+                let linked =
+                    self.links
+                        .iter()
+                        .copied()
+                        .find_map(|(one, other)| match (one, other) {
+                            _ if one == at && self.is_named(other, name) => Some(other),
+                            _ if other == at && self.is_named(one, name) => Some(one),
+                            _ => None,
+                        });
                 if let Some(to) = linked.or_else(|| self.asked_by_reader(at, name)) {
                     self.send(at, to, message);
                 }
             }
             Effect::Unlink(name, reason) => {
                 self.trace(|| format!("s{at} ends its link to {name}: {}", reason.text));
-                let others: Vec<usize> =
-                    (0..self.places.len()).filter(|other| self.is_named(*other, name)).collect();
+                let others: Vec<usize> = (0..self.places.len())
+                    .filter(|other| self.is_named(*other, name))
+                    .collect();
                 if reason.text.contains("each lack changes") {
                     self.hopeless = others.first().copied();
                 }
@@ -407,11 +472,17 @@ impl World {
             Effect::Answer(number, outcome) if self.end_pipelined(at, number, &outcome) => {}
             Effect::Answer(number, outcome) => self.end_call(at, number, &outcome),
             Effect::SharedLog(ask) => self.ask_engine(at, ask),
-            Effect::DropWalBefore(position) => self.places[at].directory.drop_wal_before(position.0),
+            Effect::DropWalBefore(position) => {
+                self.places[at].directory.drop_wal_before(position.0)
+            }
             Effect::LinkState(name, state) => {
                 self.has_merged |= state.ends_with("merging");
-                if self.has_merged && !self.class.loses_directories() && self.class.event != Event::Split {
-                    self.problem.get_or_insert(format!("s{at} merges snapshots although no WAL was lost"));
+                if self.has_merged
+                    && !self.class.loses_directories()
+                    && self.class.event != Event::Split
+                {
+                    self.problem
+                        .get_or_insert(format!("s{at} merges snapshots although no WAL was lost"));
                 }
                 self.trace(|| format!("s{at} tells of {name}: {state}"));
             }
@@ -426,10 +497,19 @@ impl World {
     /// Links two sites, if both agree and every direction works.
     fn connect(&mut self, at: usize, other: usize) {
         let is_cut = self.cuts.contains(&(at, other)) || self.cuts.contains(&(other, at));
-        if at == other || is_cut || self.places.get(other).is_none_or(|place| place.site.is_none()) {
+        if at == other
+            || is_cut
+            || self
+                .places
+                .get(other)
+                .is_none_or(|place| place.site.is_none())
+        {
             return;
         }
-        let (ours, theirs) = (self.site(at).hello(0, Vec::new()), self.site(other).hello(0, Vec::new()));
+        let (ours, theirs) = (
+            self.site(at).hello(0, Vec::new()),
+            self.site(other).hello(0, Vec::new()),
+        );
         let (here, there) = (self.site(at).link(&theirs), self.site(other).link(&ours));
         match (here, there) {
             (Ok(true), Ok(true)) => _ = self.links.insert((at.min(other), at.max(other))),
@@ -442,7 +522,8 @@ impl World {
     /// Ends the link between two sites, if there is one. What is on its way is lost.
     pub(crate) fn unlink(&mut self, at: usize, other: usize) {
         if self.links.remove(&(at.min(other), at.max(other))) {
-            self.network.retain(|(from, to, _)| (*from, *to) != (at, other) && (*from, *to) != (other, at));
+            self.network
+                .retain(|(from, to, _)| (*from, *to) != (at, other) && (*from, *to) != (other, at));
             self.delays.remove(&(at, other));
             self.delays.remove(&(other, at));
             self.site_unlinked(at, other);
@@ -506,9 +587,13 @@ impl World {
             }
             while self.deliver() {}
             let running = self.running();
-            let versions: Vec<VersionVector> =
-                running.iter().map(|at| self.site(*at).store.version()).collect();
-            let first = versions.iter().fold(VersionVector::default(), Lattice::joined);
+            let versions: Vec<VersionVector> = running
+                .iter()
+                .map(|at| self.site(*at).store.version())
+                .collect();
+            let first = versions
+                .iter()
+                .fold(VersionVector::default(), Lattice::joined);
             let is_idle = running.iter().all(|at| {
                 let site = self.site(*at);
                 !site.is_loading() && !site.is_snapshotting() && site.store.missing().is_empty()
@@ -520,8 +605,11 @@ impl World {
         let state = |at: usize| {
             let site = self.places[at].site.as_ref()?;
             let (loads, begin) = (site.is_loading(), self.places[at].directory.wal.begin());
-            let links: Vec<_> =
-                site.peers().filter(|(_, peer)| peer.is_linked()).map(|(name, _)| name).collect();
+            let links: Vec<_> = site
+                .peers()
+                .filter(|(_, peer)| peer.is_linked())
+                .map(|(name, _)| name)
+                .collect();
             Some(format!(
                 "\ns{at} ({}) loads: {loads}, WAL from {begin}, linked to {links:?}, has {:?}",
                 site.store.id(),
@@ -535,7 +623,12 @@ impl World {
     pub(crate) fn call(&mut self, at: usize, line: &str) -> Reply {
         let args: Vec<&[u8]> = line.split(' ').map(str::as_bytes).collect();
         let mut replies = Replies::default();
-        quipu_store::execute(&mut self.site(at).store, quipu_store::Database::STORED, &args, &mut replies);
+        quipu_store::execute(
+            &mut self.site(at).store,
+            quipu_store::Database::STORED,
+            &args,
+            &mut replies,
+        );
         replies.take().pop().expect("every command has a reply")
     }
 }

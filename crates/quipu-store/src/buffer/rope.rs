@@ -127,7 +127,10 @@ impl Rope {
     /// Returns the number of bytes in shared pieces.
     #[inline]
     pub fn shared_len(&self) -> usize {
-        self.front_pieces().iter().map(|(_, shared)| shared.len()).sum()
+        self.front_pieces()
+            .iter()
+            .map(|(_, shared)| shared.len())
+            .sum()
     }
 
     /// Returns the number of bytes outside of shared pieces.
@@ -139,7 +142,11 @@ impl Rope {
     /// Returns the allocated memory without the shared pieces, which [`SharedBytes`] counts.
     #[inline]
     pub fn memory(&self) -> usize {
-        self.front_pieces().iter().map(|(before, _)| before.capacity()).sum::<usize>() + self.tail.capacity()
+        self.front_pieces()
+            .iter()
+            .map(|(before, _)| before.capacity())
+            .sum::<usize>()
+            + self.tail.capacity()
     }
 
     /// Returns the bytes from an offset to the end of its piece. They are empty only at the end of the rope.
@@ -172,7 +179,11 @@ impl Rope {
 
     /// Returns the bytes in one buffer. Copies them if there are shared pieces.
     pub fn into_vec(self) -> Vec<u8> {
-        if self.front.is_none() { self.tail } else { self.join() }
+        if self.front.is_none() {
+            self.tail
+        } else {
+            self.join()
+        }
     }
 
     /// Returns the tail for a change, which outdates the joined copy.
@@ -213,7 +224,11 @@ impl Rope {
     #[cold]
     fn in_one_piece<'a>(&'a self, front: &'a RopeFront) -> &'a [u8] {
         let first = self.piece_at(0);
-        if first.len() == self.len() { first } else { front.joined.get_or_init(|| self.join()) }
+        if first.len() == self.len() {
+            first
+        } else {
+            front.joined.get_or_init(|| self.join())
+        }
     }
 
     fn join(&self) -> Vec<u8> {
@@ -230,7 +245,11 @@ impl RopeFront {
 
 impl Clone for RopeFront {
     fn clone(&self) -> Self {
-        Self { pieces: self.pieces.clone(), len: self.len, joined: OnceLock::new() }
+        Self {
+            pieces: self.pieces.clone(),
+            len: self.len,
+            joined: OnceLock::new(),
+        }
     }
 }
 
@@ -245,7 +264,10 @@ impl From<&[u8]> for Rope {
     #[inline]
     fn from(bytes: &[u8]) -> Self {
         let mut rope = Self::default();
-        match (bytes.len() >= MIN_WHOLE).then(|| SharedBytes::filled_by(bytes)).flatten() {
+        match (bytes.len() >= MIN_WHOLE)
+            .then(|| SharedBytes::filled_by(bytes))
+            .flatten()
+        {
             Some(shared) => rope.push_shared(shared),
             None => rope.push(bytes),
         }
@@ -258,7 +280,9 @@ impl Deref for Rope {
 
     #[inline]
     fn deref(&self) -> &[u8] {
-        self.front.as_ref().map_or(&self.tail, |front| self.in_one_piece(front))
+        self.front
+            .as_ref()
+            .map_or(&self.tail, |front| self.in_one_piece(front))
     }
 }
 
@@ -326,8 +350,15 @@ mod tests {
                 }
                 expected.extend(bytes);
                 let offset = rng.usize(..=expected.len());
-                assert_eq!((&*rope, rope.len()), (&expected[..], expected.len()), "seed {seed}");
-                assert_eq!(rope.pieces(offset).collect::<Vec<_>>().concat(), expected[offset..]);
+                assert_eq!(
+                    (&*rope, rope.len()),
+                    (&expected[..], expected.len()),
+                    "seed {seed}"
+                );
+                assert_eq!(
+                    rope.pieces(offset).collect::<Vec<_>>().concat(),
+                    expected[offset..]
+                );
                 assert!(rope.starts_with(&expected[..offset]));
             }
             assert_eq!(rope.into_vec(), expected, "seed {seed}");
@@ -347,7 +378,10 @@ mod tests {
         let value = (1_u8, serde_bytes::Bytes::new(&input[10..]), 2_u8);
         let mut rope = Rope::default();
         rope.encode(&value);
-        assert!(rope.pieces(0).any(|piece| piece.as_ptr() == input[10..].as_ptr()));
+        assert!(
+            rope.pieces(0)
+                .any(|piece| piece.as_ptr() == input[10..].as_ptr())
+        );
         assert!(*rope == postcard::to_allocvec(&value).unwrap());
     }
 }

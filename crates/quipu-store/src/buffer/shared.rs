@@ -42,7 +42,10 @@ impl SharedBytes {
         bytes.shrink_to_fit();
         MEMORY.fetch_add(bytes.len(), Relaxed);
         let (address, range) = (bytes.as_ptr().addr(), 0..bytes.len());
-        let buffer = Arc::new(SharedBuffer { bytes, values: AtomicUsize::new(0) });
+        let buffer = Arc::new(SharedBuffer {
+            bytes,
+            values: AtomicUsize::new(0),
+        });
         let mut buffers = buffers();
         let at = buffers.partition_point(|(other, _)| *other < address);
         buffers.insert(at, (address, Arc::downgrade(&buffer)));
@@ -51,7 +54,9 @@ impl SharedBytes {
 
     /// Returns the memory of the shared buffers that hold no stored value, in bytes.
     pub fn memory_in_transit() -> usize {
-        MEMORY.load(Relaxed).saturating_sub(STORED_MEMORY.load(Relaxed))
+        MEMORY
+            .load(Relaxed)
+            .saturating_sub(STORED_MEMORY.load(Relaxed))
     }
 
     /// Refers to a slice of a shared buffer. Copies any other slice into a new one.
@@ -61,7 +66,8 @@ impl SharedBytes {
 
     /// Refers to a slice that fills nearly all of a shared buffer. Returns `None` for any other slice.
     pub(super) fn filled_by(slice: &[u8]) -> Option<Self> {
-        Self::find(slice).filter(|found| found.buffer.bytes.len() - slice.len() <= slice.len() / WASTE)
+        Self::find(slice)
+            .filter(|found| found.buffer.bytes.len() - slice.len() <= slice.len() / WASTE)
     }
 
     /// Returns the bytes without copying them, unless the buffer has other references.
@@ -108,7 +114,9 @@ impl Deref for SharedBytes {
 impl StoredBytes {
     /// Refers to a slice that fills nearly all of a shared buffer. Copies any other slice into a new one.
     pub(crate) fn of(slice: &[u8]) -> Self {
-        SharedBytes::filled_by(slice).unwrap_or_else(|| SharedBytes::new(slice.to_vec())).into()
+        SharedBytes::filled_by(slice)
+            .unwrap_or_else(|| SharedBytes::new(slice.to_vec()))
+            .into()
     }
 
     /// Returns the bytes. Copies them only if the buffer has other references.
@@ -162,7 +170,9 @@ impl SharedBuffer {
     /// Takes the bytes, which can no longer be found afterwards.
     fn release(&mut self) -> Vec<u8> {
         let mut buffers = buffers();
-        if let Ok(at) = buffers.binary_search_by_key(&self.bytes.as_ptr().addr(), |(address, _)| *address) {
+        if let Ok(at) =
+            buffers.binary_search_by_key(&self.bytes.as_ptr().addr(), |(address, _)| *address)
+        {
             buffers.remove(at);
         }
         MEMORY.fetch_sub(self.bytes.len(), Relaxed);
@@ -200,7 +210,10 @@ mod tests {
     #[test]
     fn a_value_keeps_its_buffer_only_if_it_nearly_fills_it() {
         let shared = SharedBytes::new((0..170).collect());
-        assert_ne!(StoredBytes::of(&shared[20..]).as_ptr(), shared[20..].as_ptr());
+        assert_ne!(
+            StoredBytes::of(&shared[20..]).as_ptr(),
+            shared[20..].as_ptr()
+        );
         let value = StoredBytes::of(&shared[5..165]);
         assert_eq!(value.as_ptr_range(), shared[5..165].as_ptr_range());
         let shared = shared.try_into_vec().unwrap_err();

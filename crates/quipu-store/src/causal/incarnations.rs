@@ -71,7 +71,8 @@ pub(crate) struct Author<'a> {
 impl Author<'_> {
     /// Returns true if the author had seen a change. Authors have seen all their own earlier changes.
     pub(crate) fn has_seen(&self, dot: Dot) -> bool {
-        dot.incarnation() == self.dot.incarnation() || dot.number() <= self.seen_of(dot.incarnation())
+        dot.incarnation() == self.dot.incarnation()
+            || dot.number() <= self.seen_of(dot.incarnation())
     }
 
     pub(crate) fn has_seen_all(&self, history: &History) -> bool {
@@ -81,7 +82,10 @@ impl Author<'_> {
     }
 
     pub(crate) fn seen_of(&self, incarnation: Incarnation) -> u64 {
-        self.seen.get(usize::from(incarnation)).copied().unwrap_or(0)
+        self.seen
+            .get(usize::from(incarnation))
+            .copied()
+            .unwrap_or(0)
     }
 }
 
@@ -130,7 +134,10 @@ impl Settled {
 
     pub(crate) fn has(&self, dot: Dot) -> bool {
         self.is_alone
-            || self.row.get(usize::from(dot.incarnation())).is_some_and(|number| dot.number() <= *number)
+            || self
+                .row
+                .get(usize::from(dot.incarnation()))
+                .is_some_and(|number| dot.number() <= *number)
     }
 }
 
@@ -164,7 +171,10 @@ impl History {
 
     /// Records that what `by` had seen in its latest frame is as old as it, if its times are gone.
     pub(crate) fn backdate_seen(&mut self, by: Incarnation, time: u64) {
-        for (incarnation, last) in (0..).zip(&self.seen[usize::from(by)]).filter(|(_, last)| **last > 0) {
+        for (incarnation, last) in (0..)
+            .zip(&self.seen[usize::from(by)])
+            .filter(|(_, last)| **last > 0)
+        {
             self.times.backdate(incarnation, *last, time);
         }
     }
@@ -187,15 +197,18 @@ impl History {
         if let Some(index) = self.find(id) {
             return index;
         }
-        let index =
-            Incarnation::try_from(self.ids.len()).expect("a cluster has fewer than 65,536 incarnations");
+        let index = Incarnation::try_from(self.ids.len())
+            .expect("a cluster has fewer than 65,536 incarnations");
         self.ids.push(id);
         self.index.insert(id, index);
         self.known.push(0);
         self.seen.push(Vec::new());
         self.inherited.push(u64::MAX);
         // Nobody knows yet what it has seen.
-        self.settled = Settled { number: self.settled.number + 1, ..Settled::default() };
+        self.settled = Settled {
+            number: self.settled.number + 1,
+            ..Settled::default()
+        };
         index
     }
 
@@ -205,8 +218,9 @@ impl History {
 
     /// Returns the dot of a change, if it is known. Only damaged bytes have sums of unknown increments.
     pub(crate) fn known_dot(&self, (incarnation, number): (ReplicaId, u64)) -> Option<Dot> {
-        let incarnation =
-            self.find(incarnation).filter(|incarnation| (1..=self.known(*incarnation)).contains(&number))?;
+        let incarnation = self
+            .find(incarnation)
+            .filter(|incarnation| (1..=self.known(*incarnation)).contains(&number))?;
         Some(Dot::new(incarnation, number))
     }
 
@@ -229,7 +243,8 @@ impl History {
 
     /// Returns the number of the latest known change of an incarnation, or 0.
     pub(crate) fn known_of(&self, id: ReplicaId) -> u64 {
-        self.find(id).map_or(0, |incarnation| self.known(incarnation))
+        self.find(id)
+            .map_or(0, |incarnation| self.known(incarnation))
     }
 
     pub(crate) fn raise_known(&mut self, incarnation: Incarnation, number: u64) {
@@ -251,7 +266,11 @@ impl History {
     }
 
     /// Returns [`Self::seen_by`] for the next frame of an incarnation, which has seen `newer` changes.
-    pub(crate) fn seen_with(&self, incarnation: Incarnation, newer: &[(ReplicaId, u64)]) -> Vec<u64> {
+    pub(crate) fn seen_with(
+        &self,
+        incarnation: Incarnation,
+        newer: &[(ReplicaId, u64)],
+    ) -> Vec<u64> {
         let mut seen = self.seen_by(incarnation).to_vec();
         seen.resize(self.ids.len(), 0);
         for (id, number) in newer {
@@ -273,7 +292,10 @@ impl History {
     /// Records the first frame of an incarnation: what it has seen of the other incarnations of its site.
     fn begin(&mut self, incarnation: Incarnation) {
         for other in 0..Incarnation::try_from(self.ids.len()).unwrap_or(Incarnation::MAX) {
-            if other == incarnation || self.known(other) == 0 || !self.are_of_one_site(incarnation, other) {
+            if other == incarnation
+                || self.known(other) == 0
+                || !self.are_of_one_site(incarnation, other)
+            {
                 continue;
             }
             let seen = self.seen_of(incarnation, other);
@@ -299,7 +321,11 @@ impl History {
     /// also after a restart. `me` is the incarnation as which the store writes.
     pub(crate) fn position(&self, dot: Dot, me: Incarnation) -> u64 {
         let incarnation = dot.incarnation();
-        let seen = if incarnation == me { self.all_known() } else { self.seen_by(incarnation) };
+        let seen = if incarnation == me {
+            self.all_known()
+        } else {
+            self.seen_by(incarnation)
+        };
         let earlier = (0..).zip(seen).filter(|(other, seen)| {
             *other != incarnation && **seen > 0 && self.are_of_one_site(incarnation, *other)
         });
@@ -308,12 +334,16 @@ impl History {
 
     /// Returns the number of the latest change of `other` that `incarnation` has seen in its latest frame.
     pub(crate) fn seen_of(&self, incarnation: Incarnation, other: Incarnation) -> u64 {
-        self.seen_by(incarnation).get(usize::from(other)).copied().unwrap_or(0)
+        self.seen_by(incarnation)
+            .get(usize::from(other))
+            .copied()
+            .unwrap_or(0)
     }
 
     /// Returns true if the latest frame of an incarnation has a change, or has seen it.
     pub(crate) fn has_seen(&self, by: ReplicaId, dot: Dot) -> bool {
-        let has_seen = |by| by == dot.incarnation() || dot.number() <= self.seen_of(by, dot.incarnation());
+        let has_seen =
+            |by| by == dot.incarnation() || dot.number() <= self.seen_of(by, dot.incarnation());
         self.find(by).is_some_and(has_seen)
     }
 
@@ -321,13 +351,15 @@ impl History {
     pub(crate) fn newer_than_seen_by(&self, by: Incarnation) -> Vec<(ReplicaId, u64)> {
         let row = self.seen_by(by);
         let entries = self.known.iter().enumerate();
-        let newer = entries
-            .filter(|(at, known)| *at != usize::from(by) && **known > row.get(*at).copied().unwrap_or(0));
+        let newer = entries.filter(|(at, known)| {
+            *at != usize::from(by) && **known > row.get(*at).copied().unwrap_or(0)
+        });
         newer.map(|(at, known)| (self.ids[at], *known)).collect()
     }
 
     pub(crate) fn knows(&self, (id, number): (ReplicaId, u64)) -> bool {
-        self.find(id).is_some_and(|incarnation| self.known(incarnation) >= number)
+        self.find(id)
+            .is_some_and(|incarnation| self.known(incarnation) >= number)
     }
 
     /// Records a frame of `by` that begins with `first`, and what `by` has seen since its previous frame.
@@ -345,7 +377,13 @@ impl History {
     /// forgotten less than a month ago, because they can return. Changes are left out if a clock has not
     /// reached their time: its site could still set an expiry that hides a part of them. The site
     /// `ended` never returns.
-    pub(crate) fn settle(&mut self, me: Incarnation, others: &[NodeName], ended: Option<NodeName>, now: u64) {
+    pub(crate) fn settle(
+        &mut self,
+        me: Incarnation,
+        others: &[NodeName],
+        ended: Option<NodeName>,
+        now: u64,
+    ) {
         let is_recent = now.abs_diff(self.settled.time) < SETTLE_EVERY;
         if is_recent && self.settled.members == Some(others.len()) {
             return;
@@ -360,20 +398,35 @@ impl History {
         }
         sites.retain(|site, _| *site != self.id(me).node && Some(*site) != ended);
         let of_all = |of: &dyn Fn(Incarnation) -> u64| {
-            let latest = sites.values().map(|starts| starts.iter().copied().map(of).max().unwrap_or(0));
+            let latest = sites
+                .values()
+                .map(|starts| starts.iter().copied().map(of).max().unwrap_or(0));
             latest.min().unwrap_or(u64::MAX)
         };
         let time = of_all(&clock).min(now);
         let seen = |by: Incarnation, incarnation: Incarnation| {
-            if by == incarnation { self.known(incarnation) } else { self.seen_of(by, incarnation) }
+            if by == incarnation {
+                self.known(incarnation)
+            } else {
+                self.seen_of(by, incarnation)
+            }
         };
         let least = |incarnation: Incarnation| {
             of_all(&|by| seen(by, incarnation)).min(self.times.last_before(incarnation, time))
         };
-        let row: Vec<u64> = (0..).zip(&self.ids).map(|(incarnation, _)| least(incarnation)).collect();
+        let row: Vec<u64> = (0..)
+            .zip(&self.ids)
+            .map(|(incarnation, _)| least(incarnation))
+            .collect();
         let number = self.settled.number + u64::from(row != self.settled.row);
         let is_alone = sites.is_empty();
-        self.settled = Settled { is_alone, row, number, time: now, members: Some(others.len()) };
+        self.settled = Settled {
+            is_alone,
+            row,
+            number,
+            time: now,
+            members: Some(others.len()),
+        };
     }
 
     /// Returns true if this site had no other at the latest [`Self::settle`], has heard of none since, and
@@ -383,15 +436,23 @@ impl History {
     }
 
     /// Returns true if a site that is no member was forgotten less than a month ago.
-    pub(crate) fn others_may_return(&self, me: Incarnation, members: &[NodeName], now: u64) -> bool {
-        let incarnations = (0..).zip(&self.ids).filter(|(_, id)| id.node != self.id(me).node);
+    pub(crate) fn others_may_return(
+        &self,
+        me: Incarnation,
+        members: &[NodeName],
+        now: u64,
+    ) -> bool {
+        let incarnations = (0..)
+            .zip(&self.ids)
+            .filter(|(_, id)| id.node != self.id(me).node);
         let mut strangers = incarnations.filter(|(_, id)| !members.contains(&id.node));
         strangers.any(|(incarnation, _)| self.clock(incarnation) + RETURNS_WITHIN > now)
     }
 
     /// Returns the time of an incarnation's latest known change.
     pub(crate) fn clock(&self, incarnation: Incarnation) -> u64 {
-        self.times.of(Dot::new(incarnation, self.known(incarnation).max(1)))
+        self.times
+            .of(Dot::new(incarnation, self.known(incarnation).max(1)))
     }
 
     pub(crate) const fn settled(&self) -> &Settled {
@@ -477,9 +538,15 @@ pub(crate) struct Sides {
 
 impl Sides {
     /// Returns the entries that both stores have, and those unknown to the other. `dot` identifies them.
-    pub(crate) fn merge<T: Clone>(&self, ours: &[T], theirs: &[T], dot: impl Fn(&T) -> Dot) -> Vec<T> {
-        let is_kept =
-            |one: &&T| !self.theirs.has(dot(one)) || theirs.iter().any(|other| dot(other) == dot(one));
+    pub(crate) fn merge<T: Clone>(
+        &self,
+        ours: &[T],
+        theirs: &[T],
+        dot: impl Fn(&T) -> Dot,
+    ) -> Vec<T> {
+        let is_kept = |one: &&T| {
+            !self.theirs.has(dot(one)) || theirs.iter().any(|other| dot(other) == dot(one))
+        };
         let new = theirs.iter().filter(|one| !self.ours.has(dot(one)));
         ours.iter().filter(is_kept).chain(new).cloned().collect()
     }
@@ -506,7 +573,14 @@ impl History {
                 self.times.copy_row(*here, &other.times, there);
             }
         }
-        self.settled = Settled { number: self.settled.number + 1, ..Settled::default() };
-        Some(Sides { ours: Known(ours), theirs: Known(theirs), has_revived: Cell::default() })
+        self.settled = Settled {
+            number: self.settled.number + 1,
+            ..Settled::default()
+        };
+        Some(Sides {
+            ours: Known(ours),
+            theirs: Known(theirs),
+            has_revived: Cell::default(),
+        })
     }
 }

@@ -19,7 +19,11 @@ pub(crate) const HELD: u64 = 1 << 63;
 
 /// Returns an expiry without the bit [`HELD`].
 pub(crate) const fn real_expiry(expiry: u64) -> u64 {
-    if expiry == NEVER { NEVER } else { expiry & !HELD }
+    if expiry == NEVER {
+        NEVER
+    } else {
+        expiry & !HELD
+    }
 }
 
 /// For each incarnation, the number of the first change in each interval, and the beginning of the interval.
@@ -56,14 +60,22 @@ impl Times {
     pub(crate) fn copy_row(&mut self, incarnation: Incarnation, other: &Self, there: Incarnation) {
         let at = usize::from(incarnation);
         self.rows.resize(self.rows.len().max(at + 1), Vec::new());
-        self.rows[at] = other.rows.get(usize::from(there)).cloned().unwrap_or_default();
+        self.rows[at] = other
+            .rows
+            .get(usize::from(there))
+            .cloned()
+            .unwrap_or_default();
         self.latest = self.latest.max(other.latest);
     }
 
     /// Takes over the newer times of an incarnation from the lists of which these are an earlier copy.
     pub(crate) fn follow_row(&mut self, incarnation: Incarnation, source: &Self) {
         let at = usize::from(incarnation);
-        let last = self.rows.get(at).and_then(|row| row.last()).map_or(0, |(first, _)| *first);
+        let last = self
+            .rows
+            .get(at)
+            .and_then(|row| row.last())
+            .map_or(0, |(first, _)| *first);
         let theirs = source.rows.get(at).map_or(&[][..], Vec::as_slice);
         match theirs.partition_point(|(first, _)| *first < last) {
             // The source may have forgotten intervals after our last one.
@@ -83,7 +95,9 @@ impl Times {
 
     /// Returns the start of the interval of a change, or 0 if that was before the lists began.
     pub(crate) fn of(&self, dot: Dot) -> u64 {
-        let Some(row) = self.rows.get(usize::from(dot.incarnation())) else { return 0 };
+        let Some(row) = self.rows.get(usize::from(dot.incarnation())) else {
+            return 0;
+        };
         match row.last() {
             // Most changes are recent.
             Some((first, time)) if *first <= dot.number() => *time,
@@ -104,7 +118,10 @@ impl Times {
 
     /// Returns true if changes that were made before a time can count as later, because their times are forgotten.
     pub(crate) fn has_forgotten(&self, time: u64) -> bool {
-        self.rows.iter().any(|row| row.first().is_some_and(|(first, begin)| *first == 0 && *begin >= time))
+        self.rows.iter().any(|row| {
+            row.first()
+                .is_some_and(|(first, begin)| *first == 0 && *begin >= time)
+        })
     }
 
     /// Returns a time after which no interval begins.
@@ -127,14 +144,20 @@ impl Times {
 
     /// Records that an incarnation's changes up to `last` were made by a time, if their own are forgotten.
     pub(crate) fn backdate(&mut self, incarnation: Incarnation, last: u64, time: u64) {
-        let Some(row) = self.rows.get_mut(usize::from(incarnation)) else { return };
+        let Some(row) = self.rows.get_mut(usize::from(incarnation)) else {
+            return;
+        };
         let end = row.partition_point(|(first, _)| *first <= last);
-        let Some(&(first, begin)) = row[..end].last() else { return };
+        let Some(&(first, begin)) = row[..end].last() else {
+            return;
+        };
         if begin > time && (first == 0 || begin <= self.forgotten) {
             if row.get(end).is_none_or(|(next, _)| *next > last + 1) {
                 row.insert(end, (last + 1, begin));
             }
-            row[..end].iter_mut().for_each(|(_, begin)| *begin = interval(time).min(*begin));
+            row[..end]
+                .iter_mut()
+                .for_each(|(_, begin)| *begin = interval(time).min(*begin));
         }
     }
 }
@@ -155,8 +178,14 @@ mod tests {
         assert_eq!(found, [0, 400, 400, 800, 800, 1_000, 1_000]);
         assert_eq!(times.of(Dot::new(7, 1)), 0);
         times.forget(850);
-        assert_eq!([4, 9, 20].map(|number| of(&times, number)), [800, 800, 1_000]);
+        assert_eq!(
+            [4, 9, 20].map(|number| of(&times, number)),
+            [800, 800, 1_000]
+        );
         // Nothing is known of what came before.
-        assert_eq!([700, 1_000, 2_000].map(|time| times.last_before(1, time)), [0, 19, u64::MAX]);
+        assert_eq!(
+            [700, 1_000, 2_000].map(|time| times.last_before(1, time)),
+            [0, 19, u64::MAX]
+        );
     }
 }

@@ -80,13 +80,19 @@ pub(crate) struct BlockEntry<'a> {
 
 impl<V> Default for Block<V> {
     fn default() -> Self {
-        Self { bytes: Box::default(), values: PhantomData }
+        Self {
+            bytes: Box::default(),
+            values: PhantomData,
+        }
     }
 }
 
 impl<V: Packed> Block<V> {
     /// Creates a block of these entries, if it can hold them.
-    pub(crate) fn of<'a>(count: usize, mut entries: impl Iterator<Item = (&'a [u8], V)>) -> Option<Self> {
+    pub(crate) fn of<'a>(
+        count: usize,
+        mut entries: impl Iterator<Item = (&'a [u8], V)>,
+    ) -> Option<Self> {
         let mut block = Self::default();
         let fits = count <= ENTRIES
             && entries.all(|(name, value)| block.put(block.size()..block.size(), name, &value));
@@ -111,7 +117,11 @@ impl<V: Packed> Block<V> {
     /// Reads the first and the last byte, so that a short block is cached. The result depends on them.
     #[inline]
     pub(crate) fn touch(&self) -> u64 {
-        if let [first, .., last] = self.bytes[..] { (first ^ last).into() } else { 0 }
+        if let [first, .., last] = self.bytes[..] {
+            (first ^ last).into()
+        } else {
+            0
+        }
     }
 
     /// Returns the approximate size in a snapshot of the store, in bytes.
@@ -121,7 +131,13 @@ impl<V: Packed> Block<V> {
 
     pub(crate) fn entries(&self) -> impl Iterator<Item = BlockEntry<'_>> {
         let mut rest = &self.bytes[self.begin()..];
-        std::iter::from_fn(move || if rest.is_empty() { None } else { Some(self.take_entry(&mut rest)) })
+        std::iter::from_fn(move || {
+            if rest.is_empty() {
+                None
+            } else {
+                Some(self.take_entry(&mut rest))
+            }
+        })
     }
 
     /// Returns each entry's name, form and encoded value, in half the time of [`Block::entries`].
@@ -135,7 +151,11 @@ impl<V: Packed> Block<V> {
                 rest = after;
                 return Some((name, head & ((1 << FORM_BITS) - 1), value));
             }
-            let entry = if rest.is_empty() { return None } else { self.take_entry(&mut rest) };
+            let entry = if rest.is_empty() {
+                return None;
+            } else {
+                self.take_entry(&mut rest)
+            };
             Some((entry.name, entry.form, entry.value))
         })
     }
@@ -171,8 +191,11 @@ impl<V: Packed> Block<V> {
         let from = self.size() - rest.len();
         let (form, size, length);
         if let [head @ ..128, short @ ..128, after @ ..] = *rest {
-            (form, size, length) =
-                (head & ((1 << FORM_BITS) - 1), usize::from(head >> FORM_BITS), usize::from(*short));
+            (form, size, length) = (
+                head & ((1 << FORM_BITS) - 1),
+                usize::from(head >> FORM_BITS),
+                usize::from(*short),
+            );
             *rest = after;
         } else {
             let head = take(rest);
@@ -183,7 +206,12 @@ impl<V: Packed> Block<V> {
         let (name, after) = rest.split_at(size);
         let (value, after) = after.split_at(length);
         *rest = after;
-        BlockEntry { name, form, value, place: from..self.size() - after.len() }
+        BlockEntry {
+            name,
+            form,
+            value,
+            place: from..self.size() - after.len(),
+        }
     }
 
     pub(crate) fn value(&self, entry: &BlockEntry<'_>) -> V {
@@ -192,8 +220,12 @@ impl<V: Packed> Block<V> {
 
     pub(crate) fn iter(&self) -> impl Iterator<Item = (&[u8], V)> {
         let origin = (!self.is_empty()).then(|| self.origin());
-        self.entries()
-            .filter_map(move |entry| Some((entry.name, V::unpack(entry.form, entry.value, origin.as_ref()?))))
+        self.entries().filter_map(move |entry| {
+            Some((
+                entry.name,
+                V::unpack(entry.form, entry.value, origin.as_ref()?),
+            ))
+        })
     }
 
     /// Changes a value. If the block cannot hold the result, it stays, and the result is returned.
@@ -223,7 +255,11 @@ impl<V: Packed> Block<V> {
     }
 
     /// Encodes all values anew, for another origin. `pack` appends an encoded value and returns its form.
-    pub(crate) fn compare_to(&mut self, origin: &Origin, pack: impl Fn(&BlockEntry<'_>, &mut Vec<u8>) -> u8) {
+    pub(crate) fn compare_to(
+        &mut self,
+        origin: &Origin,
+        pack: impl Fn(&BlockEntry<'_>, &mut Vec<u8>) -> u8,
+    ) {
         let mut bytes = Vec::with_capacity(self.size());
         let mut value = Vec::with_capacity(SCRATCH);
         origin.write(&mut bytes);
@@ -246,7 +282,9 @@ impl<V: Packed> Block<V> {
         prefix: u8,
         entries: impl ExactSizeIterator<Item = (&'a [u8], &'a [u8])> + Clone,
     ) -> bool {
-        let sizes = entries.clone().map(|(name, value)| entry_size(name, 1 + value.len()));
+        let sizes = entries
+            .clone()
+            .map(|(name, value)| entry_size(name, 1 + value.len()));
         let size = origin.size() + sizes.sum::<usize>();
         if entries.len() > ENTRIES || size > BYTES {
             return false;
@@ -277,8 +315,14 @@ impl<V: Packed> Block<V> {
 
     /// Puts a value that is not vacant, unless the block would exceed `max` bytes.
     fn put_within(&mut self, place: Range<usize>, name: &[u8], value: &V, max: usize) -> bool {
-        let origin = if self.is_empty() { value.origin() } else { self.origin() };
-        let is_put = self.put_with(place, name, &origin, max, |bytes| value.pack(&origin, bytes));
+        let origin = if self.is_empty() {
+            value.origin()
+        } else {
+            self.origin()
+        };
+        let is_put = self.put_with(place, name, &origin, max, |bytes| {
+            value.pack(&origin, bytes)
+        });
         if is_put && value.is_flagged() {
             self.bytes[0] |= FLAG;
         }
@@ -296,7 +340,9 @@ impl<V: Packed> Block<V> {
         pack: impl FnOnce(&mut Vec<u8>) -> Option<u8>,
     ) -> bool {
         let mut bytes = Vec::with_capacity(place.len() + SCRATCH);
-        let Some(form) = pack(&mut bytes) else { return false };
+        let Some(form) = pack(&mut bytes) else {
+            return false;
+        };
         let length = bytes.len();
         if self.size() + name.len() + length > max {
             return false;
@@ -347,13 +393,18 @@ impl<V: Packed> Block<V> {
     /// Returns the place of the first entry.
     #[inline]
     pub(crate) fn begin(&self) -> usize {
-        self.bytes.first().map_or(0, |origin| 1 + usize::from(origin & !FLAG))
+        self.bytes
+            .first()
+            .map_or(0, |origin| 1 + usize::from(origin & !FLAG))
     }
 
     pub(crate) fn origin(&self) -> Origin {
         let mut bytes = &self.bytes[1..];
         let dot = Dot::new(take_incarnation(&mut bytes), take(&mut bytes));
-        Origin { dot, time: take(&mut bytes) }
+        Origin {
+            dot,
+            time: take(&mut bytes),
+        }
     }
 }
 
@@ -376,7 +427,10 @@ impl Origin {
 
     /// Encodes the number of a change of the same incarnation.
     pub(crate) fn pack_number(&self, dot: Dot, bytes: &mut Vec<u8>) {
-        write(bytes, zigzag(dot.number().cast_signed() - self.dot.number().cast_signed()));
+        write(
+            bytes,
+            zigzag(dot.number().cast_signed() - self.dot.number().cast_signed()),
+        );
     }
 
     pub(crate) fn pack(&self, dot: Dot, bytes: &mut Vec<u8>) {
@@ -394,7 +448,10 @@ impl Origin {
     }
 
     fn take_number_of(&self, incarnation: Incarnation, bytes: &mut &[u8]) -> Dot {
-        Dot::new(incarnation, self.dot.number().wrapping_add_signed(unzigzag(take(bytes))))
+        Dot::new(
+            incarnation,
+            self.dot.number().wrapping_add_signed(unzigzag(take(bytes))),
+        )
     }
 }
 
@@ -405,7 +462,10 @@ fn write_head(bytes: &mut Vec<u8>, name: &[u8], form: u8, length: usize) {
 
 /// Returns the size of an entry whose value has `length` bytes.
 const fn entry_size(name: &[u8], length: usize) -> usize {
-    varint::size((name.len() as u64) << FORM_BITS) + varint::size(length as u64) + name.len() + length
+    varint::size((name.len() as u64) << FORM_BITS)
+        + varint::size(length as u64)
+        + name.len()
+        + length
 }
 
 fn take_incarnation(bytes: &mut &[u8]) -> Incarnation {

@@ -50,7 +50,11 @@ impl Cells {
         let mut group = 0;
         let mut step = self.tree.len().next_power_of_two();
         while step > 0 {
-            if let Some(count) = self.tree.get(group + step - 1).filter(|count| **count <= rest) {
+            if let Some(count) = self
+                .tree
+                .get(group + step - 1)
+                .filter(|count| **count <= rest)
+            {
                 (group, rest) = (group + step, rest - count);
             }
             step /= 2;
@@ -66,7 +70,11 @@ impl Cells {
 
     /// Returns a random cell, each with the same probability.
     pub(crate) fn random(&self, rng: &mut fastrand::Rng) -> Option<u32> {
-        if self.len == 0 { None } else { self.nth(rng.usize(..self.len)) }
+        if self.len == 0 {
+            None
+        } else {
+            self.nth(rng.usize(..self.len))
+        }
     }
 
     pub(crate) fn from(&self, cell: u32) -> impl Iterator<Item = u32> {
@@ -93,7 +101,8 @@ impl Cells {
         if near.is_some() || group > self.tree.len() {
             return near;
         }
-        self.nth(self.count_before(group) as usize).map(|cell| bit_of(cell).0)
+        self.nth(self.count_before(group) as usize)
+            .map(|cell| bit_of(cell).0)
     }
 
     fn count_before(&self, mut group: usize) -> u32 {
@@ -117,8 +126,12 @@ impl Cells {
     fn grow(&mut self, words: usize) {
         self.words.resize(words, 0);
         for group in self.tree.len()..(words - 1) / GROUP {
-            let own: u32 = self.words[group * GROUP..][..GROUP].iter().map(|bits| bits.count_ones()).sum();
-            self.tree.push(own + self.count_before(group) - self.count_before(group & (group + 1)));
+            let own: u32 = self.words[group * GROUP..][..GROUP]
+                .iter()
+                .map(|bits| bits.count_ones())
+                .sum();
+            self.tree
+                .push(own + self.count_before(group) - self.count_before(group & (group + 1)));
         }
     }
 }
@@ -157,8 +170,14 @@ mod tests {
                 }
                 let rank = rng.usize(..=set.len());
                 let from = rng.u32(..spread * step + 2000);
-                assert_eq!((cells.len(), cells.nth(rank)), (set.len(), set.iter().nth(rank).copied()));
-                assert!(cells.from(from).eq(set.range(from..).copied()), "from {from}");
+                assert_eq!(
+                    (cells.len(), cells.nth(rank)),
+                    (set.len(), set.iter().nth(rank).copied())
+                );
+                assert!(
+                    cells.from(from).eq(set.range(from..).copied()),
+                    "from {from}"
+                );
             }
         }
     }

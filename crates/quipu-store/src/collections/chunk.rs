@@ -61,7 +61,11 @@ const POSITION: usize = 32;
 #[derive(Clone, Debug, PartialEq)]
 pub(crate) enum Element<'a, S> {
     /// An element with one value. The incarnation made the change.
-    Simple { incarnation: Incarnation, at: S, value: &'a [u8] },
+    Simple {
+        incarnation: Incarnation,
+        at: S,
+        value: &'a [u8],
+    },
     /// Any other element: an encoded [`GeneralElement`].
     General(Cow<'a, [u8]>),
 }
@@ -100,8 +104,16 @@ pub(super) enum Filtered<S> {
 impl<'a, S: SimplePosition> Element<'a, S> {
     pub(crate) fn of(at: S::Position, write: Write<'a>) -> Self {
         match S::of(&at, &write) {
-            Some(at) => Self::Simple { incarnation: write.dot.incarnation(), at, value: write.value },
-            None => Element::of_general(&GeneralElement { at, visible: write, others: Vec::new() }),
+            Some(at) => Self::Simple {
+                incarnation: write.dot.incarnation(),
+                at,
+                value: write.value,
+            },
+            None => Element::of_general(&GeneralElement {
+                at,
+                visible: write,
+                others: Vec::new(),
+            }),
         }
     }
 
@@ -128,20 +140,35 @@ impl<'a, S: SimplePosition> Element<'a, S> {
 
     /// Returns the position and the value of a valid general element with one very long value.
     pub(super) fn long_write(&self) -> Option<(S::Position, Write<'a>)> {
-        let Self::General(Cow::Borrowed(general)) = self else { return None };
-        let GeneralElement { at, visible, others } = postcard::from_bytes(general).ok()?;
+        let Self::General(Cow::Borrowed(general)) = self else {
+            return None;
+        };
+        let GeneralElement {
+            at,
+            visible,
+            others,
+        } = postcard::from_bytes(general).ok()?;
         (others.is_empty() && visible.value.len() >= SharedBytes::MIN).then_some((at, visible))
     }
 
     /// Converts the dots into those of another store. Returns `None` if the bytes are damaged.
     pub(crate) fn renamed(self, name: &impl Fn(Dot) -> Dot) -> Option<Self> {
         match self {
-            Self::Simple { incarnation, at, value } => {
+            Self::Simple {
+                incarnation,
+                at,
+                value,
+            } => {
                 let incarnation = name(Dot::new(incarnation, 1)).incarnation();
-                Some(Self::Simple { incarnation, at, value })
+                Some(Self::Simple {
+                    incarnation,
+                    at,
+                    value,
+                })
             }
             Self::General(general) => {
-                let mut general: GeneralElement<'_, S::Position> = postcard::from_bytes(&general).ok()?;
+                let mut general: GeneralElement<'_, S::Position> =
+                    postcard::from_bytes(&general).ok()?;
                 let writes = std::iter::once(&mut general.visible).chain(&mut general.others);
                 writes.for_each(|write| write.dot = name(write.dot));
                 Some(Element::of_general(&general))
@@ -175,14 +202,29 @@ impl<'a, S: SimplePosition> Element<'a, S> {
 
     /// Removes the values for which `keeps` is false.
     #[inline]
-    pub(super) fn filtered(&self, keeps: &mut dyn FnMut(&S::Position, Write<'_>) -> bool) -> Filtered<S> {
+    pub(super) fn filtered(
+        &self,
+        keeps: &mut dyn FnMut(&S::Position, Write<'_>) -> bool,
+    ) -> Filtered<S> {
         match *self {
-            Self::Simple { incarnation, at, value } => {
+            Self::Simple {
+                incarnation,
+                at,
+                value,
+            } => {
                 let stays = keeps(&at.into(), simple_write(incarnation, at, value));
-                if stays { Filtered::Unchanged } else { Filtered::Replaced(None) }
+                if stays {
+                    Filtered::Unchanged
+                } else {
+                    Filtered::Replaced(None)
+                }
             }
             Self::General(ref general) => {
-                let GeneralElement { at, visible, others: mut writes } = decode::<S>(general);
+                let GeneralElement {
+                    at,
+                    visible,
+                    others: mut writes,
+                } = decode::<S>(general);
                 writes.insert(0, visible);
                 let count = writes.len();
                 writes.retain(|write| keeps(&at, *write));
@@ -197,9 +239,15 @@ impl<'a, S: SimplePosition> Element<'a, S> {
     /// Returns all values.
     pub(crate) fn writes(&self) -> impl Iterator<Item = Write<'_>> {
         let (visible, others) = match self {
-            Self::Simple { incarnation, at, value } => (simple_write(*incarnation, *at, value), Vec::new()),
+            Self::Simple {
+                incarnation,
+                at,
+                value,
+            } => (simple_write(*incarnation, *at, value), Vec::new()),
             Self::General(general) => {
-                let GeneralElement { visible, others, .. } = decode::<S>(general);
+                let GeneralElement {
+                    visible, others, ..
+                } = decode::<S>(general);
                 (visible, others)
             }
         };
@@ -213,9 +261,11 @@ impl<'a, S: SimplePosition> Element<'a, S> {
             Self::General(Cow::Borrowed(general)) => (None, Some(decode::<S>(general))),
             Self::General(Cow::Owned(_)) => (None, None),
         };
-        let several =
-            several.into_iter().flat_map(|general| std::iter::once(general.visible).chain(general.others));
-        one.into_iter().chain(several.map(|write| (write.time, &write.value[..])))
+        let several = several
+            .into_iter()
+            .flat_map(|general| std::iter::once(general.visible).chain(general.others));
+        one.into_iter()
+            .chain(several.map(|write| (write.time, &write.value[..])))
     }
 
     /// Returns the value that readers see, if the element is a part of a chunk.
@@ -233,11 +283,16 @@ impl<S: SimplePosition> Element<'static, S> {
     pub(crate) fn of_several(at: S::Position, mut writes: Vec<Write<'_>>) -> Option<Self> {
         writes.sort();
         let visible = writes.pop()?;
-        Some(Self::of_general(&GeneralElement { at, visible, others: writes }))
+        Some(Self::of_general(&GeneralElement {
+            at,
+            visible,
+            others: writes,
+        }))
     }
 
     fn of_general(general: &GeneralElement<'_, S::Position>) -> Self {
-        let bytes = postcard::to_allocvec(general).expect("an element has no part that cannot be encoded");
+        let bytes =
+            postcard::to_allocvec(general).expect("an element has no part that cannot be encoded");
         Self::General(Cow::Owned(bytes))
     }
 }
@@ -245,7 +300,11 @@ impl<S: SimplePosition> Element<'static, S> {
 #[inline]
 fn simple_write<S: SimplePosition>(incarnation: Incarnation, at: S, value: &[u8]) -> Write<'_> {
     let (number, time) = at.change();
-    Write { time, value: Bytes::new(value), dot: Dot::new(incarnation, number.clamp(1, Dot::PENDING)) }
+    Write {
+        time,
+        value: Bytes::new(value),
+        dot: Dot::new(incarnation, number.clamp(1, Dot::PENDING)),
+    }
 }
 
 #[cold]
@@ -272,7 +331,11 @@ pub(super) struct ChunkCursor<S: SimplePosition> {
 impl<S: SimplePosition> ChunkCursor<S> {
     /// Returns the place before the first element.
     pub(super) fn start() -> Self {
-        Self { index: 0, offset: 0, last: S::Last::default() }
+        Self {
+            index: 0,
+            offset: 0,
+            last: S::Last::default(),
+        }
     }
 
     /// Returns the number of elements in the chunk.
@@ -329,27 +392,52 @@ impl<'a, S: SimplePosition> Elements<'a, S> {
     }
 
     #[inline]
-    pub(super) fn at(chunk: &'a [u8], ChunkCursor { index, offset, last }: ChunkCursor<S>) -> Self {
-        Self { rest: chunk.get(offset..).unwrap_or_default(), last, index, size: chunk.len() }
+    pub(super) fn at(
+        chunk: &'a [u8],
+        ChunkCursor {
+            index,
+            offset,
+            last,
+        }: ChunkCursor<S>,
+    ) -> Self {
+        Self {
+            rest: chunk.get(offset..).unwrap_or_default(),
+            last,
+            index,
+            size: chunk.len(),
+        }
     }
 
     /// Returns the place before the next element.
     #[inline]
     pub(super) const fn cursor(&self) -> ChunkCursor<S> {
-        ChunkCursor { index: self.index, offset: self.size - self.rest.len(), last: self.last }
+        ChunkCursor {
+            index: self.index,
+            offset: self.size - self.rest.len(),
+            last: self.last,
+        }
     }
 
     /// Passes the values of at most `max` elements to `visit`, and returns their number. This is faster than the
     /// iterator, because it needs no positions.
     pub(super) fn visit_values(mut self, max: usize, visit: &mut impl FnMut(&'a [u8])) -> usize {
         for count in 0..max {
-            let Some((simple, bytes)) = self.decode() else { return count };
-            visit(if simple.is_some() { bytes } else { decode::<S>(bytes).visible.value });
+            let Some((simple, bytes)) = self.decode() else {
+                return count;
+            };
+            visit(if simple.is_some() {
+                bytes
+            } else {
+                decode::<S>(bytes).visible.value
+            });
         }
         max
     }
 
-    #[expect(clippy::inline_always, reason = "the loops that skip elements keep the position in registers")]
+    #[expect(
+        clippy::inline_always,
+        reason = "the loops that skip elements keep the position in registers"
+    )]
     #[inline(always)]
     fn decode(&mut self) -> Option<Decoded<'a, S>> {
         let head = self.rest.split_off_first()?;
@@ -381,7 +469,11 @@ impl<'a, S: SimplePosition> Iterator for Elements<'a, S> {
     #[inline]
     fn next(&mut self) -> Option<Element<'a, S>> {
         Some(match self.decode()? {
-            (Some((incarnation, at)), value) => Element::Simple { incarnation, at, value },
+            (Some((incarnation, at)), value) => Element::Simple {
+                incarnation,
+                at,
+                value,
+            },
             (None, general) => Element::General(Cow::Borrowed(general)),
         })
     }
@@ -415,7 +507,10 @@ impl<S: SimplePosition> Encoder<S> {
         };
         let head = self.bytes.len();
         self.add_length(value.len());
-        self.bytes[head] |= if let Element::Simple { incarnation, at, .. } = element {
+        self.bytes[head] |= if let Element::Simple {
+            incarnation, at, ..
+        } = element
+        {
             at.pack(*incarnation, &mut self.last, &mut self.bytes)
         } else {
             self.last = S::Last::default();
@@ -482,12 +577,18 @@ mod tests {
     use crate::types::list::position::Step;
 
     fn replace(chunk: &mut Vec<u8>, range: &Range<usize>, new: &[Element<'_, Step>]) {
-        let [start, end] = [range.start, range.end].map(|index| ChunkCursor::start().advanced(chunk, index));
+        let [start, end] =
+            [range.start, range.end].map(|index| ChunkCursor::start().advanced(chunk, index));
         splice(chunk, &(start..end), new);
     }
 
     fn elements(rng: &mut fastrand::Rng, count: usize) -> Vec<Element<'static, Step>> {
-        let mut step = Step { time: -9, author: 1, number: 1, index: 0 };
+        let mut step = Step {
+            time: -9,
+            author: 1,
+            number: 1,
+            index: 0,
+        };
         let mut incarnation = 0;
         let elements = (0..count).map(|_| {
             match rng.u8(0..6) {
@@ -500,14 +601,22 @@ mod tests {
                         (1 - incarnation, 7, 5, step.time + 1);
                 }
                 _ => {
-                    let write = |time| Write { time, value: Bytes::new(b"set"), dot: Dot::new(1, time + 1) };
+                    let write = |time| Write {
+                        time,
+                        value: Bytes::new(b"set"),
+                        dot: Dot::new(1, time + 1),
+                    };
                     step.time += 1;
                     let writes = (1..rng.u64(2..4)).map(write).collect();
                     return Element::of_several(step.into(), writes).unwrap();
                 }
             }
             let value = &[b'x'; 300][..*rng.choice(&[0, 5, 30, 31, 32, 300]).unwrap()];
-            Element::Simple { incarnation, at: step, value }
+            Element::Simple {
+                incarnation,
+                at: step,
+                value,
+            }
         });
         elements.collect()
     }
@@ -534,9 +643,18 @@ mod tests {
     #[test]
     fn elements_of_one_author_take_one_or_two_bytes_beside_their_values() {
         let mut chunk = Vec::new();
-        let step = |number| Step { time: number / 3, author: 1 << 30, number, index: 0 };
+        let step = |number| Step {
+            time: number / 3,
+            author: 1 << 30,
+            number,
+            index: 0,
+        };
         let value = b"20 bytes, and 20 here";
-        let element = |number| Element::Simple { incarnation: 0, at: step(number), value };
+        let element = |number| Element::Simple {
+            incarnation: 0,
+            at: step(number),
+            value,
+        };
         let elements: Vec<_> = (0..100).map(element).collect();
         replace(&mut chunk, &(0..0), &elements);
         assert!(chunk.len() < 100 * 23, "{}", chunk.len());

@@ -23,7 +23,9 @@ impl ChunkBytes {
         if let Self::Shared(shared) = self {
             *self = Self::Owned(shared.to_vec());
         }
-        let Self::Owned(bytes) = self else { unreachable!("the bytes were just copied") };
+        let Self::Owned(bytes) = self else {
+            unreachable!("the bytes were just copied")
+        };
         bytes
     }
 

@@ -33,7 +33,11 @@ pub(crate) struct ChunkList<S: SimplePosition> {
 }
 
 /// Returns true if a chunk with `left` elements can take further ones. A long one has a chunk of its own.
-pub(super) fn has_room<S: SimplePosition>(chunk: &[u8], left: usize, new: &[Element<'_, S>]) -> bool {
+pub(super) fn has_room<S: SimplePosition>(
+    chunk: &[u8],
+    left: usize,
+    new: &[Element<'_, S>],
+) -> bool {
     let size = chunk.len() + new.iter().map(Element::size).sum::<usize>();
     new.len() <= usize::from(left == 0) || left + new.len() <= ENTRIES && size <= BYTES
 }
@@ -95,7 +99,10 @@ impl<S: SimplePosition> ChunkList<S> {
         }
         let index = index - before;
         let start = self.start_for(chunk, index);
-        (chunk, start.advanced(self.chunk(chunk), index - start.index))
+        (
+            chunk,
+            start.advanced(self.chunk(chunk), index - start.index),
+        )
     }
 
     /// Returns the chunk and the place for a position, and whether there is an element.
@@ -124,7 +131,9 @@ impl<S: SimplePosition> ChunkList<S> {
     /// Returns the last chunk whose first element passes a test, or the first chunk.
     pub(super) fn chunk_by(&self, test: &dyn Fn(&Element<'_, S>) -> bool) -> usize {
         let passes = |(cell, _): &(u32, usize)| {
-            Elements::new(self.cell(*cell)).next().is_some_and(|first| test(&first))
+            Elements::new(self.cell(*cell))
+                .next()
+                .is_some_and(|first| test(&first))
         };
         // Most searches end in the last or the first chunk.
         let later = match (self.order.back(), self.order.get(1)) {
@@ -145,7 +154,11 @@ impl<S: SimplePosition> ChunkList<S> {
     /// Returns the nearest known place that is not after an index of a chunk.
     fn start_for(&self, chunk: usize, index: usize) -> ChunkCursor<S> {
         let (marked, mark) = self.bookmark;
-        if marked == chunk && mark.index <= index { mark } else { ChunkCursor::start() }
+        if marked == chunk && mark.index <= index {
+            mark
+        } else {
+            ChunkCursor::start()
+        }
     }
 
     fn is_last(&self, chunk: usize) -> bool {
@@ -158,9 +171,17 @@ impl<S: SimplePosition> ChunkList<S> {
     /// Creates a list of one chunk with `count` elements.
     pub(super) fn of(chunk: Vec<u8>, count: usize) -> Self {
         let mut cells = Slab::default();
-        let order =
-            (count > 0).then(|| (cells.insert(ChunkBytes::Owned(chunk)), count)).into_iter().collect();
-        Self { cells, order, len: count, last: None, bookmark: (0, ChunkCursor::start()) }
+        let order = (count > 0)
+            .then(|| (cells.insert(ChunkBytes::Owned(chunk)), count))
+            .into_iter()
+            .collect();
+        Self {
+            cells,
+            order,
+            len: count,
+            last: None,
+            bookmark: (0, ChunkCursor::start()),
+        }
     }
 
     pub(super) fn share(&mut self) {
@@ -174,7 +195,10 @@ impl<S: SimplePosition> ChunkList<S> {
 
     /// Takes the chunk out, if there is only one and it is not too large. The list is then of no use.
     pub(super) fn take_only_chunk(&mut self) -> Option<Vec<u8>> {
-        let (cell, _) = self.order.front().filter(|(_, count)| *count == self.len && *count <= ENTRIES)?;
+        let (cell, _) = self
+            .order
+            .front()
+            .filter(|(_, count)| *count == self.len && *count <= ENTRIES)?;
         self.cells
             .get_mut(*cell)
             .filter(|chunk| chunk.len() <= BYTES)
@@ -182,9 +206,18 @@ impl<S: SimplePosition> ChunkList<S> {
     }
 
     /// Replaces the elements between two places of a chunk. If it has no room, other chunks are added.
-    pub(super) fn replace(&mut self, chunk: usize, old: &Range<ChunkCursor<S>>, new: &[Element<'_, S>]) {
-        let Some(&(cell, count)) = self.order.get(chunk) else { return self.insert(chunk, new) };
-        let Some(bytes) = self.cells.get_mut(cell) else { return };
+    pub(super) fn replace(
+        &mut self,
+        chunk: usize,
+        old: &Range<ChunkCursor<S>>,
+        new: &[Element<'_, S>],
+    ) {
+        let Some(&(cell, count)) = self.order.get(chunk) else {
+            return self.insert(chunk, new);
+        };
+        let Some(bytes) = self.cells.get_mut(cell) else {
+            return;
+        };
         let removed = old.end.index - old.start.index;
         if has_room(bytes, count - removed, new) {
             if chunk == 0 && old.end.index == 0 {
@@ -206,7 +239,11 @@ impl<S: SimplePosition> ChunkList<S> {
                 // Further elements often come to the same place.
                 let half = count / 2;
                 self.split(chunk, half);
-                let (chunk, at) = if at > half { (chunk + 1, at - half) } else { (chunk, at) };
+                let (chunk, at) = if at > half {
+                    (chunk + 1, at - half)
+                } else {
+                    (chunk, at)
+                };
                 let cursor = ChunkCursor::start().advanced(self.chunk(chunk), at);
                 self.replace(chunk, &(cursor..cursor), new);
             }
@@ -224,9 +261,16 @@ impl<S: SimplePosition> ChunkList<S> {
                 self.last = Some((at, rest.cursor().last));
             }
         }
-        let Some((cell, count)) = self.order.back_mut() else { return false };
-        let Some(chunk) = self.cells.get_mut(*cell) else { return false };
-        let Some((_, last)) = self.last.filter(|(at, _)| elements[0].compare(&(*at).into()).is_gt()) else {
+        let Some((cell, count)) = self.order.back_mut() else {
+            return false;
+        };
+        let Some(chunk) = self.cells.get_mut(*cell) else {
+            return false;
+        };
+        let Some((_, last)) = self
+            .last
+            .filter(|(at, _)| elements[0].compare(&(*at).into()).is_gt())
+        else {
             return false;
         };
         if !has_room(chunk, *count, elements) {
@@ -249,10 +293,17 @@ impl<S: SimplePosition> ChunkList<S> {
     }
 
     /// Replaces elements of a chunk. If it becomes empty, [`ChunkList::drop_empty`] must follow.
-    pub(super) fn replace_here(&mut self, chunk: usize, old: &Range<ChunkCursor<S>>, new: &[Element<'_, S>]) {
+    pub(super) fn replace_here(
+        &mut self,
+        chunk: usize,
+        old: &Range<ChunkCursor<S>>,
+        new: &[Element<'_, S>],
+    ) {
         let is_last = self.is_last(chunk);
         let (cell, count) = &mut self.order[chunk];
-        let Some(bytes) = self.cells.get_mut(*cell) else { return };
+        let Some(bytes) = self.cells.get_mut(*cell) else {
+            return;
+        };
         let removed = old.end.index - old.start.index;
         let is_pop = is_last && new.is_empty() && old.end.index == *count;
         *count = *count + new.len() - removed;
@@ -270,10 +321,17 @@ impl<S: SimplePosition> ChunkList<S> {
             self.last = None;
         }
         let (marked, mark) = self.bookmark;
-        let behind = old.start.index.checked_sub(mark.index).filter(|_| marked == chunk);
+        let behind = old
+            .start
+            .index
+            .checked_sub(mark.index)
+            .filter(|_| marked == chunk);
         if is_pop && !behind.is_some_and(|behind| (1..=2 * STRIDE).contains(&behind)) {
             let index = old.start.index.saturating_sub(STRIDE);
-            self.bookmark = (chunk, ChunkCursor::start().advanced(self.chunk(chunk), index));
+            self.bookmark = (
+                chunk,
+                ChunkCursor::start().advanced(self.chunk(chunk), index),
+            );
         } else if marked == chunk && behind.is_none() {
             self.forget_bookmark();
         }
@@ -290,8 +348,14 @@ impl<S: SimplePosition> ChunkList<S> {
     pub(super) fn drop_empty(&mut self, chunks: Range<usize>) {
         if chunks.clone().any(|chunk| self.order[chunk].1 == 0) {
             self.forget_bookmark();
-            let left: Vec<_> = self.order.drain(chunks.clone()).filter(|(_, count)| *count > 0).collect();
-            left.into_iter().rev().for_each(|chunk| self.order.insert(chunks.start, chunk));
+            let left: Vec<_> = self
+                .order
+                .drain(chunks.clone())
+                .filter(|(_, count)| *count > 0)
+                .collect();
+            left.into_iter()
+                .rev()
+                .for_each(|chunk| self.order.insert(chunks.start, chunk));
         }
     }
 
@@ -311,7 +375,8 @@ impl<S: SimplePosition> ChunkList<S> {
             if next.is_none_or(|next| !has_room(&writer.bytes, count, next)) {
                 let mut bytes = std::mem::replace(&mut writer, Encoder::new()).bytes;
                 bytes.shrink_to_fit();
-                self.order.insert(chunk, (self.cells.insert(ChunkBytes::Owned(bytes)), count));
+                self.order
+                    .insert(chunk, (self.cells.insert(ChunkBytes::Owned(bytes)), count));
                 (chunk, count) = (chunk + 1, 0);
             }
         }
@@ -323,7 +388,9 @@ impl<S: SimplePosition> ChunkList<S> {
         self.last = None;
         self.forget_bookmark();
         let (cell, count) = self.order[chunk];
-        let Some(bytes) = self.cells.get_mut(cell) else { return };
+        let Some(bytes) = self.cells.get_mut(cell) else {
+            return;
+        };
         let middle = ChunkCursor::<S>::start().advanced(bytes, at);
         let mut rest = Elements::at(bytes, middle);
         let mut writer = Encoder::new();
@@ -333,8 +400,14 @@ impl<S: SimplePosition> ChunkList<S> {
         bytes.shrink_to_fit();
         writer.bytes.shrink_to_fit();
         self.order[chunk].1 = at;
-        self.order
-            .insert(chunk + 1, (self.cells.insert_above(cell, ChunkBytes::Owned(writer.bytes)), count - at));
+        self.order.insert(
+            chunk + 1,
+            (
+                self.cells
+                    .insert_above(cell, ChunkBytes::Owned(writer.bytes)),
+                count - at,
+            ),
+        );
     }
 
     fn forget_bookmark(&mut self) {
@@ -350,13 +423,21 @@ mod tests {
 
     #[test]
     fn the_cached_places_stay_valid_whatever_is_changed() {
-        let step = |number: i64| Step { time: number / 5, author: 1, number, index: 0 };
+        let step = |number: i64| Step {
+            time: number / 5,
+            author: 1,
+            number,
+            index: 0,
+        };
         for seed in 0..12 {
             let mut rng = fastrand::Rng::with_seed(seed);
             let mut sequence = Sequence::<Step>::default();
             let mut numbers = Vec::new();
             for round in 0..3000 {
-                let (first, last) = (*numbers.first().unwrap_or(&0), *numbers.last().unwrap_or(&0));
+                let (first, last) = (
+                    *numbers.first().unwrap_or(&0),
+                    *numbers.last().unwrap_or(&0),
+                );
                 let is_added = rng.u8(..10) < if round / 500 % 2 == 0 { 8 } else { 3 };
                 let beyond = if is_added { rng.i64(1..4) } else { 0 };
                 let number = match rng.u8(..8) {
@@ -369,11 +450,20 @@ mod tests {
                 match numbers.binary_search(&number) {
                     _ if rng.u8(..10) == 0 => sequence.set_bookmark(&position),
                     Err(at) if is_added => {
-                        sequence.add(&[Element::Simple { incarnation: 0, at: step(number), value: b"v" }]);
+                        sequence.add(&[Element::Simple {
+                            incarnation: 0,
+                            at: step(number),
+                            value: b"v",
+                        }]);
                         numbers.insert(at, number);
                     }
                     _ if !is_added => {
-                        let until = number + if rng.u8(..30) == 0 { rng.i64(0..200) } else { 0 };
+                        let until = number
+                            + if rng.u8(..30) == 0 {
+                                rng.i64(0..200)
+                            } else {
+                                0
+                            };
                         sequence.retain(Some((&position, &step(until).into())), &mut |_, _| false);
                         numbers.retain(|other| !(number..=until).contains(other));
                     }
@@ -381,9 +471,19 @@ mod tests {
                 }
                 let position_at = |at: usize| numbers.get(at).map(|number| step(*number).into());
                 let at = numbers.partition_point(|other| *other < number);
-                assert_eq!(sequence.from(&position).next().map(|next| next.position()), position_at(at));
-                assert_eq!(sequence.elements(at).next().map(|next| next.position()), position_at(at));
-                assert_eq!(sequence.last(), position_at(numbers.len().wrapping_sub(1)), "seed {seed}");
+                assert_eq!(
+                    sequence.from(&position).next().map(|next| next.position()),
+                    position_at(at)
+                );
+                assert_eq!(
+                    sequence.elements(at).next().map(|next| next.position()),
+                    position_at(at)
+                );
+                assert_eq!(
+                    sequence.last(),
+                    position_at(numbers.len().wrapping_sub(1)),
+                    "seed {seed}"
+                );
                 assert_eq!(sequence.len(), numbers.len());
             }
         }

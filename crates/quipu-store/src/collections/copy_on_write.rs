@@ -60,7 +60,9 @@ impl<T: Clone + Default> DerefMut for CopyOnWrite<T> {
         if matches!(self, Self::Shared(_)) {
             self.unshare();
         }
-        let Self::Owned(value) = self else { unreachable!("the value was just unshared") };
+        let Self::Owned(value) = self else {
+            unreachable!("the value was just unshared")
+        };
         value
     }
 }

@@ -27,7 +27,9 @@ impl<F: Iterator, M: Iterator<Item = F::Item>> Iterator for Either<F, M> {
     }
 }
 
-impl<F: DoubleEndedIterator, M: DoubleEndedIterator<Item = F::Item>> DoubleEndedIterator for Either<F, M> {
+impl<F: DoubleEndedIterator, M: DoubleEndedIterator<Item = F::Item>> DoubleEndedIterator
+    for Either<F, M>
+{
     #[inline]
     fn next_back(&mut self) -> Option<Self::Item> {
         match self {

@@ -34,7 +34,11 @@ impl Index {
     /// Returns the first cell with this hash that `is_wanted`.
     #[inline]
     pub(crate) fn find(&self, hash: u64, mut is_wanted: impl FnMut(u32) -> bool) -> Option<u32> {
-        self.shards.get(self.shard(hash))?.cells.find(hash, |cell| is_wanted(*cell)).copied()
+        self.shards
+            .get(self.shard(hash))?
+            .cells
+            .find(hash, |cell| is_wanted(*cell))
+            .copied()
     }
 
     /// Inserts a cell. `hash_of` returns the hash of any cell in the index.
@@ -48,7 +52,9 @@ impl Index {
             self.split(hash, &hash_of);
         }
         let at = self.shard(hash);
-        self.shards[at].cells.insert_unique(hash, cell, |cell| hash_of(*cell));
+        self.shards[at]
+            .cells
+            .insert_unique(hash, cell, |cell| hash_of(*cell));
     }
 
     pub(crate) fn remove(&mut self, hash: u64, cell: u32) {
@@ -74,7 +80,11 @@ impl Index {
             self.directory.push(0);
         }
         if bits > self.bits {
-            self.directory = self.directory.iter().flat_map(|shard| [*shard, *shard]).collect();
+            self.directory = self
+                .directory
+                .iter()
+                .flat_map(|shard| [*shard, *shard])
+                .collect();
             self.bits = bits;
         }
         // Consecutive entries of the directory lead to the shard. The second half of them gets the new one.
@@ -82,19 +92,26 @@ impl Index {
         let half = 1 << (self.bits - bits);
         let first = first_bits(hash, bits - 1) * 2 * half;
         self.directory[first + half..first + 2 * half].fill(new);
-        let empty = || IndexSegment { cells: CopyOnWrite::Owned(HashTable::with_capacity(FULL)), bits };
+        let empty = || IndexSegment {
+            cells: CopyOnWrite::Owned(HashTable::with_capacity(FULL)),
+            bits,
+        };
         let full = std::mem::replace(&mut self.shards[at], empty());
         self.shards.push(empty());
         for cell in full.cells.into_owned() {
             let hash = hash_of(cell);
             let at = self.shard(hash);
-            self.shards[at].cells.insert_unique(hash, cell, |cell| hash_of(*cell));
+            self.shards[at]
+                .cells
+                .insert_unique(hash, cell, |cell| hash_of(*cell));
         }
     }
 
     #[inline]
     fn shard(&self, hash: u64) -> usize {
-        self.directory.get(first_bits(hash, self.bits)).map_or(0, |shard| *shard as usize)
+        self.directory
+            .get(first_bits(hash, self.bits))
+            .map_or(0, |shard| *shard as usize)
     }
 }
 
@@ -134,8 +151,15 @@ mod tests {
         let mut index = Index::default();
         for cell in 0..CELLS {
             index.insert(hash_of(cell), cell, hash_of);
-            let buckets: usize = if cell % 5000 == 4999 { index.shards.len() * 1024 } else { 0 };
-            assert!(buckets <= (cell as usize + 5000) * 9 / 5, "{buckets} buckets for {cell} cells");
+            let buckets: usize = if cell % 5000 == 4999 {
+                index.shards.len() * 1024
+            } else {
+                0
+            };
+            assert!(
+                buckets <= (cell as usize + 5000) * 9 / 5,
+                "{buckets} buckets for {cell} cells"
+            );
         }
         for cell in (0..CELLS).step_by(2) {
             index.remove(hash_of(cell), cell);

@@ -40,14 +40,19 @@ impl<const BLOCK: usize> LongNames<BLOCK> {
         }
         let cell = self.0.get_or_insert_default().insert(name.into());
         bytes[..4].copy_from_slice(&cell.to_le_bytes());
-        Name { length: ELSEWHERE, bytes }
+        Name {
+            length: ELSEWHERE,
+            bytes,
+        }
     }
 
     #[inline]
     pub(crate) fn get<'a>(&'a self, name: &'a Name) -> &'a [u8] {
         if name.length == ELSEWHERE {
             let names = self.0.as_deref();
-            names.and_then(|names| names.get(name.cell())).map_or(&[], |name| name)
+            names
+                .and_then(|names| names.get(name.cell()))
+                .map_or(&[], |name| name)
         } else {
             &name.bytes[..usize::from(name.length.get() - 1)]
         }

@@ -74,10 +74,17 @@ impl Order {
     }
 
     /// Returns the number of entries whose name and score pass a test. They must precede all others.
-    pub(crate) fn count(&self, scores: &impl Scores, is_before: &dyn Fn(&[u8], f64) -> bool) -> usize {
+    pub(crate) fn count(
+        &self,
+        scores: &impl Scores,
+        is_before: &dyn Fn(&[u8], f64) -> bool,
+    ) -> usize {
         let child = |first: &SortKey| is_before(scores.name_at(first.cell), first.score);
         let (count, leaf) = self.root.descend(child);
-        count + search_leaf(leaf, scores, |cell| is_before(scores.name_at(cell), scores.score_at(cell)))
+        count
+            + search_leaf(leaf, scores, |cell| {
+                is_before(scores.name_at(cell), scores.score_at(cell))
+            })
     }
 
     /// Returns the position of a cell, which must be there.
@@ -103,7 +110,10 @@ impl Order {
         while let TreeNode::Inner(children) = &mut self.root
             && children.len() < 2
         {
-            self.root = children.pop().map(|child| child.node.into_owned()).unwrap_or_default();
+            self.root = children
+                .pop()
+                .map(|child| child.node.into_owned())
+                .unwrap_or_default();
         }
     }
 
@@ -114,7 +124,12 @@ impl Order {
 
     /// Returns the cells in a range of positions. Only the leaves that the iterator reaches are read.
     pub(crate) fn range(&self, range: Range<usize>) -> OrderedCells<'_> {
-        OrderedCells { root: &self.root, range: range.start..range.end.min(self.len), front: &[], back: &[] }
+        OrderedCells {
+            root: &self.root,
+            range: range.start..range.end.min(self.len),
+            front: &[],
+            back: &[],
+        }
     }
 }
 
@@ -163,16 +178,22 @@ impl SortKey {
         let mut prefix = [0; 16];
         let length = name.len().min(prefix.len());
         prefix[..length].copy_from_slice(&name[..length]);
-        Self { cell, score: scores.score_at(cell), prefix }
+        Self {
+            cell,
+            score: scores.score_at(cell),
+            prefix,
+        }
     }
 
     /// Returns true unless this entry comes after another one.
     #[inline]
     fn is_up_to(&self, other: &Self, scores: &impl Scores) -> bool {
         let [prefix, other_prefix] = [self.prefix, other.prefix].map(u128::from_be_bytes);
-        is_before(self.score, other.score, || match prefix.cmp(&other_prefix) {
-            Ordering::Equal => scores.name_at(self.cell) <= scores.name_at(other.cell),
-            order => order.is_lt(),
+        is_before(self.score, other.score, || {
+            match prefix.cmp(&other_prefix) {
+                Ordering::Equal => scores.name_at(self.cell) <= scores.name_at(other.cell),
+                order => order.is_lt(),
+            }
         })
     }
 }
@@ -181,12 +202,20 @@ impl SortKey {
 #[inline]
 #[expect(clippy::float_cmp, reason = "scores are compared exactly")]
 fn is_before(score: f64, other: f64, by_name: impl FnOnce() -> bool) -> bool {
-    if score == other { by_name() } else { score < other }
+    if score == other {
+        by_name()
+    } else {
+        score < other
+    }
 }
 
 impl Child {
     fn of(node: TreeNode, scores: &impl Scores) -> Self {
-        Self { len: node.len(), first: SortKey::of(node.first(), scores), node: CopyOnWrite::Owned(node) }
+        Self {
+            len: node.len(),
+            first: SortKey::of(node.first(), scores),
+            node: CopyOnWrite::Owned(node),
+        }
     }
 
     /// Updates the first entry after a change of the node.
@@ -248,11 +277,15 @@ impl TreeNode {
                 let SortKey { cell, score, .. } = *key;
                 let name = scores.name_at(cell);
                 let at = search_leaf(cells, scores, |other| {
-                    is_before(scores.score_at(other), score, || scores.name_at(other) < name)
+                    is_before(scores.score_at(other), score, || {
+                        scores.name_at(other) < name
+                    })
                 });
                 let mut second = split(cells, at);
                 match &mut second {
-                    Some(second) if at >= cells.len() => insert_cell(second, at - cells.len(), cell),
+                    Some(second) if at >= cells.len() => {
+                        insert_cell(second, at - cells.len(), cell)
+                    }
                     _ => insert_cell(cells, at, cell),
                 }
                 second.map(Self::Leaf)
@@ -268,7 +301,9 @@ impl TreeNode {
                 let next = at + 1;
                 let mut second = split(children, next);
                 match &mut second {
-                    Some(second) if next >= children.len() => second.insert(next - children.len(), new),
+                    Some(second) if next >= children.len() => {
+                        second.insert(next - children.len(), new)
+                    }
                     _ => children.insert(next, new),
                 }
                 second.map(Self::Inner)
@@ -327,8 +362,18 @@ fn search_children(children: &[Child], passes: impl Fn(&SortKey) -> bool) -> usi
 /// Returns the position of a cell in the leaf that has it.
 fn position_in(cells: &[u32], cell: u32) -> usize {
     // `contains` compares a whole group at once.
-    let skipped = 16 * cells.as_chunks::<16>().0.iter().take_while(|group| !group.contains(&cell)).count();
-    skipped + cells[skipped..].iter().position(|other| *other == cell).expect("the leaf has the cell")
+    let skipped = 16
+        * cells
+            .as_chunks::<16>()
+            .0
+            .iter()
+            .take_while(|group| !group.contains(&cell))
+            .count();
+    skipped
+        + cells[skipped..]
+            .iter()
+            .position(|other| *other == cell)
+            .expect("the leaf has the cell")
 }
 
 /// Returns the number of cells that pass the test.
@@ -391,7 +436,14 @@ mod tests {
 
     impl Members {
         fn new(count: u32) -> Self {
-            let name = |cell: u32| [&(cell / 500).to_be_bytes()[..], &[0; 12], &cell.to_be_bytes()].concat();
+            let name = |cell: u32| {
+                [
+                    &(cell / 500).to_be_bytes()[..],
+                    &[0; 12],
+                    &cell.to_be_bytes(),
+                ]
+                .concat()
+            };
             Self((0..count).map(name).collect())
         }
     }
@@ -421,8 +473,13 @@ mod tests {
                 let wants_more = rng.u8(..10) < if step < steps { grows } else { 10 - grows };
                 if wants_more || list.is_empty() {
                     let cell = rng.u32(..100_000);
-                    let Err(at) = list.binary_search(&cell) else { continue };
-                    assert_eq!(order.count(&members, &|name, _| name < members.name_at(cell)), at);
+                    let Err(at) = list.binary_search(&cell) else {
+                        continue;
+                    };
+                    assert_eq!(
+                        order.count(&members, &|name, _| name < members.name_at(cell)),
+                        at
+                    );
                     order.insert(cell, &members);
                     assert_eq!(order.rank(cell, &members), at);
                     list.insert(at, cell);
@@ -432,8 +489,16 @@ mod tests {
                 }
                 let (from, until) = (rng.usize(..=list.len()), rng.usize(..=list.len()));
                 if step % 64 == 0 && from <= until {
-                    assert_eq!(order.range(from..until).collect::<Vec<_>>(), list[from..until]);
-                    assert!(order.range(from..until).rev().eq(list[from..until].iter().rev().copied()));
+                    assert_eq!(
+                        order.range(from..until).collect::<Vec<_>>(),
+                        list[from..until]
+                    );
+                    assert!(
+                        order
+                            .range(from..until)
+                            .rev()
+                            .eq(list[from..until].iter().rev().copied())
+                    );
                 }
                 assert_eq!(order.len(), list.len());
             }
@@ -446,7 +511,9 @@ mod tests {
         let mut order = Order::default();
         let members = Members::new(100_000);
         (0..100_000).for_each(|cell| order.insert(cell, &members));
-        let TreeNode::Inner(children) = &order.root else { panic!("the list is long") };
+        let TreeNode::Inner(children) = &order.root else {
+            panic!("the list is long")
+        };
         let leaves: usize = children.iter().map(|child| child.node.width()).sum();
         assert_eq!(leaves, 100_000_usize.div_ceil(FULL));
     }

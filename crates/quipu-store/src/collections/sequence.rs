@@ -44,7 +44,11 @@ pub(crate) struct Walk<'a, S: SimplePosition> {
 impl<'a, S: SimplePosition> Walk<'a, S> {
     /// Passes the values of the next `count` elements to `visit`.
     pub(crate) fn visit_values(self, mut count: usize, mut visit: impl FnMut(&'a [u8])) {
-        let Self { sequence, mut chunk, mut elements } = self;
+        let Self {
+            sequence,
+            mut chunk,
+            mut elements,
+        } = self;
         while count > 0 && chunk < sequence.chunks() {
             count -= elements.visit_values(count, &mut visit);
             chunk += 1;
@@ -98,7 +102,11 @@ impl<S: SimplePosition> Sequence<S> {
 
     pub(crate) fn at(&self, position: &S::Position) -> Option<Element<'_, S>> {
         let (chunk, cursor, is_there) = self.find(position);
-        if is_there { self.walk(chunk, cursor).next() } else { None }
+        if is_there {
+            self.walk(chunk, cursor).next()
+        } else {
+            None
+        }
     }
 
     /// Returns the elements from the first one for which `is_before` is false.
@@ -106,7 +114,11 @@ impl<S: SimplePosition> Sequence<S> {
         &self,
         is_before: impl Fn(&Element<'_, S>) -> bool,
     ) -> impl Iterator<Item = Element<'_, S>> {
-        let chunk = if let Self::Large(large) = self { large.chunk_by(&is_before) } else { 0 };
+        let chunk = if let Self::Large(large) = self {
+            large.chunk_by(&is_before)
+        } else {
+            0
+        };
         self.walk(chunk, ChunkCursor::start()).skip_while(is_before)
     }
 
@@ -117,8 +129,13 @@ impl<S: SimplePosition> Sequence<S> {
 
     /// Returns the elements up to a position, beginning with the last one.
     pub(crate) fn back_from(&self, position: S::Position) -> impl Iterator<Item = Element<'_, S>> {
-        let chunk = if let Self::Large(large) = self { large.chunk_of(&position) } else { 0 };
-        self.back_from_chunk(chunk).skip_while(move |element| element.compare(&position).is_gt())
+        let chunk = if let Self::Large(large) = self {
+            large.chunk_of(&position)
+        } else {
+            0
+        };
+        self.back_from_chunk(chunk)
+            .skip_while(move |element| element.compare(&position).is_gt())
     }
 
     /// Returns the number of elements from one position up to another, exclusive, but at most `max`.
@@ -160,7 +177,11 @@ impl<S: SimplePosition> Sequence<S> {
 
     #[inline]
     fn walk(&self, chunk: usize, cursor: ChunkCursor<S>) -> Walk<'_, S> {
-        Walk { sequence: self, chunk, elements: Elements::at(self.chunk(chunk), cursor) }
+        Walk {
+            sequence: self,
+            chunk,
+            elements: Elements::at(self.chunk(chunk), cursor),
+        }
     }
 
     fn chunks(&self) -> usize {
@@ -200,8 +221,12 @@ impl<S: SimplePosition> Sequence<S> {
 
     /// Adds elements in the order of their positions.
     pub(crate) fn add(&mut self, elements: &[Element<'_, S>]) {
-        let (Some(first), Some(last)) = (elements.first(), elements.last()) else { return };
-        let are_short = elements.iter().all(|element| element.size() < SharedBytes::MIN);
+        let (Some(first), Some(last)) = (elements.first(), elements.last()) else {
+            return;
+        };
+        let are_short = elements
+            .iter()
+            .all(|element| element.size() < SharedBytes::MIN);
         if are_short && elements.is_sorted_by(|one, next| one.compare(&next.position()).is_lt()) {
             if let Self::Large(large) = self
                 && large.append(elements)
@@ -218,17 +243,26 @@ impl<S: SimplePosition> Sequence<S> {
         }
         for element in elements {
             let position = element.position();
-            element.writes().for_each(|write| self.put(&position, write, |_| false));
+            element
+                .writes()
+                .for_each(|write| self.put(&position, write, |_| false));
         }
     }
 
     /// Writes a value at a position, in place of those that it replaces.
-    pub(crate) fn put(&mut self, at: &S::Position, write: Write<'_>, replaces: impl Fn(Dot) -> bool) {
+    pub(crate) fn put(
+        &mut self,
+        at: &S::Position,
+        write: Write<'_>,
+        replaces: impl Fn(Dot) -> bool,
+    ) {
         let (chunk, start, is_there) = self.find(at);
         let mut elements = Elements::at(self.chunk(chunk), start);
         let old = if is_there { elements.next() } else { None };
         let writes = old.iter().flat_map(Element::writes);
-        let kept: Vec<_> = writes.filter(|old| old.dot != write.dot && !replaces(old.dot)).collect();
+        let kept: Vec<_> = writes
+            .filter(|old| old.dot != write.dot && !replaces(old.dot))
+            .collect();
         if kept.is_empty() && write.value.len() >= SharedBytes::MIN {
             return self.put_long(at, write);
         }
@@ -246,7 +280,10 @@ impl<S: SimplePosition> Sequence<S> {
     fn put_long(&mut self, at: &S::Position, write: Write<'_>) {
         self.retain(Some((at, at)), &mut |_, _| false);
         // This placeholder is just too long to be in a chunk with other elements.
-        let placeholder = Write { value: Bytes::new(&write.value[..=BYTES]), ..write };
+        let placeholder = Write {
+            value: Bytes::new(&write.value[..=BYTES]),
+            ..write
+        };
         self.add(&[Element::of(at.clone(), placeholder)]);
         if let Self::Small(bytes) = self {
             *self = Self::Large(ChunkList::of(std::mem::take(bytes).into_vec(), 1).into());
@@ -281,10 +318,18 @@ impl<S: SimplePosition> Sequence<S> {
     }
 
     /// Does the work of [`Self::retain`] for one position, as pops and acknowledgements need it.
-    fn retain_at(&mut self, position: &S::Position, keeps: &mut dyn FnMut(&S::Position, Write<'_>) -> bool) {
-        let (chunk, start, true) = self.find(position) else { return };
+    fn retain_at(
+        &mut self,
+        position: &S::Position,
+        keeps: &mut dyn FnMut(&S::Position, Write<'_>) -> bool,
+    ) {
+        let (chunk, start, true) = self.find(position) else {
+            return;
+        };
         let mut elements = Elements::at(self.chunk(chunk), start);
-        let Some(Filtered::Replaced(new)) = elements.next().map(|old| old.filtered(keeps)) else { return };
+        let Some(Filtered::Replaced(new)) = elements.next().map(|old| old.filtered(keeps)) else {
+            return;
+        };
         let end = elements.cursor();
         self.replace_here(chunk, &(start..end), new.as_slice());
         if let Self::Large(large) = self {
@@ -300,7 +345,8 @@ impl<S: SimplePosition> Sequence<S> {
         until: Option<&S::Position>,
         keeps: &mut dyn FnMut(&S::Position, Write<'_>) -> bool,
     ) -> bool {
-        let mut edits = SmallVec::<[(Range<ChunkCursor<S>>, Option<Element<'static, S>>); 1]>::new();
+        let mut edits =
+            SmallVec::<[(Range<ChunkCursor<S>>, Option<Element<'static, S>>); 1]>::new();
         let mut elements = Elements::at(self.chunk(chunk), start);
         let mut is_done = false;
         while !is_done && let Some(element) = elements.next() {
@@ -311,7 +357,9 @@ impl<S: SimplePosition> Sequence<S> {
                 && let Filtered::Replaced(new) = element.filtered(keeps)
             {
                 match edits.last_mut() {
-                    Some((run, None)) if new.is_none() && run.end.index == start.index => run.end = end,
+                    Some((run, None)) if new.is_none() && run.end.index == start.index => {
+                        run.end = end
+                    }
                     _ => edits.push((start..end, new)),
                 }
             }
@@ -361,7 +409,9 @@ impl<S: SimplePosition> Sequence<S> {
 
     /// Returns the elements of a chunk in a snapshot. `name` converts their dots into those of this store.
     pub(crate) fn renamed<'a>(chunk: &'a [u8], name: &impl Fn(Dot) -> Dot) -> Vec<Element<'a, S>> {
-        Elements::new(chunk).filter_map(|element| element.renamed(name)).collect()
+        Elements::new(chunk)
+            .filter_map(|element| element.renamed(name))
+            .collect()
     }
 
     fn cell(&self, cell: u32) -> Option<&[u8]> {
@@ -376,7 +426,9 @@ impl<S: SimplePosition> Sequence<S> {
         let (mut all, mut new) = (self.clone(), other.clone());
         all.retain(None, &mut |position, write| {
             !sides.theirs.has(write.dot)
-                || other.at(position).is_some_and(|same| same.writes().any(|same| same.dot == write.dot))
+                || other
+                    .at(position)
+                    .is_some_and(|same| same.writes().any(|same| same.dot == write.dot))
         });
         new.keep(&|dot| !sides.ours.has(dot));
         all.join(new);
@@ -414,7 +466,8 @@ impl<S: SimplePosition> Container for Sequence<S> {
     }
 
     fn has(&self, test: &dyn Fn(Dot) -> bool) -> bool {
-        self.elements(0).any(|element| element.writes().any(|write| test(write.dot)))
+        self.elements(0)
+            .any(|element| element.writes().any(|write| test(write.dot)))
     }
 
     fn split_off(&mut self, is_old: &dyn Fn(Dot) -> bool, _: u64) -> Self {
@@ -460,16 +513,26 @@ impl<S: SimplePosition> Container for Sequence<S> {
 
     fn snapshot(&self, cells: Range<u32>) -> Vec<&Bytes> {
         let end = u32::try_from(self.end()).unwrap_or(u32::MAX);
-        (cells.start..cells.end.min(end)).filter_map(|cell| self.cell(cell).map(Bytes::new)).collect()
+        (cells.start..cells.end.min(end))
+            .filter_map(|cell| self.cell(cell).map(Bytes::new))
+            .collect()
     }
 
     fn restore(&mut self, snapshot: Vec<&Bytes>, name: &impl Fn(Dot) -> Dot) {
         for chunk in snapshot {
             // Renaming a general element would copy it once more.
-            if let Some((at, write)) = Elements::<S>::new(chunk).next().and_then(|long| long.long_write())
+            if let Some((at, write)) = Elements::<S>::new(chunk)
+                .next()
+                .and_then(|long| long.long_write())
                 && self.at(&at).is_none()
             {
-                self.put_long(&at, Write { dot: name(write.dot), ..write });
+                self.put_long(
+                    &at,
+                    Write {
+                        dot: name(write.dot),
+                        ..write
+                    },
+                );
             } else {
                 self.add(&Self::renamed(chunk, name));
             }

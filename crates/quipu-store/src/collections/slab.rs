@@ -30,7 +30,9 @@ impl<T: Clone + Default, const BLOCK: usize> Slab<T, BLOCK> {
 
     /// One more than the highest cell in use.
     pub(crate) fn end(&self) -> usize {
-        self.blocks.last().map_or(0, |last| (self.blocks.len() - 1) * BLOCK + last.len())
+        self.blocks
+            .last()
+            .map_or(0, |last| (self.blocks.len() - 1) * BLOCK + last.len())
     }
 
     /// Returns the size of the allocated cells that hold no value.
@@ -63,7 +65,11 @@ impl<T: Clone + Default, const BLOCK: usize> Slab<T, BLOCK> {
 
     /// Inserts a value at a higher cell than another one.
     pub(crate) fn insert_above(&mut self, cell: u32, value: T) -> u32 {
-        if self.free.last().is_some_and(|free| *free > cell) { self.insert(value) } else { self.push(value) }
+        if self.free.last().is_some_and(|free| *free > cell) {
+            self.insert(value)
+        } else {
+            self.push(value)
+        }
     }
 
     fn push(&mut self, value: T) -> u32 {
@@ -73,11 +79,13 @@ impl<T: Clone + Default, const BLOCK: usize> Slab<T, BLOCK> {
             if self.blocks.len() < FEW {
                 self.blocks.reserve_exact(1);
             }
-            self.blocks.push(CopyOnWrite::Owned(Vec::with_capacity(match self.blocks.len() {
-                0 => 0,
-                1..LARGE => BLOCK / 8,
-                _ => BLOCK,
-            })));
+            self.blocks.push(CopyOnWrite::Owned(Vec::with_capacity(
+                match self.blocks.len() {
+                    0 => 0,
+                    1..LARGE => BLOCK / 8,
+                    _ => BLOCK,
+                },
+            )));
         }
         let block = &mut *self.blocks[cell / BLOCK];
         if block.len() == block.capacity() && block.len() >= FEW {

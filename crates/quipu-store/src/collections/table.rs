@@ -71,16 +71,28 @@ impl<V: Clone, const BLOCK: usize> Table<V, BLOCK> {
 
     #[inline]
     pub(crate) fn find(&self, name: &[u8]) -> Option<u32> {
-        self.index.find(self.hasher.hash_one(name), |cell| self.is_at(cell, name))
+        self.index
+            .find(self.hasher.hash_one(name), |cell| self.is_at(cell, name))
     }
 
     /// Finds the cells of several names. Memory accesses for one name overlap with those for the others, so
     /// this takes less time than searches in turn. [`u32::MAX`] stands for a name that was not found.
-    pub(crate) fn find_all<'a>(&self, names: impl Iterator<Item = &'a [u8]> + Clone, cells: &mut Vec<u32>) {
+    pub(crate) fn find_all<'a>(
+        &self,
+        names: impl Iterator<Item = &'a [u8]> + Clone,
+        cells: &mut Vec<u32>,
+    ) {
         cells.clear();
-        let hashes: SmallVec<[u64; 32]> = names.clone().map(|name| self.hasher.hash_one(name)).collect();
+        let hashes: SmallVec<[u64; 32]> = names
+            .clone()
+            .map(|name| self.hasher.hash_one(name))
+            .collect();
         // The names are compared in the last step.
-        cells.extend(hashes.iter().map(|hash| self.index.find(*hash, |_| true).unwrap_or(u32::MAX)));
+        cells.extend(
+            hashes
+                .iter()
+                .map(|hash| self.index.find(*hash, |_| true).unwrap_or(u32::MAX)),
+        );
         self.prefetch(cells.iter().copied());
         for (cell, name) in cells.iter_mut().zip(names) {
             if !self.is_at(*cell, name) {
@@ -149,9 +161,18 @@ impl<V: Clone, const BLOCK: usize> Table<V, BLOCK> {
     pub(crate) fn insert(&mut self, name: &[u8], value: V) -> u32 {
         let cell = self.entries.insert(Some((self.long.insert(name), value)));
         self.used.insert(cell);
-        let Self { entries, long, hasher, index, .. } = self;
+        let Self {
+            entries,
+            long,
+            hasher,
+            index,
+            ..
+        } = self;
         let hash_of = |cell: u32| {
-            let name = entries.get(cell).and_then(Option::as_ref).map(|(name, _)| long.get(name));
+            let name = entries
+                .get(cell)
+                .and_then(Option::as_ref)
+                .map(|(name, _)| long.get(name));
             hasher.hash_one(name.unwrap_or_default())
         };
         index.insert(hasher.hash_one(name), cell, hash_of);
@@ -184,10 +205,13 @@ impl<V: Clone, const BLOCK: usize> Table<V, BLOCK> {
 
     /// The entries in a range of cells, with their cells.
     pub(crate) fn range(&self, cells: Range<u32>) -> impl Iterator<Item = (u32, &[u8], &V)> {
-        self.used.from(cells.start).take_while(move |cell| *cell < cells.end).filter_map(|cell| {
-            let (name, value) = self.at(cell)?;
-            Some((cell, name, value))
-        })
+        self.used
+            .from(cells.start)
+            .take_while(move |cell| *cell < cells.end)
+            .filter_map(|cell| {
+                let (name, value) = self.at(cell)?;
+                Some((cell, name, value))
+            })
     }
 
     /// Returns a random cell in use, each with the same probability, or `None` if the table is empty.
@@ -196,7 +220,9 @@ impl<V: Clone, const BLOCK: usize> Table<V, BLOCK> {
             return None;
         }
         let end = u32::try_from(self.end()).ok()?;
-        let tried = (0..TRIES).map(|_| rng.u32(..end)).find(|cell| self.at(*cell).is_some());
+        let tried = (0..TRIES)
+            .map(|_| rng.u32(..end))
+            .find(|cell| self.at(*cell).is_some());
         tried.or_else(|| self.used.random(rng))
     }
 }
@@ -215,7 +241,9 @@ mod tests {
         for step in 0..60_000_u32 {
             // Every tenth name is too long to be stored inline.
             let number = rng.u16(..9000);
-            let name = number.to_be_bytes().repeat(if number.is_multiple_of(10) { 20 } else { 1 });
+            let name = number
+                .to_be_bytes()
+                .repeat(if number.is_multiple_of(10) { 20 } else { 1 });
             if rng.u8(..3) == 0 {
                 let removed = table.find(&name).and_then(|cell| table.remove(cell));
                 assert_eq!(removed, map.remove(&name));
@@ -226,7 +254,10 @@ mod tests {
             }
             assert_eq!(table.len(), map.len());
         }
-        let all: BTreeMap<_, _> = table.iter().map(|(name, value)| (name.to_vec(), *value)).collect();
+        let all: BTreeMap<_, _> = table
+            .iter()
+            .map(|(name, value)| (name.to_vec(), *value))
+            .collect();
         assert_eq!(all, map);
     }
 
@@ -246,6 +277,9 @@ mod tests {
             *times.entry(table.random(&mut rng).unwrap()).or_insert(0) += 1;
         }
         assert_eq!(times.len(), 3);
-        assert!(times.values().all(|times| (900..1100).contains(times)), "{times:?}");
+        assert!(
+            times.values().all(|times| (900..1100).contains(times)),
+            "{times:?}"
+        );
     }
 }

@@ -21,12 +21,21 @@ pub(super) enum Handler {
 
 impl CommandSpec {
     /// Executes the command, unless it runs a script, and writes the reply.
-    pub(crate) fn call(&self, store: &mut Store, database: Database, args: Args<'_>, out: &mut dyn Output) {
+    pub(crate) fn call(
+        &self,
+        store: &mut Store,
+        database: Database,
+        args: Args<'_>,
+        out: &mut dyn Output,
+    ) {
         // The keys of an invalid call cannot be found. Without stored names, it fails in the same way.
         if database == Database::STORED || self.check(args).is_err() {
             return self.call_with_names(store, database, args, out);
         }
-        let names: Vec<_> = self.keys_in(args).map(|at| (at, database.name_of(args[at]))).collect();
+        let names: Vec<_> = self
+            .keys_in(args)
+            .map(|at| (at, database.name_of(args[at])))
+            .collect();
         let mut args = args.to_vec();
         for (at, name) in &names {
             args[*at] = name;
@@ -43,7 +52,10 @@ impl CommandSpec {
             return store.note_lookup(args.first().is_some_and(|key| store.has(key)));
         }
         for at in self.keys_in(args) {
-            store.note_lookup(args.get(at).is_some_and(|key| store.has(&database.name_of(key))));
+            store.note_lookup(
+                args.get(at)
+                    .is_some_and(|key| store.has(&database.name_of(key))),
+            );
         }
     }
 
@@ -75,14 +87,20 @@ impl CommandSpec {
     /// Returns true if the command changes the idle times or frequencies of its keys.
     #[inline]
     pub(crate) fn counts_as_use(&self, keys: &Keyspace) -> bool {
-        keys.notes_uses() && !self.has(flag::NO_TOUCH) && (!keys.is_no_touch() || self.has(flag::TOUCH))
+        keys.notes_uses()
+            && !self.has(flag::NO_TOUCH)
+            && (!keys.is_no_touch() || self.has(flag::TOUCH))
     }
 
     /// Notes that the command has used its keys.
     #[cold]
     fn note_uses(&self, keys: &mut Keyspace, args: Args<'_>) {
         // Other sites receive the change that a command has made.
-        let note = if self.writes { Keyspace::note_use } else { Keyspace::note_read };
+        let note = if self.writes {
+            Keyspace::note_use
+        } else {
+            Keyspace::note_read
+        };
         if self.key_range == KeyRange::FIRST
             && let Some(key) = args.first()
         {

@@ -28,7 +28,11 @@ pub const fn find(name: &str) -> Option<Categories> {
     while at < NAMES.len() && !NAMES[at].eq_ignore_ascii_case(name) {
         at += 1;
     }
-    if at < NAMES.len() { Some(1 << at) } else { None }
+    if at < NAMES.len() {
+        Some(1 << at)
+    } else {
+        None
+    }
 }
 
 /// Returns the categories with these names. In a table, an unknown name fails the compilation.

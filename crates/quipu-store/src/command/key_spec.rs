@@ -11,8 +11,18 @@ use crate::number::parse_integer;
 pub type Access = u16;
 
 /// The names that `COMMAND` reports, from the lowest bit.
-pub const NAMES: [&str; 10] =
-    ["RO", "RW", "OW", "RM", "access", "update", "insert", "delete", "not_key", "variable_flags"];
+pub const NAMES: [&str; 10] = [
+    "RO",
+    "RW",
+    "OW",
+    "RM",
+    "access",
+    "update",
+    "insert",
+    "delete",
+    "not_key",
+    "variable_flags",
+];
 
 const READ_ONLY: Access = 1;
 const READ_WRITE: Access = 1 << 1;
@@ -91,9 +101,17 @@ pub struct KeyRange {
 
 impl KeyRange {
     /// No keys.
-    pub const NONE: Self = Self { first: 0, last: 0, step: 0 };
+    pub const NONE: Self = Self {
+        first: 0,
+        last: 0,
+        step: 0,
+    };
     /// The first argument.
-    pub const FIRST: Self = Self { first: 1, last: 1, step: 1 };
+    pub const FIRST: Self = Self {
+        first: 1,
+        last: 1,
+        step: 1,
+    };
 }
 
 impl KeySearch {
@@ -102,12 +120,18 @@ impl KeySearch {
         match self {
             Self::Range(KeyRange { first, last, step }) => {
                 let distance = usize::from(last.unsigned_abs());
-                let end = if last < 0 { (args.len() + 1).saturating_sub(distance) } else { distance };
+                let end = if last < 0 {
+                    (args.len() + 1).saturating_sub(distance)
+                } else {
+                    distance
+                };
                 (usize::from(first) - 1..end.min(args.len())).step_by(step.into())
             }
             Self::Counted(at) => {
                 let first = usize::from(at);
-                let count = args.get(first - 1).and_then(|count| usize::try_from(parse_integer(count)?).ok());
+                let count = args
+                    .get(first - 1)
+                    .and_then(|count| usize::try_from(parse_integer(count)?).ok());
                 (first..first.saturating_add(count.unwrap_or(0)).min(args.len())).step_by(1)
             }
             Self::Streams(_) | Self::Keyword(..) | Self::Unknown => (0..0).step_by(1),

@@ -34,7 +34,11 @@ impl<H: Copy, const N: usize> CommandTable<H, N> {
     pub const fn new(mut sections: &[Section<'_, H>], first_id: usize) -> Self {
         assert!(4 * N <= SLOTS, "the index needs more slots");
         let (spec, handler) = sections[0].1[0];
-        let mut table = Self { specs: [spec; N], handlers: [handler; N], slots: [u16::MAX; SLOTS] };
+        let mut table = Self {
+            specs: [spec; N],
+            handlers: [handler; N],
+            slots: [u16::MAX; SLOTS],
+        };
         let mut at: u16 = 0;
         while let [(group, entries), other_sections @ ..] = sections {
             let mut entries = *entries;
@@ -72,7 +76,9 @@ impl<H: Copy, const N: usize> CommandTable<H, N> {
     /// Returns the handler of a command, unless it belongs to another table.
     #[inline]
     pub fn handler(&self, spec: &CommandSpec) -> Option<H> {
-        self.handlers.get(spec.id.wrapping_sub(self.specs[0].id)).copied()
+        self.handlers
+            .get(spec.id.wrapping_sub(self.specs[0].id))
+            .copied()
     }
 
     /// Returns the command or subcommand of a call. An unknown subcommand finds its container. Ignores case.
@@ -80,12 +86,17 @@ impl<H: Copy, const N: usize> CommandTable<H, N> {
     pub fn find(&self, call: &[impl AsRef<[u8]>]) -> Option<&CommandSpec> {
         let spec = self.command(call.first()?.as_ref())?;
         let name = call.get(1).filter(|_| spec.has(CONTAINER));
-        Some(name.and_then(|name| self.subcommand(spec, name.as_ref())).unwrap_or(spec))
+        Some(
+            name.and_then(|name| self.subcommand(spec, name.as_ref()))
+                .unwrap_or(spec),
+        )
     }
 
     fn command(&self, name: &[u8]) -> Option<&CommandSpec> {
         let is_wanted = |spec: &&CommandSpec| name.eq_ignore_ascii_case(spec.name.as_bytes());
-        self.candidates(0, name).find(is_wanted).filter(|spec| !spec.has(SUBCOMMAND))
+        self.candidates(0, name)
+            .find(is_wanted)
+            .filter(|spec| !spec.has(SUBCOMMAND))
     }
 
     /// Returns a subcommand in this table. Its container can be in the other one.
@@ -117,7 +128,9 @@ pub fn write_help<'a>(
     specs: impl Iterator<Item = &'a CommandSpec>,
     out: &mut dyn Output,
 ) {
-    let names = specs.filter_map(|spec| container.subcommand_name(spec)).filter(|name| *name != "help");
+    let names = specs
+        .filter_map(|spec| container.subcommand_name(spec))
+        .filter(|name| *name != "help");
     let mut lines: Vec<String> = names.map(str::to_ascii_uppercase).collect();
     lines.sort();
     container.write_forms(lines.iter().map(String::as_str), out);

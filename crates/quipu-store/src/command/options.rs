@@ -20,16 +20,19 @@ fn has(args: Args<'_>, from: usize, option: &str) -> bool {
 
 /// Returns true if a home has decided the string under the first key.
 pub(super) fn is_claim(store: &Store, database: Database, args: Args<'_>) -> bool {
-    args.first().is_some_and(|key| store.is_claim(&database.name_of(key)))
+    args.first()
+        .is_some_and(|key| store.is_claim(&database.name_of(key)))
 }
 
 /// Returns true unless the script says that it only reads.
 pub(super) fn can_write(store: &Store, _: Database, args: Args<'_>) -> bool {
-    args.first().is_none_or(|script| !store.script_flags(ScriptSource::Text, script).is_reader())
+    args.first()
+        .is_none_or(|script| !store.script_flags(ScriptSource::Text, script).is_reader())
 }
 
 pub(super) fn can_function_write(store: &Store, _: Database, args: Args<'_>) -> bool {
-    args.first().is_none_or(|name| !store.script_flags(ScriptSource::Function, name).is_reader())
+    args.first()
+        .is_none_or(|name| !store.script_flags(ScriptSource::Function, name).is_reader())
 }
 
 /// Returns true for `SET` with `GET`.
@@ -62,13 +65,21 @@ pub(super) fn bitfield_access(args: Args<'_>) -> Option<Access> {
 
 /// Returns true for the forms of `QUIPU.STOCK` and `QUIPU.WINDOW` that change nothing.
 pub(super) fn only_asks(args: Args<'_>) -> bool {
-    args.first().is_some_and(|action| ["show", "count", "help"].iter().any(|name| is(action, name)))
+    args.first().is_some_and(|action| {
+        ["show", "count", "help"]
+            .iter()
+            .any(|name| is(action, name))
+    })
 }
 
 /// Returns the command that pushes at the end from which `LMPOP` takes.
 pub(super) fn push_at_end(args: Args<'_>) -> &'static str {
     let end = args.iter().rfind(|arg| is(arg, "left") || is(arg, "right"));
-    if end.is_some_and(|end| is(end, "left")) { "LPUSH" } else { "RPUSH" }
+    if end.is_some_and(|end| is(end, "left")) {
+        "LPUSH"
+    } else {
+        "RPUSH"
+    }
 }
 
 /// Returns the command that pops at the end from which `LMOVE` takes.
@@ -124,7 +135,14 @@ pub(super) fn zmpop_event(args: Args<'_>, _: usize) -> Option<Event> {
 }
 
 pub(super) fn zadd_event(args: Args<'_>, _: usize) -> Option<Event> {
-    let is_option =
-        |arg: &&&[u8]| ["nx", "xx", "gt", "lt", "ch", "incr"].iter().any(|option| is(arg, option));
-    args.iter().skip(1).take_while(is_option).any(|arg| is(arg, "incr")).then_some(('z', "zincr"))
+    let is_option = |arg: &&&[u8]| {
+        ["nx", "xx", "gt", "lt", "ch", "incr"]
+            .iter()
+            .any(|option| is(arg, option))
+    };
+    args.iter()
+        .skip(1)
+        .take_while(is_option)
+        .any(|arg| is(arg, "incr"))
+        .then_some(('z', "zincr"))
 }

@@ -84,7 +84,10 @@ impl CommandGroup {
 
     /// Returns a group whose commands are in these ACL categories.
     pub const fn new(name: &'static str, categories: &[&str]) -> Self {
-        Self { name, categories: category::named(categories) }
+        Self {
+            name,
+            categories: category::named(categories),
+        }
     }
 }
 
@@ -182,7 +185,11 @@ impl CommandSpec {
 
     /// Sets the [usage](Self::usage) and the summary.
     pub const fn doc(self, usage: &'static str, summary: &'static str) -> Self {
-        Self { usage, summary, ..self }
+        Self {
+            usage,
+            summary,
+            ..self
+        }
     }
 
     /// Adds the key at a position.
@@ -193,7 +200,11 @@ impl CommandSpec {
     /// Adds the keys of a [`KeyRange`]. They directly follow earlier ones.
     pub const fn keys(mut self, first: u8, last: i8, step: u8, access: Access) -> Self {
         let earlier = self.key_range.first;
-        self.key_range = KeyRange { first: if earlier == 0 { first } else { earlier }, last, step };
+        self.key_range = KeyRange {
+            first: if earlier == 0 { first } else { earlier },
+            last,
+            step,
+        };
         self.search(KeySearch::Range(KeyRange { first, last, step }), access)
     }
 
@@ -204,33 +215,56 @@ impl CommandSpec {
             free += 1;
         }
         self.key_specs[free] = Some(KeySpec { search, access });
-        self.flags |= if matches!(search, KeySearch::Range(_)) { 0 } else { flag::MOVABLE_KEYS };
+        self.flags |= if matches!(search, KeySearch::Range(_)) {
+            0
+        } else {
+            flag::MOVABLE_KEYS
+        };
         self
     }
 
     /// Sets the parser for the keys after keywords. They have the last key spec's access.
     pub const fn parsed_keys(self, parse: fn(Args<'_>) -> Range<usize>) -> Self {
-        Self { parse_keys: Some(parse), ..self }
+        Self {
+            parse_keys: Some(parse),
+            ..self
+        }
     }
 
     /// Adds the first argument as a key with an access that the options of a call can narrow.
-    pub const fn variable_key(self, access: Access, narrow: fn(Args<'_>) -> Option<Access>) -> Self {
-        Self { narrow_access: Some(narrow), ..self.key(1, access | key_spec::VARIABLE) }
+    pub const fn variable_key(
+        self,
+        access: Access,
+        narrow: fn(Args<'_>) -> Option<Access>,
+    ) -> Self {
+        Self {
+            narrow_access: Some(narrow),
+            ..self.key(1, access | key_spec::VARIABLE)
+        }
     }
 
     /// Says which arguments are channels.
     pub const fn channels(self, channels: ChannelArgs) -> Self {
-        Self { channels: Some(channels), ..self }
+        Self {
+            channels: Some(channels),
+            ..self
+        }
     }
 
     /// Adds ACL categories to those of the group and the flags.
     pub const fn also_in(self, categories: &[&str]) -> Self {
-        Self { categories: category::named(categories), ..self }
+        Self {
+            categories: category::named(categories),
+            ..self
+        }
     }
 
     /// Sets all ACL categories, whatever the group and the flags imply.
     pub const fn only_in(self, categories: &[&str]) -> Self {
-        Self { flags: self.flags | flag::OWN_CATEGORIES, ..self.also_in(categories) }
+        Self {
+            flags: self.flags | flag::OWN_CATEGORIES,
+            ..self.also_in(categories)
+        }
     }
 
     /// Marks a command run at the home: it hands something out, picks a winner, or decides in steps.
@@ -240,42 +274,67 @@ impl CommandSpec {
 
     /// Marks a command of which some calls run at the home.
     pub const fn home_if(self, test: fn(&Store, Database, Args<'_>) -> bool) -> Self {
-        Self { home: Some(test), ..self }
+        Self {
+            home: Some(test),
+            ..self
+        }
     }
 
     /// Sets the minimum number of arguments of a call that runs at the home. Shorter calls skip the test.
     pub const fn home_from(self, arguments: u8) -> Self {
-        Self { home_from: arguments, ..self }
+        Self {
+            home_from: arguments,
+            ..self
+        }
     }
 
     /// Marks a writing command of which some calls only read.
     pub const fn reads_if(self, test: Test) -> Self {
-        Self { only_reads: Some(test), ..self }
+        Self {
+            only_reads: Some(test),
+            ..self
+        }
     }
 
     /// Marks a command whose reply can be the only copy of a value, so that a home must not drop it.
     pub const fn hands_out_if(self, test: Test) -> Self {
-        Self { hands_out: Some(test), ..self }
+        Self {
+            hands_out: Some(test),
+            ..self
+        }
     }
 
     /// Marks a command that takes elements at the home. `undo` names the command that puts them back.
     pub const fn pops(self, undo: fn(Args<'_>) -> &'static str) -> Self {
-        Self { undo: Some(undo), ..self.home().hands_out_if(|_| true) }
+        Self {
+            undo: Some(undo),
+            ..self.home().hands_out_if(|_| true)
+        }
     }
 
     /// Marks a command that moves data out of its first key. `removal` names one that only removes it.
     pub const fn moves(self, removal: fn(Args<'_>) -> &'static str) -> Self {
-        Self { source_removal: Some(removal), ..self }
+        Self {
+            source_removal: Some(removal),
+            ..self
+        }
     }
 
     /// Marks a command that can wait.
     pub const fn blocks(self, blocking: Blocking) -> Self {
-        Self { blocking: Some(blocking), flags: self.flags | flag::BLOCKING, ..self }
+        Self {
+            blocking: Some(blocking),
+            flags: self.flags | flag::BLOCKING,
+            ..self
+        }
     }
 
     /// Marks a command that runs a script.
     pub const fn runs(self, source: ScriptSource) -> Self {
-        Self { script: Some(source), ..self }
+        Self {
+            script: Some(source),
+            ..self
+        }
     }
 
     /// Sets the shards in which the command runs.
@@ -285,26 +344,44 @@ impl CommandSpec {
 
     /// Sets the keyspace event of a change. Commands that only remove keys or change expiries need none.
     pub const fn event(self, class: char, name: &'static str) -> Self {
-        Self { event: Some((class, name)), ..self }
+        Self {
+            event: Some((class, name)),
+            ..self
+        }
     }
 
     /// Sets a function that can choose another event, from the arguments and the number of the key.
     pub const fn or_event(self, choose: fn(Args<'_>, usize) -> Option<Event>) -> Self {
-        Self { other_event: Some(choose), ..self }
+        Self {
+            other_event: Some(choose),
+            ..self
+        }
     }
 
     /// Hides the arguments after a keyword at this position from `MONITOR` and the slow log.
     pub const fn secrets_after(self, at: usize, keyword: &'static str) -> Self {
-        Self { secrets: Some((at, keyword)), ..self }
+        Self {
+            secrets: Some((at, keyword)),
+            ..self
+        }
     }
 
     /// Completes an entry with what follows from its place in a table.
     pub(super) const fn placed(mut self, id: usize, group: CommandGroup) -> Self {
         if !self.has(flag::OWN_CATEGORIES) {
             self.categories |= category::implied_by(self.flags);
-            self.categories |= if self.has(flag::CONTAINER) { 0 } else { group.categories };
+            self.categories |= if self.has(flag::CONTAINER) {
+                0
+            } else {
+                group.categories
+            };
         }
-        Self { id, group, categories: category::with_speed(self.categories), ..self }
+        Self {
+            id,
+            group,
+            categories: category::with_speed(self.categories),
+            ..self
+        }
     }
 }
 
@@ -353,21 +430,30 @@ impl CommandSpec {
     #[inline]
     pub const fn takes(&self, length: usize) -> bool {
         let least = self.arity.unsigned_abs() as usize;
-        if self.arity < 0 { length >= least } else { length == least }
+        if self.arity < 0 {
+            length >= least
+        } else {
+            length == least
+        }
     }
 
     /// Checks a call's subcommand, if it needs one, and its number of arguments. Fails with the error reply.
     #[inline]
     pub fn check(&self, args: &[&[u8]]) -> Result<(), String> {
         let is_unknown = self.has(flag::CONTAINER) && !args.is_empty();
-        if !is_unknown && self.takes(args.len() + 1) { Ok(()) } else { Err(self.misuse(args)) }
+        if !is_unknown && self.takes(args.len() + 1) {
+            Ok(())
+        } else {
+            Err(self.misuse(args))
+        }
     }
 
     /// Returns the error for wrong arguments. Quipu's commands show the usage, which Redis's manual lacks.
     #[cold]
     pub fn misuse(&self, args: &[&[u8]]) -> String {
         if let Some(name) = args.first().filter(|_| self.has(flag::CONTAINER)) {
-            return ErrorReply::unknown_subcommand(&self.name.to_ascii_uppercase(), name).to_string();
+            return ErrorReply::unknown_subcommand(&self.name.to_ascii_uppercase(), name)
+                .to_string();
         }
         if self.group != CommandGroup::QUIPU || self.usage.is_empty() {
             return ErrorReply::wrong_number(self.name).to_string();
@@ -376,7 +462,10 @@ impl CommandSpec {
             Some((others, last)) => format!("{} or {last}", others.replace(" | ", ", ")),
             None => self.usage.to_owned(),
         };
-        format!("ERR {} is called with {forms}", self.name.to_ascii_uppercase())
+        format!(
+            "ERR {} is called with {forms}",
+            self.name.to_ascii_uppercase()
+        )
     }
 
     /// Writes the reply to a failed call. A command with several forms lists them for `HELP`.
@@ -385,7 +474,10 @@ impl CommandSpec {
         match (self.name.split_once('|'), args) {
             _ if *error != ErrorReply::MISUSE => out.error(&error.to_string()),
             (Some((container, _)), [name, ..]) => {
-                out.error(&ErrorReply::wrong_subcommand(&container.to_ascii_uppercase(), name).to_string());
+                out.error(
+                    &ErrorReply::wrong_subcommand(&container.to_ascii_uppercase(), name)
+                        .to_string(),
+                );
             }
             (_, [only]) if is(only, "help") && self.usage.contains(" | ") => {
                 self.write_forms(self.usage.split(" | "), out);
@@ -395,10 +487,21 @@ impl CommandSpec {
     }
 
     /// Replies to `HELP` with the subcommands or forms of the command.
-    pub(super) fn write_forms<'a>(&self, forms: impl Iterator<Item = &'a str>, out: &mut dyn Output) {
+    pub(super) fn write_forms<'a>(
+        &self,
+        forms: impl Iterator<Item = &'a str>,
+        out: &mut dyn Output,
+    ) {
         let has_usage = self.has(flag::CONTAINER) && !self.usage.is_empty();
-        let usage = if has_usage { self.usage } else { "<subcommand> [<arg> ...]" };
-        let title = format!("{} {usage}. Subcommands are:", self.name.to_ascii_uppercase());
+        let usage = if has_usage {
+            self.usage
+        } else {
+            "<subcommand> [<arg> ...]"
+        };
+        let title = format!(
+            "{} {usage}. Subcommands are:",
+            self.name.to_ascii_uppercase()
+        );
         out.lines(&[vec![&*title], forms.collect()].concat());
     }
 
@@ -421,13 +524,25 @@ impl CommandSpec {
     /// Returns the indexes of the keys in `args`, each with the access to it.
     pub fn accesses(&self, args: &[&[u8]]) -> impl Iterator<Item = (usize, Access)> + use<> {
         let narrowed = self.narrow_access.and_then(|narrow| narrow(args));
-        let find =
-            |keys: KeySpec| (keys.search.find(args), narrowed.unwrap_or(keys.access) & !key_spec::VARIABLE);
-        let parsed =
-            self.parse_keys.and_then(|parse| Some((parse(args).step_by(1), self.key_specs().last()?.access)));
+        let find = |keys: KeySpec| {
+            (
+                keys.search.find(args),
+                narrowed.unwrap_or(keys.access) & !key_spec::VARIABLE,
+            )
+        };
+        let parsed = self
+            .parse_keys
+            .and_then(|parse| Some((parse(args).step_by(1), self.key_specs().last()?.access)));
         // A third specification is always one for the parser.
-        let found = [self.key_specs[0].map(find), self.key_specs[1].map(find), parsed];
-        found.into_iter().flatten().flat_map(|(indexes, access)| indexes.map(move |at| (at, access)))
+        let found = [
+            self.key_specs[0].map(find),
+            self.key_specs[1].map(find),
+            parsed,
+        ];
+        found
+            .into_iter()
+            .flatten()
+            .flat_map(|(indexes, access)| indexes.map(move |at| (at, access)))
     }
 
     /// Returns the indexes of the keys in `args`.
@@ -438,7 +553,9 @@ impl CommandSpec {
     /// Returns the key in `args`, if the command always has exactly one and that comes first.
     #[inline]
     pub fn only_key<'a>(&self, args: &[&'a [u8]]) -> Option<&'a [u8]> {
-        args.first().copied().filter(|_| self.key_range == KeyRange::FIRST && !self.has(flag::MOVABLE_KEYS))
+        args.first()
+            .copied()
+            .filter(|_| self.key_range == KeyRange::FIRST && !self.has(flag::MOVABLE_KEYS))
     }
 
     /// Returns the keys of a call.
@@ -454,12 +571,17 @@ impl CommandSpec {
 
     #[cold]
     fn names_reserved_key(&self, call: &[&[u8]]) -> bool {
-        self.keys_of(call).iter().any(|key| key.starts_with(RESERVED))
+        self.keys_of(call)
+            .iter()
+            .any(|key| key.starts_with(RESERVED))
     }
 
     /// Returns true if the result goes to the last key, which follows the sources.
     pub fn ends_with_destination(&self) -> bool {
-        self.key_specs().skip(1).last().is_some_and(|keys| keys.access & key_spec::CHANGES != 0)
+        self.key_specs()
+            .skip(1)
+            .last()
+            .is_some_and(|keys| keys.access & key_spec::CHANGES != 0)
     }
 
     /// Returns true if a call moves an element between lists. Redis reports the destination first.
@@ -469,7 +591,8 @@ impl CommandSpec {
 
     /// Returns true if options can read keys that the call does not name.
     pub fn reads_by_pattern(&self) -> bool {
-        self.key_specs().any(|keys| keys.search == KeySearch::Unknown && keys.access == key_spec::READS)
+        self.key_specs()
+            .any(|keys| keys.search == KeySearch::Unknown && keys.access == key_spec::READS)
     }
 
     /// Returns true if some calls run at the home of their keys.
@@ -493,7 +616,8 @@ impl CommandSpec {
     /// Cursors and the shares of stocks belong to one site.
     pub fn is_portable(&self) -> bool {
         let has_keys = self.key_specs[0].is_some() && self.is_store();
-        has_keys && self.group != CommandGroup::QUIPU && !self.name.ends_with("scan") || self.publishes()
+        has_keys && self.group != CommandGroup::QUIPU && !self.name.ends_with("scan")
+            || self.publishes()
     }
 
     /// Returns true for a call that changes nothing, although others of the same command do.
@@ -513,7 +637,9 @@ impl CommandSpec {
 
     /// Returns the command with this call's effect on its source, for a destination in another shard.
     pub fn source_removal(&self, args: &[&[u8]]) -> Option<&'static str> {
-        self.source_removal.filter(|_| self.takes(args.len() + 1)).map(|removal| removal(args))
+        self.source_removal
+            .filter(|_| self.takes(args.len() + 1))
+            .map(|removal| removal(args))
     }
 
     /// Returns true if this call decides whether the rest of its transaction runs.
@@ -529,7 +655,9 @@ impl CommandSpec {
 
     /// Returns the position in a call from which the arguments may be passwords.
     pub fn secrets_from(&self, call: &[&[u8]]) -> usize {
-        let secrets = self.secrets.filter(|(at, keyword)| call.get(*at).is_some_and(|arg| is(arg, keyword)));
+        let secrets = self
+            .secrets
+            .filter(|(at, keyword)| call.get(*at).is_some_and(|arg| is(arg, keyword)));
         secrets.map_or(call.len(), |(at, _)| at + 1)
     }
 }

@@ -4,13 +4,14 @@
 
 use super::call::Handler::{self, InDatabase, Nothing, OnKeys};
 use super::flag::{
-    BEGINS_BATCH, BY_POSITION, CONFIGURES, CONSTANT, DENY_OOM, FAST, Flags, MAY_REPLICATE, MOVES_HOME,
-    NO_MANDATORY_KEYS, NO_SCRIPT, NO_TOUCH, READ, REMOVES, SELECTS, SKIP_MONITOR, STALE, TOUCH, WRITE,
+    BEGINS_BATCH, BY_POSITION, CONFIGURES, CONSTANT, DENY_OOM, FAST, Flags, MAY_REPLICATE,
+    MOVES_HOME, NO_MANDATORY_KEYS, NO_SCRIPT, NO_TOUCH, READ, REMOVES, SELECTS, SKIP_MONITOR,
+    STALE, TOUCH, WRITE,
 };
 use super::key_spec::KeySearch::{Counted, Keyword, Streams, Unknown};
 use super::key_spec::{
-    CREATES, DELETES, INSERTS, INSPECTS, MODIFIES, NOT_KEY, READS, REPLACES, REWRITES, TAKES, UNLINKS,
-    UPDATES,
+    CREATES, DELETES, INSERTS, INSPECTS, MODIFIES, NOT_KEY, READS, REPLACES, REWRITES, TAKES,
+    UNLINKS, UPDATES,
 };
 use super::lookup::{CommandTable, Section, count_commands, write_help};
 use super::options::{self, is_claim};
@@ -66,7 +67,11 @@ impl Spec {
 }
 
 fn help(container: &str, out: &mut dyn Output) -> Result {
-    write_help(Spec::find(&[container]).ok_or(ErrorReply::MISUSE)?, COMMANDS.iter(), out);
+    write_help(
+        Spec::find(&[container]).ok_or(ErrorReply::MISUSE)?,
+        COMMANDS.iter(),
+        out,
+    );
     Ok(())
 }
 

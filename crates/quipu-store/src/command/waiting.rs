@@ -26,7 +26,9 @@ impl CommandSpec {
 
     /// Returns the indexes of the keys from which a call reads or takes.
     pub fn sources(&self, args: &[&[u8]]) -> impl Iterator<Item = usize> + use<> {
-        self.accesses(args).filter(|(_, access)| access & EXPOSES != 0).map(|(at, _)| at)
+        self.accesses(args)
+            .filter(|(_, access)| access & EXPOSES != 0)
+            .map(|(at, _)| at)
     }
 
     /// Returns the time for which a call waits, in milliseconds. 0 means no limit.
@@ -38,7 +40,9 @@ impl CommandSpec {
             Some(millis) => milliseconds(millis),
             None if self.blocking == Some(Blocking::Stock) => Ok(stock::TIMEOUT),
             // The timeout precedes a counted list of keys, and follows any other.
-            None if self.has(flag::MOVABLE_KEYS) => seconds(args.first().copied().unwrap_or_default()),
+            None if self.has(flag::MOVABLE_KEYS) => {
+                seconds(args.first().copied().unwrap_or_default())
+            }
             None => seconds(args.last().copied().unwrap_or_default()),
         };
         time.map_err(|error| error.to_string())
@@ -47,14 +51,17 @@ impl CommandSpec {
     /// Returns the number of units that a call takes from a stock, if it takes some.
     pub fn units(&self, args: &[&[u8]]) -> Option<i64> {
         match (self.blocking, args) {
-            (Some(Blocking::Stock), [action, _, count, ..]) if is(action, "take") => stock::units(count).ok(),
+            (Some(Blocking::Stock), [action, _, count, ..]) if is(action, "take") => {
+                stock::units(count).ok()
+            }
             _ => None,
         }
     }
 
     /// Returns true for a call that reads streams with `BLOCK`.
     fn has_block_option(&self, args: Args<'_>) -> bool {
-        self.reading(args).is_some_and(|reading| reading.block.is_some())
+        self.reading(args)
+            .is_some_and(|reading| reading.block.is_some())
     }
 
     pub(crate) fn reading<'a>(&self, args: Args<'a>) -> Option<ReadOptions<'a>> {

@@ -51,7 +51,12 @@ fn keys(
     reply(out, all_keys(draft, source, database, args[0]))
 }
 
-fn all_keys<'a>(draft: &'a Store, source: &'a Store, database: Database, pattern: &[u8]) -> Vec<&'a [u8]> {
+fn all_keys<'a>(
+    draft: &'a Store,
+    source: &'a Store,
+    database: Database,
+    pattern: &[u8],
+) -> Vec<&'a [u8]> {
     let mut keys = matching_keys(source, database, pattern);
     keys.retain(|key| !holds(source, &database.name_of(key)));
     keys.extend(matching_keys(draft, database, pattern));
@@ -72,8 +77,15 @@ fn scan(
     let (next, mut keys) = scan_keys_in(source, &store_of, database, args)?;
     if args[0].iter().all(|digit| matches!(digit, b'0' | b'+')) {
         let everything = i64::MAX.to_string();
-        let (_, held) = scan_keys(draft, database, &[args, &[b"count", everything.as_bytes()]].concat())?;
-        keys.extend(held.into_iter().filter(|key| source.keys.content(&database.name_of(key)).is_none()));
+        let (_, held) = scan_keys(
+            draft,
+            database,
+            &[args, &[b"count", everything.as_bytes()]].concat(),
+        )?;
+        keys.extend(
+            held.into_iter()
+                .filter(|key| source.keys.content(&database.name_of(key)).is_none()),
+        );
     }
     reply(out, (next.to_string(), keys))
 }
@@ -107,15 +119,25 @@ fn randomkey(
             Some(rank) => (source, others.nth(rank)?),
         };
         let (name, _) = store.keys.at(cell)?;
-        database.key_of(name).filter(|_| store.has(name) && holds(source, name) == (rank < held.len()))
+        database
+            .key_of(name)
+            .filter(|_| store.has(name) && holds(source, name) == (rank < held.len()))
     };
     let key = (0..TRIES).find_map(sample);
-    reply(out, key.or_else(|| rng.choice(all_keys(draft, source, database, b"*"))))
+    reply(
+        out,
+        key.or_else(|| rng.choice(all_keys(draft, source, database, b"*"))),
+    )
 }
 
 /// Removes the keys of a flush that the draft does not hold, with a copy of only one at a time. Returns
 /// false, because the ordinary command removes the rest and replies.
-fn clear_unheld(draft: &mut Store, source: &mut Store, database: Option<Database>, mode: Args<'_>) -> bool {
+fn clear_unheld(
+    draft: &mut Store,
+    source: &mut Store,
+    database: Option<Database>,
+    mode: Args<'_>,
+) -> bool {
     if check_flush(mode).is_ok() {
         for name in flushed_keys(source, database.map(Database::place)) {
             if !holds(source, &name) {

@@ -28,8 +28,8 @@ use crate::protocol::{Args, Output, is};
 use crate::script::{Caller, Script};
 use crate::store::Store;
 pub use crate::store::draft::{
-    copied_bytes, end, enter, has_news, leave, load, measure_copies, memory, new, open_frames, prolong_locks,
-    release, trim,
+    copied_bytes, end, enter, has_news, leave, load, measure_copies, memory, new, open_frames,
+    prolong_locks, release, trim,
 };
 use crate::store::draft::{holds, load_swapped};
 use crate::types::{Fields, Kind, Stream};
@@ -47,16 +47,31 @@ pub fn run(
         return execute::run(draft, database, command, args, out);
     }
     if command.is_script() {
-        return run_script(&mut DraftCaller { draft, source, database }, command, args, out);
+        return run_script(
+            &mut DraftCaller {
+                draft,
+                source,
+                database,
+            },
+            command,
+            args,
+            out,
+        );
     }
-    let names: SmallVec<[_; 2]> = command.keys_in(args).map(|at| database.name_of(args[at])).collect();
+    let names: SmallVec<[_; 2]> = command
+        .keys_in(args)
+        .map(|at| database.name_of(args[at]))
+        .collect();
     if names.is_empty() {
         if !keyless::run(draft, source, database, command, args, out) {
             execute::run(draft, database, command, args, out);
         }
         return load_swapped(draft, source);
     }
-    if names.iter().all(|name| source_can_reply(draft, source, command, name)) {
+    if names
+        .iter()
+        .all(|name| source_can_reply(draft, source, command, name))
+    {
         return execute::run(source, database, command, args, out);
     }
     names.iter().for_each(|name| load(draft, source, name));
@@ -73,10 +88,14 @@ fn source_can_reply(draft: &Store, source: &Store, command: &CommandSpec, name: 
     if command.writes || command.blocking.is_some() || command.reads_by_pattern() {
         return false;
     }
-    if matches!(command.name, "object|idletime" | "object|freq") && draft.has(name) && source.has(name) {
+    if matches!(command.name, "object|idletime" | "object|freq")
+        && draft.has(name)
+        && source.has(name)
+    {
         return true;
     }
-    !holds(source, name) && (draft.now() == source.now() || source.keys.content(name).is_none_or(is_timeless))
+    !holds(source, name)
+        && (draft.now() == source.now() || source.keys.content(name).is_none_or(is_timeless))
 }
 
 /// Returns true if no reply about some content depends on the clock.
@@ -84,8 +103,12 @@ fn is_timeless(content: Content<'_>) -> bool {
     content.expiry() == NEVER
         && !content.part().is_some_and(Fields::has_expiries)
         && match content.kind() {
-            Some(Kind::Stream) => content.part().is_some_and(|stream: &Stream| stream.count_consumers() == 0),
-            Some(Kind::String | Kind::Hash | Kind::Set | Kind::SortedSet | Kind::List | Kind::Hll) => true,
+            Some(Kind::Stream) => content
+                .part()
+                .is_some_and(|stream: &Stream| stream.count_consumers() == 0),
+            Some(
+                Kind::String | Kind::Hash | Kind::Set | Kind::SortedSet | Kind::List | Kind::Hll,
+            ) => true,
             _ => false,
         }
 }
@@ -100,8 +123,11 @@ fn load_undeclared(
 ) {
     if command.reads_by_pattern() {
         let (patterns, elements) = sort::lookups(draft, database, args);
-        let of_pattern =
-            |pattern| elements.iter().filter_map(move |element| sort::named_by(pattern, element));
+        let of_pattern = |pattern| {
+            elements
+                .iter()
+                .filter_map(move |element| sort::named_by(pattern, element))
+        };
         for (key, _) in patterns.into_iter().flat_map(of_pattern) {
             // The command only reads these keys, so a missing one need not be held.
             let name = database.name_of(&key);
@@ -112,9 +138,13 @@ fn load_undeclared(
     }
     let (key, number) = match (command.name, args) {
         ("move", [key, number]) => (key, Some(number)),
-        ("copy", [_, key, options @ ..]) => {
-            (key, options.windows(2).rfind(|pair| is(pair[0], "db")).map(|pair| &pair[1]))
-        }
+        ("copy", [_, key, options @ ..]) => (
+            key,
+            options
+                .windows(2)
+                .rfind(|pair| is(pair[0], "db"))
+                .map(|pair| &pair[1]),
+        ),
         _ => return,
     };
     if let Some(Ok(name)) = number.map(|number| databases::name_in(draft, number, key)) {
@@ -122,7 +152,12 @@ fn load_undeclared(
     }
 }
 
-fn run_script(caller: &mut DraftCaller<'_>, command: &CommandSpec, args: Args<'_>, out: &mut dyn Output) {
+fn run_script(
+    caller: &mut DraftCaller<'_>,
+    command: &CommandSpec,
+    args: Args<'_>,
+    out: &mut dyn Output,
+) {
     match Script::begin(caller.draft, command, args) {
         Ok(mut script) => while !script.run(caller, out) {},
         Err(error) => out.error(&error),
@@ -142,6 +177,13 @@ impl Caller for DraftCaller<'_> {
     }
 
     fn call(&mut self, command: &'static CommandSpec, args: &[&[u8]], out: &mut dyn Output) {
-        run(self.draft, self.source, self.database, command, &args[1..], out);
+        run(
+            self.draft,
+            self.source,
+            self.database,
+            command,
+            &args[1..],
+            out,
+        );
     }
 }

@@ -11,8 +11,8 @@ use cluster::{Cluster, START, run};
 
 use crate::testing::{bulk, frames_of, ok, restored, say};
 use crate::{
-    Caller, CommandSpec, Database, EventFilter, EvictionOrder, Gauges, Output, Policy, Replies, Reply,
-    Script, Store, draft, keys_of, results_of,
+    Caller, CommandSpec, Database, EventFilter, EvictionOrder, Gauges, Output, Policy, Replies,
+    Reply, Script, Store, draft, keys_of, results_of,
 };
 
 fn texts(reply: Reply) -> Vec<String> {
@@ -24,7 +24,9 @@ fn texts(reply: Reply) -> Vec<String> {
 }
 
 fn integer(reply: &Reply) -> i64 {
-    let Reply::Integer(number) = reply else { panic!("{reply:?} is no integer") };
+    let Reply::Integer(number) = reply else {
+        panic!("{reply:?} is no integer")
+    };
     *number
 }
 
@@ -40,20 +42,37 @@ fn cluster_with(lines: &str) -> Cluster {
 fn a_large_copy_and_its_source_do_not_see_each_others_changes() {
     for (fill, decision, plain, count) in [
         ("RPUSH k #", "LPOP k 700", "RPUSH k new", "LLEN k"),
-        ("SADD k a-member-with-a-long-name-#", "SPOP k 700", "SADD k new", "SCARD k"),
+        (
+            "SADD k a-member-with-a-long-name-#",
+            "SPOP k 700",
+            "SADD k new",
+            "SCARD k",
+        ),
         ("ZADD k # #", "ZPOPMIN k 700", "ZADD k 9999 new", "ZCARD k"),
-        ("XADD k * f #", "XTRIM k MAXLEN 4300", "XADD k * f new", "XLEN k"),
+        (
+            "XADD k * f #",
+            "XTRIM k MAXLEN 4300",
+            "XADD k * f new",
+            "XLEN k",
+        ),
     ] {
         let mut cluster = Cluster::new();
         for number in 0..5000 {
-            say(&mut cluster.sites[0], &fill.replace('#', &number.to_string()));
+            say(
+                &mut cluster.sites[0],
+                &fill.replace('#', &number.to_string()),
+            );
         }
         cluster.task(decision);
         assert_eq!(cluster.plain(0, count), Reply::Integer(5000), "{decision}");
         cluster.plain(0, plain);
         assert_eq!(cluster.task(count), Reply::Integer(4301), "{decision}");
         draft::release(&mut cluster.draft, &mut cluster.sites[0]);
-        assert_eq!((cluster.copies(), cluster.task(count)), (0, Reply::Integer(4301)), "{decision}");
+        assert_eq!(
+            (cluster.copies(), cluster.task(count)),
+            (0, Reply::Integer(4301)),
+            "{decision}"
+        );
         cluster.commit_all();
         assert_eq!(cluster.plain(0, count), Reply::Integer(4301), "{decision}");
     }
@@ -82,22 +101,35 @@ fn a_renewal_that_outlives_a_deletion_is_a_race() {
         assert_eq!(cluster.task(decision), ok());
         cluster.commit_all();
 
-        assert_eq!(cluster.sites[2].races.found.total(crate::RaceKind::Revive), races, "{decision}");
+        assert_eq!(
+            cluster.sites[2].races.found.total(crate::RaceKind::Revive),
+            races,
+            "{decision}"
+        );
     }
 }
 
 #[test]
 fn the_keys_of_open_frames_are_pinned() {
     let mut cluster = cluster_with("RPUSH jobs a b");
-    assert_eq!([cluster.task("LPOP jobs"), cluster.task("INCR n")], [bulk("a"), Reply::Integer(1)]);
+    assert_eq!(
+        [cluster.task("LPOP jobs"), cluster.task("INCR n")],
+        [bulk("a"), Reply::Integer(1)]
+    );
     (0..3).for_each(|_| cluster.tick(11_000));
-    assert_eq!([cluster.task("LPOP jobs"), cluster.task("INCR n")], [bulk("b"), Reply::Integer(2)]);
+    assert_eq!(
+        [cluster.task("LPOP jobs"), cluster.task("INCR n")],
+        [bulk("b"), Reply::Integer(2)]
+    );
 }
 
 #[test]
 fn a_new_leader_inherits_the_open_frames() {
     let mut cluster = cluster_with("RPUSH jobs a b c");
-    assert_eq!([(); 3].map(|()| cluster.task("LPOP jobs")), ["a", "b", "c"].map(bulk));
+    assert_eq!(
+        [(); 3].map(|()| cluster.task("LPOP jobs")),
+        ["a", "b", "c"].map(bulk)
+    );
     cluster.elect(2, 2, 0);
     assert_eq!(cluster.task("LPOP jobs"), bulk("c"));
 }
@@ -110,7 +142,10 @@ fn frames_that_do_not_continue_the_chain_are_not_inherited() {
     cluster.task("INCR n");
     let (chain, open) = (cluster.chain(), cluster.open());
     let mut is_inherited = |frames| draft::new(&mut cluster.sites[1], chain, frames, 1).is_ok();
-    assert_eq!([&open[..1], &open[1..], &open].map(&mut is_inherited), [true, false, false]);
+    assert_eq!(
+        [&open[..1], &open[1..], &open].map(&mut is_inherited),
+        [true, false, false]
+    );
 }
 
 #[test]
@@ -131,13 +166,28 @@ fn reads_and_commands_for_all_keys_copy_nothing() {
     let mut cluster = cluster_with("SADD s a; SET k v; RPUSH l a");
     cluster.draft.set_lag(5);
     cluster.tick(100);
-    for line in ["SCARD s", "MGET k k", "KEYS *", "SCAN 0", "DBSIZE", "RANDOMKEY", "FLUSHDB NOW", "FLUSHALL"]
-    {
+    for line in [
+        "SCARD s",
+        "MGET k k",
+        "KEYS *",
+        "SCAN 0",
+        "DBSIZE",
+        "RANDOMKEY",
+        "FLUSHDB NOW",
+        "FLUSHALL",
+    ] {
         cluster.task(line);
         assert_eq!(cluster.copies(), 0, "{line}");
     }
     assert_eq!(cluster.task("DBSIZE"), Reply::Integer(0));
-    assert_eq!(cluster.open().iter().map(|frame| keys_of(&frame.bytes).1).collect::<Vec<_>>(), [false]);
+    assert_eq!(
+        cluster
+            .open()
+            .iter()
+            .map(|frame| keys_of(&frame.bytes).1)
+            .collect::<Vec<_>>(),
+        [false]
+    );
 }
 
 #[test]
@@ -165,7 +215,11 @@ fn blocked_clients_find_the_keys_of_a_swapped_database() {
         let mut cluster = cluster_with("RPUSH jobs a; MOVE jobs 1");
         cluster.task("BLPOP jobs 0");
         cluster.draft.watches.await_key(b"jobs");
-        _ = if is_plain { cluster.plain(0, "SWAPDB 0 1") } else { cluster.task("SWAPDB 0 1") };
+        _ = if is_plain {
+            cluster.plain(0, "SWAPDB 0 1")
+        } else {
+            cluster.task("SWAPDB 0 1")
+        };
         cluster.rest();
         assert!(cluster.decide(|draft, _| draft.has(&draft.database(0).unwrap().name_of(b"jobs"))));
     }
@@ -176,11 +230,18 @@ fn a_task_and_its_result_are_one_frame_whatever_the_size() {
     let mut cluster = Cluster::new();
     let asker = cluster.sites[1].id();
     cluster.decide(|draft, source| {
-        run(draft, source, 0, &format!("SET a {}", "x".repeat(17_000_000)));
+        run(
+            draft,
+            source,
+            0,
+            &format!("SET a {}", "x".repeat(17_000_000)),
+        );
         run(draft, source, 0, "SET b 1");
         draft.answer(asker, 1, 0, b"done");
     });
-    let [frame] = &cluster.open()[..] else { panic!("there is one frame") };
+    let [frame] = &cluster.open()[..] else {
+        panic!("there is one frame")
+    };
     assert_eq!(results_of(&frame.bytes).count(), 1);
     assert!(frame.bytes.len() > 17_000_000);
 }
@@ -193,7 +254,8 @@ fn a_draft_knows_the_results_of_other_homes_and_of_open_frames() {
     cluster.elect(2, 1, 0);
     cluster.sites[0].answer(asker, 2, 0, b"done");
     cluster.sync();
-    let known = cluster.decide(|draft, _| [1, 2, 3].map(|number| draft.answers.is_answered(asker, number)));
+    let known =
+        cluster.decide(|draft, _| [1, 2, 3].map(|number| draft.answers.is_answered(asker, number)));
     assert_eq!(known, [true, true, false]);
 }
 
@@ -219,7 +281,10 @@ fn a_draft_gets_the_value_of_a_patch_whose_base_it_has_replaced() {
     cluster.plain(0, "APPEND k y");
     let drafted = cluster.task("STRLEN k");
     cluster.commit(1);
-    assert_eq!([drafted, cluster.plain(0, "STRLEN k")], [Reply::Integer(2002), Reply::Integer(2002)]);
+    assert_eq!(
+        [drafted, cluster.plain(0, "STRLEN k")],
+        [Reply::Integer(2002), Reply::Integer(2002)]
+    );
 }
 
 #[test]
@@ -237,7 +302,10 @@ fn a_scan_returns_each_key_although_commits_come_between_its_pages() {
         }
         cluster.rest();
     }
-    assert_eq!((cursor, Vec::from_iter(found).join(" ")), ("0".into(), "a b c d new".into()));
+    assert_eq!(
+        (cursor, Vec::from_iter(found).join(" ")),
+        ("0".into(), "a b c d new".into())
+    );
 }
 
 #[test]
@@ -245,7 +313,9 @@ fn a_random_key_is_one_that_the_draft_sees() {
     let mut cluster = cluster_with("MSET a 1 b 1 c 1");
     cluster.task("RENAME a new");
     cluster.task("INCR b");
-    let found: BTreeSet<_> = (0..100).flat_map(|_| texts(cluster.task("RANDOMKEY"))).collect();
+    let found: BTreeSet<_> = (0..100)
+        .flat_map(|_| texts(cluster.task("RANDOMKEY")))
+        .collect();
     assert_eq!(Vec::from_iter(found), ["b", "c", "new"]);
     cluster.task("FLUSHDB");
     assert_eq!(cluster.task("RANDOMKEY"), Reply::Null);
@@ -253,8 +323,13 @@ fn a_random_key_is_one_that_the_draft_sees() {
 
 #[test]
 fn stocks_are_refused() {
-    let Reply::Error(error) = Cluster::new().task("QUIPU.STOCK ADD k 1") else { panic!("it has run") };
-    assert!(error.starts_with("ERR QUIPU.STOCK cannot run at an elected home"), "{error}");
+    let Reply::Error(error) = Cluster::new().task("QUIPU.STOCK ADD k 1") else {
+        panic!("it has run")
+    };
+    assert!(
+        error.starts_with("ERR QUIPU.STOCK cannot run at an elected home"),
+        "{error}"
+    );
 }
 
 #[test]
@@ -262,12 +337,19 @@ fn scripts_belong_to_the_site_and_functions_wait_for_the_commit() {
     let mut cluster = Cluster::new();
     let hash = Script::load(&mut cluster.sites[0], b"return 7").unwrap();
     let call = format!("EVALSHA {} 0", hash.escape_ascii());
-    assert_eq!([cluster.task(&call), cluster.plain(0, &call)], [Reply::Integer(7), Reply::Integer(7)]);
-    let library = b"#!lua name=lib\nredis.register_function('f', function() return 7 end)";
-    cluster
-        .decide(|draft, _| crate::run_function_command(draft, &[b"LOAD", library], &mut Replies::default()));
     assert_eq!(
-        (cluster.task("FCALL f 0"), cluster.sites[0].libraries().counts()),
+        [cluster.task(&call), cluster.plain(0, &call)],
+        [Reply::Integer(7), Reply::Integer(7)]
+    );
+    let library = b"#!lua name=lib\nredis.register_function('f', function() return 7 end)";
+    cluster.decide(|draft, _| {
+        crate::run_function_command(draft, &[b"LOAD", library], &mut Replies::default())
+    });
+    assert_eq!(
+        (
+            cluster.task("FCALL f 0"),
+            cluster.sites[0].libraries().counts()
+        ),
         (Reply::Integer(7), (0, 0))
     );
     cluster.commit_all();
@@ -279,12 +361,18 @@ fn the_variables_of_a_library_belong_to_the_site() {
     let mut cluster = Cluster::new();
     let library =
         b"#!lua name=lib\nlocal n = 0 redis.register_function('f', function() n = n + 1 return n end)";
-    cluster
-        .decide(|draft, _| crate::run_function_command(draft, &[b"LOAD", library], &mut Replies::default()));
+    cluster.decide(|draft, _| {
+        crate::run_function_command(draft, &[b"LOAD", library], &mut Replies::default())
+    });
     cluster.commit_all();
 
     let call = "FCALL f 0";
-    let counts = [cluster.task(call), cluster.plain(0, call), cluster.task(call), cluster.plain(1, call)];
+    let counts = [
+        cluster.task(call),
+        cluster.plain(0, call),
+        cluster.task(call),
+        cluster.plain(1, call),
+    ];
     assert_eq!(counts, [1, 2, 3, 1].map(Reply::Integer));
 }
 
@@ -308,7 +396,10 @@ impl Caller for Measured<'_> {
     }
 
     fn gauges(&self) -> Option<Gauges> {
-        Some(Gauges { clock: Duration::default, allocated: Some(allocated) })
+        Some(Gauges {
+            clock: Duration::default,
+            allocated: Some(allocated),
+        })
     }
 }
 
@@ -317,9 +408,13 @@ fn a_copy_does_not_count_against_the_memory_budget_of_a_script() {
     let mut replies = Replies::default();
     cluster_with("RPUSH jobs a b").decide(|draft, source| {
         draft::measure_copies(draft, Some(allocated));
-        let call: [&[u8]; 3] =
-            [b"EVAL", b"redis.call('LPOP', 'jobs') return redis.call('LPOP', 'jobs')", b"0"];
-        let mut script = Script::begin(draft, CommandSpec::find(&call).unwrap(), &call[1..]).unwrap();
+        let call: [&[u8]; 3] = [
+            b"EVAL",
+            b"redis.call('LPOP', 'jobs') return redis.call('LPOP', 'jobs')",
+            b"0",
+        ];
+        let mut script =
+            Script::begin(draft, CommandSpec::find(&call).unwrap(), &call[1..]).unwrap();
         script.run_at_once(&mut Measured(draft, source), &mut replies);
         assert_eq!(draft::copied_bytes(draft), 1 << 30);
     });
@@ -335,7 +430,10 @@ fn counters_lists_and_streams_continue_across_leaders() {
         cluster.task(&format!("RPUSH l {round}"));
         cluster.task(&format!("PFADD p {round}"));
         let id = texts(cluster.task("XADD x * f v"));
-        assert_eq!(texts(cluster.task("XREADGROUP GROUP g c STREAMS x >")), ["x", &id[0], "f", "v"]);
+        assert_eq!(
+            texts(cluster.task("XREADGROUP GROUP g c STREAMS x >")),
+            ["x", &id[0], "f", "v"]
+        );
         cluster.commit(usize::try_from(round).unwrap());
         cluster.elect((cluster.leader + 1) % 3, usize::MAX, 0);
     }
@@ -355,7 +453,10 @@ fn the_chain_drops_its_leftovers_although_another_site_led_when_they_arose() {
     cluster.sync();
     cluster.elect(2, 0, 0);
     cluster.rest();
-    assert_eq!(cluster.sites.each_ref().map(|site| site.keys.remembered()), [1; 3]);
+    assert_eq!(
+        cluster.sites.each_ref().map(|site| site.keys.remembered()),
+        [1; 3]
+    );
 }
 
 #[test]
@@ -375,24 +476,41 @@ fn a_rate_limiter_leaves_nothing_behind() {
         cluster.purge();
     }
     cluster.rest();
-    assert_eq!((cluster.copies(), cluster.sites.each_ref().map(|site| site.keys.remembered())), (0, [1; 3]));
+    assert_eq!(
+        (
+            cluster.copies(),
+            cluster.sites.each_ref().map(|site| site.keys.remembered())
+        ),
+        (0, [1; 3])
+    );
 }
 
 #[test]
 fn events_reach_the_leader_and_the_client_once_and_only_with_the_commit() {
     let mut cluster = cluster_with("RPUSH jobs a b c");
     for site in &mut cluster.sites {
-        site.events.set_filter(EventFilter { classes: "l".into(), has_remote_writes: false });
+        site.events.set_filter(EventFilter {
+            classes: "l".into(),
+            has_remote_writes: false,
+        });
         site.declare_event_filter();
     }
     cluster.sync();
-    let counts = |cluster: &mut Cluster| cluster.sites.each_mut().map(|site| site.events.take().len());
+    let counts = |cluster: &mut Cluster| {
+        cluster
+            .sites
+            .each_mut()
+            .map(|site| site.events.take().len())
+    };
     for (client, expected) in [("tokyo", [1, 1, 0]), ("paris", [1, 0, 0])] {
         cluster.draft.events.set_client(Some(client.into()));
         cluster.task("LPOP jobs");
         assert_eq!(counts(&mut cluster), [0; 3]);
         cluster.commit_all();
-        assert_eq!((counts(&mut cluster), cluster.draft.events.has_any()), (expected, false));
+        assert_eq!(
+            (counts(&mut cluster), cluster.draft.events.has_any()),
+            (expected, false)
+        );
     }
 }
 
@@ -408,11 +526,16 @@ fn fencing_tokens_grow_across_leaders_and_are_the_same_at_every_site() {
     }
     cluster.commit_all();
     assert!(
-        tokens.windows(2).all(|pair| (1..10).contains(&(integer(&pair[1]) - integer(&pair[0])))),
+        tokens
+            .windows(2)
+            .all(|pair| (1..10).contains(&(integer(&pair[1]) - integer(&pair[0])))),
         "{tokens:?}"
     );
     for (round, token) in tokens.iter().enumerate() {
-        assert_eq!(cluster.plain(round % 3, &format!("QUIPU.FENCE lock{round}")), *token);
+        assert_eq!(
+            cluster.plain(round % 3, &format!("QUIPU.FENCE lock{round}")),
+            *token
+        );
     }
 }
 
@@ -441,7 +564,10 @@ fn what_the_source_hides_is_alive_in_a_draft_whose_clock_trails() {
     let replies = ["PTTL lock", "HGET h f", "SET lock b NX"].map(|line| cluster.task(line));
     assert_eq!(replies, [Reply::Integer(500), bulk("v"), Reply::Null]);
     cluster.rest();
-    assert_eq!((cluster.copies(), cluster.task("DBSIZE")), (0, Reply::Integer(2)));
+    assert_eq!(
+        (cluster.copies(), cluster.task("DBSIZE")),
+        (0, Reply::Integer(2))
+    );
 }
 
 /// Returns true if a change of tokyo is settled at paris, once all sites have written after it.
@@ -449,7 +575,10 @@ fn is_settled_after(cluster: &mut Cluster, millis: u64) -> bool {
     cluster.plain(1, "SET k v");
     cluster.sync();
     let dot = crate::causal::Dot::new(
-        cluster.sites[0].history.find(cluster.sites[1].id()).unwrap(),
+        cluster.sites[0]
+            .history
+            .find(cluster.sites[1].id())
+            .unwrap(),
         cluster.sites[1].last_number(),
     );
     cluster.tick(millis);
@@ -463,12 +592,20 @@ fn is_settled_after(cluster: &mut Cluster, millis: u64) -> bool {
 fn changes_settle_once_the_chain_has_seen_them_or_has_ended_by_consent() {
     const DAY: u64 = 24 * 60 * 60 * 1000;
     let mut cluster = Cluster::new();
-    assert!(!is_settled_after(&mut cluster, 31 * DAY), "the chain is active, however old its last entry is");
-    for (line, site, is_soon) in
-        [("QUIPU.HOME * paris", None, true), ("QUIPU.HOME * tokyo FORCE", Some(1), false)]
-    {
+    assert!(
+        !is_settled_after(&mut cluster, 31 * DAY),
+        "the chain is active, however old its last entry is"
+    );
+    for (line, site, is_soon) in [
+        ("QUIPU.HOME * paris", None, true),
+        ("QUIPU.HOME * tokyo FORCE", Some(1), false),
+    ] {
         let mut cluster = Cluster::new();
-        let reply = if let Some(site) = site { cluster.plain(site, line) } else { cluster.task(line) };
+        let reply = if let Some(site) = site {
+            cluster.plain(site, line)
+        } else {
+            cluster.task(line)
+        };
         assert_eq!(reply, ok());
         cluster.commit_all();
         cluster.reload(0);
@@ -518,7 +655,10 @@ fn a_race_with_a_decision_is_reported_once() {
     cluster.task("SCARD s");
     cluster.commit_all();
     let races = |store: &Store| store.races.found.iter().count();
-    assert_eq!((cluster.sites.each_ref().map(races), races(&cluster.draft)), ([1, 0, 0], 0));
+    assert_eq!(
+        (cluster.sites.each_ref().map(races), races(&cluster.draft)),
+        ([1, 0, 0], 0)
+    );
 }
 
 #[test]
@@ -529,7 +669,10 @@ fn reads_in_a_draft_keep_a_key_from_eviction() {
     assert_eq!(cluster.task("SET a 2 NX"), Reply::Null);
     assert_eq!(cluster.task("OBJECT IDLETIME a"), Reply::Integer(5));
     cluster.task("MGET a b");
-    assert_eq!(["a", "b"].map(|key| integer(&cluster.plain(0, &format!("OBJECT IDLETIME {key}")))), [0, 0]);
+    assert_eq!(
+        ["a", "b"].map(|key| integer(&cluster.plain(0, &format!("OBJECT IDLETIME {key}")))),
+        [0, 0]
+    );
 }
 
 #[test]
@@ -545,5 +688,8 @@ fn a_draft_begins_anew_after_a_merge_and_after_frames_of_another_leader() {
     let mut rival = draft::new(&mut cluster.sites[2], chain, &[], 1).unwrap();
     run(&mut rival, &mut cluster.sites[2], 0, "MSET a 1 b 1");
     crate::testing::apply(&mut cluster.sites[0], &frames_of(&mut rival));
-    assert_eq!((cluster.task("GET n"), cluster.open()), (bulk("10"), Vec::new()));
+    assert_eq!(
+        (cluster.task("GET n"), cluster.open()),
+        (bulk("10"), Vec::new())
+    );
 }

@@ -42,9 +42,13 @@ impl IncrementWriter {
         let rest = &key[common..];
         write_two(&mut self.bytes, [common as u64, rest.len() as u64]);
         self.bytes.extend_from_slice(rest);
-        write_two(&mut self.bytes, [zigzag(total), zigzag(total.wrapping_sub(before))]);
+        write_two(
+            &mut self.bytes,
+            [zigzag(total), zigzag(total.wrapping_sub(before))],
+        );
         self.previous.truncate(common);
-        self.previous.extend_from_slice(&rest[..rest.len().min(COMMON - common)]);
+        self.previous
+            .extend_from_slice(&rest[..rest.len().min(COMMON - common)]);
         self.count += 1;
     }
 
@@ -103,13 +107,20 @@ impl Lookahead {
     pub(crate) fn iter(&self) -> impl Iterator<Item = Increment<'_>> + Clone {
         let begins = std::iter::once(0).chain(self.increments.iter().map(|(end, ..)| *end));
         let ranges = begins.zip(&self.increments);
-        ranges.map(|(begin, &(end, total, before))| Increment { key: &self.keys[begin..end], total, before })
+        ranges.map(|(begin, &(end, total, before))| Increment {
+            key: &self.keys[begin..end],
+            total,
+            before,
+        })
     }
 }
 
 impl<'a> IncrementReader<'a> {
     pub(crate) const fn new(bytes: &'a [u8]) -> Self {
-        Self { rest: bytes, key: Vec::new() }
+        Self {
+            rest: bytes,
+            key: Vec::new(),
+        }
     }
 
     /// Decodes the next increment. Returns `None` after the last one, and for invalid bytes.
@@ -125,7 +136,11 @@ impl<'a> IncrementReader<'a> {
         self.key.extend_from_slice(rest);
         let total = unzigzag(read(&mut self.rest)?);
         let by = unzigzag(read(&mut self.rest)?);
-        Some(Increment { key: &self.key, total, before: total.wrapping_sub(by) })
+        Some(Increment {
+            key: &self.key,
+            total,
+            before: total.wrapping_sub(by),
+        })
     }
 
     /// Returns true if the bytes are exactly this many increments.
@@ -143,7 +158,11 @@ fn common(one: &[u8], other: &[u8]) -> usize {
         }
         same += 8;
     }
-    same + one[same..].iter().zip(&other[same..]).take_while(|(one, other)| one == other).count()
+    same + one[same..]
+        .iter()
+        .zip(&other[same..])
+        .take_while(|(one, other)| one == other)
+        .count()
 }
 
 /// Appends two numbers, which usually take a byte each.
@@ -180,15 +199,26 @@ mod tests {
         let reader = || IncrementReader::new(run.bytes());
         let mut decoded = reader();
         for expected in increments {
-            assert_eq!(decoded.next().map(|one| (one.key, one.total, one.before)), Some(expected));
+            assert_eq!(
+                decoded.next().map(|one| (one.key, one.total, one.before)),
+                Some(expected)
+            );
         }
         assert!(decoded.next().is_none());
         let mut all = reader();
         let mut batch = Lookahead::default();
         assert!(batch.fill(&mut all));
-        assert!(batch.iter().map(|one| (one.key, one.total, one.before)).eq(increments));
+        assert!(
+            batch
+                .iter()
+                .map(|one| (one.key, one.total, one.before))
+                .eq(increments)
+        );
         assert!(!batch.fill(&mut all));
-        assert_eq!([6, 7, 8].map(|count| reader().are_valid(count)), [false, true, false]);
+        assert_eq!(
+            [6, 7, 8].map(|count| reader().are_valid(count)),
+            [false, true, false]
+        );
         assert!(!IncrementReader::new(&run.bytes()[..run.bytes().len() - 1]).are_valid(7));
     }
 

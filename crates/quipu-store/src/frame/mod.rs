@@ -87,18 +87,33 @@ impl Frame {
     /// it, and no site lacks it, so it is never sent. Since format 6.
     pub fn local(author: ReplicaId, record: &Rope) -> Self {
         let seen = Vec::new();
-        let header =
-            Header { version: FORMAT, incarnation: author, first: 1, count: 0, increments: 0, time: 0, seen };
+        let header = Header {
+            version: FORMAT,
+            incarnation: author,
+            first: 1,
+            count: 0,
+            increments: 0,
+            time: 0,
+            seen,
+        };
         Self::new(&header, record, &[])
     }
 
     /// Returns the record of a [local](Self::local) frame, or `None` for other bytes.
     pub fn local_record(bytes: &[u8]) -> Option<&[u8]> {
-        header(bytes).ok().filter(|(header, _)| header.count == 0).map(|(_, record)| record)
+        header(bytes)
+            .ok()
+            .filter(|(header, _)| header.count == 0)
+            .map(|(_, record)| record)
     }
 
     pub(crate) const fn of(header: &Header, bytes: Rope) -> Self {
-        Self { incarnation: header.incarnation, first: header.first, last: header.last(), bytes }
+        Self {
+            incarnation: header.incarnation,
+            first: header.first,
+            last: header.last(),
+            bytes,
+        }
     }
 
     /// Reads a frame from its [`Frame::bytes`]. Decodes only the header. Fails if that is invalid.
@@ -121,7 +136,9 @@ impl Frame {
 
     /// Returns the keys that the frame removes as a whole.
     pub fn removed_keys(&self) -> Vec<Vec<u8>> {
-        let changes = Parsed::parse(&self.bytes).map(|parsed| parsed.changes).unwrap_or_default();
+        let changes = Parsed::parse(&self.bytes)
+            .map(|parsed| parsed.changes)
+            .unwrap_or_default();
         let key = |change: &Change<'_>| match change {
             Change::Clear { at, .. } if at.field.is_none() => Some(at.key.to_vec()),
             _ => None,
@@ -134,7 +151,9 @@ impl Frame {
 pub fn keys_of(frame: &[u8]) -> (Vec<Vec<u8>>, bool) {
     let mut keys = Vec::new();
     let mut has_flush = false;
-    let Ok((header @ Header { count: 1.., .. }, mut rest)) = header(frame) else { return (keys, has_flush) };
+    let Ok((header @ Header { count: 1.., .. }, mut rest)) = header(frame) else {
+        return (keys, has_flush);
+    };
     for _ in header.increments..header.count {
         match postcard::take_from_bytes::<Change<'_>>(rest) {
             Ok((Change::Flush, after)) => (has_flush, rest) = (true, after),
@@ -146,16 +165,26 @@ pub fn keys_of(frame: &[u8]) -> (Vec<Vec<u8>>, bool) {
         }
     }
     let mut increments = IncrementReader::new(rest);
-    keys.extend(std::iter::from_fn(|| increments.next().map(|increment| increment.key.to_vec())));
+    keys.extend(std::iter::from_fn(|| {
+        increments.next().map(|increment| increment.key.to_vec())
+    }));
     (keys, has_flush)
 }
 
 /// Returns the results in a frame, each after the incarnation that has asked and the number of its request.
 pub fn results_of(frame: &[u8]) -> impl Iterator<Item = ((ReplicaId, u64), &[u8])> {
-    Parsed::parse(frame).into_iter().flat_map(|parsed| parsed.changes).filter_map(|change| match change {
-        Change::Result { incarnation, number, reply, .. } => Some(((incarnation, number), &reply[..])),
-        _ => None,
-    })
+    Parsed::parse(frame)
+        .into_iter()
+        .flat_map(|parsed| parsed.changes)
+        .filter_map(|change| match change {
+            Change::Result {
+                incarnation,
+                number,
+                reply,
+                ..
+            } => Some(((incarnation, number), &reply[..])),
+            _ => None,
+        })
 }
 
 /// Returns the format with which bytes begin, if this program can read it.
@@ -175,7 +204,13 @@ pub(crate) fn header(bytes: &[u8]) -> Result<(Header, &[u8]), FrameError> {
         && header.count <= rest.len() as u64
         && (header.count > 0 || header.first == 1 && header.version >= ELECTIONS)
         && header.increments <= header.count;
-    if sound { Ok((header, rest)) } else { Err(FrameError::Malformed { at: bytes.len() - rest.len() }) }
+    if sound {
+        Ok((header, rest))
+    } else {
+        Err(FrameError::Malformed {
+            at: bytes.len() - rest.len(),
+        })
+    }
 }
 
 /// Decodes a header without checking it against the rest of the frame.
@@ -194,15 +229,23 @@ impl<'a> Parsed<'a> {
         let count = usize::try_from(header.count - header.increments).unwrap_or(usize::MAX);
         let mut changes = Vec::with_capacity(count.min(MAX_RESERVED));
         for _ in 0..count {
-            let malformed = |_| FrameError::Malformed { at: bytes.len() - rest.len() };
+            let malformed = |_| FrameError::Malformed {
+                at: bytes.len() - rest.len(),
+            };
             let (change, after) = postcard::take_from_bytes(rest).map_err(malformed)?;
             changes.push(change);
             rest = after;
         }
         if IncrementReader::new(rest).are_valid(header.increments) {
-            Ok(Self { header, changes, increments: IncrementReader::new(rest) })
+            Ok(Self {
+                header,
+                changes,
+                increments: IncrementReader::new(rest),
+            })
         } else {
-            Err(FrameError::Malformed { at: bytes.len() - rest.len() })
+            Err(FrameError::Malformed {
+                at: bytes.len() - rest.len(),
+            })
         }
     }
 }
@@ -217,7 +260,11 @@ impl fmt::Display for FrameError {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
             Self::Version(version) => {
-                let age = if *version > FORMAT { "a newer" } else { "an older" };
+                let age = if *version > FORMAT {
+                    "a newer"
+                } else {
+                    "an older"
+                };
                 write!(
                     f,
                     "{age} Quipu uses format {version}, and this one reads only formats {OLDEST} to {FORMAT}"
@@ -232,7 +279,14 @@ impl std::error::Error for FrameError {}
 
 /// Returns true if a frame can change what clients see under one of these stored names.
 pub fn affects(frame: &[u8], names: &[&[u8]]) -> bool {
-    let Ok(Parsed { changes, mut increments, .. }) = Parsed::parse(frame) else { return true };
+    let Ok(Parsed {
+        changes,
+        mut increments,
+        ..
+    }) = Parsed::parse(frame)
+    else {
+        return true;
+    };
     let affects = |change: &Change<'_>| match change {
         Change::Home { .. }
         | Change::Mode { .. }
@@ -245,8 +299,11 @@ pub fn affects(frame: &[u8], names: &[&[u8]]) -> bool {
         // The reserved key says which names belong to which database.
         change => change.key() == RESERVED || names.contains(&change.key()),
     };
-    let mut matches =
-        std::iter::from_fn(|| increments.next().map(|increment| names.contains(&increment.key)));
+    let mut matches = std::iter::from_fn(|| {
+        increments
+            .next()
+            .map(|increment| names.contains(&increment.key))
+    });
     changes.iter().any(affects) || matches.any(|is_match| is_match)
 }
 
@@ -265,7 +322,10 @@ mod tests {
             let [frame, head] =
                 [&frame, &paris.snapshot_head()].map(|bytes| [&[version], &bytes[1..]].concat());
             assert_eq!(Frame::from_bytes(frame), Err(FrameError::Version(version)));
-            assert_eq!(Store::restore(paris.id(), 7, &head).err(), Some(FrameError::Version(version)));
+            assert_eq!(
+                Store::restore(paris.id(), 7, &head).err(),
+                Some(FrameError::Version(version))
+            );
         }
         let newer = FORMAT + 1;
         let text = format!(

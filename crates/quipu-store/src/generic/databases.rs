@@ -8,19 +8,30 @@ use crate::store::Store;
 use crate::types::Fields;
 
 const OUT_OF_RANGE: ErrorReply = ErrorReply::new("ERR DB index is out of range");
-pub(crate) const SAME: ErrorReply = ErrorReply::new("ERR source and destination objects are the same");
+pub(crate) const SAME: ErrorReply =
+    ErrorReply::new("ERR source and destination objects are the same");
 
 fn database_number(text: &[u8]) -> Result<usize> {
-    usize::try_from(integer(text)?).ok().filter(|number| *number < DATABASES).ok_or(OUT_OF_RANGE)
+    usize::try_from(integer(text)?)
+        .ok()
+        .filter(|number| *number < DATABASES)
+        .ok_or(OUT_OF_RANGE)
 }
 
 /// Returns the stored name that the key with another stored name has in the database with a number.
 pub(crate) fn name_in(store: &Store, number: &[u8], name: &[u8]) -> Result<Vec<u8>> {
-    let database = store.database(database_number(number)?).map_err(ErrorReply::new)?;
+    let database = store
+        .database(database_number(number)?)
+        .map_err(ErrorReply::new)?;
     Ok(database.name_of(key_at(name)).into_owned())
 }
 
-pub(crate) fn dbsize(store: &mut Store, database: Database, _: Args<'_>, out: &mut dyn Output) -> Result {
+pub(crate) fn dbsize(
+    store: &mut Store,
+    database: Database,
+    _: Args<'_>,
+    out: &mut dyn Output,
+) -> Result {
     reply(out, count_keys(store, database))
 }
 
@@ -34,12 +45,22 @@ pub(crate) fn flushall(store: &mut Store, mode: Args<'_>, out: &mut dyn Output) 
     flush(store, None, mode, out)
 }
 
-pub(crate) fn flushdb(store: &mut Store, database: Database, mode: Args<'_>, out: &mut dyn Output) -> Result {
+pub(crate) fn flushdb(
+    store: &mut Store,
+    database: Database,
+    mode: Args<'_>,
+    out: &mut dyn Output,
+) -> Result {
     flush(store, Some(database), mode, out)
 }
 
 /// Removes the keys of one database, or of all. This is one change if no other keys must stay.
-fn flush(store: &mut Store, database: Option<Database>, mode: Args<'_>, out: &mut dyn Output) -> Result {
+fn flush(
+    store: &mut Store,
+    database: Option<Database>,
+    mode: Args<'_>,
+    out: &mut dyn Output,
+) -> Result {
     check_flush(mode)?;
     let is_all = database.is_none_or(|database| store.len() == store.len_of(database));
     if !(is_all && store.flush()) {
@@ -53,23 +74,37 @@ fn flush(store: &mut Store, database: Option<Database>, mode: Args<'_>, out: &mu
 
 /// Checks the arguments of `FLUSHDB` and `FLUSHALL`.
 pub(crate) fn check_flush(mode: Args<'_>) -> Result {
-    let is_valid = mode.len() <= 1 && mode.iter().all(|mode| is(mode, "async") || is(mode, "sync"));
-    if is_valid { Ok(()) } else { Err(ErrorReply::SYNTAX) }
+    let is_valid = mode.len() <= 1
+        && mode
+            .iter()
+            .all(|mode| is(mode, "async") || is(mode, "sync"));
+    if is_valid {
+        Ok(())
+    } else {
+        Err(ErrorReply::SYNTAX)
+    }
 }
 
 /// Returns the stored names that a flush of one place, or of all, must remove one after the other.
 pub(crate) fn flushed_keys(store: &Store, place: Option<u8>) -> Vec<Vec<u8>> {
-    let cells = place.map_or(store.keys.table().cells(), |place| store.keys.cells_at(place));
-    let keys = cells.from(0).filter_map(|cell| store.keys.at(cell)).filter(|(name, content)| {
-        // A value that this site lacks would appear later.
-        let has_value = content.is_alive() || content.object().is_some_and(Object::has_value);
-        // So would an expired field whose TTL another site extends.
-        let has_value = has_value || content.part().is_some_and(Fields::has_expiries);
-        // A `PERSIST` without a value would prolong values that arrive later.
-        let is_kept = |object: &Object| object.expiries.iter().any(|expiry| expiry.until == NEVER);
-        let is_there = has_value || content.expiry() != NEVER || content.object().is_some_and(is_kept);
-        is_there && *name != RESERVED
+    let cells = place.map_or(store.keys.table().cells(), |place| {
+        store.keys.cells_at(place)
     });
+    let keys = cells
+        .from(0)
+        .filter_map(|cell| store.keys.at(cell))
+        .filter(|(name, content)| {
+            // A value that this site lacks would appear later.
+            let has_value = content.is_alive() || content.object().is_some_and(Object::has_value);
+            // So would an expired field whose TTL another site extends.
+            let has_value = has_value || content.part().is_some_and(Fields::has_expiries);
+            // A `PERSIST` without a value would prolong values that arrive later.
+            let is_kept =
+                |object: &Object| object.expiries.iter().any(|expiry| expiry.until == NEVER);
+            let is_there =
+                has_value || content.expiry() != NEVER || content.object().is_some_and(is_kept);
+            is_there && *name != RESERVED
+        });
     keys.map(|(name, _)| name.to_vec()).collect()
 }
 

@@ -16,10 +16,16 @@ const MALFORMED: ErrorReply = ErrorReply::new("ERR Bad data format");
 
 /// `DUMP key`.
 pub(crate) fn dump(store: &mut Store, args: Args<'_>, out: &mut dyn Output) -> Result {
-    let Some(content) = store.get(args[0]) else { return reply(out, Null) };
+    let Some(content) = store.get(args[0]) else {
+        return reply(out, Null);
+    };
     let mut bytes = Vec::new();
     content.put_rdb(&mut bytes, None, &store.history);
-    let version = if bytes[0] == mark::HASH_WITH_EXPIRIES { REDIS_7_4 } else { REDIS_7_0 };
+    let version = if bytes[0] == mark::HASH_WITH_EXPIRIES {
+        REDIS_7_4
+    } else {
+        REDIS_7_0
+    };
     reply(out, seal_dump(bytes, version))
 }
 
@@ -60,19 +66,36 @@ fn is_empty(value: &Value) -> bool {
 /// `RESTORE key ttl payload [REPLACE] [ABSTTL] [IDLETIME seconds] [FREQ
 /// frequency]`. `FREQ` counts under an LFU policy and `IDLETIME` otherwise.
 pub(crate) fn restore(store: &mut Store, args: Args<'_>, out: &mut dyn Output) -> Result {
-    let [key, span, payload, options @ ..] = args else { return Err(ErrorReply::SYNTAX) };
-    let RestoreOptions { replaces, is_absolute, idle, frequency } = options_in(options)?;
+    let [key, span, payload, options @ ..] = args else {
+        return Err(ErrorReply::SYNTAX);
+    };
+    let RestoreOptions {
+        replaces,
+        is_absolute,
+        idle,
+        frequency,
+    } = options_in(options)?;
     if !replaces && store.get(key).is_some() {
         return Err(BUSY);
     }
     let span: u64 = unsigned(span, "ERR Invalid TTL value, must be >= 0")?;
     let (content, version) = open_dump(payload).ok_or(DAMAGED)?;
     // The source of a replay removes expired fields itself.
-    let now = if store.replay.is_running() { 0 } else { store.now() };
-    let value = Value::read(content, version, now).filter(|value| !is_empty(value)).ok_or(MALFORMED)?;
+    let now = if store.replay.is_running() {
+        0
+    } else {
+        store.now()
+    };
+    let value = Value::read(content, version, now)
+        .filter(|value| !is_empty(value))
+        .ok_or(MALFORMED)?;
     check_format(store, &value)?;
     store.empty(key);
-    let expiry = if is_absolute { span } else { store.now().saturating_add(span) };
+    let expiry = if is_absolute {
+        span
+    } else {
+        store.now().saturating_add(span)
+    };
     let expiry = store.replay.held(expiry.min(i64::MAX.cast_unsigned()));
     if span == 0 || expiry > store.now() {
         write_value(store, key, &value);
@@ -104,10 +127,16 @@ fn options_in(args: Args<'_>) -> Result<RestoreOptions> {
             () if options.flag("replace") => parsed.replaces = true,
             () if options.flag("absttl") => parsed.is_absolute = true,
             () if !has_frequency && let Some(seconds) = options.value("idletime") => {
-                parsed.idle = Some(unsigned(seconds, "ERR Invalid IDLETIME value, must be >= 0")?);
+                parsed.idle = Some(unsigned(
+                    seconds,
+                    "ERR Invalid IDLETIME value, must be >= 0",
+                )?);
             }
             () if !has_idle && let Some(count) = options.value("freq") => {
-                parsed.frequency = Some(unsigned(count, "ERR Invalid FREQ value, must be >= 0 and <= 255")?);
+                parsed.frequency = Some(unsigned(
+                    count,
+                    "ERR Invalid FREQ value, must be >= 0 and <= 255",
+                )?);
             }
             () => return Err(ErrorReply::SYNTAX),
         }
@@ -132,7 +161,10 @@ mod tests {
 
     /// Copies a key to another store with `DUMP` and `RESTORE`.
     fn transfer(from: &mut Store, to: &mut Store, key: &str) {
-        assert_eq!(call(to, &[b"RESTORE", key.as_bytes(), b"0", &payload(from, key)]), ok());
+        assert_eq!(
+            call(to, &[b"RESTORE", key.as_bytes(), b"0", &payload(from, key)]),
+            ok()
+        );
     }
 
     /// A key of each type, and a command that reads it.
@@ -140,10 +172,16 @@ mod tests {
         ("SET string text", "GET string"),
         ("INCRBY number -17", "GET number"),
         ("HSET hash a 1 b two", "HGETALL hash"),
-        ("HSETEX fields PXAT 5000 FIELDS 2 a 1 b 2", "HPEXPIRETIME fields FIELDS 2 a b"),
+        (
+            "HSETEX fields PXAT 5000 FIELDS 2 a 1 b 2",
+            "HPEXPIRETIME fields FIELDS 2 a b",
+        ),
         ("HINCRBY sums a 5", "HGETALL sums"),
         ("SADD set a b c", "SMEMBERS set"),
-        ("ZADD scores -inf a 1.5 b 3 c", "ZRANGE scores 0 -1 WITHSCORES"),
+        (
+            "ZADD scores -inf a 1.5 b 3 c",
+            "ZRANGE scores 0 -1 WITHSCORES",
+        ),
         ("RPUSH list c a b a", "LRANGE list 0 -1"),
         ("PFADD sketch a b c d", "PFCOUNT sketch"),
         ("XADD stream 5-1 name value", "XRANGE stream - +"),
@@ -153,28 +191,49 @@ mod tests {
     fn every_type_is_restored_at_another_server() {
         let [mut paris, mut tokyo] = pair();
         let long = "x".repeat(20_000);
-        let large = (0..300).map(|member| member.to_string()).collect::<Vec<_>>().join(" ");
-        let more = [(format!("SET long {long}"), "GET long"), (format!("SADD large {large}"), "SCARD large")];
-        let keys = KEYS.iter().map(|(write, read)| ((*write).to_owned(), *read)).chain(more);
+        let large = (0..300)
+            .map(|member| member.to_string())
+            .collect::<Vec<_>>()
+            .join(" ");
+        let more = [
+            (format!("SET long {long}"), "GET long"),
+            (format!("SADD large {large}"), "SCARD large"),
+        ];
+        let keys = KEYS
+            .iter()
+            .map(|(write, read)| ((*write).to_owned(), *read))
+            .chain(more);
         for (write, read) in keys {
             say(&mut paris, &write);
             let key = read.split(' ').nth(1).unwrap();
             transfer(&mut paris, &mut tokyo, key);
             assert_eq!(say(&mut tokyo, read), say(&mut paris, read), "{write}");
-            assert_eq!(say(&mut tokyo, &format!("TYPE {key}")), say(&mut paris, &format!("TYPE {key}")));
+            assert_eq!(
+                say(&mut tokyo, &format!("TYPE {key}")),
+                say(&mut paris, &format!("TYPE {key}"))
+            );
         }
     }
 
     #[test]
     fn the_groups_of_a_stream_continue_where_they_were() {
         let [mut paris, mut tokyo] = pair();
-        say_all(&mut paris, "XADD s 5-1 a 1; XADD s 5-2 a 2 b 3; XADD s 5-3 a 4");
-        say_all(&mut paris, "XGROUP CREATE s g 0; XREADGROUP GROUP g c COUNT 2 STREAMS s >");
+        say_all(
+            &mut paris,
+            "XADD s 5-1 a 1; XADD s 5-2 a 2 b 3; XADD s 5-3 a 4",
+        );
+        say_all(
+            &mut paris,
+            "XGROUP CREATE s g 0; XREADGROUP GROUP g c COUNT 2 STREAMS s >",
+        );
         say_all(&mut paris, "XACK s g 5-1; XDEL s 5-3; XADD s 5-4 a 5");
         transfer(&mut paris, &mut tokyo, "s");
-        for read in
-            ["XINFO STREAM s FULL", "XPENDING s g", "XREADGROUP GROUP g c STREAMS s >", "XADD s 5-4 a 6"]
-        {
+        for read in [
+            "XINFO STREAM s FULL",
+            "XPENDING s g",
+            "XREADGROUP GROUP g c STREAMS s >",
+            "XADD s 5-4 a 6",
+        ] {
             assert_eq!(say(&mut tokyo, read), say(&mut paris, read), "{read}");
         }
     }
@@ -183,9 +242,15 @@ mod tests {
     fn what_was_delivered_together_is_restored_together() {
         let [mut paris, mut tokyo] = pair();
         (1..=200).for_each(|n| _ = say(&mut paris, &format!("XADD s {n}-0 a 1")));
-        say_all(&mut paris, "XGROUP CREATE s g 0; XREADGROUP GROUP g c STREAMS s >");
+        say_all(
+            &mut paris,
+            "XGROUP CREATE s g 0; XREADGROUP GROUP g c STREAMS s >",
+        );
         transfer(&mut paris, &mut tokyo, "s");
-        assert_eq!(say(&mut tokyo, "XPENDING s g"), say(&mut paris, "XPENDING s g"));
+        assert_eq!(
+            say(&mut tokyo, "XPENDING s g"),
+            say(&mut paris, "XPENDING s g")
+        );
         // One change for each entry, and a few for the group.
         assert!(tokyo.last_number() < 210, "{}", tokyo.last_number());
     }
@@ -201,25 +266,46 @@ mod tests {
             (reply, say(&mut store, "GET b"), say(&mut store, "PTTL b"))
         };
         let (busy, ..) = restore(&[b"0"]);
-        assert_eq!(busy, Reply::Error("BUSYKEY Target key name already exists.".into()));
+        assert_eq!(
+            busy,
+            Reply::Error("BUSYKEY Target key name already exists.".into())
+        );
         let there = |span| (ok(), bulk("new"), Reply::Integer(span));
-        assert_eq!(restore(&[b"500", b"REPLACE", b"IDLETIME", b"5"]), there(500));
-        assert_eq!(restore(&[b"1000700", b"absttl", b"replace", b"freq", b"5"]), there(700));
+        assert_eq!(
+            restore(&[b"500", b"REPLACE", b"IDLETIME", b"5"]),
+            there(500)
+        );
+        assert_eq!(
+            restore(&[b"1000700", b"absttl", b"replace", b"freq", b"5"]),
+            there(700)
+        );
         assert_eq!(restore(&[b"0", b"REPLACE"]), there(-1));
-        assert_eq!(restore(&[b"5", b"REPLACE", b"ABSTTL"]), (ok(), Reply::Null, Reply::Integer(-2)));
+        assert_eq!(
+            restore(&[b"5", b"REPLACE", b"ABSTTL"]),
+            (ok(), Reply::Null, Reply::Integer(-2))
+        );
     }
 
     #[test]
     fn a_key_is_restored_with_its_idle_time_or_frequency() {
-        for (policy, option) in
-            [("noeviction", "IDLETIME"), ("allkeys-lru", "IDLETIME"), ("allkeys-lfu", "FREQ")]
-        {
+        for (policy, option) in [
+            ("noeviction", "IDLETIME"),
+            ("allkeys-lru", "IDLETIME"),
+            ("allkeys-lfu", "FREQ"),
+        ] {
             let mut store = store_at("paris", 1, 1_000_000);
             store.set_policy(policy.parse().unwrap(), 5);
             say(&mut store, "SET a 1");
             let payload = payload(&mut store, "a");
-            call(&mut store, &[b"RESTORE", b"b", b"0", &payload, option.as_bytes(), b"200"]);
-            assert_eq!(say(&mut store, &format!("OBJECT {option} b")), Reply::Integer(200), "{policy}");
+            call(
+                &mut store,
+                &[b"RESTORE", b"b", b"0", &payload, option.as_bytes(), b"200"],
+            );
+            assert_eq!(
+                say(&mut store, &format!("OBJECT {option} b")),
+                Reply::Integer(200),
+                "{policy}"
+            );
         }
     }
 
@@ -234,8 +320,14 @@ mod tests {
             for at in 0..payload.len() {
                 let mut wrong = payload.clone();
                 wrong[at] ^= 1 << rng.u8(0..8);
-                assert_eq!(call(&mut store, &[b"RESTORE", b"none", b"0", &wrong]), damaged);
-                assert_eq!(call(&mut store, &[b"RESTORE", b"none", b"0", &payload[..at]]), damaged);
+                assert_eq!(
+                    call(&mut store, &[b"RESTORE", b"none", b"0", &wrong]),
+                    damaged
+                );
+                assert_eq!(
+                    call(&mut store, &[b"RESTORE", b"none", b"0", &payload[..at]]),
+                    damaged
+                );
             }
             // With a valid checksum, each part can be wrong.
             for _ in 0..2000 {
@@ -245,14 +337,29 @@ mod tests {
                     content[at] = rng.u8(..);
                 }
                 content.truncate(content.len() - rng.usize(0..3).min(content.len() - 1));
-                call(&mut store, &[b"RESTORE", b"new", b"0", &seal_dump(content, REDIS_7_0), b"REPLACE"]);
+                call(
+                    &mut store,
+                    &[
+                        b"RESTORE",
+                        b"new",
+                        b"0",
+                        &seal_dump(content, REDIS_7_0),
+                        b"REPLACE",
+                    ],
+                );
                 let kept = say(&mut store, "DUMP new");
                 assert!(matches!(kept, Reply::Bulk(_) | Reply::Null), "{kept:?}");
             }
         }
         // A number of elements that the payload does not have.
-        let huge = seal_dump(vec![mark::HASH, 0x80, 0xff, 0xff, 0xff, 0xff, 1, b'a'], REDIS_7_0);
+        let huge = seal_dump(
+            vec![mark::HASH, 0x80, 0xff, 0xff, 0xff, 0xff, 1, b'a'],
+            REDIS_7_0,
+        );
         let malformed = Reply::Error("ERR Bad data format".into());
-        assert_eq!(call(&mut store, &[b"RESTORE", b"none", b"0", &huge]), malformed);
+        assert_eq!(
+            call(&mut store, &[b"RESTORE", b"none", b"0", &huge]),
+            malformed
+        );
     }
 }

@@ -25,13 +25,19 @@ impl Conditions {
                 () if is(option, "gt") => &mut conditions.later,
                 () if is(option, "lt") => &mut conditions.earlier,
                 () => {
-                    return Err(format!("ERR Unsupported option {}", String::from_utf8_lossy(option)).into());
+                    return Err(format!(
+                        "ERR Unsupported option {}",
+                        String::from_utf8_lossy(option)
+                    )
+                    .into());
                 }
             };
             *condition = true;
         }
         if conditions.none && (conditions.some || conditions.later || conditions.earlier) {
-            return Err("ERR NX and XX, GT or LT options at the same time are not compatible".into());
+            return Err(
+                "ERR NX and XX, GT or LT options at the same time are not compatible".into(),
+            );
         }
         if conditions.later && conditions.earlier {
             return Err("ERR GT and LT options at the same time are not compatible".into());
@@ -61,7 +67,9 @@ pub(crate) fn expire(
     let time = integer(args[1])?;
     let expiry = unit.expiry(time, store.now(), command)?;
     let key = args[0];
-    let Some(current) = store.get(key).map(Content::expiry) else { return reply(out, 0_i64) };
+    let Some(current) = store.get(key).map(Content::expiry) else {
+        return reply(out, 0_i64);
+    };
     let allowed = conditions.allow(real_expiry(current), expiry);
     if allowed {
         store.expire_at(key, expiry);

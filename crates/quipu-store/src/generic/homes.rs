@@ -12,11 +12,12 @@ use crate::types::chain::ELECTED;
 
 const NO_MODE: &str =
     "ERR no mode was chosen for this prefix: QUIPU.HOME lists those that have a home of their own";
-const NO_HOME: &str =
-    "ERR these keys have no home: name a site with QUIPU.HOME first, or remove their entry NONE there";
-const NO_FORCE: &str = "ERR an election cannot be forced: name a site with FORCE first, then use AUTO";
+const NO_HOME: &str = "ERR these keys have no home: name a site with QUIPU.HOME first, or remove their entry NONE there";
+const NO_FORCE: &str =
+    "ERR an election cannot be forced: name a site with FORCE first, then use AUTO";
 const NOT_ELECTED: &str = "ERR these keys have no elected home yet: use AUTO without a site first";
-const NO_LOCK: &str = "ERR this key is not a lock: only SET with NX or a script writes one, at its home";
+const NO_LOCK: &str =
+    "ERR this key is not a lock: only SET with NX or a script writes one, at its home";
 
 /// Returns true if this call moves a home with its consent.
 pub(crate) fn moves(_: &Store, _: Database, args: Args<'_>) -> bool {
@@ -52,7 +53,9 @@ pub fn move_home(store: &mut Store, prefix: &[u8], site: &[u8]) -> Result<(), St
 
 /// Returns the prefix that an argument names.
 fn named_prefix(argument: &[u8]) -> &[u8] {
-    Some(key_at(argument)).filter(|prefix| *prefix != b"*").unwrap_or_default()
+    Some(key_at(argument))
+        .filter(|prefix| *prefix != b"*")
+        .unwrap_or_default()
 }
 
 fn change_home(store: &mut Store, prefix: &[u8], site: &[u8], forced: bool) -> Result {
@@ -63,16 +66,27 @@ fn change_home(store: &mut Store, prefix: &[u8], site: &[u8], forced: bool) -> R
         return remove(store, prefix, forced);
     }
     if is(site, "auto") && member(store, site).is_err() {
-        return if forced { Err(ErrorReply::new(NO_FORCE)) } else { elect(store, prefix) };
+        return if forced {
+            Err(ErrorReply::new(NO_FORCE))
+        } else {
+            elect(store, prefix)
+        };
     }
-    let site = if is(site, "none") { NodeName::new("") } else { member(store, site)? };
+    let site = if is(site, "none") {
+        NodeName::new("")
+    } else {
+        member(store, site)?
+    };
     let site = site.as_str();
     if !forced {
         check_new_home(store, site)?;
     } else if is_elected(store, prefix) {
         // The chain has lost its majority, for all of its prefixes.
-        let others =
-            store.homes.all().iter().filter(|(other, home)| home.site == ELECTED && *other != prefix);
+        let others = store
+            .homes
+            .all()
+            .iter()
+            .filter(|(other, home)| home.site == ELECTED && *other != prefix);
         for other in others.map(|(other, _)| other.clone()).collect::<Vec<_>>() {
             store.set_home(&other, site, true);
         }
@@ -82,7 +96,12 @@ fn change_home(store: &mut Store, prefix: &[u8], site: &[u8], forced: bool) -> R
 }
 
 fn elect(store: &mut Store, prefix: &[u8]) -> Result {
-    if store.homes.all().get(prefix).is_none_or(|home| home.site != ELECTED) {
+    if store
+        .homes
+        .all()
+        .get(prefix)
+        .is_none_or(|home| home.site != ELECTED)
+    {
         begin_chain(store)?;
         name_home(store, prefix, ELECTED, false);
     }
@@ -93,12 +112,16 @@ fn elect(store: &mut Store, prefix: &[u8]) -> Result {
 fn choose_leader(store: &mut Store, prefix: &[u8], site: &[u8]) -> Result {
     let name = member(store, site)?;
     let site = name.as_str();
-    let chain =
-        store.homes.chain().filter(|_| is_elected(store, prefix)).ok_or(ErrorReply::new(NOT_ELECTED))?;
+    let chain = store
+        .homes
+        .chain()
+        .filter(|_| is_elected(store, prefix))
+        .ok_or(ErrorReply::new(NOT_ELECTED))?;
     if !chain.voters.iter().any(|voter| voter.name.as_str() == site) {
-        return Err(
-            format!("ERR {site} is not a voter, so it cannot lead: `quipu home` lists the voters").into()
-        );
+        return Err(format!(
+            "ERR {site} is not a voter, so it cannot lead: `quipu home` lists the voters"
+        )
+        .into());
     }
     if !store.is_present(site) {
         return Err(format!("ERR {site} is not linked to the leader").into());
@@ -109,7 +132,10 @@ fn choose_leader(store: &mut Store, prefix: &[u8], site: &[u8]) -> Result {
 }
 
 fn is_elected(store: &Store, prefix: &[u8]) -> bool {
-    store.homes.home_of(prefix).is_some_and(|(_, home)| home.site == ELECTED)
+    store
+        .homes
+        .home_of(prefix)
+        .is_some_and(|(_, home)| home.site == ELECTED)
 }
 
 fn name_home(store: &mut Store, prefix: &[u8], site: &str, forced: bool) {
@@ -123,7 +149,9 @@ fn name_home(store: &mut Store, prefix: &[u8], site: &str, forced: bool) {
 /// Fails unless a site can become a home without force. An empty name stands for no home.
 fn check_new_home(store: &Store, site: &str) -> Result {
     if !site.is_empty() && !store.is_present(site) {
-        return Err(format!("ERR {site} is not linked to the home: start it, or check its links").into());
+        return Err(
+            format!("ERR {site} is not linked to the home: start it, or check its links").into(),
+        );
     }
     store.peers.check_clock(site)
 }
@@ -136,7 +164,9 @@ fn remove(store: &mut Store, prefix: &[u8], forced: bool) -> Result {
         return Err("ERR this prefix has no home of its own: QUIPU.HOME lists them".into());
     }
     if store.format() < REMOVALS {
-        return Err("ERR some sites of the cluster run an older Quipu, which cannot remove a home".into());
+        return Err(
+            "ERR some sites of the cluster run an older Quipu, which cannot remove a home".into(),
+        );
     }
     if !forced && let Some(home) = store.homes.above(prefix) {
         check_new_home(store, &home.site)?;
@@ -149,17 +179,28 @@ fn remove(store: &mut Store, prefix: &[u8], forced: bool) -> Result {
 pub(crate) fn consistency(store: &mut Store, args: Args<'_>, out: &mut dyn Output) -> Result {
     let (prefix, mode) = match args {
         [] => {
-            let modes = store.homes.modes().map(|(prefix, mode)| (shown(prefix), mode.name()));
+            let modes = store
+                .homes
+                .modes()
+                .map(|(prefix, mode)| (shown(prefix), mode.name()));
             return reply(out, modes.collect::<Vec<_>>());
         }
         [prefix, mode] if is(mode, "remove") => (prefix_of(prefix), None),
-        [prefix, mode] => {
-            (prefix_of(prefix), Some(String::from_utf8_lossy(mode).parse().map_err(|_| ErrorReply::MISUSE)?))
-        }
+        [prefix, mode] => (
+            prefix_of(prefix),
+            Some(
+                String::from_utf8_lossy(mode)
+                    .parse()
+                    .map_err(|_| ErrorReply::MISUSE)?,
+            ),
+        ),
         _ => return Err(ErrorReply::MISUSE),
     };
     store.require(MODES, "consistency modes")?;
-    let has_home = store.homes.home_of(prefix).is_some_and(|(_, home)| !home.site.is_empty());
+    let has_home = store
+        .homes
+        .home_of(prefix)
+        .is_some_and(|(_, home)| !home.site.is_empty());
     match mode {
         None if store.homes.chosen_mode(prefix).is_none() => return Err(ErrorReply::new(NO_MODE)),
         Some(Mode::Decisions | Mode::Strong) if !has_home => return Err(ErrorReply::new(NO_HOME)),
@@ -172,7 +213,10 @@ pub(crate) fn consistency(store: &mut Store, args: Args<'_>, out: &mut dyn Outpu
 pub(crate) fn fence(store: &mut Store, args: Args<'_>, out: &mut dyn Output) -> Result {
     match store.fence(args[0]) {
         None if store.has(args[0]) => Err(ErrorReply::new(NO_LOCK)),
-        token => reply(out, token.map(|token| i64::try_from(token).unwrap_or(i64::MAX))),
+        token => reply(
+            out,
+            token.map(|token| i64::try_from(token).unwrap_or(i64::MAX)),
+        ),
     }
 }
 
@@ -186,7 +230,14 @@ fn list(store: &Store) -> Vec<(&[u8], Vec<u8>)> {
         site => site,
     };
     let homes = store.homes.all().iter();
-    homes.map(|(prefix, home)| (shown(prefix), long_names.spell_out(name(&home.site)).into_bytes())).collect()
+    homes
+        .map(|(prefix, home)| {
+            (
+                shown(prefix),
+                long_names.spell_out(name(&home.site)).into_bytes(),
+            )
+        })
+        .collect()
 }
 
 const fn shown(prefix: &[u8]) -> &[u8] {
@@ -196,7 +247,12 @@ const fn shown(prefix: &[u8]) -> &[u8] {
 /// Returns the name of a site, if it is a member.
 fn member(store: &Store, site: &[u8]) -> Result<NodeName> {
     // The empty field is not a site.
-    let name = std::str::from_utf8(site).ok().filter(|name| !name.is_empty()).map(NodeName::new);
+    let name = std::str::from_utf8(site)
+        .ok()
+        .filter(|name| !name.is_empty())
+        .map(NodeName::new);
     let name = name.filter(|name| store.reserved_field(name.as_str().as_bytes()).is_some());
-    name.ok_or(ErrorReply::new("ERR the cluster has no site with this name: QUIPU.MEMBERS lists them"))
+    name.ok_or(ErrorReply::new(
+        "ERR the cluster has no site with this name: QUIPU.MEMBERS lists them",
+    ))
 }

@@ -9,8 +9,8 @@ use crate::collections::ENTRIES;
 use crate::database::Database;
 use crate::keyspace::{Content, NEVER};
 use crate::protocol::{
-    Args, ErrorReply, Null, OK, OptionParser, Output, Result, Scan, Scanned, Status, fits, integer, is,
-    reply, write_map,
+    Args, ErrorReply, Null, OK, OptionParser, Output, Result, Scan, Scanned, Status, fits, integer,
+    is, reply, write_map,
 };
 use crate::store::{Store, races};
 use crate::types::stock::writes::{check_stock_stays, renew_stock};
@@ -34,36 +34,70 @@ pub(crate) fn exists(store: &mut Store, args: Args<'_>, out: &mut dyn Output) ->
 }
 
 pub(crate) fn type_of(store: &mut Store, args: Args<'_>, out: &mut dyn Output) -> Result {
-    reply(out, Status(store.get(args[0]).and_then(Content::kind).map_or("none", Kind::name)))
+    reply(
+        out,
+        Status(
+            store
+                .get(args[0])
+                .and_then(Content::kind)
+                .map_or("none", Kind::name),
+        ),
+    )
 }
 
-pub(crate) fn randomkey(store: &mut Store, database: Database, _: Args<'_>, out: &mut dyn Output) -> Result {
+pub(crate) fn randomkey(
+    store: &mut Store,
+    database: Database,
+    _: Args<'_>,
+    out: &mut dyn Output,
+) -> Result {
     let table = store.keys.table();
     let cells = store.keys.cells_at(database.place());
     let shows = |cell: &u32| {
-        table.at(*cell).is_some_and(|(name, _)| database.key_of(name).is_some() && store.has(name))
+        table
+            .at(*cell)
+            .is_some_and(|(name, _)| database.key_of(name).is_some() && store.has(name))
     };
     let mut rng = store.rng.clone();
     let cell = (0..100).map_while(|_| cells.random(&mut rng)).find(shows);
     // Nearly all keys are hidden or removed.
     let cell = cell.or_else(|| rng.choice(cells.from(0).filter(shows).collect::<Vec<_>>()));
-    let result = reply(out, cell.and_then(|cell| database.key_of(table.at(cell)?.0)));
+    let result = reply(
+        out,
+        cell.and_then(|cell| database.key_of(table.at(cell)?.0)),
+    );
     store.rng = rng;
     result
 }
 
-pub(crate) fn keys(store: &mut Store, database: Database, args: Args<'_>, out: &mut dyn Output) -> Result {
+pub(crate) fn keys(
+    store: &mut Store,
+    database: Database,
+    args: Args<'_>,
+    out: &mut dyn Output,
+) -> Result {
     reply(out, matching_keys(store, database, args[0]))
 }
 
 /// Returns the keys of a database that match a pattern.
 pub fn matching_keys<'a>(store: &'a Store, database: Database, pattern: &[u8]) -> Vec<&'a [u8]> {
-    let matching = |name| database.key_of(name).filter(|key| fits(pattern, key) && store.has(name));
+    let matching = |name| {
+        database
+            .key_of(name)
+            .filter(|key| fits(pattern, key) && store.has(name))
+    };
     let cells = store.keys.cells_at(database.place()).from(0);
-    cells.filter_map(|cell| matching(store.keys.table().at(cell)?.0)).collect()
+    cells
+        .filter_map(|cell| matching(store.keys.table().at(cell)?.0))
+        .collect()
 }
 
-pub(crate) fn scan(store: &mut Store, database: Database, args: Args<'_>, out: &mut dyn Output) -> Result {
+pub(crate) fn scan(
+    store: &mut Store,
+    database: Database,
+    args: Args<'_>,
+    out: &mut dyn Output,
+) -> Result {
     let (next, keys) = scan_keys(store, database, args)?;
     reply(out, (next.to_string(), keys))
 }
@@ -84,22 +118,39 @@ pub(crate) fn scan_keys_in<'a>(
     database: Database,
     args: &[&[u8]],
 ) -> std::result::Result<(usize, Vec<&'a [u8]>), String> {
-    let mut scan = Scan::parse(args[0], &args[1..], Scanned::Keys).map_err(|error| error.to_string())?;
-    let is_visible = |name: &[u8], _: &_| database.key_of(name).is_some() && store_of(name).has(name);
+    let mut scan =
+        Scan::parse(args[0], &args[1..], Scanned::Keys).map_err(|error| error.to_string())?;
+    let is_visible =
+        |name: &[u8], _: &_| database.key_of(name).is_some() && store_of(name).has(name);
     // The pattern is for the key, not for its stored name.
     let pattern = scan.pattern.take();
-    let (next, mut found) = scan.page(store.keys.table(), store.keys.cells_at(database.place()), is_visible);
+    let (next, mut found) = scan.page(
+        store.keys.table(),
+        store.keys.cells_at(database.place()),
+        is_visible,
+    );
     if let Some(wanted) = scan.kind {
         let kind_of = |name| store_of(name).get(name).and_then(Content::kind);
         found.retain(|(name, _)| kind_of(name).is_some_and(|kind| is(wanted, kind.name())));
     }
-    let keys = found.into_iter().filter_map(|(name, _)| database.key_of(name));
-    Ok((next, keys.filter(|key| pattern.is_none_or(|pattern| fits(pattern, key))).collect()))
+    let keys = found
+        .into_iter()
+        .filter_map(|(name, _)| database.key_of(name));
+    Ok((
+        next,
+        keys.filter(|key| pattern.is_none_or(|pattern| fits(pattern, key)))
+            .collect(),
+    ))
 }
 
 /// `OBJECT ENCODING key`.
 pub(crate) fn object_encoding(store: &mut Store, args: Args<'_>, out: &mut dyn Output) -> Result {
-    reply(out, store.get(args[0]).map(|content| content.encoding(&store.history)))
+    reply(
+        out,
+        store
+            .get(args[0])
+            .map(|content| content.encoding(&store.history)),
+    )
 }
 
 pub(crate) fn object_refcount(store: &mut Store, args: Args<'_>, out: &mut dyn Output) -> Result {
@@ -109,14 +160,23 @@ pub(crate) fn object_refcount(store: &mut Store, args: Args<'_>, out: &mut dyn O
 /// `OBJECT IDLETIME key`. Without an eviction policy, the idle time is 0.
 pub(crate) fn object_idletime(store: &mut Store, args: Args<'_>, out: &mut dyn Output) -> Result {
     let is_timed = !store.keys.counts_uses();
-    let seconds = |_| is_timed.then(|| store.keys.idle(args[0]) / 1000).ok_or(ErrorReply::NO_TIMES);
+    let seconds = |_| {
+        is_timed
+            .then(|| store.keys.idle(args[0]) / 1000)
+            .ok_or(ErrorReply::NO_TIMES)
+    };
     reply(out, store.get(args[0]).map(seconds).transpose()?)
 }
 
 pub(crate) fn object_freq(store: &mut Store, args: Args<'_>, out: &mut dyn Output) -> Result {
     let frequency = || i64::from(store.keys.frequency(args[0]));
-    let value =
-        store.get(args[0]).map(|_| store.keys.counts_uses().then(frequency).ok_or(ErrorReply::NO_COUNTS));
+    let value = store.get(args[0]).map(|_| {
+        store
+            .keys
+            .counts_uses()
+            .then(frequency)
+            .ok_or(ErrorReply::NO_COUNTS)
+    });
     reply(out, value.transpose()?)
 }
 
@@ -132,13 +192,20 @@ pub(crate) fn memory_usage(store: &mut Store, args: Args<'_>, out: &mut dyn Outp
         },
         _ => return Err(ErrorReply::SYNTAX),
     };
-    let Some(content) = store.get(key) else { return reply(out, Null) };
-    reply(out, ENTRY + key.len() + content.memory(&store.history, samples))
+    let Some(content) = store.get(key) else {
+        return reply(out, Null);
+    };
+    reply(
+        out,
+        ENTRY + key.len() + content.memory(&store.history, samples),
+    )
 }
 
 /// Replaces the content of a key with that of another one. Returns false if that one has none.
 fn copy_key(store: &mut Store, from: &[u8], to: &[u8]) -> bool {
-    let Some(content) = store.get(from) else { return false };
+    let Some(content) = store.get(from) else {
+        return false;
+    };
     let expiry = content.expiry();
     let part = match content {
         Content::Counter(_) => None,
@@ -152,7 +219,11 @@ fn copy_key(store: &mut Store, from: &[u8], to: &[u8]) -> bool {
         store.empty(to);
         copy_part(store, to, &part);
     } else {
-        let Some(value) = content.visible(&store.history).to_bytes().map(Cow::into_owned) else {
+        let Some(value) = content
+            .visible(&store.history)
+            .to_bytes()
+            .map(Cow::into_owned)
+        else {
             return false;
         };
         store.empty(to);
@@ -200,7 +271,11 @@ pub(crate) fn copy(store: &mut Store, args: Args<'_>, out: &mut dyn Output) -> R
         if options.flag("replace") {
             replaces = true;
         } else {
-            to = name_in(store, options.value("db").ok_or(ErrorReply::SYNTAX)?, args[1])?;
+            to = name_in(
+                store,
+                options.value("db").ok_or(ErrorReply::SYNTAX)?,
+                args[1],
+            )?;
         }
     }
     if args[0] == to {
@@ -212,12 +287,21 @@ pub(crate) fn copy(store: &mut Store, args: Args<'_>, out: &mut dyn Output) -> R
 
 /// `QUIPU.EXPLAIN key`: lists a key's types and concurrent strings. Readers see the first of each.
 pub(crate) fn explain(store: &mut Store, args: Args<'_>, out: &mut dyn Output) -> Result {
-    let Some(content) = store.get(args[0]) else { return reply(out, Null) };
+    let Some(content) = store.get(args[0]) else {
+        return reply(out, Null);
+    };
     let (kinds, values) = match content {
-        Content::Object(object) => (object.kinds().collect::<Vec<_>>(), object.candidates(&store.history)),
+        Content::Object(object) => (
+            object.kinds().collect::<Vec<_>>(),
+            object.candidates(&store.history),
+        ),
         _ => (
             content.kind().into_iter().collect(),
-            content.visible(&store.history).to_bytes().into_iter().collect(),
+            content
+                .visible(&store.history)
+                .to_bytes()
+                .into_iter()
+                .collect(),
         ),
     };
     let types: Vec<_> = kinds.into_iter().map(Kind::name).collect();

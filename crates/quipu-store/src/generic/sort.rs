@@ -6,7 +6,9 @@ use std::ops::Range;
 
 use crate::database::{Database, RESERVED};
 use crate::keyspace::Content;
-use crate::protocol::{Args, ErrorReply, OptionParser, Output, Result, ToReply, float, integer, is, reply};
+use crate::protocol::{
+    Args, ErrorReply, OptionParser, Output, Result, ToReply, float, integer, is, reply,
+};
 use crate::store::Store;
 use crate::types::list::commands::push_new;
 use crate::types::string::value::LONGEST;
@@ -15,8 +17,9 @@ use crate::types::{ENTRY, Kind, List, Members, SortedSet};
 /// Maximum bytes that `SORT` copies from other keys. Patterns can repeat a key, so the data is no bound.
 const MAX_COPIED: usize = LONGEST;
 
-const TOO_LARGE: ErrorReply =
-    ErrorReply::new("ERR Insufficient memory, the values that SORT looks up exceed proto-max-bulk-len");
+const TOO_LARGE: ErrorReply = ErrorReply::new(
+    "ERR Insufficient memory, the values that SORT looks up exceed proto-max-bulk-len",
+);
 
 /// The options of `SORT`.
 struct Sort<'a> {
@@ -54,7 +57,9 @@ impl<'a> Sort<'a> {
                 }
                 () if let Some(pattern) = options.value("by") => sort.by = Some(pattern),
                 () if let Some(pattern) = options.value("get") => sort.gets.push(pattern),
-                () if can_store && let Some(key) = options.value("store") => sort.target = Some(key),
+                () if can_store && let Some(key) = options.value("store") => {
+                    sort.target = Some(key)
+                }
                 () => return Err(ErrorReply::SYNTAX),
             }
         }
@@ -66,11 +71,17 @@ impl<'a> Sort<'a> {
         let keeps_order = self.by.is_some() && by.is_none();
         let from = usize::try_from(self.limit.0).unwrap_or(0);
         let count = usize::try_from(self.limit.1).unwrap_or(usize::MAX);
-        let Some(content) = store.get(key) else { return Ok(Vec::new()) };
+        let Some(content) = store.get(key) else {
+            return Ok(Vec::new());
+        };
         if keeps_order && content.kind() != Some(Kind::Set) {
             let mut elements = elements(content, |len| {
                 let [from, until] = [from, from.saturating_add(count)].map(|index| index.min(len));
-                if self.is_descending { len - until..len - from } else { from..until }
+                if self.is_descending {
+                    len - until..len - from
+                } else {
+                    from..until
+                }
             })?;
             if self.is_descending {
                 elements.reverse();
@@ -92,10 +103,15 @@ impl<'a> Sort<'a> {
         let mut weighed = Vec::with_capacity(elements.len());
         let mut copied = 0;
         for element in elements {
-            let value = by
-                .map_or(Some(Cow::Borrowed(element)), |pattern| find(store, self.database, pattern, element));
+            let value = by.map_or(Some(Cow::Borrowed(element)), |pattern| {
+                find(store, self.database, pattern, element)
+            });
             let weight = if is_alphabetic {
-                copied += if let Some(Cow::Owned(copy)) = &value { copy.len() } else { 0 };
+                copied += if let Some(Cow::Owned(copy)) = &value {
+                    copy.len()
+                } else {
+                    0
+                };
                 if copied > MAX_COPIED {
                     return Err(TOO_LARGE);
                 }
@@ -107,8 +123,16 @@ impl<'a> Sort<'a> {
         }
         weighed.sort_by(|one, other| {
             let order = one.0.partial_cmp(&other.0).unwrap_or(Ordering::Equal);
-            let order = if is_alphabetic { order } else { order.then_with(|| one.1.cmp(other.1)) };
-            if self.is_descending { order.reverse() } else { order }
+            let order = if is_alphabetic {
+                order
+            } else {
+                order.then_with(|| one.1.cmp(other.1))
+            };
+            if self.is_descending {
+                order.reverse()
+            } else {
+                order
+            }
         });
         Ok(weighed.into_iter().map(|(_, element)| element).collect())
     }
@@ -120,9 +144,15 @@ impl<'a> Sort<'a> {
         elements: &[&'b [u8]],
     ) -> impl Iterator<Item = Option<Cow<'b, [u8]>>> {
         elements.iter().flat_map(move |element| {
-            let own = self.gets.is_empty().then_some(Some(Cow::Borrowed(*element)));
-            own.into_iter()
-                .chain(self.gets.iter().map(move |pattern| find(store, self.database, pattern, element)))
+            let own = self
+                .gets
+                .is_empty()
+                .then_some(Some(Cow::Borrowed(*element)));
+            own.into_iter().chain(
+                self.gets
+                    .iter()
+                    .map(move |pattern| find(store, self.database, pattern, element)),
+            )
         })
     }
 
@@ -142,15 +172,23 @@ impl<'a> Sort<'a> {
 /// Returns the elements of a key. `indexes` selects some of a list or a sorted set, by its length.
 fn elements(content: Content<'_>, indexes: impl Fn(usize) -> Range<usize>) -> Result<Vec<&[u8]>> {
     match content.kind() {
-        Some(Kind::Set) => Ok(content.part().into_iter().flat_map(Members::names).collect()),
+        Some(Kind::Set) => Ok(content
+            .part()
+            .into_iter()
+            .flat_map(Members::names)
+            .collect()),
         Some(Kind::SortedSet) => {
-            let members =
-                content.part().into_iter().flat_map(|set: &SortedSet| set.range(indexes(set.len())));
+            let members = content
+                .part()
+                .into_iter()
+                .flat_map(|set: &SortedSet| set.range(indexes(set.len())));
             Ok(members.map(|(member, _)| member).collect())
         }
-        Some(Kind::List) => {
-            Ok(content.part().into_iter().flat_map(|list: &List| list.range(indexes(list.len()))).collect())
-        }
+        Some(Kind::List) => Ok(content
+            .part()
+            .into_iter()
+            .flat_map(|list: &List| list.range(indexes(list.len())))
+            .collect()),
         _ => Err(ErrorReply::WRONG_TYPE),
     }
 }
@@ -163,13 +201,24 @@ enum Weight<'a> {
 }
 
 fn number(text: &[u8]) -> Result<f64> {
-    let number = if text.is_empty() { Some(0.0) } else { float(text.trim_ascii_start()) };
-    number.ok_or(ErrorReply::new("ERR One or more scores can't be converted into double"))
+    let number = if text.is_empty() {
+        Some(0.0)
+    } else {
+        float(text.trim_ascii_start())
+    };
+    number.ok_or(ErrorReply::new(
+        "ERR One or more scores can't be converted into double",
+    ))
 }
 
 /// Returns the value that a pattern names for an element. The element replaces the `*` in the name of a key,
 /// `->` comes before a field of a hash, and `#` stands for the element itself.
-fn find<'a>(store: &'a Store, database: Database, pattern: &[u8], element: &[u8]) -> Option<Cow<'a, [u8]>> {
+fn find<'a>(
+    store: &'a Store,
+    database: Database,
+    pattern: &[u8],
+    element: &[u8],
+) -> Option<Cow<'a, [u8]>> {
     if pattern == b"#" {
         return Some(Cow::Owned(element.to_vec()));
     }
@@ -182,12 +231,23 @@ fn find<'a>(store: &'a Store, database: Database, pattern: &[u8], element: &[u8]
 }
 
 /// Returns the key that a pattern names for an element, and the field if it names one.
-pub(crate) fn named_by<'a>(pattern: &'a [u8], element: &[u8]) -> Option<(Vec<u8>, Option<&'a [u8]>)> {
+pub(crate) fn named_by<'a>(
+    pattern: &'a [u8],
+    element: &[u8],
+) -> Option<(Vec<u8>, Option<&'a [u8]>)> {
     let star = pattern.iter().position(|byte| *byte == b'*')?;
     let after = &pattern[star + 1..];
-    let arrow = after.windows(2).position(|bytes| bytes == b"->").filter(|at| at + 2 < after.len());
+    let arrow = after
+        .windows(2)
+        .position(|bytes| bytes == b"->")
+        .filter(|at| at + 2 < after.len());
     let field = arrow.map(|at| &after[at + 2..]);
-    let key = [&pattern[..star], element, &after[..arrow.unwrap_or(after.len())]].concat();
+    let key = [
+        &pattern[..star],
+        element,
+        &after[..arrow.unwrap_or(after.len())],
+    ]
+    .concat();
     (!key.starts_with(RESERVED)).then_some((key, field))
 }
 
@@ -197,10 +257,21 @@ pub(crate) fn lookups<'a>(
     database: Database,
     args: Args<'a>,
 ) -> (Vec<&'a [u8]>, Vec<Vec<u8>>) {
-    let Ok(sort) = Sort::parse(database, &args[1..], true) else { return Default::default() };
-    let patterns: Vec<_> = sort.by.into_iter().chain(sort.gets).filter(|text| text.contains(&b'*')).collect();
-    let content = store.get(&database.name_of(args[0])).filter(|_| !patterns.is_empty());
-    let elements = content.and_then(|content| elements(content, |len| 0..len).ok()).unwrap_or_default();
+    let Ok(sort) = Sort::parse(database, &args[1..], true) else {
+        return Default::default();
+    };
+    let patterns: Vec<_> = sort
+        .by
+        .into_iter()
+        .chain(sort.gets)
+        .filter(|text| text.contains(&b'*'))
+        .collect();
+    let content = store
+        .get(&database.name_of(args[0]))
+        .filter(|_| !patterns.is_empty());
+    let elements = content
+        .and_then(|content| elements(content, |len| 0..len).ok())
+        .unwrap_or_default();
     (patterns, elements.into_iter().map(<[u8]>::to_vec).collect())
 }
 
@@ -223,25 +294,48 @@ pub(crate) fn target(args: &[&[u8]]) -> Option<usize> {
     target
 }
 
-pub(crate) fn sort(store: &mut Store, database: Database, args: Args<'_>, out: &mut dyn Output) -> Result {
+pub(crate) fn sort(
+    store: &mut Store,
+    database: Database,
+    args: Args<'_>,
+    out: &mut dyn Output,
+) -> Result {
     let sort = Sort::parse(database, &args[1..], true)?;
-    let Some(target) = sort.target else { return sort.write(store, args[0], out) };
+    let Some(target) = sort.target else {
+        return sort.write(store, args[0], out);
+    };
     let elements = sort.run(store, args[0])?;
     if !sort.gets.is_empty() {
-        let mut sizes = sort.parts(store, &elements).map(|part| ENTRY + part.map_or(0, |part| part.len()));
-        sizes.try_fold(MAX_COPIED, usize::checked_sub).ok_or(TOO_LARGE)?;
+        let mut sizes = sort
+            .parts(store, &elements)
+            .map(|part| ENTRY + part.map_or(0, |part| part.len()));
+        sizes
+            .try_fold(MAX_COPIED, usize::checked_sub)
+            .ok_or(TOO_LARGE)?;
     }
-    let values: Vec<_> =
-        sort.parts(store, &elements).map(|part| part.unwrap_or_default().into_owned()).collect();
+    let values: Vec<_> = sort
+        .parts(store, &elements)
+        .map(|part| part.unwrap_or_default().into_owned())
+        .collect();
     if store.keys.table().find(target).is_some() {
         store.clear(target);
     }
     if !values.is_empty() {
-        push_new(store, target, false, &values.iter().map(Vec::as_slice).collect::<Vec<_>>())?;
+        push_new(
+            store,
+            target,
+            false,
+            &values.iter().map(Vec::as_slice).collect::<Vec<_>>(),
+        )?;
     }
     reply(out, values.len())
 }
 
-pub(crate) fn sort_ro(store: &mut Store, database: Database, args: Args<'_>, out: &mut dyn Output) -> Result {
+pub(crate) fn sort_ro(
+    store: &mut Store,
+    database: Database,
+    args: Args<'_>,
+    out: &mut dyn Output,
+) -> Result {
     Sort::parse(database, &args[1..], false)?.write(store, args[0], out)
 }

@@ -24,8 +24,8 @@ use crate::collections::{Container, OVERHEAD, Slab};
 use crate::number::{Number, parse_integer};
 use crate::types::counter::partial_sum::PackedSum;
 use crate::types::{
-    AnyPart, AnySnapshot, Fields, Increments, Kind, List, Members, Part, Scalar, SortedSet, Target, Text,
-    Typed, Visible,
+    AnyPart, AnySnapshot, Fields, Increments, Kind, List, Members, Part, Scalar, SortedSet, Target,
+    Text, Typed, Visible,
 };
 
 /// The part of a key that the table stores.
@@ -72,7 +72,10 @@ pub(super) trait Unboxed: Clone + Default {
     fn slab(contents: &mut Contents) -> &mut Slab<Self>;
 
     fn insert_into(self, contents: &mut Contents) -> Short {
-        Short::Elsewhere(Self::STORAGE, Self::slab(contents).insert(self).to_le_bytes())
+        Short::Elsewhere(
+            Self::STORAGE,
+            Self::slab(contents).insert(self).to_le_bytes(),
+        )
     }
 }
 
@@ -124,7 +127,10 @@ impl Contents {
 
     /// Returns the increments of a counter without an object.
     #[inline]
-    pub(crate) fn partials_mut<'a>(&'a mut self, short: &'a mut Short) -> Option<&'a mut [PackedSum]> {
+    pub(crate) fn partials_mut<'a>(
+        &'a mut self,
+        short: &'a mut Short,
+    ) -> Option<&'a mut [PackedSum]> {
         let (storage, cell) = match short {
             Short::Here(partial) => return Some(std::slice::from_mut(partial)),
             Short::Elsewhere(storage, cell) => (storage, u32::from_le_bytes(*cell)),
@@ -140,8 +146,12 @@ impl Contents {
 
     #[inline]
     pub(crate) fn object_mut(&mut self, short: Short) -> Option<&mut Object> {
-        let Short::Elsewhere(Storage::Object, cell) = short else { return None };
-        self.objects.get_mut(u32::from_le_bytes(cell))?.as_deref_mut()
+        let Short::Elsewhere(Storage::Object, cell) = short else {
+            return None;
+        };
+        self.objects
+            .get_mut(u32::from_le_bytes(cell))?
+            .as_deref_mut()
     }
 
     pub(crate) fn insert_partials(&mut self, partials: &[PackedSum]) -> Short {
@@ -157,17 +167,28 @@ impl Contents {
 
     /// Returns the content of one type, if there is nothing else under its key.
     pub(super) fn part_mut<T: Unboxed>(&mut self, short: Short) -> Option<&mut T> {
-        let Short::Elsewhere(storage, cell) = short else { return None };
-        if storage == T::STORAGE { T::slab(self).get_mut(u32::from_le_bytes(cell)) } else { None }
+        let Short::Elsewhere(storage, cell) = short else {
+            return None;
+        };
+        if storage == T::STORAGE {
+            T::slab(self).get_mut(u32::from_le_bytes(cell))
+        } else {
+            None
+        }
     }
 
     pub(super) fn insert_object(&mut self, object: Object) -> Short {
-        Short::Elsewhere(Storage::Object, self.objects.insert(Some(Box::new(object))).to_le_bytes())
+        Short::Elsewhere(
+            Storage::Object,
+            self.objects.insert(Some(Box::new(object))).to_le_bytes(),
+        )
     }
 
     /// Replaces an object with a more compact form, if it has one.
     pub(super) fn compact(&mut self, short: &mut Short) {
-        let Some(object) = self.object_mut(*short) else { return };
+        let Some(object) = self.object_mut(*short) else {
+            return;
+        };
         let compact = if let Some(partials) = object.partials() {
             self.insert_partials(&partials)
         } else {
@@ -185,7 +206,9 @@ impl Contents {
     }
 
     pub(crate) fn free(&mut self, short: Short) {
-        let Short::Elsewhere(storage, cell) = short else { return };
+        let Short::Elsewhere(storage, cell) = short else {
+            return;
+        };
         let cell = u32::from_le_bytes(cell);
         match storage {
             Storage::Two => _ = self.two.take(cell),
@@ -202,8 +225,10 @@ impl Contents {
 
     /// Returns the size of the allocated cells that have no content.
     pub(crate) fn spare(&self) -> usize {
-        let counters = self.two.spare() + self.three.spare() + self.four.spare() + self.many.spare();
-        let parts = self.hashes.spare() + self.sets.spare() + self.scores.spare() + self.lists.spare();
+        let counters =
+            self.two.spare() + self.three.spare() + self.four.spare() + self.many.spare();
+        let parts =
+            self.hashes.spare() + self.sets.spare() + self.scores.spare() + self.lists.spare();
         counters + parts + self.objects.spare()
     }
 
@@ -232,19 +257,39 @@ impl super::Keyspace {
     /// Puts all small hashes, sets and sorted sets into tables.
     pub(crate) fn expand(&mut self) {
         let Self { contents, seed, .. } = self;
-        contents.hashes.iter_mut().for_each(|fields| fields.expand(*seed));
-        contents.sets.iter_mut().for_each(|members| members.expand(*seed));
-        contents.scores.iter_mut().for_each(|scores| scores.expand(*seed));
+        contents
+            .hashes
+            .iter_mut()
+            .for_each(|fields| fields.expand(*seed));
+        contents
+            .sets
+            .iter_mut()
+            .for_each(|members| members.expand(*seed));
+        contents
+            .scores
+            .iter_mut()
+            .for_each(|scores| scores.expand(*seed));
         let objects = contents.objects.iter_mut().flatten();
         objects.for_each(|object| object.change_all_parts(|part| part.expand(*seed)));
     }
 
     /// Returns the numbers of small hashes, sets and sorted sets that are not in a table.
     pub(crate) fn blocks(&self) -> [usize; 3] {
-        let Contents { hashes, sets, scores, .. } = &self.contents;
-        let hashes = hashes.iter().filter(|fields| fields.table().is_none() && !fields.is_empty());
-        let sets = sets.iter().filter(|set| set.table().is_none() && !set.is_empty());
-        let scores = scores.iter().filter(|scores| scores.table().is_none() && !scores.is_empty());
+        let Contents {
+            hashes,
+            sets,
+            scores,
+            ..
+        } = &self.contents;
+        let hashes = hashes
+            .iter()
+            .filter(|fields| fields.table().is_none() && !fields.is_empty());
+        let sets = sets
+            .iter()
+            .filter(|set| set.table().is_none() && !set.is_empty());
+        let scores = scores
+            .iter()
+            .filter(|scores| scores.table().is_none() && !scores.is_empty());
         [hashes.count(), sets.count(), scores.count()]
     }
 }
@@ -285,7 +330,10 @@ impl<'a> Content<'a> {
         if let Some(key) = key {
             put_text(bytes, key);
         }
-        if let Some(mark) = self.object().and_then(|object| object.put_refunded(bytes, history)) {
+        if let Some(mark) = self
+            .object()
+            .and_then(|object| object.put_refunded(bytes, history))
+        {
             bytes[begin] = mark;
             return;
         }
@@ -311,7 +359,10 @@ impl<'a> Content<'a> {
     /// Returns the string, or a field of the hash if it has sums of a counter.
     pub(crate) fn counter_at(self, at: &Target<'_>) -> Option<Cow<'a, Scalar>> {
         match self {
-            Self::Counter(partials) => at.field.is_none().then(|| Cow::Owned(Scalar::of_partials(partials))),
+            Self::Counter(partials) => at
+                .field
+                .is_none()
+                .then(|| Cow::Owned(Scalar::of_partials(partials))),
             Self::Hash(fields) => fields.counter(at.field?),
             Self::Set(_) | Self::SortedSet(_) | Self::List(_) => None,
             Self::Object(object) => object.counter_at(at),
@@ -319,7 +370,11 @@ impl<'a> Content<'a> {
     }
 
     /// Returns the sum to which an incarnation's next increment adds.
-    pub(crate) fn own_increments(self, at: &Target<'_>, incarnation: Incarnation) -> Option<Increments> {
+    pub(crate) fn own_increments(
+        self,
+        at: &Target<'_>,
+        incarnation: Incarnation,
+    ) -> Option<Increments> {
         match self {
             Self::Object(object) => object.own_increments(at, incarnation),
             Self::Hash(fields) => fields.increments_of(at.field?, incarnation),
@@ -349,14 +404,18 @@ impl<'a> Content<'a> {
         match self {
             Self::Hash(fields) => fields.touch(cell, Scalar::touch),
             Self::Set(members) => members.touch(cell),
-            Self::SortedSet(scores) => scores.touch(cell, |entry| entry.score().map_or(0, f64::to_bits)),
+            Self::SortedSet(scores) => {
+                scores.touch(cell, |entry| entry.score().map_or(0, f64::to_bits))
+            }
             _ => 0,
         }
     }
 
     pub(crate) fn visible(self, history: &History) -> Visible<'a> {
         match self {
-            Self::Counter(sums) => Visible::Sum(Number::from(sums.iter().map(PackedSum::total).sum::<i64>())),
+            Self::Counter(sums) => {
+                Visible::Sum(Number::from(sums.iter().map(PackedSum::total).sum::<i64>()))
+            }
             Self::Hash(_) | Self::Set(_) | Self::SortedSet(_) | Self::List(_) => Visible::Nothing,
             Self::Object(object) => object.visible(history),
         }
@@ -364,12 +423,18 @@ impl<'a> Content<'a> {
 
     /// Returns the string, for readers of its length or of a part.
     pub(crate) fn text(self, history: &History) -> Option<Text<'a>> {
-        let changed = self.object().and_then(|object| object.scalar.changed_text(history));
+        let changed = self
+            .object()
+            .and_then(|object| object.scalar.changed_text(history));
         changed.or_else(|| self.visible(history).to_bytes().map(Text::Whole))
     }
 
     pub(crate) const fn object(self) -> Option<&'a Object> {
-        if let Self::Object(object) = self { Some(object) } else { None }
+        if let Self::Object(object) = self {
+            Some(object)
+        } else {
+            None
+        }
     }
 
     pub(crate) fn to_object(self) -> Cow<'a, Object> {
@@ -396,22 +461,38 @@ impl<'a> Content<'a> {
         let rest = ObjectSnapshot::default();
         match self {
             Self::Object(object) => object.snapshot(cells),
-            Self::Counter(sums) => ObjectSnapshot { scalar: Cow::Owned(Scalar::of_partials(sums)), ..rest },
-            Self::Hash(fields) => ObjectSnapshot { fields: fields.snapshot(cells.clone()), ..rest },
-            Self::Set(members) => ObjectSnapshot { members: members.snapshot(cells.clone()), ..rest },
+            Self::Counter(sums) => ObjectSnapshot {
+                scalar: Cow::Owned(Scalar::of_partials(sums)),
+                ..rest
+            },
+            Self::Hash(fields) => ObjectSnapshot {
+                fields: fields.snapshot(cells.clone()),
+                ..rest
+            },
+            Self::Set(members) => ObjectSnapshot {
+                members: members.snapshot(cells.clone()),
+                ..rest
+            },
             Self::SortedSet(_) | Self::List(_) => rest,
         }
     }
 
     /// Returns what format 5 has added to the snapshot of a range of cells, if there is any.
-    pub(crate) fn parts_snapshot(self, cells: &Range<u32>, history: &History) -> Option<PartsSnapshot<'a>> {
+    pub(crate) fn parts_snapshot(
+        self,
+        cells: &Range<u32>,
+        history: &History,
+    ) -> Option<PartsSnapshot<'a>> {
         let part = match self {
             Self::Object(object) => return object.parts_snapshot(cells, history),
             Self::Counter(_) | Self::Hash(_) | Self::Set(_) => return None,
             Self::SortedSet(scores) => AnySnapshot::SortedSet(scores.snapshot(cells.clone())),
             Self::List(list) => AnySnapshot::List(list.snapshot(cells.clone())),
         };
-        Some(PartsSnapshot { parts: vec![part], ..PartsSnapshot::default() })
+        Some(PartsSnapshot {
+            parts: vec![part],
+            ..PartsSnapshot::default()
+        })
     }
 
     /// Returns the estimated size of what readers see, in bytes, from at most `samples` entries.
@@ -445,7 +526,12 @@ mod tests {
         assert_eq!(size_of::<Short>(), 17);
         assert_eq!(size_of::<Option<(Name, Short)>>(), 38);
         assert_eq!(size_of::<Option<[PackedSum; 2]>>(), 34);
-        let sizes = [size_of::<Fields>(), size_of::<Members>(), size_of::<SortedSet>(), size_of::<List>()];
+        let sizes = [
+            size_of::<Fields>(),
+            size_of::<Members>(),
+            size_of::<SortedSet>(),
+            size_of::<List>(),
+        ];
         assert_eq!(sizes, [16; 4]);
     }
 }

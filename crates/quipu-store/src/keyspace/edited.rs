@@ -67,15 +67,24 @@ impl Keyspace {
     ) -> Vec<EditConflict> {
         let next = self.edited.cells.range(self.edited.next..).take(EXAMINED);
         let cells: Vec<u32> = next.map(|(cell, _)| *cell).collect();
-        self.edited.next = cells.last().filter(|_| cells.len() == EXAMINED).map_or(0, |last| last + 1);
+        self.edited.next = cells
+            .last()
+            .filter(|_| cells.len() == EXAMINED)
+            .map_or(0, |last| last + 1);
 
         let mut conflicts = Vec::new();
         for cell in cells {
-            self.change(cell, &mut |object| object.scalar.fold_edits(is_stable, history));
+            self.change(cell, &mut |object| {
+                object.scalar.fold_edits(is_stable, history)
+            });
             let conflict = self.conflict_at(cell);
             if let Some(is_reported) = self.edited.cells.get_mut(&cell) {
                 let is_new = !std::mem::replace(is_reported, conflict.is_some());
-                conflicts.extend(conflict.map(|(key, changes)| EditConflict { key, changes, is_new }));
+                conflicts.extend(conflict.map(|(key, changes)| EditConflict {
+                    key,
+                    changes,
+                    is_new,
+                }));
             }
         }
         conflicts
@@ -89,21 +98,33 @@ impl Keyspace {
                 dot.number() <= history.known(dot.incarnation())
                     || dot.incarnation() == last.incarnation() && dot <= last
             };
-            self.change(cell, &mut |object| object.scalar.fold_edits(&is_known, history));
+            self.change(cell, &mut |object| {
+                object.scalar.fold_edits(&is_known, history)
+            });
         }
     }
 
     /// Changes the string under a key without a [`Change`](crate::types::Change), if it has edits.
     pub(crate) fn with_edits(&mut self, key: &[u8], change: &dyn Fn(&mut Scalar)) {
-        let has_edits = |cell: &u32| self.at(*cell).and_then(|(_, it)| it.object()?.scalar.edits()).is_some();
+        let has_edits = |cell: &u32| {
+            self.at(*cell)
+                .and_then(|(_, it)| it.object()?.scalar.edits())
+                .is_some()
+        };
         if let Some(cell) = self.find(key).filter(has_edits) {
             self.change(cell, &mut |object| change(&mut object.scalar));
         }
     }
 
     fn conflict_at(&self, cell: u32) -> Option<(Vec<u8>, Vec<Dot>)> {
-        let (key, content) = self.at(cell).filter(|(_, content)| content.expiry() > self.now)?;
-        let log = content.object()?.scalar.edits().filter(|log| !log.conflicts().is_empty())?;
+        let (key, content) = self
+            .at(cell)
+            .filter(|(_, content)| content.expiry() > self.now)?;
+        let log = content
+            .object()?
+            .scalar
+            .edits()
+            .filter(|log| !log.conflicts().is_empty())?;
         Some((key.to_vec(), [log.conflicts(), log.latest()].concat()))
     }
 }
@@ -113,6 +134,10 @@ impl Object {
     #[inline]
     pub(super) fn edit_backlog(&self) -> usize {
         let backlog = |scalar: &Scalar| scalar.edits().map_or(0, EditLog::backlog);
-        backlog(&self.scalar) + self.expired.as_ref().map_or(0, |expired| backlog(&expired.content.scalar))
+        backlog(&self.scalar)
+            + self
+                .expired
+                .as_ref()
+                .map_or(0, |expired| backlog(&expired.content.scalar))
     }
 }

@@ -35,7 +35,11 @@ impl Object {
 
     /// Returns when marks, or hidden values beside newer ones, may no longer be needed, or 0.
     pub(crate) fn cleanup_time(&self) -> u64 {
-        if self.expired.is_some() { self.hidden_until() } else { self.expiries.first_mark() }
+        if self.expired.is_some() {
+            self.hidden_until()
+        } else {
+            self.expiries.first_mark()
+        }
     }
 
     /// Returns the last expiry that has passed, or 0.
@@ -46,7 +50,9 @@ impl Object {
     /// Returns the passed expiries that can still hide something, if `passed` is the last of them.
     pub(crate) fn kept(&self, passed: u64, history: &History) -> Vec<u64> {
         let written = self.expiries.written(history);
-        self.expiries.kept(passed, |times| self.has(&|dot| times.contains(&written.at(dot))))
+        self.expiries.kept(passed, |times| {
+            self.has(&|dot| times.contains(&written.at(dot)))
+        })
     }
 
     /// Returns the bounds of the values that the expiry `until` hides: a time, and for some incarnations the
@@ -70,11 +76,20 @@ impl Object {
             false
         });
         let bounds = bounds.into_inner();
-        let stays = |dot: Dot| bounds.get(&dot.incarnation()).is_some_and(|bound| dot.number() > *bound);
+        let stays = |dot: Dot| {
+            bounds
+                .get(&dot.incarnation())
+                .is_some_and(|bound| dot.number() > *bound)
+        };
         if !bounds.is_empty() && self.has(&|dot| stays(dot) && written.at(dot) < until) {
             // A clock was set back, so a hidden value comes after one that stays.
             let marks = self.expiries.marks_after(until);
-            return (until, marks.map(|mark| (mark.incarnation(), mark.number())).collect());
+            return (
+                until,
+                marks
+                    .map(|mark| (mark.incarnation(), mark.number()))
+                    .collect(),
+            );
         }
         (NEVER, bounds)
     }
@@ -84,11 +99,17 @@ impl Object {
         if self.expiries.next(0) > self.expiries.latest(env.history) {
             return;
         }
-        let until = self.expiries.last(self.expiries.written(env.history).at(dot));
+        let until = self
+            .expiries
+            .last(self.expiries.written(env.history).at(dot));
         if until > self.hidden_until() {
             let scalar = std::mem::take(&mut self.scalar);
             let parts = std::mem::take(&mut self.parts);
-            let mut content = Self { scalar, parts, ..Self::default() };
+            let mut content = Self {
+                scalar,
+                parts,
+                ..Self::default()
+            };
             if let Some(mut older) = self.expired.take() {
                 std::mem::swap(&mut content, &mut older.content);
                 content.join(older.content, env.seed);
@@ -121,9 +142,14 @@ impl Object {
     }
 
     /// Returns the sum to which an incarnation's next increment adds.
-    pub(crate) fn own_increments(&self, at: &Target<'_>, incarnation: Incarnation) -> Option<Increments> {
+    pub(crate) fn own_increments(
+        &self,
+        at: &Target<'_>,
+        incarnation: Incarnation,
+    ) -> Option<Increments> {
         let increments = open_increments(&*self.counter_at(at)?, incarnation).cloned();
-        increments.filter(|increments| increments.last.number() > self.expiries.mark_of(incarnation))
+        increments
+            .filter(|increments| increments.last.number() > self.expiries.mark_of(incarnation))
     }
 
     /// Returns true if a change is part of the content for which `test` is true.
@@ -142,13 +168,20 @@ impl Object {
     }
 
     pub(crate) fn strings_mut(&mut self) -> impl Iterator<Item = &mut Scalar> {
-        let expired = self.expired.iter_mut().map(|expired| &mut expired.content.scalar);
+        let expired = self
+            .expired
+            .iter_mut()
+            .map(|expired| &mut expired.content.scalar);
         std::iter::once(&mut self.scalar).chain(expired)
     }
 
     /// Returns the parts of all types, with those set aside.
     pub(crate) fn all_parts(&self) -> impl Iterator<Item = &AnyPart> + Clone {
-        self.parts.iter().chain(self.expired.iter().flat_map(|expired| expired.content.parts.iter()))
+        self.parts.iter().chain(
+            self.expired
+                .iter()
+                .flat_map(|expired| expired.content.parts.iter()),
+        )
     }
 
     /// Changes the parts of all types, with those set aside.
@@ -159,36 +192,55 @@ impl Object {
         }
     }
 
-    pub(crate) fn change_scalar(&mut self, at: &Target<'_>, env: Env<'_>, change: impl FnOnce(&mut Scalar)) {
-        let Some(mut expired) = self.expired.take() else { return self.with_scalar(at, env.seed, change) };
+    pub(crate) fn change_scalar(
+        &mut self,
+        at: &Target<'_>,
+        env: Env<'_>,
+        change: impl FnOnce(&mut Scalar),
+    ) {
+        let Some(mut expired) = self.expired.take() else {
+            return self.with_scalar(at, env.seed, change);
+        };
         let written = self.expiries.written(env.history);
         let until = expired.until;
         let mut old = Scalar::default();
-        expired.content.with_scalar(at, env.seed, |scalar| old = std::mem::take(scalar));
+        expired
+            .content
+            .with_scalar(at, env.seed, |scalar| old = std::mem::take(scalar));
         self.with_scalar(at, env.seed, |scalar| {
             scalar.join(std::mem::take(&mut old));
             change(scalar);
             old = scalar.split_off(&|dot| written.at(dot) < until);
         });
-        expired.content.with_scalar(at, env.seed, |scalar| *scalar = old);
+        expired
+            .content
+            .with_scalar(at, env.seed, |scalar| *scalar = old);
         self.expired = Some(expired);
     }
 
     fn with_scalar(&mut self, at: &Target<'_>, seed: u64, change: impl FnOnce(&mut Scalar)) {
         match at.field {
             None => change(&mut self.scalar),
-            Some(field) => self.parts.get_mut::<Fields>(seed).change(field, seed, change),
+            Some(field) => self
+                .parts
+                .get_mut::<Fields>(seed)
+                .change(field, seed, change),
         }
     }
 
     /// Changes the parts of any types. This takes time in proportion to their size if something is set aside.
     pub(crate) fn change_parts(&mut self, env: Env<'_>, change: impl FnOnce(&mut Parts)) {
-        let Some(mut expired) = self.expired.take() else { return change(&mut self.parts) };
+        let Some(mut expired) = self.expired.take() else {
+            return change(&mut self.parts);
+        };
         let written = self.expiries.written(env.history);
         let until = expired.until;
-        self.parts.join(std::mem::take(&mut expired.content.parts), env.seed);
+        self.parts
+            .join(std::mem::take(&mut expired.content.parts), env.seed);
         change(&mut self.parts);
-        expired.content.parts = self.parts.split_off(&|dot| written.at(dot) < until, env.seed);
+        expired.content.parts = self
+            .parts
+            .split_off(&|dot| written.at(dot) < until, env.seed);
         self.expired = Some(expired);
     }
 
@@ -201,7 +253,9 @@ impl Object {
             }
             remove_members(others, members, author);
         }
-        parts.get_mut::<Members>(env.seed).add(author, members, env.seed);
+        parts
+            .get_mut::<Members>(env.seed)
+            .add(author, members, env.seed);
     }
 
     pub(crate) fn remove_members(&mut self, members: &[&Bytes], author: &Author<'_>) {
@@ -224,15 +278,22 @@ impl Object {
         }
         let mut old = self.split_off(is_old, env.seed);
         old.scalar.clear(author, &[]);
-        old.parts.iter_mut().for_each(|part| part.clear(author, &[]));
+        old.parts
+            .iter_mut()
+            .for_each(|part| part.clear(author, &[]));
         old.parts.tidy();
         self.join(old, env.seed);
         for (field, (incarnation, last), total) in increments {
-            let at = Target { key: Bytes::new(&[]), field: *field };
+            let at = Target {
+                key: Bytes::new(&[]),
+                field: *field,
+            };
             if let Some(incarnation) = env.history.find(*incarnation)
                 && self.counter_at(&at).is_some()
             {
-                self.with_scalar(&at, env.seed, |scalar| scalar.remove_increments(incarnation, *last, total));
+                self.with_scalar(&at, env.seed, |scalar| {
+                    scalar.remove_increments(incarnation, *last, total)
+                });
             }
         }
     }
@@ -245,13 +306,24 @@ impl Object {
     }
 
     fn split_off(&mut self, is_old: &dyn Fn(Dot) -> bool, seed: u64) -> Self {
-        let scalar = if self.scalar.has(is_old) { self.scalar.split_off(is_old) } else { Scalar::default() };
-        Self { scalar, parts: self.parts.split_off(is_old, seed), ..Self::default() }
+        let scalar = if self.scalar.has(is_old) {
+            self.scalar.split_off(is_old)
+        } else {
+            Scalar::default()
+        };
+        Self {
+            scalar,
+            parts: self.parts.split_off(is_old, seed),
+            ..Self::default()
+        }
     }
 
     /// Brings back the values that are set aside. Returns false if there are none.
     pub(super) fn join_expired(&mut self, seed: u64) -> bool {
-        self.expired.take().map(|expired| self.join(expired.content, seed)).is_some()
+        self.expired
+            .take()
+            .map(|expired| self.join(expired.content, seed))
+            .is_some()
     }
 
     /// Adds values that were set aside. Some may be known already.
@@ -314,7 +386,11 @@ mod tests {
             say(&mut paris, "SADD k y");
             pass(&mut tokyo, &mut paris);
 
-            assert_eq!(say(&mut paris, "SISMEMBER k y"), Reply::Integer(1), "{longer}");
+            assert_eq!(
+                say(&mut paris, "SISMEMBER k y"),
+                Reply::Integer(1),
+                "{longer}"
+            );
         }
     }
 
@@ -345,7 +421,9 @@ mod tests {
                 frames.extend(frames_of(&mut sites[at]));
             }
             let mut merged = restored(&sites[0], "copy", 1);
-            sites[1..].iter().for_each(|site| merged.merge(site.snapshot()).unwrap());
+            sites[1..]
+                .iter()
+                .for_each(|site| merged.merge(site.snapshot()).unwrap());
             // A site removes its own TTL from a key that others have emptied, which is one more frame.
             for site in (0..3 * sites.len()).map(|turn| turn % 3) {
                 receive_all(&mut sites[site], &frames);
@@ -357,7 +435,10 @@ mod tests {
                 (site.dump().remove(&b"k"[..]), say(site, "SCARD k"))
             };
             let values: Vec<_> = sites.iter_mut().chain([&mut merged]).map(value).collect();
-            assert!(values.iter().all(|value| *value == values[0]), "seed {seed}: {values:?}\n{story:?}");
+            assert!(
+                values.iter().all(|value| *value == values[0]),
+                "seed {seed}: {values:?}\n{story:?}"
+            );
         }
     }
 }

@@ -23,15 +23,25 @@ impl FieldIndex {
             self.ahead.remove(&(time, cell));
         }
         self.ahead.extend(new.next.map(|time| (time, cell)));
-        for (cells, is_member) in [(&mut self.hiding, new.has_hidden), (&mut self.holding, new.has_held)] {
-            _ = if is_member { cells.insert(cell) } else { cells.remove(&cell) };
+        for (cells, is_member) in [
+            (&mut self.hiding, new.has_hidden),
+            (&mut self.holding, new.has_held),
+        ] {
+            _ = if is_member {
+                cells.insert(cell)
+            } else {
+                cells.remove(&cell)
+            };
         }
     }
 
     /// Returns a key with a field that has expired by a time and is not hidden yet.
     #[inline]
     pub(super) fn due(&self, now: u64) -> Option<u32> {
-        self.ahead.first().filter(|(time, _)| *time <= now).map(|(_, cell)| *cell)
+        self.ahead
+            .first()
+            .filter(|(time, _)| *time <= now)
+            .map(|(_, cell)| *cell)
     }
 
     /// Returns all keys with a field that has expired by a time and is not hidden yet.

@@ -37,14 +37,20 @@ impl Keyspace {
 
     /// Forgets some ids whose increments satisfy `is_over`. Ids are examined repeatedly within their `time`.
     pub(crate) fn forget_ids(&mut self, time: u64, is_over: &dyn Fn(Dot) -> bool) {
-        let cells: Vec<u32> =
-            self.with_ids.cells.range(self.with_ids.next..).take(EXAMINED).copied().collect();
+        let cells: Vec<u32> = self
+            .with_ids
+            .cells
+            .range(self.with_ids.next..)
+            .take(EXAMINED)
+            .copied()
+            .collect();
         self.with_ids.next = match cells.last() {
             Some(last) if cells.len() == EXAMINED => last + 1,
             _ => 0,
         };
         for cell in cells {
-            let are_due = |keys: &Self| Some(keys.at(cell)?.1.object()?.ids()?.are_due(keys.now, time));
+            let are_due =
+                |keys: &Self| Some(keys.at(cell)?.1.object()?.ids()?.are_due(keys.now, time));
             if are_due(self) == Some(true) {
                 let now = self.now;
                 self.change(cell, &mut |object| object.forget_ids(now, is_over));
@@ -70,7 +76,9 @@ impl Object {
     /// Returns the string's concurrent values, each as readers see it if it is the latest. The first wins.
     pub(crate) fn candidates(&self, history: &History) -> Vec<Cow<'_, [u8]>> {
         let visible = self.scalar.candidates(history).into_iter();
-        visible.filter_map(|visible| self.without_excluded(visible).to_bytes()).collect()
+        visible
+            .filter_map(|visible| self.without_excluded(visible).to_bytes())
+            .collect()
     }
 
     /// Subtracts the increments that do not count.
@@ -86,11 +94,18 @@ impl Object {
 
     /// Returns the units that return to the share of a stock, because another site has made the same sales.
     pub(crate) fn refund(&self, share: &[u8]) -> i64 {
-        let Some(ids) = self.ids().filter(|ids| ids.excludes()) else { return 0 };
-        let shares: Vec<_> = self.part::<Fields>().into_iter().flat_map(Fields::counters).collect();
+        let Some(ids) = self.ids().filter(|ids| ids.excludes()) else {
+            return 0;
+        };
+        let shares: Vec<_> = self
+            .part::<Fields>()
+            .into_iter()
+            .flat_map(Fields::counters)
+            .collect();
 
         let excluded = ids.excluded(|dot| {
-            let (field, first) = oldest_sum_with(dot, shares.iter().map(|(field, sums)| (*field, &**sums)))?;
+            let (field, first) =
+                oldest_sum_with(dot, shares.iter().map(|(field, sums)| (*field, &**sums)))?;
             (field == share).then_some(first)
         });
         excluded.as_integer().map_or(0, i64::saturating_neg)
@@ -103,16 +118,25 @@ impl Object {
 
         let refunded = fields.pairs(history).map(|(field, value)| {
             let units = parse_integer(&value).map(|units| units.saturating_add(self.refund(field)));
-            (field, units.map_or(value, |units| units.to_string().into_bytes().into()))
+            (
+                field,
+                units.map_or(value, |units| units.to_string().into_bytes().into()),
+            )
         });
         Some(fields.put_pairs(bytes, &refunded.collect::<Vec<_>>()))
     }
 
     pub(crate) fn forget_ids(&mut self, now: u64, is_over: &dyn Fn(Dot) -> bool) {
         // The ids of a stock belong to the increments of its shares.
-        let shares = self.with_expired().filter_map(Self::part).flat_map(Fields::counters);
-        let strings: Vec<_> =
-            self.strings().cloned().chain(shares.map(|(_, share)| share.into_owned())).collect();
+        let shares = self
+            .with_expired()
+            .filter_map(Self::part)
+            .flat_map(Fields::counters);
+        let strings: Vec<_> = self
+            .strings()
+            .cloned()
+            .chain(shares.map(|(_, share)| share.into_owned()))
+            .collect();
         let sum_of = |dot| oldest_sum_with(dot, (0..).zip(&strings));
         self.change_all_parts(|part| {
             if let Some(ids) = Ids::of_mut(part) {
@@ -125,7 +149,10 @@ impl Object {
 
 /// Returns the name of the counter to which an increment belongs, and the first number of its sum there. The sums
 /// of several shares of a stock can span one sale.
-fn oldest_sum_with<'a, N>(dot: Dot, counters: impl Iterator<Item = (N, &'a Scalar)>) -> Option<(N, u64)> {
+fn oldest_sum_with<'a, N>(
+    dot: Dot,
+    counters: impl Iterator<Item = (N, &'a Scalar)>,
+) -> Option<(N, u64)> {
     counters
         .filter_map(|(name, counter)| Some((name, counter.sum_with(dot)?)))
         .min_by_key(|(_, first)| *first)

@@ -26,7 +26,11 @@ impl Keyspace {
         }
         let new = || {
             let last = Dot::new(self.me, Dot::PENDING);
-            PackedSum::new(PartialSum { first: Dot::PENDING, last, total: by })
+            PackedSum::new(PartialSum {
+                first: Dot::PENDING,
+                last,
+                total: by,
+            })
         };
         let Some(cell) = self.find(key) else {
             let cell = self.insert(key, Short::Here(new()?));
@@ -35,8 +39,15 @@ impl Keyspace {
             return Some(by);
         };
         let partials = self.contents.partials_mut(self.table.at_mut(cell)?)?;
-        let sum = partials.iter().map(PackedSum::total).sum::<i64>().checked_add(by)?;
-        let Some(own) = partials.iter_mut().find(|partial| partial.incarnation() == self.me) else {
+        let sum = partials
+            .iter()
+            .map(PackedSum::total)
+            .sum::<i64>()
+            .checked_add(by)?;
+        let Some(own) = partials
+            .iter_mut()
+            .find(|partial| partial.incarnation() == self.me)
+        else {
             // More writers can be earlier incarnations of this site. The general path folds their increments.
             let is_new = partials.len() == 1 && self.add_partial(cell, new()?);
             self.pending.extend(is_new.then_some((cell, 0)));
@@ -53,9 +64,14 @@ impl Keyspace {
 
     /// Adds a writer to a counter. Returns false if the counter needs an object.
     fn add_partial(&mut self, cell: u32, partial: PackedSum) -> bool {
-        let Some(short) = self.table.at_mut(cell) else { return false };
-        let Some(Content::Counter(partials)) = self.contents.get(short) else { return false };
-        let mut partials: SmallVec<[PackedSum; 4]> = partials.iter().copied().chain([partial]).collect();
+        let Some(short) = self.table.at_mut(cell) else {
+            return false;
+        };
+        let Some(Content::Counter(partials)) = self.contents.get(short) else {
+            return false;
+        };
+        let mut partials: SmallVec<[PackedSum; 4]> =
+            partials.iter().copied().chain([partial]).collect();
         partials.sort_by_key(PackedSum::incarnation);
         let new = self.contents.insert_partials(&partials);
         self.contents.free(std::mem::replace(short, new));
@@ -70,7 +86,10 @@ impl Keyspace {
         let mut total = by.clone();
         let mut was_pending = false;
         let mut is_expiring = false;
-        let env = Env { history, seed: self.seed };
+        let env = Env {
+            history,
+            seed: self.seed,
+        };
         self.change(cell, &mut |object| {
             let dot = Dot::new(me, Dot::PENDING);
             object.begin(dot, env);
@@ -79,7 +98,9 @@ impl Keyspace {
                 total = before.plus(by).fitted(format);
                 was_pending = increments.last == dot;
             }
-            object.scalar.increment(dot, total.clone(), by, object.expiries.mark_of(me));
+            object
+                .scalar
+                .increment(dot, total.clone(), by, object.expiries.mark_of(me));
             is_expiring = object.expiry() != NEVER;
         });
         if is_expiring && !was_pending {
@@ -91,7 +112,11 @@ impl Keyspace {
             _ if !was_pending => self.fractions.push((cell, before)),
             // The counter can be anywhere in the list. Moving all of them takes less time than many searches.
             (Some(_), None) => {
-                self.fractions.extend(self.pending.drain(..).map(|(cell, before)| (cell, before.into())));
+                self.fractions.extend(
+                    self.pending
+                        .drain(..)
+                        .map(|(cell, before)| (cell, before.into())),
+                );
             }
             _ => {}
         }
@@ -107,7 +132,8 @@ impl Keyspace {
         let mut pending = std::mem::take(&mut self.pending);
         for (at, &(cell, before)) in pending.iter().enumerate() {
             if at.is_multiple_of(PREFETCHED) {
-                self.table.prefetch(pending[at..].iter().take(PREFETCHED).map(|(cell, _)| *cell));
+                self.table
+                    .prefetch(pending[at..].iter().take(PREFETCHED).map(|(cell, _)| *cell));
             }
             if let Some((name, short)) = self.table.entry_mut(cell)
                 && let Some(partials) = self.contents.partials_mut(short)
@@ -143,7 +169,10 @@ impl Keyspace {
         if let Some(at) = latest(&self.fractions, cell) {
             return SmallVec::from([self.fractions.swap_remove(at)]);
         }
-        let whole = self.pending.drain(..).map(|(cell, before)| (cell, before.into()));
+        let whole = self
+            .pending
+            .drain(..)
+            .map(|(cell, before)| (cell, before.into()));
         self.fractions.drain(..).chain(whole).collect()
     }
 
@@ -156,18 +185,23 @@ impl Keyspace {
     /// Returns true if the latest increments of a counter are not in a frame yet.
     fn is_pending(&self, cell: u32) -> bool {
         match self.at(cell) {
-            Some((_, Content::Counter(partials))) => {
-                partials.iter().any(|partial| partial.incarnation() == self.me && partial.is_pending())
-            }
-            Some((_, Content::Object(object))) => {
-                object.scalar.increments_of(self.me).is_some_and(|own| own.last.number() == Dot::PENDING)
-            }
+            Some((_, Content::Counter(partials))) => partials
+                .iter()
+                .any(|partial| partial.incarnation() == self.me && partial.is_pending()),
+            Some((_, Content::Object(object))) => object
+                .scalar
+                .increments_of(self.me)
+                .is_some_and(|own| own.last.number() == Dot::PENDING),
             _ => false,
         }
     }
 
     /// Numbers the pending increments at a cell, and returns the key and the sum, unless none is pending.
-    pub(crate) fn number_increments(&mut self, cell: u32, number: u64) -> Option<(Vec<u8>, Number)> {
+    pub(crate) fn number_increments(
+        &mut self,
+        cell: u32,
+        number: u64,
+    ) -> Option<(Vec<u8>, Number)> {
         let (name, short) = self.table.entry_mut(cell)?;
         let name = name.to_vec();
         let dot = Dot::new(self.me, number);
@@ -191,13 +225,21 @@ impl Keyspace {
             return;
         }
         let total = increment.total.into();
-        let change = Change::Increment { at: Target::key(increment.key), total, by: increment.by() };
+        let change = Change::Increment {
+            at: Target::key(increment.key),
+            total,
+            by: increment.by(),
+        };
         self.apply(&change, author, history);
     }
 
     /// Sets one writer's sum of a counter without an object. Returns `None` if the general path is needed.
     fn set_partial(&mut self, increment: &Increment<'_>, dot: Dot) -> Option<()> {
-        let new = PackedSum::new(PartialSum { first: dot.number(), last: dot, total: increment.total })?;
+        let new = PackedSum::new(PartialSum {
+            first: dot.number(),
+            last: dot,
+            total: increment.total,
+        })?;
         let Some(cell) = self.find(increment.key) else {
             // Otherwise the beginning of the sum was removed.
             return (increment.before == 0).then(|| {
@@ -206,10 +248,17 @@ impl Keyspace {
             });
         };
         let partials = self.contents.partials_mut(self.table.at_mut(cell)?)?;
-        match partials.iter_mut().find(|partial| partial.incarnation() == dot.incarnation()) {
+        match partials
+            .iter_mut()
+            .find(|partial| partial.incarnation() == dot.incarnation())
+        {
             Some(partial) if partial.last().number() > dot.number() => Some(()),
             // The incarnation has begun a new sum.
-            Some(partial) if increment.before == 0 && partial.total() != 0 && partial.last() != dot => None,
+            Some(partial)
+                if increment.before == 0 && partial.total() != 0 && partial.last() != dot =>
+            {
+                None
+            }
             Some(partial) => partial.set(dot.number(), increment.total),
             None => (increment.before == 0 && self.add_partial(cell, new)).then_some(()),
         }
@@ -219,7 +268,10 @@ impl Keyspace {
 /// Returns the index of a cell, if it is among the latest.
 fn latest<T>(cells: &[(u32, T)], cell: u32) -> Option<usize> {
     let skipped = cells.len().saturating_sub(LATEST);
-    cells[skipped..].iter().rposition(|(pending, _)| *pending == cell).map(|at| skipped + at)
+    cells[skipped..]
+        .iter()
+        .rposition(|(pending, _)| *pending == cell)
+        .map(|at| skipped + at)
 }
 
 #[cfg(test)]
@@ -238,7 +290,10 @@ mod tests {
             searched += store.keys.pending.len();
             say(&mut store, &format!("DEL {key}"));
         }
-        assert!(searched <= 2 * MANY, "{searched} pending increments were looked at for {MANY} counters");
+        assert!(
+            searched <= 2 * MANY,
+            "{searched} pending increments were looked at for {MANY} counters"
+        );
         assert_eq!(store.keys.remembered(), 0);
     }
 }

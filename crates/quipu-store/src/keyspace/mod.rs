@@ -173,14 +173,19 @@ impl Keyspace {
         if is_set_back {
             self.count_hidden(usize::MAX);
             let mut counts = self.counts;
-            self.due(now, self.now).for_each(|name| counts[usize::from(place_of(name))].hidden -= 1);
+            self.due(now, self.now)
+                .for_each(|name| counts[usize::from(place_of(name))].hidden -= 1);
             self.counts = counts;
             self.counted = (now, u32::MAX);
         }
         self.now = now;
         self.count_hidden(MAX_COUNTED);
         if is_set_back {
-            self.fields.hiding().clone().into_iter().for_each(|cell| self.hide_fields(cell));
+            self.fields
+                .hiding()
+                .clone()
+                .into_iter()
+                .for_each(|cell| self.hide_fields(cell));
         }
         while let Some(cell) = self.fields.due(now) {
             self.hide_fields(cell);
@@ -193,7 +198,10 @@ impl Keyspace {
         let Self { now, seed, .. } = *self;
         let mut count = 0;
         self.change(cell, &mut |object| count = object.hide_fields(now, seed));
-        if let Some((name, _)) = self.at(cell).filter(|(_, content)| count > 0 && content.expiry() > now) {
+        if let Some((name, _)) = self
+            .at(cell)
+            .filter(|(_, content)| count > 0 && content.expiry() > now)
+        {
             self.expired_fields.push((name.to_vec(), count));
         }
     }
@@ -212,7 +220,9 @@ impl Keyspace {
     pub(crate) fn count_hidden(&mut self, max: usize) {
         let mut last = self.counted;
         let end = (self.now, u32::MAX);
-        let mut due = self.expiries.range((Bound::Excluded(last), Bound::Included(end)));
+        let mut due = self
+            .expiries
+            .range((Bound::Excluded(last), Bound::Included(end)));
         let mut counts = self.counts;
         let mut expired = 0;
         for next in self.prefetching(due.by_ref().take(max)) {
@@ -253,7 +263,9 @@ impl Keyspace {
 
     /// Returns all keys in the order of their cells, expired ones included.
     pub(crate) fn iter(&self) -> impl Iterator<Item = (&[u8], Content<'_>)> {
-        self.table.iter().filter_map(|(name, short)| Some((name, self.contents.get(short)?)))
+        self.table
+            .iter()
+            .filter_map(|(name, short)| Some((name, self.contents.get(short)?)))
     }
 
     pub(crate) fn at(&self, cell: u32) -> Option<(&[u8], Content<'_>)> {
@@ -275,7 +287,8 @@ impl Keyspace {
 
     /// Prefetches the keys of the next commands or changes, each with the field or member that it may name.
     pub fn find_cells(&mut self, names: &[[&[u8]; 2]]) {
-        self.table.find_all(names.iter().map(|[key, _]| *key), &mut self.ahead);
+        self.table
+            .find_all(names.iter().map(|[key, _]| *key), &mut self.ahead);
         if names.len() > 1 {
             self.prefetch(&self.ahead, names);
         }
@@ -299,11 +312,19 @@ impl Keyspace {
                 }
             }
         }
-        black_box(objects.iter().fold(false, |all, object| all ^ object.touch()));
         black_box(
-            objects.iter().fold(0, |all, object| all ^ object.scalar.touch() ^ object.expiries.touch()),
+            objects
+                .iter()
+                .fold(false, |all, object| all ^ object.touch()),
         );
-        black_box(parts.iter().fold(0, |all, (part, cell)| all ^ part.touch(*cell)));
+        black_box(objects.iter().fold(0, |all, object| {
+            all ^ object.scalar.touch() ^ object.expiries.touch()
+        }));
+        black_box(
+            parts
+                .iter()
+                .fold(0, |all, (part, cell)| all ^ part.touch(*cell)),
+        );
     }
 
     /// Returns the entries of an index of expiries, and prefetches their keys in batches.
@@ -330,7 +351,11 @@ impl Keyspace {
 
     #[inline]
     fn find(&self, key: &[u8]) -> Option<u32> {
-        if self.table.is_at(self.expected, key) { Some(self.expected) } else { self.table.find(key) }
+        if self.table.is_at(self.expected, key) {
+            Some(self.expected)
+        } else {
+            self.table.find(key)
+        }
     }
 
     /// Returns the cell of a key. A new key gets an empty object.
@@ -366,10 +391,17 @@ impl Keyspace {
             };
             self.insert(key, new)
         };
-        let Some((_, &short)) = self.table.at(cell) else { return };
+        let Some((_, &short)) = self.table.at(cell) else {
+            return;
+        };
         let applied = match self.contents.object_mut(short) {
             Some(object) => plain::apply(object, change, author, history).map(|changed| {
-                self.recount(cell, place_of(key), (true, changed.old_expiry), changed.visibility());
+                self.recount(
+                    cell,
+                    place_of(key),
+                    (true, changed.old_expiry),
+                    changed.visibility(),
+                );
                 if changed.new_expiry.is_none() {
                     self.remove(cell);
                 }
@@ -382,8 +414,17 @@ impl Keyspace {
     }
 
     /// Applies any change to any content.
-    fn apply_to_object(&mut self, cell: u32, change: &Change<'_>, author: &Author<'_>, history: &History) {
-        let env = Env { history, seed: self.seed };
+    fn apply_to_object(
+        &mut self,
+        cell: u32,
+        change: &Change<'_>,
+        author: &Author<'_>,
+        history: &History,
+    ) {
+        let env = Env {
+            history,
+            seed: self.seed,
+        };
         let Self { now, me, .. } = *self;
         let mut has_leftovers = false;
         let mut emptied = None;
@@ -400,11 +441,17 @@ impl Keyspace {
             is_moved = object.apply(change, author, env) && has_cells && !object.is_empty();
             if author.dot.incarnation() != me {
                 // Without times, no expiry hides only a part of a key.
-                let passed = if history.times.latest() == 0 { 0 } else { object.passed(now) };
+                let passed = if history.times.latest() == 0 {
+                    0
+                } else {
+                    object.passed(now)
+                };
                 has_leftovers = object.has_leftovers(me, passed);
-                emptied = change
-                    .named_field()
-                    .filter(|field| object.part().is_some_and(|it: &Fields| it.is_emptied(field)));
+                emptied = change.named_field().filter(|field| {
+                    object
+                        .part()
+                        .is_some_and(|it: &Fields| it.is_emptied(field))
+                });
             } else if author.dot.number() == history.known(me) {
                 // The change is being made, and not applied again.
                 is_expiring = change.writes() && object.expiry() != NEVER;
@@ -420,12 +467,21 @@ impl Keyspace {
         if has_leftovers {
             self.leftovers.push(change.key().to_vec());
         }
-        self.emptied_fields.extend(emptied.map(|field| [change.key().to_vec(), field.to_vec()]));
+        self.emptied_fields
+            .extend(emptied.map(|field| [change.key().to_vec(), field.to_vec()]));
         if is_expiring && self.written.last() != Some(&cell) {
             self.written.push(cell);
         }
-        if matches!(change, Change::Part { change: AnyChange::State(_), .. })
-            && self.at(cell).and_then(|(_, content)| content.part()).is_some_and(Generations::is_disputed)
+        if matches!(
+            change,
+            Change::Part {
+                change: AnyChange::State(_),
+                ..
+            }
+        ) && self
+            .at(cell)
+            .and_then(|(_, content)| content.part())
+            .is_some_and(Generations::is_disputed)
         {
             self.disputed.insert(cell);
         }
@@ -460,23 +516,47 @@ impl Keyspace {
         history: &History,
     ) -> Option<()> {
         let short = *self.table.at(cell)?.1;
-        let cx = ApplyContext { author, history, mark: 0, seed: self.seed };
+        let cx = ApplyContext {
+            author,
+            history,
+            mark: 0,
+            seed: self.seed,
+        };
         let (was_visible, part): (_, &dyn Part) = if let Some(field) = change.field() {
-            let fields = self.contents.part_mut::<Fields>(short).filter(|fields| !fields.has_expiries())?;
+            let fields = self
+                .contents
+                .part_mut::<Fields>(short)
+                .filter(|fields| !fields.has_expiries())?;
             let was_visible = fields.is_visible();
             fields.apply_to(field, change, &cx);
             (was_visible, fields)
-        } else if let Change::WriteFields { time, fields: written, .. } = change {
-            let fields = self.contents.part_mut::<Fields>(short).filter(|fields| !fields.has_expiries())?;
+        } else if let Change::WriteFields {
+            time,
+            fields: written,
+            ..
+        } = change
+        {
+            let fields = self
+                .contents
+                .part_mut::<Fields>(short)
+                .filter(|fields| !fields.has_expiries())?;
             let was_visible = fields.is_visible();
             fields.write(written, *time, author, self.seed);
             (was_visible, fields)
-        } else if let Change::Part { change: AnyChange::List(change), .. } = change {
+        } else if let Change::Part {
+            change: AnyChange::List(change),
+            ..
+        } = change
+        {
             let list = self.contents.part_mut::<List>(short)?;
             let was_visible = list.is_visible();
             list.apply(change, &cx);
             (was_visible, list)
-        } else if let Change::Part { change: AnyChange::SortedSet(change), .. } = change {
+        } else if let Change::Part {
+            change: AnyChange::SortedSet(change),
+            ..
+        } = change
+        {
             let scores = self.contents.part_mut::<SortedSet>(short)?;
             let was_visible = scores.is_visible();
             scores.apply(change, &cx);
@@ -507,14 +587,19 @@ impl Keyspace {
     #[inline]
     pub(crate) fn is_missing_or_plain(&self, key: &[u8]) -> bool {
         let expiry = |content: Content<'_>| content.object().and_then(plain::expiry_of);
-        self.content(key).is_none_or(|content| expiry(content).is_some_and(|expiry| expiry > self.now))
+        self.content(key)
+            .is_none_or(|content| expiry(content).is_some_and(|expiry| expiry > self.now))
     }
 
     /// Changes the object at a cell, updates the counts and indexes, and frees spare memory.
     fn change(&mut self, cell: u32, change: &mut dyn FnMut(&mut Object)) {
-        let Some((name, short)) = self.table.entry_mut(cell) else { return };
+        let Some((name, short)) = self.table.entry_mut(cell) else {
+            return;
+        };
         let place = place_of(name);
-        let Some(object) = self.contents.expand(short) else { return };
+        let Some(object) = self.contents.expand(short) else {
+            return;
+        };
         let before = (object.kind().is_some(), object.expiry());
         let cleanup_time = object.cleanup_time();
         let field_times = object.field_times();
@@ -529,7 +614,8 @@ impl Keyspace {
             }
             self.fields.update(cell, field_times, new_times);
             let count = &mut self.counts[usize::from(place)].with_expiring_fields;
-            *count = *count + usize::from(new_times.next.is_some()) - usize::from(field_times.next.is_some());
+            *count = *count + usize::from(new_times.next.is_some())
+                - usize::from(field_times.next.is_some());
         }
         let new_cleanup_time = object.cleanup_time();
         if cleanup_time != new_cleanup_time {
@@ -558,9 +644,19 @@ impl Keyspace {
             return;
         }
         let [old, new] = [before, after].map(|(is_alive, expiry)| {
-            [is_alive, is_alive && (expiry, cell) <= self.counted, expiry != NEVER].map(usize::from)
+            [
+                is_alive,
+                is_alive && (expiry, cell) <= self.counted,
+                expiry != NEVER,
+            ]
+            .map(usize::from)
         });
-        let Count { alive, hidden, expiring, .. } = &mut self.counts[usize::from(place)];
+        let Count {
+            alive,
+            hidden,
+            expiring,
+            ..
+        } = &mut self.counts[usize::from(place)];
         for (index, count) in [alive, hidden, expiring].into_iter().enumerate() {
             *count = *count + new[index] - old[index];
         }
@@ -588,9 +684,16 @@ impl Keyspace {
     /// can have many members, so freeing them can take seconds.
     pub(crate) fn replace(&mut self) -> Option<Self> {
         let uses = self.uses.renewed(self.now);
-        let mut new = Self { now: self.now, counted: self.counted, uses, ..Self::new(self.seed, self.me) };
+        let mut new = Self {
+            now: self.now,
+            counted: self.counted,
+            uses,
+            ..Self::new(self.seed, self.me)
+        };
         if let Some(content) = self.content(RESERVED) {
-            new.restore(RESERVED, |object| *object = content.to_object().into_owned());
+            new.restore(RESERVED, |object| {
+                *object = content.to_object().into_owned()
+            });
         }
         let mut old = std::mem::replace(self, new);
         self.lazy_free = old.take_lazy_free();
@@ -602,7 +705,9 @@ impl Keyspace {
     pub(crate) fn restore(&mut self, key: &[u8], change: impl FnOnce(&mut Object)) {
         let cell = self.find_or_insert(key);
         let mut change = Some(change);
-        self.change(cell, &mut |object| change.take().map_or((), |change| change(object)));
+        self.change(cell, &mut |object| {
+            change.take().map_or((), |change| change(object))
+        });
     }
 
     /// Lets the next clones of a key's collections share their entries with it.
@@ -615,7 +720,9 @@ impl Keyspace {
         if let Some(cell) = self.find(key)
             && self.at(cell).is_some_and(|(_, content)| has_parts(content))
         {
-            self.change(cell, &mut |object| object.parts.iter_mut().for_each(|part| part.share()));
+            self.change(cell, &mut |object| {
+                object.parts.iter_mut().for_each(|part| part.share())
+            });
         }
     }
 
@@ -625,29 +732,49 @@ impl Keyspace {
         if let Some((_, Content::Object(object))) = self.at(cell)
             && let Some(expiry) = plain::expiry_of(object)
         {
-            self.recount(cell, place_of(key), (object.kind().is_some(), expiry), (false, NEVER));
+            self.recount(
+                cell,
+                place_of(key),
+                (object.kind().is_some(), expiry),
+                (false, NEVER),
+            );
             return self.remove(cell);
         }
         let mut lazy_free = self.take_lazy_free();
-        self.change(cell, &mut |object| std::mem::take(object).parts.remove_large(&mut lazy_free));
+        self.change(cell, &mut |object| {
+            std::mem::take(object).parts.remove_large(&mut lazy_free)
+        });
         self.lazy_free = lazy_free;
     }
 
     /// Returns all keys that are visible now and not at another time, or the reverse, and maybe some others.
     pub(crate) fn depending_on_time(&self, time: u64) -> Vec<Vec<u8>> {
         let mut names = self.expired(time.min(self.now), time.max(self.now));
-        let hiding =
-            self.fields.hiding().iter().filter(|_| time < self.now).filter_map(|cell| self.at(*cell));
+        let hiding = self
+            .fields
+            .hiding()
+            .iter()
+            .filter(|_| time < self.now)
+            .filter_map(|cell| self.at(*cell));
         let due = self.fields.all_due(time).filter_map(|cell| self.at(cell));
-        names.extend(hiding.filter(|(_, hash)| !hash.is_alive()).chain(due).map(|(name, _)| name.to_vec()));
+        names.extend(
+            hiding
+                .filter(|(_, hash)| !hash.is_alive())
+                .chain(due)
+                .map(|(name, _)| name.to_vec()),
+        );
         names
     }
 
     /// Returns the keys with a value whose expiry is after `since` and not after `until`.
     fn due(&self, since: u64, until: u64) -> impl Iterator<Item = &[u8]> {
-        let due = self.expiries.range((since.saturating_add(1), 0)..=(until, u32::MAX));
+        let due = self
+            .expiries
+            .range((since.saturating_add(1), 0)..=(until, u32::MAX));
         let entries = due.filter_map(|(_, cell)| self.at(*cell));
-        entries.filter(|(_, content)| content.is_alive()).map(|(name, _)| name)
+        entries
+            .filter(|(_, content)| content.is_alive())
+            .map(|(name, _)| name)
     }
 
     /// Returns the keys with an expiry up to `until`, in the order of their places, beginning after `after`.
@@ -658,12 +785,17 @@ impl Keyspace {
         after: (u64, u32),
         until: u64,
     ) -> impl Iterator<Item = ((u64, u32), &[u8], &Object)> {
-        let list = if list == 0 { &self.expiries } else { &self.mixed };
+        let list = if list == 0 {
+            &self.expiries
+        } else {
+            &self.mixed
+        };
         let places = list.range((Bound::Excluded(after), Bound::Unbounded));
-        self.prefetching(places.take_while(move |(expiry, _)| *expiry <= until)).filter_map(|place| {
-            let (name, content) = self.at(place.1)?;
-            Some((place, name, content.object()?))
-        })
+        self.prefetching(places.take_while(move |(expiry, _)| *expiry <= until))
+            .filter_map(|place| {
+                let (name, content) = self.at(place.1)?;
+                Some((place, name, content.object()?))
+            })
     }
 
     /// Returns the cells of the keys that expire next, from a time in the future on.
@@ -675,7 +807,10 @@ impl Keyspace {
     /// Returns the expiry and the cell of the key that expires after another one, or of the first.
     pub(crate) fn expiring_after(&self, other: Option<(u64, u32)>) -> Option<(u64, u32)> {
         self.expiries
-            .range((other.map_or(Bound::Unbounded, Bound::Excluded), Bound::Unbounded))
+            .range((
+                other.map_or(Bound::Unbounded, Bound::Excluded),
+                Bound::Unbounded,
+            ))
             .next()
             .copied()
     }
@@ -688,7 +823,9 @@ impl Keyspace {
     /// Returns true if some key has an expiry, values that one has hidden, or an overridden one that needs a mark.
     #[inline]
     pub(crate) fn has_expiries(&self) -> bool {
-        !self.expiries.is_empty() || !self.mixed.is_empty() || self.now < self.latest_overridden + INTERVAL
+        !self.expiries.is_empty()
+            || !self.mixed.is_empty()
+            || self.now < self.latest_overridden + INTERVAL
     }
 
     /// Returns the first expiry of all keys, or [`NEVER`].
@@ -727,7 +864,11 @@ impl Keyspace {
 
     /// Returns the keys that expired after `since` and up to `until`, unless they were removed.
     pub fn expired(&self, since: u64, until: u64) -> Vec<Vec<u8>> {
-        if since < until { self.due(since, until).map(<[u8]>::to_vec).collect() } else { Vec::new() }
+        if since < until {
+            self.due(since, until).map(<[u8]>::to_vec).collect()
+        } else {
+            Vec::new()
+        }
     }
 
     /// Leaves large content to the host, which frees it later.

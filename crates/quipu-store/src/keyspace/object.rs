@@ -19,8 +19,8 @@ use crate::types::counter::partial_sum::PackedSum;
 use crate::types::expiries::{Expiries, Expiry};
 use crate::types::hash::apply_to_field;
 use crate::types::{
-    AnyChange, AnyPart, AnySnapshot, ApplyContext, Bits, Change, EditLog, FieldTimes, Fields, HllShares,
-    Kind, Members, Part, PartialSums, Parts, Scalar, Target, Typed,
+    AnyChange, AnyPart, AnySnapshot, ApplyContext, Bits, Change, EditLog, FieldTimes, Fields,
+    HllShares, Kind, Members, Part, PartialSums, Parts, Scalar, Target, Typed,
 };
 
 /// All parts of a key.
@@ -76,30 +76,48 @@ pub(crate) struct PartsSnapshot<'a> {
 impl Object {
     /// Creates an object that holds only a counter.
     pub(crate) fn of_partials(partials: &[PackedSum]) -> Self {
-        Self { scalar: Scalar::of_partials(partials), ..Self::default() }
+        Self {
+            scalar: Scalar::of_partials(partials),
+            ..Self::default()
+        }
     }
 
     pub(crate) fn of_part(part: impl Typed) -> Self {
-        Self { parts: part.into(), ..Self::default() }
+        Self {
+            parts: part.into(),
+            ..Self::default()
+        }
     }
 
     /// Returns the compact form, if there is only a counter that has one.
     #[inline]
     pub(crate) fn partials(&self) -> Option<PartialSums> {
         let is_alone = self.expiries.is_empty() && self.parts.is_empty() && self.expired.is_none();
-        if is_alone { self.scalar.partials() } else { None }
+        if is_alone {
+            self.scalar.partials()
+        } else {
+            None
+        }
     }
 
     /// Returns the type that readers see, or `None` if there is no value.
     #[inline]
     pub(crate) fn kind(&self) -> Option<Kind> {
-        if self.scalar.is_alive() { Some(Kind::String) } else { self.kinds().next() }
+        if self.scalar.is_alive() {
+            Some(Kind::String)
+        } else {
+            self.kinds().next()
+        }
     }
 
     /// Returns all types that have a value. Readers see the first.
     pub(crate) fn kinds(&self) -> impl Iterator<Item = Kind> {
         let parts = self.parts.iter().filter(|part| part.is_visible());
-        self.scalar.is_alive().then_some(Kind::String).into_iter().chain(parts.map(AnyPart::kind))
+        self.scalar
+            .is_alive()
+            .then_some(Kind::String)
+            .into_iter()
+            .chain(parts.map(AnyPart::kind))
     }
 
     #[inline]
@@ -108,7 +126,11 @@ impl Object {
     }
 
     pub(crate) fn visible_part(&self) -> Option<&AnyPart> {
-        if self.scalar.is_alive() { None } else { self.parts.iter().find(|part| part.is_visible()) }
+        if self.scalar.is_alive() {
+            None
+        } else {
+            self.parts.iter().find(|part| part.is_visible())
+        }
     }
 
     /// Returns the string, or a field of the hash if it has sums of a counter.
@@ -134,13 +156,19 @@ impl Object {
 
     #[inline]
     pub(crate) fn is_empty(&self) -> bool {
-        self.scalar.is_empty() && self.parts.is_empty() && self.expiries.is_empty() && self.expired.is_none()
+        self.scalar.is_empty()
+            && self.parts.is_empty()
+            && self.expiries.is_empty()
+            && self.expired.is_none()
     }
 
     /// Reads each cache line of the object. The result depends on them.
     #[inline]
     pub(super) fn touch(&self) -> bool {
-        self.scalar.is_empty() ^ self.parts.is_empty() ^ self.expiries.is_empty() ^ self.expired.is_none()
+        self.scalar.is_empty()
+            ^ self.parts.is_empty()
+            ^ self.expiries.is_empty()
+            ^ self.expired.is_none()
     }
 
     /// Returns the time from which the key is hidden, or [`NEVER`](super::NEVER).
@@ -161,7 +189,9 @@ impl Object {
     /// Returns true if there is a value, even if readers do not see it because only other sites have it, or
     /// because it is an expired field. The result does not depend on the clock.
     pub(crate) fn has_value(&self) -> bool {
-        !self.scalar.is_empty() || self.kind().is_some() || self.part().is_some_and(Fields::has_expiries)
+        !self.scalar.is_empty()
+            || self.kind().is_some()
+            || self.part().is_some_and(Fields::has_expiries)
     }
 
     #[inline]
@@ -172,7 +202,9 @@ impl Object {
     /// Hides the fields that have expired by a time, and returns how many were visible.
     #[inline]
     pub(super) fn hide_fields(&mut self, now: u64, seed: u64) -> usize {
-        self.parts.find_mut::<Fields>().map_or(0, |fields| fields.set_time(now, seed))
+        self.parts
+            .find_mut::<Fields>()
+            .map_or(0, |fields| fields.set_time(now, seed))
     }
 
     /// Turns the table of a small hash into a block. Returns false if its fields keep their cells.
@@ -186,13 +218,29 @@ impl Object {
     /// The content without anything that depends on the site: equal for sites that know the same changes.
     #[cfg(test)]
     pub(crate) fn dump(&self, history: &History) -> String {
-        let parts: Vec<_> = self.parts.iter().map(|part| (part.kind(), part.dump(history))).collect();
-        let expiry =
-            |one: &Expiry| (history.id(one.dot.incarnation()), one.dot.number(), one.since, one.until);
+        let parts: Vec<_> = self
+            .parts
+            .iter()
+            .map(|part| (part.kind(), part.dump(history)))
+            .collect();
+        let expiry = |one: &Expiry| {
+            (
+                history.id(one.dot.incarnation()),
+                one.dot.number(),
+                one.since,
+                one.until,
+            )
+        };
         let mut expiries: Vec<_> = self.expiries.iter().map(expiry).collect();
         expiries.sort_unstable();
-        let expired = self.expired.as_ref().map(|expired| (expired.until, expired.content.dump(history)));
-        format!("{} {parts:?} {expiries:?} {expired:?}", self.scalar.dump(history))
+        let expired = self
+            .expired
+            .as_ref()
+            .map(|expired| (expired.until, expired.content.dump(history)));
+        format!(
+            "{} {parts:?} {expiries:?} {expired:?}",
+            self.scalar.dump(history)
+        )
     }
 }
 
@@ -207,7 +255,10 @@ impl Object {
         }
         let mut is_moved = self.expired.is_some() || matches!(change, Change::Free { .. });
         self.apply_to_values(change, author, env);
-        let marks = self.expired.as_ref().map(|_| self.expiries.marks_besides(author.dot));
+        let marks = self
+            .expired
+            .as_ref()
+            .map(|_| self.expiries.marks_besides(author.dot));
         self.apply_to_expiries(change, author, env.history);
         if marks.is_some_and(|marks| self.expiries.marks_besides(author.dot) < marks) {
             // The values after a removed mark now count with their rounded times.
@@ -231,14 +282,19 @@ impl Object {
                     None => scalar.apply(change, author, env.history, mark),
                     Some(_) => apply_to_field(scalar, change, author, env.history, mark),
                 });
-                if let (None, Change::Write { seen, .. } | Change::Clear { seen, .. }) = (at.field, change) {
+                if let (None, Change::Write { seen, .. } | Change::Clear { seen, .. }) =
+                    (at.field, change)
+                {
                     let sums = known_sums(seen, env.history);
                     self.change_all_parts(|part| part.clear(author, &sums));
                 }
             }
-            Change::WriteFields { time, fields, .. } => self.write_fields(fields, *time, author, env),
+            Change::WriteFields { time, fields, .. } => {
+                self.write_fields(fields, *time, author, env)
+            }
             Change::UntimedExpiry { key, field, .. } | Change::Field { key, field, .. } => {
-                let apply = |scalar: &mut Scalar| apply_to_field(scalar, change, author, env.history, mark);
+                let apply =
+                    |scalar: &mut Scalar| apply_to_field(scalar, change, author, env.history, mark);
                 self.change_scalar_dyn(&Target::field(key, field), env, &apply);
             }
             Change::DropOwn { .. } => {
@@ -260,12 +316,24 @@ impl Object {
 
                 self.apply_to_parts(change, author, mark, env);
             }
-            Change::Sale { key, share, sale: sale @ IdChange { total, .. } } => {
-                let extend = |it: &mut Scalar| it.increment(author.dot, total.clone(), &Number::ZERO, mark);
+            Change::Sale {
+                key,
+                share,
+                sale: sale @ IdChange { total, .. },
+            } => {
+                let extend =
+                    |it: &mut Scalar| it.increment(author.dot, total.clone(), &Number::ZERO, mark);
                 self.change_scalar_dyn(&Target::field(key, share), env, &extend);
                 self.apply_to_parts(&AnyChange::Ids(sale.clone()), author, mark, env);
             }
-            Change::Patch { key, base, time, from, bytes, seen } => {
+            Change::Patch {
+                key,
+                base,
+                time,
+                from,
+                bytes,
+                seen,
+            } => {
                 let sums = known_sums(seen, env.history);
                 let base = base.dot(author.dot, env.history);
                 let patch = (usize::try_from(*from).unwrap_or(usize::MAX), &bytes[..]);
@@ -281,12 +349,20 @@ impl Object {
                 });
             }
             Change::Edit { time, edit, .. } => {
-                self.edit_string(author.dot, env, &|it| it.edit(author.dot, *time, edit, env.history));
+                self.edit_string(author.dot, env, &|it| {
+                    it.edit(author.dot, *time, edit, env.history)
+                });
             }
-            Change::Value { key, of: (incarnation, number), value } => {
+            Change::Value {
+                key,
+                of: (incarnation, number),
+                value,
+            } => {
                 if let Some(incarnation) = env.history.find(*incarnation) {
                     let dot = Dot::new(incarnation, (*number).max(1));
-                    self.change_scalar_dyn(&Target::key(key), env, &|scalar| scalar.state(dot, value));
+                    self.change_scalar_dyn(&Target::key(key), env, &|scalar| {
+                        scalar.state(dot, value)
+                    });
                 }
             }
             Change::Free { .. } => self.apply_free(change, author, env),
@@ -294,28 +370,66 @@ impl Object {
         }
     }
 
-    fn apply_to_parts(&mut self, change: &AnyChange<'_>, author: &Author<'_>, mark: u64, env: Env<'_>) {
+    fn apply_to_parts(
+        &mut self,
+        change: &AnyChange<'_>,
+        author: &Author<'_>,
+        mark: u64,
+        env: Env<'_>,
+    ) {
         let written = self.expiries.written(env.history);
         let until = self.hidden_until();
         let is_old = |dot: Dot| written.at(dot) < until;
-        let older = self.expired.as_mut().map(|expired| (&mut expired.content.parts, &is_old as _));
+        let older = self
+            .expired
+            .as_mut()
+            .map(|expired| (&mut expired.content.parts, &is_old as _));
         let Env { history, seed } = env;
-        self.parts.apply(older, change, &ApplyContext { author, history, mark, seed });
+        self.parts.apply(
+            older,
+            change,
+            &ApplyContext {
+                author,
+                history,
+                mark,
+                seed,
+            },
+        );
     }
 
     fn apply_free(&mut self, change: &Change<'_>, author: &Author<'_>, env: Env<'_>) {
-        let Change::Free { from, until, marks, increments, .. } = change else { return };
+        let Change::Free {
+            from,
+            until,
+            marks,
+            increments,
+            ..
+        } = change
+        else {
+            return;
+        };
         let is_marked = |dot: Dot| {
             let (incarnation, number) = env.history.wire_id(dot);
-            marks.iter().any(|(marked, mark)| *marked == incarnation && *mark < number)
+            marks
+                .iter()
+                .any(|(marked, mark)| *marked == incarnation && *mark < number)
         };
         let is_old = |dot: Dot| (*from..*until).contains(&env.history.time(dot)) && !is_marked(dot);
         self.free(&is_old, author, increments, env);
     }
 
-    fn write_fields(&mut self, fields: &[(&Bytes, &Bytes)], time: u64, author: &Author<'_>, env: Env<'_>) {
+    fn write_fields(
+        &mut self,
+        fields: &[(&Bytes, &Bytes)],
+        time: u64,
+        author: &Author<'_>,
+        env: Env<'_>,
+    ) {
         if self.expired.is_none() {
-            return self.parts.get_mut::<Fields>(env.seed).write(fields, time, author, env.seed);
+            return self
+                .parts
+                .get_mut::<Fields>(env.seed)
+                .write(fields, time, author, env.seed);
         }
         for (field, value) in fields {
             let at = Target::field(&[], field);
@@ -325,7 +439,9 @@ impl Object {
 
     /// Edits the string. A new edit leaves hidden values as they are, because joining them takes linear time.
     fn edit_string(&mut self, dot: Dot, env: Env<'_>, edit: &dyn Fn(&mut Scalar)) {
-        if self.expired.is_none() || self.expiries.written(env.history).at(dot) >= self.hidden_until() {
+        if self.expired.is_none()
+            || self.expiries.written(env.history).at(dot) >= self.hidden_until()
+        {
             edit(&mut self.scalar);
         } else {
             self.change_scalar_dyn(&Target::key(&[]), env, edit);
@@ -341,15 +457,42 @@ impl Object {
         let dot = author.dot;
         match change {
             // A concurrent expiry is for another value.
-            Change::Write { at, time, keeps_expiry: false, .. } if at.field.is_none() => {
-                self.expiries.replace(author, Expiry::of_write(dot, *time, history), &[]);
+            Change::Write {
+                at,
+                time,
+                keeps_expiry: false,
+                ..
+            } if at.field.is_none() => {
+                self.expiries
+                    .replace(author, Expiry::of_write(dot, *time, history), &[]);
             }
             Change::Clear { at, .. } if at.field.is_none() => self.expiries.clear(author, &[]),
             Change::Expire { expiry, .. } => {
-                self.expiries.replace(author, Expiry { dot, since: history.time(dot), until: *expiry }, &[]);
+                self.expiries.replace(
+                    author,
+                    Expiry {
+                        dot,
+                        since: history.time(dot),
+                        until: *expiry,
+                    },
+                    &[],
+                );
             }
-            Change::Expiry { since, until, keeps, .. } => {
-                self.expiries.replace(author, Expiry { dot, since: *since, until: *until }, keeps);
+            Change::Expiry {
+                since,
+                until,
+                keeps,
+                ..
+            } => {
+                self.expiries.replace(
+                    author,
+                    Expiry {
+                        dot,
+                        since: *since,
+                        until: *until,
+                    },
+                    keeps,
+                );
             }
             Change::Retain { since, until, .. } => self.expiries.retain(author, *since, *until),
             Change::Free { keeps, .. } => self.expiries.clear(author, keeps),
@@ -383,7 +526,12 @@ pub(crate) fn chunk_of<'a>(
 impl Object {
     /// Returns how much of the object the next chunk of a snapshot takes, as [`chunk_of`] does.
     pub(crate) fn chunk(&self, from: u32, room: usize) -> (Option<u32>, usize) {
-        chunk_of(&self.all_parts().map(|part| &**part), OVERHEAD + self.scalar.size(), from, room)
+        chunk_of(
+            &self.all_parts().map(|part| &**part),
+            OVERHEAD + self.scalar.size(),
+            from,
+            room,
+        )
     }
 
     /// Returns a range of cells for a snapshot. Only the range from 0 also has the rest of the content.
@@ -392,33 +540,68 @@ impl Object {
         let expiries = rest.into_iter().flat_map(|all| all.expiries.iter());
         ObjectSnapshot {
             scalar: rest.map_or_else(Cow::default, |all| Cow::Borrowed(&all.scalar)),
-            fields: self.part::<Fields>().map(|part| part.snapshot(cells.clone())).unwrap_or_default(),
-            members: self.part::<Members>().map(|part| part.snapshot(cells.clone())).unwrap_or_default(),
-            hlls: self.part::<HllShares>().map(|part| part.snapshot(cells.clone())).unwrap_or_default(),
+            fields: self
+                .part::<Fields>()
+                .map(|part| part.snapshot(cells.clone()))
+                .unwrap_or_default(),
+            members: self
+                .part::<Members>()
+                .map(|part| part.snapshot(cells.clone()))
+                .unwrap_or_default(),
+            hlls: self
+                .part::<HllShares>()
+                .map(|part| part.snapshot(cells.clone()))
+                .unwrap_or_default(),
             expiries: expiries.map(|expiry| (expiry.dot, expiry.until)).collect(),
         }
     }
 
     /// Returns what format 5 has added to the snapshot of a range of cells, if there is any.
-    pub(crate) fn parts_snapshot(&self, cells: &Range<u32>, history: &History) -> Option<PartsSnapshot<'_>> {
+    pub(crate) fn parts_snapshot(
+        &self,
+        cells: &Range<u32>,
+        history: &History,
+    ) -> Option<PartsSnapshot<'_>> {
         let newer = self.parts.iter().filter(|part| part.kind() > Kind::Hll);
         let parts: Vec<_> = newer.map(|part| part.snapshot(cells.clone())).collect();
         let is_first = cells.start == 0;
         let follows = |one: &Expiry| one.since == self.default_since(one.dot, history);
         let has_sinces = is_first && !self.expiries.iter().all(follows);
-        let sinces: Vec<_> = self.expiries.iter().filter(|_| has_sinces).map(|one| one.since).collect();
+        let sinces: Vec<_> = self
+            .expiries
+            .iter()
+            .filter(|_| has_sinces)
+            .map(|one| one.since)
+            .collect();
         let expired = self.expired.as_ref().map(|expired| {
-            let scalar = if is_first { Cow::Borrowed(&expired.content.scalar) } else { Cow::default() };
-            let parts = expired.content.parts.iter().map(|part| part.snapshot(cells.clone()));
+            let scalar = if is_first {
+                Cow::Borrowed(&expired.content.scalar)
+            } else {
+                Cow::default()
+            };
+            let parts = expired
+                .content
+                .parts
+                .iter()
+                .map(|part| part.snapshot(cells.clone()));
             (scalar, parts.collect())
         });
-        let mut strings = self.strings().filter(|_| is_first).map(Scalar::bits_snapshot);
+        let mut strings = self
+            .strings()
+            .filter(|_| is_first)
+            .map(Scalar::bits_snapshot);
         let bits = std::array::from_fn(|_| strings.next().flatten());
         let mut strings = self.strings().filter(|_| is_first).map(Scalar::edits);
         let edits = std::array::from_fn(|_| strings.next().flatten().map(Cow::Borrowed));
         let is_plain = bits == [None, None] && edits == [None, None];
         let is_empty = parts.is_empty() && sinces.is_empty() && expired.is_none() && is_plain;
-        (!is_empty).then_some(PartsSnapshot { parts, sinces, expired, bits, edits })
+        (!is_empty).then_some(PartsSnapshot {
+            parts,
+            sinces,
+            expired,
+            bits,
+            edits,
+        })
     }
 
     /// Adds content of a snapshot. `name` converts the dots of the snapshot into those of this store.
@@ -429,7 +612,13 @@ impl Object {
         name: &impl Fn(Dot) -> Dot,
         env: Env<'_>,
     ) {
-        let ObjectSnapshot { scalar, fields, members, hlls, expiries } = snapshot;
+        let ObjectSnapshot {
+            scalar,
+            fields,
+            members,
+            hlls,
+            expiries,
+        } = snapshot;
         if !scalar.is_empty() {
             self.scalar = scalar.into_owned();
             self.scalar.rename(name);
@@ -437,7 +626,10 @@ impl Object {
         let sinces = more.as_ref().map_or(&[][..], |more| &more.sinces);
         for (at, (dot, until)) in expiries.into_iter().enumerate() {
             let dot = name(dot);
-            let since = sinces.get(at).copied().unwrap_or_else(|| self.default_since(dot, env.history));
+            let since = sinces
+                .get(at)
+                .copied()
+                .unwrap_or_else(|| self.default_since(dot, env.history));
             self.expiries.add(Expiry { dot, since, until });
         }
         let fields = (!fields.is_empty()).then_some(AnySnapshot::Hash(fields));
@@ -447,7 +639,11 @@ impl Object {
             self.parts.restore(part, name, env.seed);
         }
         if let Some(PartsSnapshot {
-            parts, expired, bits: [bits, old_bits], edits: [edits, old_edits], ..
+            parts,
+            expired,
+            bits: [bits, old_bits],
+            edits: [edits, old_edits],
+            ..
         }) = more
         {
             self.scalar.restore_edits(edits, name);
@@ -456,7 +652,10 @@ impl Object {
                 self.parts.restore(part, name, env.seed);
             }
             if let Some((scalar, parts)) = expired {
-                let mut old = Self { scalar: scalar.into_owned(), ..Self::default() };
+                let mut old = Self {
+                    scalar: scalar.into_owned(),
+                    ..Self::default()
+                };
                 old.scalar.rename(name);
                 old.scalar.restore_bits(old_bits, name);
                 old.scalar.restore_edits(old_edits, name);
@@ -479,9 +678,11 @@ impl Object {
         self.join_expired(env.seed);
         other.join_expired(env.seed);
         self.scalar = self.scalar.merged(&other.scalar, sides);
-        self.parts = std::mem::take(&mut self.parts).merged(other.parts, sides, (env.history, env.seed));
+        self.parts =
+            std::mem::take(&mut self.parts).merged(other.parts, sides, (env.history, env.seed));
         let ours = std::mem::take(&mut self.expiries);
-        let [ours, theirs] = [ours, other.expiries].map(|all| all.iter().copied().collect::<Vec<Expiry>>());
+        let [ours, theirs] =
+            [ours, other.expiries].map(|all| all.iter().copied().collect::<Vec<Expiry>>());
         for expiry in sides.merge(&ours, &theirs, |expiry| expiry.dot) {
             self.expiries.add(expiry);
         }
@@ -492,6 +693,10 @@ impl Object {
     /// Returns when an expiry began, unless a snapshot says that: the time of the write that set it.
     fn default_since(&self, dot: Dot, history: &History) -> u64 {
         let rounded = history.time(dot);
-        if rounded == 0 { 0 } else { self.scalar.time_of(dot).unwrap_or(rounded) }
+        if rounded == 0 {
+            0
+        } else {
+            self.scalar.time_of(dot).unwrap_or(rounded)
+        }
     }
 }

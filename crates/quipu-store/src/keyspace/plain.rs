@@ -28,7 +28,11 @@ impl Changed {
 /// Returns the expiry of a plain string, or `None` for any other object.
 #[inline]
 pub(super) fn expiry_of(object: &Object) -> Option<u64> {
-    object.expiries.only().filter(|_| object.is_written_string()).map(|expiry| expiry.until)
+    object
+        .expiries
+        .only()
+        .filter(|_| object.is_written_string())
+        .map(|expiry| expiry.until)
 }
 
 /// Returns true for a plain string that was written before its expiry, and has expired by a time.
@@ -38,14 +42,33 @@ pub(crate) fn has_expired(object: &Object, time: u64, history: &History) -> bool
 }
 
 /// Returns the plain string that a change writes to a key without content, or `None` for other changes.
-pub(super) fn create(change: &Change<'_>, author: &Author<'_>, history: &History) -> Option<Object> {
-    let Change::Write { at: Target { field: None, .. }, time, value, keeps_expiry: false, .. } = change
+pub(super) fn create(
+    change: &Change<'_>,
+    author: &Author<'_>,
+    history: &History,
+) -> Option<Object> {
+    let Change::Write {
+        at: Target { field: None, .. },
+        time,
+        value,
+        keeps_expiry: false,
+        ..
+    } = change
     else {
         return None;
     };
-    let write = ScalarWrite { dot: author.dot, at: *time & !RANKED, value: Value::new(value) };
-    let mut object = Object { scalar: Scalar::of_write(write), ..Object::default() };
-    object.expiries.add(Expiry::of_write(author.dot, *time, history));
+    let write = ScalarWrite {
+        dot: author.dot,
+        at: *time & !RANKED,
+        value: Value::new(value),
+    };
+    let mut object = Object {
+        scalar: Scalar::of_write(write),
+        ..Object::default()
+    };
+    object
+        .expiries
+        .add(Expiry::of_write(author.dot, *time, history));
     Some(object)
 }
 
@@ -65,27 +88,48 @@ pub(super) fn apply(
     // Otherwise the expiry may separate older values from newer ones.
     let follows_all_writes = |until| until > history.times.latest();
     let new_expiry = match change {
-        Change::Write { at: Target { field: None, .. }, time, value, keeps_expiry: false, .. }
-            if follows_all_writes(old_expiry) =>
-        {
+        Change::Write {
+            at: Target { field: None, .. },
+            time,
+            value,
+            keeps_expiry: false,
+            ..
+        } if follows_all_writes(old_expiry) => {
             (write.dot, write.at) = (author.dot, *time & !RANKED);
             write.value.set(value);
             *expiry = Expiry::of_write(author.dot, *time, history);
             Some(NEVER)
         }
-        Change::Expiry { since, until, keeps, .. }
-            if keeps.is_empty() && clock(*since) < *until && follows_all_writes(*until) =>
-        {
-            *expiry = Expiry { dot: author.dot, since: *since, until: *until };
+        Change::Expiry {
+            since,
+            until,
+            keeps,
+            ..
+        } if keeps.is_empty() && clock(*since) < *until && follows_all_writes(*until) => {
+            *expiry = Expiry {
+                dot: author.dot,
+                since: *since,
+                until: *until,
+            };
             Some(*until)
         }
-        Change::Clear { at: Target { field: None, .. }, .. } => None,
-        Change::Free { from: 0, until: NEVER, marks, keeps, .. } if marks.is_empty() && keeps.is_empty() => {
-            None
-        }
+        Change::Clear {
+            at: Target { field: None, .. },
+            ..
+        } => None,
+        Change::Free {
+            from: 0,
+            until: NEVER,
+            marks,
+            keeps,
+            ..
+        } if marks.is_empty() && keeps.is_empty() => None,
         _ => return None,
     };
-    Some(Changed { old_expiry, new_expiry })
+    Some(Changed {
+        old_expiry,
+        new_expiry,
+    })
 }
 
 #[cfg(test)]
@@ -99,21 +143,56 @@ mod tests {
 
     fn random_change(rng: &mut fastrand::Rng) -> Change<'static> {
         let (key, at) = (Bytes::new(b"k"), Target::key(b"k"));
-        let at = if rng.u8(..10) == 0 { Target::field(key, b"f") } else { at };
+        let at = if rng.u8(..10) == 0 {
+            Target::field(key, b"f")
+        } else {
+            at
+        };
         let [since, until, kept] = [(); 3].map(|()| rng.u64(..8) * 500);
-        let keeps = if rng.u8(..5) == 0 { vec![kept] } else { Vec::new() };
+        let keeps = if rng.u8(..5) == 0 {
+            vec![kept]
+        } else {
+            Vec::new()
+        };
         let value = Bytes::new(&b"value"[rng.usize(..3)..]);
         match rng.u8(..10) {
-            0..4 => {
-                Change::Write { at, time: since, value, keeps_expiry: rng.u8(..8) == 0, seen: Vec::new() }
-            }
-            4..7 => Change::Expiry { key, since, until, keeps },
-            7 => Change::Clear { at, seen: Vec::new() },
+            0..4 => Change::Write {
+                at,
+                time: since,
+                value,
+                keeps_expiry: rng.u8(..8) == 0,
+                seen: Vec::new(),
+            },
+            4..7 => Change::Expiry {
+                key,
+                since,
+                until,
+                keeps,
+            },
+            7 => Change::Clear {
+                at,
+                seen: Vec::new(),
+            },
             8 => Change::Retain { key, since, until },
             _ => {
-                let (from, until) = if rng.bool() { (0, NEVER) } else { (since, until) };
-                let marks = if rng.u8(..4) == 0 { vec![(id("paris", 1), 0)] } else { Vec::new() };
-                Change::Free { key, from, until, marks, increments: Vec::new(), keeps }
+                let (from, until) = if rng.bool() {
+                    (0, NEVER)
+                } else {
+                    (since, until)
+                };
+                let marks = if rng.u8(..4) == 0 {
+                    vec![(id("paris", 1), 0)]
+                } else {
+                    Vec::new()
+                };
+                Change::Free {
+                    key,
+                    from,
+                    until,
+                    marks,
+                    increments: Vec::new(),
+                    keeps,
+                }
             }
         }
     }
@@ -128,22 +207,46 @@ mod tests {
             let mut object = Object::default();
             for number in 1..8 {
                 let dot = Dot::new(rng.u16(..2), number);
-                history.times.note(dot.incarnation(), number, number * rng.u64(..500));
-                let author = Author { dot, seen: &[number - rng.u64(1..=number.min(2)); 2] };
+                history
+                    .times
+                    .note(dot.incarnation(), number, number * rng.u64(..500));
+                let author = Author {
+                    dot,
+                    seen: &[number - rng.u64(1..=number.min(2)); 2],
+                };
                 let change = random_change(rng);
                 let mut short = object.clone();
                 let short = if object.is_empty() {
                     create(&change, &author, &history)
                 } else {
-                    apply(&mut short, &change, &author, &history).map(|Changed { old_expiry, new_expiry }| {
-                        assert_eq!(old_expiry, object.expiry(), "seed {seed}");
-                        assert!(new_expiry.is_none_or(|new| new == short.expiry()), "seed {seed}");
-                        new_expiry.map(|_| short).unwrap_or_default()
-                    })
+                    apply(&mut short, &change, &author, &history).map(
+                        |Changed {
+                             old_expiry,
+                             new_expiry,
+                         }| {
+                            assert_eq!(old_expiry, object.expiry(), "seed {seed}");
+                            assert!(
+                                new_expiry.is_none_or(|new| new == short.expiry()),
+                                "seed {seed}"
+                            );
+                            new_expiry.map(|_| short).unwrap_or_default()
+                        },
+                    )
                 };
-                object.apply(&change, &author, Env { history: &history, seed });
+                object.apply(
+                    &change,
+                    &author,
+                    Env {
+                        history: &history,
+                        seed,
+                    },
+                );
                 if let Some(short) = short {
-                    assert_eq!(short.dump(&history), object.dump(&history), "seed {seed}: {change:?}");
+                    assert_eq!(
+                        short.dump(&history),
+                        object.dump(&history),
+                        "seed {seed}: {change:?}"
+                    );
                     short_paths += 1;
                 }
             }

@@ -68,17 +68,29 @@ impl Uses {
     /// Returns these settings without any stamps, for a table whose keys are all new.
     pub(super) fn renewed(&mut self, now: u64) -> Self {
         let rng = self.rng.fork();
-        Self { began: now, blocks: Vec::new(), recently_read: Vec::new(), rng, ..*self }
+        Self {
+            began: now,
+            blocks: Vec::new(),
+            recently_read: Vec::new(),
+            rng,
+            ..*self
+        }
     }
 
     fn stamp(&self, cell: u32) -> u32 {
         let cell = cell as usize;
-        self.blocks.get(cell / BLOCK).and_then(|block| block.get(cell % BLOCK)).copied().unwrap_or(0)
+        self.blocks
+            .get(cell / BLOCK)
+            .and_then(|block| block.get(cell % BLOCK))
+            .copied()
+            .unwrap_or(0)
     }
 
     /// Returns the stamp of a key's last use. Without one, it is from just before the measure was chosen.
     fn time(&self, cell: u32) -> u32 {
-        Some(self.stamp(cell)).filter(|stamp| *stamp != 0).unwrap_or(BEGIN - 1)
+        Some(self.stamp(cell))
+            .filter(|stamp| *stamp != 0)
+            .unwrap_or(BEGIN - 1)
     }
 
     fn set(&mut self, cell: u32, stamp: u32) {
@@ -139,7 +151,11 @@ impl Uses {
             0 => (NEW, 0),
             since => (count, since - 1),
         };
-        let falls = self.age(now, MINUTE).saturating_sub(since).checked_div(self.decay).unwrap_or(0);
+        let falls = self
+            .age(now, MINUTE)
+            .saturating_sub(since)
+            .checked_div(self.decay)
+            .unwrap_or(0);
         count.saturating_sub(u8::try_from(falls).unwrap_or(u8::MAX))
     }
 }
@@ -157,7 +173,10 @@ impl Keyspace {
     /// Chooses what is noted. All keys begin anew.
     pub(crate) fn measure_uses(&mut self, measure: Measure) {
         if measure != self.uses.measure {
-            self.uses = Uses { measure, ..self.uses.renewed(self.now) };
+            self.uses = Uses {
+                measure,
+                ..self.uses.renewed(self.now)
+            };
         }
     }
 
@@ -175,7 +194,10 @@ impl Keyspace {
             (false, Some(idle), _) => {
                 self.measure_uses(Measure::Time);
                 let idle = u32::try_from(idle.saturating_mul(1000 / UNIT)).unwrap_or(u32::MAX);
-                self.uses.set(cell, self.uses.time_at(self.now).saturating_sub(idle).max(1));
+                self.uses.set(
+                    cell,
+                    self.uses.time_at(self.now).saturating_sub(idle).max(1),
+                );
             }
             _ => self.uses.note(cell, self.now),
         }
@@ -202,7 +224,9 @@ impl Keyspace {
     /// Notes that keys were read at another site, which has [taken](Self::take_read) them with these counts.
     pub fn note_read_elsewhere(&mut self, keys: &[(impl AsRef<[u8]>, u8)]) {
         for (key, count) in keys {
-            let Some(cell) = self.find(key.as_ref()) else { continue };
+            let Some(cell) = self.find(key.as_ref()) else {
+                continue;
+            };
             if self.counts_uses() {
                 let count = self.uses.count(cell, self.now).max(*count);
                 self.uses.set(cell, self.uses.counted(count, self.now));
@@ -224,11 +248,16 @@ impl Keyspace {
     pub(crate) fn idle(&self, key: &[u8]) -> u64 {
         let stamp = self.find(key).map_or(BEGIN, |cell| self.uses.time(cell));
         let now = self.uses.time_at(self.now);
-        if self.uses.measure == Measure::Time { u64::from(now.saturating_sub(stamp)) * UNIT } else { 0 }
+        if self.uses.measure == Measure::Time {
+            u64::from(now.saturating_sub(stamp)) * UNIT
+        } else {
+            0
+        }
     }
 
     pub(crate) fn frequency(&self, key: &[u8]) -> u8 {
-        self.find(key).map_or(0, |cell| self.uses.count(cell, self.now))
+        self.find(key)
+            .map_or(0, |cell| self.uses.count(cell, self.now))
     }
 
     /// Forgets the uses of a removed key, whose cell another one will get.

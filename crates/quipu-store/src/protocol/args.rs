@@ -16,7 +16,10 @@ pub(crate) const fn is(arg: &[u8], keyword: &str) -> bool {
 
 /// Returns the meaning of an argument, if it is one of the keywords.
 pub(crate) fn choice<T: Copy>(arg: &[u8], keywords: &[(&str, T)]) -> Option<T> {
-    keywords.iter().find(|(keyword, _)| is(arg, keyword)).map(|(_, meaning)| *meaning)
+    keywords
+        .iter()
+        .find(|(keyword, _)| is(arg, keyword))
+        .map(|(_, meaning)| *meaning)
 }
 
 /// The options of a command that are not parsed yet. A method that finds its option consumes it.
@@ -37,7 +40,10 @@ impl<'a> OptionParser<'a> {
 
     /// Returns the `count` values of an option, if the option is next and has that many.
     pub(crate) fn values(&mut self, name: &str, count: usize) -> Option<Args<'a>> {
-        let (_, rest) = self.0.split_first().filter(|(option, _)| is(option, name))?;
+        let (_, rest) = self
+            .0
+            .split_first()
+            .filter(|(option, _)| is(option, name))?;
         let values;
         (values, self.0) = rest.split_at_checked(count)?;
         Some(values)
@@ -60,7 +66,10 @@ pub(crate) fn saturating(text: &[u8]) -> Result<usize> {
 
 /// Parses a count. Fails with `error` if it is below `min`, or no integer.
 pub(crate) fn at_least(min: usize, text: &[u8], error: &'static str) -> Result<usize> {
-    unsigned(text, error).ok().filter(|count| *count >= min).ok_or(ErrorReply::new(error))
+    unsigned(text, error)
+        .ok()
+        .filter(|count| *count >= min)
+        .ok_or(ErrorReply::new(error))
 }
 
 pub(crate) const fn unlimited(limit: usize) -> usize {
@@ -69,7 +78,13 @@ pub(crate) const fn unlimited(limit: usize) -> usize {
 
 /// Returns the indexes below `len` from `first` to `last`, inclusive. Negatives count from the end.
 pub(crate) fn index_range(len: usize, first: i64, last: i64) -> Range<usize> {
-    let index = |at: i64| if at < 0 { at.saturating_add_unsigned(len as u64) } else { at };
+    let index = |at: i64| {
+        if at < 0 {
+            at.saturating_add_unsigned(len as u64)
+        } else {
+            at
+        }
+    };
     let bound = |at: i64| usize::try_from(at).unwrap_or(0).min(len);
     let range = bound(index(first))..bound(index(last).saturating_add(1));
     if range.is_empty() { 0..0 } else { range }
@@ -79,7 +94,9 @@ pub(crate) fn index_range(len: usize, first: i64, last: i64) -> Range<usize> {
 pub(crate) fn float(text: &[u8]) -> Option<f64> {
     // Most scores are integers. Up to 15 digits, each has an exact double.
     if (1..=15).contains(&text.len()) && text.iter().all(u8::is_ascii_digit) {
-        let integer = text.iter().fold(0, |integer, digit| 10 * integer + i64::from(digit - b'0'));
+        let integer = text
+            .iter()
+            .fold(0, |integer, digit| 10 * integer + i64::from(digit - b'0'));
         #[expect(clippy::cast_precision_loss, reason = "the number is small enough")]
         return Some(integer as f64);
     }
@@ -108,7 +125,11 @@ pub(crate) fn seconds(text: &[u8]) -> Result<u64> {
     let millis = (float(text).ok_or(invalid.clone())? * 1000.0).ceil();
     match millis {
         ..0.0 => Err("ERR timeout is negative".into()),
-        #[expect(clippy::cast_possible_truncation, clippy::cast_sign_loss, reason = "the number was checked")]
+        #[expect(
+            clippy::cast_possible_truncation,
+            clippy::cast_sign_loss,
+            reason = "the number was checked"
+        )]
         ..9e18 => Ok(millis as u64),
         _ => Err(invalid),
     }
@@ -121,16 +142,34 @@ pub(crate) struct Unit {
     pub(crate) from_now: bool,
 }
 
-pub(crate) const SECONDS: Unit = Unit { millis: 1000, from_now: true };
-pub(crate) const MILLIS: Unit = Unit { millis: 1, from_now: true };
-pub(crate) const SECONDS_AT: Unit = Unit { millis: 1000, from_now: false };
-pub(crate) const MILLIS_AT: Unit = Unit { millis: 1, from_now: false };
+pub(crate) const SECONDS: Unit = Unit {
+    millis: 1000,
+    from_now: true,
+};
+pub(crate) const MILLIS: Unit = Unit {
+    millis: 1,
+    from_now: true,
+};
+pub(crate) const SECONDS_AT: Unit = Unit {
+    millis: 1000,
+    from_now: false,
+};
+pub(crate) const MILLIS_AT: Unit = Unit {
+    millis: 1,
+    from_now: false,
+};
 
 impl Unit {
     /// Returns the expiry in milliseconds since 1970. Earlier times become 0.
     pub(crate) fn expiry(self, time: i64, now: u64, command: &str) -> Result<u64> {
-        let from = if self.from_now { i64::try_from(now).unwrap_or(i64::MAX) } else { 0 };
-        let millis = time.checked_mul(self.millis).and_then(|millis| millis.checked_add(from));
+        let from = if self.from_now {
+            i64::try_from(now).unwrap_or(i64::MAX)
+        } else {
+            0
+        };
+        let millis = time
+            .checked_mul(self.millis)
+            .and_then(|millis| millis.checked_add(from));
         let millis = millis.ok_or_else(|| ErrorReply::expire_time(command))?;
         Ok(u64::try_from(millis).unwrap_or(0))
     }
@@ -164,7 +203,9 @@ pub(crate) fn keys_and_end(args: Args<'_>) -> Result<(Args<'_>, &[u8], Args<'_>)
 pub(crate) fn pop_count(options: Args<'_>) -> Result<usize> {
     match options {
         [] => Ok(1),
-        [option, count] if is(option, "count") => at_least(1, count, "ERR count should be greater than 0"),
+        [option, count] if is(option, "count") => {
+            at_least(1, count, "ERR count should be greater than 0")
+        }
         _ => Err(ErrorReply::SYNTAX),
     }
 }

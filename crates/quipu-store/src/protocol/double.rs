@@ -32,7 +32,11 @@ pub(crate) fn text_of(value: f64) -> String {
 
 /// Returns a double as an integer, if it is written like one.
 #[inline]
-#[expect(clippy::cast_possible_truncation, clippy::cast_precision_loss, reason = "the result is checked")]
+#[expect(
+    clippy::cast_possible_truncation,
+    clippy::cast_precision_loss,
+    reason = "the result is checked"
+)]
 pub(crate) fn as_integer(value: f64) -> Option<i64> {
     let integer = value as i64;
     // The bits tell -0 from 0.
@@ -44,7 +48,11 @@ fn write_finite(size: f64, out: &mut String) {
     let mut buffer = zmij::Buffer::new();
     let shortest = buffer.format_finite(size);
     // The usual fractions already have the right notation.
-    let places = shortest.bytes().rev().take_while(u8::is_ascii_digit).count();
+    let places = shortest
+        .bytes()
+        .rev()
+        .take_while(u8::is_ascii_digit)
+        .count();
     let is_plain = shortest[..shortest.len() - places].ends_with('.');
     if is_plain && (places <= MAX_PLACES || PLAIN.contains(&size)) {
         return out.push_str(shortest);
@@ -56,12 +64,25 @@ fn write_finite(size: f64, out: &mut String) {
         out.extend([&*digits, &"0".repeat(shift)]);
     } else if scale < 0 && shift <= MAX_PLACES {
         // Only numbers below 1 get here.
-        out.extend(["0.", &"0".repeat(shift.saturating_sub(digits.len())), &digits]);
+        out.extend([
+            "0.",
+            &"0".repeat(shift.saturating_sub(digits.len())),
+            &digits,
+        ]);
     } else {
         let (first, rest) = digits.split_at(1);
         let exponent = scale + rest.len().cast_signed();
-        let (point, letter) = (if rest.is_empty() { "" } else { "." }, if exponent < 0 { "e" } else { "e+" });
-        out.extend([first, point, rest, letter, itoa::Buffer::new().format(exponent)]);
+        let (point, letter) = (
+            if rest.is_empty() { "" } else { "." },
+            if exponent < 0 { "e" } else { "e+" },
+        );
+        out.extend([
+            first,
+            point,
+            rest,
+            letter,
+            itoa::Buffer::new().format(exponent),
+        ]);
     }
 }
 
@@ -69,9 +90,15 @@ fn write_finite(size: f64, out: &mut String) {
 fn decompose(text: &str) -> (String, isize) {
     let (mantissa, exponent) = text.split_once('e').unwrap_or((text, "0"));
     let (whole, decimals) = mantissa.split_once('.').unwrap_or((mantissa, ""));
-    let digits =
-        if whole == "0" { decimals.trim_start_matches('0').to_owned() } else { [whole, decimals].concat() };
-    (digits, exponent.parse().unwrap_or(0) - decimals.len().cast_signed())
+    let digits = if whole == "0" {
+        decimals.trim_start_matches('0').to_owned()
+    } else {
+        [whole, decimals].concat()
+    };
+    (
+        digits,
+        exponent.parse().unwrap_or(0) - decimals.len().cast_signed(),
+    )
 }
 
 #[cfg(test)]
@@ -84,7 +111,10 @@ mod tests {
                      9999.1234567 1.00001234567e+4 10000.123456 5.433922251285714e+7 1713198756866041600 \
                      4611686018427387904 4611686018427389000 1e+19 12345678901230000000 \
                      1.234567890123e+20 1.7976931348623157e+308 5e-324 inf";
-        for text in texts.split(' ').flat_map(|text| [text.to_owned(), format!("-{text}")]) {
+        for text in texts
+            .split(' ')
+            .flat_map(|text| [text.to_owned(), format!("-{text}")])
+        {
             assert_eq!(text_of(text.parse().unwrap()), text);
         }
     }
@@ -98,7 +128,11 @@ mod tests {
             _ => f64::from_bits(rng.u64(..)),
         });
         for value in random.filter(|value| !value.is_nan()) {
-            assert_eq!(text_of(value).parse().map(f64::to_bits), Ok(value.to_bits()), "{value:e}");
+            assert_eq!(
+                text_of(value).parse().map(f64::to_bits),
+                Ok(value.to_bits()),
+                "{value:e}"
+            );
         }
     }
 }

@@ -53,8 +53,9 @@ impl ErrorReply {
 
     pub(crate) fn wrong_subcommand(command: &str, name: &[u8]) -> Self {
         let name = printable(&name[..name.len().min(REPEATED)]);
-        let text =
-            format!("ERR unknown subcommand or wrong number of arguments for '{name}'. Try {command} HELP.");
+        let text = format!(
+            "ERR unknown subcommand or wrong number of arguments for '{name}'. Try {command} HELP."
+        );
         Self(Cow::Owned(text))
     }
 

@@ -13,7 +13,9 @@ pub fn fits(pattern: &[u8], text: &[u8]) -> bool {
             at += 1;
             continue;
         }
-        let next = text.get(from).and_then(|character| one(&pattern[at..], *character));
+        let next = text
+            .get(from)
+            .and_then(|character| one(&pattern[at..], *character));
         match (next, retry) {
             (Some(length), _) => {
                 at += length;
@@ -42,7 +44,11 @@ fn one(pattern: &[u8], character: u8) -> Option<usize> {
 
 /// Matches a character against a class, after its `[`. An open class ends with the pattern, as in Redis.
 fn class(pattern: &[u8], character: u8) -> Option<usize> {
-    let (negated, mut at) = if pattern.first() == Some(&b'^') { (true, 1) } else { (false, 0) };
+    let (negated, mut at) = if pattern.first() == Some(&b'^') {
+        (true, 1)
+    } else {
+        (false, 0)
+    };
     let mut found = false;
     loop {
         match &pattern[at.min(pattern.len())..] {
@@ -87,7 +93,10 @@ mod tests {
             ("[\\]]", "]"),
             ("a*a*a*b", "aaaaaab"),
         ] {
-            assert!(fits(pattern.as_bytes(), text.as_bytes()), "{pattern} {text}");
+            assert!(
+                fits(pattern.as_bytes(), text.as_bytes()),
+                "{pattern} {text}"
+            );
         }
         for (pattern, text) in [
             ("", "a"),
@@ -98,7 +107,10 @@ mod tests {
             ("a*b", "ac"),
             ("ab", "a"),
         ] {
-            assert!(!fits(pattern.as_bytes(), text.as_bytes()), "{pattern} {text}");
+            assert!(
+                !fits(pattern.as_bytes(), text.as_bytes()),
+                "{pattern} {text}"
+            );
         }
     }
 

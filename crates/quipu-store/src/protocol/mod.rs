@@ -16,9 +16,9 @@ mod reply;
 mod scan;
 
 pub(crate) use args::{
-    Args, MILLIS, MILLIS_AT, OptionParser, SECONDS, SECONDS_AT, Unit, at_least, choice, float, index_range,
-    integer, is, keys_and_end, keys_before_timeout, milliseconds, optional_count, pop_count, saturating,
-    seconds, unlimited, unsigned,
+    Args, MILLIS, MILLIS_AT, OptionParser, SECONDS, SECONDS_AT, Unit, at_least, choice, float,
+    index_range, integer, is, keys_and_end, keys_before_timeout, milliseconds, optional_count,
+    pop_count, saturating, seconds, unlimited, unsigned,
 };
 pub(crate) use double::{as_integer, text_of};
 pub(crate) use error::{ErrorReply, Result};
@@ -26,5 +26,7 @@ pub use glob::fits;
 pub(crate) use output::popped_elements;
 pub use output::{Output, Recording, Replies, Reply, elements_of, play, split_replies};
 pub(crate) use random::{Random, distinct_indexes};
-pub(crate) use reply::{Null, NullArray, OK, Status, ToReply, reply, write_entries, write_fields, write_map};
+pub(crate) use reply::{
+    Null, NullArray, OK, Status, ToReply, reply, write_entries, write_fields, write_map,
+};
 pub(crate) use scan::{Scan, Scanned};

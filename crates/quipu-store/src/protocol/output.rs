@@ -216,12 +216,15 @@ impl Recording {
             | ReplyPart::Element { bytes, .. } => self.0.len() + bytes.len(),
             _ => self.0.len(),
         };
-        if self.is_full() || matches!(self.1, Capacity::Until(limit) if end > limit && !self.0.is_empty()) {
+        if self.is_full()
+            || matches!(self.1, Capacity::Until(limit) if end > limit && !self.0.is_empty())
+        {
             self.1 = Capacity::Exceeded;
             return;
         }
         let bytes = std::mem::take(&mut self.0);
-        self.0 = postcard::to_extend(part, bytes).expect("a reply has no part that cannot be encoded");
+        self.0 =
+            postcard::to_extend(part, bytes).expect("a reply has no part that cannot be encoded");
     }
 }
 

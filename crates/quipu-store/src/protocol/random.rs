@@ -45,7 +45,10 @@ pub(crate) struct Random {
 impl Random {
     /// Parses the options. `keyword` is the one that requests values.
     pub(crate) fn parse(options: Args<'_>, keyword: &str) -> Result<Self> {
-        let count = options.first().map(|count| random_count(count)).transpose()?;
+        let count = options
+            .first()
+            .map(|count| random_count(count))
+            .transpose()?;
         let with_values = match options {
             [] | [_] => false,
             [_, option] if is(option, keyword) => true,
@@ -66,15 +69,25 @@ impl Random {
         out: &mut dyn Output,
     ) {
         let Some(count) = self.count else {
-            let chosen = if len == 0 { None } else { entry(rng.usize(..len)) };
+            let chosen = if len == 0 {
+                None
+            } else {
+                entry(rng.usize(..len))
+            };
             return chosen.map(|(name, _)| name).write_to(out);
         };
         let wanted = usize::try_from(count.unsigned_abs()).unwrap_or(usize::MAX);
         // Repetitions are not bounded by the key, so they are drawn while the reply is written.
-        let distinct = if count < 0 { Vec::new() } else { distinct_indexes(len, wanted, rng) };
+        let distinct = if count < 0 {
+            Vec::new()
+        } else {
+            distinct_indexes(len, wanted, rng)
+        };
         let repeated = if count < 0 && len > 0 { wanted } else { 0 };
         let count = distinct.len() + repeated;
-        let indexes = distinct.into_iter().chain((0..repeated).map(|_| rng.usize(..len)));
+        let indexes = distinct
+            .into_iter()
+            .chain((0..repeated).map(|_| rng.usize(..len)));
         write_entries(count, indexes.filter_map(entry), self.with_values, out);
     }
 }

@@ -28,12 +28,23 @@ pub(crate) struct Scan<'a> {
 impl<'a> Scan<'a> {
     pub(crate) fn parse(cursor: &[u8], options: Args<'a>, scanned: Scanned) -> Result<Self> {
         let invalid = ErrorReply::new("ERR invalid cursor");
-        let from = std::str::from_utf8(cursor).ok().and_then(|cursor| cursor.parse().ok()).ok_or(invalid)?;
-        let mut scan = Self { from, count: 10, pattern: None, kind: None, names_only: false };
+        let from = std::str::from_utf8(cursor)
+            .ok()
+            .and_then(|cursor| cursor.parse().ok())
+            .ok_or(invalid)?;
+        let mut scan = Self {
+            from,
+            count: 10,
+            pattern: None,
+            kind: None,
+            names_only: false,
+        };
         let mut options = OptionParser(options);
         while options.has_more() {
             match () {
-                () if scanned == Scanned::Fields && options.flag("novalues") => scan.names_only = true,
+                () if scanned == Scanned::Fields && options.flag("novalues") => {
+                    scan.names_only = true
+                }
                 () if let Some(pattern) = options.value("match") => scan.pattern = Some(pattern),
                 () if let Some(count) = options.value("count") => scan.count = saturating(count)?,
                 () if scanned == Scanned::Keys => {
@@ -63,9 +74,18 @@ impl<'a> Scan<'a> {
     }
 
     /// Returns all matching entries of a small hash or set, whatever `COUNT` is.
-    pub(crate) fn all<T>(&self, entries: impl Iterator<Item = T>, name: impl Fn(&T) -> &[u8]) -> Vec<T> {
-        let fits = |entry: &T| self.pattern.is_none_or(|pattern| glob::fits(pattern, name(entry)));
-        entries.filter(|entry| self.from == 0 && fits(entry)).collect()
+    pub(crate) fn all<T>(
+        &self,
+        entries: impl Iterator<Item = T>,
+        name: impl Fn(&T) -> &[u8],
+    ) -> Vec<T> {
+        let fits = |entry: &T| {
+            self.pattern
+                .is_none_or(|pattern| glob::fits(pattern, name(entry)))
+        };
+        entries
+            .filter(|entry| self.from == 0 && fits(entry))
+            .collect()
     }
 
     /// Returns the matches among the next `count` visible entries, and the next cursor, or 0 at the end.
@@ -76,9 +96,14 @@ impl<'a> Scan<'a> {
         is_visible: impl Fn(&[u8], &V) -> bool,
     ) -> (usize, Vec<(&'b [u8], &'b V)>) {
         let mut cells = cells.from(u32::try_from(self.from).unwrap_or(u32::MAX));
-        let entries = cells.by_ref().take(self.count.saturating_add(EMPTY)).filter_map(|cell| table.at(cell));
-        let mut found: Vec<_> =
-            entries.filter(|(name, value)| is_visible(name, value)).take(self.count).collect();
+        let entries = cells
+            .by_ref()
+            .take(self.count.saturating_add(EMPTY))
+            .filter_map(|cell| table.at(cell));
+        let mut found: Vec<_> = entries
+            .filter(|(name, value)| is_visible(name, value))
+            .take(self.count)
+            .collect();
         found.retain(|(name, _)| self.pattern.is_none_or(|pattern| glob::fits(pattern, name)));
         (cells.next().map_or(0, |cell| cell as usize), found)
     }

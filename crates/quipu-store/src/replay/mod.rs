@@ -41,12 +41,18 @@ type Translator = for<'a> fn(&SourceCall<'_, 'a>) -> Option<Translation<'a>>;
 /// The source's commands that may not run as they are. The store lacks many of them.
 const TRANSLATORS: &[(&[&str], Translator)] = &[
     (&["del", "unlink"], del),
-    (&["delex"], |call| Some(call.renamed("DEL", &[]).replacing(true))),
+    (&["delex"], |call| {
+        Some(call.renamed("DEL", &[]).replacing(true))
+    }),
     (&["delifeq"], |call| Some(call.renamed("DEL", &[]))),
-    (&["expire", "pexpire", "expireat", "pexpireat"], |call| expire(call, call.args.get(..3))),
+    (&["expire", "pexpire", "expireat", "pexpireat"], |call| {
+        expire(call, call.args.get(..3))
+    }),
     (&["persist"], |call| expire(call, None)),
     (&["set"], set),
-    (&["setnx"], |call| call.renamed_if(1, "SET").map(|set| set.replacing(true))),
+    (&["setnx"], |call| {
+        call.renamed_if(1, "SET").map(|set| set.replacing(true))
+    }),
     (&["renamenx"], |call| call.renamed_if(1, "RENAME")),
     (&["restore", "restore-asking"], |call| {
         Some(call.renamed("RESTORE", &[call.rest, &[b"REPLACE"]].concat()))
@@ -58,7 +64,9 @@ const TRANSLATORS: &[(&[&str], Translator)] = &[
     }),
     (&["hsetnx"], |call| call.renamed_if(2, "HSET")),
     (&["hsetex"], hsetex),
-    (&["hgetdel"], |call| Some(call.renamed("HDEL", listed(call.rest, "fields", 1)?.0))),
+    (&["hgetdel"], |call| {
+        Some(call.renamed("HDEL", listed(call.rest, "fields", 1)?.0))
+    }),
     (&["hexpire", "hexpireat", "hpexpire", "hpexpireat"], hexpire),
     // These change only a representation.
     (&["pfcount", "pfdebug"], |_| Some(Translation::default())),
@@ -67,7 +75,9 @@ const TRANSLATORS: &[(&[&str], Translator)] = &[
     (&["xadd"], streams::xadd),
     (&["xtrim"], streams::xtrim),
     (&["xnack"], streams::xnack),
-    (&["xcfgset", "xidmprecord"], |_| Some(Translation::lacking(PRODUCER_IDS))),
+    (&["xcfgset", "xidmprecord"], |_| {
+        Some(Translation::lacking(PRODUCER_IDS))
+    }),
 ];
 
 /// The split of a command's arguments into commands of one key each. `None` means that it stays whole.
@@ -78,13 +88,19 @@ const SPLITTERS: &[(&[&str], Splitter)] = &[
     (&["del", "unlink"], |call| {
         (call.len() > 2).then(|| call[1..].iter().map(|key| vec![call[0], key]).collect())
     }),
-    (&["mset", "msetnx"], |call| (call.len() > 2).then(|| sets(&call[1..], &[]))),
+    (&["mset", "msetnx"], |call| {
+        (call.len() > 2).then(|| sets(&call[1..], &[]))
+    }),
     (&["msetex"], |call| {
-        let (pairs, options) = call.get(2..)?.split_at_checked(number(call[1])?.checked_mul(2)?)?;
+        let (pairs, options) = call
+            .get(2..)?
+            .split_at_checked(number(call[1])?.checked_mul(2)?)?;
         Some(sets(pairs, options))
     }),
     (&["smove"], |call| {
-        let [_, from, to, member] = *call else { return None };
+        let [_, from, to, member] = *call else {
+            return None;
+        };
         (from != to).then(|| vec![vec![b"SREM", from, member], vec![b"SADD", to, member]])
     }),
 ];
@@ -112,12 +128,21 @@ impl<'a> SourceCall<'_, 'a> {
 
     /// Returns the source's expiry of the key, if a client has replaced it.
     fn replaced_expiry(&self) -> Option<u64> {
-        self.store.replay.note_on(self.stored)?.expiry.filter(|_| !is_held(&self.store.keys, self.stored))
+        self.store
+            .replay
+            .note_on(self.stored)?
+            .expiry
+            .filter(|_| !is_held(&self.store.keys, self.stored))
     }
 
     /// Returns the sum of the clients' increments, if the source's new value is a number.
     fn increments(&self, field: Option<&[u8]>, value: &[u8]) -> Option<&Number> {
-        let sum = self.store.replay.note_on(self.stored)?.increments.get(&field.map(<[u8]>::to_vec))?;
+        let sum = self
+            .store
+            .replay
+            .note_on(self.stored)?
+            .increments
+            .get(&field.map(<[u8]>::to_vec))?;
         Number::parse(value).map(|_| sum)
     }
 }
@@ -157,14 +182,24 @@ impl ReplayCall<'_> {
     pub fn run(&self, store: &mut Store, database: Database) -> Result<(), String> {
         let call = self.args();
         let mut replies = Replies::default();
-        let Some((name, args)) = call.split_first() else { return Ok(()) };
+        let Some((name, args)) = call.split_first() else {
+            return Ok(());
+        };
         // The arguments would make each unknown command a reason of its own.
-        let unknown = || format!("ERR unknown command '{}'", name[..name.len().min(64)].escape_ascii());
+        let unknown = || {
+            format!(
+                "ERR unknown command '{}'",
+                name[..name.len().min(64)].escape_ascii()
+            )
+        };
         let command = CommandSpec::find(&call).ok_or_else(unknown)?;
         store.replay.set_running(!self.is_clients);
         run(store, database, command, args, &mut replies);
         store.replay.set_running(false);
-        let is_renumbered = |given: &[u8]| self.entry_id.is_some_and(|id| given != id.to_string().as_bytes());
+        let is_renumbered = |given: &[u8]| {
+            self.entry_id
+                .is_some_and(|id| given != id.to_string().as_bytes())
+        };
         match replies.take().pop() {
             Some(Reply::Error(error)) => Err(error),
             Some(Reply::Bulk(given)) if is_renumbered(&given) => Err(RENUMBERED.to_owned()),
@@ -179,7 +214,11 @@ impl<'a> Translation<'a> {
     }
 
     const fn lacking(reason: &'static str) -> Self {
-        Self { calls: Vec::new(), lacks: Some(reason), replaces: false }
+        Self {
+            calls: Vec::new(),
+            lacks: Some(reason),
+            replaces: false,
+        }
     }
 
     fn replacing(self, replaces: bool) -> Self {
@@ -189,8 +228,16 @@ impl<'a> Translation<'a> {
     /// Adds a command that ends with computed arguments.
     fn and(mut self, args: &[&'a [u8]], more: impl IntoIterator<Item = String>) -> Self {
         let more = more.into_iter().map(|arg| Cow::Owned(arg.into_bytes()));
-        let args = args.iter().map(|arg| Cow::Borrowed(*arg)).chain(more).collect();
-        self.calls.push(ReplayCall { args, is_clients: false, entry_id: None });
+        let args = args
+            .iter()
+            .map(|arg| Cow::Borrowed(*arg))
+            .chain(more)
+            .collect();
+        self.calls.push(ReplayCall {
+            args,
+            is_clients: false,
+            entry_id: None,
+        });
         self
     }
 
@@ -207,17 +254,25 @@ impl<'a> Translation<'a> {
 
 /// Splits a command into one for each key, if the result is the same. Keys can be in different shards.
 pub fn split_by_key<'a>(args: &[&'a [u8]]) -> Vec<Vec<&'a [u8]>> {
-    find(SPLITTERS, args).and_then(|split| split(args)).unwrap_or_else(|| vec![args.to_vec()])
+    find(SPLITTERS, args)
+        .and_then(|split| split(args))
+        .unwrap_or_else(|| vec![args.to_vec()])
 }
 
 fn find<F: Copy>(table: &[(&[&str], F)], call: &[&[u8]]) -> Option<F> {
     let name = call.first()?;
-    table.iter().find(|(names, _)| names.iter().any(|known| is(name, known))).map(|(_, function)| *function)
+    table
+        .iter()
+        .find(|(names, _)| names.iter().any(|known| is(name, known)))
+        .map(|(_, function)| *function)
 }
 
 /// Returns a `SET` for each key and value.
 fn sets<'a>(pairs: &[&'a [u8]], options: &[&'a [u8]]) -> Vec<Vec<&'a [u8]>> {
-    pairs.chunks(2).map(|pair| [&[&b"SET"[..]], pair, options].concat()).collect()
+    pairs
+        .chunks(2)
+        .map(|pair| [&[&b"SET"[..]], pair, options].concat())
+        .collect()
 }
 
 /// Executes a command of the source. Fails with the reason for which the result differs from the source's.
@@ -236,12 +291,23 @@ pub fn replay(store: &mut Store, database: Database, args: &[&[u8]]) -> Result<(
 /// Translates a part of a [split](split_by_key) command, for the current content.
 pub fn translate<'a>(store: &mut Store, database: Database, args: &[&'a [u8]]) -> Translation<'a> {
     store.replay.begin();
-    let [_, key, rest @ ..] = args else { return Translation::of(args) };
+    let [_, key, rest @ ..] = args else {
+        return Translation::of(args);
+    };
     let stored = database.name_of(key);
-    let call = SourceCall { store, args, key, rest, stored: &stored };
+    let call = SourceCall {
+        store,
+        args,
+        key,
+        rest,
+        stored: &stored,
+    };
     let translation = find(TRANSLATORS, args).and_then(|translate| translate(&call));
     let mut translation = translation.unwrap_or_else(|| Translation::of(args));
-    if store.replay.note_on(&stored).is_some_and(|note| note.is_reordered)
+    if store
+        .replay
+        .note_on(&stored)
+        .is_some_and(|note| note.is_reordered)
         && CommandSpec::find(args).is_some_and(|command| command.has(flag::BY_POSITION))
     {
         translation.lacks = Some(REORDERED);
@@ -255,24 +321,46 @@ pub fn translate<'a>(store: &mut Store, database: Database, args: &[&'a [u8]]) -
     translation
 }
 
-#[expect(clippy::unnecessary_wraps, reason = "all translators have one signature")]
+#[expect(
+    clippy::unnecessary_wraps,
+    reason = "all translators have one signature"
+)]
 fn del<'a>(call: &SourceCall<'_, 'a>) -> Option<Translation<'a>> {
     // The source has expired its value, and a client has given the key another TTL or value.
-    let has_expired = call.replaced_expiry().is_some_and(|expiry| expiry <= call.store.now() + SKEW);
+    let has_expired = call
+        .replaced_expiry()
+        .is_some_and(|expiry| expiry <= call.store.now() + SKEW);
     let stays = has_expired && call.rest.is_empty();
-    Some(if stays { Translation::default() } else { Translation::of(call.args) }.replacing(true))
+    Some(
+        if stays {
+            Translation::default()
+        } else {
+            Translation::of(call.args)
+        }
+        .replacing(true),
+    )
 }
 
 /// Translates a change of an expiry. `unconditional` is the command without its options.
-fn expire<'a>(call: &SourceCall<'_, 'a>, unconditional: Option<&[&'a [u8]]>) -> Option<Translation<'a>> {
+fn expire<'a>(
+    call: &SourceCall<'_, 'a>,
+    unconditional: Option<&[&'a [u8]]>,
+) -> Option<Translation<'a>> {
     let is_gone = call.replaced_expiry().is_some() && !call.store.has(call.stored);
-    if is_gone { Some(Translation::lacking(GONE)) } else { unconditional.map(Translation::of) }
+    if is_gone {
+        Some(Translation::lacking(GONE))
+    } else {
+        unconditional.map(Translation::of)
+    }
 }
 
 fn move_key<'a>(call: &SourceCall<'_, 'a>) -> Option<Translation<'a>> {
     let [database] = call.rest else { return None };
     let lacks = Some("ERR DB index is out of range");
-    (number(database)? >= DATABASES).then(|| Translation { lacks, ..call.renamed("DEL", &[]) })
+    (number(database)? >= DATABASES).then(|| Translation {
+        lacks,
+        ..call.renamed("DEL", &[])
+    })
 }
 
 /// Translates `SET`. With `KEEPTTL`, it is the form in which Redis replicates `INCRBYFLOAT`. With a TTL, it can
@@ -293,8 +381,10 @@ fn set<'a>(call: &SourceCall<'_, 'a>) -> Option<Translation<'a>> {
     let keeps_ttl = args[3..].iter().any(|option| is(option, "keepttl"));
     let sets_ttl = !keeps_ttl && args.len() > 3;
     let increments = call.increments(None, value);
-    let write =
-        Translation::of(&args).and_increment(&[b"INCRBYFLOAT", call.key], increments.filter(|_| keeps_ttl));
+    let write = Translation::of(&args).and_increment(
+        &[b"INCRBYFLOAT", call.key],
+        increments.filter(|_| keeps_ttl),
+    );
     let lacks = (sets_ttl && increments.is_some()).then_some(OVERWRITTEN);
     Some(Translation { lacks, ..write }.replacing(!keeps_ttl))
 }
@@ -302,15 +392,24 @@ fn set<'a>(call: &SourceCall<'_, 'a>) -> Option<Translation<'a>> {
 /// Translates `HSETEX` without its conditions. Since Redis 8, `HINCRBYFLOAT` is replicated with `KEEPTTL`.
 fn hsetex<'a>(call: &SourceCall<'_, 'a>) -> Option<Translation<'a>> {
     let (pairs, mut options) = listed(call.rest, "fields", 2)?;
-    options.retain(|option| !["fnx", "fxx", "nx", "xx"].iter().any(|condition| is(option, condition)));
-    let write = call.renamed("HSETEX", &[&options, counted(call.rest, pairs.len())?].concat());
+    options.retain(|option| {
+        !["fnx", "fxx", "nx", "xx"]
+            .iter()
+            .any(|condition| is(option, condition))
+    });
+    let write = call.renamed(
+        "HSETEX",
+        &[&options, counted(call.rest, pairs.len())?].concat(),
+    );
     Some(with_increments(write, call, pairs))
 }
 
 /// Translates `HEXPIRE` and its relatives without their conditions. The source lists only the changed fields.
 fn hexpire<'a>(call: &SourceCall<'_, 'a>) -> Option<Translation<'a>> {
     let (fields, _) = listed(call.rest, "fields", 1)?;
-    Some(Translation::of(&[call.args.get(..3)?, counted(call.rest, fields.len())?].concat()))
+    Some(Translation::of(
+        &[call.args.get(..3)?, counted(call.rest, fields.len())?].concat(),
+    ))
 }
 
 /// Returns `FIELDS`, its count, and the `length` arguments that follow.
@@ -325,21 +424,34 @@ fn with_increments<'a>(
     pairs: &[&'a [u8]],
 ) -> Translation<'a> {
     let [field, value] = pairs else { return write };
-    write.and_increment(&[b"HINCRBYFLOAT", call.key, field], call.increments(Some(field), value))
+    write.and_increment(
+        &[b"HINCRBYFLOAT", call.key, field],
+        call.increments(Some(field), value),
+    )
 }
 
 fn zadd<'a>(call: &SourceCall<'_, 'a>) -> Option<Translation<'a>> {
     let (options, last) = call.rest.split_last_chunk::<2>()?;
-    options.iter().take(6).take_while(|arg| float(arg).is_none()).find(|arg| is(arg, "incr"))?;
+    options
+        .iter()
+        .take(6)
+        .take_while(|arg| float(arg).is_none())
+        .find(|arg| is(arg, "incr"))?;
     increment_score(call, last)
 }
 
 /// Translates an increment of a score. Redis rounds each sum to a float, and this store does not.
 fn increment_score<'a>(call: &SourceCall<'_, 'a>, args: &[&'a [u8]]) -> Option<Translation<'a>> {
-    let SourceCall { store, key, stored, .. } = *call;
+    let SourceCall {
+        store, key, stored, ..
+    } = *call;
     let [by, member] = *args else { return None };
     let sum = store.part::<SortedSet>(stored).ok()??.score(member)? + float(by)?;
-    if store.replay.note_on(stored).is_some_and(|note| note.is_reordered) {
+    if store
+        .replay
+        .note_on(stored)
+        .is_some_and(|note| note.is_reordered)
+    {
         return Some(Translation::of(&[b"ZINCRBY", key, by, member]));
     }
     let mut write = Translation::default().and(&[b"ZADD", key], [format!("{sum:e}")]);
@@ -348,7 +460,11 @@ fn increment_score<'a>(call: &SourceCall<'_, 'a>, args: &[&'a [u8]]) -> Option<T
 }
 
 /// Finds a list such as `FIELDS 2 a b` in options. Items have `width` arguments. Returns it and the options.
-fn listed<'a, 'b>(args: &'b [&'a [u8]], name: &str, width: usize) -> Option<(&'b [&'a [u8]], OtherArgs<'a>)> {
+fn listed<'a, 'b>(
+    args: &'b [&'a [u8]],
+    name: &str,
+    width: usize,
+) -> Option<(&'b [&'a [u8]], OtherArgs<'a>)> {
     let at = args.iter().position(|arg| is(arg, name))?;
     let length = number(args.get(at + 1)?)?.checked_mul(width)?;
     let (list, after) = args[at + 2..].split_at_checked(length)?;

@@ -19,7 +19,10 @@ struct TrimOptions<'a, 'b> {
 
 impl<'a, 'b> TrimOptions<'a, 'b> {
     fn parse(args: &'b [&'a [u8]]) -> Option<Self> {
-        let mut options = Self { rest: args, ..Self::default() };
+        let mut options = Self {
+            rest: args,
+            ..Self::default()
+        };
         while let [arg, rest @ ..] = options.rest {
             let length = if is(arg, "maxlen") || is(arg, "minid") {
                 let length = 2 + usize::from([&b"="[..], b"~"].contains(rest.first()?));
@@ -46,18 +49,25 @@ impl<'a, 'b> TrimOptions<'a, 'b> {
 
     /// Returns the entries that the trim removes after the entry `new` was added.
     fn trimmed(&self, stream: &Stream, new: Option<Id>) -> Option<Vec<Id>> {
-        let ids = stream.range(Id::MIN, Id::MAX).map(|entry| entry.id).chain(new);
+        let ids = stream
+            .range(Id::MIN, Id::MAX)
+            .map(|entry| entry.id)
+            .chain(new);
         let may_go = |id: &Id| self.references != References::Acked || !stream.is_referenced(*id);
         // No group has acknowledged an entry that it has not read.
-        let read =
-            stream.groups().map(|group| group.last).min().filter(|_| self.references == References::Acked);
+        let read = stream
+            .groups()
+            .map(|group| group.last)
+            .min()
+            .filter(|_| self.references == References::Acked);
         let ids = ids.take_while(|id| read.is_none_or(|read| *id <= read));
         let limit = self.trim.last()?;
         Some(if is(self.trim[0], "minid") {
             let first = id(limit, 0).ok()?;
             ids.take_while(|id| *id < first).filter(may_go).collect()
         } else {
-            let surplus = (stream.len() + usize::from(new.is_some())).saturating_sub(number(limit)?);
+            let surplus =
+                (stream.len() + usize::from(new.is_some())).saturating_sub(number(limit)?);
             ids.filter(may_go).take(surplus).collect()
         })
     }
@@ -99,7 +109,10 @@ fn trim<'a>(
     }
     let key = call.key;
     let plain = [&[b"XTRIM", key], options.trim].concat();
-    let Some(stream) = call.stream().filter(|stream| stream.groups().next().is_some()) else {
+    let Some(stream) = call
+        .stream()
+        .filter(|stream| stream.groups().next().is_some())
+    else {
         return Some(before.and(&plain, []));
     };
     Some(match options.references {
@@ -113,18 +126,28 @@ fn trim<'a>(
 
 /// Translates `XNACK`. The entries stay pending for a consumer without a name, as they do after `RESTORE`.
 pub(super) fn xnack<'a>(call: &SourceCall<'_, 'a>) -> Option<Translation<'a>> {
-    let [name, mode, args @ ..] = call.rest else { return None };
+    let [name, mode, args @ ..] = call.rest else {
+        return None;
+    };
     let key = call.key;
     let stream = call.stream()?;
     let (ids, options) = listed(args, "ids", 1)?;
     let group = stream.group(name)?;
     let forces = options.iter().any(|arg| is(arg, "force"));
-    let given =
-        options.iter().skip_while(|arg| !is(arg, "retrycount")).nth(1).and_then(|count| number(count));
+    let given = options
+        .iter()
+        .skip_while(|arg| !is(arg, "retrycount"))
+        .nth(1)
+        .and_then(|count| number(count));
     let mut all = Translation::default();
     for text in ids {
         let id = id(text, 0).ok()?;
-        let Some(before) = group.pending.at(id).map(|pending| pending.count).or(forces.then_some(0)) else {
+        let Some(before) = group
+            .pending
+            .at(id)
+            .map(|pending| pending.count)
+            .or(forces.then_some(0))
+        else {
             continue;
         };
         let count = match given {
@@ -134,8 +157,19 @@ pub(super) fn xnack<'a>(call: &SourceCall<'_, 'a>) -> Option<Translation<'a>> {
         };
         // A claim would remove the reference to a removed entry.
         if stream.has_entry(id) {
-            let claim: [&[u8]; 11] =
-                [b"XCLAIM", key, name, b"", b"0", text, b"TIME", b"0", b"FORCE", b"JUSTID", b"RETRYCOUNT"];
+            let claim: [&[u8]; 11] = [
+                b"XCLAIM",
+                key,
+                name,
+                b"",
+                b"0",
+                text,
+                b"TIME",
+                b"0",
+                b"FORCE",
+                b"JUSTID",
+                b"RETRYCOUNT",
+            ];
             all = all.and(&claim, [count.to_string()]);
         }
     }
@@ -143,7 +177,12 @@ pub(super) fn xnack<'a>(call: &SourceCall<'_, 'a>) -> Option<Translation<'a>> {
 }
 
 /// Adds commands after which no group has these entries pending.
-fn acknowledge<'a>(mut all: Translation<'a>, key: &'a [u8], stream: &Stream, ids: &[Id]) -> Translation<'a> {
+fn acknowledge<'a>(
+    mut all: Translation<'a>,
+    key: &'a [u8],
+    stream: &Stream,
+    ids: &[Id],
+) -> Translation<'a> {
     for group in stream.groups().filter(|_| !ids.is_empty()) {
         all = with_ids(all, &[b"XACK", key], ids);
         if let Some(call) = all.calls.last_mut() {
@@ -155,5 +194,9 @@ fn acknowledge<'a>(mut all: Translation<'a>, key: &'a [u8], stream: &Stream, ids
 
 /// Adds a command that ends with IDs, unless there are none.
 fn with_ids<'a>(all: Translation<'a>, args: &[&'a [u8]], ids: &[Id]) -> Translation<'a> {
-    if ids.is_empty() { all } else { all.and(args, ids.iter().map(Id::to_string)) }
+    if ids.is_empty() {
+        all
+    } else {
+        all.and(args, ids.iter().map(Id::to_string))
+    }
 }

@@ -4,7 +4,11 @@ use crate::{Database, RESERVED, Reply, Store};
 const NOW: u64 = 1_000_000;
 
 fn replay(store: &mut Store, line: &str) -> Result<(), String> {
-    crate::replay(store, Database::STORED, &line.split(' ').map(str::as_bytes).collect::<Vec<_>>())
+    crate::replay(
+        store,
+        Database::STORED,
+        &line.split(' ').map(str::as_bytes).collect::<Vec<_>>(),
+    )
 }
 
 fn replay_all(store: &mut Store, lines: &str) {
@@ -29,16 +33,22 @@ fn shown(store: &mut Store, line: &str) -> String {
 #[test]
 fn only_the_source_expires_its_keys_until_the_holder_releases_them() {
     for ending in ["end", "restart", "forget"] {
-        let [mut paris, mut tokyo, mut again] =
-            [("paris", 1), ("tokyo", 2), ("paris", 3)].map(|(name, start)| store_at(name, start, NOW));
+        let [mut paris, mut tokyo, mut again] = [("paris", 1), ("tokyo", 2), ("paris", 3)]
+            .map(|(name, start)| store_at(name, start, NOW));
         let send = |from: &mut Store, to: [&mut Store; 2]| {
             let frames = frames_of(from);
             for store in to {
                 apply(store, &frames);
             }
         };
-        call(&mut paris, &[b"HSET", RESERVED, b"paris", b"here", b"tokyo", b"there"]);
-        replay_all(&mut paris, "HSET long f v; PEXPIREAT long 1000100; SET short v PX 100");
+        call(
+            &mut paris,
+            &[b"HSET", RESERVED, b"paris", b"here", b"tokyo", b"there"],
+        );
+        replay_all(
+            &mut paris,
+            "HSET long f v; PEXPIREAT long 1000100; SET short v PX 100",
+        );
         replay_all(&mut paris, "PSETEX old 1 v; RENAME old moved");
         send(&mut paris, [&mut tokyo, &mut again]);
         assert_eq!(shown(&mut tokyo, "PTTL long"), "100");
@@ -61,7 +71,11 @@ fn only_the_source_expires_its_keys_until_the_holder_releases_them() {
         assert_eq!(last.release_expiries(2), ending == "end");
         assert!(!last.release_expiries(2));
         last.set_time(NOW + 5001);
-        assert_eq!([shown(last, "KEYS *"), shown(last, "PTTL long")], ["long", "3999"], "{ending}");
+        assert_eq!(
+            [shown(last, "KEYS *"), shown(last, "PTTL long")],
+            ["long", "3999"],
+            "{ending}"
+        );
         last.set_time(NOW + 9000);
         assert_eq!(shown(last, "DBSIZE"), "0");
     }
@@ -73,7 +87,10 @@ fn the_source_does_not_expire_a_key_whose_ttl_a_client_has_replaced() {
     for key in ["kept", "removed", "rewritten", "gone"] {
         replay_all(&mut paris, &format!("SET {key} v PX 5000"));
     }
-    say_all(&mut paris, "EXPIRE kept 100 GT; EXPIRE removed 100; SET rewritten mine; PEXPIRE gone 1");
+    say_all(
+        &mut paris,
+        "EXPIRE kept 100 GT; EXPIRE removed 100; SET rewritten mine; PEXPIRE gone 1",
+    );
     replay_all(&mut paris, "DEL removed; SET rewritten theirs");
     paris.set_time(NOW + 5000);
     replay_all(&mut paris, "DEL kept; DEL rewritten");
@@ -90,12 +107,21 @@ fn increments_of_all_sites_add_up_with_the_floats_of_the_source() {
         say_all(store, "INCRBY f 10; INCRBYFLOAT f 0.5; HINCRBYFLOAT h f 10");
     }
     pass(&mut tokyo, &mut paris);
-    replay_all(&mut paris, "SET f 101 KEEPTTL; SET f 201 KEEPTTL; HSET h f 101; HINCRBY h f 1");
+    replay_all(
+        &mut paris,
+        "SET f 101 KEEPTTL; SET f 201 KEEPTTL; HSET h f 101; HINCRBY h f 1",
+    );
     replay_all(&mut paris, "HSETEX h KEEPTTL FIELDS 1 f 202");
     pass(&mut paris, &mut tokyo);
-    assert_eq!([shown(&mut tokyo, "GET f"), shown(&mut tokyo, "HGET h f")], ["222", "222"]);
+    assert_eq!(
+        [shown(&mut tokyo, "GET f"), shown(&mut tokyo, "HGET h f")],
+        ["222", "222"]
+    );
     replay_all(&mut paris, "SET f 5; SET f 6 KEEPTTL; HDEL h f; HSET h f 6");
-    assert_eq!([shown(&mut paris, "GET f"), shown(&mut paris, "HGET h f")], ["6", "6"]);
+    assert_eq!(
+        [shown(&mut paris, "GET f"), shown(&mut paris, "HGET h f")],
+        ["6", "6"]
+    );
     say(&mut paris, "INCR f");
     replay_all(&mut paris, "FLUSHALL; SET f 1 KEEPTTL");
     assert_eq!(shown(&mut paris, "GET f"), "1");
@@ -106,12 +132,24 @@ fn a_command_that_clients_have_disturbed_is_reported() {
     let mut paris = store_at("paris", 1, NOW);
     replay_all(&mut paris, "RPUSH jobs a b c; LPOP jobs; XADD s 1-1 a 1");
     say_all(&mut paris, "LPOP jobs; XADD s 2-1 a mine");
-    assert!(replay(&mut paris, "LPOP jobs").unwrap_err().contains("both sides"));
-    assert!(replay(&mut paris, "XADD s 2-1 a theirs").unwrap_err().contains("new ID"));
+    assert!(
+        replay(&mut paris, "LPOP jobs")
+            .unwrap_err()
+            .contains("both sides")
+    );
+    assert!(
+        replay(&mut paris, "XADD s 2-1 a theirs")
+            .unwrap_err()
+            .contains("new ID")
+    );
 
     replay_all(&mut paris, "SET hits 1 PX 5000; SET hits 2 PX 5000");
     say(&mut paris, "INCR hits");
-    assert!(replay(&mut paris, "SET hits 3 PX 5000").unwrap_err().contains("overwritten increments"));
+    assert!(
+        replay(&mut paris, "SET hits 3 PX 5000")
+            .unwrap_err()
+            .contains("overwritten increments")
+    );
     replay_all(&mut paris, "SET hits 4 PX 5000");
 }
 
@@ -142,16 +180,25 @@ const COMMANDS: &str = "\
 #[test]
 fn commands_of_newer_servers_have_their_effect() {
     for line in COMMANDS.lines().map(str::trim) {
-        let [commands, read, reply] = line.split(" | ").collect::<Vec<_>>()[..] else { panic!("{line}") };
+        let [commands, read, reply] = line.split(" | ").collect::<Vec<_>>()[..] else {
+            panic!("{line}")
+        };
         let mut store = store_at("paris", 1, NOW);
         if line.contains(" ids ") && !line.contains("idmp") {
             (1..=4).for_each(|n| _ = say(&mut store, &format!("XADD ids 1-{n} a {n}")));
-            say_all(&mut store, "XGROUP CREATE ids acked 0; XREADGROUP GROUP acked c COUNT 3 STREAMS ids >");
+            say_all(
+                &mut store,
+                "XGROUP CREATE ids acked 0; XREADGROUP GROUP acked c COUNT 3 STREAMS ids >",
+            );
             say(&mut store, "XACK ids acked 1-3");
         }
         for command in commands.split("; ") {
             let result = replay(&mut store, command.trim_start_matches('!'));
-            assert_eq!(result.is_err(), command.starts_with('!'), "{command}: {result:?}");
+            assert_eq!(
+                result.is_err(),
+                command.starts_with('!'),
+                "{command}: {result:?}"
+            );
         }
         assert_eq!(shown(&mut store, read), reply, "{line}");
     }
@@ -160,9 +207,15 @@ fn commands_of_newer_servers_have_their_effect() {
 #[test]
 fn only_the_source_expires_its_fields_until_the_replay_ends() {
     let mut paris = store_at("paris", 1, NOW);
-    replay_all(&mut paris, &format!("HSET h a 1 b 2 c 3; HPEXPIREAT h {} FIELDS 2 a b", NOW + 10));
+    replay_all(
+        &mut paris,
+        &format!("HSET h a 1 b 2 c 3; HPEXPIREAT h {} FIELDS 2 a b", NOW + 10),
+    );
     paris.set_time(NOW + 1000);
-    replay_all(&mut paris, &format!("HPEXPIREAT h {} FIELDS 1 b", NOW + 5000));
+    replay_all(
+        &mut paris,
+        &format!("HPEXPIREAT h {} FIELDS 1 b", NOW + 5000),
+    );
     assert_eq!(shown(&mut paris, "HKEYS h"), "a b c");
     while paris.release_expiries(1) {}
     paris.set_time(NOW + 2000);

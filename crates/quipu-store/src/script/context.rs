@@ -21,8 +21,7 @@ use crate::store::scripts::ScriptFlags;
 const NO_SCRIPT: &str = "ERR This Redis command is not allowed from script";
 const READ_ONLY: &str = "ERR Write commands are not allowed from read-only scripts.";
 
-const ALWAYS_REPLICATED: &str =
-    "ERR all writes are logged and replicated here: call redis.set_repl(redis.REPL_ALL) before a write";
+const ALWAYS_REPLICATED: &str = "ERR all writes are logged and replicated here: call redis.set_repl(redis.REPL_ALL) before a write";
 
 /// The work of a command, as the number of bytes that are written in the same time.
 const COMMAND: usize = 3200;
@@ -48,7 +47,10 @@ pub(super) const REPL_ALL: u8 = 3;
 
 /// The state of a script between two of its parts.
 #[derive(Default)]
-#[expect(clippy::struct_excessive_bools, reason = "they do not depend on each other")]
+#[expect(
+    clippy::struct_excessive_bools,
+    reason = "they do not depend on each other"
+)]
 pub(super) struct ScriptState {
     pub(super) flags: ScriptFlags,
     is_read_only: bool,
@@ -65,7 +67,11 @@ pub(super) struct ScriptState {
 
 impl ScriptState {
     pub(super) fn new(flags: ScriptFlags, is_read_only: bool) -> Self {
-        Self { flags, is_read_only: is_read_only || flags.is_reader(), ..Self::default() }
+        Self {
+            flags,
+            is_read_only: is_read_only || flags.is_reader(),
+            ..Self::default()
+        }
     }
 }
 
@@ -92,7 +98,10 @@ impl Host for Context<'_> {
             (Function::CheckAcl, _) => return self.check_acl(call),
             (Function::Log, _) => return self.log(call),
             (Function::Clock, _) => {
-                call.give(self.gauges.map_or(0.0, |gauges| (gauges.clock)().as_secs_f64()));
+                call.give(
+                    self.gauges
+                        .map_or(0.0, |gauges| (gauges.clock)().as_secs_f64()),
+                );
             }
             (_, None) => return Err(coded_error(call, NOT_LOADING)),
             (Function::Register, Some(registry)) => return registry.register(call),
@@ -107,20 +116,36 @@ impl Host for Context<'_> {
 }
 
 impl<'a> Context<'a> {
-    pub(super) fn new(caller: &'a mut dyn Caller, state: &'a mut ScriptState, begin: Duration) -> Self {
-        Self { gauges: caller.gauges(), caller, state, begin, untimed: 0, is_overdue: false }
+    pub(super) fn new(
+        caller: &'a mut dyn Caller,
+        state: &'a mut ScriptState,
+        begin: Duration,
+    ) -> Self {
+        Self {
+            gauges: caller.gauges(),
+            caller,
+            state,
+            begin,
+            untimed: 0,
+            is_overdue: false,
+        }
     }
 
     /// Runs `redis.call`, which raises errors, or `redis.pcall`.
     fn call_command(&mut self, call: &mut Call<'_>, raises: bool) -> Result<(), Error> {
         let mut reply = LuaReply::new(call.maker(), self.state.is_resp3);
-        match with_args(call, |args| self.execute(args, call.maker().limit(), &mut reply)) {
+        match with_args(call, |args| {
+            self.execute(args, call.maker().limit(), &mut reply)
+        }) {
             Ok(result) => result?,
             Err(error) => reply.error(error),
         }
         if self.untimed >= MAX_UNTIMED {
             self.untimed = 0;
-            if self.gauges.is_some_and(|gauges| (gauges.clock)() > self.begin + MAX_SLICE) {
+            if self
+                .gauges
+                .is_some_and(|gauges| (gauges.clock)() > self.begin + MAX_SLICE)
+            {
                 self.is_overdue = true;
                 call.interrupt();
             }
@@ -135,11 +160,26 @@ impl<'a> Context<'a> {
     }
 
     /// Executes a command for a script that may use `memory` bytes. Fails if the script must end.
-    fn execute(&mut self, args: &[&[u8]], memory: usize, out: &mut dyn Output) -> Result<(), Error> {
+    fn execute(
+        &mut self,
+        args: &[&[u8]],
+        memory: usize,
+        out: &mut dyn Output,
+    ) -> Result<(), Error> {
         let command = CommandSpec::find(args);
-        self.untimed += if command.is_some_and(|command| command.has(FAST)) { 1 } else { MAX_UNTIMED };
-        let publishes = command.is_none() && (PUBLISH.is_called_by(args) || SPUBLISH.is_called_by(args));
-        let max = self.caller.store().scripts.max_memory().unwrap_or(usize::MAX);
+        self.untimed += if command.is_some_and(|command| command.has(FAST)) {
+            1
+        } else {
+            MAX_UNTIMED
+        };
+        let publishes =
+            command.is_none() && (PUBLISH.is_called_by(args) || SPUBLISH.is_called_by(args));
+        let max = self
+            .caller
+            .store()
+            .scripts
+            .max_memory()
+            .unwrap_or(usize::MAX);
         let max = max.clamp(memory, memory.saturating_mul(MAX_GROWTH));
         if self.state.growth > max && (publishes || command.is_some_and(|command| command.writes)) {
             return Err(Error::end("the script writes too much and was stopped"));
@@ -148,7 +188,10 @@ impl<'a> Context<'a> {
             None if publishes && self.state.is_read_only => out.error(READ_ONLY),
             None => {
                 if publishes {
-                    self.state.growth += args.iter().map(|arg| ARG_OVERHEAD + arg.len()).sum::<usize>();
+                    self.state.growth += args
+                        .iter()
+                        .map(|arg| ARG_OVERHEAD + arg.len())
+                        .sum::<usize>();
                 }
                 self.execute_other(args, out);
             }
@@ -157,8 +200,10 @@ impl<'a> Context<'a> {
                 self.state.has_written = true;
                 let (before, copied) = (self.memory(), copied_bytes(self.caller.store()));
                 self.caller.call(command, args, out);
-                let exempt = usize::try_from(copied_bytes(self.caller.store()) - copied).unwrap_or(0);
-                self.state.growth = (self.state.growth + self.memory()).saturating_sub(before + exempt);
+                let exempt =
+                    usize::try_from(copied_bytes(self.caller.store()) - copied).unwrap_or(0);
+                self.state.growth =
+                    (self.state.growth + self.memory()).saturating_sub(before + exempt);
             }
             Some(command) => self.caller.call(command, args, out),
         }
@@ -180,7 +225,10 @@ impl<'a> Context<'a> {
             NO_SCRIPT
         } else if !command.takes(args.len()) {
             WRONG_NUMBER
-        } else if command.keys_in(&args[1..]).any(|at| args[at + 1].starts_with(RESERVED)) {
+        } else if command
+            .keys_in(&args[1..])
+            .any(|at| args[at + 1].starts_with(RESERVED))
+        {
             "ERR this key is reserved for the server"
         } else if command.writes && self.state.is_read_only {
             READ_ONLY
@@ -193,7 +241,9 @@ impl<'a> Context<'a> {
     }
 
     fn execute_other(&mut self, args: &[&[u8]], out: &mut dyn Output) {
-        let Some((command, answer)) = IN_SCRIPTS.iter().find(|(command, _)| command.is_called_by(args))
+        let Some((command, answer)) = IN_SCRIPTS
+            .iter()
+            .find(|(command, _)| command.is_called_by(args))
         else {
             if !self.caller.call_other(args, out) {
                 out.error("ERR Unknown Redis command called from script");
@@ -210,20 +260,22 @@ impl<'a> Context<'a> {
     }
 
     fn set_resp(&mut self, call: &Call<'_>) -> Result<(), Error> {
-        self.state.is_resp3 = setting(call, "setresp", 2..=3, "ERR RESP version must be 2 or 3.")? == 3;
+        self.state.is_resp3 =
+            setting(call, "setresp", 2..=3, "ERR RESP version must be 2 or 3.")? == 3;
         Ok(())
     }
 
     fn set_repl(&mut self, call: &Call<'_>) -> Result<(), Error> {
-        let invalid = "ERR Invalid replication flags. Use REPL_AOF, REPL_REPLICA, REPL_ALL or REPL_NONE.";
+        let invalid =
+            "ERR Invalid replication flags. Use REPL_AOF, REPL_REPLICA, REPL_ALL or REPL_NONE.";
         self.state.hides_writes =
             setting(call, "set_repl", 0..=REPL_ALL.into(), invalid)? != i64::from(REPL_ALL);
         Ok(())
     }
 
     fn check_acl(&mut self, call: &mut Call<'_>) -> Result<(), Error> {
-        let verdict =
-            with_args(call, |args| self.caller.allows(args)).map_err(|error| coded_error(call, error))?;
+        let verdict = with_args(call, |args| self.caller.allows(args))
+            .map_err(|error| coded_error(call, error))?;
         let unknown = || coded_error(call, "ERR Invalid command passed to redis.acl_check_cmd()");
         let is_allowed = verdict.ok_or_else(unknown)?;
         call.give(is_allowed);
@@ -232,15 +284,26 @@ impl<'a> Context<'a> {
 
     fn log(&mut self, call: &Call<'_>) -> Result<(), Error> {
         if call.len() < 2 {
-            return Err(coded_error(call, "ERR redis.log() requires two arguments or more."));
+            return Err(coded_error(
+                call,
+                "ERR redis.log() requires two arguments or more.",
+            ));
         }
         if call.get(0).to_number().is_none() {
-            return Err(coded_error(call, "ERR First argument must be a number (log level)."));
+            return Err(coded_error(
+                call,
+                "ERR First argument must be a number (log level).",
+            ));
         }
-        let level = u8::try_from(integer(call.get(0))).ok().filter(|level| *level < 4);
+        let level = u8::try_from(integer(call.get(0)))
+            .ok()
+            .filter(|level| *level < 4);
         let level = level.ok_or_else(|| coded_error(call, "ERR Invalid log level."))?;
         let mut text = Vec::new();
-        for part in (1..call.len()).take(MAX_MESSAGE).filter_map(|index| call.get(index).to_bytes()) {
+        for part in (1..call.len())
+            .take(MAX_MESSAGE)
+            .filter_map(|index| call.get(index).to_bytes())
+        {
             text.extend((!text.is_empty()).then_some(b' '));
             text.extend(part.iter().take(MAX_MESSAGE.saturating_sub(text.len())));
             if text.len() >= MAX_MESSAGE {
@@ -256,11 +319,21 @@ impl<'a> Context<'a> {
 }
 
 /// Returns the only argument of the function with this name. Fails with `invalid` if it is out of range.
-fn setting(call: &Call<'_>, name: &str, range: RangeInclusive<i64>, invalid: &str) -> Result<i64, Error> {
+fn setting(
+    call: &Call<'_>,
+    name: &str,
+    range: RangeInclusive<i64>,
+    invalid: &str,
+) -> Result<i64, Error> {
     if call.len() != 1 {
-        return Err(coded_error(call, &format!("ERR redis.{name}() requires one argument.")));
+        return Err(coded_error(
+            call,
+            &format!("ERR redis.{name}() requires one argument."),
+        ));
     }
-    Some(integer(call.get(0))).filter(|value| range.contains(value)).ok_or_else(|| coded_error(call, invalid))
+    Some(integer(call.get(0)))
+        .filter(|value| range.contains(value))
+        .ok_or_else(|| coded_error(call, invalid))
 }
 
 /// Returns a value as an integer, or 0.
@@ -298,9 +371,13 @@ fn with_args<T>(call: &Call<'_>, run: impl FnOnce(&[&[u8]]) -> T) -> Result<T, &
         });
     }
     // A text counts once for the script's memory, however often it is passed.
-    let size = args.iter().fold(0_usize, |size, arg| size.saturating_add(arg.len()));
+    let size = args
+        .iter()
+        .fold(0_usize, |size, arg| size.saturating_add(arg.len()));
     if size > call.maker().limit() {
-        return Err("ERR the arguments of this command are larger than the memory limit of scripts");
+        return Err(
+            "ERR the arguments of this command are larger than the memory limit of scripts",
+        );
     }
     call.spend(size);
     Ok(run(&args))

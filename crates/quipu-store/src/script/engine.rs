@@ -67,26 +67,39 @@ impl std::ops::Deref for Lease {
     type Target = Interpreter;
 
     fn deref(&self) -> &Interpreter {
-        self.inner.as_ref().expect("an engine has its interpreter until it is dropped")
+        self.inner
+            .as_ref()
+            .expect("an engine has its interpreter until it is dropped")
     }
 }
 
 impl std::ops::DerefMut for Lease {
     fn deref_mut(&mut self) -> &mut Interpreter {
-        self.inner.as_mut().expect("an engine has its interpreter until it is dropped")
+        self.inner
+            .as_mut()
+            .expect("an engine has its interpreter until it is dropped")
     }
 }
 
 impl Drop for Lease {
     fn drop(&mut self) {
-        let Some(mut inner) = self.inner.take() else { return };
+        let Some(mut inner) = self.inner.take() else {
+            return;
+        };
         match &inner.library {
             None => {
-                inner.names.iter().for_each(|name| inner.machine.globals().set(name, Value::Nil));
+                inner
+                    .names
+                    .iter()
+                    .for_each(|name| inner.machine.globals().set(name, Value::Nil));
                 inner.machine.stop();
                 IDLE.set(Some(inner));
             }
-            Some(LibraryState { key: Some(key), functions, .. }) if functions.is_fixed() => {
+            Some(LibraryState {
+                key: Some(key),
+                functions,
+                ..
+            }) if functions.is_fixed() => {
                 let key = key.clone();
                 inner.machine.stop();
                 LOADED.with_borrow_mut(|loaded| loaded.put(key, inner.machine.memory(), inner));
@@ -100,7 +113,9 @@ impl Drop for Lease {
 impl Lease {
     /// Takes the thread's interpreter for scripts, or makes one.
     pub(super) fn take(rng: &fastrand::Rng) -> Self {
-        Self { inner: Some(IDLE.take().unwrap_or_else(|| Interpreter::new(rng))) }
+        Self {
+            inner: Some(IDLE.take().unwrap_or_else(|| Interpreter::new(rng))),
+        }
     }
 
     /// Begins a library that only runs to be checked.
@@ -124,15 +139,16 @@ impl Lease {
             LOADED.with_borrow_mut(|loaded| loaded.shrink(&mut store.scripts));
         }
         let key = LibraryKey::new(&store.scripts, hash);
-        let (mut inner, opened) = if let Some(inner) = LOADED.with_borrow_mut(|loaded| loaded.take(&key)) {
-            (inner, None)
-        } else {
-            // The library may have replaced another one.
-            unload_deleted(store);
-            let mut inner = Interpreter::new(&store.rng);
-            let opened = inner.open_library(Some(key), text)?;
-            (inner, Some(opened))
-        };
+        let (mut inner, opened) =
+            if let Some(inner) = LOADED.with_borrow_mut(|loaded| loaded.take(&key)) {
+                (inner, None)
+            } else {
+                // The library may have replaced another one.
+                unload_deleted(store);
+                let mut inner = Interpreter::new(&store.rng);
+                let opened = inner.open_library(Some(key), text)?;
+                (inner, Some(opened))
+            };
         let (program, registry) = opened.unzip();
         inner.launch(program.as_ref(), Some(name), args, store.rng.u64(..));
         Ok((Self { inner: Some(inner) }, registry))
@@ -141,7 +157,9 @@ impl Lease {
 
 /// Frees the variables of the libraries that a store no longer has.
 pub(super) fn unload_deleted(store: &Store) {
-    LOADED.with_borrow_mut(|loaded| loaded.retain(&store.scripts, |hash| store.libraries().contains(hash)));
+    LOADED.with_borrow_mut(|loaded| {
+        loaded.retain(&store.scripts, |hash| store.libraries().contains(hash))
+    });
 }
 
 /// Frees the variables of a library, so that it runs again for the next call.
@@ -156,7 +174,13 @@ impl Interpreter {
         let mut machine = Machine::new(rng.get_seed());
         let redis = library::install(&mut machine);
         let names = ["KEYS", "ARGV"].map(|name| machine.name(name));
-        Box::new(Self { machine, programs: BTreeMap::new(), names, redis, library: None })
+        Box::new(Self {
+            machine,
+            programs: BTreeMap::new(),
+            names,
+            redis,
+            library: None,
+        })
     }
 
     /// Returns the program of a script, compiling it if it is new. Fails with the error reply.
@@ -190,14 +214,26 @@ impl Interpreter {
     }
 
     /// Dedicates a new interpreter to a library. Returns the library's program, and the registry that it needs.
-    fn open_library(&mut self, key: Option<LibraryKey>, text: &[u8]) -> Result<(Program, Registry)> {
+    fn open_library(
+        &mut self,
+        key: Option<LibraryKey>,
+        text: &[u8],
+    ) -> Result<(Program, Registry)> {
         let program = self.compile(text, LIBRARY, "function")?;
         let launcher = self.compile(LAUNCHER, "", "function")?;
         let functions = self.machine.maker().table(0, 1);
         self.machine.keep(functions.clone().into());
         self.machine.keep_state();
-        let registry = Registry::open(self.machine.globals().clone(), self.redis.clone(), functions.clone());
-        self.library = Some(LibraryState { key, launcher, functions });
+        let registry = Registry::open(
+            self.machine.globals().clone(),
+            self.redis.clone(),
+            functions.clone(),
+        );
+        self.library = Some(LibraryState {
+            key,
+            launcher,
+            functions,
+        });
         Ok((program, registry))
     }
 
@@ -209,10 +245,19 @@ impl Interpreter {
         args: (&[&[u8]], &[&[u8]]),
         seed: u64,
     ) {
-        let Some(LibraryState { launcher, functions, .. }) = &self.library else { return };
+        let Some(LibraryState {
+            launcher,
+            functions,
+            ..
+        }) = &self.library
+        else {
+            return;
+        };
         let args = [
             functions.clone().into(),
-            name.map_or(Value::Nil, |name| self.machine.maker().text(name.as_bytes())),
+            name.map_or(Value::Nil, |name| {
+                self.machine.maker().text(name.as_bytes())
+            }),
             self.list_of(args.0),
             self.list_of(args.1),
             program.map_or(Value::Nil, Program::function),

@@ -10,7 +10,9 @@ use quipu_rdb::{libraries, seal_libraries};
 use super::engine::{Lease, unload, unload_deleted};
 use super::{DirectCaller, SLICE, Script, library};
 use crate::database::Database;
-use crate::protocol::{ErrorReply, OK, OptionParser, Output, Result, fits, is, reply, write_fields};
+use crate::protocol::{
+    ErrorReply, OK, OptionParser, Output, Result, fits, is, reply, write_fields,
+};
 use crate::revisions::set_shared;
 use crate::store::Store;
 use crate::store::scripts::{FLAGS, LIBRARY_FIELD, Library, LibraryFunction, ScriptFlags, hash};
@@ -24,22 +26,31 @@ const STEPS: u64 = 50 * SLICE;
 pub(super) const NAME: &str = "Library names can only contain letters, numbers, or underscores(_) and must be at least one character long";
 
 pub(super) fn is_name(name: &str) -> bool {
-    !name.is_empty() && name.bytes().all(|byte| byte.is_ascii_alphanumeric() || byte == b'_')
+    !name.is_empty()
+        && name
+            .bytes()
+            .all(|byte| byte.is_ascii_alphanumeric() || byte == b'_')
 }
 
 /// Reads the line `#!lua name=...`, and returns the name of the library.
 fn name_of(text: &[u8]) -> Result<String> {
-    let line = text.strip_prefix(b"#!").ok_or("ERR Missing library metadata")?;
+    let line = text
+        .strip_prefix(b"#!")
+        .ok_or("ERR Missing library metadata")?;
     let end = line.iter().position(|byte| *byte == b'\n');
     let line = String::from_utf8_lossy(&line[..end.ok_or("ERR Invalid library metadata")?]);
     let mut args = line.split_whitespace();
     let engine = args.next().unwrap_or_default();
     let mut name = None;
     for arg in args {
-        let value = arg.split_once('=').filter(|(key, _)| key.eq_ignore_ascii_case("name"));
+        let value = arg
+            .split_once('=')
+            .filter(|(key, _)| key.eq_ignore_ascii_case("name"));
         let (_, value) = value.ok_or_else(|| format!("ERR Invalid metadata value given: {arg}"))?;
         if name.replace(value.to_owned()).is_some() {
-            return Err("ERR Invalid metadata value, name argument was given multiple times".into());
+            return Err(
+                "ERR Invalid metadata value, name argument was given multiple times".into(),
+            );
         }
     }
     let name = name.ok_or("ERR Library name was not given")?;
@@ -60,7 +71,9 @@ pub fn run_function_command(store: &mut Store, args: &[&[u8]], out: &mut dyn Out
         [name] if is(name, "dump") => reply(out, seal_libraries(store.libraries().codes())),
         [name, dump] if is(name, "restore") => restore_libraries(store, dump, b"append", out),
         [name, dump, policy] if is(name, "restore") => restore_libraries(store, dump, policy, out),
-        [name] | [name, _] if is(name, "flush") => flush_libraries(store, args.get(1).copied(), out),
+        [name] | [name, _] if is(name, "flush") => {
+            flush_libraries(store, args.get(1).copied(), out)
+        }
         [name, options @ ..] if is(name, "list") => list_libraries(store, options, out),
         _ => {
             let name = String::from_utf8_lossy(args.first().copied().unwrap_or_default());
@@ -84,17 +97,31 @@ fn load_library(store: &mut Store, options: &[&[u8]], text: &[u8], out: &mut dyn
     if options.is_empty() && store.libraries().all().contains_key(&name) {
         return Err(format!("ERR Library '{name}' already exists").into());
     }
-    let new = [(name, Library { functions: functions_in(store, text)?, code: text.to_vec() })];
+    let new = [(
+        name,
+        Library {
+            functions: functions_in(store, text)?,
+            code: text.to_vec(),
+        },
+    )];
     check_functions(store, &new)?;
     keep(store, &new)?;
     reply(out, &new[0].0)
 }
 
-fn restore_libraries(store: &mut Store, dump: &[u8], policy: &[u8], out: &mut dyn Output) -> Result {
+fn restore_libraries(
+    store: &mut Store,
+    dump: &[u8],
+    policy: &[u8],
+    out: &mut dyn Output,
+) -> Result {
     let flushes = is(policy, "flush");
     let replaces = is(policy, "replace");
     if !(flushes || replaces || is(policy, "append")) {
-        return Err("ERR Wrong restore policy given, value should be either FLUSH, APPEND or REPLACE.".into());
+        return Err(
+            "ERR Wrong restore policy given, value should be either FLUSH, APPEND or REPLACE."
+                .into(),
+        );
     }
     store.require(FORMAT, "functions")?;
     let codes = libraries(dump).ok_or("ERR DUMP payload version or checksum are wrong")?;
@@ -104,7 +131,13 @@ fn restore_libraries(store: &mut Store, dump: &[u8], policy: &[u8], out: &mut dy
         if !(flushes || replaces) && store.libraries().all().contains_key(&name) {
             return Err(format!("ERR Library {name} already exists").into());
         }
-        new.push((name, Library { functions: functions_in(store, &code)?, code }));
+        new.push((
+            name,
+            Library {
+                functions: functions_in(store, &code)?,
+                code,
+            },
+        ));
     }
     if flushes {
         forget_libraries(store);
@@ -118,17 +151,34 @@ fn restore_libraries(store: &mut Store, dump: &[u8], policy: &[u8], out: &mut dy
 /// Fails if a library that stays has a function with the same name as one of the new ones.
 fn check_functions(store: &Store, new: &[(String, Library)]) -> Result {
     let stays = |name: &String| new.iter().all(|(new, _)| new != name);
-    let others = store.libraries().all().iter().filter(|(name, _)| stays(name));
+    let others = store
+        .libraries()
+        .all()
+        .iter()
+        .filter(|(name, _)| stays(name));
     let others = others.flat_map(|(_, library)| &library.functions);
-    let mut names = new.iter().flat_map(|(_, library)| &library.functions).map(|function| &function.name);
-    let is_taken = |name: &&String| others.clone().any(|other| other.name.eq_ignore_ascii_case(name));
-    names.find(is_taken).map_or(Ok(()), |name| Err(format!("ERR Function {name} already exists").into()))
+    let mut names = new
+        .iter()
+        .flat_map(|(_, library)| &library.functions)
+        .map(|function| &function.name);
+    let is_taken = |name: &&String| {
+        others
+            .clone()
+            .any(|other| other.name.eq_ignore_ascii_case(name))
+    };
+    names.find(is_taken).map_or(Ok(()), |name| {
+        Err(format!("ERR Function {name} already exists").into())
+    })
 }
 
 fn keep(store: &mut Store, libraries: &[(String, Library)]) -> Result {
     for (name, library) in libraries {
         let value = postcard::to_allocvec(library).map_err(|_| ErrorReply::SYNTAX)?;
-        set_shared(store, &[LIBRARY_FIELD, name.as_bytes()].concat(), Some(&value));
+        set_shared(
+            store,
+            &[LIBRARY_FIELD, name.as_bytes()].concat(),
+            Some(&value),
+        );
         unload(store, &hash(&library.code));
     }
     Ok(())
@@ -139,10 +189,20 @@ fn functions_in(store: &mut Store, text: &[u8]) -> Result<Vec<LibraryFunction>> 
     let (engine, registry) = Lease::check_library(store, text)?;
     let mut script = Script::new(engine, &[], ScriptFlags::default(), true)?;
     script.state.registry = Some(registry);
-    let error = match script.advance(&mut DirectCaller::new(store, Database::STORED), STEPS, Duration::ZERO) {
+    let error = match script.advance(
+        &mut DirectCaller::new(store, Database::STORED),
+        STEPS,
+        Duration::ZERO,
+    ) {
         Ok(true) => {
-            let functions = script.state.registry.take().map(|registry| registry.functions);
-            return Ok(functions.filter(|all| !all.is_empty()).ok_or("ERR No functions registered")?);
+            let functions = script
+                .state
+                .registry
+                .take()
+                .map(|registry| registry.functions);
+            return Ok(functions
+                .filter(|all| !all.is_empty())
+                .ok_or("ERR No functions registered")?);
         }
         Ok(false) => "ERR FUNCTION LOAD timeout".to_owned(),
         Err(error) => library::error_text(&error),
@@ -151,7 +211,8 @@ fn functions_in(store: &mut Store, text: &[u8]) -> Result<Vec<LibraryFunction>> 
 }
 
 fn delete_library(store: &mut Store, name: &[u8], out: &mut dyn Output) -> Result {
-    let is_known = std::str::from_utf8(name).is_ok_and(|name| store.libraries().all().contains_key(name));
+    let is_known =
+        std::str::from_utf8(name).is_ok_and(|name| store.libraries().all().contains_key(name));
     if !is_known {
         return Err("ERR Library not found".into());
     }
@@ -181,16 +242,25 @@ fn list_libraries(store: &Store, args: &[&[u8]], out: &mut dyn Output) -> Result
         if !has_code && options.flag("withcode") {
             has_code = true;
         } else if pattern.is_none() && is(option, "libraryname") {
-            let name = options.value("libraryname").ok_or("ERR library name argument was not given")?;
+            let name = options
+                .value("libraryname")
+                .ok_or("ERR library name argument was not given")?;
             pattern = Some(name.to_ascii_lowercase());
         } else {
             return Err(format!("ERR Unknown argument {}", String::from_utf8_lossy(option)).into());
         }
     }
     let is_wanted = |name: &str| {
-        pattern.as_ref().is_none_or(|pattern| fits(pattern, name.to_ascii_lowercase().as_bytes()))
+        pattern
+            .as_ref()
+            .is_none_or(|pattern| fits(pattern, name.to_ascii_lowercase().as_bytes()))
     };
-    let found: Vec<_> = store.libraries().all().iter().filter(|(name, _)| is_wanted(name)).collect();
+    let found: Vec<_> = store
+        .libraries()
+        .all()
+        .iter()
+        .filter(|(name, _)| is_wanted(name))
+        .collect();
     out.array(found.len());
     for (name, library) in found {
         write_library(library, name, has_code, out);
@@ -208,9 +278,14 @@ impl Script {
     ) -> Result<Self> {
         let found = store.libraries().find(name).cloned();
         let (function, hash, library) = found.ok_or("ERR Function not found")?;
-        let (engine, registry) = Lease::begin_function(store, (&hash, &library.code), &function.name, args)?;
-        let mut script =
-            Self::new(engine, function.name.as_bytes(), ScriptFlags(Some(function.flags)), is_read_only)?;
+        let (engine, registry) =
+            Lease::begin_function(store, (&hash, &library.code), &function.name, args)?;
+        let mut script = Self::new(
+            engine,
+            function.name.as_bytes(),
+            ScriptFlags(Some(function.flags)),
+            is_read_only,
+        )?;
         script.state.registry = registry;
         Ok(script)
     }
@@ -223,9 +298,17 @@ fn write_library(library: &Library, name: &str, has_code: bool, out: &mut dyn Ou
     out.array(library.functions.len());
     for function in &library.functions {
         out.map(3);
-        write_fields(out, &[("name", &function.name), ("description", &function.description)]);
+        write_fields(
+            out,
+            &[
+                ("name", &function.name),
+                ("description", &function.description),
+            ],
+        );
         out.bulk(b"flags");
-        let flags = (0..).zip(FLAGS).filter(|(bit, _)| function.flags >> bit & 1 > 0);
+        let flags = (0..)
+            .zip(FLAGS)
+            .filter(|(bit, _)| function.flags >> bit & 1 > 0);
         out.set(flags.clone().count());
         flags.for_each(|(_, flag)| out.status(flag));
     }

@@ -30,7 +30,9 @@ impl Function {
     /// All functions by their number.
     pub(super) const ALL: [Self; 9] = {
         use Function::{Call, CheckAcl, Clock, Close, Log, Pcall, Register, SetRepl, SetResp};
-        [Call, Pcall, SetResp, SetRepl, CheckAcl, Log, Clock, Register, Close]
+        [
+            Call, Pcall, SetResp, SetRepl, CheckAcl, Log, Clock, Register, Close,
+        ]
     };
 
     const fn named(self, name: &'static str) -> Native {
@@ -89,7 +91,9 @@ static FUNCTIONS: &[Native] = &[
 
 static UNKNOWN_GLOBAL: Native = Native::new("__index", |call| {
     let name = call.get(1).to_string();
-    Err(call.error(&format!("Script attempted to access nonexistent global variable '{name}'")))
+    Err(call.error(&format!(
+        "Script attempted to access nonexistent global variable '{name}'"
+    )))
 });
 
 /// Adds `redis` and `os` to the global variables, and prevents changes of all tables that scripts share.
@@ -122,13 +126,17 @@ pub(super) fn install(machine: &mut Machine) -> [Value; 3] {
     globals.set_meta(Some(meta.clone()));
     let shown = maker.table(0, 8);
     for (name, value) in redis.entries() {
-        let is_shown =
-            |name: &[u8]| name == b"log" || name.starts_with(b"LOG_") || name.starts_with(b"REDIS_");
+        let is_shown = |name: &[u8]| {
+            name == b"log" || name.starts_with(b"LOG_") || name.starts_with(b"REDIS_")
+        };
         if name.to_bytes().is_some_and(|name| is_shown(&name)) {
             shown.set(&name, value);
         }
     }
-    shown.set(&maker.text(REGISTER_FUNCTION.name.as_bytes()), Value::Native(&REGISTER_FUNCTION));
+    shown.set(
+        &maker.text(REGISTER_FUNCTION.name.as_bytes()),
+        Value::Native(&REGISTER_FUNCTION),
+    );
     shown.set_meta(Some(meta.clone()));
     let name = machine.name("redis");
     globals.set(&name, Value::Table(redis.clone()));
@@ -137,7 +145,9 @@ pub(super) fn install(machine: &mut Machine) -> [Value; 3] {
     globals.set(&machine.name("os"), Value::Table(os));
     let libraries: Vec<_> = globals.entries().map(|(_, value)| value).collect();
     let own = [&meta, globals, machine.strings(), &shown];
-    own.into_iter().chain(libraries.iter().filter_map(Value::table)).for_each(quipu_lua::Table::fix);
+    own.into_iter()
+        .chain(libraries.iter().filter_map(Value::table))
+        .for_each(quipu_lua::Table::fix);
     // Only one of the two is a global variable at a time.
     machine.keep(Value::Table(redis.clone()));
     machine.keep(Value::Table(shown.clone()));
@@ -158,7 +168,10 @@ fn single(call: &Call<'_>) -> Result<Vec<u8>, Error> {
 
 /// Returns the error reply for an error that the script with this name has not caught.
 pub(super) fn uncaught_text(error: &Error, name: &str) -> String {
-    let place = error.place().map(|(source, line)| format!(", on @{source}:{line}.")).unwrap_or_default();
+    let place = error
+        .place()
+        .map(|(source, line)| format!(", on @{source}:{line}."))
+        .unwrap_or_default();
     format!("{} script: {name}{place}", error_text(error))
 }
 

@@ -25,7 +25,10 @@ pub(super) struct LibraryKey {
 
 impl LibraryKey {
     pub(super) fn new(scripts: &Scripts, hash: &Hash) -> Self {
-        Self { store: Arc::downgrade(scripts.identity()), hash: *hash }
+        Self {
+            store: Arc::downgrade(scripts.identity()),
+            hash: *hash,
+        }
     }
 
     fn position(&self) -> (usize, Hash) {
@@ -42,7 +45,10 @@ pub(super) struct LoadedLibraries<T> {
 
 impl<T> LoadedLibraries<T> {
     pub(super) const fn new() -> Self {
-        Self { all: BTreeMap::new(), bytes: 0 }
+        Self {
+            all: BTreeMap::new(),
+            bytes: 0,
+        }
     }
 
     pub(super) fn put(&mut self, key: LibraryKey, bytes: usize, interpreter: T) {
@@ -70,7 +76,10 @@ impl<T> LoadedLibraries<T> {
     /// Unloads the largest libraries until the others are within the limit, and logs that.
     pub(super) fn shrink(&mut self, scripts: &mut Scripts) {
         while self.is_full()
-            && let Some((key, bytes, _)) = self.all.values().max_by_key(|(key, bytes, _)| (*bytes, key.hash))
+            && let Some((key, bytes, _)) = self
+                .all
+                .values()
+                .max_by_key(|(key, bytes, _)| (*bytes, key.hash))
         {
             let (key, limit) = (key.clone(), MAX_BYTES >> 20);
             let text = format!(

@@ -153,7 +153,9 @@ pub struct Script {
 impl Script {
     /// Begins the script that a command runs. Returns the error reply if there is none.
     pub fn begin(store: &mut Store, command: &CommandSpec, args: &[&[u8]]) -> Result<Self, String> {
-        let source = command.script.ok_or_else(|| format!("ERR {} runs no script", command.name))?;
+        let source = command
+            .script
+            .ok_or_else(|| format!("ERR {} runs no script", command.name))?;
         Self::of_source(store, args, source, !command.writes).map_err(|error| error.to_string())
     }
 
@@ -161,7 +163,9 @@ impl Script {
     pub fn load(store: &mut Store, text: &[u8]) -> Result<Hash, String> {
         let hash = hash(text);
         let checked = Lease::take(&store.rng).program(&hash, text);
-        checked.and_then(|_| store.scripts.cache.load(hash, text)).map_err(|error| error.to_string())?;
+        checked
+            .and_then(|_| store.scripts.cache.load(hash, text))
+            .map_err(|error| error.to_string())?;
         Ok(hash)
     }
 
@@ -183,7 +187,9 @@ impl Script {
 
     /// Returns true if a command's script has the flag `no-cluster`. `script` is the first argument.
     pub fn refuses_cluster(store: &Store, command: &CommandSpec, script: &[u8]) -> bool {
-        command.script.is_some_and(|source| store.script_flags(source, script).has("no-cluster"))
+        command
+            .script
+            .is_some_and(|source| store.script_flags(source, script).has("no-cluster"))
     }
 
     fn of_source(
@@ -192,7 +198,9 @@ impl Script {
         source: ScriptSource,
         is_read_only: bool,
     ) -> Result<Self, ErrorReply> {
-        let [script, count, rest @ ..] = args else { return Err(ErrorReply::SYNTAX) };
+        let [script, count, rest @ ..] = args else {
+            return Err(ErrorReply::SYNTAX);
+        };
         let count = crate::number::parse_integer(count).ok_or(match source {
             ScriptSource::Function => ErrorReply::new("ERR Bad number of keys provided"),
             ScriptSource::Text | ScriptSource::Hash => ErrorReply::NOT_INTEGER,
@@ -205,7 +213,11 @@ impl Script {
         }
         let mut engine = Lease::take(&store.rng);
         let (hash, (program, flags)) = if source == ScriptSource::Hash {
-            let (hash, text) = store.scripts.cache.find(script).ok_or(ErrorReply::NO_SCRIPT)?;
+            let (hash, text) = store
+                .scripts
+                .cache
+                .find(script)
+                .ok_or(ErrorReply::NO_SCRIPT)?;
             (hash, engine.program(&hash, text)?)
         } else if let Some(hash) = store.scripts.cache.hash_of(script) {
             (hash, engine.program(&hash, script)?)
@@ -220,7 +232,12 @@ impl Script {
     }
 
     /// Creates a script. `is_read_only` is true if its command is one such as `EVAL_RO`.
-    fn new(engine: Lease, name: &[u8], flags: ScriptFlags, is_read_only: bool) -> Result<Self, ErrorReply> {
+    fn new(
+        engine: Lease,
+        name: &[u8],
+        flags: ScriptFlags,
+        is_read_only: bool,
+    ) -> Result<Self, ErrorReply> {
         if is_read_only && flags.is_writer() {
             return Err("ERR Can not execute a script with write flag using *_ro command.".into());
         }
@@ -242,7 +259,10 @@ impl Script {
         let store = caller.store();
         store.homes.set_deciding(true);
         store.scripts.allow_oom(self.state.flags.allows_oom());
-        let progress = self.engine.machine.run(&mut Context::new(caller, &mut self.state, now), steps);
+        let progress = self
+            .engine
+            .machine
+            .run(&mut Context::new(caller, &mut self.state, now), steps);
         let store = caller.store();
         store.homes.set_deciding(false);
         store.scripts.allow_oom(false);
@@ -263,7 +283,10 @@ impl Script {
         let progress = self.advance(caller, steps + SLICE, begin);
         if matches!(progress, Ok(true)) {
             let are_all_known = !caller.is_remote() || caller.store().format() >= ALL_TYPES;
-            let types = Types { is_resp3: self.state.is_resp3, are_all_known };
+            let types = Types {
+                is_resp3: self.state.is_resp3,
+                are_all_known,
+            };
             reply(self.engine.machine.results().first(), types, out);
         }
         self.time += now().saturating_sub(begin);

@@ -63,10 +63,17 @@ impl Registry {
                 ));
             }
             (2, name) => {
-                let wrong = |place, kind| fail(&format!("{place} argument to {REGISTER} must be a {kind}"));
+                let wrong =
+                    |place, kind| fail(&format!("{place} argument to {REGISTER} must be a {kind}"));
                 let name = text(call, name).ok_or_else(|| wrong("first", "string"))?;
                 let callback = function(call.get(1)).ok_or_else(|| wrong("second", "function"))?;
-                (LibraryFunction { name, ..LibraryFunction::default() }, callback)
+                (
+                    LibraryFunction {
+                        name,
+                        ..LibraryFunction::default()
+                    },
+                    callback,
+                )
             }
             _ => return Err(fail("wrong number of arguments to redis.register_function")),
         };
@@ -77,13 +84,16 @@ impl Registry {
             + function.name.len()
             + function.description.as_ref().map_or(0, String::len);
         if self.bytes + bytes > MAX_BYTES {
-            return Err(fail("the names and descriptions of the library's functions are too large"));
+            return Err(fail(
+                "the names and descriptions of the library's functions are too large",
+            ));
         }
         call.spend(4 * bytes);
         if !self.names.insert(function.name.to_ascii_lowercase()) {
             return Err(fail("Function already exists in the library"));
         }
-        self.callbacks.set(&call.maker().text(function.name.as_bytes()), callback);
+        self.callbacks
+            .set(&call.maker().text(function.name.as_bytes()), callback);
         self.functions.push(function);
         self.bytes += bytes;
         Ok(())
@@ -100,11 +110,15 @@ fn named(call: &Call<'_>, options: &Table) -> Result<(LibraryFunction, Value), S
         let wrong = |kind: &str| format!("{key} argument given to {REGISTER} must be a {kind}");
         match &*key {
             "function_name" => name = Some(text(call, &value).ok_or_else(|| wrong("string"))?),
-            "description" => found.description = Some(text(call, &value).ok_or_else(|| wrong("string"))?),
+            "description" => {
+                found.description = Some(text(call, &value).ok_or_else(|| wrong("string"))?)
+            }
             "callback" => callback = Some(function(&value).ok_or_else(|| wrong("function"))?),
             "flags" => {
                 let flags = value.table().ok_or_else(|| {
-                    format!("flags argument to {REGISTER} must be a table representing function flags")
+                    format!(
+                        "flags argument to {REGISTER} must be a table representing function flags"
+                    )
                 })?;
                 call.spend(64 * flags.len());
                 found.flags = flags_in(flags).ok_or("unknown flag given")?;
@@ -113,12 +127,17 @@ fn named(call: &Call<'_>, options: &Table) -> Result<(LibraryFunction, Value), S
         }
     }
     found.name = name.ok_or("redis.register_function must get a function name argument")?;
-    Ok((found, callback.ok_or("redis.register_function must get a callback argument")?))
+    Ok((
+        found,
+        callback.ok_or("redis.register_function must get a callback argument")?,
+    ))
 }
 
 /// Returns the set of flags in a list, unless one is unknown.
 fn flags_in(list: &Table) -> Option<u8> {
-    (1..=list.len()).try_fold(0, |flags, index| Some(flags | bit_of(&list.get_index(index).to_bytes()?)?))
+    (1..=list.len()).try_fold(0, |flags, index| {
+        Some(flags | bit_of(&list.get_index(index).to_bytes()?)?)
+    })
 }
 
 fn text(call: &Call<'_>, value: &Value) -> Option<String> {

@@ -51,7 +51,14 @@ enum TableKind {
 
 impl LuaReply {
     pub(super) const fn new(maker: Maker, is_resp3: bool) -> Self {
-        Self { maker, is_resp3, open: Vec::new(), done: Value::Nil, is_error: false, is_full: false }
+        Self {
+            maker,
+            is_resp3,
+            open: Vec::new(),
+            done: Value::Nil,
+            is_error: false,
+            is_full: false,
+        }
     }
 
     /// Returns the value, unless it needs too much memory.
@@ -73,7 +80,8 @@ impl LuaReply {
             match (open.kind, open.key.take()) {
                 // Only RESP3 has `nil`, which leaves a hole.
                 (TableKind::List, _) if self.is_resp3 => {
-                    open.table.set(&Value::from((open.length - open.missing + 1) as f64), value);
+                    open.table
+                        .set(&Value::from((open.length - open.missing + 1) as f64), value);
                 }
                 (TableKind::List, _) => open.table.push(value),
                 (TableKind::Set, _) => open.table.set(&value, Value::True),
@@ -84,7 +92,9 @@ impl LuaReply {
             if open.missing > 0 {
                 return;
             }
-            let Some(Open { table, kind, .. }) = self.open.pop() else { return };
+            let Some(Open { table, kind, .. }) = self.open.pop() else {
+                return;
+            };
             value = self.wrap(table, kind);
         }
         self.done = value;
@@ -113,7 +123,13 @@ impl LuaReply {
         if missing == 0 {
             self.push(self.wrap(table, kind));
         } else {
-            self.open.push(Open { table, kind, length: missing, missing, key: None });
+            self.open.push(Open {
+                table,
+                kind,
+                length: missing,
+                missing,
+                key: None,
+            });
         }
     }
 }
@@ -154,12 +170,26 @@ impl Output for LuaReply {
     }
 
     fn number(&mut self, text: &str) {
-        let number = || field(&self.maker, b"double", Value::from(text.parse().unwrap_or(0.0)));
-        self.push(if self.is_resp3 { number() } else { self.maker.text(text.as_bytes()) });
+        let number = || {
+            field(
+                &self.maker,
+                b"double",
+                Value::from(text.parse().unwrap_or(0.0)),
+            )
+        };
+        self.push(if self.is_resp3 {
+            number()
+        } else {
+            self.maker.text(text.as_bytes())
+        });
     }
 
     fn null(&mut self) {
-        self.push(if self.is_resp3 { Value::Nil } else { Value::False });
+        self.push(if self.is_resp3 {
+            Value::Nil
+        } else {
+            Value::False
+        });
     }
 
     fn null_array(&mut self) {
@@ -179,7 +209,10 @@ impl Output for LuaReply {
     }
 
     fn pairs(&mut self, pairs: usize) {
-        self.begin(TableKind::List, if self.is_resp3 { pairs } else { 2 * pairs });
+        self.begin(
+            TableKind::List,
+            if self.is_resp3 { pairs } else { 2 * pairs },
+        );
     }
 
     fn pair(&mut self) {
@@ -189,7 +222,10 @@ impl Output for LuaReply {
     }
 
     fn streams(&mut self, streams: usize) {
-        self.begin(TableKind::Map, if self.is_resp3 { 2 * streams } else { streams });
+        self.begin(
+            TableKind::Map,
+            if self.is_resp3 { 2 * streams } else { streams },
+        );
     }
 
     fn stream(&mut self) {
@@ -235,7 +271,10 @@ impl TableReply {
             _ => None,
         };
         let verbatim = |fields| {
-            Some(Self::Verbatim { format: text(&fields, b"format")?, text: text(&fields, b"string")? })
+            Some(Self::Verbatim {
+                format: text(&fields, b"format")?,
+                text: text(&fields, b"string")?,
+            })
         };
         (text(table, b"err").map(Self::Error))
             .or_else(|| text(table, b"ok").map(Self::Status))
@@ -274,21 +313,25 @@ fn room_after(value: &Value, room: usize, depth: usize) -> Option<usize> {
         }
         TableReply::Verbatim { text, .. } => room.checked_sub(text.bytes().len()),
         TableReply::Double(_) => room.checked_sub(DOUBLE),
-        TableReply::Map(map) => {
-            map.entries().try_fold(room.checked_sub(8 * map.slots())?, |room, (key, value)| {
+        TableReply::Map(map) => map
+            .entries()
+            .try_fold(room.checked_sub(8 * map.slots())?, |room, (key, value)| {
                 after(after(room, key)?, value)
-            })
-        }
+            }),
         TableReply::Set(set) => set
             .entries()
-            .try_fold(room.checked_sub(8 * set.slots())?, |room, (member, _)| after(room, member)),
+            .try_fold(room.checked_sub(8 * set.slots())?, |room, (member, _)| {
+                after(room, member)
+            }),
         TableReply::List => elements(table).try_fold(room, after),
     }
 }
 
 /// Returns the elements before the first `nil`.
 fn elements(table: &Table) -> impl Iterator<Item = Value> {
-    (1..usize::MAX).map(|index| table.get_index(index)).take_while(|value| !value.is_nil())
+    (1..usize::MAX)
+        .map(|index| table.get_index(index))
+        .take_while(|value| !value.is_nil())
 }
 
 fn line(text: &Text) -> String {
@@ -300,7 +343,9 @@ impl Types {
         match value {
             Value::Text(text) => out.bulk(text.bytes()),
             Value::Number(number) => out.integer(to_integer(number.get())),
-            Value::False | Value::True if self.is_resp3 && self.are_all_known => out.boolean(value.is_true()),
+            Value::False | Value::True if self.is_resp3 && self.are_all_known => {
+                out.boolean(value.is_true())
+            }
             Value::False if self.is_resp3 => out.integer(0),
             Value::True => out.integer(1),
             Value::Table(_) if depth >= DEEPEST => out.error("ERR reached lua stack limit"),
@@ -330,7 +375,8 @@ impl Types {
             }
             TableReply::Set(set) => {
                 out.set(set.entries().count());
-                set.entries().for_each(|(member, _)| self.write(&member, out, depth));
+                set.entries()
+                    .for_each(|(member, _)| self.write(&member, out, depth));
             }
             TableReply::List => {
                 out.array(elements(table).count());

@@ -24,7 +24,9 @@ pub struct Answers {
 impl Answers {
     /// Returns true if the request of an incarnation has a result, or needs none any more.
     pub fn is_answered(&self, incarnation: ReplicaId, number: u64) -> bool {
-        self.answered.get(&incarnation).is_some_and(|answered| answered.has(number))
+        self.answered
+            .get(&incarnation)
+            .is_some_and(|answered| answered.has(number))
     }
 
     /// Takes the new results of this incarnation's requests, each with its number.
@@ -34,15 +36,27 @@ impl Answers {
 
     /// Returns a copy for another incarnation, which has no new results.
     pub(super) fn without_new(&self) -> Self {
-        Self { answered: self.answered.clone(), new: Vec::new() }
+        Self {
+            answered: self.answered.clone(),
+            new: Vec::new(),
+        }
     }
 
     /// Notes a result. Returns false for any other change.
     pub(super) fn note(&mut self, change: &Change<'_>, me: ReplicaId, now: u64) -> bool {
-        let Change::Result { incarnation, number, before, reply } = change else { return false };
+        let Change::Result {
+            incarnation,
+            number,
+            before,
+            reply,
+        } = change
+        else {
+            return false;
+        };
         self.answered.retain(|known, answered| {
             let is_other = known.node == incarnation.node && known != incarnation;
-            !is_other || now.saturating_sub(*answered.superseded.get_or_insert(now)) < KEPT_AFTER_RESTART
+            !is_other
+                || now.saturating_sub(*answered.superseded.get_or_insert(now)) < KEPT_AFTER_RESTART
         });
         let answered = self.answered.entry(*incarnation).or_default();
         answered.superseded = None;
@@ -57,7 +71,10 @@ impl Answers {
         for (incarnation, theirs) in other.answered {
             let ours = self.answered.entry(incarnation).or_default();
             ours.before = ours.before.max(theirs.before);
-            let numbers = theirs.ranges.into_iter().flat_map(|(first, last)| first..=last);
+            let numbers = theirs
+                .ranges
+                .into_iter()
+                .flat_map(|(first, last)| first..=last);
             numbers.for_each(|number| ours.add(number, 0));
         }
     }
@@ -84,7 +101,11 @@ impl Answered {
     fn add(&mut self, number: u64, before: u64) {
         self.before = self.before.max(before);
         if !self.has(number) {
-            let previous = self.ranges.range(..number).next_back().filter(|(_, last)| **last + 1 == number);
+            let previous = self
+                .ranges
+                .range(..number)
+                .next_back()
+                .filter(|(_, last)| **last + 1 == number);
             let first = previous.map_or(number, |(first, _)| *first);
             let last = self.ranges.remove(&(number + 1)).unwrap_or(number);
             self.ranges.insert(first, last);
@@ -108,7 +129,12 @@ mod tests {
         let [old, new] = [1, 2].map(|number| ReplicaId::new("tokyo".into(), number));
         let mut answers = Answers::default();
         let mut note = |incarnation, number, now| {
-            let result = Change::Result { incarnation, number, before: 0, reply: Bytes::new(b"") };
+            let result = Change::Result {
+                incarnation,
+                number,
+                before: 0,
+                reply: Bytes::new(b""),
+            };
             answers.note(&result, ReplicaId::new("paris".into(), 1), now);
             [old, new].map(|incarnation| answers.is_answered(incarnation, 1))
         };
@@ -127,10 +153,17 @@ mod tests {
             results.add(number, 1);
         }
         assert_eq!(results.ranges.len(), 2);
-        let has = |results: &Answered| [0, 1, 2, 5, 6, 8, 9, 999, 1000].map(|number| results.has(number));
-        assert_eq!(has(&results), [true, false, true, true, false, false, true, true, false]);
+        let has =
+            |results: &Answered| [0, 1, 2, 5, 6, 8, 9, 999, 1000].map(|number| results.has(number));
+        assert_eq!(
+            has(&results),
+            [true, false, true, true, false, false, true, true, false]
+        );
         results.add(6, 8);
-        assert_eq!(has(&results), [true, true, true, true, true, false, true, true, false]);
+        assert_eq!(
+            has(&results),
+            [true, true, true, true, true, false, true, true, false]
+        );
         assert_eq!(results.ranges.len(), 1);
     }
 }

@@ -32,24 +32,42 @@ impl BatchErrors {
 
     /// Begins with the call of `QUIPU.FROM` in a transaction. Returns `None` unless its source is an outbox.
     pub fn begin(store: &Store, call: &[&[u8]]) -> Option<Self> {
-        let [_, source, last, ..] = call else { return None };
+        let [_, source, last, ..] = call else {
+            return None;
+        };
         // Only a hash tag keeps the key of the errors in the source's range.
         let is_elsewhere = store.is_range() && !has_numeric_tag(source);
-        if !source.starts_with(OUTBOX_PREFIX.as_bytes()) || store.format() < BATCH_ERRORS || is_elsewhere {
+        if !source.starts_with(OUTBOX_PREFIX.as_bytes())
+            || store.format() < BATCH_ERRORS
+            || is_elsewhere
+        {
             return None;
         }
 
         let last = str::from_utf8(last).ok()?.parse().ok()?;
-        Some(Self { key: Self::key_of(source), last, lines: String::new() })
+        Some(Self {
+            key: Self::key_of(source),
+            last,
+            lines: String::new(),
+        })
     }
 
     /// Notes the error of a call. `following` is the number of later commands in the transaction.
     pub fn note(&mut self, call: &[&[u8]], following: usize, error: &str) {
         // The commands that maintain the source have no numbers.
-        let is_numbered = call.get(1).is_some_and(|key| !key.starts_with(OUTBOX_PREFIX.as_bytes()));
-        if let Some(number) = self.last.checked_sub(following as u64).filter(|_| is_numbered) {
-            let error: String =
-                error.chars().take_while(|it| !matches!(it, '\r' | '\n')).take(MAX_ERROR).collect();
+        let is_numbered = call
+            .get(1)
+            .is_some_and(|key| !key.starts_with(OUTBOX_PREFIX.as_bytes()));
+        if let Some(number) = self
+            .last
+            .checked_sub(following as u64)
+            .filter(|_| is_numbered)
+        {
+            let error: String = error
+                .chars()
+                .take_while(|it| !matches!(it, '\r' | '\n'))
+                .take(MAX_ERROR)
+                .collect();
             // Writing to a string cannot fail.
             let _ = writeln!(self.lines, "{number} {error}");
         }
@@ -57,13 +75,22 @@ impl BatchErrors {
 
     /// Returns the call that stores the errors, if there are any.
     pub fn command(&self) -> Option<[&[u8]; 5]> {
-        (!self.lines.is_empty()).then_some([b"SET", &self.key, self.lines.as_bytes(), b"EX", OUTBOX_LIFETIME])
+        (!self.lines.is_empty()).then_some([
+            b"SET",
+            &self.key,
+            self.lines.as_bytes(),
+            b"EX",
+            OUTBOX_LIFETIME,
+        ])
     }
 
     /// Returns the error of the command with a number, from the value of that key.
     pub fn find(value: &[u8], number: u64) -> Option<&str> {
         let prefix = format!("{number} ");
-        str::from_utf8(value).ok()?.lines().find_map(|line| line.strip_prefix(&prefix))
+        str::from_utf8(value)
+            .ok()?
+            .lines()
+            .find_map(|line| line.strip_prefix(&prefix))
     }
 }
 

@@ -22,15 +22,30 @@ pub(crate) fn begin_chain(store: &mut Store) -> Result {
         return Ok(());
     }
     let me = store.id().node;
-    if store.homes.home_of(b"").is_none_or(|(_, home)| home.site != me.as_str()) {
+    if store
+        .homes
+        .home_of(b"")
+        .is_none_or(|(_, home)| home.site != me.as_str())
+    {
         return Err(
-            "ERR the first elected prefix needs the same home as *: move it there with QUIPU.HOME".into()
+            "ERR the first elected prefix needs the same home as *: move it there with QUIPU.HOME"
+                .into(),
         );
     }
-    let voters: Vec<Voter> = store.peers.candidates().iter().copied().take(FIRST_VOTERS).collect();
+    let voters: Vec<Voter> = store
+        .peers
+        .candidates()
+        .iter()
+        .copied()
+        .take(FIRST_VOTERS)
+        .collect();
     if !has_first_voters(store) {
         let names: Vec<&str> = voters.iter().map(|voter| voter.name.as_str()).collect();
-        let found = if names.is_empty() { "none".to_owned() } else { names.join(", ") };
+        let found = if names.is_empty() {
+            "none".to_owned()
+        } else {
+            names.join(", ")
+        };
         return Err(format!(
             "ERR an elected home needs three linked sites that vote, or two and a witness (found: {found}); \
              a site does not count with --vote no, or before it is in sync"
@@ -39,7 +54,12 @@ pub(crate) fn begin_chain(store: &mut Store) -> Result {
     }
     let number = store.homes.epoch() << RANDOM_BITS | store.rng.u64(..1 << RANDOM_BITS);
     let id = ReplicaId::new(NodeName::new(ELECTED), number);
-    store.decide(&Change::Chain(Chain { id, revision: 0, term: Term::default(), voters }));
+    store.decide(&Change::Chain(Chain {
+        id,
+        revision: 0,
+        term: Term::default(),
+        voters,
+    }));
     Ok(())
 }
 
@@ -55,15 +75,26 @@ pub fn elect_home(store: &mut Store, prefix: &[u8]) -> bool {
 
 /// Returns true if the format and the linked sites allow a chain to begin.
 pub fn has_first_voters(store: &Store) -> bool {
-    let voters = store.peers.candidates().get(..FIRST_VOTERS).unwrap_or_default();
+    let voters = store
+        .peers
+        .candidates()
+        .get(..FIRST_VOTERS)
+        .unwrap_or_default();
     store.format() >= ELECTIONS && voters.iter().filter(|voter| !voter.is_witness).count() >= 2
 }
 
 /// Writes a leader's term, and new voters if there are any. This makes an entry without other changes.
 pub fn continue_chain(draft: &mut Store, term: Term, voters: Option<Vec<Voter>>) {
-    let Some(chain) = draft.homes.latest_chain().cloned() else { return };
+    let Some(chain) = draft.homes.latest_chain().cloned() else {
+        return;
+    };
     let voters = voters.unwrap_or(chain.voters);
-    draft.decide(&Change::Chain(Chain { revision: chain.revision + 1, term, voters, ..chain }));
+    draft.decide(&Change::Chain(Chain {
+        revision: chain.revision + 1,
+        term,
+        voters,
+        ..chain
+    }));
 }
 
 /// The latest applied entry of an active chain. Later entries have seen all of this, and have later times.
@@ -78,11 +109,16 @@ impl ChainReport {
     /// Returns the report of a store's chain, if one is active.
     pub fn of(store: &Store) -> Option<Self> {
         let chain = store.homes.chain()?;
-        let (index, time) = store
-            .history
-            .find(chain.id)
-            .map_or((0, 0), |at| (store.history.known(at), store.history.clock(at)));
-        Some(Self { position: Position { term: chain.term, index }, time })
+        let (index, time) = store.history.find(chain.id).map_or((0, 0), |at| {
+            (store.history.known(at), store.history.clock(at))
+        });
+        Some(Self {
+            position: Position {
+                term: chain.term,
+                index,
+            },
+            time,
+        })
     }
 
     /// Returns the changes that the entry has seen, with its own, if a chain is active.
@@ -91,7 +127,11 @@ impl ChainReport {
         let mut version = VersionVector::default();
         if let Some(chain) = history.find(store.homes.chain()?.id) {
             for (at, id) in (0..).zip(history.ids()) {
-                let number = if at == chain { history.known(at) } else { history.seen_of(chain, at) };
+                let number = if at == chain {
+                    history.known(at)
+                } else {
+                    history.seen_of(chain, at)
+                };
                 if let Ok(number) = number.try_into() {
                     version.join(&VersionVector::up_to(Dot::new(*id, number)));
                 }
@@ -103,13 +143,23 @@ impl ChainReport {
     /// Returns a chain with the position of its latest entry, even if it has ended. `None` if a later one exists.
     pub fn latest(store: &Store, id: ReplicaId) -> Option<(&Chain, Position)> {
         let chain = store.homes.latest_chain().filter(|chain| chain.id == id)?;
-        let index = store.history.find(id).map_or(0, |at| store.history.known(at));
-        Some((chain, Position { term: chain.term, index }))
+        let index = store
+            .history
+            .find(id)
+            .map_or(0, |at| store.history.known(at));
+        Some((
+            chain,
+            Position {
+                term: chain.term,
+                index,
+            },
+        ))
     }
 
     /// Returns true if garbage collection waits for the next entry, as it waits for the heartbeat of a member.
     pub fn is_awaited(store: &Store) -> bool {
-        let has_expired = store.keys.first_expiry() <= store.now || !store.keys.fields().hiding().is_empty();
+        let has_expired =
+            store.keys.first_expiry() <= store.now || !store.keys.fields().hiding().is_empty();
         Self::version(store).is_some_and(|seen| has_expired || !seen.includes(&store.version()))
     }
 }

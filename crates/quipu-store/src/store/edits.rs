@@ -41,21 +41,34 @@ pub fn fold_edits(
 ) -> Vec<(Vec<u8>, NodeName)> {
     let (history, now) = (&store.history, store.now);
     let (chain, ended) = (store.homes.awaited_chain(now), store.homes.ended_chain(now));
-    let members: Vec<_> = others.iter().copied().chain(chain.map(|chain| chain.node)).chain(ended).collect();
+    let members: Vec<_> = others
+        .iter()
+        .copied()
+        .chain(chain.map(|chain| chain.node))
+        .chain(ended)
+        .collect();
     let others_may_return = history.others_may_return(store.me, &members, now);
     let has_many = store.keys.has_many_edits();
 
     let is_in_chain = |dot| chain.is_none_or(|chain| history.has_seen(chain, dot));
     let is_at_present = |dot| present.has(dot, history) && is_in_chain(dot);
-    let is_at_all =
-        |dot| history.settled().has(dot) || !others_may_return && all.has(dot, history) && is_in_chain(dot);
-    let precedes_joins =
-        |dot: Dot| preceding.is_none_or(|version| dot.number() <= version.of(history.id(dot.incarnation())));
+    let is_at_all = |dot| {
+        history.settled().has(dot)
+            || !others_may_return && all.has(dot, history) && is_in_chain(dot)
+    };
+    let precedes_joins = |dot: Dot| {
+        preceding.is_none_or(|version| dot.number() <= version.of(history.id(dot.incarnation())))
+    };
     let is_stable = |dot| is_at_all(dot) && precedes_joins(dot) || has_many && is_at_present(dot);
     let conflicts = store.keys.fold_edits(&is_stable, history);
 
     let mut quiet = Vec::new();
-    for EditConflict { key, changes, is_new } in conflicts {
+    for EditConflict {
+        key,
+        changes,
+        is_new,
+    } in conflicts
+    {
         let mut sites = changes.iter().map(|dot| history.id(dot.incarnation()).node);
         let me = history.id(store.me).node;
         let site = sites.find(|site| *site != me).unwrap_or(me);
@@ -77,12 +90,21 @@ pub fn doubt_string(store: &mut Store, key: &[u8]) {
 
 /// Writes a string as this site shows it, so that all sites agree on it again. Any concurrent write wins.
 pub fn rewrite_string(store: &mut Store, key: &[u8]) {
-    match store.string(key).map(|string| string.map(std::borrow::Cow::into_owned)) {
+    match store
+        .string(key)
+        .map(|string| string.map(std::borrow::Cow::into_owned))
+    {
         Ok(Some(value)) => {
             store.refresh(key);
             let increments = store.increments_under(key);
             let (at, value, seen) = (Target::key(key), Bytes::new(&value), borrowed(&increments));
-            store.make(&Change::Write { at, time: 0, value, keeps_expiry: true, seen });
+            store.make(&Change::Write {
+                at,
+                time: 0,
+                value,
+                keeps_expiry: true,
+                seen,
+            });
         }
         Ok(None) => store.clear(key),
         Err(_) => store.keys.with_edits(key, &Scalar::drop_conflicts),

@@ -29,7 +29,10 @@ pub struct EventFilter {
 impl EventFilter {
     fn parse(declared: &[u8]) -> Self {
         let text = String::from_utf8_lossy(declared);
-        Self { classes: text.replace(REMOTE_WRITES, ""), has_remote_writes: text.contains(REMOTE_WRITES) }
+        Self {
+            classes: text.replace(REMOTE_WRITES, ""),
+            has_remote_writes: text.contains(REMOTE_WRITES),
+        }
     }
 
     /// Returns true if `site`, which has this filter, needs an event that another site has raised.
@@ -116,12 +119,19 @@ impl KeyEvents {
     }
 
     pub(super) fn push(&mut self, name: Cow<'static, str>, (database, key): (usize, &[u8])) {
-        self.raised.push(KeyEvent { name, database, key: key.to_vec() });
+        self.raised.push(KeyEvent {
+            name,
+            database,
+            key: key.to_vec(),
+        });
     }
 
     /// Reads the filters of the other members, each after its name.
     pub(super) fn read_filters(&mut self, declared: &[(NodeName, Vec<u8>)]) {
-        self.others = declared.iter().map(|(site, filter)| (*site, EventFilter::parse(filter))).collect();
+        self.others = declared
+            .iter()
+            .map(|(site, filter)| (*site, EventFilter::parse(filter)))
+            .collect();
         self.update();
     }
 
@@ -160,7 +170,10 @@ impl KeyEvents {
         origin.class != EXPIRED
             && (is_for_replicas
                 || self.leader_classes.contains(origin.class)
-                || self.others.iter().any(|(site, filter)| filter.takes_remote(*site, origin)))
+                || self
+                    .others
+                    .iter()
+                    .any(|(site, filter)| filter.takes_remote(*site, origin)))
     }
 
     /// Returns true if this site, `me`, publishes an event in another site's frame.
@@ -169,7 +182,8 @@ impl KeyEvents {
     }
 
     const fn update(&mut self) {
-        self.is_on =
-            !self.filter.classes.is_empty() || !self.others.is_empty() || !self.leader_classes.is_empty();
+        self.is_on = !self.filter.classes.is_empty()
+            || !self.others.is_empty()
+            || !self.leader_classes.is_empty();
     }
 }

@@ -69,7 +69,9 @@ impl FromStr for Policy {
     type Err = String;
 
     fn from_str(name: &str) -> Result<Self, String> {
-        let found = NAMES.iter().find(|(known, _)| name.eq_ignore_ascii_case(known));
+        let found = NAMES
+            .iter()
+            .find(|(known, _)| name.eq_ignore_ascii_case(known));
         found.map(|(_, policy)| *policy).ok_or_else(|| {
             let names: Vec<_> = NAMES.iter().map(|(name, _)| *name).collect();
             format!("`{name}` is not one of: {}", names.join(", "))
@@ -79,7 +81,12 @@ impl FromStr for Policy {
 
 impl fmt::Display for Policy {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.write_str(NAMES.iter().find(|(_, policy)| policy == self).map_or("", |(name, _)| name))
+        f.write_str(
+            NAMES
+                .iter()
+                .find(|(_, policy)| policy == self)
+                .map_or("", |(name, _)| name),
+        )
     }
 }
 
@@ -104,7 +111,13 @@ impl Default for EvictionPool {
 
 impl EvictionPool {
     pub(super) fn new(policy: Policy, samples: usize) -> Self {
-        Self { policy, samples: samples.max(1), pool: Vec::new(), swept: None, misses: 0 }
+        Self {
+            policy,
+            samples: samples.max(1),
+            pool: Vec::new(),
+            swept: None,
+            misses: 0,
+        }
     }
 
     /// Returns the policy, and the number of keys that are looked at for each one that is removed.
@@ -133,9 +146,10 @@ impl EvictionPool {
             Policy::None => return None,
             Policy::Expiring(_) if keys.expiring() == 0 => return None,
             Policy::All(Random) | Policy::Expiring(Random) => self.sample(keys, rng),
-            Policy::Expiring(Expiry) => {
-                keys.next_to_expire(0).take(LOOKS).find(|cell| self.may_evict(keys, *cell))
-            }
+            Policy::Expiring(Expiry) => keys
+                .next_to_expire(0)
+                .take(LOOKS)
+                .find(|cell| self.may_evict(keys, *cell)),
             Policy::All(_) | Policy::Expiring(_) => self.best(keys, rng),
         };
 
@@ -146,8 +160,12 @@ impl EvictionPool {
 
     /// Returns the rank of the next key to remove, which can be compared between stores. The lowest goes first.
     pub(super) fn next_rank(&mut self, keys: &Keyspace, rng: &mut fastrand::Rng) -> Option<u64> {
-        let (Policy::All(order) | Policy::Expiring(order)) = self.policy else { return None };
-        let Some(cell) = self.choose(keys, rng) else { return self.is_searching(keys).then_some(u64::MAX) };
+        let (Policy::All(order) | Policy::Expiring(order)) = self.policy else {
+            return None;
+        };
+        let Some(cell) = self.choose(keys, rng) else {
+            return self.is_searching(keys).then_some(u64::MAX);
+        };
         let (name, content) = keys.at(cell)?;
         if matches!(order, Idle | Rare) && self.pool.len() < POOL {
             self.pool.push((keys.rank(cell), cell));
@@ -197,7 +215,9 @@ impl EvictionPool {
     fn best(&mut self, keys: &Keyspace, rng: &mut fastrand::Rng) -> Option<u32> {
         let mut last = None;
         for _ in 0..self.samples {
-            let Some(cell) = self.sample(keys, rng) else { break };
+            let Some(cell) = self.sample(keys, rng) else {
+                break;
+            };
             last = Some(cell);
             let rank = keys.rank(cell);
             let pool = &mut self.pool;
@@ -224,13 +244,17 @@ impl EvictionPool {
     fn sample(&self, keys: &Keyspace, rng: &mut fastrand::Rng) -> Option<u32> {
         let mut rng = rng.fork();
         let table = keys.table();
-        let is_dense = matches!(self.policy, Policy::All(_)) || keys.expiring() > table.len() / LOOKS;
+        let is_dense =
+            matches!(self.policy, Policy::All(_)) || keys.expiring() > table.len() / LOOKS;
         let looks = if is_dense { LOOKS } else { 0 };
-        let found =
-            (0..looks).filter_map(|_| table.random(&mut rng)).find(|cell| self.may_evict(keys, *cell));
+        let found = (0..looks)
+            .filter_map(|_| table.random(&mut rng))
+            .find(|cell| self.may_evict(keys, *cell));
         found.or_else(|| {
             // Few keys have an expiry. A near one is as likely as a distant one, however late the last is.
-            let ahead = 1_u64.checked_shl(rng.u32(..40)).map_or(0, |range| rng.u64(..range));
+            let ahead = 1_u64
+                .checked_shl(rng.u32(..40))
+                .map_or(0, |range| rng.u64(..range));
             let next = keys.next_to_expire(ahead).chain(keys.next_to_expire(0));
             next.take(LOOKS).find(|cell| self.may_evict(keys, *cell))
         })
@@ -248,7 +272,9 @@ impl EvictionPool {
 }
 
 fn is_source(content: Content<'_>) -> bool {
-    content.object().is_some_and(|object| object.part::<SourceMarks>().is_some())
+    content
+        .object()
+        .is_some_and(|object| object.part::<SourceMarks>().is_some())
 }
 
 #[cfg(test)]
@@ -269,15 +295,23 @@ mod tests {
         let mut store = store(policy);
         for key in 0..1000 {
             store.set_time(store.now() + 100);
-            let expiry = if key % 2 == 0 { format!(" EX {}", 100_000 + key) } else { String::new() };
+            let expiry = if key % 2 == 0 {
+                format!(" EX {}", 100_000 + key)
+            } else {
+                String::new()
+            };
             say(&mut store, &format!("SET {key} v{expiry}"));
         }
         for _ in 0..100 {
             store.set_time(store.now() + 100);
-            (0..1000).step_by(10).for_each(|key| _ = say(&mut store, &format!("GET {key}")));
+            (0..1000)
+                .step_by(10)
+                .for_each(|key| _ = say(&mut store, &format!("GET {key}")));
         }
         let names = (0..500).map_while(|_| store.evict());
-        names.map(|name| std::str::from_utf8(&name).unwrap().parse().unwrap()).collect()
+        names
+            .map(|name| std::str::from_utf8(&name).unwrap().parse().unwrap())
+            .collect()
     }
 
     #[test]
@@ -285,12 +319,22 @@ mod tests {
         for (name, policy) in NAMES {
             let evicted = evicted(name);
             assert_eq!(policy.to_string(), name);
-            assert_eq!(evicted.len(), if name == "noeviction" { 0 } else { 500 }, "{name}");
+            assert_eq!(
+                evicted.len(),
+                if name == "noeviction" { 0 } else { 500 },
+                "{name}"
+            );
             if name.starts_with("volatile") {
                 assert!(evicted.iter().all(|key| key % 2 == 0), "{name}");
             }
-            let used = evicted[..evicted.len() * 3 / 5].iter().filter(|key| **key % 10 == 0).count();
-            assert!(used <= 3 || !(name.ends_with("lru") || name.ends_with("lfu")), "{name}: {used}");
+            let used = evicted[..evicted.len() * 3 / 5]
+                .iter()
+                .filter(|key| **key % 10 == 0)
+                .count();
+            assert!(
+                used <= 3 || !(name.ends_with("lru") || name.ends_with("lfu")),
+                "{name}: {used}"
+            );
             assert!(name != "volatile-ttl" || evicted.is_sorted());
             if name == "allkeys-lru" {
                 let old = evicted[..300].iter().filter(|key| **key < 600).count();
@@ -315,14 +359,18 @@ mod tests {
     #[test]
     fn no_policy_at_any_site_lets_an_event_count_again() {
         for (name, policy) in &NAMES[1..] {
-            let [mut paris, mut tokyo] = ["paris", "tokyo"].map(|name| store_at(name, 1, 1_000_000));
+            let [mut paris, mut tokyo] =
+                ["paris", "tokyo"].map(|name| store_at(name, 1, 1_000_000));
             for source in ["topic", "quipu:source:page"] {
                 say_all(
                     &mut paris,
                     &format!("QUIPU.FROM {source} 6; QUIPU.FROM {source} 7; EXPIRE {source} 50"),
                 );
             }
-            say_all(&mut paris, "QUIPU.INCRBY likes 1 ID a; EXPIRE likes 60; SET cached 7 EX 60");
+            say_all(
+                &mut paris,
+                "QUIPU.INCRBY likes 1 ID a; EXPIRE likes 60; SET cached 7 EX 60",
+            );
             pass(&mut paris, &mut tokyo);
             let copy = restored(&paris, "copy", 1);
 
@@ -330,15 +378,29 @@ mod tests {
                 store.set_time(1_000_000);
                 assert_eq!(evict_all(&mut store, *policy), 2, "{name}");
                 assert_eq!(say(&mut store, "QUIPU.FROM topic"), bulk("7"), "{name}");
-                assert_eq!(say(&mut store, "QUIPU.FROM quipu:source:page 7"), Reply::Null, "{name}");
-                assert_eq!(say(&mut store, "QUIPU.INCRBY likes 1 ID a"), Reply::Integer(0), "{name}");
+                assert_eq!(
+                    say(&mut store, "QUIPU.FROM quipu:source:page 7"),
+                    Reply::Null,
+                    "{name}"
+                );
+                assert_eq!(
+                    say(&mut store, "QUIPU.INCRBY likes 1 ID a"),
+                    Reply::Integer(0),
+                    "{name}"
+                );
             }
         }
     }
 
     #[test]
     fn the_mark_of_a_source_goes_with_its_position() {
-        for removal in ["DEL topic", "PEXPIRE topic 1", "SET topic text", "RENAME topic other", "FLUSHALL"] {
+        for removal in [
+            "DEL topic",
+            "PEXPIRE topic 1",
+            "SET topic text",
+            "RENAME topic other",
+            "FLUSHALL",
+        ] {
             let mut store = store_at("paris", 1, 1_000_000);
             say_all(&mut store, &format!("QUIPU.FROM topic 7; {removal}"));
             store.set_time(1_010_000);

@@ -35,7 +35,11 @@ impl ExpirySweep {
         is_due: impl Fn(u64, &Object) -> bool,
     ) -> Vec<Vec<u8>> {
         let is_new = since == 0 || self.since != since;
-        let mut places = if is_new { [(since, u32::MAX); 2] } else { self.places };
+        let mut places = if is_new {
+            [(since, u32::MAX); 2]
+        } else {
+            self.places
+        };
         let mut due = Vec::new();
         for (list, last) in places.iter_mut().enumerate() {
             let mut in_vain = 0;
@@ -89,10 +93,18 @@ impl FieldSweep {
         let mut due = Vec::new();
         let mut budget = IN_VAIN.saturating_mul(max);
         for &cell in cells.range(first_cell..) {
-            let Some((key, content)) = keys.at(cell) else { continue };
-            let from = if cell == first_cell { first_place } else { begin };
-            for (place, field, scalar) in
-                content.part().into_iter().flat_map(|fields: &Fields| fields.by_expiry(from))
+            let Some((key, content)) = keys.at(cell) else {
+                continue;
+            };
+            let from = if cell == first_cell {
+                first_place
+            } else {
+                begin
+            };
+            for (place, field, scalar) in content
+                .part()
+                .into_iter()
+                .flat_map(|fields: &Fields| fields.by_expiry(from))
             {
                 if due.len() == max || budget == 0 {
                     self.next = Some((cell, place));
@@ -103,7 +115,11 @@ impl FieldSweep {
                     break;
                 }
                 if is_due(place.0, scalar) {
-                    due.push(FoundField { key: key.to_vec(), field: field.to_vec(), expiry: place.0 });
+                    due.push(FoundField {
+                        key: key.to_vec(),
+                        field: field.to_vec(),
+                        expiry: place.0,
+                    });
                 }
             }
         }
@@ -126,17 +142,27 @@ pub(super) struct FieldSweeps {
 }
 
 /// Returns the expiries that outlive the hidden values written since a time, or `None` if all must stay.
-pub(super) fn kept_expiries(object: &Object, history: &History, since: u64, until: u64) -> Option<Vec<u64>> {
+pub(super) fn kept_expiries(
+    object: &Object,
+    history: &History,
+    since: u64,
+    until: u64,
+) -> Option<Vec<u64>> {
     let written = object.expiries.written(history);
     let passed = object.passed(until);
     let is_new = |dot| history.time(dot) >= since;
     let is_hidden = |dot| written.at(dot) < passed;
     let goes = |expiry: &Expiry| expiry.until <= until && is_new(expiry.dot);
-    let finds = object.expiries.iter().any(goes) || object.has(&|dot| is_hidden(dot) && is_new(dot));
+    let finds =
+        object.expiries.iter().any(goes) || object.has(&|dot| is_hidden(dot) && is_new(dot));
     if !finds || object.expiries.marks_after(until + 1).next().is_some() {
         return None;
     }
     let hides_more = since > 0 && object.has(&|dot| is_hidden(dot) && !is_new(dot));
-    let kept = object.expiries.in_force().filter(|expiry| !goes(expiry)).map(|expiry| expiry.until);
+    let kept = object
+        .expiries
+        .in_force()
+        .filter(|expiry| !goes(expiry))
+        .map(|expiry| expiry.until);
     Some(kept.chain(hides_more.then_some(passed)).collect())
 }

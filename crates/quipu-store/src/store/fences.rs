@@ -76,15 +76,22 @@ impl Fences {
 
     /// Notes a series of an earlier incarnation here. It was above those that this site could not know.
     pub(super) fn inherit(&mut self) {
-        self.doubt = if self.is_restored { Doubt::LostSeries } else { Doubt::LostTail };
+        self.doubt = if self.is_restored {
+            Doubt::LostSeries
+        } else {
+            Doubt::LostTail
+        };
     }
 
     /// Prepares the series for a new leader of a chain. It has all entries, so it continues their series.
     /// `is_forced` is true if the chain may have taken keys from a home whose series it does not know.
     pub(super) fn continue_chain(&mut self, chain: ReplicaId, is_forced: bool) {
         self.is_restored = false;
-        self.doubt =
-            if self.series.contains_key(&chain) && !is_forced { Doubt::Moved } else { Doubt::LostSeries };
+        self.doubt = if self.series.contains_key(&chain) && !is_forced {
+            Doubt::Moved
+        } else {
+            Doubt::LostSeries
+        };
     }
 
     pub(super) fn add(&mut self, incarnation: ReplicaId, from: u64, token: u64) {
@@ -121,22 +128,31 @@ impl Fences {
     }
 
     /// Returns the first token of a new series of `me`, unless the present one is certainly above all others.
-    pub(super) fn next_series(&mut self, history: &History, me: ReplicaId, now: u64) -> Option<u64> {
+    pub(super) fn next_series(
+        &mut self,
+        history: &History,
+        me: ReplicaId,
+        now: u64,
+    ) -> Option<u64> {
         if self.doubt == Doubt::None {
             return None;
         }
         let doubt = std::mem::replace(&mut self.doubt, Doubt::None);
         self.is_restored = false;
 
-        let latest =
-            |incarnation: &ReplicaId| self.token(*incarnation, history.known(history.find(*incarnation)?));
+        let latest = |incarnation: &ReplicaId| {
+            self.token(*incarnation, history.known(history.find(*incarnation)?))
+        };
         let highest = self.series.keys().filter_map(latest).max().unwrap_or(0);
         let epoch = self.old_epoch.clamp(MIN_EPOCH, EPOCHS) << POSITION_BITS;
         if doubt == Doubt::Moved && latest(&me) == Some(highest) && highest > epoch {
             return None;
         }
         let at = |millis: u64| {
-            let time = now.saturating_add(millis).saturating_sub(ORIGIN).saturating_mul(1000);
+            let time = now
+                .saturating_add(millis)
+                .saturating_sub(ORIGIN)
+                .saturating_mul(1000);
             epoch + time.clamp(MIN_TIME, MAX_TIME)
         };
         let skipped = match doubt {
@@ -145,7 +161,15 @@ impl Fences {
             Doubt::LostTail => SKIPPED_WITHOUT_CLOCK,
             Doubt::LostSeries => UNKNOWN_SERIES * SKIPPED_WITHOUT_CLOCK,
         };
-        Some(highest.saturating_add(skipped).max(at(if doubt == Doubt::LostSeries { MAX_SKEW } else { 0 })))
+        Some(
+            highest
+                .saturating_add(skipped)
+                .max(at(if doubt == Doubt::LostSeries {
+                    MAX_SKEW
+                } else {
+                    0
+                })),
+        )
     }
 }
 

@@ -26,8 +26,16 @@ pub(crate) enum Lifetime {
 }
 
 /// Writes a field. Returns false if its expiry has passed, so that it is removed at once.
-pub(crate) fn set(store: &mut Store, key: &[u8], field: &[u8], value: &[u8], lifetime: Lifetime) -> bool {
-    if store.format < TIMED_FIELDS || with_notes(store, key, field).is_some_and(|it| is_untimed(&it)) {
+pub(crate) fn set(
+    store: &mut Store,
+    key: &[u8],
+    field: &[u8],
+    value: &[u8],
+    lifetime: Lifetime,
+) -> bool {
+    if store.format < TIMED_FIELDS
+        || with_notes(store, key, field).is_some_and(|it| is_untimed(&it))
+    {
         return set_untimed(store, key, field, value, lifetime);
     }
 
@@ -39,7 +47,11 @@ pub(crate) fn set(store: &mut Store, key: &[u8], field: &[u8], value: &[u8], lif
     };
     if keeps_expiries {
         let sums = store.sums_in_field(&Target::field(key, field));
-        let write = FieldChange::Write { time: store.now, value: Bytes::new(value), seen: borrowed(&sums) };
+        let write = FieldChange::Write {
+            time: store.now,
+            value: Bytes::new(value),
+            seen: borrowed(&sums),
+        };
         change(store, key, field, write);
     } else {
         store.write_field(key, field, value);
@@ -54,12 +66,18 @@ pub(crate) fn set(store: &mut Store, key: &[u8], field: &[u8], value: &[u8], lif
 }
 
 /// Writes a field, and then its expiry. In format 6, each write removes the expiries that its author had seen.
-fn set_untimed(store: &mut Store, key: &[u8], field: &[u8], value: &[u8], lifetime: Lifetime) -> bool {
+fn set_untimed(
+    store: &mut Store,
+    key: &[u8],
+    field: &[u8],
+    value: &[u8],
+    lifetime: Lifetime,
+) -> bool {
     let until = match lifetime {
         Lifetime::Until(until) => until,
-        Lifetime::Kept => {
-            stored_expiry(store, key, field).filter(|until| *until > store.now).map_or(NEVER, real_expiry)
-        }
+        Lifetime::Kept => stored_expiry(store, key, field)
+            .filter(|until| *until > store.now)
+            .map_or(NEVER, real_expiry),
     };
     store.write_field(key, field, value);
     until == NEVER || expire_at(store, key, field, until)
@@ -69,12 +87,24 @@ fn set_untimed(store: &mut Store, key: &[u8], field: &[u8], value: &[u8], lifeti
 pub(crate) fn remove(store: &mut Store, key: &[u8], field: &[u8]) {
     let keeps = timed(store, key, field).and_then(|scalar| {
         let timed = TimedField::of(&scalar);
-        Some(timed.passed(store.now)).filter(|passed| *passed > 0).map(|passed| timed.kept(passed))
+        Some(timed.passed(store.now))
+            .filter(|passed| *passed > 0)
+            .map(|passed| timed.kept(passed))
     });
-    let Some(keeps) = keeps else { return store.clear_field(key, field) };
+    let Some(keeps) = keeps else {
+        return store.clear_field(key, field);
+    };
 
     let sums = store.sums_in_field(&Target::field(key, field));
-    change(store, key, field, FieldChange::Delete { seen: borrowed(&sums), keeps });
+    change(
+        store,
+        key,
+        field,
+        FieldChange::Delete {
+            seen: borrowed(&sums),
+            keeps,
+        },
+    );
 }
 
 /// Sets the expiry of a field. If it has passed, the field is removed at once, and the result is false.
@@ -84,7 +114,11 @@ pub(crate) fn expire_at(store: &mut Store, key: &[u8], field: &[u8], until: u64)
 
 /// Sets an expiry like [`expire_at`]. `written` is the time of the value, if the same command has written it.
 fn expire(store: &mut Store, key: &[u8], field: &[u8], until: u64, written: Option<u64>) -> bool {
-    let until = if until == NEVER { NEVER } else { store.replay.held(until) };
+    let until = if until == NEVER {
+        NEVER
+    } else {
+        store.replay.held(until)
+    };
     let stays = until > store.now;
     if stays {
         set_expiry(store, key, field, until, written);
@@ -99,25 +133,40 @@ fn set_expiry(store: &mut Store, key: &[u8], field: &[u8], until: u64, written: 
         return set_untimed_expiry(store, key, field, until, false);
     }
 
-    let Some(scalar) = store.keys.content(key).and_then(|it| it.part::<Fields>()?.scalar(field)) else {
+    let Some(scalar) = store
+        .keys
+        .content(key)
+        .and_then(|it| it.part::<Fields>()?.scalar(field))
+    else {
         return;
     };
     let timed = TimedField::of(&scalar);
     let passed = timed.passed(store.now);
     let rank = written.or_else(|| timed.expiries.rank_to_inherit(passed, || timed.has_write()));
-    let expiry = timed.expiries.new_expiry(store.now, passed, until, rank, timed.kept(passed));
+    let expiry = timed
+        .expiries
+        .new_expiry(store.now, passed, until, rank, timed.kept(passed));
     change(store, key, field, FieldChange::Expiry(expiry));
 }
 
 fn set_untimed_expiry(store: &mut Store, key: &[u8], field: &[u8], until: u64, is_retained: bool) {
-    let scalar = store.keys.content(key).and_then(|content| content.part::<Fields>()?.scalar(field));
+    let scalar = store
+        .keys
+        .content(key)
+        .and_then(|content| content.part::<Fields>()?.scalar(field));
     let expiry = UntimedExpiry::new(scalar.as_deref(), until, is_retained);
-    store.change(&Change::UntimedExpiry { key: Bytes::new(key), field: Bytes::new(field), expiry });
+    store.change(&Change::UntimedExpiry {
+        key: Bytes::new(key),
+        field: Bytes::new(field),
+        expiry,
+    });
 }
 
 /// Prepares a field for a new value. If the field has expired, it begins anew.
 pub(crate) fn refresh(store: &mut Store, key: &[u8], field: &[u8]) {
-    let Some(scalar) = with_notes(store, key, field) else { return };
+    let Some(scalar) = with_notes(store, key, field) else {
+        return;
+    };
     if !is_timed(&scalar) {
         return refresh_untimed(store, key, field);
     }
@@ -129,15 +178,20 @@ pub(crate) fn refresh(store: &mut Store, key: &[u8], field: &[u8]) {
     }
 
     let is_visible = || timed.has_value() && timed.expiry() > store.now;
-    if let Some(mark) =
-        timed.expiries.new_mark(store.me, store.now, passed, is_visible, || timed.kept(passed))
+    if let Some(mark) = timed
+        .expiries
+        .new_mark(store.me, store.now, passed, is_visible, || {
+            timed.kept(passed)
+        })
     {
         change(store, key, field, FieldChange::Expiry(mark));
     }
 }
 
 fn refresh_untimed(store: &mut Store, key: &[u8], field: &[u8]) {
-    let Some(until) = stored_expiry(store, key, field).filter(|until| *until < HELD) else { return };
+    let Some(until) = stored_expiry(store, key, field).filter(|until| *until < HELD) else {
+        return;
+    };
     let retains = store.format < TIMED_FIELDS && store.retains_expiries();
 
     if until <= store.now {
@@ -148,7 +202,9 @@ fn refresh_untimed(store: &mut Store, key: &[u8], field: &[u8]) {
         }
     } else if retains {
         let open = store.open_changes();
-        if !with_notes(store, key, field).is_some_and(|it| expiry_dots(&it).any(|dot| open.contains(&dot))) {
+        if !with_notes(store, key, field)
+            .is_some_and(|it| expiry_dots(&it).any(|dot| open.contains(&dot)))
+        {
             set_untimed_expiry(store, key, field, until, true);
         }
     }
@@ -156,13 +212,18 @@ fn refresh_untimed(store: &mut Store, key: &[u8], field: &[u8]) {
 
 /// Repeats the expiry of a field after a write, so that a concurrent removal leaves it together with the value.
 pub(crate) fn retain(store: &mut Store, key: &[u8], field: &[u8]) {
-    let Some(scalar) = with_notes(store, key, field) else { return };
+    let Some(scalar) = with_notes(store, key, field) else {
+        return;
+    };
     if store.format < TIMED_FIELDS || !store.retains_expiries() {
         return;
     }
 
     let timed = TimedField::of(&scalar);
-    if let Some((since, until)) = timed.expiries.to_retain(timed.hidden_until, &store.open_changes()) {
+    if let Some((since, until)) = timed
+        .expiries
+        .to_retain(timed.hidden_until, &store.open_changes())
+    {
         change(store, key, field, FieldChange::Retain { since, until });
     }
 }
@@ -172,7 +233,8 @@ pub(super) fn drop_leftovers(store: &mut Store, key: &[u8], field: &[u8]) {
     let has_leftovers = timed(store, key, field).is_some_and(|scalar| {
         let timed = TimedField::of(&scalar);
         let passed = timed.passed(store.now);
-        let is_own = |expiry: &Expiry| expiry.dot.incarnation() == store.me && expiry.until > passed;
+        let is_own =
+            |expiry: &Expiry| expiry.dot.incarnation() == store.me && expiry.until > passed;
         !timed.has_value() && timed.expiries.iter().any(is_own)
     });
     if has_leftovers {
@@ -192,8 +254,14 @@ pub(super) fn free(
     let (history, me, now) = (&store.history, store.me, store.now);
     let is_known = |dot: Dot| dot.number() <= known_by_all.of(history.id(dot.incarnation()));
     let is_due = |_, field: &Scalar| {
-        let Some(timing) = timing(field) else { return false };
-        let time = if timing.cleanup > 0 { timing.cleanup } else { timing.until };
+        let Some(timing) = timing(field) else {
+            return false;
+        };
+        let time = if timing.cleanup > 0 {
+            timing.cleanup
+        } else {
+            timing.until
+        };
 
         // One site is enough. The others wait whether it does its work.
         let is_turn = time.saturating_add(TAKEOVER) <= until
@@ -209,7 +277,13 @@ pub(super) fn free(
     };
 
     let sweep = &mut store.field_sweeps.expired[usize::from(since > 0)];
-    let due = sweep.find(&store.keys, store.keys.fields().hiding(), &(0..=until), max, &is_due);
+    let due = sweep.find(
+        &store.keys,
+        store.keys.fields().hiding(),
+        &(0..=until),
+        max,
+        &is_due,
+    );
     for FoundField { key, field, .. } in &due {
         free_field(store, key, field, until);
     }
@@ -219,21 +293,34 @@ pub(super) fn free(
 /// Returns true if a field has expiries that all members know and that none needs after the time `until`.
 fn is_over(field: &TimedField<'_>, until: u64, now: u64, is_known: &dyn Fn(Dot) -> bool) -> bool {
     let expiries = &field.expiries;
-    if expiries.marks_after(until.saturating_add(1)).next().is_some() {
+    if expiries
+        .marks_after(until.saturating_add(1))
+        .next()
+        .is_some()
+    {
         return false;
     }
 
     if field.has_value() {
-        let mut passed = expiries.iter().filter(|expiry| expiry.until <= until).peekable();
+        let mut passed = expiries
+            .iter()
+            .filter(|expiry| expiry.until <= until)
+            .peekable();
         passed.peek().is_some() && passed.all(|expiry| is_known(expiry.dot))
     } else {
-        expiries.iter().all(|expiry| is_known(expiry.dot) && (expiry.until <= until || expiry.until > now))
+        expiries
+            .iter()
+            .all(|expiry| is_known(expiry.dot) && (expiry.until <= until || expiry.until > now))
     }
 }
 
 /// Removes the values of a field that have expired by a time, and the expiries that hide nothing else.
 fn free_field(store: &mut Store, key: &[u8], field: &[u8], until: u64) {
-    let Some(scalar) = store.keys.content(key).and_then(|it| it.part::<Fields>()?.scalar(field)) else {
+    let Some(scalar) = store
+        .keys
+        .content(key)
+        .and_then(|it| it.part::<Fields>()?.scalar(field))
+    else {
         return;
     };
     if !is_timed(&scalar) || !scalar.is_alive() {
@@ -246,18 +333,33 @@ fn free_field(store: &mut Store, key: &[u8], field: &[u8], until: u64) {
     }
 
     let timed = TimedField::of(&scalar);
-    let keeps = timed.expiries.in_force().map(|expiry| expiry.until).filter(|it| *it > until).collect();
+    let keeps = timed
+        .expiries
+        .in_force()
+        .map(|expiry| expiry.until)
+        .filter(|it| *it > until)
+        .collect();
     let free = FieldChange::freeing(&timed, timed.passed(until), keeps, &store.history);
     change(store, key, field, free);
 }
 
 /// Lets the held expiry of a field count.
 pub(super) fn release(store: &mut Store, FoundField { key, field, expiry }: &FoundField) {
-    set_expiry(store, key, field, real_expiry(*expiry).max(store.now + 1), None);
+    set_expiry(
+        store,
+        key,
+        field,
+        real_expiry(*expiry).max(store.now + 1),
+        None,
+    );
 }
 
 fn change(store: &mut Store, key: &[u8], field: &[u8], change: FieldChange<'_>) {
-    store.change(&Change::Field { key: Bytes::new(key), field: Bytes::new(field), change });
+    store.change(&Change::Field {
+        key: Bytes::new(key),
+        field: Bytes::new(field),
+        change,
+    });
 }
 
 /// Returns the last expiry of a field that has passed, or 0.

@@ -37,12 +37,23 @@ impl Default for Recent {
 impl Recent {
     pub(super) fn restored(removed: Vec<u64>, frames: Vec<Frame>) -> Self {
         let size = frames.iter().map(|frame| frame.bytes.len()).sum();
-        Self { frames: frames.into(), size, max: MAX_KEPT, removed, is_unused: false, may_flush: true }
+        Self {
+            frames: frames.into(),
+            size,
+            max: MAX_KEPT,
+            removed,
+            is_unused: false,
+            may_flush: true,
+        }
     }
 
     /// Returns a copy with other frames, and without a limit for their size.
     pub(super) fn with_frames(&self, frames: Vec<Frame>) -> Self {
-        Self { max: usize::MAX, may_flush: self.may_flush, ..Self::restored(self.removed.clone(), frames) }
+        Self {
+            max: usize::MAX,
+            may_flush: self.may_flush,
+            ..Self::restored(self.removed.clone(), frames)
+        }
     }
 
     /// Takes over the limit of a replaced store. This one may lack frames that the others have forgotten.
@@ -90,9 +101,13 @@ impl Recent {
     }
 
     pub(super) fn patched_keys(&self) -> BTreeSet<Vec<u8>> {
-        let frames = self.frames.iter().filter_map(|frame| Parsed::parse(&frame.bytes).ok());
-        let patches =
-            frames.flat_map(|frame| frame.changes).filter(|change| matches!(change, Change::Patch { .. }));
+        let frames = self
+            .frames
+            .iter()
+            .filter_map(|frame| Parsed::parse(&frame.bytes).ok());
+        let patches = frames
+            .flat_map(|frame| frame.changes)
+            .filter(|change| matches!(change, Change::Patch { .. }));
         patches.map(|patch| patch.key().to_vec()).collect()
     }
 
@@ -126,15 +141,21 @@ impl Recent {
             *removed = (*removed).max(*seen);
         }
         self.frames.retain(|frame| {
-            let incarnation = history.find(frame.incarnation).map_or(usize::MAX, usize::from);
-            self.removed.get(incarnation).is_none_or(|removed| frame.last > *removed)
+            let incarnation = history
+                .find(frame.incarnation)
+                .map_or(usize::MAX, usize::from);
+            self.removed
+                .get(incarnation)
+                .is_none_or(|removed| frame.last > *removed)
         });
         self.size = self.frames.iter().map(|frame| frame.bytes.len()).sum();
     }
 
     /// Returns true if the frames contain all known changes unseen by a flush's author, except removed ones.
     pub(super) fn has_unseen(&self, flush: &Header, history: &History) -> bool {
-        let Some(mut numbers) = seen_at(history, flush) else { return false };
+        let Some(mut numbers) = seen_at(history, flush) else {
+            return false;
+        };
         for (number, removed) in numbers.iter_mut().zip(&self.removed) {
             *number = (*number).max(*removed);
         }
@@ -146,7 +167,10 @@ impl Recent {
                 *number = (*number).max(frame.last);
             }
         }
-        numbers.iter().zip(history.all_known()).all(|(number, known)| number >= known)
+        numbers
+            .iter()
+            .zip(history.all_known())
+            .all(|(number, known)| number >= known)
     }
 }
 

@@ -93,13 +93,20 @@ impl HomeMap {
 
     /// Returns the lag that a site's clock had at the latest move of a prefix, if it was the previous home.
     pub fn lag_at_move_from(&self, prefix: &[u8], site: NodeName) -> Option<u64> {
-        self.by_prefix.get(prefix).filter(|home| home.from == site.as_str()).map(|home| home.lag)
+        self.by_prefix
+            .get(prefix)
+            .filter(|home| home.from == site.as_str())
+            .map(|home| home.lag)
     }
 
     /// Returns the chain of the elected home, if some keys have that home.
     #[inline]
     pub const fn chain(&self) -> Option<&Chain> {
-        if self.has_elected { self.chain.as_ref() } else { None }
+        if self.has_elected {
+            self.chain.as_ref()
+        } else {
+            None
+        }
     }
 
     pub(super) const fn latest_chain(&self) -> Option<&Chain> {
@@ -140,14 +147,27 @@ impl HomeMap {
 
     /// Makes these the homes of a draft that writes as `chain`: a copy of those of its source.
     pub(super) fn copy_for_chain(&mut self, source: &Self, chain: ReplicaId) {
-        let Self { revision, successor, .. } = *self;
-        *self = Self { revision, successor, forced: None, has_handed_to_chain: false, ..source.clone() };
+        let Self {
+            revision,
+            successor,
+            ..
+        } = *self;
+        *self = Self {
+            revision,
+            successor,
+            forced: None,
+            has_handed_to_chain: false,
+            ..source.clone()
+        };
         self.update(chain);
     }
 
     /// Lets a draft continue the fencing tokens of its chain, once it has all entries.
     pub(super) fn continue_series(&mut self, chain: ReplicaId) {
-        let is_forced = self.by_prefix.values().any(|home| home.site == ELECTED && home.from.is_empty());
+        let is_forced = self
+            .by_prefix
+            .values()
+            .any(|home| home.site == ELECTED && home.from.is_empty());
         self.fences.continue_chain(chain, is_forced);
     }
 
@@ -210,7 +230,12 @@ impl HomeMap {
 
     /// Returns the number of moves of homes.
     pub fn epoch(&self) -> u64 {
-        self.by_prefix.values().chain(self.removed.values()).map(|home| home.epoch).max().unwrap_or(0)
+        self.by_prefix
+            .values()
+            .chain(self.removed.values())
+            .map(|home| home.epoch)
+            .max()
+            .unwrap_or(0)
     }
 
     /// Returns the home of a stored name and its prefix: the longest match. Prefixes apply to all databases.
@@ -246,24 +271,43 @@ impl HomeMap {
             self.note_chain(chain);
             self.note_time(chain.id, self.chain_time.max(other.chain_time));
         }
-        self.retired = other.retired.filter(|_| self.chain == other.chain).or(self.retired);
+        self.retired = other
+            .retired
+            .filter(|_| self.chain == other.chain)
+            .or(self.retired);
     }
 
     /// Returns what format 6 has added to the head of a snapshot.
     pub(super) fn head_extension(&self) -> impl Serialize {
-        (&self.removed, &self.fences, &self.choices, &self.chain, self.chain_time, self.retired)
+        (
+            &self.removed,
+            &self.fences,
+            &self.choices,
+            &self.chain,
+            self.chain_time,
+            self.retired,
+        )
     }
 
     /// Reads the homes of a snapshot, with the `rest` of its head. Returns `None` if the bytes are damaged.
-    pub(super) fn restore(by_prefix: ByPrefix, rest: &[u8], format: u8, me: ReplicaId) -> Option<Self> {
-        let mut homes = Self { by_prefix, ..Self::default() };
+    pub(super) fn restore(
+        by_prefix: ByPrefix,
+        rest: &[u8],
+        format: u8,
+        me: ReplicaId,
+    ) -> Option<Self> {
+        let mut homes = Self {
+            by_prefix,
+            ..Self::default()
+        };
         if format < SERIES {
             homes.fences.note_old_epoch(homes.epoch());
         } else {
             let (extension, rest) = postcard::take_from_bytes(rest).ok()?;
             (homes.removed, homes.fences, homes.choices) = extension;
             if !rest.is_empty() {
-                (homes.chain, homes.chain_time, homes.retired) = postcard::take_from_bytes(rest).ok()?.0;
+                (homes.chain, homes.chain_time, homes.retired) =
+                    postcard::take_from_bytes(rest).ok()?.0;
             }
         }
         homes.update(me);
@@ -276,11 +320,19 @@ impl HomeMap {
             Change::Home { prefix, home } => self.note_home(prefix, home, format, me),
             Change::Mode { prefix, choice } => self.note_mode(prefix, *choice, me),
             Change::Chain(chain) => self.note_chain(chain),
-            Change::Series { incarnation, from, token } => {
+            Change::Series {
+                incarnation,
+                from,
+                token,
+            } => {
                 self.fences.add(*incarnation, *from, *token);
                 if incarnation.node == me.node && *incarnation != me {
                     self.fences.inherit();
-                } else if !self.by_prefix.values().any(|home| home.site == incarnation.node.as_str()) {
+                } else if !self
+                    .by_prefix
+                    .values()
+                    .any(|home| home.site == incarnation.node.as_str())
+                {
                     // A site that was replaced by force has gone on deciding.
                     self.fences.doubt(Doubt::LostTail);
                 }
@@ -294,8 +346,17 @@ impl HomeMap {
         if format < SERIES {
             self.fences.note_old_epoch(home.epoch);
         }
-        self.fences.doubt(if home.from.is_empty() { Doubt::LostSeries } else { Doubt::Moved });
-        if self.by_prefix.get(prefix).or_else(|| self.removed.get(prefix)) >= Some(home) {
+        self.fences.doubt(if home.from.is_empty() {
+            Doubt::LostSeries
+        } else {
+            Doubt::Moved
+        });
+        if self
+            .by_prefix
+            .get(prefix)
+            .or_else(|| self.removed.get(prefix))
+            >= Some(home)
+        {
             return;
         }
         let (old, new) = match &*home.site {
@@ -331,7 +392,10 @@ impl HomeMap {
 
     /// Notes a move by force, if it has made `me` the home of the prefix.
     fn note_forced(&mut self, prefix: &[u8], me: ReplicaId, origin: Forced) {
-        if self.of_key(prefix).is_some_and(|(_, home)| home.site == me.node.as_str()) {
+        if self
+            .of_key(prefix)
+            .is_some_and(|(_, home)| home.site == me.node.as_str())
+        {
             self.forced = self.forced.max(Some(origin));
         }
     }
@@ -340,7 +404,10 @@ impl HomeMap {
     fn update(&mut self, me: ReplicaId) {
         let is_other = |home: &Home| !home.site.is_empty() && home.site != me.node.as_str();
         self.has_others = self.by_prefix.values().any(is_other);
-        self.has_own = self.by_prefix.values().any(|home| home.site == me.node.as_str());
+        self.has_own = self
+            .by_prefix
+            .values()
+            .any(|home| home.site == me.node.as_str());
         self.has_elected = self.by_prefix.values().any(|home| home.site == ELECTED);
         self.modes = ModeTable::new(&self.choices, &self.by_prefix);
         self.revision += 1;
@@ -356,15 +423,18 @@ impl HomeMap {
     }
 
     fn handed_over(&self, me: NodeName) -> Option<(Vec<u8>, u64)> {
-        let is_new =
-            |home: &Home| home.site == me.as_str() && home.from != home.site && !home.from.is_empty();
+        let is_new = |home: &Home| {
+            home.site == me.as_str() && home.from != home.site && !home.from.is_empty()
+        };
         if let Some((prefix, home)) = self.by_prefix.iter().find(|(_, home)| is_new(home)) {
             return Some((prefix.clone(), home.time));
         }
         // A removal hands keys over to the home of a shorter prefix, which confirms it with a higher epoch.
         self.removed.iter().find_map(|(prefix, removal)| {
             let (shorter, home) = self.of_key(prefix)?;
-            let is_new = removal.epoch >= home.epoch && !removal.from.is_empty() && removal.from != home.site;
+            let is_new = removal.epoch >= home.epoch
+                && !removal.from.is_empty()
+                && removal.from != home.site;
             (is_new && home.site == me.as_str()).then(|| (shorter.to_vec(), removal.time))
         })
     }
@@ -375,7 +445,11 @@ impl Store {
     /// this site is the home, it decides nothing from now on. Otherwise the move is `forced`: the previous
     /// home does not know of it yet.
     pub fn set_home(&mut self, prefix: &[u8], site: &str, forced: bool) {
-        let from = if forced { String::new() } else { self.id().node.to_string() };
+        let from = if forced {
+            String::new()
+        } else {
+            self.id().node.to_string()
+        };
         self.move_home(prefix, site, from, self.now);
     }
 
@@ -386,15 +460,25 @@ impl Store {
 
     /// Chooses the mode of the keys with a prefix, or lets the next shorter prefix apply. Needs format 6.
     pub fn set_mode(&mut self, prefix: &[u8], mode: Option<Mode>) {
-        let epoch = self.homes.choices.get(prefix).map_or(0, |choice| choice.epoch) + 1;
-        self.decide(&Change::Mode { prefix: Bytes::new(prefix), choice: ModeChoice { epoch, mode } });
+        let epoch = self
+            .homes
+            .choices
+            .get(prefix)
+            .map_or(0, |choice| choice.epoch)
+            + 1;
+        self.decide(&Change::Mode {
+            prefix: Bytes::new(prefix),
+            choice: ModeChoice { epoch, mode },
+        });
     }
 
     /// Returns a key in the mode `strong`, of any database. It may have to look at all names.
     pub fn any_strong_key(&self) -> Option<&[u8]> {
         let mut names = self.keys.table().iter().map(|(name, _)| name);
         names
-            .find(|name| self.homes.mode_of(name) == Mode::Strong && *name != RESERVED && self.has(name))
+            .find(|name| {
+                self.homes.mode_of(name) == Mode::Strong && *name != RESERVED && self.has(name)
+            })
             .map(key_at)
     }
 
@@ -404,10 +488,18 @@ impl Store {
             let is_first = value == AwaitedElection::First.value();
             (
                 field[elections::FIELD.len()..].to_vec(),
-                if is_first { AwaitedElection::First } else { AwaitedElection::Suspended },
+                if is_first {
+                    AwaitedElection::First
+                } else {
+                    AwaitedElection::Suspended
+                },
             )
         };
-        let mut all: Vec<_> = self.reserved_fields(elections::FIELD).into_iter().map(read).collect();
+        let mut all: Vec<_> = self
+            .reserved_fields(elections::FIELD)
+            .into_iter()
+            .map(read)
+            .collect();
         all.sort();
         all
     }
@@ -429,13 +521,24 @@ impl Store {
 
     fn move_home(&mut self, prefix: &[u8], site: &str, from: String, time: u64) {
         let is_forced = from.is_empty();
-        let home = Home { epoch: self.homes.epoch() + 1, site: site.to_owned(), from, time, lag: self.lag };
-        self.decide(&Change::Home { prefix: Bytes::new(prefix), home });
+        let home = Home {
+            epoch: self.homes.epoch() + 1,
+            site: site.to_owned(),
+            from,
+            time,
+            lag: self.lag,
+        };
+        self.decide(&Change::Home {
+            prefix: Bytes::new(prefix),
+            home,
+        });
         if is_forced {
             self.homes.note_forced(prefix, self.id(), Forced::Here);
         }
-        self.homes.has_handed_to_chain |=
-            self.homes.of_key(prefix).is_some_and(|(_, home)| home.site == ELECTED);
+        self.homes.has_handed_to_chain |= self
+            .homes
+            .of_key(prefix)
+            .is_some_and(|(_, home)| home.site == ELECTED);
     }
 
     /// Returns the prefix of a home that another site has moved here, if unconfirmed, and that site's clock.
@@ -446,8 +549,11 @@ impl Store {
     /// Lets the clock of a home go behind the host's as before its restart. Returns true if it does.
     pub fn restore_lag(&mut self) -> bool {
         let me = self.id().node;
-        let mine =
-            self.homes.all().values().filter(|home| home.site == me.as_str() && home.from == home.site);
+        let mine = self
+            .homes
+            .all()
+            .values()
+            .filter(|home| home.site == me.as_str() && home.from == home.site);
         self.lag = mine.map(|home| home.lag).max().unwrap_or(0);
         self.lag > 0
     }
@@ -455,7 +561,9 @@ impl Store {
     /// Prolongs the locks whose home is this site by the lag of its clock, and ends that lag. Returns false, and
     /// changes nothing, if there are too many. It looks at all keys with a TTL.
     pub fn end_lag(&mut self) -> bool {
-        let Some(names) = locks_to_prolong(self, &[self]) else { return false };
+        let Some(names) = locks_to_prolong(self, &[self]) else {
+            return false;
+        };
         for name in names {
             prolong(self, &name);
         }
@@ -465,13 +573,24 @@ impl Store {
 
     /// Returns true if a site is this one, the elected home, its leader, or linked.
     pub fn is_present(&self, site: &str) -> bool {
-        let is_leader = self.draft.leader().is_some_and(|leader| site == leader.as_str());
-        site == self.id().node.as_str() || site == ELECTED || is_leader || self.peers.linked().contains(site)
+        let is_leader = self
+            .draft
+            .leader()
+            .is_some_and(|leader| site == leader.as_str());
+        site == self.id().node.as_str()
+            || site == ELECTED
+            || is_leader
+            || self.peers.linked().contains(site)
     }
 
     /// Adds the result of a request. The incarnation that asked has all results before the number `before`.
     pub fn answer(&mut self, incarnation: ReplicaId, number: u64, before: u64, reply: &[u8]) {
-        self.decide(&Change::Result { incarnation, number, before, reply: Bytes::new(reply) });
+        self.decide(&Change::Result {
+            incarnation,
+            number,
+            before,
+            reply: Bytes::new(reply),
+        });
     }
 
     pub(super) fn decide(&mut self, change: &Change<'_>) {
@@ -482,7 +601,8 @@ impl Store {
     /// Notes a change of homes, a series or a result, written in `format`. Returns false for others.
     pub(super) fn note_decision(&mut self, change: &Change<'_>, format: u8) -> bool {
         let me = self.id();
-        let is_decision = self.homes.note(change, format, me) || self.answers.note(change, me, self.now);
+        let is_decision =
+            self.homes.note(change, format, me) || self.answers.note(change, me, self.now);
         if is_decision {
             self.feed.note_metadata();
         }
@@ -494,14 +614,23 @@ impl Store {
         if !self.homes.is_deciding() {
             return 0;
         }
-        let home = self.homes.home_of(key).filter(|_| self.homes.mode_of(key) != Mode::Local);
-        let Some(epoch) = home.map(|(_, home)| home.epoch) else { return 0 };
+        let home = self
+            .homes
+            .home_of(key)
+            .filter(|_| self.homes.mode_of(key) != Mode::Local);
+        let Some(epoch) = home.map(|(_, home)| home.epoch) else {
+            return 0;
+        };
         let me = self.id();
         if self.format >= SERIES
             && let Some(token) = self.homes.fences.next_series(&self.history, me, self.now)
         {
             let from = self.last_number() + 1;
-            self.decide(&Change::Series { incarnation: me, from, token });
+            self.decide(&Change::Series {
+                incarnation: me,
+                from,
+                token,
+            });
         }
         epoch.min(EPOCHS) << CLOCK_BITS
     }
@@ -509,7 +638,10 @@ impl Store {
     /// Returns the token of a key's string, if a home has decided it. Later decisions have higher tokens.
     pub(crate) fn fence(&self, key: &[u8]) -> Option<u64> {
         let (epoch, dot) = self.claim_of(key)?;
-        let token = self.homes.fences.token(self.history.id(dot.incarnation()), dot.number());
+        let token = self
+            .homes
+            .fences
+            .token(self.history.id(dot.incarnation()), dot.number());
         Some(token.unwrap_or_else(|| old_token(epoch, self.history.position(dot, self.me))))
     }
 
@@ -519,6 +651,9 @@ impl Store {
     }
 
     fn claim_of(&self, key: &[u8]) -> Option<(u64, Dot)> {
-        self.get(key).and_then(Content::object)?.scalar.claim(&self.history)
+        self.get(key)
+            .and_then(Content::object)?
+            .scalar
+            .claim(&self.history)
     }
 }

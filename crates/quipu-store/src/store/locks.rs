@@ -25,22 +25,29 @@ pub(super) fn prolong(store: &mut Store, name: &[u8]) {
 /// Returns the keys of some stores that `home` must prolong before its clock jumps, or `None` if they are too many.
 pub(super) fn locks_to_prolong(home: &Store, stores: &[&Store]) -> Option<BTreeSet<Vec<u8>>> {
     // A slewed clock would make up for the whole lag by then, so the jump takes no more from a later TTL.
-    let slewed = home.now.saturating_add(home.lag.saturating_mul(SLEW_INTERVAL));
+    let slewed = home
+        .now
+        .saturating_add(home.lag.saturating_mul(SLEW_INTERVAL));
     let site = home.id().node;
 
-    let expiring_until = |until: u64| {
-        let locks = stores.iter().flat_map(|store| {
-            store.keys.hiding(0, (home.now, u32::MAX), until).filter(|(at, name, object)| {
-                match likelihood(store, site.as_str(), name, object) {
-                    Some(LockLikelihood::Likely) => true,
-                    Some(LockLikelihood::Possible) => at.0 <= slewed,
-                    None => false,
-                }
-            })
-        });
-        let names: Vec<&[u8]> = locks.map(|(_, name, _)| name).take(MAX_PROLONGED + 1).collect();
-        (names.len() <= MAX_PROLONGED).then(|| names.into_iter().map(<[u8]>::to_vec).collect())
-    };
+    let expiring_until =
+        |until: u64| {
+            let locks =
+                stores.iter().flat_map(|store| {
+                    store.keys.hiding(0, (home.now, u32::MAX), until).filter(
+                        |(at, name, object)| match likelihood(store, site.as_str(), name, object) {
+                            Some(LockLikelihood::Likely) => true,
+                            Some(LockLikelihood::Possible) => at.0 <= slewed,
+                            None => false,
+                        },
+                    )
+                });
+            let names: Vec<&[u8]> = locks
+                .map(|(_, name, _)| name)
+                .take(MAX_PROLONGED + 1)
+                .collect();
+            (names.len() <= MAX_PROLONGED).then(|| names.into_iter().map(<[u8]>::to_vec).collect())
+        };
     expiring_until(NEVER).or_else(|| expiring_until(slewed))
 }
 
@@ -65,7 +72,9 @@ fn likelihood(store: &Store, site: &str, name: &[u8], object: &Object) -> Option
     // A fixed home writes decisions and plain commands as one incarnation.
     let is_decided = |dot| {
         let author = store.history.wire_id(dot).0.node;
-        author.as_str() == ELECTED || author.as_str() == site || store.history.time(dot) <= home.time
+        author.as_str() == ELECTED
+            || author.as_str() == site
+            || store.history.time(dot) <= home.time
     };
     let is_possible =
         !object.is_written_string() && object.expiries.iter().any(|expiry| is_decided(expiry.dot));

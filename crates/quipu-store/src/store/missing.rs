@@ -41,7 +41,9 @@ impl MissingValues {
 /// Returns the values of a key that no frame has, each with the change that made it.
 pub(super) fn patched(keys: &Keyspace, history: &History, key: &[u8]) -> Vec<Patched> {
     let patched = strings_of(keys, key).flat_map(Scalar::patched);
-    patched.map(|(dot, value)| (history.wire_id(dot), value.to_vec())).collect()
+    patched
+        .map(|(dot, value)| (history.wire_id(dot), value.to_vec()))
+        .collect()
 }
 
 /// Returns the string under a key, and the one that an expiry hides.
@@ -76,16 +78,24 @@ mod tests {
             for line in ["APPEND k abc", "SETRANGE k 5 def", "SETRANGE new 1000000 z"] {
                 say(&mut paris, line);
                 let frame = paris.take_frames().next().unwrap();
-                assert!(frame.bytes.len() < max, "{} bytes for {line}", frame.bytes.len());
+                assert!(
+                    frame.bytes.len() < max,
+                    "{} bytes for {line}",
+                    frame.bytes.len()
+                );
                 frames.push(frame);
             }
             apply(&mut tokyo, &frames);
         }
         assert_eq!(paris.dump(), tokyo.dump());
-        assert!(paris.outbox.unsent_memory() <= BUFFER, "the memory of the longest change is not kept");
+        assert!(
+            paris.outbox.unsent_memory() <= BUFFER,
+            "the memory of the longest change is not kept"
+        );
         // The frames after the head repeat changes that the chunk has. The first patch's base is gone.
         let mut oslo = Store::restore(id("oslo", 1), 7, &head).unwrap();
-        oslo.add_chunk(&paris.snapshot_chunk(Cursor::default(), usize::MAX).0).unwrap();
+        oslo.add_chunk(&paris.snapshot_chunk(Cursor::default(), usize::MAX).0)
+            .unwrap();
         apply(&mut oslo, &frames);
         assert_eq!((paris.dump(), Vec::new()), (oslo.dump(), oslo.missing()));
     }
@@ -104,7 +114,13 @@ mod tests {
         apply(&mut filled, &frames_of(&mut paris));
         assert_eq!(filled.missing(), [(b"k".to_vec(), "paris".into())]);
         filled.take_place_of(&mut paris);
-        assert_eq!((filled.missing(), filled.string(b"k").unwrap().unwrap().len()), (Vec::new(), 2005));
+        assert_eq!(
+            (
+                filled.missing(),
+                filled.string(b"k").unwrap().unwrap().len()
+            ),
+            (Vec::new(), 2005)
+        );
         // Others still lack it.
         filled.write_out(b"k");
         assert_eq!(filled.take_frames().count(), 1);
@@ -114,7 +130,10 @@ mod tests {
     fn a_flush_removes_a_value_that_this_site_lacks() {
         let [mut paris, mut tokyo] = ["paris", "tokyo"].map(old_store);
         paris.write_format(PATCHING);
-        for args in [[b"SET".as_slice(), b"k", &[b'x'; 2000]], [b"APPEND", b"k", b"paris"]] {
+        for args in [
+            [b"SET".as_slice(), b"k", &[b'x'; 2000]],
+            [b"APPEND", b"k", b"paris"],
+        ] {
             call(&mut paris, &args);
             apply(&mut tokyo, &frames_of(&mut paris));
             call(&mut tokyo, &[b"FLUSHALL"]);

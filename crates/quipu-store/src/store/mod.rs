@@ -287,8 +287,13 @@ impl Store {
 
     /// Fails unless all sites can read a format. `feature` is what that format has added.
     pub(crate) fn require(&self, format: u8, feature: &str) -> Result {
-        let refusal = || format!("ERR some sites of the cluster run an older Quipu, which has no {feature}");
-        if self.format < format { Err(refusal().into()) } else { Ok(()) }
+        let refusal =
+            || format!("ERR some sites of the cluster run an older Quipu, which has no {feature}");
+        if self.format < format {
+            Err(refusal().into())
+        } else {
+            Ok(())
+        }
     }
 
     /// Switches to a format that every site reads. It never goes back, because its content may need it.
@@ -341,7 +346,8 @@ impl Store {
     fn report_expired_fields(&mut self, key: &[u8], count: usize) {
         self.lookups.expired_fields += count as u64;
         self.notify(key);
-        for (class, event, has_happened) in [('h', "hexpired", true), ('g', "del", !self.has(key))] {
+        for (class, event, has_happened) in [('h', "hexpired", true), ('g', "del", !self.has(key))]
+        {
             if has_happened && self.events.includes(class) {
                 self.events.push(event.into(), self.database_of(key));
             }
@@ -369,7 +375,9 @@ impl Store {
     /// Begins the interval of the current time, if changes have times.
     fn note_time(&mut self) {
         if self.format >= TIMED {
-            self.history.times.note(self.me, self.last_number() + 1, self.now);
+            self.history
+                .times
+                .note(self.me, self.last_number() + 1, self.now);
         }
     }
 
@@ -417,8 +425,13 @@ impl Store {
 
     /// Returns the time of the latest change of any site, rounded down, or 0 in format 4.
     pub fn latest_write(&self) -> u64 {
-        let known = (0..).zip(self.history.all_known()).filter(|(_, known)| **known > 0);
-        known.map(|(incarnation, _)| self.history.clock(incarnation)).max().unwrap_or(0)
+        let known = (0..)
+            .zip(self.history.all_known())
+            .filter(|(_, known)| **known > 0);
+        known
+            .map(|(incarnation, _)| self.history.clock(incarnation))
+            .max()
+            .unwrap_or(0)
     }
 
     /// Returns how often one change has removed everything. Keys then have other positions in a
@@ -435,8 +448,15 @@ impl Store {
 
     /// Says which other members there are. An elected home counts as one. What all of them had seen needs less memory.
     pub fn settle(&mut self, others: &[NodeName]) {
-        let (chain, ended) = (self.homes.awaited_chain(self.now), self.homes.ended_chain(self.now));
-        let others: Vec<NodeName> = others.iter().copied().chain(chain.map(|chain| chain.node)).collect();
+        let (chain, ended) = (
+            self.homes.awaited_chain(self.now),
+            self.homes.ended_chain(self.now),
+        );
+        let others: Vec<NodeName> = others
+            .iter()
+            .copied()
+            .chain(chain.map(|chain| chain.node))
+            .collect();
         self.history.settle(self.me, &others, ended, self.now);
     }
 
@@ -444,7 +464,12 @@ impl Store {
     /// grow. Every member must have all changes of `known_by_all`, and this store must have had everything
     /// that the members had by then.
     pub fn fold_earlier_incarnations(&mut self, known_by_all: &VersionVector) {
-        self.known_by_all = self.history.ids().iter().map(|id| known_by_all.of(*id)).collect();
+        self.known_by_all = self
+            .history
+            .ids()
+            .iter()
+            .map(|id| known_by_all.of(*id))
+            .collect();
     }
 
     /// Forgets some ids whose time is over. All `others`, the members, must have the changes of
@@ -452,9 +477,16 @@ impl Store {
     /// forgotten, it must have said itself what it has seen.
     pub fn forget_ids(&mut self, others: &[NodeName], known_by_all: &VersionVector) {
         let history = &self.history;
-        let (chain, ended) = (self.homes.awaited_chain(self.now), self.homes.ended_chain(self.now));
-        let members: Vec<_> =
-            others.iter().copied().chain(chain.map(|chain| chain.node)).chain(ended).collect();
+        let (chain, ended) = (
+            self.homes.awaited_chain(self.now),
+            self.homes.ended_chain(self.now),
+        );
+        let members: Vec<_> = others
+            .iter()
+            .copied()
+            .chain(chain.map(|chain| chain.node))
+            .chain(ended)
+            .collect();
         let others_may_return = history.others_may_return(self.me, &members, self.now);
         let is_known = |dot: Dot| {
             dot.number() <= known_by_all.of(history.id(dot.incarnation()))
@@ -499,7 +531,10 @@ impl Store {
     /// Returns the database with a number. Fails with the reason for which the database cannot be used.
     #[inline]
     pub fn database(&self, number: usize) -> Result<Database, &'static str> {
-        let database = self.databases.get(number).ok_or("ERR DB index is out of range")?;
+        let database = self
+            .databases
+            .get(number)
+            .ok_or("ERR DB index is out of range")?;
         if number > 0 && self.format < SEVERAL_DATABASES {
             return Err("ERR only database 0 can be used until all sites run the newer Quipu");
         }
@@ -513,15 +548,20 @@ impl Store {
 
     /// Returns the number of keys that clients can see in a database, and how many have an expiry.
     pub fn keys_in(&self, number: usize) -> (usize, usize) {
-        let Some(database) = self.databases.get(number) else { return (0, 0) };
-        (self.len_of(database), self.keys.count_at(database.place()).expiring)
+        let Some(database) = self.databases.get(number) else {
+            return (0, 0);
+        };
+        (
+            self.len_of(database),
+            self.keys.count_at(database.place()).expiring,
+        )
     }
 
     /// Returns the number of hashes in a database that have a field with an expiry.
     pub fn hashes_with_expiries_in(&self, number: usize) -> usize {
-        self.databases
-            .get(number)
-            .map_or(0, |database| self.keys.count_at(database.place()).with_expiring_fields)
+        self.databases.get(number).map_or(0, |database| {
+            self.keys.count_at(database.place()).with_expiring_fields
+        })
     }
 
     pub(crate) fn len_of(&self, database: Database) -> usize {
@@ -532,7 +572,9 @@ impl Store {
     /// Returns the content of a key that has a value and has not expired.
     #[inline]
     pub(crate) fn get(&self, key: &[u8]) -> Option<Content<'_>> {
-        self.keys.get(key, self.now).filter(|content| content.is_alive())
+        self.keys
+            .get(key, self.now)
+            .filter(|content| content.is_alive())
     }
 
     /// Returns true if the key has a value and has not expired.
@@ -542,7 +584,11 @@ impl Store {
 
     /// Returns the names of all keys with a value, expired ones included.
     pub fn names(&self) -> Vec<Vec<u8>> {
-        self.keys.iter().filter(|(_, content)| content.is_alive()).map(|(name, _)| name.to_vec()).collect()
+        self.keys
+            .iter()
+            .filter(|(_, content)| content.is_alive())
+            .map(|(name, _)| name.to_vec())
+            .collect()
     }
 
     /// Returns the number of keys that clients can see.
@@ -572,20 +618,27 @@ impl Store {
     /// Returns the string under a key. Fails if readers see another type.
     pub(crate) fn string(&self, key: &[u8]) -> Result<Option<Cow<'_, [u8]>>> {
         let content = self.of_kind(key, Kind::String)?;
-        Ok(content.and_then(|content| match content.visible(&self.history) {
-            Visible::Text(bytes) => Some(Cow::Owned(bytes)),
-            other => other.to_bytes(),
-        }))
+        Ok(
+            content.and_then(|content| match content.visible(&self.history) {
+                Visible::Text(bytes) => Some(Cow::Owned(bytes)),
+                other => other.to_bytes(),
+            }),
+        )
     }
 
     /// Returns the length of the string under a stored name, or 0 if there is none.
     pub fn string_length(&self, name: &[u8]) -> usize {
-        self.string(name).ok().flatten().map_or(0, |string| string.len())
+        self.string(name)
+            .ok()
+            .flatten()
+            .map_or(0, |string| string.len())
     }
 
     /// Returns a field of a hash. Fails if readers see another type.
     pub(crate) fn field(&self, key: &[u8], field: &[u8]) -> Result<Option<Visible<'_>>> {
-        let visible = self.part::<Fields>(key)?.map(|fields| fields.visible(field, &self.history));
+        let visible = self
+            .part::<Fields>(key)?
+            .map(|fields| fields.visible(field, &self.history));
         Ok(visible.filter(|visible| *visible != Visible::Nothing))
     }
 
@@ -606,7 +659,9 @@ impl Store {
 
     /// Returns the length of a list, a sorted set or a stream. Returns 0 for any other key.
     pub fn queue_length(&self, key: &[u8]) -> usize {
-        let Some(content) = self.get(key) else { return 0 };
+        let Some(content) = self.get(key) else {
+            return 0;
+        };
         let length = match content.kind() {
             Some(Kind::List) => content.part().map(List::len),
             Some(Kind::SortedSet) => content.part().map(SortedSet::len),
@@ -618,7 +673,9 @@ impl Store {
 
     /// Returns the estimated size of a state of the library, in bytes. Returns 0 for any other key.
     pub(crate) fn state_size(&self, name: &[u8]) -> usize {
-        self.get(name).and_then(Content::part::<Generations>).map_or(0, Generations::size)
+        self.get(name)
+            .and_then(Content::part::<Generations>)
+            .map_or(0, Generations::size)
     }
 
     /// Returns the numbers of entries and of consumers in a stream, or zeros if there is none.
@@ -630,9 +687,12 @@ impl Store {
     /// Returns the dots of the additions that keep a member in a set. A removal now would take exactly these.
     pub fn additions(&self, key: &[u8], member: &[u8]) -> Vec<quipu_crdt::Dot> {
         let members = self.get(key).and_then(Content::part::<Members>);
-        let dots = members.map(|members| members.additions_of(member)).unwrap_or_default();
+        let dots = members
+            .map(|members| members.additions_of(member))
+            .unwrap_or_default();
         let ids = dots.into_iter().map(|dot| self.history.wire_id(dot));
-        ids.filter_map(|(id, number)| Some(quipu_crdt::Dot::new(id, number.try_into().ok()?))).collect()
+        ids.filter_map(|(id, number)| Some(quipu_crdt::Dot::new(id, number.try_into().ok()?)))
+            .collect()
     }
 
     /// Returns a field of the [reserved](RESERVED) key.
@@ -642,19 +702,26 @@ impl Store {
 
     /// Returns the fields of the reserved key that begin with a prefix, with their values.
     pub fn reserved_fields(&self, prefix: &[u8]) -> Vec<(Vec<u8>, Vec<u8>)> {
-        let pairs = self.reserved_pairs().filter(|(name, _)| name.starts_with(prefix));
-        pairs.map(|(name, value)| (name.to_vec(), value.into_owned())).collect()
+        let pairs = self
+            .reserved_pairs()
+            .filter(|(name, _)| name.starts_with(prefix));
+        pairs
+            .map(|(name, value)| (name.to_vec(), value.into_owned()))
+            .collect()
     }
 
     /// Returns all fields of the reserved key with their values.
     pub fn reserved_pairs(&self) -> impl Iterator<Item = (&[u8], Cow<'_, [u8]>)> {
         let fields = self.part::<Fields>(RESERVED).ok().flatten();
-        fields.into_iter().flat_map(|fields| fields.pairs(&self.history))
+        fields
+            .into_iter()
+            .flat_map(|fields| fields.pairs(&self.history))
     }
 
     /// Returns the libraries of functions.
     pub fn libraries(&self) -> &Libraries {
-        self.scripts.libraries(|| self.reserved_fields(LIBRARY_FIELD))
+        self.scripts
+            .libraries(|| self.reserved_fields(LIBRARY_FIELD))
     }
 
     /// Returns the flags that a script or function declares. `name` is the first argument of its command.
@@ -667,7 +734,10 @@ impl Store {
 
     /// Returns the counts of lookups.
     pub const fn lookups(&self) -> Lookups {
-        Lookups { expired: self.keys.count_expired(), ..self.lookups }
+        Lookups {
+            expired: self.keys.count_expired(),
+            ..self.lookups
+        }
     }
 
     /// Begins to count lookups anew.
@@ -679,14 +749,23 @@ impl Store {
     /// Counts that a reading command has looked for a key.
     #[inline]
     pub(crate) fn note_lookup(&mut self, is_found: bool) {
-        *if is_found { &mut self.lookups.found } else { &mut self.lookups.missed } += 1;
+        *if is_found {
+            &mut self.lookups.found
+        } else {
+            &mut self.lookups.missed
+        } += 1;
     }
 
     /// Returns the whole content without anything that depends on the site.
     #[cfg(test)]
     pub(crate) fn dump(&self) -> std::collections::BTreeMap<Vec<u8>, String> {
-        let objects = self.keys.iter().map(|(name, content)| (name.to_vec(), content.to_object()));
-        objects.map(|(name, object)| (name, object.dump(&self.history))).collect()
+        let objects = self
+            .keys
+            .iter()
+            .map(|(name, content)| (name.to_vec(), content.to_object()));
+        objects
+            .map(|(name, object)| (name, object.dump(&self.history)))
+            .collect()
     }
 }
 

@@ -29,10 +29,16 @@ impl Default for ModeTable {
 
 impl ModeTable {
     pub(super) fn new(choices: &ModeChoices, homes: &BTreeMap<Vec<u8>, Home>) -> Self {
-        let chosen = || choices.iter().filter_map(|(prefix, choice)| Some((prefix, choice.mode?)));
+        let chosen = || {
+            choices
+                .iter()
+                .filter_map(|(prefix, choice)| Some((prefix, choice.mode?)))
+        };
         let mode_of = |key: &[u8]| {
             let home = homes.iter().rfind(|(prefix, _)| key.starts_with(prefix));
-            let Some((home, _)) = home.filter(|(_, home)| !home.site.is_empty()) else { return Mode::Local };
+            let Some((home, _)) = home.filter(|(_, home)| !home.site.is_empty()) else {
+                return Mode::Local;
+            };
             match chosen().rfind(|(prefix, _)| key.starts_with(prefix)) {
                 Some((prefix, mode)) if prefix.len() >= home.len() => mode,
                 _ if home.is_empty() => Mode::Decisions,
@@ -42,7 +48,10 @@ impl ModeTable {
         };
         let mut names = BTreeSet::new();
         names.extend(
-            chosen().map(|(prefix, _)| prefix).chain(homes.keys()).filter(|prefix| !prefix.is_empty()),
+            chosen()
+                .map(|(prefix, _)| prefix)
+                .chain(homes.keys())
+                .filter(|prefix| !prefix.is_empty()),
         );
         let mut filter = [names.iter().any(|prefix| prefix.len() < 2); 256];
         for prefix in &names {
@@ -51,28 +60,45 @@ impl ModeTable {
         Self {
             default: mode_of(b""),
             filter,
-            prefixes: names.into_iter().map(|prefix| (prefix.clone(), mode_of(prefix))).collect(),
+            prefixes: names
+                .into_iter()
+                .map(|prefix| (prefix.clone(), mode_of(prefix)))
+                .collect(),
         }
     }
 
     #[inline]
     pub(super) fn of_key(&self, key: &[u8]) -> Mode {
-        if self.filter[hash(key)] { self.search(key) } else { self.default }
+        if self.filter[hash(key)] {
+            self.search(key)
+        } else {
+            self.default
+        }
     }
 
     fn search(&self, key: &[u8]) -> Mode {
         let has = |prefix: &[u8]| prefix.first() == key.first() && key.starts_with(prefix);
-        self.prefixes.iter().rfind(|(prefix, _)| has(prefix)).map_or(self.default, |(_, mode)| *mode)
+        self.prefixes
+            .iter()
+            .rfind(|(prefix, _)| has(prefix))
+            .map_or(self.default, |(_, mode)| *mode)
     }
 
     /// Returns each prefix with its mode, beginning with the empty one.
     pub(super) fn iter(&self) -> impl Iterator<Item = (&[u8], Mode)> {
-        let prefixes = self.prefixes.iter().map(|(prefix, mode)| (&prefix[..], *mode));
+        let prefixes = self
+            .prefixes
+            .iter()
+            .map(|(prefix, mode)| (&prefix[..], *mode));
         std::iter::once((&[][..], self.default)).chain(prefixes)
     }
 }
 
 #[inline]
 const fn hash(key: &[u8]) -> usize {
-    if let [first, second, ..] = key { first.wrapping_add(second.wrapping_mul(37)) as usize } else { 0 }
+    if let [first, second, ..] = key {
+        first.wrapping_add(second.wrapping_mul(37)) as usize
+    } else {
+        0
+    }
 }

@@ -37,12 +37,22 @@ impl Outbox {
     /// Returns the size of the changes that the host has not taken yet.
     #[inline]
     pub fn uncommitted_bytes(&self) -> usize {
-        self.changes.len() + if self.sealed.is_empty() { 0 } else { self.sealed_bytes() }
+        self.changes.len()
+            + if self.sealed.is_empty() {
+                0
+            } else {
+                self.sealed_bytes()
+            }
     }
 
     /// Returns the memory of the changes that the host has not taken yet, without shared values.
     pub fn unsent_memory(&self) -> usize {
-        self.changes.memory() + self.sealed.iter().map(|frame| frame.bytes.memory()).sum::<usize>()
+        self.changes.memory()
+            + self
+                .sealed
+                .iter()
+                .map(|frame| frame.bytes.memory())
+                .sum::<usize>()
     }
 
     pub(super) fn append(&mut self, change: &Change<'_>) {
@@ -63,12 +73,16 @@ impl Outbox {
     /// Lets `write` add the increments that end the open frame. Counts all its changes, and the increments.
     pub(super) fn finish(&mut self, write: impl FnOnce(&mut IncrementWriter)) -> (u64, u64) {
         write(&mut self.increments);
-        (self.count + self.increments.count(), self.increments.count())
+        (
+            self.count + self.increments.count(),
+            self.increments.count(),
+        )
     }
 
     /// Seals the open frame, and begins the next one.
     pub(super) fn seal(&mut self, header: &Header) -> &Frame {
-        self.sealed.push_back(Frame::new(header, &self.changes, self.increments.bytes()));
+        self.sealed
+            .push_back(Frame::new(header, &self.changes, self.increments.bytes()));
         self.changes.clear();
         self.changes.shrink_to(BUFFER);
         self.increments.clear();

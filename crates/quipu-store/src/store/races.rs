@@ -88,7 +88,11 @@ impl Races {
 
 /// Notes that the latest change has added members or fields which the key did not have.
 #[inline]
-pub(crate) fn note_added<'a>(store: &mut Store, key: &[u8], members: impl IntoIterator<Item = &'a [u8]>) {
+pub(crate) fn note_added<'a>(
+    store: &mut Store,
+    key: &[u8],
+    members: impl IntoIterator<Item = &'a [u8]>,
+) {
     note_members(store, key, Direction::Added, members);
 }
 
@@ -99,15 +103,29 @@ pub(crate) fn note_removed(store: &mut Store, key: &[u8], members: impl IntoIter
 }
 
 /// Counts a key that could not be merged exactly with the changes of a site.
-pub(super) fn note_inexact(races: &mut Races, kind: RaceKind, key: &[u8], site: NodeName, time: u64) {
-    races.found.add(&Sighting { kind, key: key_at(key), member: None, site, time });
+pub(super) fn note_inexact(
+    races: &mut Races,
+    kind: RaceKind,
+    key: &[u8],
+    site: NodeName,
+    time: u64,
+) {
+    races.found.add(&Sighting {
+        kind,
+        key: key_at(key),
+        member: None,
+        site,
+        time,
+    });
 }
 
 /// Tells all sites that a transaction at the home has relied on a key, so that they find the plain writes which it
 /// has missed. A strong key has none.
 pub fn announce_watched(store: &mut Store, name: &[u8]) {
     if store.format >= WATCHED_KEYS && store.homes.mode_of(name) != Mode::Strong {
-        store.append(&Change::Watched { key: Bytes::new(name) });
+        store.append(&Change::Watched {
+            key: Bytes::new(name),
+        });
     }
 }
 
@@ -145,14 +163,28 @@ pub(crate) fn note_old_gift(store: &mut Store) {
 }
 
 /// Counts a race that was not found through a claim.
-pub(super) fn report(store: &mut Store, kind: RaceKind, name: &[u8], member: Option<&[u8]>, site: NodeName) {
-    store.races.found.add(&Sighting { kind, key: key_at(name), member, site, time: store.now });
+pub(super) fn report(
+    store: &mut Store,
+    kind: RaceKind,
+    name: &[u8],
+    member: Option<&[u8]>,
+    site: NodeName,
+) {
+    store.races.found.add(&Sighting {
+        kind,
+        key: key_at(name),
+        member,
+        site,
+        time: store.now,
+    });
 }
 
 /// Counts the expiries in a frame for which this store no longer knows which values were written before them.
 pub(super) fn report_forgotten_times(store: &mut Store, frame: &Parsed<'_>) {
     for change in &frame.changes {
-        let is_forgotten = change.expiry().is_some_and(|(_, until)| store.history.times.has_forgotten(until));
+        let is_forgotten = change
+            .expiry()
+            .is_some_and(|(_, until)| store.history.times.has_forgotten(until));
         if is_forgotten && store.has(change.key()) {
             report(
                 store,
@@ -174,7 +206,9 @@ pub(crate) fn note_deleted(store: &mut Store, key: &[u8]) {
 /// Notes that the latest change has pushed to a list whose new length is the reply.
 #[inline]
 pub(crate) fn note_pushed(store: &mut Store, key: &[u8]) {
-    let Some((key, number)) = begin(store, key) else { return };
+    let Some((key, number)) = begin(store, key) else {
+        return;
+    };
     let Races { claims, client, .. } = &mut store.races;
     claims.insert(key, Claim::Pushed, number);
     claims.insert(key, Claim::Resized(Direction::Added, *client), number);
@@ -183,7 +217,9 @@ pub(crate) fn note_pushed(store: &mut Store, key: &[u8]) {
 /// Notes that the reply is the number of a key's members. It is a claim if the client has changed that
 /// number, or adds a member next.
 pub(crate) fn note_counted(store: &mut Store, key: &[u8]) {
-    let Some((key, latest)) = begin(store, key) else { return };
+    let Some((key, latest)) = begin(store, key) else {
+        return;
+    };
     let Races { claims, client, .. } = &mut store.races;
     claims.insert(key, Claim::Checked(*client), latest + 1);
     for direction in [Direction::Added, Direction::Removed] {
@@ -201,16 +237,29 @@ fn note(store: &mut Store, key: &[u8], claim: Claim) {
 }
 
 #[inline]
-fn note_members(store: &mut Store, key: &[u8], direction: Direction, members: impl IntoIterator<Item: Hash>) {
+fn note_members(
+    store: &mut Store,
+    key: &[u8],
+    direction: Direction,
+    members: impl IntoIterator<Item: Hash>,
+) {
     let mut members = members.into_iter().take(MAX_MEMBERS).peekable();
-    let Some((key, number)) = members.peek().and_then(|_| begin(store, key)) else { return };
+    let Some((key, number)) = members.peek().and_then(|_| begin(store, key)) else {
+        return;
+    };
     let Races { claims, client, .. } = &mut store.races;
     for member in members {
         claims.insert(key, claims.of_member(direction, member), number);
     }
     claims.insert(key, Claim::Resized(direction, *client), number);
     if direction == Direction::Added
-        && claims.take(key, Claim::Checked(*client), number.saturating_sub(MAX_CHANGES_AFTER_COUNT)).is_some()
+        && claims
+            .take(
+                key,
+                Claim::Checked(*client),
+                number.saturating_sub(MAX_CHANGES_AFTER_COUNT),
+            )
+            .is_some()
     {
         claims.insert(key, Claim::Counted(direction), number);
     }

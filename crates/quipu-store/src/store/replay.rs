@@ -35,7 +35,10 @@ pub(crate) struct Note {
 
 /// The state of a replay.
 #[derive(Default)]
-#[expect(clippy::struct_excessive_bools, reason = "they do not depend on each other")]
+#[expect(
+    clippy::struct_excessive_bools,
+    reason = "they do not depend on each other"
+)]
 pub struct Replay {
     /// True while a command of the source runs.
     is_running: bool,
@@ -66,13 +69,19 @@ impl Replay {
         may_release: impl Fn(Dot) -> bool,
     ) -> Vec<(Vec<u8>, u64)> {
         if self.is_on {
-            *self = Self { is_releasing: true, ..Self::default() };
+            *self = Self {
+                is_releasing: true,
+                ..Self::default()
+            };
         }
         let after = self.cursor.unwrap_or((HELD - 1, u32::MAX));
         let mut due = Vec::new();
         let mut examined = 0;
         for (place, name, object) in keys.hiding(0, after, NEVER).take(max) {
-            let mut held = object.expiries.iter().filter(|expiry| expiry.until == place.0);
+            let mut held = object
+                .expiries
+                .iter()
+                .filter(|expiry| expiry.until == place.0);
             if held.all(|expiry| may_release(expiry.dot)) {
                 due.push((name.to_vec(), real_expiry(place.0)));
             }
@@ -110,7 +119,11 @@ impl Replay {
 
     /// Returns a command's expiry as it is stored.
     pub(crate) fn held(&self, expiry: u64) -> u64 {
-        if self.is_running { expiry.min(HELD - 2) | HELD } else { expiry }
+        if self.is_running {
+            expiry.min(HELD - 2) | HELD
+        } else {
+            expiry
+        }
     }
 
     pub(crate) fn note_on(&self, name: &[u8]) -> Option<&Note> {
@@ -140,17 +153,23 @@ impl Replay {
         let is_noted = self.notes.contains_key(key);
         match (change, change.field()) {
             (Change::Increment { by, .. }, field) => self.note_increment(key, field, by),
-            (Change::Write { .. } | Change::Clear { .. }, Some(field)) => self.forget_increment(key, field),
+            (Change::Write { .. } | Change::Clear { .. }, Some(field)) => {
+                self.forget_increment(key, field)
+            }
             (
                 Change::Field {
-                    field, change: FieldChange::Write { .. } | FieldChange::Delete { .. }, ..
+                    field,
+                    change: FieldChange::Write { .. } | FieldChange::Delete { .. },
+                    ..
                 },
                 _,
             ) => {
                 self.forget_increment(key, field);
             }
             (Change::WriteFields { fields, .. }, _) => {
-                fields.iter().for_each(|(field, _)| self.forget_increment(key, field));
+                fields
+                    .iter()
+                    .for_each(|(field, _)| self.forget_increment(key, field));
             }
             _ if is_noted && (change.removes_key() || matches!(change, Change::Free { .. })) => {
                 self.edit(key, None, |note| {
@@ -169,7 +188,9 @@ impl Replay {
         if is_source && is_noted {
             self.edit(key, None, |note| note.expiry = None);
         } else if !is_source && is_held(keys, key) {
-            let expiry = keys.content(key).map(|content| real_expiry(content.expiry()));
+            let expiry = keys
+                .content(key)
+                .map(|content| real_expiry(content.expiry()));
             self.edit(key, None, |note| note.expiry = expiry);
         }
     }
@@ -181,16 +202,26 @@ impl Replay {
             return;
         }
         let field = field.map(<[u8]>::to_vec);
-        let is_new = self.note_on(key).is_none_or(|note| !note.increments.contains_key(&field));
-        self.edit(key, field.as_ref().map(Vec::len).filter(|_| is_new), |note| {
-            let sum = note.increments.entry(field).or_insert(Number::ZERO);
-            *sum = sum.plus(by);
-        });
+        let is_new = self
+            .note_on(key)
+            .is_none_or(|note| !note.increments.contains_key(&field));
+        self.edit(
+            key,
+            field.as_ref().map(Vec::len).filter(|_| is_new),
+            |note| {
+                let sum = note.increments.entry(field).or_insert(Number::ZERO);
+                *sum = sum.plus(by);
+            },
+        );
     }
 
     /// Changes the note on a key. `more` is the length of the names that this adds.
     fn edit(&mut self, key: &[u8], more: Option<usize>, edit: impl FnOnce(&mut Note)) {
-        let new = if self.notes.contains_key(key) { 0 } else { NOTE + key.len() };
+        let new = if self.notes.contains_key(key) {
+            0
+        } else {
+            NOTE + key.len()
+        };
         let size = new + more.map_or(0, |length| NOTE + length);
         if size > 0 && self.size + size > MAX_NOTES {
             self.has_overflowed = true;
@@ -220,5 +251,7 @@ impl Replay {
 }
 
 pub(crate) fn is_held(keys: &Keyspace, name: &[u8]) -> bool {
-    keys.content(name).map(Content::expiry).is_some_and(|expiry| real_expiry(expiry) != expiry)
+    keys.content(name)
+        .map(Content::expiry)
+        .is_some_and(|expiry| real_expiry(expiry) != expiry)
 }

@@ -54,7 +54,10 @@ impl Store {
             }
         }
         let dot = self.append(change);
-        let author = Author { dot, seen: self.history.all_known() };
+        let author = Author {
+            dot,
+            seen: self.history.all_known(),
+        };
         self.keys.apply(change, &author, &self.history);
         if change.key() == RESERVED {
             self.read_reserved();
@@ -70,18 +73,26 @@ impl Store {
         let number = self.last_number() + 1;
         if let Some((key, total)) = self.keys.number_increments(cell, number) {
             let by = total.minus(before);
-            self.append(&Change::Increment { at: Target::key(&key), total, by });
+            self.append(&Change::Increment {
+                at: Target::key(&key),
+                total,
+                by,
+            });
         }
     }
 
     /// Drops what others have left for this site to remove.
     fn drop_leftovers(&mut self, key: &[u8]) {
-        let Some(object) = self.keys.object(key) else { return };
+        let Some(object) = self.keys.object(key) else {
+            return;
+        };
         if !object.has_leftovers(self.me, self.passed(key)) {
             return;
         }
         if object.has_value() {
-            self.change(&Change::DropOwn { key: Bytes::new(key) });
+            self.change(&Change::DropOwn {
+                key: Bytes::new(key),
+            });
         } else {
             self.clear(key);
         }
@@ -97,13 +108,24 @@ impl Store {
         let open = self.open_changes();
         let mut key = Vec::new();
         for cell in written {
-            let Some((name, Content::Object(object))) = self.keys.at(cell) else { continue };
+            let Some((name, Content::Object(object))) = self.keys.at(cell) else {
+                continue;
+            };
             let retained = object.expiries.to_retain(object.hidden_until(), &open);
-            let Some((since, until)) = retained.filter(|_| object.has_value()) else { continue };
+            let Some((since, until)) = retained.filter(|_| object.has_value()) else {
+                continue;
+            };
             name.clone_into(&mut key);
             // Unlike `make`, this leaves the increments of a counter pending, for their compact encoding.
-            let change = Change::Retain { key: Bytes::new(&key), since, until };
-            let author = Author { dot: self.append(&change), seen: self.history.all_known() };
+            let change = Change::Retain {
+                key: Bytes::new(&key),
+                since,
+                until,
+            };
+            let author = Author {
+                dot: self.append(&change),
+                seen: self.history.all_known(),
+            };
             self.keys.apply(&change, &author, &self.history);
         }
     }
@@ -115,12 +137,16 @@ impl Store {
 
     /// Returns the changes of the open frame, with those still to come.
     pub(super) fn open_changes(&self) -> Range<Dot> {
-        Dot::new(self.me, self.last_number() + 1 - self.outbox.count())..Dot::new(self.me, Dot::PENDING)
+        Dot::new(self.me, self.last_number() + 1 - self.outbox.count())
+            ..Dot::new(self.me, Dot::PENDING)
     }
 
     /// Numbers a change and puts it into the open frame.
     pub(super) fn append(&mut self, change: &Change<'_>) -> Dot {
-        debug_assert!(change.format() <= self.format, "some sites cannot read {change:?}");
+        debug_assert!(
+            change.format() <= self.format,
+            "some sites cannot read {change:?}"
+        );
         let number = self.last_number() + 1;
         self.history.set_known(self.me, number);
         self.outbox.append(change);
@@ -140,7 +166,9 @@ impl Store {
             self.number_increments(cell, &before);
         }
         let known = self.last_number();
-        let (count, increments) = self.outbox.finish(|writer| self.keys.number_all_increments(known, writer));
+        let (count, increments) = self
+            .outbox
+            .finish(|writer| self.keys.number_all_increments(known, writer));
         if count == 0 {
             return;
         }
@@ -149,8 +177,15 @@ impl Store {
         let seen = self.history.newer_than_seen_by(self.me);
         self.history.note_frame(self.me, first, &seen);
         let incarnation = self.id();
-        let header =
-            Header { version: self.format, incarnation, first, count, increments, time: self.now, seen };
+        let header = Header {
+            version: self.format,
+            incarnation,
+            first,
+            count,
+            increments,
+            time: self.now,
+            seen,
+        };
         let frame = self.outbox.seal(&header);
         self.recent.add_own(frame);
         self.feed.note_frame(frame, self.me, &self.history);
@@ -185,14 +220,18 @@ impl Store {
         self.scripts.forget_libraries();
         self.read_event_filters();
         let places = self.reserved_field(Databases::FIELD);
-        let new = places.and_then(|value| Databases::parse(&value)).unwrap_or_default();
+        let new = places
+            .and_then(|value| Databases::parse(&value))
+            .unwrap_or_default();
         let old = std::mem::replace(&mut self.databases, new);
         if old == new {
             return;
         }
         let has = |name: &[u8]| self.keys.get(name, self.now).is_some_and(Content::is_alive);
         self.watches.note_each(|name| {
-            let moved = new.get(old.number_of(name)).map(|database| database.name_of(key_at(name)));
+            let moved = new
+                .get(old.number_of(name))
+                .map(|database| database.name_of(key_at(name)));
             moved.is_some_and(|moved| *moved != *name && (has(name) || has(&moved)))
         });
         self.watches.note_swap();
@@ -208,9 +247,18 @@ impl Store {
             self.events.push(name.into(), self.database_of(key));
         }
         let client = self.events.client();
-        if self.format >= EVENTS && self.events.is_needed_elsewhere(self.origin(class, client, key)) {
+        if self.format >= EVENTS
+            && self
+                .events
+                .is_needed_elsewhere(self.origin(class, client, key))
+        {
             let client = client.as_ref().map(NodeName::as_str);
-            self.append(&Change::Event { key: Bytes::new(key), class, name, client });
+            self.append(&Change::Event {
+                key: Bytes::new(key),
+                class,
+                name,
+                client,
+            });
         }
     }
 
@@ -228,10 +276,14 @@ impl Store {
         let of_other_member = |(field, filter): (Vec<u8>, Vec<u8>)| {
             let name = &field[FILTER_FIELD.len()..];
             let site = NodeName::new(str::from_utf8(name).ok()?);
-            (site != self.id().node && self.reserved_field(name).is_some()).then_some((site, filter))
+            (site != self.id().node && self.reserved_field(name).is_some())
+                .then_some((site, filter))
         };
-        let filters: Vec<_> =
-            self.reserved_fields(FILTER_FIELD).into_iter().filter_map(of_other_member).collect();
+        let filters: Vec<_> = self
+            .reserved_fields(FILTER_FIELD)
+            .into_iter()
+            .filter_map(of_other_member)
+            .collect();
         self.events.read_filters(&filters);
     }
 
@@ -239,18 +291,34 @@ impl Store {
     /// The leader needs all events of the chain, as a fixed home raises those of all its tasks.
     #[inline]
     fn receive_event(&mut self, change: &Change<'_>, author: Incarnation) -> bool {
-        let Change::Event { key, class, name, client } = *change else { return false };
+        let Change::Event {
+            key,
+            class,
+            name,
+            client,
+        } = *change
+        else {
+            return false;
+        };
         let is_leader = self.feed.is_for(self.history.id(author));
         if is_leader && self.events.includes(class)
-            || self.events.takes_remote(self.id().node, self.origin(class, client.map(NodeName::new), key))
+            || self.events.takes_remote(
+                self.id().node,
+                self.origin(class, client.map(NodeName::new), key),
+            )
         {
-            self.events.push(name.to_owned().into(), self.database_of(key));
+            self.events
+                .push(name.to_owned().into(), self.database_of(key));
         }
         true
     }
 
     fn origin(&self, class: char, client: Option<NodeName>, key: &[u8]) -> EventOrigin {
-        EventOrigin { class, client, is_strong: self.homes.mode_of(key) == Mode::Strong }
+        EventOrigin {
+            class,
+            client,
+            is_strong: self.homes.mode_of(key) == Mode::Strong,
+        }
     }
 }
 
@@ -287,17 +355,23 @@ impl Store {
             self.set_time(header.time.saturating_add(self.lag));
         }
 
-        if parsed.changes.iter().any(Change::is_flush) && !self.recent.has_unseen(header, &self.history) {
+        if parsed.changes.iter().any(Change::is_flush)
+            && !self.recent.has_unseen(header, &self.history)
+        {
             return Ok(Receipt::Forgotten);
         }
         // The author knows that all sites can read this format.
         self.write_format(header.version);
-        self.history.note_frame(incarnation, header.first, &header.seen);
+        self.history
+            .note_frame(incarnation, header.first, &header.seen);
         if header.version >= TIMED {
-            self.history.times.note(incarnation, header.first, header.time);
+            self.history
+                .times
+                .note(incarnation, header.first, header.time);
             // A site that did not count as a member can send an expiry that lies among the forgotten times.
             let is_late = header.time.saturating_add(TIMES) < self.now;
-            let is_of_expiries = |it: &Change<'_>| it.is_of_expiries() || matches!(it, Change::Field { .. });
+            let is_of_expiries =
+                |it: &Change<'_>| it.is_of_expiries() || matches!(it, Change::Field { .. });
             if is_late && parsed.changes.iter().any(is_of_expiries) {
                 report_forgotten_times(self, &parsed);
                 self.history.backdate_seen(incarnation, header.time);
@@ -320,7 +394,12 @@ impl Store {
     /// as known from now on. Fails if the bytes are not a frame. The content is then unchanged.
     pub fn receive_after_loss(&mut self, frame: &[u8]) -> Result<Receipt, FrameError> {
         let Parsed { header, .. } = Parsed::parse(frame)?;
-        for (id, number) in header.seen.iter().copied().chain([(header.incarnation, header.first - 1)]) {
+        for (id, number) in header
+            .seen
+            .iter()
+            .copied()
+            .chain([(header.incarnation, header.first - 1)])
+        {
             let incarnation = self.history.index_of(id);
             self.history.raise_known(incarnation, number);
         }
@@ -330,12 +409,22 @@ impl Store {
     /// Applies the changes of a frame. `seen` is what its author had seen. If `is_again`, this follows a
     /// flush: the frame's own flush and the reserved key are left out.
     fn apply(&mut self, frame: Parsed<'_>, incarnation: Incarnation, seen: &[u64], is_again: bool) {
-        let Parsed { header, changes, mut increments } = frame;
-        let flush = is_again.then(|| changes.iter().rposition(Change::is_flush)).flatten();
+        let Parsed {
+            header,
+            changes,
+            mut increments,
+        } = frame;
+        let flush = is_again
+            .then(|| changes.iter().rposition(Change::is_flush))
+            .flatten();
         let skipped = flush.map_or(0, |at| at + 1);
         let mut numbers = header.first + skipped as u64..;
         let mut names = Vec::with_capacity(PREFETCHED);
-        let requests = if is_again { Vec::new() } else { self.tracking.requests_of(&changes, self.id()) };
+        let requests = if is_again {
+            Vec::new()
+        } else {
+            self.tracking.requests_of(&changes, self.id())
+        };
         let mut requests = requests.iter();
         for batch in changes[skipped..].chunks(PREFETCHED) {
             names.clear();
@@ -343,7 +432,10 @@ impl Store {
             self.keys.find_cells(&names);
             for (index, (change, number)) in batch.iter().zip(&mut numbers).enumerate() {
                 self.keys.expect_cell(index);
-                let author = Author { dot: Dot::new(incarnation, number), seen };
+                let author = Author {
+                    dot: Dot::new(incarnation, number),
+                    seen,
+                };
                 self.tracking.set_result(requests.next());
                 self.apply_change(change, &author, header.version, is_again);
             }
@@ -352,13 +444,23 @@ impl Store {
         let mut number = header.first + (header.count - header.increments);
         let mut batch = Lookahead::default();
         while batch.fill(&mut increments) {
-            self.keys.find_cells(&batch.iter().map(|increment| [increment.key, &[]]).collect::<Vec<_>>());
+            self.keys.find_cells(
+                &batch
+                    .iter()
+                    .map(|increment| [increment.key, &[]])
+                    .collect::<Vec<_>>(),
+            );
             for (index, increment) in batch.iter().enumerate() {
                 self.before_change(increment.key);
-                self.replay.track_increment(increment.key, || increment.by());
+                self.replay
+                    .track_increment(increment.key, || increment.by());
                 self.keys.expect_cell(index);
-                let author = Author { dot: Dot::new(incarnation, number), seen };
-                self.keys.apply_increment(&increment, &author, &self.history);
+                let author = Author {
+                    dot: Dot::new(incarnation, number),
+                    seen,
+                };
+                self.keys
+                    .apply_increment(&increment, &author, &self.history);
                 self.note_received(increment.key);
                 number += 1;
             }
@@ -392,7 +494,8 @@ impl Store {
         let removes = !is_again && matches!(change, Change::Clear { .. } | Change::Free { .. });
         let before = removes.then(|| self.keys.len());
         self.keys.apply(change, author, &self.history);
-        self.lookups.removed += before.map_or(0, |keys| keys.saturating_sub(self.keys.len()) as u64);
+        self.lookups.removed +=
+            before.map_or(0, |keys| keys.saturating_sub(self.keys.len()) as u64);
         if is_reserved {
             self.read_reserved();
         }
@@ -428,7 +531,12 @@ impl Store {
         self.remove_all();
         self.recent.remove(self.history.all_known(), &self.history);
         for (key, since, until) in passed {
-            self.change(&Change::Expiry { key: Bytes::new(&key), since, until, keeps: Vec::new() });
+            self.change(&Change::Expiry {
+                key: Bytes::new(&key),
+                since,
+                until,
+                keeps: Vec::new(),
+            });
         }
         true
     }
@@ -438,7 +546,10 @@ impl Store {
         let keys = (0..2).flat_map(|list| self.keys.hiding(list, (0, 0), self.now));
         let expiry = |(_, name, object): (_, &[u8], &Object)| {
             let passed = object.passed(self.now);
-            let expiry = object.expiries.iter().find(|expiry| expiry.until == passed)?;
+            let expiry = object
+                .expiries
+                .iter()
+                .find(|expiry| expiry.until == passed)?;
             Some((name.to_vec(), expiry.start(), passed))
         };
         keys.filter_map(expiry).collect()
@@ -446,17 +557,25 @@ impl Store {
 
     /// Returns true for a frame whose changes the author of a flush had not seen.
     pub fn is_unseen(&self, flush: &[u8]) -> impl Fn(&Frame) -> bool + '_ {
-        let seen = header(flush).ok().and_then(|(header, _)| seen_at(&self.history, &header));
+        let seen = header(flush)
+            .ok()
+            .and_then(|(header, _)| seen_at(&self.history, &header));
         move |frame| {
             let incarnation = self.history.find(frame.incarnation).map(usize::from);
-            incarnation.zip(seen.as_ref()).is_some_and(|(incarnation, seen)| frame.last > seen[incarnation])
+            incarnation
+                .zip(seen.as_ref())
+                .is_some_and(|(incarnation, seen)| frame.last > seen[incarnation])
         }
     }
 
     /// Receives a frame that the store answered with [`Receipt::Forgotten`]. `unseen` are all known frames
     /// that its author had not seen, in the order in which they were applied. Fails if the bytes are not a
     /// frame. The content is then unchanged.
-    pub fn receive_flush(&mut self, frame: &[u8], unseen: Vec<Frame>) -> Result<Receipt, FrameError> {
+    pub fn receive_flush(
+        &mut self,
+        frame: &[u8],
+        unseen: Vec<Frame>,
+    ) -> Result<Receipt, FrameError> {
         let known = self.recent.with_frames(unseen);
         let before = std::mem::replace(&mut self.recent, known);
         let receipt = self.receive(frame);
@@ -477,7 +596,9 @@ impl Store {
         self.recent.remove(&seen, &self.history);
         // What the remembered patches were made on is removed, so their values are carried over.
         let keys = self.recent.patched_keys().into_iter();
-        let values: Vec<_> = keys.map(|key| (patched(&self.keys, &self.history, &key), key)).collect();
+        let values: Vec<_> = keys
+            .map(|key| (patched(&self.keys, &self.history, &key), key))
+            .collect();
         self.remove_all();
         self.apply_again();
         for (values, key) in values {
@@ -497,24 +618,33 @@ impl Store {
             }
         }
         for frame in recent.frames() {
-            let Ok(parsed) = Parsed::parse(&frame.bytes) else { continue };
-            let Some(incarnation) = self.history.find(frame.incarnation) else { continue };
+            let Ok(parsed) = Parsed::parse(&frame.bytes) else {
+                continue;
+            };
+            let Some(incarnation) = self.history.find(frame.incarnation) else {
+                continue;
+            };
             let row = &mut rows[usize::from(incarnation)];
             add_seen(row, &self.history, &parsed.header);
             if incarnation == self.me {
                 // The flush may have left something that only this site can remove.
-                self.keys.leftovers().extend(parsed.changes.iter().map(|change| change.key().to_vec()));
+                self.keys
+                    .leftovers()
+                    .extend(parsed.changes.iter().map(|change| change.key().to_vec()));
             }
             self.apply(parsed, incarnation, row, true);
             self.history.set_known(incarnation, frame.last);
         }
-        (0..).zip(known).for_each(|(incarnation, number)| self.history.set_known(incarnation, number));
+        (0..)
+            .zip(known)
+            .for_each(|(incarnation, number)| self.history.set_known(incarnation, number));
         self.recent = recent;
     }
 
     /// Goes on with an empty content, except for the reserved key.
     fn remove_all(&mut self) {
-        self.watches.note_each(|key| self.keys.content(key).is_some_and(Content::is_alive));
+        self.watches
+            .note_each(|key| self.keys.content(key).is_some_and(Content::is_alive));
         self.tracking.note_all();
         match (self.keys.replace(), &mut self.save) {
             (Some(old), Some(save)) if save.needs_keys() => save.keep(old),
@@ -549,17 +679,32 @@ impl Store {
     pub fn write_out(&mut self, key: &[u8]) {
         for (of, value) in patched(&self.keys, &self.history, key) {
             // Nothing changes for the clients of this site.
-            self.make(&Change::Value { key: Bytes::new(key), of, value: Bytes::new(&value) });
+            self.make(&Change::Value {
+                key: Bytes::new(key),
+                of,
+                value: Bytes::new(&value),
+            });
         }
     }
 
     /// Replaces the missing values of a key, which nobody has, with the value that readers see.
     pub fn give_up(&mut self, key: &[u8]) {
-        let visible = self.string(key).ok().flatten().unwrap_or_default().into_owned();
-        let missing: Vec<Dot> = strings_of(&self.keys, key).flat_map(Scalar::missing).collect();
+        let visible = self
+            .string(key)
+            .ok()
+            .flatten()
+            .unwrap_or_default()
+            .into_owned();
+        let missing: Vec<Dot> = strings_of(&self.keys, key)
+            .flat_map(Scalar::missing)
+            .collect();
         for dot in missing {
             let of = self.history.wire_id(dot);
-            self.make(&Change::Value { key: Bytes::new(key), of, value: Bytes::new(&visible) });
+            self.make(&Change::Value {
+                key: Bytes::new(key),
+                of,
+                value: Bytes::new(&visible),
+            });
         }
     }
 
@@ -567,9 +712,11 @@ impl Store {
     pub(super) fn supply(&mut self, key: &[u8], values: Vec<Patched>) {
         self.before_change(key);
         let history = &self.history;
-        let values = values.into_iter().filter_map(|((incarnation, number), value)| {
-            Some((Dot::new(history.find(incarnation)?, number), value))
-        });
+        let values = values
+            .into_iter()
+            .filter_map(|((incarnation, number), value)| {
+                Some((Dot::new(history.find(incarnation)?, number), value))
+            });
         self.keys.restore(key, |object| {
             for (dot, value) in values {
                 let lacks = |scalar: &&mut Scalar| scalar.missing().any(|missing| missing == dot);

@@ -39,9 +39,21 @@ impl Save {
     /// Begins a file with the codes of the libraries.
     pub(super) fn new(keys: &Keyspace, databases: Databases, libraries: &Libraries) -> Self {
         let mut bytes = Vec::new();
-        libraries.codes().for_each(|code| put_library(&mut bytes, code));
-        let version = if keys.fields().has_any() { REDIS_7_4 } else { REDIS_7_0 };
-        Self { end: keys.end(), bytes, databases, version, ..Self::default() }
+        libraries
+            .codes()
+            .for_each(|code| put_library(&mut bytes, code));
+        let version = if keys.fields().has_any() {
+            REDIS_7_4
+        } else {
+            REDIS_7_0
+        };
+        Self {
+            end: keys.end(),
+            bytes,
+            databases,
+            version,
+            ..Self::default()
+        }
     }
 
     pub(super) const fn version(&self) -> u16 {
@@ -49,7 +61,12 @@ impl Save {
     }
 
     /// Returns the next chunk of about `limit` bytes, and true if it is the last one.
-    pub(super) fn chunk(&mut self, keys: &Keyspace, history: &History, limit: usize) -> (Vec<u8>, bool) {
+    pub(super) fn chunk(
+        &mut self,
+        keys: &Keyspace,
+        history: &History,
+        limit: usize,
+    ) -> (Vec<u8>, bool) {
         let removed = self.removed.take();
         let mut skipped = 0;
         while self.cell < self.end && self.bytes.len() + skipped < limit {
@@ -135,7 +152,9 @@ mod tests {
             let Item::Value(chunk) = item else { continue };
             let dump = seal_dump(chunk.content, 10);
             let expiry = chunk.expiry.unwrap_or(0).to_string();
-            let database = store.database(usize::try_from(chunk.database).unwrap()).unwrap();
+            let database = store
+                .database(usize::try_from(chunk.database).unwrap())
+                .unwrap();
             let args: [&[u8]; 5] = [b"RESTORE", &chunk.key, expiry.as_bytes(), &dump, b"ABSTTL"];
             assert_eq!(call_in(&mut store, database, &args), ok());
         }
@@ -152,15 +171,22 @@ mod tests {
             let mut paris = store_at("paris", 1, 1_000_000);
             let change = |store: &mut Store, rng: &mut fastrand::Rng| {
                 // A flush is rare.
-                let form = forms[..forms.len() - usize::from(rng.u8(..) > 1)][rng.usize(..forms.len() - 1)];
+                let form = forms[..forms.len() - usize::from(rng.u8(..) > 1)]
+                    [rng.usize(..forms.len() - 1)];
                 let args = form.split(' ').map(|arg| match arg {
                     "M" | "V" => rng.u8(..9).to_string(),
-                    "K" | "N" | "H" | "S" | "L" | "Z" | "P" | "X" => format!("{arg}{}", rng.u8(..40)),
+                    "K" | "N" | "H" | "S" | "L" | "Z" | "P" | "X" => {
+                        format!("{arg}{}", rng.u8(..40))
+                    }
                     other => other.to_owned(),
                 });
                 let args: Vec<String> = args.collect();
                 let database = store.database(rng.usize(..2)).unwrap();
-                call_in(store, database, &args.iter().map(String::as_bytes).collect::<Vec<_>>());
+                call_in(
+                    store,
+                    database,
+                    &args.iter().map(String::as_bytes).collect::<Vec<_>>(),
+                );
             };
             (0..300).for_each(|_| change(&mut paris, &mut rng));
             let before = visible(&mut paris);
@@ -176,20 +202,28 @@ mod tests {
                     say(&mut paris, "FLUSHALL");
                 }
             }
-            assert_eq!(visible(&mut restored(&writer.finish().unwrap())), before, "round {round}");
+            assert_eq!(
+                visible(&mut restored(&writer.finish().unwrap())),
+                before,
+                "round {round}"
+            );
         }
     }
 
     #[test]
     fn a_chunk_skips_a_limited_number_of_keys() {
         let mut paris = store("paris", 1);
-        let write =
-            |store: &mut Store, keys| (0..keys).for_each(|key| _ = say(store, &format!("INCR {key}")));
+        let write = |store: &mut Store, keys| {
+            (0..keys).for_each(|key| _ = say(store, &format!("INCR {key}")))
+        };
         write(&mut paris, 1000);
         paris.begin_save();
         write(&mut paris, 5000);
         let chunks = std::iter::from_fn(|| paris.save_chunk(100 * super::SKIPPED)).count();
         assert!((10..=13).contains(&chunks), "{chunks} chunks");
-        assert!(!paris.keys.take_lazy_free().is_empty(), "the names of these keys are freed later");
+        assert!(
+            !paris.keys.take_lazy_free().is_empty(),
+            "the names of these keys are freed later"
+        );
     }
 }

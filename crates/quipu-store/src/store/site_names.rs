@@ -20,12 +20,16 @@ impl SiteNames {
     /// Adds the names in a store.
     pub fn read(&mut self, store: &Store) {
         let fields = store.reserved_fields(FIELD).into_iter();
-        self.0.extend(fields.map(|(field, _)| String::from_utf8_lossy(&field[FIELD.len()..]).into_owned()));
+        self.0.extend(
+            fields.map(|(field, _)| String::from_utf8_lossy(&field[FIELD.len()..]).into_owned()),
+        );
     }
 
     /// Replaces the hashes of names in a text with those names.
     pub fn spell_out(&self, text: impl Into<String>) -> String {
-        self.0.iter().fold(text.into(), |text, name| text.replace(NodeName::new(name).as_str(), name))
+        self.0.iter().fold(text.into(), |text, name| {
+            text.replace(NodeName::new(name).as_str(), name)
+        })
     }
 
     /// Tells all sites the name of a store's site, if it is long, and the format has such names.

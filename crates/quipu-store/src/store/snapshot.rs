@@ -89,15 +89,31 @@ pub struct LoadedSnapshot {
 impl Store {
     /// Returns the head of a snapshot. Call [`Store::take_frames`] first: unsealed changes reach only chunks.
     pub fn snapshot_head(&self) -> Vec<u8> {
-        let head = SnapshotHead { version: self.format, now: self.now, history: self.history.clone() };
+        let head = SnapshotHead {
+            version: self.format,
+            now: self.now,
+            history: self.history.clone(),
+        };
         let mut bytes = Rope::default();
         bytes.encode(&head);
         if self.format < TIMED {
             return bytes.into_vec();
         }
-        let recent: Vec<&Bytes> = self.recent.frames().map(|frame| Bytes::new(&frame.bytes)).collect();
-        let flushes = HeadExtension { removed: self.recent.removed().to_vec(), recent };
-        bytes.encode(&(&self.history.times, flushes, self.homes.all(), &self.answers));
+        let recent: Vec<&Bytes> = self
+            .recent
+            .frames()
+            .map(|frame| Bytes::new(&frame.bytes))
+            .collect();
+        let flushes = HeadExtension {
+            removed: self.recent.removed().to_vec(),
+            recent,
+        };
+        bytes.encode(&(
+            &self.history.times,
+            flushes,
+            self.homes.all(),
+            &self.answers,
+        ));
         if self.format >= SERIES {
             bytes.encode(&self.homes.head_extension());
         }
@@ -117,7 +133,11 @@ impl Store {
         let mut contents = Vec::new();
         while cell < end && size < limit {
             if let Some((name, content)) = self.keys.at(cell) {
-                let room = if is_moved && cell == from.cell { usize::MAX } else { limit - size };
+                let room = if is_moved && cell == from.cell {
+                    usize::MAX
+                } else {
+                    limit - size
+                };
                 let (until, taken) = content.chunk(part, room);
                 size += name.len() + taken;
                 contents.push((name, content, part..until.unwrap_or(u32::MAX)));
@@ -129,23 +149,40 @@ impl Store {
             cell += 1;
             part = 0;
         }
-        let keys = contents.iter().map(|(name, content, part)| (Bytes::new(name), content.snapshot(part)));
-        let chunk = SnapshotChunk { ids: self.history.ids().to_vec(), continues, keys: keys.collect() };
+        let keys = contents
+            .iter()
+            .map(|(name, content, part)| (Bytes::new(name), content.snapshot(part)));
+        let chunk = SnapshotChunk {
+            ids: self.history.ids().to_vec(),
+            continues,
+            keys: keys.collect(),
+        };
         let mut bytes = Rope::default();
         bytes.encode(&chunk);
         let more = contents.iter().enumerate();
         let more: ChunkExtension<'_> = more
-            .filter_map(|(at, (_, content, part))| Some((at, content.parts_snapshot(part, &self.history)?)))
+            .filter_map(|(at, (_, content, part))| {
+                Some((at, content.parts_snapshot(part, &self.history)?))
+            })
             .collect();
         if !more.is_empty() {
             bytes.encode(&more);
         }
         let edits = more.into_iter().map(|(_, more)| more.edits).enumerate();
-        let edits: ChunkEdits<'_> = edits.filter(|(_, edits)| edits.iter().any(Option::is_some)).collect();
+        let edits: ChunkEdits<'_> = edits
+            .filter(|(_, edits)| edits.iter().any(Option::is_some))
+            .collect();
         if !edits.is_empty() {
             bytes.encode(&edits);
         }
-        (bytes, (cell < end).then_some(Cursor { cell, part, moves: self.keys.moves().count() }))
+        (
+            bytes,
+            (cell < end).then_some(Cursor {
+                cell,
+                part,
+                moves: self.keys.moves().count(),
+            }),
+        )
     }
 
     /// Creates a store from the head of a snapshot. It writes as `me`, under the same conditions as in
@@ -163,7 +200,9 @@ impl Store {
 
         let mut store = Self::new(me, seed);
         store.history = History::restored(head.history, times).ok_or(damaged)?;
-        let frames = recent.into_iter().map(|frame| Frame::from_bytes(frame.to_vec()));
+        let frames = recent
+            .into_iter()
+            .map(|frame| Frame::from_bytes(frame.to_vec()));
         store.recent = Recent::restored(removed, frames.collect::<Result<_, _>>()?);
         store.me = store.history.index_of(me);
         store.keys = Keyspace::new(seed, store.me);
@@ -177,7 +216,8 @@ impl Store {
     /// Adds a [chunk](Store::snapshot_chunk) of this store's snapshot. Invalid bytes fail and change nothing.
     pub fn add_chunk(&mut self, chunk: &[u8]) -> Result<(), FrameError> {
         let damaged = FrameError::Malformed { at: 0 };
-        let (chunk, more) = postcard::take_from_bytes::<SnapshotChunk<'_>>(chunk).map_err(|_| damaged)?;
+        let (chunk, more) =
+            postcard::take_from_bytes::<SnapshotChunk<'_>>(chunk).map_err(|_| damaged)?;
         let (mut more, rest) = take_optional::<ChunkExtension<'_>>(more).ok_or(damaged)?;
         let (edits, _) = take_optional::<ChunkEdits<'_>>(rest).ok_or(damaged)?;
         for (at, edits) in edits {
@@ -186,10 +226,20 @@ impl Store {
         if !self.history.has_room_for(&chunk.ids) {
             return Err(damaged);
         }
-        let names: Vec<_> = chunk.ids.iter().map(|id| self.history.index_of(*id)).collect();
+        let names: Vec<_> = chunk
+            .ids
+            .iter()
+            .map(|id| self.history.index_of(*id))
+            .collect();
         // An index out of range comes only from damaged bytes. It is read as the first incarnation.
         let name = |dot: Dot| {
-            Dot::new(names.get(usize::from(dot.incarnation())).copied().unwrap_or(0), dot.number().max(1))
+            Dot::new(
+                names
+                    .get(usize::from(dot.incarnation()))
+                    .copied()
+                    .unwrap_or(0),
+                dot.number().max(1),
+            )
         };
         let seed = self.keys.seed();
         let mut more = more.into_iter().peekable();
@@ -199,7 +249,15 @@ impl Store {
                 if index > 0 || !chunk.continues {
                     *object = Object::default();
                 }
-                object.restore(snapshot, more, &name, Env { history: &self.history, seed });
+                object.restore(
+                    snapshot,
+                    more,
+                    &name,
+                    Env {
+                        history: &self.history,
+                        seed,
+                    },
+                );
             });
             self.missing.note(&self.keys, key);
         }
@@ -209,14 +267,19 @@ impl Store {
 
     /// Returns the whole content. Call [`Store::take_frames`] first.
     pub fn snapshot(&self) -> LoadedSnapshot {
-        LoadedSnapshot { head: self.snapshot_head(), chunks: self.chunks(CHUNK).collect() }
+        LoadedSnapshot {
+            head: self.snapshot_head(),
+            chunks: self.chunks(CHUNK).collect(),
+        }
     }
 
     /// Returns all chunks of a snapshot, each of about `limit` bytes.
     pub(crate) fn chunks(&self, limit: usize) -> impl Iterator<Item = Rope> {
         let chunk = move |from| self.snapshot_chunk(from, limit);
-        std::iter::successors(Some(chunk(Cursor::default())), move |(_, next)| next.map(chunk))
-            .map(|(bytes, _)| bytes)
+        std::iter::successors(Some(chunk(Cursor::default())), move |(_, next)| {
+            next.map(chunk)
+        })
+        .map(|(bytes, _)| bytes)
     }
 
     /// Adds the changes of another store. Call [`Store::take_frames`] first. This takes time in proportion to
@@ -225,7 +288,9 @@ impl Store {
         let seed = self.keys.seed();
         let mut other = Self::restore(self.id(), seed, &snapshot.head)?;
         let mut history = self.history.clone();
-        let sides = history.merge(&other.history).ok_or(FrameError::Malformed { at: 0 })?;
+        let sides = history
+            .merge(&other.history)
+            .ok_or(FrameError::Malformed { at: 0 })?;
         // The dots of both stores then have the same indexes.
         other.history = history;
         for chunk in snapshot.chunks {
@@ -235,18 +300,35 @@ impl Store {
         // A site that has written on one side only stands for that side in reports.
         let differs = |(at, _): &(_, _)| sides.ours.of(*at) != sides.theirs.of(*at);
         let me = self.id().node;
-        let mut writers = (0..).zip(self.history.ids()).filter(differs).map(|(_, id)| id.node);
+        let mut writers = (0..)
+            .zip(self.history.ids())
+            .filter(differs)
+            .map(|(_, id)| id.node);
         let partner = writers.find(|site| *site != me).unwrap_or(me);
         self.write_format(other.format);
         self.homes.merge(other.homes, self.history.id(self.me));
         self.answers.merge(other.answers);
-        let new = other.keys.iter().filter(|(name, _)| self.keys.content(name).is_none());
-        let names: Vec<Vec<u8>> = self.keys.iter().chain(new).map(|(name, _)| name.to_vec()).collect();
+        let new = other
+            .keys
+            .iter()
+            .filter(|(name, _)| self.keys.content(name).is_none());
+        let names: Vec<Vec<u8>> = self
+            .keys
+            .iter()
+            .chain(new)
+            .map(|(name, _)| name.to_vec())
+            .collect();
         for name in names {
             let mut theirs = Object::default();
-            other.keys.restore(&name, |object| theirs = std::mem::take(object));
-            let env = Env { history: &self.history, seed };
-            self.keys.restore(&name, |ours| ours.merge(theirs, &sides, env));
+            other
+                .keys
+                .restore(&name, |object| theirs = std::mem::take(object));
+            let env = Env {
+                history: &self.history,
+                seed,
+            };
+            self.keys
+                .restore(&name, |ours| ours.merge(theirs, &sides, env));
             self.missing.note(&self.keys, &name);
             if sides.has_revived.take() {
                 note_inexact(&mut self.races, RaceKind::Merge, &name, partner, self.now);
@@ -254,20 +336,28 @@ impl Store {
         }
         self.read_reserved();
         self.note_flush();
-        self.change(&Change::DropOwn { key: Bytes::new(RESERVED) });
+        self.change(&Change::DropOwn {
+            key: Bytes::new(RESERVED),
+        });
         self.take_frames().for_each(drop);
         Ok(())
     }
 
     /// Begins to save the present content as an RDB file. An earlier save ends.
     pub fn begin_save(&mut self) {
-        self.save = Some(Box::new(Save::new(&self.keys, self.databases, self.libraries())));
+        self.save = Some(Box::new(Save::new(
+            &self.keys,
+            self.databases,
+            self.libraries(),
+        )));
     }
 
     /// Returns the libraries of functions, for [`quipu_rdb::Writer::add`].
     pub fn save_libraries(&self) -> Vec<u8> {
         let mut bytes = Vec::new();
-        self.libraries().codes().for_each(|code| quipu_rdb::put_library(&mut bytes, code));
+        self.libraries()
+            .codes()
+            .for_each(|code| quipu_rdb::put_library(&mut bytes, code));
         bytes
     }
 
@@ -283,7 +373,9 @@ impl Store {
 
     /// Returns the version of the RDB format that the running save needs.
     pub fn save_version(&self) -> u16 {
-        self.save.as_ref().map_or(quipu_rdb::REDIS_7_0, |save| save.version())
+        self.save
+            .as_ref()
+            .map_or(quipu_rdb::REDIS_7_0, |save| save.version())
     }
 
     /// Ends a save, complete or not.
@@ -297,5 +389,9 @@ impl Store {
 
 /// Decodes a part of a chunk that is left out if it is empty, and returns the rest. `None` if it is damaged.
 fn take_optional<'a, T: Default + Deserialize<'a>>(bytes: &'a [u8]) -> Option<(T, &'a [u8])> {
-    if bytes.is_empty() { Some((T::default(), bytes)) } else { postcard::take_from_bytes(bytes).ok() }
+    if bytes.is_empty() {
+        Some((T::default(), bytes))
+    } else {
+        postcard::take_from_bytes(bytes).ok()
+    }
 }

@@ -40,7 +40,11 @@ pub(crate) struct SumReader<'a> {
 
 impl<'a> SumReader<'a> {
     pub(super) const fn new(history: &'a History, me: Incarnation, known: &'a [u64]) -> Self {
-        Self { history, me, known_by_all: known }
+        Self {
+            history,
+            me,
+            known_by_all: known,
+        }
     }
 
     /// Returns the sums in the string and all fields of a key. An incarnation's latest sum comes first.
@@ -48,8 +52,12 @@ impl<'a> SumReader<'a> {
         match content {
             Content::Set(_) | Content::SortedSet(_) | Content::List(_) => Vec::new(),
             Content::Counter(partials) => {
-                let others = partials.iter().filter(|sum| sum.incarnation() != self.me && !sum.is_folded());
-                others.map(|sum| (None, self.named(sum.incarnation(), sum.total().into()))).collect()
+                let others = partials
+                    .iter()
+                    .filter(|sum| sum.incarnation() != self.me && !sum.is_folded());
+                others
+                    .map(|sum| (None, self.named(sum.incarnation(), sum.total().into())))
+                    .collect()
             }
             Content::Hash(fields) => self.seen(counters(fields)),
             Content::Object(object) if object.is_written_string() => Vec::new(),
@@ -58,8 +66,16 @@ impl<'a> SumReader<'a> {
     }
 
     pub(super) fn in_field(&self, content: Content<'_>, at: &Target<'_>) -> OwnedSums {
-        let expired = content.object().and_then(|object| object.expired.as_ref()?.content.counter_at(at));
-        self.seen(content.counter_at(at).into_iter().chain(expired).map(|scalar| (None, scalar)))
+        let expired = content
+            .object()
+            .and_then(|object| object.expired.as_ref()?.content.counter_at(at));
+        self.seen(
+            content
+                .counter_at(at)
+                .into_iter()
+                .chain(expired)
+                .map(|scalar| (None, scalar)),
+        )
     }
 
     /// Returns the sums in the string and fields of an object whose last increment passes `test`.
@@ -68,7 +84,11 @@ impl<'a> SumReader<'a> {
     }
 
     /// Returns the sums in all scores under a key, if `test` is true for their last increment.
-    pub(super) fn in_scores(&self, content: Content<'_>, test: impl Fn(Dot) -> bool) -> OwnedIncrements {
+    pub(super) fn in_scores(
+        &self,
+        content: Content<'_>,
+        test: impl Fn(Dot) -> bool,
+    ) -> OwnedIncrements {
         let members = sorted_sets(content).flat_map(SortedSet::incremented);
         self.matching(members.map(|(member, scalar)| (Some(member), scalar)), test)
     }
@@ -78,9 +98,13 @@ impl<'a> SumReader<'a> {
         content: Content<'b>,
         members: impl Iterator<Item = &'b [u8]>,
     ) -> OwnedIncrements {
-        let members =
-            members.flat_map(|member| sorted_sets(content).filter_map(move |set| set.incremented_at(member)));
-        self.matching(members.map(|(member, scalar)| (Some(member), scalar)), |_| true)
+        let members = members.flat_map(|member| {
+            sorted_sets(content).filter_map(move |set| set.incremented_at(member))
+        });
+        self.matching(
+            members.map(|(member, scalar)| (Some(member), scalar)),
+            |_| true,
+        )
     }
 
     pub(crate) const fn can_fold(&self) -> bool {
@@ -96,19 +120,37 @@ impl<'a> SumReader<'a> {
                 && known.is_some_and(|number| dot.number() <= *number)
                 && self.history.is_inherited(dot)
         };
-        let parts: SmallVec<[(Dot, Number); 4]> =
-            scalar.parts().filter(|(last, _)| is_foldable(*last)).collect();
+        let parts: SmallVec<[(Dot, Number); 4]> = scalar
+            .parts()
+            .filter(|(last, _)| is_foldable(*last))
+            .collect();
         let has_seen = |by: Incarnation, other| other == by || self.history.seen_of(by, other) > 0;
-        let is_latest =
-            |dot: &Dot| parts.iter().all(|(other, _)| has_seen(dot.incarnation(), other.incarnation()));
+        let is_latest = |dot: &Dot| {
+            parts
+                .iter()
+                .all(|(other, _)| has_seen(dot.incarnation(), other.incarnation()))
+        };
         let latest = parts.iter().map(|(last, _)| *last).filter(is_latest);
-        let last = latest.max_by_key(|last| last.number()).filter(|_| parts.len() > 1)?;
-        let total = parts.iter().fold(Number::ZERO, |sum, (_, part)| sum.plus(part)).fitted(format);
+        let last = latest
+            .max_by_key(|last| last.number())
+            .filter(|_| parts.len() > 1)?;
+        let total = parts
+            .iter()
+            .fold(Number::ZERO, |sum, (_, part)| sum.plus(part))
+            .fitted(format);
         let increments = parts.iter().filter_map(|(last, _)| {
-            scalar.increments_of(last.incarnation()).filter(|increments| increments.last == *last)
+            scalar
+                .increments_of(last.incarnation())
+                .filter(|increments| increments.last == *last)
         });
-        let seen = increments.map(|sum| self.named(sum.last.incarnation(), sum.total.clone())).collect();
-        Some(FoldedSum { last: self.history.wire_id(last), total, seen })
+        let seen = increments
+            .map(|sum| self.named(sum.last.incarnation(), sum.total.clone()))
+            .collect();
+        Some(FoldedSum {
+            last: self.history.wire_id(last),
+            total,
+            seen,
+        })
     }
 
     fn matching<'b>(
@@ -136,28 +178,38 @@ impl<'a> SumReader<'a> {
     }
 
     fn named(&self, incarnation: Incarnation, total: Number) -> SeenSum<ReplicaId> {
-        SeenSum { incarnation: self.history.id(incarnation), total }
+        SeenSum {
+            incarnation: self.history.id(incarnation),
+            total,
+        }
     }
 }
 
 pub(crate) fn borrowed(sums: &OwnedSums) -> SeenSums<'_> {
-    sums.iter().map(|(field, sum)| (field.as_deref().map(Bytes::new), sum.clone())).collect()
+    sums.iter()
+        .map(|(field, sum)| (field.as_deref().map(Bytes::new), sum.clone()))
+        .collect()
 }
 
 pub(super) fn freed(increments: &OwnedIncrements) -> Vec<FreedIncrements<'_>> {
     let sums = increments.iter();
-    sums.map(|(field, last, total)| (field.as_deref().map(Bytes::new), *last, total.clone())).collect()
+    sums.map(|(field, last, total)| (field.as_deref().map(Bytes::new), *last, total.clone()))
+        .collect()
 }
 
 fn sorted_sets(content: Content<'_>) -> impl Iterator<Item = &SortedSet> {
     let expired = content.object().and_then(|object| object.expired.as_ref());
-    content.part().into_iter().chain(expired.and_then(|expired| expired.content.part()))
+    content
+        .part()
+        .into_iter()
+        .chain(expired.and_then(|expired| expired.content.part()))
 }
 
 /// Returns the string and the fields with sums, also those that are set aside.
 fn scalars(object: &Object) -> impl Iterator<Item = NamedScalar<'_>> {
     object.with_expired().flat_map(|part| {
-        std::iter::once((None, Cow::Borrowed(&part.scalar))).chain(part.part().into_iter().flat_map(counters))
+        std::iter::once((None, Cow::Borrowed(&part.scalar)))
+            .chain(part.part().into_iter().flat_map(counters))
     })
 }
 

@@ -90,17 +90,34 @@ impl Cluster {
         let site = |index: usize| {
             let mut store = Store::new(id(&format!("s{index}"), seed), seed);
             // Half of the clusters write the newest format, and use expiries that pass.
-            store.write_format(if seed.is_multiple_of(2) { OLDEST } else { FORMAT });
+            store.write_format(if seed.is_multiple_of(2) {
+                OLDEST
+            } else {
+                FORMAT
+            });
             store.set_time(10_000);
-            Site { store, frames: Vec::new(), read: [0; SITES], seen: [0; SITES] }
+            Site {
+                store,
+                frames: Vec::new(),
+                read: [0; SITES],
+                seen: [0; SITES],
+            }
         };
         let sites = (0..SITES).map(site).collect();
-        Self { sites, history: CounterHistory::default(), rng: fastrand::Rng::with_seed(seed) }
+        Self {
+            sites,
+            history: CounterHistory::default(),
+            rng: fastrand::Rng::with_seed(seed),
+        }
     }
 
     fn step(&mut self) -> String {
         let site = self.rng.usize(..SITES);
-        if self.rng.u8(..10) < 4 { self.deliver(site) } else { self.operate(site) }
+        if self.rng.u8(..10) < 4 {
+            self.deliver(site)
+        } else {
+            self.operate(site)
+        }
     }
 
     fn operate(&mut self, site: usize) -> String {
@@ -144,7 +161,9 @@ impl Cluster {
         } else if command.starts_with("DEL c") {
             self.history.clears.push((key, site, made, here.seen));
         } else if command == "FLUSHALL" {
-            self.history.clears.extend((0..2).map(|key| (key, site, made, here.seen)));
+            self.history
+                .clears
+                .extend((0..2).map(|key| (key, site, made, here.seen)));
         }
         let reply = say(&mut here.store, &command);
         format!("s{site}: {command} -> {reply:?}")
@@ -153,7 +172,9 @@ impl Cluster {
     /// Lets a site forget the dots of bits that all others have seen.
     fn settle(&mut self, site: usize) -> String {
         let others = (0..SITES).filter(|other| *other != site);
-        let others: Vec<_> = others.map(|other| NodeName::new(&format!("s{other}"))).collect();
+        let others: Vec<_> = others
+            .map(|other| NodeName::new(&format!("s{other}")))
+            .collect();
         self.sites[site].store.settle(&others);
         format!("s{site} settles")
     }
@@ -169,7 +190,10 @@ impl Cluster {
         let now = store.now();
         let command = match self.rng.u8(..36) {
             28..=30 => format!("HPEXPIRE f{key} {} FIELDS 2 f{part} f0", 1000 * number),
-            31 => format!("HSETEX f{key} PX {} FIELDS 1 f{part} {number}", 1000 * number),
+            31 => format!(
+                "HSETEX f{key} PX {} FIELDS 1 f{part} {number}",
+                1000 * number
+            ),
             32 => format!("HSETEX f{key} KEEPTTL FIELDS 1 f{part} {number}"),
             33 => format!("HPERSIST f{key} FIELDS 1 f{part}"),
             34 => format!("HDEL f{key} f{part}"),
@@ -184,7 +208,11 @@ impl Cluster {
                 return format!("s{site}: {number} seconds pass");
             }
             4 => {
-                let since = if self.rng.bool() { 0 } else { now.saturating_sub(5000 * number) };
+                let since = if self.rng.bool() {
+                    0
+                } else {
+                    now.saturating_sub(5000 * number)
+                };
                 store.expire(since, now, &store.version(), 10);
                 return format!("s{site}: removes what has expired since {since} at {now}");
             }
@@ -211,7 +239,11 @@ impl Cluster {
 
     fn seal(&mut self, site: usize) {
         let here = &mut self.sites[site];
-        here.frames.extend(here.store.take_frames().map(|frame| (frame, here.seen[site])));
+        here.frames.extend(
+            here.store
+                .take_frames()
+                .map(|frame| (frame, here.seen[site])),
+        );
     }
 
     /// Delivers some of another site's frames in order. Some may arrive before frames that they depend on.
@@ -219,7 +251,10 @@ impl Cluster {
         let from = (to + self.rng.usize(1..SITES)) % SITES;
         self.seal(from);
         self.seal(to);
-        let until = self.sites[from].frames.len().min(self.sites[to].read[from] + self.rng.usize(1..4));
+        let until = self.sites[from]
+            .frames
+            .len()
+            .min(self.sites[to].read[from] + self.rng.usize(1..4));
         let mut said = format!("s{to} reads s{from}:");
         for index in self.sites[to].read[from]..until {
             let (frame, made) = self.sites[from].frames[index].clone();
@@ -253,7 +288,11 @@ impl Cluster {
     }
 
     fn frames(&self) -> Vec<Frame> {
-        self.sites.iter().flat_map(|site| &site.frames).map(|(frame, _)| frame.clone()).collect()
+        self.sites
+            .iter()
+            .flat_map(|site| &site.frames)
+            .map(|(frame, _)| frame.clone())
+            .collect()
     }
 
     /// Checks that every site shows the counters that its history says.
@@ -265,7 +304,12 @@ impl Cluster {
                     reply => reply,
                 };
                 let sum = self.history.sum(key, &site.seen).to_string();
-                assert_eq!(shown, bulk(&sum), "seed {seed}: c{key} at s{at}\n{}", story.join("\n"));
+                assert_eq!(
+                    shown,
+                    bulk(&sum),
+                    "seed {seed}: c{key} at s{at}\n{}",
+                    story.join("\n")
+                );
             }
         }
     }
@@ -274,10 +318,15 @@ impl Cluster {
 impl CounterHistory {
     /// Returns the sum of the known increments that no known clearing command had seen.
     fn sum(&self, key: usize, known: &[usize; SITES]) -> i64 {
-        let clears: Vec<_> =
-            self.clears.iter().filter(|(at, site, made, _)| *at == key && *made <= known[*site]).collect();
+        let clears: Vec<_> = self
+            .clears
+            .iter()
+            .filter(|(at, site, made, _)| *at == key && *made <= known[*site])
+            .collect();
         let alive = self.increments.iter().filter(|(at, site, made, _)| {
-            *at == key && *made <= known[*site] && !clears.iter().any(|(_, _, _, seen)| *made <= seen[*site])
+            *at == key
+                && *made <= known[*site]
+                && !clears.iter().any(|(_, _, _, seen)| *made <= seen[*site])
         });
         alive.map(|(_, _, _, increment)| increment).sum()
     }
@@ -307,7 +356,8 @@ fn a_snapshot_made_chunk_by_chunk_is_right_after_the_frames_since_its_head() {
         (0..40).for_each(|_| _ = cluster.step());
         cluster.seal(0);
         let version = cluster.sites[0].store.version();
-        let mut snapshot = Store::restore(id("copy", 1), 3, &cluster.sites[0].store.snapshot_head()).unwrap();
+        let mut snapshot =
+            Store::restore(id("copy", 1), 3, &cluster.sites[0].store.snapshot_head()).unwrap();
         let mut next = Some(Cursor::default());
         while let Some(from) = next {
             let (chunk, after) = cluster.sites[0].store.snapshot_chunk(from, 1);
@@ -315,14 +365,20 @@ fn a_snapshot_made_chunk_by_chunk_is_right_after_the_frames_since_its_head() {
             next = after;
             for _ in 0..4 {
                 // Only site 0 makes changes and receives frames.
-                let act = if cluster.rng.bool() { Cluster::operate } else { Cluster::deliver };
+                let act = if cluster.rng.bool() {
+                    Cluster::operate
+                } else {
+                    Cluster::deliver
+                };
                 act(&mut cluster, 0);
                 cluster.seal(0);
             }
         }
         let mut frames = cluster.frames();
         // Both get all frames repeatedly: known ones are skipped, early ones wait, and some cause more.
-        while snapshot.version() != cluster.sites[0].store.version() || version == snapshot.version() {
+        while snapshot.version() != cluster.sites[0].store.version()
+            || version == snapshot.version()
+        {
             let source = &mut cluster.sites[0].store;
             let moved = apply_possible(source, &frames) + apply_possible(&mut snapshot, &frames);
             frames.extend(source.take_frames().chain(snapshot.take_frames()));
@@ -330,7 +386,11 @@ fn a_snapshot_made_chunk_by_chunk_is_right_after_the_frames_since_its_head() {
                 break;
             }
         }
-        assert_eq!(snapshot.dump(), cluster.sites[0].store.dump(), "seed {seed}");
+        assert_eq!(
+            snapshot.dump(),
+            cluster.sites[0].store.dump(),
+            "seed {seed}"
+        );
     }
 }
 
@@ -355,7 +415,10 @@ fn a_snapshot_of_large_keys_consists_of_small_chunks() {
 
 /// Offers frames to a store, and returns how many of them it has applied.
 fn apply_possible(store: &mut Store, frames: &[Frame]) -> usize {
-    frames.iter().filter(|frame| store.receive(&frame.bytes) == Ok(Receipt::Applied)).count()
+    frames
+        .iter()
+        .filter(|frame| store.receive(&frame.bytes) == Ok(Receipt::Applied))
+        .count()
 }
 
 /// Starts a site again: a new incarnation, with the frames of the earlier ones.
@@ -368,9 +431,12 @@ fn restart(site: &str, incarnation: u64, frames: &[Frame]) -> Store {
 #[test]
 fn a_clock_that_was_wrong_can_be_corrected() {
     let mut store = old_store("s");
-    for (clock, time) in
-        [(1_000_000, 1_000_000), (999_000, 1_000_000), (9_000_000, 9_000_000), (1_001_000, 1_001_000)]
-    {
+    for (clock, time) in [
+        (1_000_000, 1_000_000),
+        (999_000, 1_000_000),
+        (9_000_000, 9_000_000),
+        (1_001_000, 1_001_000),
+    ] {
         store.set_time(clock);
         assert_eq!(store.now(), time);
     }
@@ -393,7 +459,11 @@ fn many_changes_of_one_command_become_several_frames() {
     (0..30).for_each(|key| _ = say(&mut store, &format!("SET {name}{key} v")));
     say(&mut store, "FLUSHALL");
     let frames = frames_of(&mut store);
-    assert!(frames.iter().all(|frame| frame.bytes.len() < 2 * MAX_FRAME), "{}", frames.len());
+    assert!(
+        frames.iter().all(|frame| frame.bytes.len() < 2 * MAX_FRAME),
+        "{}",
+        frames.len()
+    );
     apply(&mut other, &frames);
     assert_eq!((other.version(), other.len()), (store.version(), 0));
 }

@@ -79,11 +79,18 @@ impl ReadTracker {
             return Vec::new();
         }
         let result_of = |change: &Change<'_>| match change {
-            Change::Result { incarnation, number, .. } => Some((*incarnation == me).then_some(*number)),
+            Change::Result {
+                incarnation,
+                number,
+                ..
+            } => Some((*incarnation == me).then_some(*number)),
             _ => None,
         };
         let mut results = changes.iter().filter_map(result_of);
-        let mut request = results.next().filter(|_| results.next().is_none()).flatten();
+        let mut request = results
+            .next()
+            .filter(|_| results.next().is_none())
+            .flatten();
         let mut requests = vec![request; changes.len() + 1];
         for (at, change) in changes.iter().enumerate().rev() {
             request = result_of(change).unwrap_or(request);
@@ -107,8 +114,12 @@ impl ReadTracker {
 
     /// Removes a client from the readers of a key. Returns false if it was none.
     pub fn remove_reader(&mut self, key: &[u8], client: u64) -> bool {
-        let Some((number, clients)) = self.by_key.get_mut(key) else { return false };
-        let Ok(at) = clients.binary_search(&client) else { return false };
+        let Some((number, clients)) = self.by_key.get_mut(key) else {
+            return false;
+        };
+        let Ok(at) = clients.binary_search(&client) else {
+            return false;
+        };
         clients.remove(at);
         self.bytes -= size(key, 1) - size(key, 0);
         if clients.is_empty() {
@@ -172,15 +183,32 @@ impl ReadTracker {
             && let Some((name, (_, readers))) = self.by_key.get_key_value(key)
         {
             // A large value can have many changes.
-            if self.stale.keys.last().is_none_or(|last| last.result != result || last.name != *name) {
-                self.stale.keys.push(StaleKey { name: Arc::clone(name), readers: readers.clone(), result });
+            if self
+                .stale
+                .keys
+                .last()
+                .is_none_or(|last| last.result != result || last.name != *name)
+            {
+                self.stale.keys.push(StaleKey {
+                    name: Arc::clone(name),
+                    readers: readers.clone(),
+                    result,
+                });
             }
         } else if let Some((name, (number, readers))) = self.by_key.remove_entry(key) {
             self.by_age.remove(&number);
             self.bytes -= size(&name, readers.len());
-            self.stale.keys.push(StaleKey { name, readers, result });
+            self.stale.keys.push(StaleKey {
+                name,
+                readers,
+                result,
+            });
         } else if self.wants_all && key != RESERVED {
-            self.stale.keys.push(StaleKey { name: key.into(), readers: Vec::new(), result });
+            self.stale.keys.push(StaleKey {
+                name: key.into(),
+                readers: Vec::new(),
+                result,
+            });
         }
     }
 
@@ -190,7 +218,10 @@ impl ReadTracker {
             self.by_key.clear();
             self.by_age.clear();
             self.bytes = 0;
-            self.stale = Stale { all: true, ..Stale::default() };
+            self.stale = Stale {
+                all: true,
+                ..Stale::default()
+            };
         }
     }
 
@@ -208,7 +239,10 @@ mod tests {
     fn stale(store: &mut Store) -> String {
         let stale = store.tracking.take_stale().unwrap_or_default();
         let keys = stale.keys.iter().map(|key| {
-            let request = key.result.map(|serial| format!("#{serial}")).unwrap_or_default();
+            let request = key
+                .result
+                .map(|serial| format!("#{serial}"))
+                .unwrap_or_default();
             format!("{}{:?}{request}", key.name.escape_ascii(), key.readers)
         });
         let all = stale.all.then(|| "*".to_owned());
@@ -221,7 +255,9 @@ mod tests {
         tokyo.tracking.report_changes(false);
         let read = |store: &mut Store| {
             for (key, client) in [("a", 2), ("a", 1), ("n", 1), ("a", 2), ("s", 1)] {
-                store.tracking.note_reader(key.as_bytes(), client, 3, u64::MAX);
+                store
+                    .tracking
+                    .note_reader(key.as_bytes(), client, 3, u64::MAX);
             }
         };
         read(&mut tokyo);
@@ -267,7 +303,10 @@ mod tests {
         say(&mut paris, "SET c 1");
         apply(&mut tokyo, &frames_of(&mut paris));
         assert_eq!(stale(&mut tokyo), "b[1]#8 a[1] c[1]");
-        assert_eq!([b"b", b"b", b"n"].map(|key| tokyo.tracking.remove_reader(key, 1)), [true, false, true]);
+        assert_eq!(
+            [b"b", b"b", b"n"].map(|key| tokyo.tracking.remove_reader(key, 1)),
+            [true, false, true]
+        );
         assert_eq!((tokyo.tracking.read_keys(), tokyo.tracking.bytes), (0, 0));
     }
 
@@ -278,7 +317,10 @@ mod tests {
         for key in ["b", "a", "b", "c", "d"] {
             store.tracking.note_reader(key.as_bytes(), 1, 2, u64::MAX);
         }
-        assert_eq!((stale(&mut store), store.tracking.read_keys()), ("b[1] a[1]".to_owned(), 2));
+        assert_eq!(
+            (stale(&mut store), store.tracking.read_keys()),
+            ("b[1] a[1]".to_owned(), 2)
+        );
         say(&mut store, "SET x 1");
         assert_eq!(stale(&mut store), "x[]");
     }

@@ -46,14 +46,19 @@ impl Updates {
     /// Forgets the updates up to a change that all members have.
     pub(super) fn forget(&mut self, known_by_all: u64) {
         if std::mem::replace(&mut self.known_by_all, known_by_all) != known_by_all {
-            self.latest.retain(|_, update| update.write.number() > known_by_all);
+            self.latest
+                .retain(|_, update| update.write.number() > known_by_all);
             self.bytes = self.latest.keys().map(size_of_entry).sum();
         }
     }
 
     /// Returns false if there is no room.
     fn insert(&mut self, subject: Subject, update: Update) -> bool {
-        let growth = if self.latest.contains_key(&subject) { 0 } else { size_of_entry(&subject) };
+        let growth = if self.latest.contains_key(&subject) {
+            0
+        } else {
+            size_of_entry(&subject)
+        };
         let has_room = self.bytes + growth <= MAX_BYTES;
         if has_room {
             self.bytes += growth;
@@ -63,18 +68,30 @@ impl Updates {
     }
 
     /// Takes the updates that a change would have removed if its author had seen them.
-    fn take_missed_by(&mut self, change: &Change<'_>, author: &Author<'_>) -> Vec<(Subject, Update)> {
+    fn take_missed_by(
+        &mut self,
+        change: &Change<'_>,
+        author: &Author<'_>,
+    ) -> Vec<(Subject, Update)> {
         if !change.is_removal() {
             return Vec::new();
         }
 
-        let first = (change.key().to_vec(), change.named_field().map(<[u8]>::to_vec));
+        let first = (
+            change.key().to_vec(),
+            change.named_field().map(<[u8]>::to_vec),
+        );
         let is_removed = |subject: &Subject| {
             change.is_flush() || *subject == first || first.1.is_none() && subject.0 == first.0
         };
-        let removed = self.latest.range(&first..).take_while(|(subject, _)| is_removed(subject));
+        let removed = self
+            .latest
+            .range(&first..)
+            .take_while(|(subject, _)| is_removed(subject));
         let missed = removed.filter(|(_, update)| !author.has_seen(update.write));
-        let missed: Vec<_> = missed.map(|(subject, update)| (subject.clone(), *update)).collect();
+        let missed: Vec<_> = missed
+            .map(|(subject, update)| (subject.clone(), *update))
+            .collect();
 
         for (subject, _) in &missed {
             self.latest.remove(subject);
@@ -85,7 +102,11 @@ impl Updates {
 }
 
 /// Runs `write`, which replaces an existing string or field, and remembers it as an update.
-pub(crate) fn update<T>(store: &mut Store, at: Target<'_>, write: impl FnOnce(&mut Store) -> T) -> T {
+pub(crate) fn update<T>(
+    store: &mut Store,
+    at: Target<'_>,
+    write: impl FnOnce(&mut Store) -> T,
+) -> T {
     // A draft decides in one order, and so has the Redis that a replay follows.
     let is_ordered = store.history.is_alone() || store.draft.is_on() || store.replay.is_running();
     if is_ordered {
@@ -94,14 +115,27 @@ pub(crate) fn update<T>(store: &mut Store, at: Target<'_>, write: impl FnOnce(&m
 
     let subject = (at.key.to_vec(), at.field.map(|field| field.to_vec()));
     let replaced = values(store, &subject);
-    let earlier = store.updates.latest.get(&subject).filter(|update| replaced.contains(&update.write));
-    let origin = earlier.map(|update| update.origin).or_else(|| replaced.first().copied());
+    let earlier = store
+        .updates
+        .latest
+        .get(&subject)
+        .filter(|update| replaced.contains(&update.write));
+    let origin = earlier
+        .map(|update| update.origin)
+        .or_else(|| replaced.first().copied());
 
     let result = write(store);
 
-    let written = values(store, &subject).into_iter().filter(|dot| dot.incarnation() == store.me).max();
-    let update = written.zip(origin).map(|(write, origin)| Update { write, origin });
-    if store.format < REMOVED_UPDATES || !update.is_some_and(|update| store.updates.insert(subject, update)) {
+    let written = values(store, &subject)
+        .into_iter()
+        .filter(|dot| dot.incarnation() == store.me)
+        .max();
+    let update = written
+        .zip(origin)
+        .map(|(write, origin)| Update { write, origin });
+    if store.format < REMOVED_UPDATES
+        || !update.is_some_and(|update| store.updates.insert(subject, update))
+    {
         races::note_updated(store, at.key, at.field.map(|field| &field[..]));
     }
     result
@@ -116,17 +150,23 @@ pub(super) fn remove_missed(store: &mut Store, frame: &Parsed<'_>, incarnation: 
     }
 
     let seen = store.history.seen_with(incarnation, &frame.header.seen);
-    let author = Author { dot: Dot::new(incarnation, frame.header.first), seen: &seen };
+    let author = Author {
+        dot: Dot::new(incarnation, frame.header.first),
+        seen: &seen,
+    };
     for change in &frame.changes {
         for (subject, update) in store.updates.take_missed_by(change, &author) {
             let values = values(store, &subject);
-            let has_begun_anew = update.origin.incarnation() == store.me && !author.has_seen(update.origin);
+            let has_begun_anew =
+                update.origin.incarnation() == store.me && !author.has_seen(update.origin);
             if has_begun_anew || !values.contains(&update.write) {
                 continue;
             }
 
             // Otherwise the removal may be of an earlier value, or other writes have to stay.
-            let is_alone = values.iter().all(|dot| *dot == update.write || author.has_seen(*dot));
+            let is_alone = values
+                .iter()
+                .all(|dot| *dot == update.write || author.has_seen(*dot));
             match (&subject, author.has_seen(update.origin) && is_alone) {
                 ((key, None), true) => store.clear(key),
                 ((key, Some(field)), true) => fields::remove(store, key, field),
@@ -150,7 +190,9 @@ fn values(store: &Store, (key, field): &Subject) -> Vec<Dot> {
         None => content.counter_at(&Target::key(key)),
         Some(field) => Content::part::<Fields>(content)?.scalar(field),
     });
-    scalar.map_or_else(Vec::new, |scalar| TimedField::of(&scalar).newer_values().collect())
+    scalar.map_or_else(Vec::new, |scalar| {
+        TimedField::of(&scalar).newer_values().collect()
+    })
 }
 
 fn size_of_entry((key, field): &Subject) -> usize {
@@ -164,7 +206,10 @@ mod tests {
 
     #[test]
     fn a_removal_takes_the_renewal_of_a_fixed_home_but_not_its_next_lock() {
-        for (lines, left) in [("SET k new XX EX 500", 0), ("DEL k; SET k new NX; SET k newer XX", 1)] {
+        for (lines, left) in [
+            ("SET k new XX EX 500", 0),
+            ("DEL k; SET k new NX; SET k newer XX", 1),
+        ] {
             let [mut paris, mut tokyo] = pair();
             paris.set_home(b"", "paris", false);
             say(&mut paris, "SET k old NX EX 500");

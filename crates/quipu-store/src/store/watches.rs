@@ -40,7 +40,10 @@ impl Watches {
     /// Returns the number of keys that have a watcher other than blocked clients.
     pub fn count_watched(&self) -> usize {
         let blocked = |key| self.awaited.get(key).map_or(0, |(clients, _)| *clients);
-        self.counts.iter().filter(|(key, (_, watchers))| *watchers > blocked(*key)).count()
+        self.counts
+            .iter()
+            .filter(|(key, (_, watchers))| *watchers > blocked(*key))
+            .count()
     }
 
     /// Lists a key from now on when it has changed. Each call needs one call of [`Self::end_wait`].
@@ -127,7 +130,12 @@ impl Watches {
 
     /// Notes a change of the watched keys for which `has_changed` is true.
     pub(super) fn note_each(&mut self, has_changed: impl Fn(&[u8]) -> bool) {
-        let changed: Vec<_> = self.counts.keys().filter(|key| has_changed(key)).cloned().collect();
+        let changed: Vec<_> = self
+            .counts
+            .keys()
+            .filter(|key| has_changed(key))
+            .cloned()
+            .collect();
         for key in &changed {
             self.note(key);
         }
@@ -139,7 +147,9 @@ impl Watches {
 
     /// Notes that the whole content was replaced, with the reserved key.
     pub(super) fn note_all(&mut self) {
-        self.counts.values_mut().for_each(|(changes, _)| *changes += 1);
+        self.counts
+            .values_mut()
+            .for_each(|(changes, _)| *changes += 1);
         self.reserved += 1;
         self.ready = self.awaited.keys().cloned().collect();
         self.note_swap();

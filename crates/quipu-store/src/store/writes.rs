@@ -51,8 +51,12 @@ impl Store {
         if !self.keys.has_expiries() {
             return;
         }
-        let Some(content) = self.keys.content(key) else { return };
-        let Some(object) = content.object() else { return };
+        let Some(content) = self.keys.content(key) else {
+            return;
+        };
+        let Some(object) = content.object() else {
+            return;
+        };
         let expiry = object.expiry();
         let passed = self.passed_in(object);
         if passed == 0 && (expiry <= self.now || expiry != NEVER && !content.is_alive()) {
@@ -61,36 +65,67 @@ impl Store {
 
         let (is_visible, kept) = (|| self.has(key), || object.kept(passed, &self.history));
         if self.format >= TIMED
-            && let Some(mark) = object.expiries.new_mark(self.me, self.now, passed, is_visible, kept)
+            && let Some(mark) = object
+                .expiries
+                .new_mark(self.me, self.now, passed, is_visible, kept)
         {
-            let NewExpiry { since, until, keeps } = mark;
-            self.change(&Change::Expiry { key: Bytes::new(key), since, until, keeps });
+            let NewExpiry {
+                since,
+                until,
+                keeps,
+            } = mark;
+            self.change(&Change::Expiry {
+                key: Bytes::new(key),
+                since,
+                until,
+                keeps,
+            });
         }
     }
 
     /// Returns the last expiry that may hide older values of a key, or 0. Format 4 removes them at once.
     pub(crate) fn passed(&self, key: &[u8]) -> u64 {
-        if self.keys.has_expiries() { self.keys.object(key).map_or(0, |it| self.passed_in(it)) } else { 0 }
+        if self.keys.has_expiries() {
+            self.keys.object(key).map_or(0, |it| self.passed_in(it))
+        } else {
+            0
+        }
     }
 
     fn passed_in(&self, object: &Object) -> u64 {
-        if self.format < TIMED { 0 } else { object.passed(self.now) }
+        if self.format < TIMED {
+            0
+        } else {
+            object.passed(self.now)
+        }
     }
 
     pub(crate) fn clear(&mut self, key: &[u8]) {
         let passed = self.passed(key);
         if passed == 0 {
             let increments = self.increments_under(key);
-            return self.change(&Change::Clear { at: Target::key(key), seen: borrowed(&increments) });
+            return self.change(&Change::Clear {
+                at: Target::key(key),
+                seen: borrowed(&increments),
+            });
         }
         self.free_all_scores(key);
         // An expiry that has passed goes on hiding older values.
-        let Some(object) = self.keys.object(key) else { return };
+        let Some(object) = self.keys.object(key) else {
+            return;
+        };
         let keeps = object.kept(passed, &self.history);
         let increments = self.sums().in_object(object, |_| true);
         let increments = freed(&increments);
         let key = Bytes::new(key);
-        self.change(&Change::Free { key, from: 0, until: NEVER, marks: Vec::new(), increments, keeps });
+        self.change(&Change::Free {
+            key,
+            from: 0,
+            until: NEVER,
+            marks: Vec::new(),
+            increments,
+            keeps,
+        });
     }
 
     /// Removes whatever is under a key, so that new content can follow.
@@ -118,7 +153,11 @@ impl Store {
 
     /// Sets the expiry of the string that the same command has written, as [`Self::expire_at`] does.
     pub(crate) fn expire_written(&mut self, key: &[u8], expiry: u64) {
-        let expiry = if expiry == NEVER { NEVER } else { self.replay.held(expiry) };
+        let expiry = if expiry == NEVER {
+            NEVER
+        } else {
+            self.replay.held(expiry)
+        };
         if expiry <= self.now() {
             self.clear(key);
         } else {
@@ -128,29 +167,59 @@ impl Store {
 
     fn write_expiry(&mut self, key: &[u8], until: u64, is_of_write: bool) {
         if self.format < TIMED {
-            return self.change(&Change::Expire { key: Bytes::new(key), expiry: until });
+            return self.change(&Change::Expire {
+                key: Bytes::new(key),
+                expiry: until,
+            });
         }
 
         let new = self.keys.object(key).map(|object| {
             let passed = self.passed_in(object);
             let rank = match is_of_write {
                 _ if self.format < RANKED_EXPIRIES => None,
-                true => object.scalar.write_by(|dot| dot.incarnation() == self.me).map(|(time, _)| time),
+                true => object
+                    .scalar
+                    .write_by(|dot| dot.incarnation() == self.me)
+                    .map(|(time, _)| time),
                 false => {
-                    let has_write = || object.strings().any(|string| string.write_by(|_| true).is_some());
+                    let has_write = || {
+                        object
+                            .strings()
+                            .any(|string| string.write_by(|_| true).is_some())
+                    };
                     object.expiries.rank_to_inherit(passed, has_write)
                 }
             };
-            object.expiries.new_expiry(self.now, passed, until, rank, object.kept(passed, &self.history))
+            object.expiries.new_expiry(
+                self.now,
+                passed,
+                until,
+                rank,
+                object.kept(passed, &self.history),
+            )
         });
-        let NewExpiry { since, until, keeps } =
-            new.unwrap_or(NewExpiry { since: self.now, until: until.max(1), keeps: Vec::new() });
-        self.change(&Change::Expiry { key: Bytes::new(key), since, until, keeps });
+        let NewExpiry {
+            since,
+            until,
+            keeps,
+        } = new.unwrap_or(NewExpiry {
+            since: self.now,
+            until: until.max(1),
+            keeps: Vec::new(),
+        });
+        self.change(&Change::Expiry {
+            key: Bytes::new(key),
+            since,
+            until,
+            keeps,
+        });
     }
 
     /// Removes the expiry of a key. Returns false if there is none.
     pub(crate) fn persist(&mut self, key: &[u8]) -> bool {
-        let has_expiry = self.get(key).is_some_and(|content| content.expiry() != NEVER);
+        let has_expiry = self
+            .get(key)
+            .is_some_and(|content| content.expiry() != NEVER);
         if has_expiry {
             self.set_expiry(key, NEVER);
         }
@@ -163,22 +232,41 @@ impl Store {
     ///
     /// Absent members have received nothing since the time `since`, which is 0 if there are none. They can
     /// prolong what they know, so older values and expiries stay as well.
-    pub fn expire(&mut self, since: u64, until: u64, known_by_all: &VersionVector, max: usize) -> usize {
+    pub fn expire(
+        &mut self,
+        since: u64,
+        until: u64,
+        known_by_all: &VersionVector,
+        max: usize,
+    ) -> usize {
         let until = until.min(self.now);
-        let is_known = |dot: Dot| dot.number() <= known_by_all.of(self.history.id(dot.incarnation()));
-        let due = self.sweep.find(&self.keys, since, until, max, |time, object| {
-            let is_own = |expiry: &Expiry| expiry.dot.incarnation() == self.me && !expiry.is_retained();
-            // One site is enough. The others wait whether it does its work.
-            let is_due =
-                self.format < TIMED || time + TAKEOVER <= until || object.expiries.iter().any(is_own);
-            let mut passed = object.expiries.iter().filter(|expiry| expiry.until <= until);
-            is_due && passed.all(|expiry| is_known(expiry.dot))
-        });
+        let is_known =
+            |dot: Dot| dot.number() <= known_by_all.of(self.history.id(dot.incarnation()));
+        let due = self
+            .sweep
+            .find(&self.keys, since, until, max, |time, object| {
+                let is_own =
+                    |expiry: &Expiry| expiry.dot.incarnation() == self.me && !expiry.is_retained();
+                // One site is enough. The others wait whether it does its work.
+                let is_due = self.format < TIMED
+                    || time + TAKEOVER <= until
+                    || object.expiries.iter().any(is_own);
+                let mut passed = object
+                    .expiries
+                    .iter()
+                    .filter(|expiry| expiry.until <= until);
+                is_due && passed.all(|expiry| is_known(expiry.dot))
+            });
         for keys in due.chunks(PREFETCHED) {
-            self.keys.find_cells(&keys.iter().map(|key| [&key[..], &[]]).collect::<Vec<_>>());
+            self.keys
+                .find_cells(&keys.iter().map(|key| [&key[..], &[]]).collect::<Vec<_>>());
             for (index, key) in keys.iter().enumerate() {
                 self.keys.expect_cell(index);
-                if self.format < TIMED { self.clear(key) } else { self.free(key, since, until) }
+                if self.format < TIMED {
+                    self.clear(key)
+                } else {
+                    self.free(key, since, until)
+                }
             }
         }
         let fields = fields::free(self, since, until, known_by_all, max);
@@ -194,30 +282,53 @@ impl Store {
 
     /// Removes a key's hidden values written since a time, and the expiries that hide nothing else.
     fn free(&mut self, key: &[u8], since: u64, until: u64) {
-        let Some(object) = self.keys.object(key) else { return };
+        let Some(object) = self.keys.object(key) else {
+            return;
+        };
         if since == 0 && plain::has_expired(object, until, &self.history) {
             // Nothing stays, so there are no bounds to compute.
             let (marks, increments, keeps) = Default::default();
             let key = Bytes::new(key);
-            return self.change(&Change::Free { key, from: 0, until: NEVER, marks, increments, keeps });
+            return self.change(&Change::Free {
+                key,
+                from: 0,
+                until: NEVER,
+                marks,
+                increments,
+                keeps,
+            });
         }
         // An absent site could bring the older units back, without the newer sales.
         if since > 0 && object.with_expired().filter_map(Object::part).any(is_stock) {
             return;
         }
-        let Some(keeps) = kept_expiries(object, &self.history, since, until) else { return };
+        let Some(keeps) = kept_expiries(object, &self.history, since, until) else {
+            return;
+        };
         let until = object.passed(until);
         let (increments, scores) = {
             let written = object.expiries.written(&self.history);
             let is_old = |dot| self.history.time(dot) >= since && written.at(dot) < until;
-            (self.sums().in_object(object, is_old), self.sums().in_scores(Content::Object(object), is_old))
+            (
+                self.sums().in_object(object, is_old),
+                self.sums().in_scores(Content::Object(object), is_old),
+            )
         };
         let (until, marks) = object.bounds_of_hidden(until, &self.history);
-        let marks =
-            marks.into_iter().map(|(incarnation, last)| (self.history.id(incarnation), last)).collect();
+        let marks = marks
+            .into_iter()
+            .map(|(incarnation, last)| (self.history.id(incarnation), last))
+            .collect();
         self.free_scores(key, &scores);
         let increments = freed(&increments);
-        self.change(&Change::Free { key: Bytes::new(key), from: since, until, marks, increments, keeps });
+        self.change(&Change::Free {
+            key: Bytes::new(key),
+            from: since,
+            until,
+            marks,
+            increments,
+            keeps,
+        });
     }
 
     /// Sets the eviction policy, and the number of keys that are looked at for each one that is removed.
@@ -270,19 +381,29 @@ impl Store {
             Some(Content::Object(object)) if object.expired.is_some() => return,
             // The sum would hide which increments it contains.
             Some(Content::Object(object)) if object.ids().is_some_and(Ids::excludes) => return,
-            Some(Content::Hash(fields)) if at.field.is_some_and(|field| !fields.has_several_sums(field)) => {
+            Some(Content::Hash(fields))
+                if at
+                    .field
+                    .is_some_and(|field| !fields.has_several_sums(field)) =>
+            {
                 return;
             }
             Some(content) => content.counter_at(&at),
         };
-        let is_whole =
-            |scalar: &Scalar| timing(scalar).is_none_or(|it| it.cleanup == 0 && it.until > self.now);
+        let is_whole = |scalar: &Scalar| {
+            timing(scalar).is_none_or(|it| it.cleanup == 0 && it.until > self.now)
+        };
         let folded = scalar
             .filter(|scalar| is_whole(scalar))
             .and_then(|scalar| self.sums().folded(&scalar, self.format));
         if let Some(FoldedSum { last, total, seen }) = folded {
             let seen = seen.into_iter().map(|sum| (None, sum)).collect();
-            self.change(&Change::Fold { at, last, total, seen });
+            self.change(&Change::Fold {
+                at,
+                last,
+                total,
+                seen,
+            });
         }
     }
 
@@ -290,13 +411,22 @@ impl Store {
         let at = Target::field(key, field);
         let sums = self.sums_in_field(&at);
         let value = Bytes::new(value);
-        self.change(&Change::Write { at, time: self.now, value, keeps_expiry: true, seen: borrowed(&sums) });
+        self.change(&Change::Write {
+            at,
+            time: self.now,
+            value,
+            keeps_expiry: true,
+            seen: borrowed(&sums),
+        });
     }
 
     pub(crate) fn clear_field(&mut self, key: &[u8], field: &[u8]) {
         let at = Target::field(key, field);
         let sums = self.sums_in_field(&at);
-        self.change(&Change::Clear { at, seen: borrowed(&sums) });
+        self.change(&Change::Clear {
+            at,
+            seen: borrowed(&sums),
+        });
     }
 
     /// Writes a field of the reserved key.
@@ -320,7 +450,9 @@ impl Store {
     /// Prepares a key's removal, and returns the sums that it must name. Those in scores go at once.
     pub(crate) fn increments_under(&mut self, key: &[u8]) -> OwnedSums {
         self.free_all_scores(key);
-        self.keys.content(key).map_or_else(Vec::new, |content| self.sums().in_key(content))
+        self.keys
+            .content(key)
+            .map_or_else(Vec::new, |content| self.sums().in_key(content))
     }
 
     /// Removes increments of other incarnations from the scores under a key.
@@ -329,35 +461,49 @@ impl Store {
             return;
         }
         let increments = freed(increments).into_iter();
-        let increments =
-            increments.map(|(member, last, total)| (member.unwrap_or(Bytes::new(&[])), last, total));
+        let increments = increments
+            .map(|(member, last, total)| (member.unwrap_or(Bytes::new(&[])), last, total));
         let change = AnyChange::SortedSet(ScoreChange::Free(increments.collect()));
-        self.make(&Change::Part { key: Bytes::new(key), change });
+        self.make(&Change::Part {
+            key: Bytes::new(key),
+            change,
+        });
     }
 
     fn free_all_scores(&mut self, key: &[u8]) {
-        let Some(content) = self.keys.content(key) else { return };
+        let Some(content) = self.keys.content(key) else {
+            return;
+        };
         self.free_scores(key, &self.sums().in_scores(content, |_| true));
     }
 
     pub(super) fn sums_in_field(&self, at: &Target<'_>) -> OwnedSums {
-        self.keys.content(at.key).map_or_else(Vec::new, |content| self.sums().in_field(content, at))
+        self.keys
+            .content(at.key)
+            .map_or_else(Vec::new, |content| self.sums().in_field(content, at))
     }
 
     /// Ends a replay, and releases the expiries that this site or a former member has held. Examines at most
     /// `max` keys. True if the last replay's expiries may remain. The host repeats this between replays.
     pub fn release_expiries(&mut self, max: usize) -> bool {
-        let members = self.keys.get(RESERVED, self.now).and_then(Content::part::<Fields>);
+        let members = self
+            .keys
+            .get(RESERVED, self.now)
+            .and_then(Content::part::<Fields>);
         let me = self.id().node;
         let may_release = |dot: Dot| {
             let site = self.history.id(dot.incarnation()).node;
-            let entry = members.map(|members| members.visible(site.as_str().as_bytes(), &self.history));
+            let entry =
+                members.map(|members| members.visible(site.as_str().as_bytes(), &self.history));
             site == me || matches!(entry, None | Some(Visible::Nothing))
         };
         let due = self.replay.release(&self.keys, max, may_release);
         let is_due = |_, field: &Scalar| expiry_dots(field).all(may_release);
         let holding = self.keys.fields().holding();
-        let fields = self.field_sweeps.held.find(&self.keys, holding, &(HELD..=NEVER - 1), max, &is_due);
+        let fields =
+            self.field_sweeps
+                .held
+                .find(&self.keys, holding, &(HELD..=NEVER - 1), max, &is_due);
         for field in &fields {
             fields::release(self, field);
         }

@@ -62,7 +62,10 @@ pub(crate) enum Change<'a> {
     /// Hides the key from `expiry` on, in milliseconds since 1970. `u64::MAX` means never.
     Expire { key: &'a Bytes, expiry: u64 },
     /// Adds registers to the author's part of an HLL.
-    Hll { key: &'a Bytes, registers: &'a Bytes },
+    Hll {
+        key: &'a Bytes,
+        registers: &'a Bytes,
+    },
     /// Folds the increments of the author's earlier incarnations into a sum. `last` had seen all of them.
     Fold {
         #[serde(borrow)]
@@ -90,11 +93,20 @@ pub(crate) enum Change<'a> {
         seen: SeenSums<'a>,
     },
     /// Writes out the value that an earlier patch has made, for sites that could not apply it. Format 5.
-    Value { key: &'a Bytes, of: (ReplicaId, u64), value: &'a Bytes },
+    Value {
+        key: &'a Bytes,
+        of: (ReplicaId, u64),
+        value: &'a Bytes,
+    },
     /// Hides the values that were written before `until`, and replaces the expiries that the author had seen,
     /// except those at the times in `keeps`. `since` is since when the author's expiries have kept the key
     /// alive. If that is not before `until`, this is a mark: the author writes to a key after its expiry.
-    Expiry { key: &'a Bytes, since: u64, until: u64, keeps: Vec<u64> },
+    Expiry {
+        key: &'a Bytes,
+        since: u64,
+        until: u64,
+        keeps: Vec<u64>,
+    },
     /// Removes the values that the author had seen and that were written from `from` on and before `until`,
     /// and the expiries that it had seen, except those at the times in `keeps`. An incarnation's values after
     /// its number in `marks` stay. `increments` are the removed increments of other incarnations.
@@ -114,21 +126,50 @@ pub(crate) enum Change<'a> {
     /// The result of a request that another incarnation has sent to the author, which is a home. An empty
     /// reply means that the request never runs. The incarnation has the results of all its requests before
     /// the number `before`. Since format 5.
-    Result { incarnation: ReplicaId, number: u64, before: u64, reply: &'a Bytes },
+    Result {
+        incarnation: ReplicaId,
+        number: u64,
+        before: u64,
+        reply: &'a Bytes,
+    },
     /// Changes one bit of a string. Since format 5.
-    Bit { key: &'a Bytes, at: u32, digit: Digit },
+    Bit {
+        key: &'a Bytes,
+        at: u32,
+        digit: Digit,
+    },
     /// Begins a series of fencing tokens at the change `from` of the author, `incarnation`. Since format 6.
-    Series { incarnation: ReplicaId, from: u64, token: u64 },
+    Series {
+        incarnation: ReplicaId,
+        from: u64,
+        token: u64,
+    },
     /// Chooses the consistency mode of the keys with a prefix. Since format 6.
-    Mode { prefix: &'a Bytes, choice: ModeChoice },
+    Mode {
+        prefix: &'a Bytes,
+        choice: ModeChoice,
+    },
     /// A keyspace event of the author, for subscribers at other sites. It changes nothing. `client` is the
     /// site that has forwarded the command. Since format 6.
-    Event { key: &'a Bytes, class: char, name: &'a str, client: Option<&'a str> },
+    Event {
+        key: &'a Bytes,
+        class: char,
+        name: &'a str,
+        client: Option<&'a str>,
+    },
     /// Repeats the expiry that the author saw when it wrote to the key in this frame. `since` is as in
     /// [`Change::Expiry`]. Since format 6.
-    Retain { key: &'a Bytes, since: u64, until: u64 },
+    Retain {
+        key: &'a Bytes,
+        since: u64,
+        until: u64,
+    },
     /// Sets or retains the expiry of a hash field. Only in format 6.
-    UntimedExpiry { key: &'a Bytes, field: &'a Bytes, expiry: UntimedExpiry },
+    UntimedExpiry {
+        key: &'a Bytes,
+        field: &'a Bytes,
+        expiry: UntimedExpiry,
+    },
     /// Writes fields of a hash in order, each like a [`Change::Write`] without `seen`. Since format 6.
     WriteFields {
         key: &'a Bytes,
@@ -156,7 +197,11 @@ pub(crate) enum Change<'a> {
     },
     /// Follows the decrements of a sale with an id. They return to `share` if another site has made the same sale.
     /// `sale` has their total, and the author's unchanged sum in that share. Since format 7.
-    Sale { key: &'a Bytes, share: &'a Bytes, sale: IdChange },
+    Sale {
+        key: &'a Bytes,
+        share: &'a Bytes,
+        sale: IdChange,
+    },
     /// Names a key that a transaction in this frame has watched. It changes nothing. A site whose write of the key
     /// the author had not seen reports a race. Since format 7.
     Watched { key: &'a Bytes },
@@ -239,7 +284,13 @@ pub(crate) type FreedIncrements<'a> = (Option<&'a Bytes>, (ReplicaId, u64), Numb
 pub(crate) fn known_sums<'a>(seen: &'a SeenSums<'_>, history: &History) -> Vec<FieldSum<'a>> {
     let known = seen.iter().filter_map(|(field, sum)| {
         let incarnation = history.find(sum.incarnation)?;
-        Some((field.map(|field| &field[..]), SeenSum { incarnation, total: sum.total.clone() }))
+        Some((
+            field.map(|field| &field[..]),
+            SeenSum {
+                incarnation,
+                total: sum.total.clone(),
+            },
+        ))
     });
     let mut sums: Vec<_> = known.collect();
     sums.sort_by_key(|(field, _)| *field);
@@ -248,18 +299,27 @@ pub(crate) fn known_sums<'a>(seen: &'a SeenSums<'_>, history: &History) -> Vec<F
 
 impl<'a> Target<'a> {
     pub(crate) fn key(key: &'a [u8]) -> Self {
-        Self { key: Bytes::new(key), field: None }
+        Self {
+            key: Bytes::new(key),
+            field: None,
+        }
     }
 
     pub(crate) fn field(key: &'a [u8], field: &'a [u8]) -> Self {
-        Self { key: Bytes::new(key), field: Some(Bytes::new(field)) }
+        Self {
+            key: Bytes::new(key),
+            field: Some(Bytes::new(field)),
+        }
     }
 }
 
 impl Change<'_> {
     /// The first format that has this kind of change.
     pub(crate) const fn format(&self) -> u8 {
-        if matches!(self, Self::Field { .. } | Self::Edit { .. } | Self::Sale { .. } | Self::Watched { .. }) {
+        if matches!(
+            self,
+            Self::Field { .. } | Self::Edit { .. } | Self::Sale { .. } | Self::Watched { .. }
+        ) {
             7
         } else if matches!(
             self,
@@ -270,7 +330,10 @@ impl Change<'_> {
                 | Self::WriteFields { .. }
                 | Self::Retain { .. }
                 | Self::Chain(_)
-                | Self::Part { change: AnyChange::State(_), .. }
+                | Self::Part {
+                    change: AnyChange::State(_),
+                    ..
+                }
         ) {
             6
         } else if matches!(
@@ -297,11 +360,17 @@ impl Change<'_> {
         match self {
             Part { change, .. } => change.adds(),
             Self::WriteFields { .. }
-            | Self::Field { change: FieldChange::Write { .. }, .. }
+            | Self::Field {
+                change: FieldChange::Write { .. },
+                ..
+            }
             | Self::Edit { .. }
             | Self::Sale { .. } => true,
             Self::Bit { digit, .. } => *digit != Digit::Zero,
-            _ => matches!(self, Increment { .. } | Write { .. } | Add { .. } | Hll { .. } | Patch { .. }),
+            _ => matches!(
+                self,
+                Increment { .. } | Write { .. } | Add { .. } | Hll { .. } | Patch { .. }
+            ),
         }
     }
 
@@ -326,8 +395,13 @@ impl Change<'_> {
     /// Returns the field, or the first member of a set or sorted set, for a prefetch. Empty if there is none.
     pub(crate) fn member(&self) -> &[u8] {
         match self {
-            Self::Add { members, .. } | Self::Remove { members, .. } => members.first().map(|name| &name[..]),
-            Self::Part { change: AnyChange::SortedSet(change), .. } => change.member(),
+            Self::Add { members, .. } | Self::Remove { members, .. } => {
+                members.first().map(|name| &name[..])
+            }
+            Self::Part {
+                change: AnyChange::SortedSet(change),
+                ..
+            } => change.member(),
             Self::WriteFields { fields, .. } => fields.first().map(|(field, _)| &field[..]),
             _ => self.field(),
         }
@@ -338,8 +412,14 @@ impl Change<'_> {
     pub(crate) fn part(&self) -> Option<Kind> {
         match self {
             Self::Add { .. } | Self::Remove { .. } => Some(Kind::Set),
-            Self::Part { change: AnyChange::SortedSet(_), .. } => Some(Kind::SortedSet),
-            Self::Part { change: AnyChange::List(_), .. } => Some(Kind::List),
+            Self::Part {
+                change: AnyChange::SortedSet(_),
+                ..
+            } => Some(Kind::SortedSet),
+            Self::Part {
+                change: AnyChange::List(_),
+                ..
+            } => Some(Kind::List),
             Self::WriteFields { .. } => Some(Kind::Hash),
             _ => self.field().map(|_| Kind::Hash),
         }
@@ -352,17 +432,31 @@ impl Change<'_> {
     /// Returns true if the change deletes a key, a field or all keys, and writes nothing in their place.
     pub(crate) const fn is_removal(&self) -> bool {
         match self {
-            Self::Clear { .. } | Self::Flush | Self::Field { change: FieldChange::Delete { .. }, .. } => true,
-            Self::Free { from: 0, until: NEVER, marks, .. } => marks.is_empty(),
+            Self::Clear { .. }
+            | Self::Flush
+            | Self::Field {
+                change: FieldChange::Delete { .. },
+                ..
+            } => true,
+            Self::Free {
+                from: 0,
+                until: NEVER,
+                marks,
+                ..
+            } => marks.is_empty(),
             _ => false,
         }
     }
 
     pub(crate) const fn is_of_expiries(&self) -> bool {
         match self {
-            Self::Write { at, keeps_expiry, .. } => at.field.is_none() && !*keeps_expiry,
+            Self::Write {
+                at, keeps_expiry, ..
+            } => at.field.is_none() && !*keeps_expiry,
             Self::Clear { at, .. } => at.field.is_none(),
-            Self::Expire { .. } | Self::Expiry { .. } | Self::Retain { .. } | Self::Free { .. } => true,
+            Self::Expire { .. } | Self::Expiry { .. } | Self::Retain { .. } | Self::Free { .. } => {
+                true
+            }
             _ => false,
         }
     }
@@ -371,9 +465,10 @@ impl Change<'_> {
     pub(crate) const fn expiry(&self) -> Option<(u64, u64)> {
         match self {
             Self::Expiry { since, until, .. }
-            | Self::Field { change: FieldChange::Expiry(NewExpiry { since, until, .. }), .. } => {
-                Some((*since, *until))
-            }
+            | Self::Field {
+                change: FieldChange::Expiry(NewExpiry { since, until, .. }),
+                ..
+            } => Some((*since, *until)),
             _ => None,
         }
     }
@@ -421,5 +516,8 @@ impl Change<'_> {
 
 /// Returns the sums of the scalar itself. They come before those of its fields.
 pub(crate) fn own_sums(sums: &[FieldSum<'_>]) -> SmallVec<[SeenSum; 1]> {
-    sums.iter().take_while(|(field, _)| field.is_none()).map(|(_, sum)| sum.clone()).collect()
+    sums.iter()
+        .take_while(|(field, _)| field.is_none())
+        .map(|(_, sum)| sum.clone())
+        .collect()
 }

@@ -65,8 +65,11 @@ impl WriteTimes<'_> {
     /// Returns the time of a change, rounded down. Changes after a mark were made after its time.
     pub(crate) fn at(&self, dot: Dot) -> u64 {
         let before = &self.marks[..self.marks.partition_point(|(mark, _)| *mark < dot)];
-        let mark = before.last().filter(|(mark, _)| mark.incarnation() == dot.incarnation());
-        mark.map_or(0, |(_, time)| *time).max(self.history.time(dot))
+        let mark = before
+            .last()
+            .filter(|(mark, _)| mark.incarnation() == dot.incarnation());
+        mark.map_or(0, |(_, time)| *time)
+            .max(self.history.time(dot))
     }
 }
 
@@ -74,12 +77,24 @@ impl Expiry {
     /// Returns the expiry of a string that was written at a time. It never comes.
     #[inline]
     pub(crate) fn of_write(dot: Dot, time: u64, history: &History) -> Self {
-        let since = if time & RANKED == 0 { clock(time) } else { time };
-        Self { dot, since: if history.time(dot) == 0 { 0 } else { since }, until: NEVER }
+        let since = if time & RANKED == 0 {
+            clock(time)
+        } else {
+            time
+        };
+        Self {
+            dot,
+            since: if history.time(dot) == 0 { 0 } else { since },
+            until: NEVER,
+        }
     }
 
     pub(crate) const fn retained(dot: Dot, since: u64, until: u64) -> Self {
-        Self { dot, since: since | RETAINED, until }
+        Self {
+            dot,
+            since: since | RETAINED,
+            until,
+        }
     }
 
     pub(crate) const fn start(&self) -> u64 {
@@ -109,7 +124,9 @@ impl Expiry {
     }
 
     const fn prolongs(&self, other: &Self) -> bool {
-        self.start() < other.until && other.until < self.until && (other.is_retained() || !self.is_retained())
+        self.start() < other.until
+            && other.until < self.until
+            && (other.is_retained() || !self.is_retained())
     }
 }
 
@@ -140,7 +157,11 @@ impl Expiries {
     /// Returns the expiry, if there is exactly one.
     #[inline]
     pub(crate) fn only_mut(&mut self) -> Option<&mut Expiry> {
-        if let [one] = &mut self.0[..] { Some(one) } else { None }
+        if let [one] = &mut self.0[..] {
+            Some(one)
+        } else {
+            None
+        }
     }
 
     /// Returns the first expiry after `time` that counts, or [`NEVER`].
@@ -149,8 +170,14 @@ impl Expiries {
         match &self.0[..] {
             [] => NEVER,
             [one] if one.until > time && !one.is_mark() => one.until,
-            [one, other] if other.is_retained() && one.until == other.until && one.until > time => one.until,
-            _ => self.counting().filter(|until| *until > time).min().unwrap_or(NEVER),
+            [one, other] if other.is_retained() && one.until == other.until && one.until > time => {
+                one.until
+            }
+            _ => self
+                .counting()
+                .filter(|until| *until > time)
+                .min()
+                .unwrap_or(NEVER),
         }
     }
 
@@ -159,22 +186,36 @@ impl Expiries {
         if self.0.iter().all(|expiry| expiry.until > time) {
             return 0;
         }
-        self.counting().filter(|until| *until <= time).max().unwrap_or(0)
+        self.counting()
+            .filter(|until| *until <= time)
+            .max()
+            .unwrap_or(0)
     }
 
     /// Returns the latest expiry that comes and is not held, even if it does not count, or 0.
     #[inline]
     pub(crate) fn latest_end(&self) -> u64 {
-        self.0.iter().map(|expiry| expiry.until).filter(|until| *until < HELD).max().unwrap_or(0)
+        self.0
+            .iter()
+            .map(|expiry| expiry.until)
+            .filter(|until| *until < HELD)
+            .max()
+            .unwrap_or(0)
     }
 
     /// Returns the expiries that no other one had prolonged before.
     fn counting(&self) -> impl Iterator<Item = u64> {
-        let is_prolonged =
-            |one: &Expiry| self.0.iter().any(|other| other.prolongs(one) && !self.is_overruled(other));
+        let is_prolonged = |one: &Expiry| {
+            self.0
+                .iter()
+                .any(|other| other.prolongs(one) && !self.is_overruled(other))
+        };
         // A mark repeats an expiry that somebody may have replaced.
-        let set = self.in_force().filter(|expiry| !expiry.is_mark() && expiry.until != NEVER);
-        set.filter(move |expiry| !is_prolonged(expiry)).map(|expiry| expiry.until)
+        let set = self
+            .in_force()
+            .filter(|expiry| !expiry.is_mark() && expiry.until != NEVER);
+        set.filter(move |expiry| !is_prolonged(expiry))
+            .map(|expiry| expiry.until)
     }
 
     /// Returns all expiries except those of values that have lost. No change keeps those, because they would
@@ -205,13 +246,34 @@ impl Expiries {
         let is_set = |expiry: &&Expiry| !expiry.is_mark() && expiry.until <= passed;
         let is_last = |one: &&Expiry| {
             let mut others = self.0.iter().filter(is_set);
-            !others.any(|other| other.dot.incarnation() == one.dot.incarnation() && other.until > one.until)
+            !others.any(|other| {
+                other.dot.incarnation() == one.dot.incarnation() && other.until > one.until
+            })
         };
-        let first = self.0.iter().map(|expiry| expiry.until).min().filter(|first| *first < passed);
-        let last = self.0.iter().filter(is_set).filter(is_last).map(|expiry| expiry.until);
-        let mut kept: Vec<_> = first.into_iter().chain(last).chain((passed > 0).then_some(passed)).collect();
+        let first = self
+            .0
+            .iter()
+            .map(|expiry| expiry.until)
+            .min()
+            .filter(|first| *first < passed);
+        let last = self
+            .0
+            .iter()
+            .filter(is_set)
+            .filter(is_last)
+            .map(|expiry| expiry.until);
+        let mut kept: Vec<_> = first
+            .into_iter()
+            .chain(last)
+            .chain((passed > 0).then_some(passed))
+            .collect();
         let mut before = 0;
-        let mut set: Vec<_> = self.0.iter().filter(is_set).map(|expiry| expiry.until).collect();
+        let mut set: Vec<_> = self
+            .0
+            .iter()
+            .filter(is_set)
+            .map(|expiry| expiry.until)
+            .collect();
         set.sort_unstable();
         for until in set {
             if !kept.contains(&until) && has(before..until) {
@@ -231,7 +293,8 @@ impl Expiries {
     /// Returns the times of the values under the key.
     pub(crate) fn written<'a>(&self, history: &'a History) -> WriteTimes<'a> {
         let mut marks = SmallVec::<[(Dot, u64); 2]>::new();
-        self.marks().for_each(|mark| marks.push((mark.dot, mark.since)));
+        self.marks()
+            .for_each(|mark| marks.push((mark.dot, mark.since)));
         marks.sort();
         for at in 1..marks.len() {
             if marks[at].0.incarnation() == marks[at - 1].0.incarnation() {
@@ -243,19 +306,26 @@ impl Expiries {
 
     /// Returns the time of the latest mark that precedes a change in its incarnation, or 0.
     pub(crate) fn marked(&self, dot: Dot) -> u64 {
-        let before =
-            self.marks().filter(|mark| mark.dot.incarnation() == dot.incarnation() && mark.dot < dot);
+        let before = self
+            .marks()
+            .filter(|mark| mark.dot.incarnation() == dot.incarnation() && mark.dot < dot);
         before.map(|mark| mark.since).max().unwrap_or(0)
     }
 
     /// Returns a time after which no value under the key was written.
     pub(crate) fn latest(&self, history: &History) -> u64 {
-        self.marks().map(|mark| mark.since).max().unwrap_or(0).max(history.times.latest())
+        self.marks()
+            .map(|mark| mark.since)
+            .max()
+            .unwrap_or(0)
+            .max(history.times.latest())
     }
 
     /// Returns the number of the incarnation's latest mark, or 0. Increments before it are in an earlier sum.
     pub(crate) fn mark_of(&self, incarnation: Incarnation) -> u64 {
-        let marks = self.marks().filter(|mark| mark.dot.incarnation() == incarnation);
+        let marks = self
+            .marks()
+            .filter(|mark| mark.dot.incarnation() == incarnation);
         marks.map(|mark| mark.dot.number()).max().unwrap_or(0)
     }
 
@@ -271,7 +341,9 @@ impl Expiries {
 
     /// Returns the marks that were set after `until`.
     pub(crate) fn marks_after(&self, until: u64) -> impl Iterator<Item = Dot> {
-        self.marks().filter(move |mark| mark.since >= until).map(|mark| mark.dot)
+        self.marks()
+            .filter(move |mark| mark.since >= until)
+            .map(|mark| mark.dot)
     }
 
     /// Removes the expiries that the author had seen, except those in `keeps`, and marks set after these.
@@ -281,7 +353,8 @@ impl Expiries {
         }
         let first = keeps.iter().copied().min().unwrap_or(NEVER);
         self.0.retain(|expiry| {
-            let is_kept = keeps.contains(&expiry.until) || expiry.is_mark() && expiry.since >= first;
+            let is_kept =
+                keeps.contains(&expiry.until) || expiry.is_mark() && expiry.since >= first;
             // A change can be applied for the second time.
             expiry.dot != author.dot && (is_kept || !author.has_seen(expiry.dot))
         });
@@ -290,7 +363,8 @@ impl Expiries {
 
     /// Adds a retained expiry. It replaces the retained ones that the author had seen and that end after `since`.
     pub(crate) fn retain(&mut self, author: &Author<'_>, since: u64, until: u64) {
-        self.0.retain(|old| !(old.is_retained() && old.until > since && author.has_seen(old.dot)));
+        self.0
+            .retain(|old| !(old.is_retained() && old.until > since && author.has_seen(old.dot)));
         self.0.push(Expiry::retained(author.dot, since, until));
     }
 
@@ -305,8 +379,10 @@ impl Expiries {
     pub(crate) fn replace(&mut self, author: &Author<'_>, expiry: Expiry, keeps: &[u64]) {
         self.clear(author, keeps);
         if expiry.is_mark() {
-            let is_own = |old: &Expiry| old.is_mark() && old.dot.incarnation() == expiry.dot.incarnation();
-            self.0.retain(|old| !is_own(old) || keeps.contains(&old.until));
+            let is_own =
+                |old: &Expiry| old.is_mark() && old.dot.incarnation() == expiry.dot.incarnation();
+            self.0
+                .retain(|old| !is_own(old) || keeps.contains(&old.until));
         }
         self.add(expiry);
     }
@@ -328,15 +404,24 @@ impl Expiries {
         let until = until.max(passed + 1);
         let since = match rank.filter(|rank| clock(*rank) < until) {
             Some(rank) => RANKED | (rank + passed.saturating_sub(clock(rank))),
-            None => now.max(passed).min(self.alive_since(passed).unwrap_or(NEVER)),
+            None => now
+                .max(passed)
+                .min(self.alive_since(passed).unwrap_or(NEVER)),
         };
-        NewExpiry { since, until, keeps: kept }
+        NewExpiry {
+            since,
+            until,
+            keeps: kept,
+        }
     }
 
     /// Returns the rank of the write for which the current expiry was set, if there is one.
     pub(crate) fn rank_to_inherit(&self, passed: u64, has_write: impl Fn() -> bool) -> Option<u64> {
-        let ahead = self.in_force().filter(|expiry| expiry.until > passed && !expiry.is_retained());
-        let of_writes = ahead.filter(|expiry| expiry.is_ranked() || expiry.until == NEVER && has_write());
+        let ahead = self
+            .in_force()
+            .filter(|expiry| expiry.until > passed && !expiry.is_retained());
+        let of_writes =
+            ahead.filter(|expiry| expiry.is_ranked() || expiry.until == NEVER && has_write());
         of_writes.map(Expiry::rank).max()
     }
 
@@ -352,23 +437,40 @@ impl Expiries {
     ) -> Option<NewExpiry> {
         // An expiry that does not count now will count if the longer one is removed. The rounded time of the
         // write must not lie before it then.
-        let recent = self.0.iter().map(|expiry| expiry.until).filter(|it| *it <= now && *it > interval(now));
+        let recent = self
+            .0
+            .iter()
+            .map(|expiry| expiry.until)
+            .filter(|it| *it <= now && *it > interval(now));
         let latest = recent.max().unwrap_or(0).max(passed);
-        if latest == 0 || self.marks_after(latest).any(|mark| mark.incarnation() == me) {
+        if latest == 0
+            || self
+                .marks_after(latest)
+                .any(|mark| mark.incarnation() == me)
+        {
             return None;
         }
 
         // An expiry that was retained for hidden values does not apply to the new ones.
-        let ahead = self.in_force().filter(|it| it.until > passed && (!it.is_retained() || is_visible()));
+        let ahead = self
+            .in_force()
+            .filter(|it| it.until > passed && (!it.is_retained() || is_visible()));
         let keeps = ahead.map(|expiry| expiry.until).chain(kept()).collect();
-        Some(NewExpiry { since: now.max(passed), until: if passed > 0 { passed } else { latest }, keeps })
+        Some(NewExpiry {
+            since: now.max(passed),
+            until: if passed > 0 { passed } else { latest },
+            keeps,
+        })
     }
 
     /// Returns the start and the end of the expiry that a frame with a write must repeat. Returns `None` if there
     /// is none, or if one of the frame's changes, which are `open`, has set it.
     pub(crate) fn to_retain(&self, hidden_until: u64, open: &Range<Dot>) -> Option<(u64, u64)> {
         let until = self.next(hidden_until);
-        let is_in_frame = self.0.iter().any(|expiry| expiry.until == until && open.contains(&expiry.dot));
+        let is_in_frame = self
+            .0
+            .iter()
+            .any(|expiry| expiry.until == until && open.contains(&expiry.dot));
         // A held expiry belongs to a followed Redis, which alone decides when the key ends.
         if until == NEVER || real_expiry(until) != until || is_in_frame {
             return None;
@@ -382,7 +484,11 @@ mod tests {
     use super::*;
 
     fn expiries(all: &[(u64, u64)]) -> Expiries {
-        let one = |(number, &(since, until))| Expiry { dot: Dot::new(0, number), since, until };
+        let one = |(number, &(since, until))| Expiry {
+            dot: Dot::new(0, number),
+            since,
+            until,
+        };
         Expiries((1..).zip(all).map(one).collect())
     }
 
@@ -421,7 +527,11 @@ mod tests {
     fn the_last_expiry_of_each_incarnation_stays_because_others_may_be_replaced() {
         let mut all = expiries(&[(0, 100), (100, 500)]);
         for (incarnation, until) in [(1, 200), (1, 300), (2, 700)] {
-            all.add(Expiry { dot: Dot::new(incarnation, until), since: 0, until });
+            all.add(Expiry {
+                dot: Dot::new(incarnation, until),
+                since: 0,
+                until,
+            });
         }
         assert_eq!(all.kept(500, |_| false), [100, 300, 500]);
     }

@@ -97,12 +97,18 @@ fn distinct<T: Ord>(mut values: Vec<T>) -> Vec<T> {
 fn distinct_names<'a>(names: impl Iterator<Item = &'a [u8]>) -> Few<&'a [u8]> {
     let mut all = Few::new();
     names.for_each(|name| all.push(name));
-    if all.len() > 1 { distinct(all.into_vec()).into() } else { all }
+    if all.len() > 1 {
+        distinct(all.into_vec()).into()
+    } else {
+        all
+    }
 }
 
 /// Returns the estimated size of `len` entries, from the sizes of some of them.
 fn extrapolate(len: usize, sizes: impl Iterator<Item = usize>) -> usize {
-    let (samples, sum) = sizes.fold((0, 0), |(samples, sum), size| (samples + 1, sum + size as u128));
+    let (samples, sum) = sizes.fold((0, 0), |(samples, sum), size| {
+        (samples + 1, sum + size as u128)
+    });
     usize::try_from(sum * len as u128 / samples.max(1)).unwrap_or(usize::MAX)
 }
 

@@ -34,7 +34,11 @@ impl Parts {
     }
 
     pub(crate) fn only(&self) -> Option<Kind> {
-        if let [part] = &self.0[..] { Some(part.kind()) } else { None }
+        if let [part] = &self.0[..] {
+            Some(part.kind())
+        } else {
+            None
+        }
     }
 
     pub(crate) fn iter(&self) -> impl Iterator<Item = &AnyPart> + Clone {
@@ -52,10 +56,13 @@ impl Parts {
 
     /// Returns the part of one type. If there is none, it is created.
     pub(crate) fn get_mut<T: Typed>(&mut self, seed: u64) -> &mut T {
-        let at = self.0.binary_search_by_key(&T::KIND, AnyPart::kind).unwrap_or_else(|at| {
-            self.0.insert(at, T::new(seed).into_any());
-            at
-        });
+        let at = self
+            .0
+            .binary_search_by_key(&T::KIND, AnyPart::kind)
+            .unwrap_or_else(|at| {
+                self.0.insert(at, T::new(seed).into_any());
+                at
+            });
         T::of_mut(&mut self.0[at]).expect("the part was found by its type")
     }
 

@@ -41,7 +41,8 @@ pub(crate) trait ScalarTable {
 
     /// Returns true if `test` is true for one of the changes that wrote the scalars.
     fn has(&self, test: &dyn Fn(Dot) -> bool) -> bool {
-        self.scalars(0..u32::MAX).any(|(_, scalar)| scalar.has(test))
+        self.scalars(0..u32::MAX)
+            .any(|(_, scalar)| scalar.has(test))
     }
 
     /// Returns the approximate size of a cell in a snapshot, in bytes.
@@ -55,7 +56,9 @@ pub(crate) trait ScalarTable {
 
     fn change_all(&mut self, mut change: impl FnMut(&[u8], &mut Scalar)) {
         for cell in 0..u32::try_from(self.table().end()).unwrap_or(u32::MAX) {
-            let Some((name, _)) = self.table().at(cell) else { continue };
+            let Some((name, _)) = self.table().at(cell) else {
+                continue;
+            };
             let name = SmallVec::<[u8; 64]>::from_slice(name);
             self.change_at(cell, |scalar| change(&name, scalar));
         }
@@ -70,7 +73,11 @@ impl<T> Default for ScalarMap<T> {
 
 impl<T: ScalarTable> ScalarMap<T> {
     pub(crate) fn table(&self) -> Option<&Table<T::Entry>> {
-        if let Self::Large(large) = self { Some(large.table()) } else { None }
+        if let Self::Large(large) = self {
+            Some(large.table())
+        } else {
+            None
+        }
     }
 
     /// Reads the block, or the entry at a cell with `read`, so that it is cached. The result depends on it.
@@ -100,9 +107,11 @@ impl<T: ScalarTable> ScalarMap<T> {
     /// Returns all scalars, also those without a value.
     pub(crate) fn iter(&self) -> impl Iterator<Item = (&[u8], Cow<'_, Scalar>)> {
         match self {
-            Self::Small(block) => {
-                Either::Small(block.iter().map(|(name, scalar)| (name, Cow::Owned(scalar))))
-            }
+            Self::Small(block) => Either::Small(
+                block
+                    .iter()
+                    .map(|(name, scalar)| (name, Cow::Owned(scalar))),
+            ),
             Self::Large(large) => Either::Large(large.scalars(0..u32::MAX)),
         }
     }
@@ -130,16 +139,22 @@ impl<T: ScalarTable> ScalarMap<T> {
     fn large_mut(&mut self, seed: u64) -> &mut T {
         if let Self::Small(block) = self {
             let mut large = T::new(seed);
-            block.iter().for_each(|(name, scalar)| large.change(name, |known| *known = scalar));
+            block
+                .iter()
+                .for_each(|(name, scalar)| large.change(name, |known| *known = scalar));
             *self = Self::Large(Box::new(large));
         }
-        let Self::Large(large) = self else { unreachable!("the table was just made") };
+        let Self::Large(large) = self else {
+            unreachable!("the table was just made")
+        };
         large
     }
 
     #[cfg(test)]
     pub(super) fn dump_scalars(&self, history: &History) -> String {
-        let scalars = self.iter().map(|(name, scalar)| (Bytes::new(name), scalar.dump(history)));
+        let scalars = self
+            .iter()
+            .map(|(name, scalar)| (Bytes::new(name), scalar.dump(history)));
         format!("{:?}", super::sorted(scalars))
     }
 }
@@ -165,7 +180,11 @@ impl<T: ScalarTable> Container for ScalarMap<T> {
     }
 
     fn is_visible(&self) -> bool {
-        if let Self::Large(large) = self { large.len() > 0 } else { !self.is_empty() }
+        if let Self::Large(large) = self {
+            large.len() > 0
+        } else {
+            !self.is_empty()
+        }
     }
 
     fn has(&self, test: &dyn Fn(Dot) -> bool) -> bool {
@@ -187,14 +206,17 @@ impl<T: ScalarTable> Container for ScalarMap<T> {
 
     fn join(&mut self, other: Self) {
         let large = self.large_mut(0);
-        other.iter().for_each(|(name, scalar)| large.change(name, |known| known.join(scalar.into_owned())));
+        other
+            .iter()
+            .for_each(|(name, scalar)| large.change(name, |known| known.join(scalar.into_owned())));
     }
 
     fn merge(&mut self, other: &Self, sides: &Sides, history: &History, seed: u64) {
         let ours = std::mem::take(self);
         let mut pairs: BTreeMap<&[u8], [Cow<'_, Scalar>; 2]> = BTreeMap::new();
         for (side, map) in [&ours, other].into_iter().enumerate() {
-            map.iter().for_each(|(name, scalar)| pairs.entry(name).or_default()[side] = scalar);
+            map.iter()
+                .for_each(|(name, scalar)| pairs.entry(name).or_default()[side] = scalar);
         }
         let large = self.large_mut(seed);
         let merged = pairs.iter().map(|(name, [ours, theirs])| {
@@ -213,14 +235,20 @@ impl<T: ScalarTable> Container for ScalarMap<T> {
     }
 
     fn compact(&mut self) {
-        let scalars = self.iter().map(|(name, scalar)| (name, scalar.into_owned()));
-        if let Some(block) = self.table().and_then(|table| Block::of(table.len(), scalars)) {
+        let scalars = self
+            .iter()
+            .map(|(name, scalar)| (name, scalar.into_owned()));
+        if let Some(block) = self
+            .table()
+            .and_then(|table| Block::of(table.len(), scalars))
+        {
             *self = Self::Small(block);
         }
     }
 
     fn end(&self) -> usize {
-        self.table().map_or(usize::from(!self.is_empty()), Table::end)
+        self.table()
+            .map_or(usize::from(!self.is_empty()), Table::end)
     }
 
     fn size_at(&self, cell: u32) -> usize {
@@ -234,7 +262,11 @@ impl<T: ScalarTable> Container for ScalarMap<T> {
     fn snapshot(&self, cells: Range<u32>) -> Self::Snapshot<'_> {
         let entry = |(name, scalar)| (Bytes::new(name), scalar);
         match self {
-            Self::Small(_) => self.iter().filter(|_| cells.contains(&0)).map(entry).collect(),
+            Self::Small(_) => self
+                .iter()
+                .filter(|_| cells.contains(&0))
+                .map(entry)
+                .collect(),
             Self::Large(large) => large.scalars(cells).map(entry).collect(),
         }
     }

@@ -48,12 +48,19 @@ impl Portable for Notes {
 /// The command of the type.
 fn write(store: &mut Store, key: &[u8], note: &[u8]) {
     let change = AnyChange::Notes(NoteChange::Write(Bytes::new(note)));
-    store.change(&Change::Part { key: Bytes::new(key), change });
+    store.change(&Change::Part {
+        key: Bytes::new(key),
+        change,
+    });
 }
 
 fn exchange([one, other]: &mut [Store; 2]) {
     let frames: Vec<_> = one.take_frames().collect();
-    assert!(pass(other, one).iter().all(|receipt| *receipt == Receipt::Applied));
+    assert!(
+        pass(other, one)
+            .iter()
+            .all(|receipt| *receipt == Receipt::Applied)
+    );
     for frame in frames {
         assert_eq!(other.receive(&frame.bytes), Ok(Receipt::Applied));
     }
@@ -70,7 +77,9 @@ fn restored(source: &Store, limit: usize) -> (Store, Vec<Vec<u8>>) {
 }
 
 fn notes(store: &Store, key: &[u8]) -> Vec<String> {
-    let part = store.get(key).and_then(|content| content.object()?.part::<Notes>());
+    let part = store
+        .get(key)
+        .and_then(|content| content.object()?.part::<Notes>());
     let notes = part.into_iter().flat_map(Notes::iter);
     super::sorted(notes.map(|(_, note)| String::from_utf8_lossy(note).into_owned()))
 }
@@ -102,11 +111,20 @@ fn commands_for_all_types_know_a_new_one() {
     write(&mut store, b"k", b"one");
     write(&mut store, b"k", b"two");
     assert_eq!(say(&mut store, "TYPE k"), Reply::Status("notes".into()));
-    assert_eq!(say(&mut store, "OBJECT ENCODING k"), Reply::Bulk("slab".into()));
-    assert_eq!(say(&mut store, "MEMORY USAGE k"), Reply::Integer(40 + 1 + 2 * (40 + 3)));
+    assert_eq!(
+        say(&mut store, "OBJECT ENCODING k"),
+        Reply::Bulk("slab".into())
+    );
+    assert_eq!(
+        say(&mut store, "MEMORY USAGE k"),
+        Reply::Integer(40 + 1 + 2 * (40 + 3))
+    );
     assert_eq!(say(&mut store, "COPY k l"), Reply::Integer(1));
     say(&mut store, "RENAME l m");
-    assert_eq!([notes(&store, b"k"), notes(&store, b"m")], [["one", "two"], ["one", "two"]]);
+    assert_eq!(
+        [notes(&store, b"k"), notes(&store, b"m")],
+        [["one", "two"], ["one", "two"]]
+    );
     assert_eq!(say(&mut store, "EXISTS l"), Reply::Integer(0));
 }
 
@@ -123,7 +141,11 @@ fn snapshots_contain_a_new_type_in_chunks() {
     let (mut snapshot, chunks) = restored(&store, 1000);
     assert!(chunks.len() > 10);
     assert_eq!(snapshot.dump(), store.dump());
-    assert!(chunks.iter().all(|chunk| snapshot.add_chunk(&chunk[..chunk.len() - 1]).is_err()));
+    assert!(
+        chunks
+            .iter()
+            .all(|chunk| snapshot.add_chunk(&chunk[..chunk.len() - 1]).is_err())
+    );
 }
 
 impl Part for Notes {
@@ -150,7 +172,10 @@ impl Part for Notes {
     }
 
     fn dump(&self, history: &History) -> String {
-        format!("{:?}", super::sorted(self.iter().map(|(dot, note)| (history.wire_id(*dot), note))))
+        format!(
+            "{:?}",
+            super::sorted(self.iter().map(|(dot, note)| (history.wire_id(*dot), note)))
+        )
     }
 }
 
@@ -187,7 +212,10 @@ impl Container for Notes {
     }
 
     fn size_at(&self, cell: u32) -> usize {
-        self.0.get(cell).and_then(Option::as_ref).map_or(0, |(_, note)| OVERHEAD + note.len())
+        self.0
+            .get(cell)
+            .and_then(Option::as_ref)
+            .map_or(0, |(_, note)| OVERHEAD + note.len())
     }
 
     fn snapshot(&self, cells: Range<u32>) -> Self::Snapshot<'_> {
@@ -204,6 +232,9 @@ impl Container for Notes {
     fn merge(&mut self, other: &Self, sides: &Sides, _: &History, seed: u64) {
         let [ours, theirs] = [&*self, other].map(|notes| notes.iter().cloned().collect::<Vec<_>>());
         *self = Self::new(seed);
-        sides.merge(&ours, &theirs, |(dot, _)| *dot).iter().for_each(|(dot, note)| self.add(*dot, note));
+        sides
+            .merge(&ours, &theirs, |(dot, _)| *dot)
+            .iter()
+            .for_each(|(dot, note)| self.add(*dot, note));
     }
 }

@@ -4,7 +4,9 @@
 use std::time::{Duration, Instant};
 
 use quipu_crdt::{NodeName, ReplicaId};
-use quipu_store::{Cursor, Database, FORMAT, OLDEST, RaceKind, Receipt, Replies, Reply, Store, execute};
+use quipu_store::{
+    Cursor, Database, FORMAT, OLDEST, RaceKind, Receipt, Replies, Reply, Store, execute,
+};
 
 mod bits;
 mod eviction;
@@ -43,12 +45,21 @@ impl Sites {
             store.set_time(BEGIN);
             store
         };
-        Self { stores: [store("a"), store("b")], on_the_way: [Vec::new(), Vec::new()] }
+        Self {
+            stores: [store("a"), store("b")],
+            on_the_way: [Vec::new(), Vec::new()],
+        }
     }
 
     /// Creates two sites that know `before`, and then execute different lines before they hear from each other. The clock of the
     /// second one is `ahead` by some milliseconds.
-    fn apart(format: u8, before: &str, one: (usize, &str), other: (usize, &str), ahead: u64) -> Self {
+    fn apart(
+        format: u8,
+        before: &str,
+        one: (usize, &str),
+        other: (usize, &str),
+        ahead: u64,
+    ) -> Self {
         let mut sites = Self::of(format);
         lines(before).for_each(|line| _ = sites.call(0, line));
         sites.heal();
@@ -63,7 +74,12 @@ impl Sites {
     fn call(&mut self, site: usize, line: &str) -> Reply {
         let args: Vec<&[u8]> = line.split(' ').map(str::as_bytes).collect();
         let mut replies = Replies::default();
-        execute(&mut self.stores[site], Database::STORED, &args, &mut replies);
+        execute(
+            &mut self.stores[site],
+            Database::STORED,
+            &args,
+            &mut replies,
+        );
         let reply = replies.take().remove(0);
         assert!(!matches!(reply, Reply::Error(_)), "{line}: {reply:?}");
         reply
@@ -73,8 +89,11 @@ impl Sites {
     fn heal(&mut self) {
         loop {
             for site in 0..2 {
-                self.on_the_way[1 - site]
-                    .extend(self.stores[site].take_frames().map(|frame| frame.bytes.into_vec()));
+                self.on_the_way[1 - site].extend(
+                    self.stores[site]
+                        .take_frames()
+                        .map(|frame| frame.bytes.into_vec()),
+                );
             }
             if self.on_the_way.iter().all(Vec::is_empty) {
                 // A site that cannot apply a patch asks the other for the value.
@@ -99,17 +118,27 @@ impl Sites {
 }
 
 fn lines(text: &str) -> impl Iterator<Item = &str> {
-    text.split(';').map(str::trim).filter(|line| !line.is_empty())
+    text.split(';')
+        .map(str::trim)
+        .filter(|line| !line.is_empty())
 }
 
 /// Checks one case: both sites know `before`, execute `a` and `b` concurrently, and then answer `question` with
 /// `answer`.
 fn case(before: &str, a: &str, b: &str, question: &str, answer: &str) {
-    for (first, second, format) in [(0, 1, OLDEST), (1, 0, OLDEST), (0, 1, FORMAT), (1, 0, FORMAT)] {
+    for (first, second, format) in [
+        (0, 1, OLDEST),
+        (1, 0, OLDEST),
+        (0, 1, FORMAT),
+        (1, 0, FORMAT),
+    ] {
         let mut sites = Sites::apart(format, before, (first, a), (second, b), 0);
         for site in 0..2 {
             let shown = show(&sites.call(site, question));
-            assert_eq!(shown, answer, "{before} | {a} || {b}, site {site}, format {format}");
+            assert_eq!(
+                shown, answer,
+                "{before} | {a} || {b}, site {site}, format {format}"
+            );
         }
     }
 }
@@ -132,25 +161,51 @@ fn show(reply: &Reply) -> String {
 #[test]
 fn increments_of_both_sites_count() {
     case("", "INCRBY k 7", "INCRBY k 3", "GET k", "10");
-    case("SET k 1.5", "INCRBYFLOAT k .25", "INCRBYFLOAT k .5", "GET k", "2.25");
-    case("HSET h f 1", "HINCRBY h f 2", "HINCRBY h f 3", "HGET h f", "6");
+    case(
+        "SET k 1.5",
+        "INCRBYFLOAT k .25",
+        "INCRBYFLOAT k .5",
+        "GET k",
+        "2.25",
+    );
+    case(
+        "HSET h f 1",
+        "HINCRBY h f 2",
+        "HINCRBY h f 3",
+        "HGET h f",
+        "6",
+    );
 }
 
 #[test]
 fn numbers_of_every_size_add_up_once_all_sites_can_read_them() {
     let mut sites = Sites::new();
     let mut replies = Replies::default();
-    execute(&mut sites.stores[0], Database::STORED, &[b"INCRBYFLOAT", b"k", b"1e22"], &mut replies);
+    execute(
+        &mut sites.stores[0],
+        Database::STORED,
+        &[b"INCRBYFLOAT", b"k", b"1e22"],
+        &mut replies,
+    );
     assert!(show(&replies.take()[0]).starts_with("ERR numbers beyond 1.7e21 need"));
-    sites.stores.iter_mut().for_each(|store| store.write_format(FORMAT));
-    for (site, line) in [(0, "INCRBYFLOAT k 1e4000"), (1, "INCRBYFLOAT k -0.5"), (0, "HINCRBYFLOAT h f 1e22")]
-    {
+    sites
+        .stores
+        .iter_mut()
+        .for_each(|store| store.write_format(FORMAT));
+    for (site, line) in [
+        (0, "INCRBYFLOAT k 1e4000"),
+        (1, "INCRBYFLOAT k -0.5"),
+        (0, "HINCRBYFLOAT h f 1e22"),
+    ] {
         sites.call(site, line);
     }
     sites.call(1, "HINCRBYFLOAT h f -1e22");
     sites.heal();
     for site in 0..2 {
-        assert_eq!(show(&sites.call(site, "GET k")), format!("{}.5", "9".repeat(4000)));
+        assert_eq!(
+            show(&sites.call(site, "GET k")),
+            format!("{}.5", "9".repeat(4000))
+        );
         assert_eq!(show(&sites.call(site, "HGET h f")), "0");
     }
 }
@@ -162,7 +217,13 @@ fn a_removal_takes_what_it_had_seen_and_no_more() {
     case("SADD s x", "SREM s x", "SADD s x", "SMEMBERS s", "{x}");
     case("SADD s x y", "DEL s", "SADD s z", "SMEMBERS s", "{z}");
     case("HSET h f 1", "HDEL h f", "HSET h f 2", "HGET h f", "2");
-    case("HSET h f 1 g 1", "DEL h", "HINCRBY h f 5", "HGETALL h", "{5 f}");
+    case(
+        "HSET h f 1 g 1",
+        "DEL h",
+        "HINCRBY h f 5",
+        "HGETALL h",
+        "{5 f}",
+    );
     case("INCRBY k 10", "DEL k", "DEL k", "GET k", "nothing");
     case("SADD s x", "SPOP s", "SREM s x", "EXISTS s", "0");
 }
@@ -171,10 +232,28 @@ fn a_removal_takes_what_it_had_seen_and_no_more() {
 fn a_flush_leaves_what_the_other_site_writes() {
     case("INCRBY k 10; SADD s x", "FLUSHALL", "INCR k", "GET k", "1");
     case("SADD s x", "FLUSHALL", "SADD s y", "SMEMBERS s", "{y}");
-    case("HINCRBY h f 10; HSET h g 1", "FLUSHALL", "HINCRBY h f 1", "HGETALL h", "{1 f}");
+    case(
+        "HINCRBY h f 10; HSET h g 1",
+        "FLUSHALL",
+        "HINCRBY h f 1",
+        "HGETALL h",
+        "{1 f}",
+    );
     case("SET k v", "FLUSHALL", "FLUSHALL; SET l w", "KEYS *", "{l}");
-    case("SET k v; EXPIRE k 100", "FLUSHALL; SET k w", "EXPIRE k 500", "TTL k", "-1");
-    case("SET k v", "INCR n; FLUSHALL; INCR n", "INCR n", "GET n", "2");
+    case(
+        "SET k v; EXPIRE k 100",
+        "FLUSHALL; SET k w",
+        "EXPIRE k 500",
+        "TTL k",
+        "-1",
+    );
+    case(
+        "SET k v",
+        "INCR n; FLUSHALL; INCR n",
+        "INCR n",
+        "GET n",
+        "2",
+    );
     case("PFADD p a", "FLUSHALL", "PFADD p b", "EXISTS p", "1");
 }
 
@@ -192,12 +271,21 @@ fn of_two_writes_the_later_by_clock_is_shown_until_one_has_seen_both() {
     sites.call(0, "SET k early");
     sites.call(1, "SET k late");
     sites.heal();
-    assert_eq!([0, 1].map(|site| show(&sites.call(site, "GET k"))), ["late", "late"]);
-    assert_eq!(show(&sites.call(0, "QUIPU.EXPLAIN k")), "{types values {early late} {string}}");
+    assert_eq!(
+        [0, 1].map(|site| show(&sites.call(site, "GET k"))),
+        ["late", "late"]
+    );
+    assert_eq!(
+        show(&sites.call(0, "QUIPU.EXPLAIN k")),
+        "{types values {early late} {string}}"
+    );
     // A DEL that has seen both removes both: the hidden one does not come back.
     sites.call(0, "DEL k");
     sites.heal();
-    assert_eq!([0, 1].map(|site| show(&sites.call(site, "GET k"))), ["nothing", "nothing"]);
+    assert_eq!(
+        [0, 1].map(|site| show(&sites.call(site, "GET k"))),
+        ["nothing", "nothing"]
+    );
 }
 
 #[test]
@@ -205,16 +293,27 @@ fn of_a_patched_string_and_another_the_later_is_shown_as_a_whole() {
     let long = "x".repeat(2000);
     for (early, late, result) in [
         ("APPEND k 1", "APPEND k 2", format!("{long}2")),
-        ("SETRANGE k 0 ab; SETRANGE k 2 c", "SETRANGE k 1999 y; APPEND k z", format!("{}yz", &long[1..])),
+        (
+            "SETRANGE k 0 ab; SETRANGE k 2 c",
+            "SETRANGE k 1999 y; APPEND k z",
+            format!("{}yz", &long[1..]),
+        ),
         ("SET k short", "APPEND k 2", format!("{long}2")),
         ("APPEND k 1", "SET k short", "short".to_owned()),
         ("DEL k", "APPEND k 1; APPEND k 2", format!("{long}12")),
         ("APPEND k 1; APPEND k 2", "DEL k", format!("{long}12")),
-        ("DEL k; SETRANGE k 2000 z", "GET k", format!("{}z", "\0".repeat(2000))),
+        (
+            "DEL k; SETRANGE k 2000 z",
+            "GET k",
+            format!("{}z", "\0".repeat(2000)),
+        ),
     ] {
         for (first, second) in [(0, 1), (1, 0)] {
             let mut sites = Sites::new();
-            sites.stores.iter_mut().for_each(|store| store.write_format(PATCHING));
+            sites
+                .stores
+                .iter_mut()
+                .for_each(|store| store.write_format(PATCHING));
             sites.call(0, &format!("SET k {long}"));
             sites.heal();
             sites.stores[second].set_time(1_000_001);
@@ -222,7 +321,11 @@ fn of_a_patched_string_and_another_the_later_is_shown_as_a_whole() {
             lines(late).for_each(|line| _ = sites.call(second, line));
             sites.heal();
             for site in 0..2 {
-                assert_eq!(show(&sites.call(site, "GET k")), result, "{early} || {late}, site {site}");
+                assert_eq!(
+                    show(&sites.call(site, "GET k")),
+                    result,
+                    "{early} || {late}, site {site}"
+                );
             }
         }
     }
@@ -231,7 +334,10 @@ fn of_a_patched_string_and_another_the_later_is_shown_as_a_whole() {
 #[test]
 fn readers_see_the_previous_string_until_they_can_see_the_next() {
     let mut sites = Sites::new();
-    sites.stores.iter_mut().for_each(|store| store.write_format(PATCHING));
+    sites
+        .stores
+        .iter_mut()
+        .for_each(|store| store.write_format(PATCHING));
     sites.call(0, &format!("SET k {}", "x".repeat(2000)));
     sites.heal();
     sites.call(0, "APPEND k 0");
@@ -257,8 +363,20 @@ fn readers_see_the_previous_string_until_they_can_see_the_next() {
 fn the_later_expiry_counts_and_persist_is_the_latest() {
     case("SET k v", "EXPIRE k 100", "EXPIRE k 500", "TTL k", "500");
     case("SET k v", "EXPIRE k 100", "PERSIST k", "TTL k", "100");
-    case("SET k v; EXPIRE k 50", "EXPIRE k 100", "PERSIST k", "TTL k", "-1");
-    case("SET k v; EXPIRE k 500", "EXPIRE k 100", "GET k", "TTL k", "100");
+    case(
+        "SET k v; EXPIRE k 50",
+        "EXPIRE k 100",
+        "PERSIST k",
+        "TTL k",
+        "-1",
+    );
+    case(
+        "SET k v; EXPIRE k 500",
+        "EXPIRE k 100",
+        "GET k",
+        "TTL k",
+        "100",
+    );
 }
 
 #[test]
@@ -276,7 +394,10 @@ fn timed_case(before: &str, first: &str, later: &str, answers: &[(&str, &str)]) 
         sites.stores[one].set_time(BEGIN + 1000);
         for (question, answer) in answers {
             let shown = [0, 1].map(|site| show(&sites.call(site, question)));
-            assert_eq!(shown, [*answer; 2], "{before} | {first} || {later}: {question}");
+            assert_eq!(
+                shown, [*answer; 2],
+                "{before} | {first} || {later}: {question}"
+            );
         }
     }
 }
@@ -291,7 +412,12 @@ fn the_later_write_keeps_its_own_ttl() {
         ("SET k v EX 50", "SET k w EX 5000", "5000"),
         ("SET k v EX 100", "SET k w", "-1"),
     ] {
-        timed_case("SET other 1", first, later, &[("GET k", "w"), ("TTL k", ttl)]);
+        timed_case(
+            "SET other 1",
+            first,
+            later,
+            &[("GET k", "w"), ("TTL k", ttl)],
+        );
     }
 }
 
@@ -313,13 +439,19 @@ fn a_removal_takes_a_concurrent_update_but_no_value_that_was_written_anew() {
 #[test]
 fn an_increment_beside_an_edit_is_lost_and_reported() {
     for before in ["SET k 10", "INCRBY k 10"] {
-        for (edit, value) in
-            [("APPEND k x", "10x"), ("SETRANGE k 0 x", "x0"), ("BITFIELD k SET u8 8 120", "1x")]
-        {
+        for (edit, value) in [
+            ("APPEND k x", "10x"),
+            ("SETRANGE k 0 x", "x0"),
+            ("BITFIELD k SET u8 8 120", "1x"),
+        ] {
             for (one, other) in [("INCR k", edit), (edit, "INCR k")] {
                 let mut sites = Sites::apart(FORMAT, before, (0, one), (1, other), 1000);
                 for site in 0..2 {
-                    assert_eq!(show(&sites.call(site, "GET k")), value, "{before} | {one} || {other}");
+                    assert_eq!(
+                        show(&sites.call(site, "GET k")),
+                        value,
+                        "{before} | {one} || {other}"
+                    );
                     let races = sites.stores[site].races.found.total(RaceKind::Edit);
                     assert_eq!(races, 1, "{before} | {one} || {other}, site {site}");
                 }
@@ -342,7 +474,10 @@ fn two_types_under_one_key_both_live_and_one_is_shown() {
     sites.call(0, "SET k v");
     sites.call(1, "SADD k m");
     sites.heal();
-    assert_eq!(show(&sites.call(1, "QUIPU.EXPLAIN k")), "{types values {set string} {v}}");
+    assert_eq!(
+        show(&sites.call(1, "QUIPU.EXPLAIN k")),
+        "{types values {set string} {v}}"
+    );
     sites.call(0, "DEL k");
     sites.heal();
     assert_eq!(show(&sites.call(1, "EXISTS k")), "0");
@@ -363,31 +498,49 @@ fn a_key_that_expires_on_both_sites_is_removed_once() {
     sites.call(0, "INCRBY k 1");
     sites.call(1, "INCRBY k 1");
     sites.heal();
-    assert_eq!([0, 1].map(|site| show(&sites.call(site, "GET k"))), ["2", "2"]);
+    assert_eq!(
+        [0, 1].map(|site| show(&sites.call(site, "GET k"))),
+        ["2", "2"]
+    );
 }
 
 #[test]
 fn nothing_is_left_of_what_was_removed_everywhere() {
     let mut sites = Sites::new();
-    for line in
-        ["INCRBY c 5", "SADD s a b", "HINCRBY h f 1", "HSET h g x", "PFADD p a", "SET k v", "EXPIRE k 100"]
-    {
+    for line in [
+        "INCRBY c 5",
+        "SADD s a b",
+        "HINCRBY h f 1",
+        "HSET h g x",
+        "PFADD p a",
+        "SET k v",
+        "EXPIRE k 100",
+    ] {
         sites.call(0, line);
         sites.call(1, line);
     }
     sites.heal();
     sites.call(0, "DEL c s h p k");
     sites.heal();
-    assert_eq!(sites.stores.each_ref().map(|store| store.keys.remembered()), [0, 0]);
+    assert_eq!(
+        sites.stores.each_ref().map(|store| store.keys.remembered()),
+        [0, 0]
+    );
 }
 
 /// Returns the time to merge, snapshot, extend and remove a set to which one or both sites added all members while apart.
 #[expect(clippy::disallowed_methods, reason = "a measurement reads the clock")]
 fn time_of_a_set(both: bool) -> Duration {
     let mut sites = Sites::new();
-    let members = (0..5_000).map(|member| member.to_string()).collect::<Vec<_>>().join(" ");
+    let members = (0..5_000)
+        .map(|member| member.to_string())
+        .collect::<Vec<_>>()
+        .join(" ");
     sites.call(0, &format!("SADD s {members}"));
-    sites.call(1, &format!("SADD {} {members}", if both { "s" } else { "other" }));
+    sites.call(
+        1,
+        &format!("SADD {} {members}", if both { "s" } else { "other" }),
+    );
     let start = Instant::now();
     sites.heal();
     let (chunk, next) = sites.stores[0].snapshot_chunk(Cursor::default(), usize::MAX);
@@ -404,7 +557,12 @@ fn time_of_a_set(both: bool) -> Duration {
 fn members_that_both_sites_added_cost_little_more_than_others() {
     // A search through all concurrent additions for each member takes many times as long. The shortest of several
     // times does not depend on what else the machine does.
-    let shortest = |both| (0..3).map(|_| time_of_a_set(both)).min().expect("there are three");
+    let shortest = |both| {
+        (0..3)
+            .map(|_| time_of_a_set(both))
+            .min()
+            .expect("there are three")
+    };
     let [one, both] = [shortest(false), shortest(true)];
     assert!(both < one * 5, "{both:?} instead of {one:?}");
 }
@@ -414,7 +572,11 @@ fn a_sum_beyond_64_bits_can_be_incremented_back() {
     let max = i64::MAX - 7;
     for (before, increment, back) in [
         (format!("SET k {max}"), "INCRBY k 5", "DECRBY k 100"),
-        (format!("HSET k f {max}"), "HINCRBY k f 5", "HINCRBY k f -100"),
+        (
+            format!("HSET k f {max}"),
+            "HINCRBY k f 5",
+            "HINCRBY k f -100",
+        ),
     ] {
         let mut sites = Sites::new();
         sites.call(0, &before);
@@ -429,14 +591,31 @@ fn a_sum_beyond_64_bits_can_be_incremented_back() {
 
 #[test]
 fn concurrent_values_are_explained_with_the_increments_on_them() {
-    case("SET k 1", "SET k 7", "INCRBY k 3", "QUIPU.EXPLAIN k", "{types values {10} {string}}");
-    case("", "INCR k", "INCR k", "QUIPU.EXPLAIN k", "{types values {2} {string}}");
+    case(
+        "SET k 1",
+        "SET k 7",
+        "INCRBY k 3",
+        "QUIPU.EXPLAIN k",
+        "{types values {10} {string}}",
+    );
+    case(
+        "",
+        "INCR k",
+        "INCR k",
+        "QUIPU.EXPLAIN k",
+        "{types values {2} {string}}",
+    );
 }
 
 #[test]
 fn expired_keys_do_not_count_while_they_wait_for_another_site() {
     let mut sites = Sites::new();
-    for line in ["SET a 1 PX 100", "SET b 1 PX 100", "SET c 1 PX 300", "SET d 1"] {
+    for line in [
+        "SET a 1 PX 100",
+        "SET b 1 PX 100",
+        "SET c 1 PX 300",
+        "SET d 1",
+    ] {
         sites.call(0, line);
     }
     let mut count = |time, line: &str| {

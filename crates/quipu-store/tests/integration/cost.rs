@@ -58,8 +58,10 @@ struct Case<'a> {
 
 impl<'a> Case<'a> {
     fn all(text: &'a str) -> Vec<Self> {
-        let cases =
-            text.lines().filter(|line| !line.is_empty() && !line.starts_with(['#', '+'])).map(|line| {
+        let cases = text
+            .lines()
+            .filter(|line| !line.is_empty() && !line.starts_with(['#', '+']))
+            .map(|line| {
                 let (growth, steps) = match line.split_at(2) {
                     ("1 ", steps) => (Growth::Flat, steps),
                     ("N ", steps) => (Growth::Linear, steps),
@@ -67,7 +69,11 @@ impl<'a> Case<'a> {
                     _ => panic!("no growth in {line}"),
                 };
                 let mut steps: Vec<_> = steps.split(" ; ").collect();
-                Self { growth, line: steps.pop().unwrap(), steps }
+                Self {
+                    growth,
+                    line: steps.pop().unwrap(),
+                    steps,
+                }
             });
         cases.collect()
     }
@@ -91,7 +97,11 @@ fn no_command_costs_more_than_redis_documents() {
         return run_cases(&text, &cases, size.parse().unwrap());
     }
     let names = |growths: &[Growth]| -> BTreeSet<String> {
-        cases.iter().filter(|case| growths.contains(&case.growth)).map(Case::name).collect()
+        cases
+            .iter()
+            .filter(|case| growths.contains(&case.growth))
+            .map(Case::name)
+            .collect()
     };
     let known = names(&[Growth::Flat, Growth::Linear, Growth::Exception]);
     let missing: Vec<_> = COMMANDS
@@ -100,31 +110,52 @@ fn no_command_costs_more_than_redis_documents() {
         .filter(|name| !name.contains('|') && !known.contains(*name))
         .collect();
     assert!(missing.is_empty(), "add {missing:?} to cost/cases.txt");
-    assert_eq!(names(&[Growth::Exception]), exceptions_in_manual(), "the exceptions here and in the manual");
+    assert_eq!(
+        names(&[Growth::Exception]),
+        exceptions_in_manual(),
+        "the exceptions here and in the manual"
+    );
 
     let expected: usize = cases.iter().map(|case| 2 * case.runs()).sum();
-    let [small, large] = SIZES.map(|size| start(size, expected)).map(|(child, path)| counts(child, &path));
-    assert_eq!([small.len(), large.len()], [expected; 2], "the number of measurements");
+    let [small, large] = SIZES
+        .map(|size| start(size, expected))
+        .map(|(child, path)| counts(child, &path));
+    assert_eq!(
+        [small.len(), large.len()],
+        [expected; 2],
+        "the number of measurements"
+    );
     let mut from = 0;
     let mut failures = Vec::new();
     for case in &cases {
         let least = |counts: &[usize], site: usize| {
-            (0..case.runs()).map(|run| counts[from + 2 * run + site]).min().unwrap()
+            (0..case.runs())
+                .map(|run| counts[from + 2 * run + site])
+                .min()
+                .unwrap()
         };
         let counts = [0, 1].map(|site| (least(&small, site), least(&large, site)));
-        let report =
-            format!("{}: {:?} instructions, and {:?} at the other site", case.line, counts[0], counts[1]);
+        let report = format!(
+            "{}: {:?} instructions, and {:?} at the other site",
+            case.line, counts[0], counts[1]
+        );
         println!("{report}");
         if !counts.iter().all(|counts| case.growth.allows(*counts)) {
             failures.push(format!("grows too fast: {report}"));
         }
         // This also shows that the measurement finds a walk.
-        if case.growth == Growth::Exception && counts.iter().all(|counts| Growth::Flat.allows(*counts)) {
+        if case.growth == Growth::Exception
+            && counts.iter().all(|counts| Growth::Flat.allows(*counts))
+        {
             failures.push(format!("is no exception: {report}"));
         }
         from += 2 * case.runs();
     }
-    assert!(failures.is_empty(), "with {SIZES:?} elements:\n{}", failures.join("\n"));
+    assert!(
+        failures.is_empty(),
+        "with {SIZES:?} elements:\n{}",
+        failures.join("\n")
+    );
 }
 
 fn read(path: &str) -> String {
@@ -134,8 +165,13 @@ fn read(path: &str) -> String {
 /// Returns the commands in the first column of the manual's table.
 fn exceptions_in_manual() -> BTreeSet<String> {
     let page = read("../../docs/server/compatibility.md");
-    let section = page.lines().skip_while(|line| *line != "### Time complexity").skip(1);
-    let rows = section.take_while(|line| !line.starts_with('#')).filter_map(|line| line.strip_prefix("| `"));
+    let section = page
+        .lines()
+        .skip_while(|line| *line != "### Time complexity")
+        .skip(1);
+    let rows = section
+        .take_while(|line| !line.starts_with('#'))
+        .filter_map(|line| line.strip_prefix("| `"));
     let commands = rows.flat_map(|row| row.split('`').next().unwrap().split(' '));
     commands.map(str::to_lowercase).collect()
 }
@@ -144,7 +180,12 @@ fn exceptions_in_manual() -> BTreeSet<String> {
 fn start(size: usize, count: usize) -> (Child, PathBuf) {
     let path = Path::new(env!("CARGO_TARGET_TMPDIR")).join(format!("cost-{size}.callgrind"));
     let child = Command::new("valgrind")
-        .args(["--tool=callgrind", "--quiet", "--instr-atstart=no", "--compress-strings=no"])
+        .args([
+            "--tool=callgrind",
+            "--quiet",
+            "--instr-atstart=no",
+            "--compress-strings=no",
+        ])
         .arg(format!("--separate-recs{count}={MEASURED}"))
         .arg(format!("--callgrind-out-file={}", path.display()))
         .arg(std::env::current_exe().unwrap())
@@ -162,9 +203,22 @@ fn counts(mut child: Child, path: &Path) -> Vec<usize> {
     let profile = std::fs::read_to_string(path).unwrap();
     let mut counts = BTreeMap::new();
     // A function is listed as `fn=name'depth`. Each of its calls has three lines: `cfn=name`, `calls=number`, and `line cost`.
-    for function in profile.split("\nfn=").filter_map(|function| function.strip_prefix(MEASURED)) {
-        let depth: usize = function.lines().next().unwrap().trim_start_matches('\'').parse().unwrap_or(1);
-        for call in function.split("\ncfn=").skip(1).filter(|call| !call.starts_with(MEASURED)) {
+    for function in profile
+        .split("\nfn=")
+        .filter_map(|function| function.strip_prefix(MEASURED))
+    {
+        let depth: usize = function
+            .lines()
+            .next()
+            .unwrap()
+            .trim_start_matches('\'')
+            .parse()
+            .unwrap_or(1);
+        for call in function
+            .split("\ncfn=")
+            .skip(1)
+            .filter(|call| !call.starts_with(MEASURED))
+        {
             let (_, cost) = call.lines().nth(2).unwrap().split_once(' ').unwrap();
             *counts.entry(depth).or_default() += cost.parse::<usize>().unwrap();
         }
@@ -174,23 +228,36 @@ fn counts(mut child: Child, path: &Path) -> Vec<usize> {
 
 fn run_cases(text: &str, cases: &[Case<'_>], size: usize) {
     let mut sites = Sites::new(size, size / SHORTER);
-    text.lines().filter_map(|line| line.strip_prefix("+ ")).for_each(|step| sites.step(step, 0));
+    text.lines()
+        .filter_map(|line| line.strip_prefix("+ "))
+        .for_each(|step| sites.step(step, 0));
     // Valgrind runs several times faster until it counts. It sees the request only while this process is running.
     let pid = format!("--pid={}", std::process::id());
     let mut request = Command::new("vgdb");
     request
-        .args([&pid, "--max-invoke-ms=0", "--cmd-time-out=60", "instrumentation", "on"])
+        .args([
+            &pid,
+            "--max-invoke-ms=0",
+            "--cmd-time-out=60",
+            "instrumentation",
+            "on",
+        ])
         .stderr(Stdio::null());
     let mut request = request.spawn().unwrap();
     while request.try_wait().unwrap().is_none() {
         std::thread::yield_now();
     }
-    assert!(request.wait().unwrap().success(), "vgdb did not reach Valgrind");
+    assert!(
+        request.wait().unwrap().success(),
+        "vgdb did not reach Valgrind"
+    );
     let mut depths = 0..;
     for case in cases {
         let changes = (0..case.runs()).map(|run| {
             case.steps.iter().for_each(|step| sites.step(step, run));
-            sites.measure(case.line, run, &mut |work| measured(depths.next().unwrap(), work))
+            sites.measure(case.line, run, &mut |work| {
+                measured(depths.next().unwrap(), work)
+            })
         });
         let changes: Vec<bool> = changes.collect();
         assert!(

@@ -10,7 +10,15 @@ fn store() -> Store {
 }
 
 fn run(store: &mut Store, line: &str, out: &mut dyn Output) {
-    execute(store, Database::STORED, &line.split_whitespace().map(str::as_bytes).collect::<Vec<_>>(), out);
+    execute(
+        store,
+        Database::STORED,
+        &line
+            .split_whitespace()
+            .map(str::as_bytes)
+            .collect::<Vec<_>>(),
+        out,
+    );
 }
 
 fn say(store: &mut Store, line: &str) -> Reply {
@@ -21,7 +29,10 @@ fn say(store: &mut Store, line: &str) -> Reply {
 
 /// Returns some arguments for each number from 0 up to `count`. The number replaces `#`.
 fn numbered(args: &str, count: usize) -> String {
-    (0..count).map(|number| args.replace('#', &number.to_string())).collect::<Vec<_>>().join(" ")
+    (0..count)
+        .map(|number| args.replace('#', &number.to_string()))
+        .collect::<Vec<_>>()
+        .join(" ")
 }
 
 fn sent(store: &mut Store) -> usize {
@@ -58,7 +69,14 @@ impl Output for Limited {
 #[test]
 fn a_reply_with_repetitions_stops_when_its_receiver_is_full() {
     let mut store = store();
-    let data = ["SET k v", "SADD s 1", "HSET h f v", "ZADD z 1 m", "XADD x 1 f v", "XGROUP CREATE x g 0"];
+    let data = [
+        "SET k v",
+        "SADD s 1",
+        "HSET h f v",
+        "ZADD z 1 m",
+        "XADD x 1 f v",
+        "XGROUP CREATE x g 0",
+    ];
     for line in data.into_iter().chain(["XREADGROUP GROUP g c STREAMS x >"]) {
         say(&mut store, line);
     }
@@ -75,7 +93,11 @@ fn a_reply_with_repetitions_stops_when_its_receiver_is_full() {
     ] {
         let mut out = Limited::default();
         run(&mut store, line, &mut out);
-        assert!((10..15).contains(&out.0), "{} strings for {line:.30}", out.0);
+        assert!(
+            (10..15).contains(&out.0),
+            "{} strings for {line:.30}",
+            out.0
+        );
     }
 }
 
@@ -85,7 +107,10 @@ fn sort_refuses_to_store_many_copies_of_one_key() {
     say(&mut store, "SETRANGE k1 1000000 x");
     say(&mut store, &format!("RPUSH l {}", "1 ".repeat(1000)));
     let reply = say(&mut store, "SORT l GET k* STORE l");
-    assert!(matches!(&reply, Reply::Error(text) if text.starts_with("ERR Insufficient memory")), "{reply:?}");
+    assert!(
+        matches!(&reply, Reply::Error(text) if text.starts_with("ERR Insufficient memory")),
+        "{reply:?}"
+    );
     assert_eq!(say(&mut store, "LLEN l"), Reply::Integer(1000));
 }
 
@@ -93,9 +118,18 @@ fn sort_refuses_to_store_many_copies_of_one_key() {
 fn writes_far_into_a_string_do_not_replicate_the_gap() {
     let mut store = store();
     say(&mut store, "INCR n");
-    assert_eq!(say(&mut store, "SETRANGE n 4000000 x"), Reply::Integer(4_000_001));
-    let reply = say(&mut store, "BITFIELD n INCRBY u8 #4000000 1 SET u8 0 50 GET u8 #4000000 GET u4 4");
-    assert_eq!(reply, Reply::Array([121, 49, 121, 2].map(Reply::Integer).into()));
+    assert_eq!(
+        say(&mut store, "SETRANGE n 4000000 x"),
+        Reply::Integer(4_000_001)
+    );
+    let reply = say(
+        &mut store,
+        "BITFIELD n INCRBY u8 #4000000 1 SET u8 0 50 GET u8 #4000000 GET u4 4",
+    );
+    assert_eq!(
+        reply,
+        Reply::Array([121, 49, 121, 2].map(Reply::Integer).into())
+    );
     assert!(sent(&mut store) < 1000);
 }
 
@@ -105,7 +139,10 @@ fn a_part_of_a_bitmap_equals_that_of_its_string() {
     let mut rng = fastrand::Rng::with_seed(1);
     say(&mut store, "SETRANGE bits 4090 some-written-bytes");
     for _ in 0..300 {
-        say(&mut store, &format!("SETBIT bits {} {}", rng.u32(32_700..33_000), rng.u8(..2)));
+        say(
+            &mut store,
+            &format!("SETBIT bits {} {}", rng.u32(32_700..33_000), rng.u8(..2)),
+        );
         say(&mut store, "COPY bits string REPLACE");
         let from = rng.u32(4080..4130);
         let until = rng.u32(4080..4130);
@@ -118,20 +155,27 @@ fn a_part_of_a_bitmap_equals_that_of_its_string() {
             format!("BITPOS @ {} {first} {last} BIT", rng.u8(..2)),
             format!("BITFIELD_RO @ GET i13 {first} GET u7 {last}"),
         ] {
-            let [one, other] = ["bits", "string"].map(|key| say(&mut store, &line.replace('@', key)));
+            let [one, other] =
+                ["bits", "string"].map(|key| say(&mut store, &line.replace('@', key)));
             assert_eq!(one, other, "{line}");
         }
     }
     say(&mut store, "SETBIT far 70001 1");
-    assert_eq!(say(&mut store, "BITPOS far 1 3 -1 BIT"), Reply::Integer(70_001));
+    assert_eq!(
+        say(&mut store, "BITPOS far 1 3 -1 BIT"),
+        Reply::Integer(70_001)
+    );
 }
 
 #[test]
 fn memory_usage_extrapolates_from_samples() {
     let mut store = store();
-    say(&mut store, &format!("RPUSH l {} {}", "x ".repeat(1000), "y".repeat(50_000)));
-    let usage =
-        ["", "SAMPLES 2000", "SAMPLES 0"].map(|args| say(&mut store, &format!("MEMORY USAGE l {args}")));
+    say(
+        &mut store,
+        &format!("RPUSH l {} {}", "x ".repeat(1000), "y".repeat(50_000)),
+    );
+    let usage = ["", "SAMPLES 2000", "SAMPLES 0"]
+        .map(|args| say(&mut store, &format!("MEMORY USAGE l {args}")));
     assert_eq!(usage, [41_082, 91_081, 91_081].map(Reply::Integer));
 }
 
@@ -142,7 +186,11 @@ fn a_difference_removes_the_members_of_small_and_large_sets() {
     say(&mut store, &format!("SADD most {}", numbered("#", 97)));
     say(&mut store, "SADD few 5 98 x");
     let left = Reply::Array(["97", "99"].map(|member| Reply::Bulk(member.into())).into());
-    for line in ["SDIFF all few none most", "SDIFF all most few", "ZDIFF 4 all few none most"] {
+    for line in [
+        "SDIFF all few none most",
+        "SDIFF all most few",
+        "ZDIFF 4 all few none most",
+    ] {
         assert_eq!(say(&mut store, line), left, "{line}");
     }
 }
@@ -153,5 +201,8 @@ fn a_scan_of_a_sorted_set_that_has_shrunk_misses_no_member() {
     say(&mut store, &format!("ZADD z {}", numbered("# m#", 200)));
     say(&mut store, "ZREMRANGEBYRANK z 0 198");
     let found = Reply::Array(["m199", "199"].map(|text| Reply::Bulk(text.into())).into());
-    assert_eq!(say(&mut store, "ZSCAN z 10"), Reply::Array(vec![Reply::Bulk(b"0".into()), found]));
+    assert_eq!(
+        say(&mut store, "ZSCAN z 10"),
+        Reply::Array(vec![Reply::Bulk(b"0".into()), found])
+    );
 }

@@ -11,7 +11,9 @@ fn show(reply: &Reply) -> String {
         Reply::Integer(value) => value.to_string(),
         Reply::Bulk(value) => format!("\"{}\"", value.escape_ascii()),
         Reply::Null => "nil".into(),
-        Reply::Array(parts) => format!("[{}]", parts.iter().map(show).collect::<Vec<_>>().join(" ")),
+        Reply::Array(parts) => {
+            format!("[{}]", parts.iter().map(show).collect::<Vec<_>>().join(" "))
+        }
     }
 }
 
@@ -19,11 +21,18 @@ fn check(recorded: &str) {
     let mut store = Store::new(ReplicaId::new(NodeName::new("a"), 1), 7);
     store.write_format(FORMAT);
     store.set_time(1_800_000_000_000);
-    for (command, wanted) in recorded.lines().map(|line| line.split_once(" => ").expect(line)) {
+    for (command, wanted) in recorded
+        .lines()
+        .map(|line| line.split_once(" => ").expect(line))
+    {
         let args: Vec<&[u8]> = command.split(' ').map(str::as_bytes).collect();
         let mut replies = Replies::default();
         execute(&mut store, Database::STORED, &args, &mut replies);
-        assert_eq!(replies.take().iter().map(show).collect::<Vec<_>>(), [wanted], "{command}");
+        assert_eq!(
+            replies.take().iter().map(show).collect::<Vec<_>>(),
+            [wanted],
+            "{command}"
+        );
     }
 }
 

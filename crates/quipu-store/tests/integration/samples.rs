@@ -24,7 +24,11 @@ fn call(store: &mut Store, number: usize, args: &[&[u8]]) -> Reply {
 }
 
 fn say(store: &mut Store, database: usize, line: &str) -> Reply {
-    call(store, database, &line.split(' ').map(str::as_bytes).collect::<Vec<_>>())
+    call(
+        store,
+        database,
+        &line.split(' ').map(str::as_bytes).collect::<Vec<_>>(),
+    )
 }
 
 /// Restores all values of a file. Returns their keys with the numbers of their databases.
@@ -36,7 +40,11 @@ fn restore(store: &mut Store, file: &[u8]) -> Vec<(usize, String)> {
         let database = usize::try_from(chunk.database).unwrap();
         let expiry = chunk.expiry.unwrap_or(0).to_string();
         let dump = seal_dump(chunk.content, u16::try_from(reader.version()).unwrap());
-        let reply = call(store, database, &[b"RESTORE", &chunk.key, expiry.as_bytes(), &dump, b"ABSTTL"]);
+        let reply = call(
+            store,
+            database,
+            &[b"RESTORE", &chunk.key, expiry.as_bytes(), &dump, b"ABSTTL"],
+        );
         let key = String::from_utf8(chunk.key).unwrap();
         assert_eq!(reply, Reply::Status("OK".into()), "{key}");
         keys.push((database, key));
@@ -66,7 +74,10 @@ fn shown(store: &mut Store, database: usize, key: &str) -> Vec<Reply> {
         "PFADD k a2",
     ];
     let mut read = |read: &str| {
-        let args: Vec<&str> = read.split(' ').map(|arg| if arg == "k" { key } else { arg }).collect();
+        let args: Vec<&str> = read
+            .split(' ')
+            .map(|arg| if arg == "k" { key } else { arg })
+            .collect();
         let mut reply = say(store, database, &args.join(" "));
         if let Reply::Array(parts) = &mut reply
             && ["SMEMBERS k", "HGETALL k"].contains(&read)
@@ -82,7 +93,14 @@ fn shown(store: &mut Store, database: usize, key: &str) -> Vec<Reply> {
 fn restored_values_are_those_of_the_same_commands() {
     let directory = Path::new(env!("CARGO_MANIFEST_DIR")).join("../quipu-rdb/tests/samples");
     let commands = fs::read_to_string(directory.join("commands.txt")).unwrap();
-    for version in ["redis-6.2", "redis-7.0", "redis-7.2", "redis-7.4", "redis-8.8", "valkey-9.1"] {
+    for version in [
+        "redis-6.2",
+        "redis-7.0",
+        "redis-7.2",
+        "redis-7.4",
+        "redis-8.8",
+        "valkey-9.1",
+    ] {
         let [mut here, mut there] = [store(), store()];
         let mut database = 0;
         for line in commands.lines() {
@@ -90,16 +108,25 @@ fn restored_values_are_those_of_the_same_commands() {
                 database = number.parse().unwrap();
                 continue;
             }
-            assert!(!matches!(say(&mut here, database, line), Reply::Error(_)), "{line}");
+            assert!(
+                !matches!(say(&mut here, database, line), Reply::Error(_)),
+                "{line}"
+            );
         }
         let file = fs::read(directory.join(format!("{version}.rdb"))).unwrap();
         let keys = restore(&mut there, &file);
         assert!(keys.len() >= 17);
         for (database, key) in keys {
             if key.starts_with("fields") {
-                assert_eq!(say(&mut there, database, &format!("HGET {key} a")), Reply::Bulk(b"1".to_vec()));
+                assert_eq!(
+                    say(&mut there, database, &format!("HGET {key} a")),
+                    Reply::Bulk(b"1".to_vec())
+                );
             } else {
-                let [ours, theirs] = [shown(&mut here, database, &key), shown(&mut there, database, &key)];
+                let [ours, theirs] = [
+                    shown(&mut here, database, &key),
+                    shown(&mut there, database, &key),
+                ];
                 assert_eq!(theirs, ours, "{version}: {key}");
             }
         }

@@ -5,8 +5,8 @@ use std::time::Duration;
 
 use quipu_crdt::{NodeName, ReplicaId};
 use quipu_store::{
-    Caller, CommandSpec, Database, DirectCaller, Gauges, Output, Recording, Replies, Reply, Script, Store,
-    execute,
+    Caller, CommandSpec, Database, DirectCaller, Gauges, Output, Recording, Replies, Reply, Script,
+    Store, execute,
 };
 
 /// Scripts and replies, in turn.
@@ -30,20 +30,32 @@ fn show(reply: &Reply) -> String {
         Reply::Integer(number) => number.to_string(),
         Reply::Bulk(bytes) => format!("\"{}\"", bytes.escape_ascii()),
         Reply::Null => "nil".to_owned(),
-        Reply::Array(parts) => format!("[{}]", parts.iter().map(show).collect::<Vec<_>>().join(", ")),
+        Reply::Array(parts) => format!(
+            "[{}]",
+            parts.iter().map(show).collect::<Vec<_>>().join(", ")
+        ),
     }
 }
 
 #[test]
 fn replies_are_those_of_redis() {
-    let lines: Vec<&str> = RECORDED.lines().filter(|line| !line.starts_with("# ")).collect();
+    let lines: Vec<&str> = RECORDED
+        .lines()
+        .filter(|line| !line.starts_with("# "))
+        .collect();
     let mut problems = Vec::new();
     for pair in lines.chunks(2) {
         let script = pair[0];
         let wanted = pair[1].trim_start();
-        let reply = run(&mut store(), &[b"EVAL", script.as_bytes(), b"1", b"key", b"a", b"5"]);
+        let reply = run(
+            &mut store(),
+            &[b"EVAL", script.as_bytes(), b"1", b"key", b"a", b"5"],
+        );
         if show(&reply) != wanted {
-            problems.push(format!("{script}\n  Redis {wanted}\n  here  {}", show(&reply)));
+            problems.push(format!(
+                "{script}\n  Redis {wanted}\n  here  {}",
+                show(&reply)
+            ));
         }
     }
     assert!(
@@ -85,7 +97,12 @@ fn scripts_leave_nothing_behind() {
 /// A seed of a simulation must give the same run alone as after other seeds.
 #[test]
 fn the_first_store_of_a_thread_draws_the_same_numbers_as_later_ones() {
-    let draw = || show(&run(&mut store(), &[b"EVAL", b"return math.random(1e9)", b"0"]));
+    let draw = || {
+        show(&run(
+            &mut store(),
+            &[b"EVAL", b"return math.random(1e9)", b"0"],
+        ))
+    };
     let (first, second) = std::thread::spawn(move || (draw(), draw())).join().unwrap();
     assert_eq!(first, second);
 }
@@ -94,7 +111,10 @@ fn the_first_store_of_a_thread_draws_the_same_numbers_as_later_ones() {
 fn all_changes_of_a_script_are_one_frame() {
     let mut store = store();
     let script = b"for i = 1, 100 do redis.call('set', 'key' .. i, i) end error('later')";
-    assert!(matches!(run(&mut store, &[b"EVAL", script, b"0"]), Reply::Error(_)));
+    assert!(matches!(
+        run(&mut store, &[b"EVAL", script, b"0"]),
+        Reply::Error(_)
+    ));
     let frames: Vec<_> = store.take_frames().collect();
     assert_eq!(frames.len(), 1);
     let mut other = Store::new(ReplicaId::new(NodeName::new("tokyo"), 1), 8);
@@ -110,10 +130,17 @@ fn known_scripts_run_by_their_hash() {
     assert_eq!(call(&mut store, &hash), "\"x\"");
     assert_eq!(call(&mut store, &hash.to_ascii_uppercase()), "\"x\"");
     assert!(store.scripts.text(&hash).is_some() && store.scripts.text(b"none").is_none());
-    assert_eq!(call(&mut store, b"none"), "-NOSCRIPT No matching script. Please use EVAL.");
+    assert_eq!(
+        call(&mut store, b"none"),
+        "-NOSCRIPT No matching script. Please use EVAL."
+    );
     Script::forget_all(&mut store);
     assert!(call(&mut store, &hash).starts_with("-NOSCRIPT"));
-    assert!(Script::load(&mut store, b"return (").unwrap_err().starts_with("ERR Error compiling script"));
+    assert!(
+        Script::load(&mut store, b"return (")
+            .unwrap_err()
+            .starts_with("ERR Error compiling script")
+    );
 }
 
 /// Random values survive `cjson` and `cmsgpack`, and random bytes do no harm.
@@ -157,7 +184,10 @@ fn values_survive_both_formats() {
     let mut store = store();
     for seed in 0..20 {
         let seed = seed.to_string();
-        let reply = run(&mut store, &[b"EVAL", script.as_bytes(), b"0", seed.as_bytes()]);
+        let reply = run(
+            &mut store,
+            &[b"EVAL", script.as_bytes(), b"0", seed.as_bytes()],
+        );
         assert_eq!(show(&reply), "\"fine\"", "seed {seed}");
     }
 }
@@ -168,9 +198,15 @@ fn a_part_of_a_script_runs_a_limited_number_of_commands() {
     let mut store = store();
     let eval = CommandSpec::find(&[b"eval"]).expect("the command exists");
     let endless = b"while true do redis.call('incr', KEYS[1]) end";
-    let mut script = Script::begin(&mut store, eval, &[endless, b"1", b"n"]).expect("the script compiles");
-    assert!(!script.run(&mut DirectCaller::new(&mut store, Database::STORED), &mut Replies::default()));
-    let Reply::Bulk(calls) = run(&mut store, &[b"GET", b"n"]) else { panic!("no call") };
+    let mut script =
+        Script::begin(&mut store, eval, &[endless, b"1", b"n"]).expect("the script compiles");
+    assert!(!script.run(
+        &mut DirectCaller::new(&mut store, Database::STORED),
+        &mut Replies::default()
+    ));
+    let Reply::Bulk(calls) = run(&mut store, &[b"GET", b"n"]) else {
+        panic!("no call")
+    };
     let calls: u64 = String::from_utf8_lossy(&calls).parse().expect("a number");
     assert!(calls <= 10_000, "{calls}");
 }
@@ -189,15 +225,29 @@ fn no_script_harms_the_server() {
         "return loadstring('return {' .. ('{'):rep(100000))()",
     ] {
         let reply = run(&mut store, &[b"EVAL", script.as_bytes(), b"0"]);
-        assert!(matches!(reply, Reply::Error(_)), "{script}: {}", &show(&reply)[..20]);
+        assert!(
+            matches!(reply, Reply::Error(_)),
+            "{script}: {}",
+            &show(&reply)[..20]
+        );
     }
     // A long chain of operators is refused.
     for (script, result) in [
         ("local t = {} for i = 1, 100000 do t = {t} end return 1", 1),
-        ("return loadstring('return ' .. ('1+'):rep(100000) .. '1') and 1 or 0", 0),
-        ("return loadstring('return ' .. ('1+'):rep(100) .. '1')()", 101),
+        (
+            "return loadstring('return ' .. ('1+'):rep(100000) .. '1') and 1 or 0",
+            0,
+        ),
+        (
+            "return loadstring('return ' .. ('1+'):rep(100) .. '1')()",
+            101,
+        ),
     ] {
-        assert_eq!(run(&mut store, &[b"EVAL", script.as_bytes(), b"0"]), Reply::Integer(result), "{script}");
+        assert_eq!(
+            run(&mut store, &[b"EVAL", script.as_bytes(), b"0"]),
+            Reply::Integer(result),
+            "{script}"
+        );
     }
 }
 
@@ -209,11 +259,26 @@ fn eval(store: &mut Store, script: &str) -> String {
 fn commands_count_for_the_memory_of_a_script() {
     let text = "local s, t = ('x'):rep(2^20), {} for i = 1, 5000 do t[i] = s end";
     for (script, problem) in [
-        ("return redis.call('rpush', 'l', unpack(t))", "arguments of this command are larger"),
-        ("redis.call('sadd', 's', s) return #redis.pcall('srandmember', 's', -5000)", "not enough memory"),
-        ("for i = 1, 5000 do redis.pcall('publish', 'c', s) end", "writes too much"),
-        ("for i = 1, 5000 do redis.pcall('set', 'k', s) end", "writes too much"),
-        ("local r = {} for i = 1, 5000 do r[i] = {ok = s} end return r", "reply of the script is too long"),
+        (
+            "return redis.call('rpush', 'l', unpack(t))",
+            "arguments of this command are larger",
+        ),
+        (
+            "redis.call('sadd', 's', s) return #redis.pcall('srandmember', 's', -5000)",
+            "not enough memory",
+        ),
+        (
+            "for i = 1, 5000 do redis.pcall('publish', 'c', s) end",
+            "writes too much",
+        ),
+        (
+            "for i = 1, 5000 do redis.pcall('set', 'k', s) end",
+            "writes too much",
+        ),
+        (
+            "local r = {} for i = 1, 5000 do r[i] = {ok = s} end return r",
+            "reply of the script is too long",
+        ),
         (
             "local r = {set = {[s] = true}} for i = 1, 5000 do t[i] = r end return t",
             "reply of the script is too long",
@@ -250,7 +315,10 @@ impl Caller for Slow {
     fn gauges(&self) -> Option<Gauges> {
         static TENTHS: AtomicU64 = AtomicU64::new(0);
         let clock = || Duration::from_millis(100 * TENTHS.fetch_add(1, Ordering::Relaxed));
-        Some(Gauges { clock, allocated: None })
+        Some(Gauges {
+            clock,
+            allocated: None,
+        })
     }
 }
 
@@ -265,7 +333,10 @@ fn slow_commands_pause_and_stop_a_script() {
     assert_eq!(show(&run(&mut host.0, &[b"GET", b"n"])), "\"1\"");
     script.run_at_once(&mut host, &mut replies);
     assert!(show(&replies.take()[0]).contains("runs too long"));
-    assert!(matches!(run(&mut host.0, &[b"INCR", b"n"]), Reply::Integer(..100)));
+    assert!(matches!(
+        run(&mut host.0, &[b"INCR", b"n"]),
+        Reply::Integer(..100)
+    ));
 }
 
 #[test]
@@ -283,7 +354,9 @@ fn os_clock_reads_the_clock_of_the_host() {
     let (mut host, mut replies) = (Slow(store()), Replies::default());
     let command = CommandSpec::find(&[b"eval"]).unwrap();
     let text = b"local before = os.clock() return os.clock() - before > 0.09";
-    Script::begin(&mut host.0, command, &[text, b"0"]).unwrap().run_at_once(&mut host, &mut replies);
+    Script::begin(&mut host.0, command, &[text, b"0"])
+        .unwrap()
+        .run_at_once(&mut host, &mut replies);
     assert_eq!(show(&replies.take()[0]), "1");
 }
 
@@ -307,8 +380,14 @@ fn older_sites_get_only_the_types_that_they_know() {
 #[test]
 fn writes_cannot_be_hidden_from_replication() {
     let mut store = store();
-    let reply = eval(&mut store, "redis.set_repl(redis.REPL_NONE) redis.call('set', 'k', 1)");
-    assert!(reply.starts_with("-ERR all writes are logged and replicated"), "{reply}");
+    let reply = eval(
+        &mut store,
+        "redis.set_repl(redis.REPL_NONE) redis.call('set', 'k', 1)",
+    );
+    assert!(
+        reply.starts_with("-ERR all writes are logged and replicated"),
+        "{reply}"
+    );
     let script = "redis.set_repl(redis.REPL_AOF) redis.call('get', 'k') redis.set_repl(redis.REPL_ALL) return redis.call('incr', 'k')";
     assert_eq!(eval(&mut store, script), "1");
 }
@@ -316,16 +395,28 @@ fn writes_cannot_be_hidden_from_replication() {
 #[test]
 fn the_log_of_scripts_has_a_limit() {
     let mut store = store();
-    eval(&mut store, "redis.log(3, 'a\\nb', 7, {}) for i = 1, 2000 do redis.log(0, ('x'):rep(5000)) end");
+    eval(
+        &mut store,
+        "redis.log(3, 'a\\nb', 7, {}) for i = 1, 2000 do redis.log(0, ('x'):rep(5000)) end",
+    );
     let log = store.scripts.take_log();
-    assert_eq!((&log.messages[0], log.messages[1].1.len()), (&(3, "a b 7".to_owned()), 1024));
+    assert_eq!(
+        (&log.messages[0], log.messages[1].1.len()),
+        (&(3, "a b 7".to_owned()), 1024)
+    );
     assert!(log.dropped > 0 && log.messages.len() as u64 + log.dropped == 2001);
 }
 
 #[test]
 fn a_read_only_script_cannot_publish() {
-    let reply = show(&run(&mut store(), &[b"EVAL_RO", b"return redis.call('publish', 'c', 1)", b"0"]));
-    assert!(reply.contains("not allowed from read-only scripts"), "{reply}");
+    let reply = show(&run(
+        &mut store(),
+        &[b"EVAL_RO", b"return redis.call('publish', 'c', 1)", b"0"],
+    ));
+    assert!(
+        reply.contains("not allowed from read-only scripts"),
+        "{reply}"
+    );
 }
 
 #[test]
@@ -336,10 +427,16 @@ fn plain_copies_fit_the_budget_of_a_script_that_cannot_pause() {
     ] {
         let mut store = store();
         let mut replies = Replies::default();
-        let mut script =
-            Script::begin(&mut store, CommandSpec::find(&[b"eval"]).unwrap(), &[text.as_bytes(), b"0"])
-                .unwrap();
-        script.run_at_once(&mut DirectCaller::new(&mut store, Database::STORED), &mut replies);
+        let mut script = Script::begin(
+            &mut store,
+            CommandSpec::find(&[b"eval"]).unwrap(),
+            &[text.as_bytes(), b"0"],
+        )
+        .unwrap();
+        script.run_at_once(
+            &mut DirectCaller::new(&mut store, Database::STORED),
+            &mut replies,
+        );
         assert_eq!(show(&replies.take()[0]), "20000", "{text}");
     }
 }

@@ -33,8 +33,13 @@ pub enum Invariant {
 
 impl Invariant {
     /// All of them.
-    pub const ALL: [Self; 5] =
-        [Self::None, Self::ReadYourWrites, Self::NonNegative, Self::Uniqueness, Self::ExactlyOneWinner];
+    pub const ALL: [Self; 5] = [
+        Self::None,
+        Self::ReadYourWrites,
+        Self::NonNegative,
+        Self::Uniqueness,
+        Self::ExactlyOneWinner,
+    ];
 
     /// The name on the command line.
     pub const fn name(self) -> &'static str {
@@ -71,10 +76,13 @@ impl FromStr for Invariant {
     type Err = String;
 
     fn from_str(name: &str) -> Result<Self, String> {
-        Self::ALL.into_iter().find(|invariant| invariant.name() == name).ok_or_else(|| {
-            let names = Self::ALL.map(Self::name).join(", ");
-            format!("there is no invariant `{name}`; there are: {names}")
-        })
+        Self::ALL
+            .into_iter()
+            .find(|invariant| invariant.name() == name)
+            .ok_or_else(|| {
+                let names = Self::ALL.map(Self::name).join(", ");
+                format!("there is no invariant `{name}`; there are: {names}")
+            })
     }
 }
 
@@ -134,20 +142,32 @@ pub struct Advice {
 impl Application {
     /// Selects a mechanism for the application.
     pub fn advise(&self) -> Advice {
-        let candidates: Vec<Candidate> =
-            Mechanism::ALL.into_iter().map(|mechanism| self.candidate(mechanism)).collect();
+        let candidates: Vec<Candidate> = Mechanism::ALL
+            .into_iter()
+            .map(|mechanism| self.candidate(mechanism))
+            .collect();
         let best = |fits: &dyn Fn(&Candidate) -> bool| {
-            let able = candidates.iter().filter(|candidate| candidate.keeps_invariant && fits(candidate));
+            let able = candidates
+                .iter()
+                .filter(|candidate| candidate.keeps_invariant && fits(candidate));
             // Takes the last of equal candidates: deltas instead of full states.
             able.filter(|candidate| candidate.mechanism != Mechanism::CrdtFull)
-                .max_by(|a, b| a.operations.total_cmp(&b.operations).then(b.mechanism.cmp(&a.mechanism)))
+                .max_by(|a, b| {
+                    a.operations
+                        .total_cmp(&b.operations)
+                        .then(b.mechanism.cmp(&a.mechanism))
+                })
                 .copied()
         };
         let choice = best(&|candidate| candidate.serves_both_sides || !self.survives_partition);
-        let next_best = if choice.is_none() { best(&|_| true) } else { None };
+        let next_best = if choice.is_none() {
+            best(&|_| true)
+        } else {
+            None
+        };
         let taken = choice.or(next_best).map(|candidate| candidate.mechanism);
-        let cheap_is_forbidden =
-            !self.invariant.is_kept_by(Mechanism::CrdtDelta) || self.invariant == Invariant::ReadYourWrites;
+        let cheap_is_forbidden = !self.invariant.is_kept_by(Mechanism::CrdtDelta)
+            || self.invariant == Invariant::ReadYourWrites;
         Advice {
             choice,
             next_best,
@@ -160,8 +180,12 @@ impl Application {
     }
 
     fn candidate(&self, mechanism: Mechanism) -> Candidate {
-        let setup =
-            Setup { replicas: self.replicas, fsync: self.fsync, ..Setup::default() }.apart(self.round_trip);
+        let setup = Setup {
+            replicas: self.replicas,
+            fsync: self.fsync,
+            ..Setup::default()
+        }
+        .apart(self.round_trip);
         let keys = 1024;
         let load = Load {
             keys,
@@ -171,7 +195,12 @@ impl Application {
         };
         let hops = 2e3 * setup.hop.as_secs_f64();
         let remote = !mechanism.is_local() && self.replicas > 1;
-        let read_ms = hops + if remote { 1e3 * self.round_trip.as_secs_f64() + hops } else { 0.0 };
+        let read_ms = hops
+            + if remote {
+                1e3 * self.round_trip.as_secs_f64() + hops
+            } else {
+                0.0
+            };
         // Readers do not delay writers. The number of writers depends on the duration of both operations.
         let writes = 1.0 - self.reads;
         let mut changes = predict(mechanism, &setup, &load);
@@ -185,7 +214,14 @@ impl Application {
                 reason = "at most `self.clients`"
             )]
             let clients = clients_there as u32;
-            changes = predict(mechanism, &setup, &Load { clients, ..load.clone() });
+            changes = predict(
+                mechanism,
+                &setup,
+                &Load {
+                    clients,
+                    ..load.clone()
+                },
+            );
         }
         let cycle = writes * changes.latency_ms + self.reads * read_ms;
         Candidate {

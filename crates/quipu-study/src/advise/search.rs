@@ -47,32 +47,46 @@ trait Nodes: Clone {
 /// mechanism.
 pub fn look_for(invariant: Invariant, mechanism: Option<Mechanism>) -> Search {
     match (invariant, mechanism) {
-        (Invariant::NonNegative, None) => {
-            search("a PN-Counter that is checked before each decrement", Stock::new(2))
+        (Invariant::NonNegative, None) => search(
+            "a PN-Counter that is checked before each decrement",
+            Stock::new(2),
+        ),
+        (Invariant::NonNegative, Some(Mechanism::Escrow)) => {
+            search("a bounded counter", Rights::new())
         }
-        (Invariant::NonNegative, Some(Mechanism::Escrow)) => search("a bounded counter", Rights::new()),
         (Invariant::NonNegative, Some(_)) => search("one counter at one place", Stock::new(1)),
         (Invariant::ReadYourWrites, None) => {
             search("a PN-Counter whose user changes nodes", Session::new(true))
         }
-        (Invariant::ReadYourWrites | Invariant::None, _) => {
-            search("a PN-Counter whose user stays at one node", Session::new(false))
-        }
-        (_, None) => search("a set of claims that is checked before each claim", Claims::new(2, invariant)),
+        (Invariant::ReadYourWrites | Invariant::None, _) => search(
+            "a PN-Counter whose user stays at one node",
+            Session::new(false),
+        ),
+        (_, None) => search(
+            "a set of claims that is checked before each claim",
+            Claims::new(2, invariant),
+        ),
         (_, Some(_)) => search("claims decided at one place", Claims::new(1, invariant)),
     }
 }
 
 /// Breadth first: all schedules of one step, then of two.
 fn search<N: Nodes>(subject: &'static str, start: N) -> Search {
-    let mut found = Search { subject, story: Vec::new(), schedules: 0, steps: STEPS };
+    let mut found = Search {
+        subject,
+        story: Vec::new(),
+        schedules: 0,
+        steps: STEPS,
+    };
     let mut level = vec![(start, Vec::<String>::new())];
     for _ in 0..STEPS {
         let mut next = Vec::new();
         for (nodes, story) in &level {
             for step in ALL {
                 let mut nodes = nodes.clone();
-                let Some(words) = nodes.step(step) else { continue };
+                let Some(words) = nodes.step(step) else {
+                    continue;
+                };
                 found.schedules += 1;
                 let mut story = story.clone();
                 story.push(words);
@@ -111,10 +125,14 @@ impl Nodes for Stock {
                 let node = user.min(last);
                 let left = self.0[node].value();
                 if left < 1 {
-                    return Some(format!("a user asks n{node} for a unit; it sees {left} left and refuses"));
+                    return Some(format!(
+                        "a user asks n{node} for a unit; it sees {left} left and refuses"
+                    ));
                 }
                 self.0[node].decrement(id(node), 1).ok()?;
-                Some(format!("a user asks n{node} for a unit; it sees {left} left and sells it"))
+                Some(format!(
+                    "a user asks n{node} for a unit; it sees {left} left and sells it"
+                ))
             }
             Step::Tell(node) if last > 0 => {
                 let state = self.0[node].clone();
@@ -152,11 +170,19 @@ impl Nodes for Rights {
                 if self.0[node].decrement(id(node), 1).is_err() {
                     // The holder of the right transfers it to the node that asked.
                     let given = self.0[1 - node].transfer(id(1 - node), id(node), 1).is_ok();
-                    let word = if given { "asks the other for its right" } else { "refuses" };
-                    return Some(format!("a user asks n{node} for a unit; it has no right and {word}"));
+                    let word = if given {
+                        "asks the other for its right"
+                    } else {
+                        "refuses"
+                    };
+                    return Some(format!(
+                        "a user asks n{node} for a unit; it has no right and {word}"
+                    ));
                 }
                 self.1[node] += 1;
-                Some(format!("a user asks n{node} for a unit; it has the right and sells it"))
+                Some(format!(
+                    "a user asks n{node} for a unit; it has the right and sells it"
+                ))
             }
             Step::Tell(node) => {
                 let state = self.0[node].clone();
@@ -181,7 +207,10 @@ struct Claims {
 
 impl Claims {
     fn new(nodes: usize, invariant: Invariant) -> Self {
-        Self { states: vec![GSet::default(); nodes], invariant }
+        Self {
+            states: vec![GSet::default(); nodes],
+            invariant,
+        }
     }
 
     const fn thing(&self) -> &'static str {
@@ -200,10 +229,14 @@ impl Nodes for Claims {
             Step::Act(user) => {
                 let node = user.min(last);
                 if self.states[node].iter().next().is_some() {
-                    return Some(format!("user {user} asks n{node} for {thing}; it is taken there, refused"));
+                    return Some(format!(
+                        "user {user} asks n{node} for {thing}; it is taken there, refused"
+                    ));
                 }
                 self.states[node].insert(user);
-                Some(format!("user {user} asks n{node} for {thing}; it is free there, granted"))
+                Some(format!(
+                    "user {user} asks n{node} for {thing}; it is free there, granted"
+                ))
             }
             Step::Tell(node) if last > 0 => {
                 let state = self.states[node].clone();
@@ -218,7 +251,12 @@ impl Nodes for Claims {
         let mut all = GSet::default();
         self.states.iter().for_each(|state| all.join(state));
         let owners = all.iter().count();
-        (owners > 1).then(|| format!("after merging, {owners} users have been granted {}", self.thing()))
+        (owners > 1).then(|| {
+            format!(
+                "after merging, {owners} users have been granted {}",
+                self.thing()
+            )
+        })
     }
 }
 
@@ -233,7 +271,12 @@ struct Session {
 
 impl Session {
     fn new(roams: bool) -> Self {
-        Self { states: [PnCounter::default(), PnCounter::default()], roams, added: 0, missed: None }
+        Self {
+            states: [PnCounter::default(), PnCounter::default()],
+            roams,
+            added: 0,
+            missed: None,
+        }
     }
 }
 
@@ -260,6 +303,7 @@ impl Nodes for Session {
     }
 
     fn broken(&self) -> Option<String> {
-        self.missed.map(|value| format!("the user added {} and reads {value}", self.added))
+        self.missed
+            .map(|value| format!("the user added {} and reads {value}", self.added))
     }
 }

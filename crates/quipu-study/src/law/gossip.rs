@@ -31,7 +31,12 @@ pub fn spread_ms(setup: &Setup) -> f64 {
         let news = newly_informed(nodes, informed, fanout, setup.loss);
         let moving = 1.0 - news[0];
         waiting += here * ms(setup.gossip_interval) / informed as f64 / moving;
-        for (gain, chance) in news.iter().enumerate().skip(1).filter(|(gain, _)| informed + gain <= nodes) {
+        for (gain, chance) in news
+            .iter()
+            .enumerate()
+            .skip(1)
+            .filter(|(gain, _)| informed + gain <= nodes)
+        {
             let next = here * chance / moving;
             likely[informed + gain] += next;
             generation[informed + gain] += next * (mean + gain as f64 / (informed + gain) as f64);
@@ -44,7 +49,10 @@ pub fn spread_ms(setup: &Setup) -> f64 {
 }
 
 /// The probability that a round of one informed node informs this many more.
-#[expect(clippy::needless_range_loop, reason = "the number that arrived is what the formula is about")]
+#[expect(
+    clippy::needless_range_loop,
+    reason = "the number that arrived is what the formula is about"
+)]
 fn newly_informed(nodes: usize, informed: usize, fanout: usize, loss: f64) -> Vec<f64> {
     let mut chances = vec![1.0];
     // Peers are drawn without replacement. Only the number of uninformed ones matters.
@@ -52,7 +60,8 @@ fn newly_informed(nodes: usize, informed: usize, fanout: usize, loss: f64) -> Ve
     for drawn in 0..fanout {
         let mut next = vec![0.0; by_uninformed.len() + 1];
         for (found, chance) in by_uninformed.iter().enumerate() {
-            let ignorant = (nodes - informed).saturating_sub(found) as f64 / (nodes - 1 - drawn) as f64;
+            let ignorant =
+                (nodes - informed).saturating_sub(found) as f64 / (nodes - 1 - drawn) as f64;
             next[found + 1] += chance * ignorant;
             next[found] += chance * (1.0 - ignorant);
         }
@@ -68,10 +77,15 @@ fn newly_informed(nodes: usize, informed: usize, fanout: usize, loss: f64) -> Ve
             chances[arrived] += chance * ways * arrive;
         }
     }
-    debug_assert!((chances.iter().sum::<f64>() - 1.0).abs() < 1e-9, "{chances:?}");
+    debug_assert!(
+        (chances.iter().sum::<f64>() - 1.0).abs() < 1e-9,
+        "{chances:?}"
+    );
     chances
 }
 
 fn choose(from: usize, count: usize) -> f64 {
-    (0..count).map(|step| (from - step) as f64 / (step + 1) as f64).product()
+    (0..count)
+        .map(|step| (from - step) as f64 / (step + 1) as f64)
+        .product()
 }

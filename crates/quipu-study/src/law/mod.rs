@@ -57,19 +57,23 @@ pub fn predict(mechanism: Mechanism, setup: &Setup, load: &Load) -> Prediction {
         Mechanism::CrdtFull | Mechanism::CrdtDelta | Mechanism::Escrow => {
             closed(&times, |rate| times.to_node(rate) + times.hop + times.fsync)
         }
-        Mechanism::Leader => closed(&times, |rate| times.frame(rate) + times.at_home(rate) + times.fsync),
+        Mechanism::Leader => closed(&times, |rate| {
+            times.frame(rate) + times.at_home(rate) + times.fsync
+        }),
         Mechanism::Quorum => closed(&times, |rate| {
             let followers = f64::from(setup.replicas) - 1.0;
             let at_leader = times.ordered_hop(rate * (1.0 + followers));
             let to_follower = times.ordered_hop(rate * (1.0 + 2.0 / times.user_nodes));
-            let confirmed = 2.0 * times.trip + (to_follower + at_leader) * times.remote() + times.fsync;
+            let confirmed =
+                2.0 * times.trip + (to_follower + at_leader) * times.remote() + times.fsync;
             // Every message of a node waits for the records before it: the request, the entry, and both answers.
             let waits = 4.0 * times.gate(rate) * times.remote();
             times.frame(rate) + at_leader * times.remote() + confirmed + waits
         }),
         Mechanism::Optimistic => optimistic::predict(&times, setup),
         Mechanism::LockFenced | Mechanism::LockUnfenced => {
-            let conversation = |rate| 2.0 * times.trip + times.at_home(2.0 * rate) + times.answered(rate);
+            let conversation =
+                |rate| 2.0 * times.trip + times.at_home(2.0 * rate) + times.answered(rate);
             let hold = |rate| conversation(rate) + times.compute + times.fsync;
             let rest = |rate| times.to_node(rate) + times.hop + conversation(rate);
             queue::predict(&times, hold, rest)
@@ -85,7 +89,11 @@ impl Times {
     fn of(setup: &Setup, load: &Load) -> Self {
         let ms = |span: Duration| 1e3 * span.as_secs_f64();
         Self {
-            trip: if setup.replicas > 1 { ms(setup.round_trip) / 2.0 } else { 0.0 },
+            trip: if setup.replicas > 1 {
+                ms(setup.round_trip) / 2.0
+            } else {
+                0.0
+            },
             hop: ms(setup.hop),
             compute: ms(setup.compute),
             fsync: ms(setup.fsync),
@@ -151,7 +159,11 @@ impl Times {
 /// The prediction for users who start the next operation as soon as the last one ends.
 fn closed(times: &Times, latency_ms: impl Fn(f64) -> f64) -> Prediction {
     let goodput = settle(|goodput| 1e3 * times.clients / latency_ms(goodput));
-    Prediction { latency_ms: latency_ms(goodput), goodput, attempts: 1.0 }
+    Prediction {
+        latency_ms: latency_ms(goodput),
+        goodput,
+        attempts: 1.0,
+    }
 }
 
 /// The fixed point of a rate: more traffic means longer hops, and longer hops mean less traffic.
@@ -166,5 +178,9 @@ fn settle(next: impl Fn(f64) -> f64) -> f64 {
 /// The error of a prediction, in percent of the measurement.
 pub fn error_percent(predicted: f64, measured: f64) -> f64 {
     // If nothing was measured, the prediction counts as twice too high.
-    if measured > 0.0 { 100.0 * (predicted - measured) / measured } else { 100.0 }
+    if measured > 0.0 {
+        100.0 * (predicted - measured) / measured
+    } else {
+        100.0
+    }
 }

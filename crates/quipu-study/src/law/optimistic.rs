@@ -14,7 +14,11 @@ pub(super) fn predict(times: &Times, setup: &Setup) -> Prediction {
     let backoff = |ms: Duration| 1e3 * ms.as_secs_f64();
     let first = backoff(setup.backoff);
     // A span of zero stays zero when it doubles.
-    let at_most = if first > 0.0 { backoff(setup.backoff_at_most) } else { 0.0 };
+    let at_most = if first > 0.0 {
+        backoff(setup.backoff_at_most)
+    } else {
+        0.0
+    };
     let busiest = times.shares.iter().copied().fold(0.0, f64::max);
     let at = |rate: f64| cost(times, rate, (first, at_most));
     // No counter can change more than once in a window.
@@ -22,11 +26,19 @@ pub(super) fn predict(times: &Times, setup: &Setup) -> Prediction {
     let (mut low, mut high) = (0.0, limit);
     for _ in 0..60 {
         let middle = f64::midpoint(low, high);
-        if middle * at(middle).0 > 1e3 * times.clients { high = middle } else { low = middle }
+        if middle * at(middle).0 > 1e3 * times.clients {
+            high = middle
+        } else {
+            low = middle
+        }
     }
     let goodput = low;
     let (latency_ms, attempts) = at(goodput);
-    Prediction { latency_ms, goodput, attempts }
+    Prediction {
+        latency_ms,
+        goodput,
+        attempts,
+    }
 }
 
 /// The share of changes made by other users.
@@ -36,7 +48,11 @@ fn others(times: &Times) -> f64 {
 
 /// The time from a read at the home to the arrival of the swap.
 fn window(times: &Times, rate: f64) -> f64 {
-    2.0 * times.trip + times.answered(rate) + times.compute + times.at_home(2.0 * rate) + times.gate(rate)
+    2.0 * times.trip
+        + times.answered(rate)
+        + times.compute
+        + times.at_home(2.0 * rate)
+        + times.gate(rate)
 }
 
 /// Mean time and mean attempts of an operation when `rate` operations are done a second.

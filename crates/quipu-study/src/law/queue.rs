@@ -8,10 +8,18 @@
 use super::{Prediction, Times};
 
 /// The prediction. `hold` and `rest` are in milliseconds, at a rate of operations a second.
-pub(super) fn predict(times: &Times, hold: impl Fn(f64) -> f64, rest: impl Fn(f64) -> f64) -> Prediction {
+pub(super) fn predict(
+    times: &Times,
+    hold: impl Fn(f64) -> f64,
+    rest: impl Fn(f64) -> f64,
+) -> Prediction {
     let goodput = super::settle(|rate| 1e3 * throughput(times, hold(rate), rest(rate)));
     let latency_ms = 1e3 * times.clients / goodput;
-    Prediction { latency_ms, goodput, attempts: 1.0 }
+    Prediction {
+        latency_ms,
+        goodput,
+        attempts: 1.0,
+    }
 }
 
 /// Operations a millisecond. Users wait in the queue of their counter, hold the lock, and then spend `rest`
@@ -23,9 +31,17 @@ fn throughput(times: &Times, hold: f64, rest: f64) -> f64 {
     let mut throughput = 0.0;
     let mut users = 1.0;
     while users <= times.clients {
-        let stays: Vec<f64> =
-            lengths.iter().zip(&busy).map(|(length, busy)| hold * (1.0 + length - busy / 2.0)).collect();
-        let cycle: f64 = rest + shares.iter().zip(&stays).map(|(share, stay)| share * stay).sum::<f64>();
+        let stays: Vec<f64> = lengths
+            .iter()
+            .zip(&busy)
+            .map(|(length, busy)| hold * (1.0 + length - busy / 2.0))
+            .collect();
+        let cycle: f64 = rest
+            + shares
+                .iter()
+                .zip(&stays)
+                .map(|(share, stay)| share * stay)
+                .sum::<f64>();
         throughput = users / cycle;
         for (key, share) in shares.iter().enumerate() {
             lengths[key] = throughput * share * stays[key];
@@ -35,5 +51,9 @@ fn throughput(times: &Times, hold: f64, rest: f64) -> f64 {
     }
     // The correction may predict slightly more than the busiest queue can serve.
     let most = shares.iter().copied().fold(0.0, f64::max) * hold;
-    if most > 0.0 { throughput.min(1.0 / most) } else { throughput }
+    if most > 0.0 {
+        throughput.min(1.0 / most)
+    } else {
+        throughput
+    }
 }

@@ -15,9 +15,11 @@ pub(super) struct Curve {
 
 impl Curve {
     fn coincides_with(&self, other: &Self) -> bool {
-        let is_near =
-            |(a, b): (&(f64, f64), &(f64, f64))| (a.0 - b.0).abs() < SAME && (a.1 - b.1).abs() < SAME;
-        self.points.len() == other.points.len() && self.points.iter().zip(&other.points).all(is_near)
+        let is_near = |(a, b): (&(f64, f64), &(f64, f64))| {
+            (a.0 - b.0).abs() < SAME && (a.1 - b.1).abs() < SAME
+        };
+        self.points.len() == other.points.len()
+            && self.points.iter().zip(&other.points).all(is_near)
     }
 
     fn mean_height(&self) -> f64 {
@@ -29,7 +31,10 @@ impl Curve {
 pub(super) fn merged(curves: Vec<Curve>) -> Vec<Curve> {
     let mut distinct: Vec<Curve> = Vec::new();
     for curve in curves {
-        match distinct.iter_mut().find(|other| other.coincides_with(&curve)) {
+        match distinct
+            .iter_mut()
+            .find(|other| other.coincides_with(&curve))
+        {
             Some(other) => other.name = format!("{} = {}", other.name, curve.name),
             None => distinct.push(curve),
         }
@@ -44,8 +49,9 @@ pub(super) fn separate(curves: &mut [Curve]) -> bool {
     let mut is_moved = false;
     for curve in curves {
         for (x, y) in &mut curve.points {
-            while let Some(other) =
-                taken.iter().find(|other| (other.0 - *x).abs() < 0.1 && (other.1 - *y).abs() < GAP - 0.1)
+            while let Some(other) = taken
+                .iter()
+                .find(|other| (other.0 - *x).abs() < 0.1 && (other.1 - *y).abs() < GAP - 0.1)
             {
                 *y = other.1 + GAP;
                 is_moved = true;

@@ -13,26 +13,47 @@ impl Scale {
     /// An axis from the smallest to the largest of `values`. A logarithmic one ignores values that are not positive.
     pub(super) fn over(values: &[f64], is_logarithmic: bool, pixels: (f64, f64)) -> Self {
         let (mut low, mut high) = (f64::INFINITY, f64::NEG_INFINITY);
-        for value in values.iter().map(|value| if is_logarithmic { libm::log10(*value) } else { *value }) {
+        for value in values.iter().map(|value| {
+            if is_logarithmic {
+                libm::log10(*value)
+            } else {
+                *value
+            }
+        }) {
             if value.is_finite() {
                 (low, high) = (low.min(value), high.max(value));
             }
         }
-        let range = if low.is_finite() { (low, high.max(low + 1e-3)) } else { (0.0, 1.0) };
-        Self { is_logarithmic, range, pixels }
+        let range = if low.is_finite() {
+            (low, high.max(low + 1e-3))
+        } else {
+            (0.0, 1.0)
+        };
+        Self {
+            is_logarithmic,
+            range,
+            pixels,
+        }
     }
 
     /// Adds room at both ends. A linear axis then includes zero.
     pub(super) fn with_margin(self) -> Self {
         let (low, high) = self.range;
-        let range =
-            if self.is_logarithmic { (low - 0.2, high + 0.2) } else { (low.min(0.0), high * 1.06 + 1e-3) };
+        let range = if self.is_logarithmic {
+            (low - 0.2, high + 0.2)
+        } else {
+            (low.min(0.0), high * 1.06 + 1e-3)
+        };
         Self { range, ..self }
     }
 
     /// The position of a value. Values beyond an end are drawn at that end.
     pub(super) fn pixel(&self, value: f64) -> f64 {
-        let value = if self.is_logarithmic { libm::log10(value.max(f64::MIN_POSITIVE)) } else { value };
+        let value = if self.is_logarithmic {
+            libm::log10(value.max(f64::MIN_POSITIVE))
+        } else {
+            value
+        };
         let share = (value - self.range.0) / (self.range.1 - self.range.0);
         self.pixels.0 + share.clamp(0.0, 1.0) * (self.pixels.1 - self.pixels.0)
     }
@@ -41,15 +62,28 @@ impl Scale {
     pub(super) fn ticks(&self) -> Vec<(f64, String)> {
         let (low, high) = self.range;
         let power = libm::exp10(libm::log10((high - low) / 7.0).floor());
-        let round =
-            [1.0, 2.0, 5.0].into_iter().map(|factor| factor * power).find(|step| (high - low) / step < 7.1);
-        let step = if self.is_logarithmic { 1.0 } else { round.unwrap_or(10.0 * power) };
+        let round = [1.0, 2.0, 5.0]
+            .into_iter()
+            .map(|factor| factor * power)
+            .find(|step| (high - low) / step < 7.1);
+        let step = if self.is_logarithmic {
+            1.0
+        } else {
+            round.unwrap_or(10.0 * power)
+        };
         let multiples = (0..10).map(|index| ((low / step).ceil() + f64::from(index)) * step);
         let tick = |at: f64| {
-            let value = if self.is_logarithmic { libm::exp10(at) } else { at };
+            let value = if self.is_logarithmic {
+                libm::exp10(at)
+            } else {
+                at
+            };
             (self.pixel(value), short(value))
         };
-        multiples.filter(|at| *at <= high + 1e-9).map(tick).collect()
+        multiples
+            .filter(|at| *at <= high + 1e-9)
+            .map(tick)
+            .collect()
     }
 }
 
@@ -60,5 +94,10 @@ fn short(value: f64) -> String {
         1e3.. => (value / 1e3, "k"),
         _ => (value + 0.0, ""),
     };
-    format!("{}{unit}", format!("{value:.3}").trim_end_matches('0').trim_end_matches('.'))
+    format!(
+        "{}{unit}",
+        format!("{value:.3}")
+            .trim_end_matches('0')
+            .trim_end_matches('.')
+    )
 }

@@ -30,10 +30,18 @@ pub(super) fn page(report: &Report) -> String {
         }
         add_paragraphs(&mut html, &section.text);
         for table in &section.tables {
-            let _ = writeln!(html, "{}<p class=\"caption\">{}</p>", table.to_html(), caption(table));
+            let _ = writeln!(
+                html,
+                "{}<p class=\"caption\">{}</p>",
+                table.to_html(),
+                caption(table)
+            );
         }
         if is_answer {
-            let pictures = report.measurements.iter().flat_map(|section| &section.pictures);
+            let pictures = report
+                .measurements
+                .iter()
+                .flat_map(|section| &section.pictures);
             add_pictures(
                 &mut html,
                 &mut pictures.filter(|picture| HEADLINE_PICTURES.contains(&picture.name)),
@@ -53,7 +61,10 @@ pub(super) fn page(report: &Report) -> String {
 /// The id is inside the fold, because browsers then open it for a link.
 fn add_folded(html: &mut String, section: &Section) {
     let (title, id) = (escaped(section.title), section.id);
-    let _ = writeln!(html, "<details class=\"topic\"><summary>{title}</summary><div id=\"{id}\">");
+    let _ = writeln!(
+        html,
+        "<details class=\"topic\"><summary>{title}</summary><div id=\"{id}\">"
+    );
     add_paragraphs(html, &section.text);
     if !section.pictures.is_empty() {
         add_pictures(html, &mut section.pictures.iter());
@@ -82,7 +93,11 @@ fn add_paragraphs(html: &mut String, paragraphs: &[String]) {
 fn add_pictures(html: &mut String, pictures: &mut dyn Iterator<Item = &Picture>) {
     html.push_str("<div class=\"figures\">\n");
     for Picture { svg, caption, .. } in pictures {
-        let _ = writeln!(html, "<figure>\n{svg}<figcaption>{}</figcaption>\n</figure>", inline(caption));
+        let _ = writeln!(
+            html,
+            "<figure>\n{svg}<figcaption>{}</figcaption>\n</figure>",
+            inline(caption)
+        );
     }
     html.push_str("</div>\n");
 }
@@ -92,5 +107,8 @@ fn caption(table: &Table) -> String {
 }
 
 fn link(table: &Table) -> String {
-    format!("<a href=\"csv/{name}.csv\">{name}.csv</a>", name = table.name)
+    format!(
+        "<a href=\"csv/{name}.csv\">{name}.csv</a>",
+        name = table.name
+    )
 }

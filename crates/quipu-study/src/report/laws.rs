@@ -17,7 +17,14 @@ pub(super) fn section(checks: &[Check]) -> Section {
     let mut far = Table::new(
         "laws-off",
         "Every prediction with an error above ten percent, and the reason.",
-        &["section", "mechanism", "setting", "law off by %", "off without timeouts %", "why"],
+        &[
+            "section",
+            "mechanism",
+            "setting",
+            "law off by %",
+            "off without timeouts %",
+            "why",
+        ],
     );
     for check in checks {
         let row = vec![
@@ -26,7 +33,10 @@ pub(super) fn section(checks: &[Check]) -> Section {
             check.setting.clone().into(),
             one(check.error_percent),
         ];
-        by_kind.entry((check.mechanism, check.section)).or_default().push(check.error_percent.abs());
+        by_kind
+            .entry((check.mechanism, check.section))
+            .or_default()
+            .push(check.error_percent.abs());
         if check.error_percent.abs() > TOLERANCE {
             let why = why_off(check).unwrap_or("not explained");
             let patient = check.patient_percent.map_or(Cell::None, one);
@@ -37,7 +47,14 @@ pub(super) fn section(checks: &[Check]) -> Section {
     let mut summary = Table::new(
         "laws-summary",
         "Predictions by mechanism and section.",
-        &["mechanism", "section", "predictions", "within 10 %", "median off by %", "worst off by %"],
+        &[
+            "mechanism",
+            "section",
+            "predictions",
+            "within 10 %",
+            "median off by %",
+            "worst off by %",
+        ],
     );
     let mut within = 0;
     for ((mechanism, section), mut errors) in by_kind {

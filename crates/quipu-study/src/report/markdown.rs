@@ -11,7 +11,12 @@ pub(super) fn page(report: &Report, has_files: bool) -> String {
     for section in &report.conclusions {
         add_section(&mut text, section, has_files);
     }
-    let _ = writeln!(text, "## {}\n\n{}\n", super::MEASUREMENTS, report.method.join("\n\n"));
+    let _ = writeln!(
+        text,
+        "## {}\n\n{}\n",
+        super::MEASUREMENTS,
+        report.method.join("\n\n")
+    );
     for section in &report.measurements {
         let _ = writeln!(text, "- [{}](#{})", section.title, anchor(section.title));
     }
@@ -23,14 +28,27 @@ pub(super) fn page(report: &Report, has_files: bool) -> String {
 }
 
 fn add_section(text: &mut String, section: &Section, has_files: bool) {
-    let _ = writeln!(text, "## {}\n\n{}\n", section.title, section.text.join("\n\n"));
+    let _ = writeln!(
+        text,
+        "## {}\n\n{}\n",
+        section.title,
+        section.text.join("\n\n")
+    );
     for picture in section.pictures.iter().filter(|_| has_files) {
         let _ = writeln!(text, "![{}](svg/{}.svg)\n", picture.caption, picture.name);
         let _ = writeln!(text, "*{}*\n", picture.caption);
     }
-    for table in section.tables.iter().filter(|table| table.shown || has_files) {
+    for table in section
+        .tables
+        .iter()
+        .filter(|table| table.shown || has_files)
+    {
         let name = table.name;
-        let link = if has_files { format!(" [csv/{name}.csv](csv/{name}.csv)") } else { String::new() };
+        let link = if has_files {
+            format!(" [csv/{name}.csv](csv/{name}.csv)")
+        } else {
+            String::new()
+        };
         let _ = writeln!(text, "{}{link}\n", table.caption);
         if table.shown {
             let _ = writeln!(text, "{}", table.to_markdown());
@@ -40,6 +58,15 @@ fn add_section(text: &mut String, section: &Section, has_files: bool) {
 
 /// The link target that a title gets.
 fn anchor(title: &str) -> String {
-    let kept = title.chars().filter(|c| c.is_alphanumeric() || matches!(c, ' ' | '-'));
-    kept.map(|c| if c == ' ' { '-' } else { c.to_ascii_lowercase() }).collect()
+    let kept = title
+        .chars()
+        .filter(|c| c.is_alphanumeric() || matches!(c, ' ' | '-'));
+    kept.map(|c| {
+        if c == ' ' {
+            '-'
+        } else {
+            c.to_ascii_lowercase()
+        }
+    })
+    .collect()
 }

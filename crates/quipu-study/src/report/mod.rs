@@ -53,11 +53,18 @@ impl Report {
     fn of(study: &Study, quick: bool) -> Self {
         let (mut conclusions, mut measurements) = (Vec::new(), study.sections.clone());
         if !study.interrupted {
-            conclusions =
-                vec![verdicts::answer(study), verdicts::decisions(study), verdicts::where_crdts_lose(study)];
+            conclusions = vec![
+                verdicts::answer(study),
+                verdicts::decisions(study),
+                verdicts::where_crdts_lose(study),
+            ];
             measurements.push(laws::section(&study.checks));
         }
-        Self { conclusions, method: method(study, quick), measurements }
+        Self {
+            conclusions,
+            method: method(study, quick),
+            measurements,
+        }
     }
 }
 

@@ -7,12 +7,21 @@ use crate::table::{Cell, Table};
 
 /// Finds a table's first row with these texts in these columns, and returns the number in one of its cells.
 fn number(study: &Study, table: &str, of: &[(&str, &str)], column: &str) -> Option<f64> {
-    let table =
-        study.sections.iter().flat_map(|section| &section.tables).find(|other| other.name == table)?;
+    let table = study
+        .sections
+        .iter()
+        .flat_map(|section| &section.tables)
+        .find(|other| other.name == table)?;
     let place = |name: &str| table.columns.iter().position(|other| *other == name);
-    let wanted = of.iter().map(|(name, text)| Some((place(name)?, *text))).collect::<Option<Vec<_>>>()?;
+    let wanted = of
+        .iter()
+        .map(|(name, text)| Some((place(name)?, *text)))
+        .collect::<Option<Vec<_>>>()?;
     let fits = |row: &&Vec<Cell>| wanted.iter().all(|(at, text)| row[*at].text() == *text);
-    table.rows.iter().find(fits)?[place(column)?].text().parse().ok()
+    table.rows.iter().find(fits)?[place(column)?]
+        .text()
+        .parse()
+        .ok()
 }
 
 /// Like [`number`], as text for a sentence.
@@ -22,7 +31,9 @@ fn figure(study: &Study, table: &str, of: &[(&str, &str)], column: &str) -> Stri
 
 /// A number for a sentence: whole and with thousands separators from 10 on, and with two significant digits below.
 fn readable(number: Option<f64>) -> String {
-    let Some(number) = number else { return "not measured".to_owned() };
+    let Some(number) = number else {
+        return "not measured".to_owned();
+    };
     if number < 10.0 {
         let decimals = if number < 0.1 {
             3
@@ -31,7 +42,10 @@ fn readable(number: Option<f64>) -> String {
         } else {
             1
         };
-        return format!("{number:.decimals$}").trim_end_matches('0').trim_end_matches('.').to_owned();
+        return format!("{number:.decimals$}")
+            .trim_end_matches('0')
+            .trim_end_matches('.')
+            .to_owned();
     }
     let mut digits = format!("{number:.0}");
     for place in (1..digits.len()).rev().skip(2).step_by(3) {
@@ -52,22 +66,44 @@ impl Evidence<'_> {
 
     /// The adds per second of 16 users on one counter.
     fn hot_key(&self, mechanism: &str) -> String {
-        figure(self.0, "goodput-hot-key", &[("mechanism", mechanism), ("users", "16")], "goodput /s")
+        figure(
+            self.0,
+            "goodput-hot-key",
+            &[("mechanism", mechanism), ("users", "16")],
+            "goodput /s",
+        )
     }
 
     fn stock(&self, mechanism: &str, column: &str) -> String {
-        figure(self.0, "stock", &[("mechanism", mechanism), ("partition", "yes"), ("demand", "even")], column)
+        figure(
+            self.0,
+            "stock",
+            &[
+                ("mechanism", mechanism),
+                ("partition", "yes"),
+                ("demand", "even"),
+            ],
+            column,
+        )
     }
 
     /// The frequency of an anomaly, in percent of all operations.
     fn anomaly(&self, mechanism: &str, users: &str, column: &str) -> String {
-        let per_million = number(self.0, "anomalies", &[("mechanism", mechanism), ("users", users)], column);
+        let per_million = number(
+            self.0,
+            "anomalies",
+            &[("mechanism", mechanism), ("users", users)],
+            column,
+        );
         readable(per_million.map(|count| count / 1e4)) + "%"
     }
 
     /// The share of adds that is served on the side that is cut off.
     fn cut(&self, mechanism: &str) -> String {
-        let row = [("mechanism", mechanism), ("cut off from the home", "2 of 5")];
+        let row = [
+            ("mechanism", mechanism),
+            ("cut off from the home", "2 of 5"),
+        ];
         figure(self.0, "partition", &row, "other side %") + "%"
     }
 
@@ -130,7 +166,14 @@ pub(super) fn answer(study: &Study) -> Section {
         "Five nodes in a simulation. Latency: the median add, at a round trip of 80 ms. Hot key: 16 users on one \
          counter, at 10 ms. Served when cut off: adds on the minority side of a partition. Stale reads: of all \
          operations. Oversold: units beyond a stock of 200, in a partition.",
-        &["mechanism", "latency", "hot key, adds/s", "served when cut off", "stale reads", "oversold"],
+        &[
+            "mechanism",
+            "latency",
+            "hot key, adds/s",
+            "served when cut off",
+            "stale reads",
+            "oversold",
+        ],
     );
     for mechanism in Mechanism::DRAWN {
         let name = mechanism.name();
@@ -169,11 +212,31 @@ pub(super) fn decisions(study: &Study) -> Section {
             .to_owned();
     let rows = [
         ("No add is lost", "CRDT with deltas", evidence.counting()),
-        ("Read-your-writes, monotonic reads", "CRDT with sticky sessions", evidence.sessions()),
-        ("Never negative (stock, balance)", "CRDT with escrow", evidence.bounds()),
-        ("Uniqueness, exactly one winner", "Leader; quorum if the leader may fail", evidence.winners()),
-        ("Fresh reads everywhere (linearizable)", "Leader or quorum", evidence.freshness()),
-        ("The client computes the new value", "Lock with a fencing token", locking),
+        (
+            "Read-your-writes, monotonic reads",
+            "CRDT with sticky sessions",
+            evidence.sessions(),
+        ),
+        (
+            "Never negative (stock, balance)",
+            "CRDT with escrow",
+            evidence.bounds(),
+        ),
+        (
+            "Uniqueness, exactly one winner",
+            "Leader; quorum if the leader may fail",
+            evidence.winners(),
+        ),
+        (
+            "Fresh reads everywhere (linearizable)",
+            "Leader or quorum",
+            evidence.freshness(),
+        ),
+        (
+            "The client computes the new value",
+            "Lock with a fencing token",
+            locking,
+        ),
     ];
     for (invariant, mechanism, evidence) in rows {
         table.row(vec![invariant.into(), mechanism.into(), evidence.into()]);
@@ -188,19 +251,37 @@ pub(super) fn decisions(study: &Study) -> Section {
 }
 
 pub(super) fn where_crdts_lose(study: &Study) -> Section {
-    let of = |name: &str, wanted: &[(&str, &str)], column: &str| figure(study, name, wanted, column);
+    let of =
+        |name: &str, wanted: &[(&str, &str)], column: &str| figure(study, name, wanted, column);
     let bytes = |mechanism: &str, rate: &str| {
-        of("bytes", &[("mechanism", mechanism), ("adds /s", rate), ("replicas", "5")], "bytes per add")
+        of(
+            "bytes",
+            &[
+                ("mechanism", mechanism),
+                ("adds /s", rate),
+                ("replicas", "5"),
+            ],
+            "bytes per add",
+        )
     };
     let sold = |demand: &str| {
         of(
             "stock",
-            &[("mechanism", "escrow"), ("partition", "yes"), ("demand", demand)],
+            &[
+                ("mechanism", "escrow"),
+                ("partition", "yes"),
+                ("demand", demand),
+            ],
             "refused while some was left",
         )
     };
-    let identities =
-        |lives: &str| of("space-counters", &[("replicas", "5"), ("lives of each", lives)], "PN-Counter");
+    let identities = |lives: &str| {
+        of(
+            "space-counters",
+            &[("replicas", "5"), ("lives of each", lives)],
+            "PN-Counter",
+        )
+    };
     Section {
         id: "where-crdts-lose",
         title: "Where CRDTs lose",

@@ -32,7 +32,10 @@ pub(super) fn on_the_wire(sweeps: &mut Sweeps<'_>) -> Section {
         for mechanism in super::offered() {
             let mut points = Vec::new();
             for replicas in sweeps.grid(&[2, 3, 5, 7, 9]) {
-                let setup = Setup { replicas, ..Setup::default() };
+                let setup = Setup {
+                    replicas,
+                    ..Setup::default()
+                };
                 let load = Load {
                     pace: Pace::Open(Duration::from_millis(every)),
                     operations: usize::MAX,
@@ -42,8 +45,10 @@ pub(super) fn on_the_wire(sweeps: &mut Sweeps<'_>) -> Section {
                 };
                 let sample = sweeps.look(mechanism, &setup, &load, true);
                 let adds = sample.history.counted.accepted.max(1) as f64;
-                let (messages, bytes) =
-                    (sample.history.messages as f64 / adds, sample.history.bytes as f64 / adds);
+                let (messages, bytes) = (
+                    sample.history.messages as f64 / adds,
+                    sample.history.bytes as f64 / adds,
+                );
                 table.row(vec![
                     mechanism.name().into(),
                     name.into(),

@@ -31,7 +31,15 @@ fn load(sweeps: &Sweeps<'_>, clients: u32, keys: u64, zipf: f64) -> Load {
     // Enough operations for each user to reach a steady state.
     let operations = sweeps.operations(12_000).max(10 * clients as usize);
     let duration = Duration::from_secs(if sweeps.quick { 15 } else { 60 });
-    Load { clients, keys, zipf, operations, duration, quiet: Duration::ZERO, ..Load::default() }
+    Load {
+        clients,
+        keys,
+        zipf,
+        operations,
+        duration,
+        quiet: Duration::ZERO,
+        ..Load::default()
+    }
 }
 
 /// Attempts for each completed add. The refused ones were wasted work.
@@ -58,20 +66,34 @@ fn cells(mechanism: Mechanism, zipf: f64, clients: u32, sample: &Sample) -> Vec<
         three(sample.speed.latency_ms(0.99)),
         three(attempts(sample)),
         sample.history.tally.refusals_at_most.into(),
-        if waits.is_empty() { Cell::None } else { three(wait) },
+        if waits.is_empty() {
+            Cell::None
+        } else {
+            three(wait)
+        },
     ]
 }
 
 pub(super) fn goodput(sweeps: &mut Sweeps<'_>) -> Section {
     sweeps.begin("contention");
     let setup = Setup::default().apart(TRIP);
-    let mut by_zipf =
-        Table::new("goodput-by-zipf", "64 users on 64 counters, 10 ms apart, against the skew.", &COLUMNS)
-            .in_file_only();
-    let mut by_users =
-        Table::new("goodput-by-users", "64 counters, Zipf 1, 10 ms apart, against the users.", &COLUMNS)
-            .in_file_only();
-    let mut hot = Table::new("goodput-hot-key", "One counter, 10 ms apart, against the users.", &COLUMNS);
+    let mut by_zipf = Table::new(
+        "goodput-by-zipf",
+        "64 users on 64 counters, 10 ms apart, against the skew.",
+        &COLUMNS,
+    )
+    .in_file_only();
+    let mut by_users = Table::new(
+        "goodput-by-users",
+        "64 counters, Zipf 1, 10 ms apart, against the users.",
+        &COLUMNS,
+    )
+    .in_file_only();
+    let mut hot = Table::new(
+        "goodput-hot-key",
+        "One counter, 10 ms apart, against the users.",
+        &COLUMNS,
+    );
     let (mut zipf_lines, mut hot_lines) = (Vec::new(), Vec::new());
     for mechanism in super::offered() {
         let (mut points, mut law) = (Vec::new(), Vec::new());
@@ -85,13 +107,19 @@ pub(super) fn goodput(sweeps: &mut Sweeps<'_>) -> Section {
         picture(&mut zipf_lines, mechanism, points, law);
         for clients in sweeps.grid(&[1, 4, 16, 64, 256]) {
             let load = load(sweeps, clients, 64, 1.0);
-            let sample = sweeps.measure(mechanism, &setup, &load, format!("Zipf 1, {clients} users"));
+            let sample =
+                sweeps.measure(mechanism, &setup, &load, format!("Zipf 1, {clients} users"));
             by_users.row(cells(mechanism, 1.0, clients, &sample));
         }
         let (mut points, mut law) = (Vec::new(), Vec::new());
         for clients in sweeps.grid(&[1, 2, 4, 8, 16, 32, 64, 128, 256]) {
             let load = load(sweeps, clients, 1, 0.0);
-            let sample = sweeps.measure(mechanism, &setup, &load, format!("one counter, {clients} users"));
+            let sample = sweeps.measure(
+                mechanism,
+                &setup,
+                &load,
+                format!("one counter, {clients} users"),
+            );
             hot.row(cells(mechanism, 0.0, clients, &sample));
             points.push((f64::from(clients), sample.speed.goodput));
             law.push((f64::from(clients), sample.law.goodput));
@@ -126,8 +154,12 @@ fn goodput_pictures(zipf_lines: &[Line], hot_lines: &[Line]) -> Vec<Picture> {
         log_y: true,
         ..Axes::default()
     };
-    let hot_axes =
-        Axes { title: "Goodput of one counter, 10 ms round trip", x: "users", log_x: true, ..axes.clone() };
+    let hot_axes = Axes {
+        title: "Goodput of one counter, 10 ms round trip",
+        x: "users",
+        log_x: true,
+        ..axes.clone()
+    };
     let of_zipf = "Goodput of all mechanisms against the skew of the choice of counter: constant for those that send \
                    the operation, decreasing for those that fetch the value.";
     let of_hot = "Goodput of one counter against the number of users: optimistic and lock are limited to one \
@@ -138,7 +170,12 @@ fn goodput_pictures(zipf_lines: &[Line], hot_lines: &[Line]) -> Vec<Picture> {
     ]
 }
 
-fn picture(into: &mut Vec<Line>, mechanism: Mechanism, points: Vec<(f64, f64)>, law: Vec<(f64, f64)>) {
+fn picture(
+    into: &mut Vec<Line>,
+    mechanism: Mechanism,
+    points: Vec<(f64, f64)>,
+    law: Vec<(f64, f64)>,
+) {
     if Mechanism::DRAWN.contains(&mechanism) {
         into.push(Line::new(mechanism.title(), colour(mechanism), points));
         into.push(Line::new("", colour(mechanism), law).predicted());
@@ -175,9 +212,14 @@ fn retry_policies(sweeps: &mut Sweeps<'_>) -> (Table, String) {
                 let sample = sweeps.look(Mechanism::Optimistic, &setup, &load, false);
                 let tally = &sample.history.tally;
                 let refused = 100.0 * tally.refusals as f64 / tally.attempts.max(1) as f64;
-                let messages = sample.history.messages as f64 / sample.history.counted.accepted.max(1) as f64;
+                let messages =
+                    sample.history.messages as f64 / sample.history.counted.accepted.max(1) as f64;
                 if clients == 64 && compute == 0 {
-                    if backoff { worst.0 = messages } else { worst.1 = messages }
+                    if backoff {
+                        worst.0 = messages
+                    } else {
+                        worst.1 = messages
+                    }
                 }
                 table.row(vec![
                     u64::from(clients).into(),
@@ -205,8 +247,11 @@ fn retry_policies(sweeps: &mut Sweeps<'_>) -> (Table, String) {
 /// The better mechanism, its factor, and its colour.
 fn winner(optimistic: f64, lock: f64) -> (String, usize) {
     let ratio = optimistic.max(lock) / optimistic.min(lock).max(1e-9);
-    let (word, winner) =
-        if optimistic >= lock { ("CAS", Mechanism::Optimistic) } else { ("lock", Mechanism::LockFenced) };
+    let (word, winner) = if optimistic >= lock {
+        ("CAS", Mechanism::Optimistic)
+    } else {
+        ("lock", Mechanism::LockFenced)
+    };
     (format!("{word} ×{ratio:.2}"), colour(winner))
 }
 
@@ -215,11 +260,26 @@ pub(super) fn crossover(sweeps: &mut Sweeps<'_>) -> Section {
     let mut table = Table::new(
         "crossover",
         "Goodput of 32 users on 64 counters, by skew and round trip.",
-        &["Zipf", "round trip ms", "mechanism", "goodput /s", "law /s", "law off by %"],
+        &[
+            "Zipf",
+            "round trip ms",
+            "mechanism",
+            "goodput /s",
+            "law /s",
+            "law off by %",
+        ],
     )
     .in_file_only();
-    let candidates = [Mechanism::Optimistic, Mechanism::LockFenced, Mechanism::Leader, Mechanism::Escrow];
-    let (skews, trips) = (sweeps.grid(&[0.0, 0.4, 0.8, 1.1, 1.4]), sweeps.grid(&[1, 5, 20, 80, 200]));
+    let candidates = [
+        Mechanism::Optimistic,
+        Mechanism::LockFenced,
+        Mechanism::Leader,
+        Mechanism::Escrow,
+    ];
+    let (skews, trips) = (
+        sweeps.grid(&[0.0, 0.4, 0.8, 1.1, 1.4]),
+        sweeps.grid(&[1, 5, 20, 80, 200]),
+    );
     let mut cells = Vec::new();
     for zipf in &skews {
         let mut row = Vec::new();
@@ -250,7 +310,11 @@ pub(super) fn crossover(sweeps: &mut Sweeps<'_>) -> Section {
     let picture = map(
         "crossover",
         "For each skew and round trip: whether optimistic or lock does more adds per second, and how many times as many.",
-        ("When the value must be fetched: optimistic or lock?", "round trip", "Zipf"),
+        (
+            "When the value must be fetched: optimistic or lock?",
+            "round trip",
+            "Zipf",
+        ),
         (&column_names, &row_names),
         &cells,
     );

@@ -9,8 +9,16 @@ use crate::plot::{Axes, Line, lines};
 use crate::setup::Setup;
 use crate::table::{Table, one, three};
 
-const COLUMNS: [&str; 8] =
-    ["mechanism", "round trip ms", "replicas", "p50 ms", "p99 ms", "mean ms", "law ms", "law off by %"];
+const COLUMNS: [&str; 8] = [
+    "mechanism",
+    "round trip ms",
+    "replicas",
+    "p50 ms",
+    "p99 ms",
+    "mean ms",
+    "law ms",
+    "law off by %",
+];
 
 /// Few users on many counters.
 fn calm(sweeps: &Sweeps<'_>) -> Load {
@@ -30,9 +38,12 @@ pub(super) fn round_trips(sweeps: &mut Sweeps<'_>) -> Section {
         "Latency of an add against the round trip, five replicas.",
         &COLUMNS,
     );
-    let mut by_replicas =
-        Table::new("latency-by-replicas", "Latency of an add against the replicas, 80 ms apart.", &COLUMNS)
-            .in_file_only();
+    let mut by_replicas = Table::new(
+        "latency-by-replicas",
+        "Latency of an add against the replicas, 80 ms apart.",
+        &COLUMNS,
+    )
+    .in_file_only();
     let mut pictured: Vec<Line> = Vec::new();
     for mechanism in super::offered() {
         let mut points = Vec::new();
@@ -45,7 +56,11 @@ pub(super) fn round_trips(sweeps: &mut Sweeps<'_>) -> Section {
             pictured.push(Line::new(mechanism.title(), colour(mechanism), points));
         }
         for replicas in sweeps.grid(&[1, 2, 3, 5, 7, 9]) {
-            let setup = Setup { replicas, ..Setup::default() }.apart(Duration::from_millis(80));
+            let setup = Setup {
+                replicas,
+                ..Setup::default()
+            }
+            .apart(Duration::from_millis(80));
             add_row(sweeps, &mut by_replicas, mechanism, &setup);
         }
     }
@@ -100,16 +115,34 @@ pub(super) fn durability(sweeps: &mut Sweeps<'_>) -> Section {
     let mut table = Table::new(
         "durability",
         "Adds by 32 users on 64 counters (Zipf 0.8), 10 ms apart, against the time of an fsync.",
-        &["mechanism", "fsync ms", "goodput /s", "p50 ms", "p99 ms", "law /s", "law off by %"],
+        &[
+            "mechanism",
+            "fsync ms",
+            "goodput /s",
+            "p50 ms",
+            "p99 ms",
+            "law /s",
+            "law off by %",
+        ],
     );
     let mut pictured = Vec::new();
     for mechanism in super::offered() {
         let mut points = Vec::new();
         for ms in sweeps.grid(&[0, 1, 5, 20]) {
             let fsync = Duration::from_millis(ms);
-            let setup = Setup { fsync, ..Setup::default() }.apart(Duration::from_millis(10));
+            let setup = Setup {
+                fsync,
+                ..Setup::default()
+            }
+            .apart(Duration::from_millis(10));
             let operations = sweeps.operations(6000);
-            let load = Load { clients: 32, zipf: 0.8, operations, quiet: Duration::ZERO, ..Load::default() };
+            let load = Load {
+                clients: 32,
+                zipf: 0.8,
+                operations,
+                quiet: Duration::ZERO,
+                ..Load::default()
+            };
             let sample = sweeps.measure(mechanism, &setup, &load, format!("fsync {ms} ms"));
             table.row(vec![
                 mechanism.name().into(),

@@ -16,11 +16,24 @@ use crate::table::{Table, one, three};
 fn pausing(pause: Duration, seconds: u64) -> Load {
     let mut faults = Vec::new();
     for begin in (0..seconds / 2).map(|number| Duration::from_millis(2000 * number + 503)) {
-        faults.push(TimedFault { at: begin, fault: Fault::Pause(vec![1]) });
-        faults.push(TimedFault { at: begin + pause, fault: Fault::Resume(vec![1]) });
+        faults.push(TimedFault {
+            at: begin,
+            fault: Fault::Pause(vec![1]),
+        });
+        faults.push(TimedFault {
+            at: begin + pause,
+            fault: Fault::Resume(vec![1]),
+        });
     }
     let duration = Duration::from_secs(seconds);
-    Load { clients: 8, keys: 1, operations: usize::MAX, duration, faults, ..Load::default() }
+    Load {
+        clients: 8,
+        keys: 1,
+        operations: usize::MAX,
+        duration,
+        faults,
+        ..Load::default()
+    }
 }
 
 pub(super) fn expiry(sweeps: &mut Sweeps<'_>) -> Section {
@@ -43,11 +56,18 @@ pub(super) fn expiry(sweeps: &mut Sweeps<'_>) -> Section {
     );
     let seconds = if sweeps.quick { 20 } else { 120 };
     let mut lost = [0, 0];
-    for (number, mechanism) in [Mechanism::LockFenced, Mechanism::LockUnfenced].into_iter().enumerate() {
+    for (number, mechanism) in [Mechanism::LockFenced, Mechanism::LockUnfenced]
+        .into_iter()
+        .enumerate()
+    {
         for compute in [1, 20] {
             for pause in sweeps.grid(&[0, 100, 300, 500, 1000]) {
                 let lease = Duration::from_millis(200);
-                let setup = Setup { lease, compute: Duration::from_millis(compute), ..Setup::default() };
+                let setup = Setup {
+                    lease,
+                    compute: Duration::from_millis(compute),
+                    ..Setup::default()
+                };
                 let load = pausing(Duration::from_millis(pause), seconds);
                 let sample = sweeps.look(mechanism, &setup, &load, false);
                 let tally = &sample.history.tally;

@@ -126,8 +126,13 @@ pub fn run_all(
         while let number = next.fetch_add(1, Ordering::Relaxed)
             && let Some(sweep) = ALL.get(number)
         {
-            let mut sweeps =
-                Sweeps { quick, tell: &tell, placeholder: None, section: "", checks: Vec::new() };
+            let mut sweeps = Sweeps {
+                quick,
+                tell: &tell,
+                placeholder: None,
+                section: "",
+                checks: Vec::new(),
+            };
             let section = sweep(&mut sweeps);
             if sweeps.placeholder.is_some() {
                 next.store(ALL.len(), Ordering::Relaxed);
@@ -138,12 +143,22 @@ pub fn run_all(
         }
     };
     thread::scope(|scope| (0..jobs).for_each(|_| drop(scope.spawn(work))));
-    let mut finished = finished.into_inner().unwrap_or_else(PoisonError::into_inner);
+    let mut finished = finished
+        .into_inner()
+        .unwrap_or_else(PoisonError::into_inner);
     finished.sort_by_key(|(number, _)| *number);
     let interrupted = finished.len() < ALL.len();
     let (sections, checks): (_, Vec<_>) = finished.into_iter().map(|(_, done)| done).unzip();
-    let runs = progress.into_inner().unwrap_or_else(PoisonError::into_inner).0;
-    Study { sections, checks: checks.concat(), runs, interrupted }
+    let runs = progress
+        .into_inner()
+        .unwrap_or_else(PoisonError::into_inner)
+        .0;
+    Study {
+        sections,
+        checks: checks.concat(),
+        runs,
+        interrupted,
+    }
 }
 
 impl Sweeps<'_> {
@@ -152,7 +167,10 @@ impl Sweeps<'_> {
         if !self.quick || all.len() <= 3 {
             return all.to_vec();
         }
-        [0, all.len() / 2, all.len() - 1].iter().map(|index| all[*index].clone()).collect()
+        [0, all.len() / 2, all.len() - 1]
+            .iter()
+            .map(|index| all[*index].clone())
+            .collect()
     }
 
     /// This many operations, or a quarter in a quick study.
@@ -161,18 +179,35 @@ impl Sweeps<'_> {
     }
 
     /// Runs one plan without comparing it with a law.
-    pub(crate) fn look(&mut self, mechanism: Mechanism, setup: &Setup, load: &Load, weigh: bool) -> Sample {
+    pub(crate) fn look(
+        &mut self,
+        mechanism: Mechanism,
+        setup: &Setup,
+        load: &Load,
+        weigh: bool,
+    ) -> Sample {
         if let Some(placeholder) = &self.placeholder {
             return placeholder.clone();
         }
         let flow = (self.tell)(&format!("{}: {}", self.section, mechanism.title()));
         // The seed is the same everywhere, so all mechanisms meet the same users in the same order.
-        let plan = Plan { mechanism, setup: setup.clone(), load: load.clone(), seed: 1, weigh };
+        let plan = Plan {
+            mechanism,
+            setup: setup.clone(),
+            load: load.clone(),
+            seed: 1,
+            weigh,
+        };
         let history = plan.run();
         let speed = Speed::of(&history);
         let law = predict(mechanism, setup, load);
         let error = error_percent(law.goodput, speed.goodput);
-        let sample = Sample { history, speed, law, error };
+        let sample = Sample {
+            history,
+            speed,
+            law,
+            error,
+        };
         if flow.is_break() {
             self.placeholder = Some(sample.clone());
         }
@@ -196,12 +231,24 @@ impl Sweeps<'_> {
         // enough that the hottest counter has its queue.
         let may_be_patience = mechanism == Mechanism::Optimistic && sample.error < -TOLERANCE;
         let patient_percent = may_be_patience.then(|| {
-            let setup = Setup { patience: Duration::from_hours(1), ..setup.clone() };
-            let load = Load { duration: 10 * load.duration, ..load.clone() };
+            let setup = Setup {
+                patience: Duration::from_hours(1),
+                ..setup.clone()
+            };
+            let load = Load {
+                duration: 10 * load.duration,
+                ..load.clone()
+            };
             self.look(mechanism, &setup, &load, false).error
         });
         let (section, error_percent) = (self.section, sample.error);
-        self.checks.push(Check { section, mechanism, setting, error_percent, patient_percent });
+        self.checks.push(Check {
+            section,
+            mechanism,
+            setting,
+            error_percent,
+            patient_percent,
+        });
         sample
     }
 
@@ -219,17 +266,28 @@ impl Sweeps<'_> {
     ) -> f64 {
         let error_percent = error_percent(predicted, measured);
         let (section, patient_percent) = (self.section, None);
-        self.checks.push(Check { section, mechanism, setting, error_percent, patient_percent });
+        self.checks.push(Check {
+            section,
+            mechanism,
+            setting,
+            error_percent,
+            patient_percent,
+        });
         error_percent
     }
 }
 
 /// The colour of a mechanism, by its place among all.
 pub(crate) fn colour(mechanism: Mechanism) -> usize {
-    Mechanism::ALL.iter().position(|other| *other == mechanism).unwrap_or(0)
+    Mechanism::ALL
+        .iter()
+        .position(|other| *other == mechanism)
+        .unwrap_or(0)
 }
 
 /// All mechanisms except the control.
 pub(crate) fn offered() -> impl Iterator<Item = Mechanism> {
-    Mechanism::ALL.into_iter().filter(|mechanism| *mechanism != Mechanism::Blind)
+    Mechanism::ALL
+        .into_iter()
+        .filter(|mechanism| *mechanism != Mechanism::Blind)
 }

@@ -28,7 +28,10 @@ fn load(cut_off: &[u16]) -> Load {
                 at: Duration::from_secs(CUT),
                 fault: Fault::Partition(Partition::isolating(cut_off, 5)),
             },
-            TimedFault { at: Duration::from_secs(HEALED), fault: Fault::Heal },
+            TimedFault {
+                at: Duration::from_secs(HEALED),
+                fault: Fault::Heal,
+            },
         ],
         quiet: Duration::from_secs(20),
         ..Load::default()
@@ -55,7 +58,10 @@ fn share(
 
 pub(super) fn accepted(sweeps: &mut Sweeps<'_>) -> Section {
     sweeps.begin("partition");
-    let setup = Setup { patience: Duration::from_secs(1), ..Setup::default() };
+    let setup = Setup {
+        patience: Duration::from_secs(1),
+        ..Setup::default()
+    };
     let mut table = Table::new(
         "partition",
         "Share of adds done during the partition (10 s), by side. Lost adds are counted at the end of the run.",
@@ -73,7 +79,13 @@ pub(super) fn accepted(sweeps: &mut Sweeps<'_>) -> Section {
     let mut series = Table::new(
         "partition-by-second",
         "The same by second.",
-        &["mechanism", "cut off from the home", "second", "home's side %", "other side %"],
+        &[
+            "mechanism",
+            "cut off from the home",
+            "second",
+            "home's side %",
+            "other side %",
+        ],
     )
     .in_file_only();
     let mut pictured = Vec::new();
@@ -96,8 +108,9 @@ pub(super) fn accepted(sweeps: &mut Sweeps<'_>) -> Section {
                 ]);
             }
             let (cut, end) = (CUT as f64, END as f64);
-            let refused =
-                points.iter().rposition(|(second, share)| *second >= cut && *second < end && *share < 99.0);
+            let refused = points
+                .iter()
+                .rposition(|(second, share)| *second >= cut && *second < end && *share < 99.0);
             let healed = refused.map_or(0.0, |at| (points[at].0 + 0.5 - HEALED as f64).max(0.0));
             table.row(vec![
                 mechanism.name().into(),
@@ -127,7 +140,10 @@ fn picture(pictured: &[(Mechanism, Vec<Operation>, quipu_node::Time)]) -> Pictur
     let all = pictured.iter().map(|(mechanism, done, began)| {
         let points = (0..2 * END).map(|half| {
             let second = half as f64 / 2.0;
-            (second, share(done, *began, (second, second + 0.5), |_| true))
+            (
+                second,
+                share(done, *began, (second, second + 0.5), |_| true),
+            )
         });
         Line::new(mechanism.title(), colour(*mechanism), points.collect())
     });

@@ -3,7 +3,9 @@
 
 use std::time::Duration;
 
-use quipu_crdt::{BoundedCounter, Causal, GCounter, Lattice, NodeName, OrSet, PnCounter, ReplicaId, wire};
+use quipu_crdt::{
+    BoundedCounter, Causal, GCounter, Lattice, NodeName, OrSet, PnCounter, ReplicaId, wire,
+};
 
 use super::{Section, Sweeps};
 use crate::load::Load;
@@ -23,8 +25,11 @@ fn replica(number: u64, life: u64) -> ReplicaId {
 
 /// The sizes of the three counters, each changed by `replicas` replicas in `lives` lives.
 fn counters(replicas: u64, lives: u64) -> [u64; 3] {
-    let (mut grow, mut both, mut bounded) =
-        (GCounter::default(), PnCounter::default(), BoundedCounter::default());
+    let (mut grow, mut both, mut bounded) = (
+        GCounter::default(),
+        PnCounter::default(),
+        BoundedCounter::default(),
+    );
     for number in 0..replicas {
         for life in 0..lives {
             let id = replica(number, life);
@@ -36,7 +41,12 @@ fn counters(replicas: u64, lives: u64) -> [u64; 3] {
             let _ = bounded.transfer(id, replica((number + 1) % replicas.max(2), life), ADDS / 4);
         }
     }
-    [wire::encode(&grow).len(), wire::encode(&both).len(), wire::encode(&bounded).len()].map(|len| len as u64)
+    [
+        wire::encode(&grow).len(),
+        wire::encode(&both).len(),
+        wire::encode(&bounded).len(),
+    ]
+    .map(|len| len as u64)
 }
 
 /// The size of a set from which all but ten elements were removed, and of a naive set that keeps a mark for each.
@@ -61,10 +71,27 @@ pub(super) fn and_registers(sweeps: &mut Sweeps<'_>) -> Section {
     let mut table = Table::new(
         "space-counters",
         "Bytes of one counter on the wire, by the number of replicas and of incarnations (lives) of each. Every incarnation uses a new identity.",
-        &["replicas", "lives of each", "G-Counter", "PN-Counter", "bounded counter", "a number"],
+        &[
+            "replicas",
+            "lives of each",
+            "G-Counter",
+            "PN-Counter",
+            "bounded counter",
+            "a number",
+        ],
     );
     let mut churn: Vec<Vec<(f64, f64)>> = vec![Vec::new(); 3];
-    for (replicas, lives) in [(1, 1), (3, 1), (5, 1), (9, 1), (50, 1), (5, 2), (5, 10), (5, 50), (5, 200)] {
+    for (replicas, lives) in [
+        (1, 1),
+        (3, 1),
+        (5, 1),
+        (9, 1),
+        (50, 1),
+        (5, 2),
+        (5, 10),
+        (5, 50),
+        (5, 200),
+    ] {
         let bytes = counters(replicas, lives);
         let mut row = vec![replicas.into(), lives.into()];
         row.extend(bytes.map(Into::into));
@@ -79,7 +106,11 @@ pub(super) fn and_registers(sweeps: &mut Sweeps<'_>) -> Section {
     let mut set_table = Table::new(
         "space-sets",
         "Bytes of a set of ten elements, against the number of elements ever added.",
-        &["ever added", "OR-Set, causal context", "two-phase set with tombstones"],
+        &[
+            "ever added",
+            "OR-Set, causal context",
+            "two-phase set with tombstones",
+        ],
     );
     for changes in [10, 100, 1000, 10_000] {
         let [causal, naive] = sets(changes);
@@ -87,7 +118,9 @@ pub(super) fn and_registers(sweeps: &mut Sweeps<'_>) -> Section {
     }
     let names = ["G-Counter", "PN-Counter", "bounded counter"];
     let drawn = names.iter().zip([1, 3, 6]).zip(churn);
-    let drawn: Vec<Line> = drawn.map(|((name, colour), points)| Line::new(*name, colour, points)).collect();
+    let drawn: Vec<Line> = drawn
+        .map(|((name, colour), points)| Line::new(*name, colour, points))
+        .collect();
     let axes = Axes {
         title: "Size of one counter, by the identities that have changed it",
         x: "identities (five replicas, 1 to 200 incarnations each)",
@@ -124,17 +157,33 @@ fn registers(sweeps: &mut Sweeps<'_>) -> Table {
         "counters-and-register",
         "The same counter as G-Counter, PN-Counter and shared register, measured: five replicas, 20 ms apart, 16 users on one \
          counter.",
-        &["dimension", "G-Counter", "PN-Counter", "register, read then write", "register, compare-and-swap"],
+        &[
+            "dimension",
+            "G-Counter",
+            "PN-Counter",
+            "register, read then write",
+            "register, compare-and-swap",
+        ],
     );
     let setup = Setup::default();
     let operations = sweeps.operations(4000);
-    let contended = Load { keys: 1, operations, ..Load::default() };
+    let contended = Load {
+        keys: 1,
+        operations,
+        ..Load::default()
+    };
     let mut measured = Vec::new();
     // If nothing is taken, a G-Counter's node behaves like a PN-Counter's with one half of the slots empty.
-    for mechanism in [Mechanism::CrdtDelta, Mechanism::Blind, Mechanism::Optimistic] {
+    for mechanism in [
+        Mechanism::CrdtDelta,
+        Mechanism::Blind,
+        Mechanism::Optimistic,
+    ] {
         measured.push(sweeps.look(mechanism, &setup, &contended, true));
     }
-    let [replicated, blind, swapped] = &measured[..] else { return table };
+    let [replicated, blind, swapped] = &measured[..] else {
+        return table;
+    };
     let samples = [replicated, replicated, blind, swapped];
     let mut add = |name: &str, of: &dyn Fn(&super::Sample) -> f64| {
         let mut row = vec![name.into()];
@@ -149,13 +198,23 @@ fn registers(sweeps: &mut Sweeps<'_>) -> Table {
     });
     add("attempts per add", &|sample| {
         let attempts = sample.history.tally.attempts;
-        if attempts == 0 { 1.0 } else { attempts as f64 / sample.history.counted.accepted.max(1) as f64 }
+        if attempts == 0 {
+            1.0
+        } else {
+            attempts as f64 / sample.history.counted.accepted.max(1) as f64
+        }
     });
     add("messages per add", &|sample| {
         sample.history.messages as f64 / sample.history.counted.accepted.max(1) as f64
     });
     let [grow, both, _] = counters(5, 1);
-    table.row(vec!["bytes of the state".into(), grow.into(), both.into(), 8.into(), 8.into()]);
+    table.row(vec![
+        "bytes of the state".into(),
+        grow.into(),
+        both.into(),
+        8.into(),
+        8.into(),
+    ]);
     let (grow_apart, both_apart) = taking();
     table.row(vec![
         "can be decreased".into(),
@@ -165,7 +224,10 @@ fn registers(sweeps: &mut Sweeps<'_>) -> Table {
         "yes".into(),
     ]);
     let served = served_in_partition(sweeps, &setup);
-    let mut row = vec!["adds served at a node cut off from the home, %".into(), one(served[0])];
+    let mut row = vec![
+        "adds served at a node cut off from the home, %".into(),
+        one(served[0]),
+    ];
     row.extend(served.map(one));
     table.row(row);
     table
@@ -175,13 +237,21 @@ fn registers(sweeps: &mut Sweeps<'_>) -> Table {
 fn taking() -> (&'static str, &'static str) {
     let id = replica(0, 0);
     let mut both = PnCounter::default();
-    let shrunk = both.increment(id, 2).is_ok() && both.decrement(id, 1).is_ok() && both.value() == 1;
+    let shrunk =
+        both.increment(id, 2).is_ok() && both.decrement(id, 1).is_ok() && both.value() == 1;
     let (mut grow, mut other) = (GCounter::default(), GCounter::default());
     let _ = (grow.increment(id, 2), other.increment(id, 1));
     // The next join undoes a smaller number in the slot.
     other.join(&grow);
     let undone = other.value() == grow.value();
-    (if undone { "no: a join undoes it" } else { "yes" }, if shrunk { "yes" } else { "no" })
+    (
+        if undone {
+            "no: a join undoes it"
+        } else {
+            "yes"
+        },
+        if shrunk { "yes" } else { "no" },
+    )
 }
 
 fn served_in_partition(sweeps: &mut Sweeps<'_>, setup: &Setup) -> [f64; 3] {
@@ -198,10 +268,20 @@ fn served_in_partition(sweeps: &mut Sweeps<'_>, setup: &Setup) -> [f64; 3] {
         }],
         ..Load::default()
     };
-    [Mechanism::CrdtDelta, Mechanism::Blind, Mechanism::Optimistic].map(|mechanism| {
+    [
+        Mechanism::CrdtDelta,
+        Mechanism::Blind,
+        Mechanism::Optimistic,
+    ]
+    .map(|mechanism| {
         let sample = sweeps.look(mechanism, setup, &load, false);
         let (mut begun, mut served) = (0.0, 0.0);
-        for done in sample.history.operations.iter().filter(|done| done.node == 4) {
+        for done in sample
+            .history
+            .operations
+            .iter()
+            .filter(|done| done.node == 4)
+        {
             begun += 1.0;
             served += f64::from(u8::from(done.is_ok()));
         }

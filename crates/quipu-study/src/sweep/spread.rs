@@ -35,13 +35,33 @@ pub(super) fn convergence(sweeps: &mut Sweeps<'_>) -> Section {
         "Time from the acknowledgement of an add until the last node has it; 20 ms apart.",
         &columns,
     );
-    let interval = |ms| Setup { gossip_interval: Duration::from_millis(ms), ..Setup::default() };
+    let interval = |ms| Setup {
+        gossip_interval: Duration::from_millis(ms),
+        ..Setup::default()
+    };
     let mut setups = Vec::new();
-    setups.extend(sweeps.grid(&[50, 100, 200, 500, 1000]).into_iter().map(interval));
-    setups.extend(sweeps.grid(&[2, 3, 4]).into_iter().map(|fanout| Setup { fanout, ..Setup::default() }));
-    setups.extend(sweeps.grid(&[0.1, 0.3, 0.5]).into_iter().map(|loss| Setup { loss, ..Setup::default() }));
     setups.extend(
-        sweeps.grid(&[2, 3, 7, 9]).into_iter().map(|replicas| Setup { replicas, ..Setup::default() }),
+        sweeps
+            .grid(&[50, 100, 200, 500, 1000])
+            .into_iter()
+            .map(interval),
+    );
+    setups.extend(sweeps.grid(&[2, 3, 4]).into_iter().map(|fanout| Setup {
+        fanout,
+        ..Setup::default()
+    }));
+    setups.extend(sweeps.grid(&[0.1, 0.3, 0.5]).into_iter().map(|loss| Setup {
+        loss,
+        ..Setup::default()
+    }));
+    setups.extend(
+        sweeps
+            .grid(&[2, 3, 7, 9])
+            .into_iter()
+            .map(|replicas| Setup {
+                replicas,
+                ..Setup::default()
+            }),
     );
     for mechanism in SPREADING {
         for setup in &setups {
@@ -129,14 +149,26 @@ fn row(sweeps: &mut Sweeps<'_>, mechanism: Mechanism, setup: &Setup) -> Vec<Cell
 fn spread(sample: &Sample, replicas: usize) -> Vec<Duration> {
     let mut by_node: BTreeMap<&NodeId, Vec<_>> = BTreeMap::new();
     // The author's node receives nothing from others.
-    let adder = sample.history.operations.first().map(|done| format!("n{}", done.node)).unwrap_or_default();
-    let others = sample.history.tally.sightings.iter().filter(|(_, node, _)| node.as_str() != adder);
+    let adder = sample
+        .history
+        .operations
+        .first()
+        .map(|done| format!("n{}", done.node))
+        .unwrap_or_default();
+    let others = sample
+        .history
+        .tally
+        .sightings
+        .iter()
+        .filter(|(_, node, _)| node.as_str() != adder);
     for (at, node, value) in others {
         by_node.entry(node).or_default().push((*value, *at));
     }
     let mut spans = Vec::new();
     for done in &sample.history.operations {
-        let Some(value) = done.counter() else { continue };
+        let Some(value) = done.counter() else {
+            continue;
+        };
         let arrivals = by_node.values().filter_map(|seen| {
             let first = seen.partition_point(|(have, _)| i128::from(*have) < value);
             seen.get(first).map(|(_, at)| at.since(done.completed))
@@ -155,7 +187,15 @@ fn staleness(sweeps: &mut Sweeps<'_>) -> (Table, Vec<Line>) {
     let mut table = Table::new(
         "staleness",
         "Age of reads: 16 users, each 20 operations a second, half of them reads, Zipf 1.",
-        &["mechanism", "interval ms", "fresh %", "p50 ms", "p90 ms", "p99 ms", "oldest ms"],
+        &[
+            "mechanism",
+            "interval ms",
+            "fresh %",
+            "p50 ms",
+            "p90 ms",
+            "p99 ms",
+            "oldest ms",
+        ],
     );
     let mut pictured = Vec::new();
     let cases = [
@@ -166,7 +206,10 @@ fn staleness(sweeps: &mut Sweeps<'_>) -> (Table, Vec<Line>) {
         (Mechanism::Leader, 100, colour(Mechanism::Leader)),
     ];
     for (mechanism, interval, colour) in cases {
-        let setup = Setup { gossip_interval: Duration::from_millis(interval), ..Setup::default() };
+        let setup = Setup {
+            gossip_interval: Duration::from_millis(interval),
+            ..Setup::default()
+        };
         let load = Load {
             reads: 0.5,
             zipf: 1.0,
@@ -179,8 +222,9 @@ fn staleness(sweeps: &mut Sweeps<'_>) -> (Table, Vec<Line>) {
         let sample = sweeps.look(mechanism, &setup, &load, false);
         let ages = &sample.history.counted.staleness;
         let ms = |share: f64| quantile_ms(ages, share);
-        let fresh =
-            100.0 * (1.0 - sample.history.counted.stale as f64 / sample.history.counted.reads.max(1) as f64);
+        let fresh = 100.0
+            * (1.0
+                - sample.history.counted.stale as f64 / sample.history.counted.reads.max(1) as f64);
         let oldest = ms(1.0);
         let cells = [fresh, ms(0.5), ms(0.9), ms(0.99), oldest].map(one);
         let mut row = vec![mechanism.name().into(), interval.into()];
@@ -188,7 +232,8 @@ fn staleness(sweeps: &mut Sweeps<'_>) -> (Table, Vec<Line>) {
         table.row(row);
         let points = (0..=50).map(|step| {
             let age = Duration::from_millis(20 * step);
-            let share = ages.partition_point(|found| *found <= age) as f64 / ages.len().max(1) as f64;
+            let share =
+                ages.partition_point(|found| *found <= age) as f64 / ages.len().max(1) as f64;
             ((20 * step) as f64, 100.0 * share)
         });
         let name = match mechanism {

@@ -18,7 +18,10 @@ fn load(stock: i64, partition: bool, skewed: bool) -> Load {
             at: Duration::from_secs(2),
             fault: Fault::Partition(Partition::isolating(&[3, 4], 5)),
         });
-        faults.push(TimedFault { at: Duration::from_secs(12), fault: Fault::Heal });
+        faults.push(TimedFault {
+            at: Duration::from_secs(12),
+            fault: Fault::Heal,
+        });
     }
     Load {
         // One user is at n1, so all demand is at one node, and three quarters of the stock are elsewhere.
@@ -37,7 +40,10 @@ fn load(stock: i64, partition: bool, skewed: bool) -> Load {
 
 pub(super) fn sale(sweeps: &mut Sweeps<'_>) -> Section {
     sweeps.begin("stock");
-    let setup = Setup { patience: Duration::from_secs(1), ..Setup::default() };
+    let setup = Setup {
+        patience: Duration::from_secs(1),
+        ..Setup::default()
+    };
     let mut table = Table::new(
         "stock",
         "200 units, in equal parts at four nodes. About 640 users want one unit each within 20 s. In the partition, \
@@ -62,8 +68,9 @@ pub(super) fn sale(sweeps: &mut Sweeps<'_>) -> Section {
                 let sample = sweeps.look(mechanism, &setup, &load(200, partition, skewed), false);
                 let verdict = &sample.history.counted;
                 let sold = sample.history.operations.iter().filter(|op| op.is_ok());
-                let mut sales: Vec<f64> =
-                    sold.map(|op| op.completed.since(sample.history.began).as_secs_f64()).collect();
+                let mut sales: Vec<f64> = sold
+                    .map(|op| op.completed.since(sample.history.began).as_secs_f64())
+                    .collect();
                 sales.sort_by(f64::total_cmp);
                 if partition && mechanism == Mechanism::CrdtDelta {
                     oversold = oversold.max(verdict.oversold);
@@ -78,7 +85,9 @@ pub(super) fn sale(sweeps: &mut Sweeps<'_>) -> Section {
                     verdict.failed.into(),
                     verdict.unknown.into(),
                     sample.history.tally.rights_wanted.into(),
-                    sales.get(99).map_or(crate::table::Cell::None, |second| one(*second)),
+                    sales
+                        .get(99)
+                        .map_or(crate::table::Cell::None, |second| one(*second)),
                 ]);
             }
         }

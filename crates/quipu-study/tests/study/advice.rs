@@ -29,19 +29,39 @@ fn each_invariant_gets_the_cheapest_mechanism_that_keeps_it() {
         (Invariant::ExactlyOneWinner, Mechanism::Leader, true),
     ] {
         let advice = application(invariant).advise();
-        assert_eq!(advice.choice.map(|choice| choice.mechanism), Some(mechanism), "{invariant}");
-        assert_eq!((advice.refutation.is_some(), advice.confirmation.is_some()), (is_refuted, is_refuted));
+        assert_eq!(
+            advice.choice.map(|choice| choice.mechanism),
+            Some(mechanism),
+            "{invariant}"
+        );
+        assert_eq!(
+            (advice.refutation.is_some(), advice.confirmation.is_some()),
+            (is_refuted, is_refuted)
+        );
         if let (Some(refutation), Some(confirmation)) = (advice.refutation, advice.confirmation) {
-            assert_eq!(refutation.story.len(), 3, "{invariant}: two steps and the result: {refutation:?}");
-            assert!(confirmation.story.is_empty() && confirmation.schedules > 100, "{confirmation:?}");
+            assert_eq!(
+                refutation.story.len(),
+                3,
+                "{invariant}: two steps and the result: {refutation:?}"
+            );
+            assert!(
+                confirmation.story.is_empty() && confirmation.schedules > 100,
+                "{confirmation:?}"
+            );
         }
     }
 }
 
 #[test]
 fn no_mechanism_serves_both_sides_and_has_one_winner() {
-    let advice =
-        Application { survives_partition: true, ..application(Invariant::ExactlyOneWinner) }.advise();
+    let advice = Application {
+        survives_partition: true,
+        ..application(Invariant::ExactlyOneWinner)
+    }
+    .advise();
     assert_eq!(advice.choice, None);
-    assert_eq!(advice.next_best.map(|choice| choice.mechanism), Some(Mechanism::Leader));
+    assert_eq!(
+        advice.next_best.map(|choice| choice.mechanism),
+        Some(Mechanism::Leader)
+    );
 }

@@ -17,7 +17,15 @@ fn the_time_of_gossip_is_the_known_one() {
     ] {
         let (round_trip, hop) = (Duration::ZERO, Duration::ZERO);
         let gossip_interval = Duration::from_millis(100);
-        let setup = Setup { replicas, round_trip, hop, gossip_interval, fanout, loss, ..Setup::default() };
+        let setup = Setup {
+            replicas,
+            round_trip,
+            hop,
+            gossip_interval,
+            fanout,
+            loss,
+            ..Setup::default()
+        };
         assert!((spread_ms(&setup) - expected).abs() < 1e-9, "{setup:?}");
     }
 }

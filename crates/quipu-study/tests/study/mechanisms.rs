@@ -8,7 +8,13 @@ use quipu_sim::{Fault, Partition};
 use quipu_study::{Load, Mechanism, Pace, Plan, Setup};
 
 fn plan(mechanism: Mechanism, setup: Setup, load: Load) -> Plan {
-    Plan { mechanism, setup, load, seed: 7, weigh: false }
+    Plan {
+        mechanism,
+        setup,
+        load,
+        seed: 7,
+        weigh: false,
+    }
 }
 
 fn counted(mechanism: Mechanism, setup: &Setup, load: &Load) -> Counted {
@@ -17,29 +23,65 @@ fn counted(mechanism: Mechanism, setup: &Setup, load: &Load) -> Counted {
 
 fn contended() -> Load {
     let pace = Pace::Open(Duration::from_millis(400));
-    Load { clients: 16, keys: 3, zipf: 1.0, reads: 0.3, pace, operations: 1500, ..Load::default() }
+    Load {
+        clients: 16,
+        keys: 3,
+        zipf: 1.0,
+        reads: 0.3,
+        pace,
+        operations: 1500,
+        ..Load::default()
+    }
 }
 
-const LINEARIZABLE: [Mechanism; 4] =
-    [Mechanism::Optimistic, Mechanism::LockFenced, Mechanism::Leader, Mechanism::Quorum];
+const LINEARIZABLE: [Mechanism; 4] = [
+    Mechanism::Optimistic,
+    Mechanism::LockFenced,
+    Mechanism::Leader,
+    Mechanism::Quorum,
+];
 
 #[test]
 fn without_faults_all_but_the_control_keep_every_add() {
-    let one = Setup { replicas: 1, fsync: Duration::from_millis(2), ..Setup::default() };
-    for (setup, load) in [(Setup::default(), contended()), (one, Load { clients: 64, ..contended() })] {
+    let one = Setup {
+        replicas: 1,
+        fsync: Duration::from_millis(2),
+        ..Setup::default()
+    };
+    for (setup, load) in [
+        (Setup::default(), contended()),
+        (
+            one,
+            Load {
+                clients: 64,
+                ..contended()
+            },
+        ),
+    ] {
         for mechanism in Mechanism::ALL {
             let counted = counted(mechanism, &setup, &load);
             assert!(counted.accepted > 1000, "{mechanism}: {counted:?}");
             assert_eq!((counted.extra, counted.diverged), (0, 0), "{mechanism}");
-            assert_eq!(counted.lost > 0, mechanism == Mechanism::Blind, "{mechanism}: {} lost", counted.lost);
+            assert_eq!(
+                counted.lost > 0,
+                mechanism == Mechanism::Blind,
+                "{mechanism}: {} lost",
+                counted.lost
+            );
         }
     }
 }
 
 #[test]
 fn reads_of_the_linearizable_are_fresh_wherever_the_user_goes_and_those_of_the_crdt_are_not() {
-    let sticky = Load { pace: Pace::Open(Duration::from_millis(50)), ..contended() };
-    let roaming = Load { roaming: true, ..sticky.clone() };
+    let sticky = Load {
+        pace: Pace::Open(Duration::from_millis(50)),
+        ..contended()
+    };
+    let roaming = Load {
+        roaming: true,
+        ..sticky.clone()
+    };
     for mechanism in LINEARIZABLE {
         let counted = counted(mechanism, &Setup::default(), &roaming);
         assert!(counted.reads > 300, "{mechanism}");
@@ -48,29 +90,61 @@ fn reads_of_the_linearizable_are_fresh_wherever_the_user_goes_and_those_of_the_c
     }
     for mechanism in [Mechanism::CrdtFull, Mechanism::CrdtDelta, Mechanism::Escrow] {
         let moving = counted(mechanism, &Setup::default(), &roaming);
-        assert!(moving.stale > 0 && moving.own_adds_missed > 0, "{mechanism}: {moving:?}");
+        assert!(
+            moving.stale > 0 && moving.own_adds_missed > 0,
+            "{mechanism}: {moving:?}"
+        );
         let staying = counted(mechanism, &Setup::default(), &sticky);
-        assert_eq!((staying.backwards, staying.own_adds_missed), (0, 0), "{mechanism}: users who stay");
+        assert_eq!(
+            (staying.backwards, staying.own_adds_missed),
+            (0, 0),
+            "{mechanism}: users who stay"
+        );
     }
 }
 
 #[test]
 fn a_lost_message_costs_gossip_time_and_nothing_else() {
-    let setup = Setup { loss: 0.3, ..Setup::default() };
+    let setup = Setup {
+        loss: 0.3,
+        ..Setup::default()
+    };
     for mechanism in [Mechanism::CrdtFull, Mechanism::CrdtDelta, Mechanism::Escrow] {
-        let load = Load { quiet: Duration::from_secs(30), ..contended() };
+        let load = Load {
+            quiet: Duration::from_secs(30),
+            ..contended()
+        };
         let counted = counted(mechanism, &setup, &load);
-        assert_eq!((counted.lost, counted.extra, counted.diverged), (0, 0, 0), "{mechanism}");
+        assert_eq!(
+            (counted.lost, counted.extra, counted.diverged),
+            (0, 0, 0),
+            "{mechanism}"
+        );
         assert_eq!((counted.failed, counted.unknown), (0, 0), "{mechanism}");
     }
 }
 
 #[test]
 fn a_lost_message_makes_the_others_say_unknown_and_never_counts_twice() {
-    let setup = Setup { loss: 0.02, patience: Duration::from_secs(1), ..Setup::default() };
+    let setup = Setup {
+        loss: 0.02,
+        patience: Duration::from_secs(1),
+        ..Setup::default()
+    };
     for mechanism in LINEARIZABLE {
-        let counted = counted(mechanism, &setup, &Load { operations: 600, ..contended() });
-        assert_eq!((counted.lost, counted.extra), (0, 0), "{mechanism}: {counted:?}");
+        let counted = counted(
+            mechanism,
+            &setup,
+            &Load {
+                operations: 600,
+                ..contended()
+            },
+        );
+        assert_eq!(
+            (counted.lost, counted.extra),
+            (0, 0),
+            "{mechanism}: {counted:?}"
+        );
         assert!(counted.unknown > 0, "{mechanism}: {counted:?}");
     }
 }
@@ -81,23 +155,47 @@ fn pauses() -> Load {
         let at = Duration::from_millis(2000 * number + 500);
         let resumed = at + Duration::from_millis(700);
         [
-            TimedFault { at, fault: Fault::Pause(vec![1]) },
-            TimedFault { at: resumed, fault: Fault::Resume(vec![1]) },
+            TimedFault {
+                at,
+                fault: Fault::Pause(vec![1]),
+            },
+            TimedFault {
+                at: resumed,
+                fault: Fault::Resume(vec![1]),
+            },
         ]
     };
     let faults = (0..10).flat_map(pause).collect();
     let duration = Duration::from_secs(21);
-    Load { clients: 8, keys: 1, operations: usize::MAX, duration, faults, ..Load::default() }
+    Load {
+        clients: 8,
+        keys: 1,
+        operations: usize::MAX,
+        duration,
+        faults,
+        ..Load::default()
+    }
 }
 
 #[test]
 fn a_holder_that_slept_through_its_lease_overwrites_others_unless_there_is_a_fence() {
-    let setup = Setup { lease: Duration::from_millis(200), ..Setup::default() };
+    let setup = Setup {
+        lease: Duration::from_millis(200),
+        ..Setup::default()
+    };
     let history = plan(Mechanism::LockUnfenced, setup.clone(), pauses()).run();
-    assert!(history.tally.expiries > 0 && history.tally.overwrites > 0, "{:?}", history.tally);
+    assert!(
+        history.tally.expiries > 0 && history.tally.overwrites > 0,
+        "{:?}",
+        history.tally
+    );
     assert!(history.counted.lost > 0, "{:?}", history.counted);
     let history = plan(Mechanism::LockFenced, setup, pauses()).run();
-    assert!(history.tally.expiries > 0 && history.tally.fenced > 0, "{:?}", history.tally);
+    assert!(
+        history.tally.expiries > 0 && history.tally.fenced > 0,
+        "{:?}",
+        history.tally
+    );
     assert_eq!((history.counted.lost, history.counted.extra), (0, 0));
 }
 
@@ -114,8 +212,14 @@ fn sale() -> Load {
         operations: usize::MAX,
         duration: Duration::from_secs(20),
         faults: vec![
-            TimedFault { at: Duration::from_secs(2), fault: cut },
-            TimedFault { at: Duration::from_secs(12), fault: Fault::Heal },
+            TimedFault {
+                at: Duration::from_secs(2),
+                fault: cut,
+            },
+            TimedFault {
+                at: Duration::from_secs(12),
+                fault: Fault::Heal,
+            },
         ],
         ..Load::default()
     }
@@ -123,22 +227,36 @@ fn sale() -> Load {
 
 #[test]
 fn a_stock_is_oversold_in_a_partition_by_those_alone_that_only_look() {
-    let setup = Setup { patience: Duration::from_secs(1), ..Setup::default() };
+    let setup = Setup {
+        patience: Duration::from_secs(1),
+        ..Setup::default()
+    };
     for mechanism in [Mechanism::CrdtFull, Mechanism::CrdtDelta] {
         let counted = counted(mechanism, &setup, &sale());
         assert!(counted.oversold > 0, "{mechanism}: {counted:?}");
     }
     for mechanism in LINEARIZABLE.into_iter().chain([Mechanism::Escrow]) {
         let counted = counted(mechanism, &setup, &sale());
-        assert_eq!((counted.oversold, counted.extra, counted.lost), (0, 0, 0), "{mechanism}: {counted:?}");
+        assert_eq!(
+            (counted.oversold, counted.extra, counted.lost),
+            (0, 0, 0),
+            "{mechanism}: {counted:?}"
+        );
         assert!(counted.accepted > 100, "{mechanism}: {counted:?}");
     }
 }
 
 #[test]
 fn the_side_without_the_home_is_served_by_replicated_counters_alone() {
-    let load = Load { change: 1, stock: 0, ..sale() };
-    let setup = Setup { patience: Duration::from_secs(1), ..Setup::default() };
+    let load = Load {
+        change: 1,
+        stock: 0,
+        ..sale()
+    };
+    let setup = Setup {
+        patience: Duration::from_secs(1),
+        ..Setup::default()
+    };
     for mechanism in Mechanism::ALL {
         let history = plan(mechanism, setup.clone(), load.clone()).run();
         let (from, to) = (Duration::from_secs(4), Duration::from_secs(10));
@@ -146,16 +264,30 @@ fn the_side_without_the_home_is_served_by_replicated_counters_alone() {
             let after = op.invoked.since(history.began);
             op.node >= 3 && after > from && after < to
         });
-        let (served, refused): (Vec<&Operation>, Vec<&Operation>) = cut_off.partition(|op| op.is_ok());
-        assert_eq!(served.is_empty(), !mechanism.is_local(), "{mechanism}: {} served", served.len());
-        assert_eq!(refused.is_empty(), mechanism.is_local(), "{mechanism}: {} refused", refused.len());
+        let (served, refused): (Vec<&Operation>, Vec<&Operation>) =
+            cut_off.partition(|op| op.is_ok());
+        assert_eq!(
+            served.is_empty(),
+            !mechanism.is_local(),
+            "{mechanism}: {} served",
+            served.len()
+        );
+        assert_eq!(
+            refused.is_empty(),
+            mechanism.is_local(),
+            "{mechanism}: {} refused",
+            refused.len()
+        );
     }
 }
 
 #[test]
 fn the_same_plan_gives_the_same_history() {
     for mechanism in Mechanism::ALL {
-        let plan = Plan { weigh: true, ..plan(mechanism, Setup::default(), contended()) };
+        let plan = Plan {
+            weigh: true,
+            ..plan(mechanism, Setup::default(), contended())
+        };
         assert_eq!(plan.run(), plan.run(), "{mechanism}");
     }
 }

@@ -16,25 +16,44 @@ fn the_report_is_complete_and_without_scripts_or_links_to_elsewhere() {
     let html = fs::read_to_string(folder.join("index.html")).unwrap();
     assert!(!html.contains("<script") && !html.contains("src=\"http") && !html.contains("NaN"));
     assert!(!html.contains('`') && !html.contains("**") && !html.contains(">-0.0<"));
-    assert!(html.find("id=\"answer\"").unwrap() < html.find("<h2>").unwrap(), "the answer comes first");
+    assert!(
+        html.find("id=\"answer\"").unwrap() < html.find("<h2>").unwrap(),
+        "the answer comes first"
+    );
     let markdown = fs::read_to_string(folder.join("README.md")).unwrap();
-    assert!(!markdown.contains("NaN") && !markdown.contains("not measured"), "{markdown}");
-    assert!(!markdown.contains("not explained"), "every error of a law has a reason: {markdown}");
+    assert!(
+        !markdown.contains("NaN") && !markdown.contains("not measured"),
+        "{markdown}"
+    );
+    assert!(
+        !markdown.contains("not explained"),
+        "every error of a law has a reason: {markdown}"
+    );
 }
 
 #[test]
 fn an_interrupted_study_reports_the_sections_that_were_finished() {
     let mut until_durability = |_: u64, what: &str| {
-        if what.starts_with("durability") { ControlFlow::Break(()) } else { ControlFlow::Continue(()) }
+        if what.starts_with("durability") {
+            ControlFlow::Break(())
+        } else {
+            ControlFlow::Continue(())
+        }
     };
     let study = run_all(true, 1, &mut until_durability);
     let ids: Vec<_> = study.sections.iter().map(|section| section.id).collect();
     assert_eq!(ids, ["latency"]);
     assert!(study.checks.iter().all(|check| check.section == "latency"));
-    assert!(files(&study, true)[1].1.contains("The study was interrupted"));
+    assert!(
+        files(&study, true)[1]
+            .1
+            .contains("The study was interrupted")
+    );
     let text = text(&study, true);
     assert!(
-        text.contains("The study was interrupted") && !text.contains("](svg/") && !text.contains("](csv/")
+        text.contains("The study was interrupted")
+            && !text.contains("](svg/")
+            && !text.contains("](csv/")
     );
 }
 
@@ -43,16 +62,36 @@ fn cells_with_commas_are_quoted_and_html_is_escaped() {
     let mut table = Table::new("t", "", &["a", "b"]);
     table.row(vec!["x, \"y\" <z>".into(), Cell::Number(-0.04, 1)]);
     assert_eq!(table.to_csv(), "a,b\n\"x, \"\"y\"\" <z>\",0.0\n");
-    assert!(table.to_html().contains("x, &quot;y&quot; &lt;z&gt;"), "{}", table.to_html());
-    assert!(table.to_markdown().contains("| --- | ---: |"), "{}", table.to_markdown());
+    assert!(
+        table.to_html().contains("x, &quot;y&quot; &lt;z&gt;"),
+        "{}",
+        table.to_html()
+    );
+    assert!(
+        table.to_markdown().contains("| --- | ---: |"),
+        "{}",
+        table.to_markdown()
+    );
 }
 
 #[test]
 fn no_curve_hides_another() {
     let line = |name, end| Line::new(name, 0, vec![(0.0, 100.0), (1.0, end)]);
-    let svg = lines("t", "", &Axes::default(), &[line("a", 100.0), line("b", 100.0), line("c", 0.0)]).svg;
-    assert!(svg.contains(">a = b<"), "equal curves are drawn as one: {svg}");
-    let starts: Vec<_> =
-        svg.split("class='line c0' d='").skip(1).map(|path| path.split('L').next()).collect();
+    let svg = lines(
+        "t",
+        "",
+        &Axes::default(),
+        &[line("a", 100.0), line("b", 100.0), line("c", 0.0)],
+    )
+    .svg;
+    assert!(
+        svg.contains(">a = b<"),
+        "equal curves are drawn as one: {svg}"
+    );
+    let starts: Vec<_> = svg
+        .split("class='line c0' d='")
+        .skip(1)
+        .map(|path| path.split('L').next())
+        .collect();
     assert!(starts.len() == 2 && starts[0] != starts[1], "{starts:?}");
 }

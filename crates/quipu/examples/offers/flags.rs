@@ -8,14 +8,29 @@ use clap::{Arg, ArgAction, Command};
 use crate::Lines;
 
 /// Values that are tried on each flag without a list of accepted ones, beside the words of its help.
-const PROBES: [&str; 7] = ["0", "1", "0.5", "3n", "100000", "127.0.0.1", "127.0.0.1:6379"];
+const PROBES: [&str; 7] = [
+    "0",
+    "1",
+    "0.5",
+    "3n",
+    "100000",
+    "127.0.0.1",
+    "127.0.0.1:6379",
+];
 
 /// A value that only a flag for any text accepts.
 const ANY: &str = "any/text, really";
 
 /// A line about what programs have to do. Its words may go in a later release, but none may be added.
 fn demand(what: &str, words: &[&str]) -> String {
-    format!("must {what}: {}", if words.is_empty() { "nothing".to_owned() } else { words.join(" ") })
+    format!(
+        "must {what}: {}",
+        if words.is_empty() {
+            "nothing".to_owned()
+        } else {
+            words.join(" ")
+        }
+    )
 }
 
 /// Lists the commands and flags of a program. Values that were accepted in `released` are tried again.
@@ -32,51 +47,102 @@ fn of_command(path: &str, command: &Command, released: &Lines, lines: &mut Vec<S
         of_argument(path, command, argument, released, lines);
     }
     let is_needed = |argument: &&Arg| argument.is_required_set();
-    let needed: Vec<_> = command.get_arguments().filter(is_needed).map(spelled).collect();
-    lines.push(demand(&format!("give {path}"), &needed.iter().map(String::as_str).collect::<Vec<_>>()));
+    let needed: Vec<_> = command
+        .get_arguments()
+        .filter(is_needed)
+        .map(spelled)
+        .collect();
+    lines.push(demand(
+        &format!("give {path}"),
+        &needed.iter().map(String::as_str).collect::<Vec<_>>(),
+    ));
     // Clap adds `help` to each command that has others.
-    for inner in command.get_subcommands().filter(|inner| inner.get_name() != "help") {
-        for name in [inner.get_name()].into_iter().chain(inner.get_all_aliases()) {
+    for inner in command
+        .get_subcommands()
+        .filter(|inner| inner.get_name() != "help")
+    {
+        for name in [inner.get_name()]
+            .into_iter()
+            .chain(inner.get_all_aliases())
+        {
             of_command(&format!("{path} {name}"), inner, released, lines);
         }
     }
 }
 
-fn of_argument(path: &str, command: &Command, argument: &Arg, released: &Lines, lines: &mut Vec<String>) {
+fn of_argument(
+    path: &str,
+    command: &Command,
+    argument: &Arg,
+    released: &Lines,
+    lines: &mut Vec<String>,
+) {
     let name = format!("{path} {}", spelled(argument));
     lines.push(name.clone());
     for other in argument.get_all_aliases().unwrap_or_default() {
         lines.push(format!("{name}, also --{other}"));
     }
-    let short = argument.get_short().filter(|_| argument.get_long().is_some());
-    let short = short.into_iter().chain(argument.get_all_short_aliases().unwrap_or_default());
+    let short = argument
+        .get_short()
+        .filter(|_| argument.get_long().is_some());
+    let short = short
+        .into_iter()
+        .chain(argument.get_all_short_aliases().unwrap_or_default());
     lines.extend(short.map(|short| format!("{name}, also -{short}")));
-    lines.extend(argument.get_env().map(|variable| format!("{name}, also ${}", variable.display())));
+    lines.extend(
+        argument
+            .get_env()
+            .map(|variable| format!("{name}, also ${}", variable.display())),
+    );
     if matches!(argument.get_action(), ArgAction::Append | ArgAction::Count) {
         lines.push(format!("{name}, several times"));
     }
     lines.extend(
-        argument.get_value_delimiter().map(|mark| format!("{name}, several values separated by {mark}")),
+        argument
+            .get_value_delimiter()
+            .map(|mark| format!("{name}, several values separated by {mark}")),
     );
-    let others: Vec<_> = command.get_arg_conflicts_with(argument).into_iter().map(spelled).collect();
+    let others: Vec<_> = command
+        .get_arg_conflicts_with(argument)
+        .into_iter()
+        .map(spelled)
+        .collect();
     let others: BTreeSet<_> = others.iter().map(String::as_str).collect();
-    lines.push(demand(&format!("not combine {name}"), &others.into_iter().collect::<Vec<_>>()));
+    lines.push(demand(
+        &format!("not combine {name}"),
+        &others.into_iter().collect::<Vec<_>>(),
+    ));
     let takes_values = argument.get_action().takes_values();
-    if !takes_values || argument.get_num_args().is_some_and(|number| number.min_values() == 0) {
+    if !takes_values
+        || argument
+            .get_num_args()
+            .is_some_and(|number| number.min_values() == 0)
+    {
         lines.push(format!("{name}, without a value"));
     }
     if takes_values {
-        let values = argument.get_num_args().map(|number| number.to_string()).unwrap_or_default();
+        let values = argument
+            .get_num_args()
+            .map(|number| number.to_string())
+            .unwrap_or_default();
         lines.push(format!("number of values of {name}: {values}"));
         lines.push(format!("default of {name}: {}", default(argument)));
         let accepted = accepted(argument, &format!("{name} accepts "), released);
-        lines.extend(accepted.into_iter().map(|value| format!("{name} accepts {value}")));
+        lines.extend(
+            accepted
+                .into_iter()
+                .map(|value| format!("{name} accepts {value}")),
+        );
     }
 }
 
 /// The argument as it is typed: its long form, its short form, or its place.
 fn spelled(argument: &Arg) -> String {
-    match (argument.get_long(), argument.get_short(), argument.get_index()) {
+    match (
+        argument.get_long(),
+        argument.get_short(),
+        argument.get_index(),
+    ) {
         (Some(long), ..) => format!("--{long}"),
         (_, Some(short), _) => format!("-{short}"),
         (.., place) => format!("<{}>", place.unwrap_or_default()),
@@ -85,27 +151,50 @@ fn spelled(argument: &Arg) -> String {
 
 /// The default value. If it depends on other flags, clap does not know it, and the help says it in brackets.
 fn default(argument: &Arg) -> String {
-    let known: Vec<_> = argument.get_default_values().iter().map(|value| value.to_string_lossy()).collect();
-    let help = argument.get_help().map(ToString::to_string).unwrap_or_default();
-    let told = help.split_once("[default: ").and_then(|(_, rest)| rest.split(']').next());
-    if known.is_empty() { told.unwrap_or("none").to_owned() } else { known.join(",") }
+    let known: Vec<_> = argument
+        .get_default_values()
+        .iter()
+        .map(|value| value.to_string_lossy())
+        .collect();
+    let help = argument
+        .get_help()
+        .map(ToString::to_string)
+        .unwrap_or_default();
+    let told = help
+        .split_once("[default: ")
+        .and_then(|(_, rest)| rest.split(']').next());
+    if known.is_empty() {
+        told.unwrap_or("none").to_owned()
+    } else {
+        known.join(",")
+    }
 }
 
 /// The accepted values among those that are listed or, for want of a list, among likely ones.
 fn accepted(argument: &Arg, prefix: &str, released: &Lines) -> BTreeSet<String> {
     let listed = argument.get_possible_values();
-    let listed = listed.iter().flat_map(clap::builder::PossibleValue::get_name_and_aliases);
+    let listed = listed
+        .iter()
+        .flat_map(clap::builder::PossibleValue::get_name_and_aliases);
     let mut values: BTreeSet<String> = listed.map(str::to_owned).collect();
     if accepts(argument.get_value_parser(), ANY) {
         return BTreeSet::from(["any text".to_owned()]);
     }
     if values.is_empty() {
-        let help =
-            argument.get_long_help().or(argument.get_help()).map(ToString::to_string).unwrap_or_default();
+        let help = argument
+            .get_long_help()
+            .or(argument.get_help())
+            .map(ToString::to_string)
+            .unwrap_or_default();
         let words = help.split(|letter: char| !letter.is_alphanumeric() && letter != '-');
         values.extend(words.chain(PROBES).map(str::to_owned));
     }
-    values.extend(released.iter().filter_map(|line| line.strip_prefix(prefix)).map(str::to_owned));
+    values.extend(
+        released
+            .iter()
+            .filter_map(|line| line.strip_prefix(prefix))
+            .map(str::to_owned),
+    );
     values.retain(|value| !value.is_empty() && accepts(argument.get_value_parser(), value));
     values
 }
@@ -113,7 +202,9 @@ fn accepted(argument: &Arg, prefix: &str, released: &Lines) -> BTreeSet<String> 
 fn accepts(parser: &ValueParser, value: &str) -> bool {
     let argument = Arg::new("value").long("value").value_parser(parser.clone());
     let probe = Command::new("probe").arg(argument);
-    probe.try_get_matches_from(["probe", &format!("--value={value}")]).is_ok()
+    probe
+        .try_get_matches_from(["probe", &format!("--value={value}")])
+        .is_ok()
 }
 
 #[cfg(test)]
@@ -130,7 +221,9 @@ mod tests {
     fn released() -> [Arg; 3] {
         [
             arg!(-r --rate <N> "How often [default: 5]").value_parser(value_parser!(u8)),
-            arg!(--how <HOW> "How").default_value("fast").value_parser(["fast", "slow"]),
+            arg!(--how <HOW> "How")
+                .default_value("fast")
+                .value_parser(["fast", "slow"]),
             arg!([FILE] "A file"),
         ]
     }
@@ -140,7 +233,8 @@ mod tests {
         let old = offers(program(released()), &Lines::new());
         let new = offers(program(flags), &old);
         let gone = old.difference(&new).map(|line| format!("-{line}\n"));
-        gone.chain(new.difference(&old).map(|line| format!("+{line}\n"))).collect()
+        gone.chain(new.difference(&old).map(|line| format!("+{line}\n")))
+            .collect()
     }
 
     #[test]
@@ -149,16 +243,38 @@ mod tests {
         assert_eq!(changed(released()), "");
         let (rate, how, file) = (|| rate.clone(), || how.clone(), || file.clone());
         for (flags, line) in [
-            ([rate().long("speed"), how(), file()], "-shop sell --rate accepts 1\n"),
-            ([rate().help("How often [default: 4]"), how(), file()], "-default of shop sell --rate: 5\n"),
             (
-                [rate().value_parser(value_parser!(u8).range(1..)), how(), file()],
+                [rate().long("speed"), how(), file()],
+                "-shop sell --rate accepts 1\n",
+            ),
+            (
+                [rate().help("How often [default: 4]"), how(), file()],
+                "-default of shop sell --rate: 5\n",
+            ),
+            (
+                [
+                    rate().value_parser(value_parser!(u8).range(1..)),
+                    how(),
+                    file(),
+                ],
                 "-shop sell --rate accepts 0\n",
             ),
-            ([rate().short('x'), how(), file()], "-shop sell --rate, also -r\n"),
-            ([rate(), how().value_parser(["fast"]), file()], "-shop sell --how accepts slow\n"),
-            ([rate(), how(), file().required(true)], "+must give shop sell: <1>\n"),
-            ([rate(), how().conflicts_with("rate"), file()], "+must not combine shop sell --how: --rate\n"),
+            (
+                [rate().short('x'), how(), file()],
+                "-shop sell --rate, also -r\n",
+            ),
+            (
+                [rate(), how().value_parser(["fast"]), file()],
+                "-shop sell --how accepts slow\n",
+            ),
+            (
+                [rate(), how(), file().required(true)],
+                "+must give shop sell: <1>\n",
+            ),
+            (
+                [rate(), how().conflicts_with("rate"), file()],
+                "+must not combine shop sell --how: --rate\n",
+            ),
         ] {
             let shown = changed(flags);
             assert!(shown.contains(line), "{line}{shown}");

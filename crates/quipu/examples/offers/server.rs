@@ -19,7 +19,12 @@ const WORDS_MAX: i64 = 6;
 pub(crate) fn offers() -> io::Result<Lines> {
     let data = std::env::temp_dir().join(format!("quipu-offers-{}", std::process::id()));
     let mut server = Server::start(data)?;
-    let log = server.process.stderr.take().map(BufReader::new).ok_or(io::ErrorKind::BrokenPipe)?;
+    let log = server
+        .process
+        .stderr
+        .take()
+        .map(BufReader::new)
+        .ok_or(io::ErrorKind::BrokenPipe)?;
     // The rest of the output stays unread, and is short.
     let mut log = log.lines().map_while(Result::ok);
     let address = log.find_map(|line| Some(line.split_once(" listens on ")?.1.to_owned()));
@@ -28,13 +33,24 @@ pub(crate) fn offers() -> io::Result<Lines> {
 
     let mut offers = Lines::new();
     for name in texts(&call(&mut client, "COMMAND LIST")?) {
-        let arity = call(&mut client, &format!("COMMAND INFO {name}"))?[0][1].as_i64().unwrap_or_default();
-        let most = if arity < 0 { WORDS_MAX.max(-arity) } else { arity };
+        let arity = call(&mut client, &format!("COMMAND INFO {name}"))?[0][1]
+            .as_i64()
+            .unwrap_or_default();
+        let most = if arity < 0 {
+            WORDS_MAX.max(-arity)
+        } else {
+            arity
+        };
         let typed = name.replace('|', " ").to_uppercase();
-        offers.extend((arity.abs()..=most).map(|words| format!("{typed}, number of words: {words}")));
+        offers
+            .extend((arity.abs()..=most).map(|words| format!("{typed}, number of words: {words}")));
     }
     for setting in texts(&call(&mut client, "CONFIG GET *")?).chunks(2) {
-        let value = if VARYING.contains(&&*setting[0]) { "varies" } else { &setting[1] };
+        let value = if VARYING.contains(&&*setting[0]) {
+            "varies"
+        } else {
+            &setting[1]
+        };
         offers.insert(format!("CONFIG {}: {value}", setting[0]));
     }
     Ok(offers)
@@ -52,13 +68,20 @@ impl Server {
         let examples = std::env::current_exe()?;
         let built = examples.ancestors().nth(2).ok_or(io::ErrorKind::NotFound)?;
         let mut command = Command::new(built.join("quipu"));
-        command.args(["serve", "--port", "0", "--data"]).arg(&data).stderr(Stdio::piped());
+        command
+            .args(["serve", "--port", "0", "--data"])
+            .arg(&data)
+            .stderr(Stdio::piped());
         // Without the settings of the user's environment, which could name other sites.
-        for (name, _) in std::env::vars_os().filter(|(name, _)| name.to_string_lossy().starts_with("QUIPU_"))
+        for (name, _) in
+            std::env::vars_os().filter(|(name, _)| name.to_string_lossy().starts_with("QUIPU_"))
         {
             command.env_remove(name);
         }
-        Ok(Self { process: command.spawn()?, data })
+        Ok(Self {
+            process: command.spawn()?,
+            data,
+        })
     }
 }
 
@@ -72,7 +95,9 @@ impl Drop for Server {
 }
 
 fn call(client: &mut BufReader<TcpStream>, line: &str) -> io::Result<Value> {
-    client.get_mut().write_all(format!("{line}\r\n").as_bytes())?;
+    client
+        .get_mut()
+        .write_all(format!("{line}\r\n").as_bytes())?;
     reply(client)
 }
 
@@ -80,7 +105,10 @@ fn call(client: &mut BufReader<TcpStream>, line: &str) -> io::Result<Value> {
 fn reply(client: &mut BufReader<TcpStream>) -> io::Result<Value> {
     let mut line = String::new();
     client.read_line(&mut line)?;
-    let (mark, text) = line.trim_end().split_at_checked(1).ok_or(io::ErrorKind::UnexpectedEof)?;
+    let (mark, text) = line
+        .trim_end()
+        .split_at_checked(1)
+        .ok_or(io::ErrorKind::UnexpectedEof)?;
     let length = text.parse().unwrap_or(0);
     match mark {
         "*" => (0..length).map(|_| reply(client)).collect(),
@@ -97,5 +125,6 @@ fn reply(client: &mut BufReader<TcpStream>) -> io::Result<Value> {
 
 fn texts(list: &Value) -> Vec<String> {
     let list = list.as_array().into_iter().flatten();
-    list.map(|text| text.as_str().unwrap_or_default().to_owned()).collect()
+    list.map(|text| text.as_str().unwrap_or_default().to_owned())
+        .collect()
 }

@@ -67,15 +67,27 @@ impl AnalyzeCommand {
         };
         let recorded = Recorded::load(&self.run, &given).map_err(Exit::usage)?;
         if let Some(line) = recorded.cut_off {
-            complain(format!("warning: the history is truncated; skipping the incomplete line {line}"));
+            complain(format!(
+                "warning: the history is truncated; skipping the incomplete line {line}"
+            ));
         }
-        let out = self.out.clone().unwrap_or_else(|| recorded.file.with_file_name("analysis"));
+        let out = self
+            .out
+            .clone()
+            .unwrap_or_else(|| recorded.file.with_file_name("analysis"));
         if is_place_of(&out, &recorded.file) {
             let problem = "is the run's own directory, and its results would be overwritten";
-            return Err(Exit::usage(format!("--out: {} {problem}; choose another directory", out.display())));
+            return Err(Exit::usage(format!(
+                "--out: {} {problem}; choose another directory",
+                out.display()
+            )));
         }
         let folder = folder(Some(&out), &recorded.options, "")?;
-        let file = recorded.file.file_name().unwrap_or_default().to_string_lossy();
+        let file = recorded
+            .file
+            .file_name()
+            .unwrap_or_default()
+            .to_string_lossy();
         let labels = Labels {
             node: recorded.node.clone().unwrap_or_else(|| file.into_owned()),
             command: as_typed(&self.words()),
@@ -86,21 +98,49 @@ impl AnalyzeCommand {
         };
         let checked = recorded.judge();
         let (options, run) = (&recorded.options, &recorded.run);
-        let style = if self.json { Style::Json } else { Style::Summary };
-        Finished { options, labels: &labels, run, checked: &checked, saved: None, folder: &folder }
-            .report(style)
+        let style = if self.json {
+            Style::Json
+        } else {
+            Style::Summary
+        };
+        Finished {
+            options,
+            labels: &labels,
+            run,
+            checked: &checked,
+            saved: None,
+            folder: &folder,
+        }
+        .report(style)
     }
 
     /// The command line that checks the history again.
     fn words(&self) -> Vec<String> {
-        let mut words = vec!["quipu".into(), "analyze".into(), self.run.display().to_string()];
+        let mut words = vec![
+            "quipu".into(),
+            "analyze".into(),
+            self.run.display().to_string(),
+        ];
         let mut add = |name: &str, value: Option<String>| {
-            words.extend(value.into_iter().flat_map(|value| [format!("--{name}"), value]));
+            words.extend(
+                value
+                    .into_iter()
+                    .flat_map(|value| [format!("--{name}"), value]),
+            );
         };
-        add("workload", self.workload.map(|workload| workload.to_string()));
-        add("consistency-models", self.consistency_models.as_ref().map(ToString::to_string));
+        add(
+            "workload",
+            self.workload.map(|workload| workload.to_string()),
+        );
+        add(
+            "consistency-models",
+            self.consistency_models.as_ref().map(ToString::to_string),
+        );
         add("node-count", self.node_count.map(|count| count.to_string()));
-        add("availability", self.availability.map(|share| share.to_string()));
+        add(
+            "availability",
+            self.availability.map(|share| share.to_string()),
+        );
         if self.strict {
             words.push("--strict".into());
         }
@@ -111,5 +151,7 @@ impl AnalyzeCommand {
 /// True if the file is in this folder, however the two are written.
 fn is_place_of(folder: &Path, file: &Path) -> bool {
     let place = file.canonicalize();
-    folder.canonicalize().is_ok_and(|folder| place.is_ok_and(|file| file.parent() == Some(&folder)))
+    folder
+        .canonicalize()
+        .is_ok_and(|folder| place.is_ok_and(|file| file.parent() == Some(&folder)))
 }

@@ -8,7 +8,9 @@ use std::path::PathBuf;
 
 use clap::builder::Resettable;
 use clap::{Arg, Args};
-use quipu_harness::history::{Challenge, Concurrency, NemesisKind, Options, SeqKv, Topology, Workload};
+use quipu_harness::history::{
+    Challenge, Concurrency, NemesisKind, Options, SeqKv, Topology, Workload,
+};
 use quipu_node::nodes::BuiltIn;
 
 use super::test::{ProgramFlags, Repeat, Subject};
@@ -93,7 +95,10 @@ fn shorten_help(flag: Arg) -> Arg {
         "node" => {
             let help = "Built-in node to run instead of Quipu's solution";
             let more = format!("{help}\n\n`quipu test --help` lists them.");
-            flag.help(help).long_help(more).hide_possible_values(true).help_heading(None)
+            flag.help(help)
+                .long_help(more)
+                .hide_possible_values(true)
+                .help_heading(None)
         }
         _ => flag.hide_short_help(true),
     }
@@ -102,11 +107,16 @@ fn shorten_help(flag: Arg) -> Arg {
 impl ChallengeCommand {
     pub(crate) fn run(self) -> Result<u8, Exit> {
         self.check_words()?;
-        let Some(challenge) = self.challenge else { return self.list() };
+        let Some(challenge) = self.challenge else {
+            return self.list();
+        };
         let seed = self.seed.unwrap_or_else(drawn_seed);
         let workload = challenge.runs(seed)[0].workload;
         let node = self.node_or_solution(challenge, workload)?;
-        let subject = Subject { node: &node, program: &self.program };
+        let subject = Subject {
+            node: &node,
+            program: &self.program,
+        };
         subject.check(workload)?;
         interrupt::listen();
         let (attempt, outcome, tally) = self.attempt_seeds(challenge, seed, subject)?;
@@ -135,7 +145,9 @@ impl ChallengeCommand {
         }
         if let Some(tally) = tally {
             tally.lines().into_iter().for_each(say);
-            let directory = report["runs"].as_array().and_then(|runs| runs.last()?["directory"].as_str());
+            let directory = report["runs"]
+                .as_array()
+                .and_then(|runs| runs.last()?["directory"].as_str());
             say(format!(
                 "{:13}the rest is about seed {}, in {}/",
                 "",
@@ -149,8 +161,14 @@ impl ChallengeCommand {
 
     /// Refuses a program or a node that was given without its flag.
     fn check_words(&self) -> Result<(), Exit> {
-        let stray = self.program.args.first().filter(|_| self.program.bin.is_none());
-        let Some(word) = self.misplaced.as_ref().or(stray) else { return Ok(()) };
+        let stray = self
+            .program
+            .args
+            .first()
+            .filter(|_| self.program.bin.is_none());
+        let Some(word) = self.misplaced.as_ref().or(stray) else {
+            return Ok(());
+        };
         let cure = if word.parse::<BuiltIn>().is_ok() {
             format!("select the built-in node with --node {word}, or a program with --bin")
         } else {
@@ -176,7 +194,11 @@ impl ChallengeCommand {
     }
 
     /// The flags of the built-in node, or those of Quipu's solution.
-    fn node_or_solution(&self, challenge: Challenge, workload: Workload) -> Result<NodeFlags, Exit> {
+    fn node_or_solution(
+        &self,
+        challenge: Challenge,
+        workload: Workload,
+    ) -> Result<NodeFlags, Exit> {
         if !self.is_solution() {
             return Ok(self.node.clone());
         }
@@ -193,13 +215,21 @@ impl ChallengeCommand {
         first: u64,
         subject: Subject<'a>,
     ) -> Result<(Attempt<'a>, Outcome, Option<Tally>), Exit> {
-        let (out, output) = (self.out.as_deref(), if self.json { Output::Files } else { Output::Summary });
+        let (out, output) = (
+            self.out.as_deref(),
+            if self.json {
+                Output::Files
+            } else {
+                Output::Summary
+            },
+        );
         let Some(count) = self.seeds else {
             let attempt = self.attempt(challenge, first, subject);
             let outcome = attempt.run(out, output, Repeat::Twice);
             return Ok((attempt, outcome, None));
         };
-        let attempts = (0..count).map(|index| self.attempt(challenge, first.wrapping_add(index), subject));
+        let attempts =
+            (0..count).map(|index| self.attempt(challenge, first.wrapping_add(index), subject));
         let (tally, attempt, mut outcome) = Tally::run(attempts, count, out)?;
         if !subject.is_real_time() && outcome.code != INTERRUPTED {
             // The seed has left no files. A program that does not repeat its failure has still failed.
@@ -215,16 +245,29 @@ impl ChallengeCommand {
         let runs = self.runs(challenge, seed);
         let mut words = vec!["quipu".into(), "challenge".into(), challenge.to_string()];
         let mut add = |name: &str, value: Option<String>| {
-            words.extend(value.into_iter().flat_map(|value| [format!("--{name}"), value]));
+            words.extend(
+                value
+                    .into_iter()
+                    .flat_map(|value| [format!("--{name}"), value]),
+            );
         };
         let faults: Vec<_> = self.nemesis.iter().map(ToString::to_string).collect();
         add("seed", Some(seed.to_string()));
         add("nemesis", (!faults.is_empty()).then(|| faults.join(",")));
         add("seq-kv", self.seq_kv.map(|model| model.to_string()));
-        add("topology", self.topology.map(|topology| topology.to_string()));
+        add(
+            "topology",
+            self.topology.map(|topology| topology.to_string()),
+        );
         words.extend(self.strict.then(|| "--strict".into()));
         words.extend(subject.words(runs[0].workload));
-        Attempt { challenge, seed, subject, command: as_typed(&words), runs }
+        Attempt {
+            challenge,
+            seed,
+            subject,
+            command: as_typed(&words),
+            runs,
+        }
     }
 
     /// The options of the challenge's runs, with the changes that the flags ask for.
@@ -232,15 +275,20 @@ impl ChallengeCommand {
         let mut runs = challenge.runs(seed);
         for run in &mut runs {
             run.strict = self.strict;
-            run.concurrency =
-                run.concurrency.max(Concurrency::by_default(self.strict).workers(run.node_count));
+            run.concurrency = run
+                .concurrency
+                .max(Concurrency::by_default(self.strict).workers(run.node_count));
             run.topology = self.topology.unwrap_or(run.topology);
-            run.seq_kv = self.seq_kv.filter(|_| run.extra_run.is_none()).unwrap_or(run.seq_kv);
+            run.seq_kv = self
+                .seq_kv
+                .filter(|_| run.extra_run.is_none())
+                .unwrap_or(run.seq_kv);
         }
         // The limits of 3d and 3e apply to their first run, which has no faults.
         if let Some(last) = runs.iter_mut().rfind(|run| run.extra_run.is_none()) {
             for kind in &self.nemesis {
-                last.nemesis.extend((!last.nemesis.contains(kind)).then_some(*kind));
+                last.nemesis
+                    .extend((!last.nemesis.contains(kind)).then_some(*kind));
             }
         }
         runs
@@ -249,8 +297,14 @@ impl ChallengeCommand {
 
 /// Parses the number of a challenge as people write it: `3d`, `3D`, `#3d`, `3-d`, `challenge-3d`, `03d`.
 fn parse_number(text: &str) -> Result<Challenge, String> {
-    let plain: String = text.to_lowercase().chars().filter(|letter| !"#-_./ ".contains(*letter)).collect();
-    let number = plain.trim_start_matches("challenge").trim_start_matches('0');
+    let plain: String = text
+        .to_lowercase()
+        .chars()
+        .filter(|letter| !"#-_./ ".contains(*letter))
+        .collect();
+    let number = plain
+        .trim_start_matches("challenge")
+        .trim_start_matches('0');
     number.parse().map_err(|_| match numbers(number) {
         parts if !number.is_empty() && !parts.is_empty() => {
             format!("challenge {number} has the parts {parts}; choose one")
@@ -262,7 +316,10 @@ fn parse_number(text: &str) -> Result<Challenge, String> {
 /// The numbers that begin with `prefix`, separated by commas.
 fn numbers(prefix: &str) -> String {
     let numbers = Challenge::all().map(|challenge| challenge.to_string());
-    numbers.filter(|number| number.starts_with(prefix)).collect::<Vec<_>>().join(", ")
+    numbers
+        .filter(|number| number.starts_with(prefix))
+        .collect::<Vec<_>>()
+        .join(", ")
 }
 
 #[cfg(test)]
@@ -271,12 +328,33 @@ mod tests {
 
     #[test]
     fn numbers_are_read_as_people_write_them() {
-        for text in ["3d", "3D", "#3d", "3-d", "challenge-3d", "03d", "Challenge #3d", "3d/"] {
-            assert_eq!(parse_number(text), Ok(Challenge::LowLatencyBroadcast), "{text}");
+        for text in [
+            "3d",
+            "3D",
+            "#3d",
+            "3-d",
+            "challenge-3d",
+            "03d",
+            "Challenge #3d",
+            "3d/",
+        ] {
+            assert_eq!(
+                parse_number(text),
+                Ok(Challenge::LowLatencyBroadcast),
+                "{text}"
+            );
         }
-        assert_eq!(parse_number("5").unwrap_err(), "challenge 5 has the parts 5a, 5b, 5c; choose one");
+        assert_eq!(
+            parse_number("5").unwrap_err(),
+            "challenge 5 has the parts 5a, 5b, 5c; choose one"
+        );
         for text in ["7", "3f", "0", "", "10", "é"] {
-            assert!(parse_number(text).unwrap_err().starts_with("there is no such challenge"), "{text}");
+            assert!(
+                parse_number(text)
+                    .unwrap_err()
+                    .starts_with("there is no such challenge"),
+                "{text}"
+            );
         }
     }
 }

@@ -64,17 +64,32 @@ impl CheckCommand {
         if self.hint {
             page::print_hints(&project)?;
         } else if self.solution {
-            let Project { exercise, language, .. } = project;
-            let missing =
-                || Exit::usage(format!("{} has no solution in {language}; try --hint", exercise.label()));
+            let Project {
+                exercise, language, ..
+            } = project;
+            let missing = || {
+                Exit::usage(format!(
+                    "{} has no solution in {language}; try --hint",
+                    exercise.label()
+                ))
+            };
             say(exercise.solution(language).ok_or_else(missing)?.trim_end());
         } else if self.next {
-            judge::start_next(&project)?.iter().for_each(page::print_first_steps);
+            judge::start_next(&project)?
+                .iter()
+                .for_each(page::print_first_steps);
         } else {
             interrupt::listen_with_sigterm();
-            let settings = Settings { seeds: self.seeds, shrinks: !self.no_shrink, as_json: self.json };
-            let code =
-                if self.watch { watch::watch(project, settings)? } else { check_once(&project, settings)? };
+            let settings = Settings {
+                seeds: self.seeds,
+                shrinks: !self.no_shrink,
+                as_json: self.json,
+            };
+            let code = if self.watch {
+                watch::watch(project, settings)?
+            } else {
+                check_once(&project, settings)?
+            };
             return Ok(interrupt::code(code));
         }
         Ok(0)

@@ -62,11 +62,18 @@ impl CompareCommand {
             advise.run();
             return Ok(0);
         }
-        let is_new = self.out.as_deref().map(|folder| check_folder(folder, MARK)).transpose();
+        let is_new = self
+            .out
+            .as_deref()
+            .map(|folder| check_folder(folder, MARK))
+            .transpose();
         let is_new = is_new.map_err(|error| Exit::usage(format!("--out: {error}")))?;
         #[cfg(feature = "engines")]
         if self.engines.are_given() {
-            return self.engines.run(self.out.as_deref(), self.quick).map(|()| 0);
+            return self
+                .engines
+                .run(self.out.as_deref(), self.quick)
+                .map(|()| 0);
         }
         #[cfg(not(feature = "engines"))]
         if !self.engine.is_empty() {
@@ -84,9 +91,15 @@ impl CompareCommand {
         });
         line.finish();
         match self.out {
-            _ if study.sections.is_empty() => complain("interrupted before the first section was complete"),
+            _ if study.sections.is_empty() => {
+                complain("interrupted before the first section was complete")
+            }
             Some(folder) if study.interrupted && is_new == Some(false) => {
-                say(format!("interrupted after {} runs; {} is unchanged", study.runs, folder.display()));
+                say(format!(
+                    "interrupted after {} runs; {} is unchanged",
+                    study.runs,
+                    folder.display()
+                ));
             }
             None => say(report::text(&study, self.quick).trim_end()),
             Some(folder) => {
@@ -95,7 +108,12 @@ impl CompareCommand {
                     write(&folder.join(path), content)?;
                 }
                 let page = folder.join("index.html");
-                say(format!("{} runs, wrote {} files; open {}", study.runs, files.len(), page.display()));
+                say(format!(
+                    "{} runs, wrote {} files; open {}",
+                    study.runs,
+                    files.len(),
+                    page.display()
+                ));
             }
         }
         Ok(interrupt::code(0))

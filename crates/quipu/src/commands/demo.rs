@@ -51,14 +51,22 @@ Exit codes: 0 all valid, 1 one is invalid, 2 one is unknown, 130 interrupted.";
 
 impl DemoCommand {
     pub(crate) fn run(self) -> Result<u8, Exit> {
-        if self.sites { show_dashboard(self.port, !self.no_open) } else { self.test() }
+        if self.sites {
+            show_dashboard(self.port, !self.no_open)
+        } else {
+            self.test()
+        }
     }
 
     fn test(self) -> Result<u8, Exit> {
         interrupt::listen();
         let (begun, paint) = (present(), Paint::of_stdout());
         let (mut verdicts, mut operations) = (Vec::new(), 0);
-        let tested = || Workload::NAMES.iter().filter(|(_, workload)| !workload.needs_servers());
+        let tested = || {
+            Workload::NAMES
+                .iter()
+                .filter(|(_, workload)| !workload.needs_servers())
+        };
         for (name, workload) in tested() {
             let options = Options {
                 workload: *workload,
@@ -70,10 +78,11 @@ impl DemoCommand {
                 seed: self.seed,
                 ..Options::default()
             };
-            let node =
-                BuiltIn::by_default(name).ok_or_else(|| Exit::crash(format!("no node serves {name}")))?;
+            let node = BuiltIn::by_default(name)
+                .ok_or_else(|| Exit::crash(format!("no node serves {name}")))?;
             let make: MakeNode = Arc::new(move || node.build(&Settings::default()));
-            let (run, checked) = run_in_virtual_time(&options, &Plan::Random, world_seed(self.seed), &make)?;
+            let (run, checked) =
+                run_in_virtual_time(&options, &Plan::Random, world_seed(self.seed), &make)?;
             if run.interrupted {
                 break;
             }
@@ -89,12 +98,17 @@ impl DemoCommand {
             verdicts.push(verdict);
             operations += run.history.len();
         }
-        let valid = verdicts.iter().filter(|verdict| **verdict == Validity::Valid).count();
+        let valid = verdicts
+            .iter()
+            .filter(|verdict| **verdict == Validity::Valid)
+            .count();
         let seconds = begun.elapsed().as_secs_f64();
         say(format!(
             "\n{valid} of {} workloads are valid: {operations} operations, tested in {seconds:.1} s",
             tested().count()
         ));
-        Ok(interrupt::code(verdicts.iter().max().map_or(0, |worst| worst.exit_code())))
+        Ok(interrupt::code(
+            verdicts.iter().max().map_or(0, |worst| worst.exit_code()),
+        ))
     }
 }

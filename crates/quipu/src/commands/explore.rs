@@ -86,7 +86,13 @@ impl ExploreCommand {
             self.explore_program(&options, first, self.seeds.unwrap_or(100))?
         } else {
             let make = self.node.make(options.workload);
-            explore_virtual(&options, first, self.seeds.unwrap_or(1000), self.jobs(cores()), &make)?
+            explore_virtual(
+                &options,
+                first,
+                self.seeds.unwrap_or(1000),
+                self.jobs(cores()),
+                &make,
+            )?
         };
         let wall = started.elapsed().as_secs_f64();
         if !self.json {
@@ -94,18 +100,27 @@ impl ExploreCommand {
         }
         let may_shrink = !is_real_time && self.shrink_runs() > 0 && !interrupt::is_asked();
         let to_shrink = exploration.first_failure.filter(|_| may_shrink);
-        let shortest = to_shrink.map(|seed| self.shrink_first(&options, seed)).transpose()?;
+        let shortest = to_shrink
+            .map(|seed| self.shrink_first(&options, seed))
+            .transpose()?;
         if self.json {
             let label = self.label(&options);
-            let document = to_json(&options, &label, &exploration, &shortest.unwrap_or_default());
+            let document = to_json(
+                &options,
+                &label,
+                &exploration,
+                &shortest.unwrap_or_default(),
+            );
             say(serde_json::to_string_pretty(&document).map_err(Exit::crash)?);
         }
-        Ok(interrupt::code(match (exploration.failures, exploration.unknown) {
-            _ if exploration.mistakes.contains_key(&MistakeKind::Exited) => CRASH,
-            (0, 0) => 0,
-            (0, _) => 2,
-            _ => 1,
-        }))
+        Ok(interrupt::code(
+            match (exploration.failures, exploration.unknown) {
+                _ if exploration.mistakes.contains_key(&MistakeKind::Exited) => CRASH,
+                (0, 0) => 0,
+                (0, _) => 2,
+                _ => 1,
+            },
+        ))
     }
 
     fn label(&self, options: &Options) -> String {
@@ -113,11 +128,18 @@ impl ExploreCommand {
     }
 
     const fn subject(&self) -> Subject<'_> {
-        Subject { node: &self.node, program: &self.program }
+        Subject {
+            node: &self.node,
+            program: &self.program,
+        }
     }
 
     fn shrink_runs(&self) -> u64 {
-        self.shrink_runs.unwrap_or(if self.program.bin.is_some() { 300 } else { 30_000 })
+        self.shrink_runs.unwrap_or(if self.program.bin.is_some() {
+            300
+        } else {
+            30_000
+        })
     }
 
     fn print(&self, options: &Options, exploration: &Exploration, wall: f64) {
@@ -147,13 +169,27 @@ impl ExploreCommand {
         }
         if let Some((seed, why)) = &exploration.first_unknown {
             say(format!("             seed {seed}: {why}"));
-            say(format!("             {}", self.command(&Options { seed: *seed, ..options.clone() })));
+            say(format!(
+                "             {}",
+                self.command(&Options {
+                    seed: *seed,
+                    ..options.clone()
+                })
+            ));
         }
         for (kind, runs) in &exploration.mistakes {
-            say(format!("mistake      in {} a node {}", counted(runs, "run"), kind.words()));
+            say(format!(
+                "mistake      in {} a node {}",
+                counted(runs, "run"),
+                kind.words()
+            ));
         }
         say(format!("faults       {}", faults(options, exploration)));
-        let counts = if options.strict { "counted above" } else { "not counted without --strict" };
+        let counts = if options.strict {
+            "counted above"
+        } else {
+            "not counted without --strict"
+        };
         say(format!(
             "every read   {} with a wrong or missing read ({counts})",
             counted(exploration.read_violations, "run")
@@ -165,13 +201,22 @@ impl ExploreCommand {
             exploration.messages_per_operation(),
             100.0 * exploration.availability()
         ));
-        say(format!("wall         {wall:.1} s, {:.1} ms per seed", 1000.0 * wall / seeds));
+        say(format!(
+            "wall         {wall:.1} s, {:.1} ms per seed",
+            1000.0 * wall / seeds
+        ));
         if let Some(seed) = exploration.first_failure {
-            let command = self.command(&Options { seed, ..options.clone() });
+            let command = self.command(&Options {
+                seed,
+                ..options.clone()
+            });
             say(format!("first        seed {seed}: {command}"));
         }
         if let Some(seed) = exploration.first_crash {
-            let command = self.command(&Options { seed, ..options.clone() });
+            let command = self.command(&Options {
+                seed,
+                ..options.clone()
+            });
             say(format!("crashed      seed {seed}: {command}"));
         }
         if let Some(shortest) = &exploration.shortest {
@@ -184,14 +229,23 @@ impl ExploreCommand {
         }
         if self.subject().is_real_time() {
             let seed = exploration.first_failure.unwrap_or(options.seed);
-            let path = self.place(&Options { seed, ..options.clone() });
-            say(format!("page         of seed {seed}: {}/index.html; the others beside it", path.display()));
+            let path = self.place(&Options {
+                seed,
+                ..options.clone()
+            });
+            say(format!(
+                "page         of seed {seed}: {}/index.html; the others beside it",
+                path.display()
+            ));
         }
     }
 
     /// The folder of one run of a program.
     fn place(&self, options: &Options) -> PathBuf {
-        let out = self.out.as_ref().map(|out| out.join(options.seed.to_string()));
+        let out = self
+            .out
+            .as_ref()
+            .map(|out| out.join(options.seed.to_string()));
         place(out.as_deref(), options, &self.label(options))
     }
 
@@ -200,7 +254,11 @@ impl ExploreCommand {
         if self.subject().is_real_time() {
             return self.place(options);
         }
-        place(self.out.as_deref(), options, &format!("{}-shrunk", self.label(options)))
+        place(
+            self.out.as_deref(),
+            options,
+            &format!("{}-shrunk", self.label(options)),
+        )
     }
 
     /// The command that runs one seed of the exploration by itself.
@@ -209,14 +267,26 @@ impl ExploreCommand {
     }
 
     fn jobs(&self, default: usize) -> usize {
-        self.jobs.and_then(|jobs| usize::try_from(jobs).ok()).unwrap_or(default)
+        self.jobs
+            .and_then(|jobs| usize::try_from(jobs).ok())
+            .unwrap_or(default)
     }
 
     /// Runs a program many times in real time.
-    fn explore_real_time(&self, options: &Options, first: u64, seeds: u64) -> Result<Exploration, Exit> {
+    fn explore_real_time(
+        &self,
+        options: &Options,
+        first: u64,
+        seeds: u64,
+    ) -> Result<Exploration, Exit> {
         let judge = |seed| {
-            let options = Options { seed, ..options.clone() };
-            let tested = self.subject().run(&options, Some(&self.place(&options)), Repeat::Once)?;
+            let options = Options {
+                seed,
+                ..options.clone()
+            };
+            let tested = self
+                .subject()
+                .run(&options, Some(&self.place(&options)), Repeat::Once)?;
             tested.finished(&options).write()?;
             Ok(Judged::of(&tested.run, tested.checked))
         };
@@ -224,10 +294,25 @@ impl ExploreCommand {
     }
 
     /// Runs a program many times in virtual time.
-    fn explore_program(&self, options: &Options, first: u64, seeds: u64) -> Result<Exploration, Exit> {
+    fn explore_program(
+        &self,
+        options: &Options,
+        first: u64,
+        seeds: u64,
+    ) -> Result<Exploration, Exit> {
         let judge = |seed| {
-            let repeat = if seed == first { Repeat::Twice } else { Repeat::Once };
-            let (run, checked) = self.run_seed(&Options { seed, ..options.clone() }, repeat)?;
+            let repeat = if seed == first {
+                Repeat::Twice
+            } else {
+                Repeat::Once
+            };
+            let (run, checked) = self.run_seed(
+                &Options {
+                    seed,
+                    ..options.clone()
+                },
+                repeat,
+            )?;
             Ok(Judged::of(&run, checked))
         };
         let jobs = (PROCESSES_MAX / usize::from(options.node_count)).clamp(1, cores());
@@ -241,26 +326,42 @@ impl ExploreCommand {
             let make = self.node.make(options.workload);
             return simulate(options, &Plan::Random, seed, &make, false).map_err(Exit::crash);
         }
-        let result = self.program.run_unsaved(options, &Plan::Random, seed, repeat);
+        let result = self
+            .program
+            .run_unsaved(options, &Plan::Random, seed, repeat);
         result.map_err(|exit| with_command(exit, &self.command(options)))
     }
 
     /// Shrinks the failing run of a seed. Prints the result, or returns it for the JSON output.
     fn shrink_first(&self, options: &Options, seed: u64) -> Result<Json, Exit> {
-        let options = Options { seed, ..options.clone() };
+        let options = Options {
+            seed,
+            ..options.clone()
+        };
         let (run, checked) = self.run_seed(&options, Repeat::Once)?;
-        let Some(kind) = checked.kinds.first().copied() else { return Ok(Json::Null) };
+        let Some(kind) = checked.kinds.first().copied() else {
+            return Ok(Json::Null);
+        };
         let (workload, budget) = (options.workload, self.shrink_runs());
-        let failing = Failing { options, script: run.script(), world_seed: world_seed(seed), kind };
+        let failing = Failing {
+            options,
+            script: run.script(),
+            world_seed: world_seed(seed),
+            kind,
+        };
         let progress = Steps::new(budget);
         let mut watch = |so_far: &Failing, effort: Effort| {
             let operations = so_far.script.operations.len() + so_far.script.final_reads.len();
-            progress.tell(effort.runs, || format!("shrunk to {}", counted(operations, "operation")));
+            progress.tell(effort.runs, || {
+                format!("shrunk to {}", counted(operations, "operation"))
+            });
             interrupt::flow()
         };
         let (shortest, effort) = if self.program.bin.is_some() {
             let attempt = |options: &Options, plan: &Plan, world_seed| {
-                let result = self.program.run_unsaved(options, plan, world_seed, Repeat::Once);
+                let result = self
+                    .program
+                    .run_unsaved(options, plan, world_seed, Repeat::Once);
                 result.ok().filter(|(run, _)| !run.interrupted)
             };
             shrink_program(failing, &attempt, budget, &mut watch)
@@ -272,19 +373,34 @@ impl ExploreCommand {
     }
 
     fn show_shortest(&self, shortest: Failing, effort: Effort) -> Result<Json, Exit> {
-        let Failing { options, script, world_seed, kind } = shortest;
+        let Failing {
+            options,
+            script,
+            world_seed,
+            kind,
+        } = shortest;
         let faults = script.faults.len();
-        let saved = self.subject().saved(options.clone(), world_seed, Some(script))?;
-        let folder = folder(self.out.as_deref(), &options, &format!("{}-shrunk", self.label(&options)))?;
+        let saved = self
+            .subject()
+            .saved(options.clone(), world_seed, Some(script))?;
+        let folder = folder(
+            self.out.as_deref(),
+            &options,
+            &format!("{}-shrunk", self.label(&options)),
+        )?;
         let path = folder.path().display().to_string();
         let command = as_typed(&["quipu".into(), "replay".into(), path, "--story".into()]);
         // After Ctrl-C, the shortest run so far is still shown in full.
-        let tested =
-            self.subject().run_saved(saved, command, folder, Repeat::Twice, || ControlFlow::Continue(()))?;
+        let tested = self
+            .subject()
+            .run_saved(saved, command, folder, Repeat::Twice, || {
+                ControlFlow::Continue(())
+            })?;
         let finished = tested.finished(&options);
         let operations = tested.run.history.len();
         if self.json {
-            let results: Json = serde_json::from_str(&finished.write()?.results).map_err(Exit::crash)?;
+            let results: Json =
+                serde_json::from_str(&finished.write()?.results).map_err(Exit::crash)?;
             return Ok(json!({
                 "kind": kind,
                 "seed": options.seed,
@@ -326,9 +442,12 @@ pub(crate) fn explore_virtual(
     make: &MakeNode,
 ) -> Result<Exploration, Exit> {
     let judge = |seed| {
-        let options = Options { seed, ..options.clone() };
-        let (run, checked) =
-            simulate(&options, &Plan::Random, world_seed(seed), make, false).map_err(Exit::crash)?;
+        let options = Options {
+            seed,
+            ..options.clone()
+        };
+        let (run, checked) = simulate(&options, &Plan::Random, world_seed(seed), make, false)
+            .map_err(Exit::crash)?;
         Ok(Judged::of(&run, checked))
     };
     explore_with_progress(first, seeds, jobs, &judge)
@@ -355,14 +474,21 @@ fn faults(options: &Options, exploration: &Exploration) -> String {
     let lacks_partitions = options.nemesis.contains(&NemesisKind::Partition)
         && *counts.entry("partition").or_default() < exploration.seeds;
     let all = counted(exploration.seeds, "run");
-    let mut parts: Vec<_> = counts.iter().map(|(kind, runs)| format!("{kind} in {runs} of {all}")).collect();
+    let mut parts: Vec<_> = counts
+        .iter()
+        .map(|(kind, runs)| format!("{kind} in {runs} of {all}"))
+        .collect();
     for (chance, kind) in [(options.loss, "loss"), (options.duplicate, "duplication")] {
         parts.extend((chance > 0.0).then(|| format!("message {kind} with probability {chance}")));
     }
     if lacks_partitions && !options.thorough && options.node_count > 1 {
         parts.push("--strict guarantees a partition".into());
     }
-    if parts.is_empty() { "none".into() } else { parts.join("; ") }
+    if parts.is_empty() {
+        "none".into()
+    } else {
+        parts.join("; ")
+    }
 }
 
 fn cores() -> usize {
@@ -371,8 +497,11 @@ fn cores() -> usize {
 
 fn to_json(options: &Options, label: &str, exploration: &Exploration, shortest: &Json) -> Json {
     let (low, high) = wilson_interval(exploration.failures, exploration.seeds);
-    let mistakes: Vec<_> =
-        exploration.mistakes.iter().map(|(kind, runs)| json!({"kind": kind, "runs": runs})).collect();
+    let mistakes: Vec<_> = exploration
+        .mistakes
+        .iter()
+        .map(|(kind, runs)| json!({"kind": kind, "runs": runs}))
+        .collect();
     json!({
         "node": label,
         "options": options,

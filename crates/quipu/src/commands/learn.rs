@@ -88,13 +88,20 @@ impl LearnCommand {
         }
         if self.offline_python {
             Pyodide::set_up()?;
-            say(format!("`{} learn --open` now runs Python without a network.", program_name()));
+            say(format!(
+                "`{} learn --open` now runs Python without a network.",
+                program_name()
+            ));
             return Ok(0);
         }
         if let Some(folder) = &self.exercise {
             return exercises(&self.lessons, folder);
         }
-        let mut chosen = self.lessons.iter().map(|name| lesson(name)).collect::<Result<Vec<_>, _>>()?;
+        let mut chosen = self
+            .lessons
+            .iter()
+            .map(|name| lesson(name))
+            .collect::<Result<Vec<_>, _>>()?;
         let progress = Progress::of_user(!self.no_progress);
         if chosen.is_empty() && !self.all && self.pages.is_none() {
             list(&progress);
@@ -103,12 +110,18 @@ impl LearnCommand {
         if chosen.is_empty() {
             chosen = LESSONS.iter().collect();
         }
-        let site_is_new = self.pages.as_deref().map(|folder| check_folder(folder, SITE_MARK)).transpose();
+        let site_is_new = self
+            .pages
+            .as_deref()
+            .map(|folder| check_folder(folder, SITE_MARK))
+            .transpose();
         let site_is_new = site_is_new.map_err(|error| Exit::usage(format!("--pages: {error}")))?;
         interrupt::listen();
         let line = std::sync::Mutex::new(LiveLine::new());
         let watch = |what: &str, done: u64, of: u64| {
-            let mut line = line.lock().unwrap_or_else(std::sync::PoisonError::into_inner);
+            let mut line = line
+                .lock()
+                .unwrap_or_else(std::sync::PoisonError::into_inner);
             line.tell(|| format!("{what}: {done} of {of}"));
             interrupt::flow()
         };
@@ -116,16 +129,24 @@ impl LearnCommand {
         let mut reports = Vec::new();
         for lesson in chosen {
             let report = lesson.give(&lab);
-            line.lock().unwrap_or_else(std::sync::PoisonError::into_inner).finish();
+            line.lock()
+                .unwrap_or_else(std::sync::PoisonError::into_inner)
+                .finish();
             if interrupt::is_asked() {
                 break;
             }
             let report = report.map_err(Exit::crash)?;
             if self.all || self.pages.is_none() {
                 let paint = Paint::of_stdout();
-                plain::report(lesson, &report, text_width(), &|text| paint.bold(text), &program_name())
-                    .iter()
-                    .for_each(say);
+                plain::report(
+                    lesson,
+                    &report,
+                    text_width(),
+                    &|text| paint.bold(text),
+                    &program_name(),
+                )
+                .iter()
+                .for_each(say);
                 say("");
             }
             if report.claims.iter().all(|claim| claim.holds) {
@@ -134,7 +155,9 @@ impl LearnCommand {
             reports.push((lesson, report));
         }
         match &self.pages {
-            Some(folder) if interrupt::is_asked() && (reports.is_empty() || site_is_new == Some(false)) => {
+            Some(folder)
+                if interrupt::is_asked() && (reports.is_empty() || site_is_new == Some(false)) =>
+            {
                 say(format!(
                     "interrupted after {} lessons; {} is unchanged",
                     reports.len(),
@@ -159,7 +182,9 @@ impl LearnCommand {
             (false, None) => Pyodide::cached(),
             (false, Some(_)) => None,
         };
-        let text = python.map(|python| python.embedded_in(&text)).unwrap_or(text);
+        let text = python
+            .map(|python| python.embedded_in(&text))
+            .unwrap_or(text);
         let page = course::write(folder, &text)?;
         say(format!("wrote {}", page.display()));
         match place {
@@ -172,7 +197,8 @@ impl LearnCommand {
 
     fn jobs(&self) -> usize {
         let cores = std::thread::available_parallelism().map_or(1, std::num::NonZero::get);
-        self.jobs.map_or(cores, |jobs| usize::try_from(jobs).unwrap_or(cores))
+        self.jobs
+            .map_or(cores, |jobs| usize::try_from(jobs).unwrap_or(cores))
     }
 }
 
@@ -181,20 +207,27 @@ const SITE_MARK: &str = "skeletons";
 
 fn lesson(name: &str) -> Result<&'static Lesson, Exit> {
     find(name).ok_or_else(|| {
-        Exit::usage(format!("there is no lesson `{name}`; `{} learn` lists them", program_name()))
+        Exit::usage(format!(
+            "there is no lesson `{name}`; `{} learn` lists them",
+            program_name()
+        ))
     })
 }
 
 fn list(progress: &Progress) {
     let mut done = progress.done();
     done.extend(progress.solved());
-    plain::index(text_width(), &|name| done.contains(name)).iter().for_each(say);
+    plain::index(text_width(), &|name| done.contains(name))
+        .iter()
+        .for_each(say);
     say("");
     let quipu = program_name();
     say(format!(
         "`{quipu} learn NAME` shows a lesson. `{quipu} learn --open` opens the course in the browser."
     ));
-    say(format!("`{quipu} new` lists the tasks, which you can also solve in your own editor."));
+    say(format!(
+        "`{quipu} new` lists the tasks, which you can also solve in your own editor."
+    ));
 }
 
 /// Writes the site. Prints the claims that were not confirmed, and the path of the index.
@@ -207,12 +240,18 @@ fn write_site(reports: &[(&Lesson, Report)], folder: &Path) -> Result<(), Exit> 
         let missing = report.claims.iter().filter(|claim| !claim.holds);
         missing.for_each(|claim| say(format!("{}: {}", lesson.name, plain::claim(claim))));
     }
-    say(format!("wrote {} files; open {}", site.files().len(), folder.join("index.html").display()));
+    say(format!(
+        "wrote {} files; open {}",
+        site.files().len(),
+        folder.join("index.html").display()
+    ));
     Ok(())
 }
 
 fn all_shown(reports: &[(&Lesson, Report)]) -> bool {
-    reports.iter().all(|(_, report)| report.claims.iter().all(|claim| claim.holds))
+    reports
+        .iter()
+        .all(|(_, report)| report.claims.iter().all(|claim| claim.holds))
 }
 
 /// Writes a project in Rust and one in Python for each lesson or task. The learner's files are in `folder` itself.
@@ -225,12 +264,17 @@ fn exercises(names: &[String], folder: &Path) -> Result<u8, Exit> {
             Some(task) if find(name).is_none() => (task.id, task.id),
             _ => lesson(name).map(|lesson| (lesson.exercise(), lesson.file_stem))?,
         };
-        let exercise = Exercise::find(id).ok_or_else(|| Exit::crash(format!("`{name}` has no exercise")))?;
-        let [rust, python] =
-            [Language::Rust, Language::Python].map(|language| Project::in_parent(folder, exercise, language));
+        let exercise =
+            Exercise::find(id).ok_or_else(|| Exit::crash(format!("`{name}` has no exercise")))?;
+        let [rust, python] = [Language::Rust, Language::Python]
+            .map(|language| Project::in_parent(folder, exercise, language));
         let [rust_file, python_file] = ["rs", "py"].map(|extension| format!("{stem}.{extension}"));
-        for path in [&folder.join(&rust_file), &folder.join(&python_file), &rust.directory, &python.directory]
-        {
+        for path in [
+            &folder.join(&rust_file),
+            &folder.join(&python_file),
+            &rust.directory,
+            &python.directory,
+        ] {
             refuse_existing(path)?;
         }
 
@@ -242,7 +286,10 @@ fn exercises(names: &[String], folder: &Path) -> Result<u8, Exit> {
         page::print_exercise(&python)?;
         for (project, file) in [(rust, rust_file), (python, python_file)] {
             say(format!("wrote {}", folder.join(file).display()));
-            say(format!("    check it with: {}", project.check_command(&["--watch"])));
+            say(format!(
+                "    check it with: {}",
+                project.check_command(&["--watch"])
+            ));
         }
     }
     Ok(0)

@@ -43,7 +43,10 @@ pub struct Cli {
 
 /// The subcommands.
 #[derive(Debug, Subcommand)]
-#[expect(missing_docs, reason = "a comment here would replace the help text of the command's own type")]
+#[expect(
+    missing_docs,
+    reason = "a comment here would replace the help text of the command's own type"
+)]
 pub enum Command {
     Serve(Box<server::ServeCommand>),
     Members(server::MembersCommand),

@@ -75,12 +75,19 @@ impl NewCommand {
                 let id = exercise.id();
                 json!({ "exercise": id, "title": exercise.title(), "solved": solved.contains(&id) })
             };
-            return say(format!("{:#}", Exercise::all().map(entry).collect::<Json>()));
+            return say(format!(
+                "{:#}",
+                Exercise::all().map(entry).collect::<Json>()
+            ));
         }
         page::print_list(&progress);
         if let Some(next) = progress.next(None) {
             let language = self.lang.map_or("go|rust|python|js", Language::name);
-            say(format!("Next: {} new {} --lang {language}", program_name(), next.id()));
+            say(format!(
+                "Next: {} new {} --lang {language}",
+                program_name(),
+                next.id()
+            ));
         }
     }
 }
@@ -107,10 +114,15 @@ fn languages() -> impl TypedValueParser<Value = Language> {
 fn unknown(name: &str) -> Exit {
     const SIMILARITY_MIN: f64 = 0.7;
     let typed = name.to_lowercase();
-    let rated = Exercise::all().map(Exercise::id).map(|id| (strsim::jaro(&typed, &id), id));
-    let best =
-        rated.filter(|(similarity, _)| *similarity > SIMILARITY_MIN).max_by(|a, b| a.0.total_cmp(&b.0));
-    let suggestion = best.map(|(_, id)| format!(" did you mean `{id}`?")).unwrap_or_default();
+    let rated = Exercise::all()
+        .map(Exercise::id)
+        .map(|id| (strsim::jaro(&typed, &id), id));
+    let best = rated
+        .filter(|(similarity, _)| *similarity > SIMILARITY_MIN)
+        .max_by(|a, b| a.0.total_cmp(&b.0));
+    let suggestion = best
+        .map(|(_, id)| format!(" did you mean `{id}`?"))
+        .unwrap_or_default();
     Exit::usage(format!(
         "there is no task or challenge `{name}`;{suggestion} `{} new` lists them",
         program_name()

@@ -7,10 +7,24 @@ use super::Command;
 
 /// The headings and their commands, in the order of the page.
 const GROUPS: [(&str, &[&str]); 4] = [
-    ("Learn", &["learn", "new", "check", "challenge", "demo", "compare"]),
-    ("Test distributed systems", &["test", "explore", "replay", "analyze", "search", "rates", "node"]),
-    ("Run the server", &["serve", "import", "backup", "repair", "token"]),
-    ("Operate a cluster", &["members", "doctor", "forget", "home", "move"]),
+    (
+        "Learn",
+        &["learn", "new", "check", "challenge", "demo", "compare"],
+    ),
+    (
+        "Test distributed systems",
+        &[
+            "test", "explore", "replay", "analyze", "search", "rates", "node",
+        ],
+    ),
+    (
+        "Run the server",
+        &["serve", "import", "backup", "repair", "token"],
+    ),
+    (
+        "Operate a cluster",
+        &["members", "doctor", "forget", "home", "move"],
+    ),
 ];
 
 pub(super) const EXAMPLES: &str = "\
@@ -35,8 +49,9 @@ Run `quipu help COMMAND` for the options of a command.";
 pub(super) fn template() -> String {
     let style = *Styles::default().get_header();
     let heading = |text: &str| format!("\n\n{style}{text}:{style:#}");
-    let mut headings =
-        GROUPS.iter().flat_map(|(text, names)| (0..names.len()).map(|place| (place == 0).then_some(*text)));
+    let mut headings = GROUPS
+        .iter()
+        .flat_map(|(text, names)| (0..names.len()).map(|place| (place == 0).then_some(*text)));
     let mut page = String::from("{about}\n\n{usage-heading} {usage}");
     for line in list().lines().filter(|line| !line.trim().is_empty()) {
         // Wrapped summaries continue with a deeper indent.
@@ -55,10 +70,17 @@ fn list() -> String {
     let names = GROUPS.iter().flat_map(|(_, names)| *names);
     let commands = names.enumerate().map(|(place, name)| {
         let summary = all.find_subcommand(name).and_then(clap::Command::get_about);
-        clap::Command::new(*name).about(summary.cloned().unwrap_or_default()).display_order(place)
+        clap::Command::new(*name)
+            .about(summary.cloned().unwrap_or_default())
+            .display_order(place)
     });
-    let list = clap::Command::new("quipu").subcommands(commands).disable_help_subcommand(true);
-    list.help_template("{subcommands}").render_help().ansi().to_string()
+    let list = clap::Command::new("quipu")
+        .subcommands(commands)
+        .disable_help_subcommand(true);
+    list.help_template("{subcommands}")
+        .render_help()
+        .ansi()
+        .to_string()
 }
 
 #[cfg(test)]
@@ -69,7 +91,11 @@ mod tests {
     fn every_command_is_in_one_group() {
         let all = Command::augment_subcommands(clap::Command::new("quipu"));
         let mut defined: Vec<_> = all.get_subcommands().map(clap::Command::get_name).collect();
-        let mut grouped: Vec<_> = GROUPS.iter().flat_map(|(_, names)| *names).copied().collect();
+        let mut grouped: Vec<_> = GROUPS
+            .iter()
+            .flat_map(|(_, names)| *names)
+            .copied()
+            .collect();
         defined.sort_unstable();
         grouped.sort_unstable();
         assert_eq!(grouped, defined);

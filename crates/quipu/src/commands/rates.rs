@@ -52,8 +52,18 @@ struct Row {
     reference: (u64, u64),
 }
 
-const fn row(name: &'static str, node: &'static [&'static str], loss: f64, reference: (u64, u64)) -> Row {
-    Row { name, node, loss, reference }
+const fn row(
+    name: &'static str,
+    node: &'static [&'static str],
+    loss: f64,
+    reference: (u64, u64),
+) -> Row {
+    Row {
+        name,
+        node,
+        loss,
+        reference,
+    }
 }
 
 const ROWS: &[Row] = &[
@@ -64,35 +74,96 @@ const ROWS: &[Row] = &[
         0.0,
         (2000, 2000),
     ),
-    row("CAS loop, plain read", &["--node", "cas"], 0.0, (1319, 2000)),
-    row("key per node, plain reads", &["--node", "keys"], 0.0, (680, 2000)),
-    row("CAS loop, identity CAS as read check", &["--node", "cas", "--fence", "identity"], 0.0, (608, 2000)),
+    row(
+        "CAS loop, plain read",
+        &["--node", "cas"],
+        0.0,
+        (1319, 2000),
+    ),
+    row(
+        "key per node, plain reads",
+        &["--node", "keys"],
+        0.0,
+        (680, 2000),
+    ),
+    row(
+        "CAS loop, identity CAS as read check",
+        &["--node", "cas", "--fence", "identity"],
+        0.0,
+        (608, 2000),
+    ),
     row(
         "CAS loop, constant written before read",
         &["--node", "cas", "--fence", "constant"],
         0.0,
         (712, 2000),
     ),
-    row("CAS loop, random 0..99 before read", &["--node", "cas", "--fence", "random"], 0.0, (7, 2000)),
-    row("CAS loop, fresh value before read", &["--node", "cas", "--fence", "fresh"], 0.0, (0, 2000)),
-    row("key per node, fresh value before reads", &["--node", "keys", "--fence", "fresh"], 0.0, (0, 2000)),
+    row(
+        "CAS loop, random 0..99 before read",
+        &["--node", "cas", "--fence", "random"],
+        0.0,
+        (7, 2000),
+    ),
+    row(
+        "CAS loop, fresh value before read",
+        &["--node", "cas", "--fence", "fresh"],
+        0.0,
+        (0, 2000),
+    ),
+    row(
+        "key per node, fresh value before reads",
+        &["--node", "keys", "--fence", "fresh"],
+        0.0,
+        (0, 2000),
+    ),
     row("lock in the store", &["--node", "locked"], 0.0, (0, 2000)),
-    row("own key by CAS, then the others' (slots)", &["--node", "slots"], 0.0, (0, 2000)),
-    row("one CAS chain, reads by CAS (chain)", &["--node", "chain"], 0.0, (0, 2000)),
+    row(
+        "own key by CAS, then the others' (slots)",
+        &["--node", "slots"],
+        0.0,
+        (0, 2000),
+    ),
+    row(
+        "one CAS chain, reads by CAS (chain)",
+        &["--node", "chain"],
+        0.0,
+        (0, 2000),
+    ),
     row("gossip, no store", &["--node", "gossip"], 0.0, (0, 2000)),
     row(
         "CAS loop, lost replies retried, 0.1 % loss",
-        &["--node", "cas", "--fence", "fresh", "--blind-retry", "--question-timeout", "300"],
+        &[
+            "--node",
+            "cas",
+            "--fence",
+            "fresh",
+            "--blind-retry",
+            "--question-timeout",
+            "300",
+        ],
         0.001,
         (213, 500),
     ),
     row(
         "CAS loop, lost replies retried, 1 % loss",
-        &["--node", "cas", "--fence", "fresh", "--blind-retry", "--question-timeout", "300"],
+        &[
+            "--node",
+            "cas",
+            "--fence",
+            "fresh",
+            "--blind-retry",
+            "--question-timeout",
+            "300",
+        ],
         0.01,
         (499, 500),
     ),
-    row("CAS loop, lost replies reported, 1 % loss", &["--node", "cas", "--fence", "fresh"], 0.01, (0, 500)),
+    row(
+        "CAS loop, lost replies reported, 1 % loss",
+        &["--node", "cas", "--fence", "fresh"],
+        0.01,
+        (0, 500),
+    ),
     row("slots, 1 % loss", &["--node", "slots"], 0.01, (0, 500)),
     row("chain, 1 % loss", &["--node", "chain"], 0.01, (0, 500)),
 ];
@@ -113,7 +184,11 @@ impl RatesCommand {
         let mut line = LiveLine::new();
         let chosen: Vec<_> = ROWS
             .iter()
-            .filter(|row| self.only.as_ref().is_none_or(|only| row.name.contains(only.as_str())))
+            .filter(|row| {
+                self.only
+                    .as_ref()
+                    .is_none_or(|only| row.name.contains(only.as_str()))
+            })
             .collect();
         if chosen.is_empty() {
             return Err(Exit::usage(
@@ -146,7 +221,9 @@ impl RatesCommand {
             let rows: Vec<_> = measured.iter().map(Measured::to_json).collect();
             say(json!(rows).to_string());
         }
-        Ok(interrupt::code(u8::from(!measured.iter().all(Measured::agrees))))
+        Ok(interrupt::code(u8::from(
+            !measured.iter().all(Measured::agrees),
+        )))
     }
 
     fn measure(&self, row: &Row) -> Result<Measured, Exit> {
@@ -161,7 +238,13 @@ impl RatesCommand {
             ..Options::default()
         };
         let jobs = std::thread::available_parallelism().map_or(1, std::num::NonZero::get);
-        let result = explore_virtual(&options, self.seed, self.seeds, jobs, &node.make(options.workload))?;
+        let result = explore_virtual(
+            &options,
+            self.seed,
+            self.seeds,
+            jobs,
+            &node.make(options.workload),
+        )?;
         Ok(Measured {
             name: row.name,
             failures: result.failures,
@@ -175,7 +258,10 @@ impl RatesCommand {
 
 impl Measured {
     fn intervals(&self) -> [(f64, f64); 2] {
-        [wilson_interval(self.failures, self.seeds), wilson_interval(self.reference.0, self.reference.1)]
+        [
+            wilson_interval(self.failures, self.seeds),
+            wilson_interval(self.reference.0, self.reference.1),
+        ]
     }
 
     fn agrees(&self) -> bool {

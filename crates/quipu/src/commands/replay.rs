@@ -100,7 +100,11 @@ Examples:
 
 impl ReplayCommand {
     pub(crate) fn run(mut self) -> Result<u8, Exit> {
-        if let Some(folder) = self.run.as_deref().filter(|folder| retell::is_of_program(folder)) {
+        if let Some(folder) = self
+            .run
+            .as_deref()
+            .filter(|folder| retell::is_of_program(folder))
+        {
             if self.program.is_virtual || self.program.bin.is_some() {
                 return Err(Exit::usage(format!(
                     "{} ran in real time and cannot be replayed; run the test again with --virtual",
@@ -119,19 +123,33 @@ impl ReplayCommand {
         let label = self.subject().label(options.workload);
         let folder = folder(self.out.as_deref(), &options, &format!("{label}-replay"))?;
         interrupt::listen();
-        let tested = self.subject().run_saved(saved, command, folder, Repeat::Twice, interrupt::flow)?;
-        tested.finished(&options).report(match (self.story, self.json) {
-            (true, _) => Style::Story,
-            (_, true) => Style::Json,
-            _ => Style::Summary,
-        })
+        let tested =
+            self.subject()
+                .run_saved(saved, command, folder, Repeat::Twice, interrupt::flow)?;
+        tested
+            .finished(&options)
+            .report(match (self.story, self.json) {
+                (true, _) => Style::Story,
+                (_, true) => Style::Json,
+                _ => Style::Summary,
+            })
     }
 
     /// Loads a saved run and selects its node or program, unless `--bin` replaces it. Also returns this command.
     fn load(&mut self, path: &Path) -> Result<(SavedRun, String), Exit> {
-        let SavedRun { node_arguments, options, world_seed, script, program, .. } =
-            SavedRun::load(path).map_err(Exit::usage)?;
-        let mut words = vec!["quipu".to_owned(), "replay".into(), path.display().to_string()];
+        let SavedRun {
+            node_arguments,
+            options,
+            world_seed,
+            script,
+            program,
+            ..
+        } = SavedRun::load(path).map_err(Exit::usage)?;
+        let mut words = vec![
+            "quipu".to_owned(),
+            "replay".into(),
+            path.display().to_string(),
+        ];
         let replacement = self.program.words();
         match (&replacement, &program) {
             (Some(replacement), _) => words.extend(replacement.iter().cloned()),
@@ -142,14 +160,18 @@ impl ReplayCommand {
                 self.program = ProgramFlags::from_saved(&node_arguments, program)?;
                 self.program.step_timeout = step_timeout.or(self.program.step_timeout);
             }
-            (None, None) => self.node = NodeFlags::from_words(&node_arguments).map_err(Exit::usage)?,
+            (None, None) => {
+                self.node = NodeFlags::from_words(&node_arguments).map_err(Exit::usage)?
+            }
         }
         self.subject().check(options.workload)?;
         let saved = self.subject().saved(options, world_seed, script)?;
         if let (None, Some(then), Some(now)) = (replacement, program, &saved.program)
             && then.hash != now.hash
         {
-            complain("warning: the program has changed since this run was saved, so the run may differ");
+            complain(
+                "warning: the program has changed since this run was saved, so the run may differ",
+            );
         }
         Ok((saved, as_typed(&words)))
     }
@@ -163,12 +185,18 @@ impl ReplayCommand {
         }
         let options = self.test.options(self.program.stock(Stock::MAELSTROM)?)?;
         self.subject().check(options.workload)?;
-        let (command, world_seed) = (self.subject().command("replay", &options), world_seed(options.seed));
+        let (command, world_seed) = (
+            self.subject().command("replay", &options),
+            world_seed(options.seed),
+        );
         Ok((self.subject().saved(options, world_seed, None)?, command))
     }
 
     const fn subject(&self) -> Subject<'_> {
-        Subject { node: &self.node, program: &self.program }
+        Subject {
+            node: &self.node,
+            program: &self.program,
+        }
     }
 }
 

@@ -33,13 +33,29 @@ pub(crate) struct Labels {
 }
 
 impl Labels {
-    pub(crate) const fn new(node: String, command: String, options: &Options, is_virtual: bool) -> Self {
-        Self { node, command, names: Vec::new(), seed: Some(options.seed), is_virtual, has_logs: !is_virtual }
+    pub(crate) const fn new(
+        node: String,
+        command: String,
+        options: &Options,
+        is_virtual: bool,
+    ) -> Self {
+        Self {
+            node,
+            command,
+            names: Vec::new(),
+            seed: Some(options.seed),
+            is_virtual,
+            has_logs: !is_virtual,
+        }
     }
 
     /// The names of the nodes: `n0 is alpha, n1 is beta`.
     fn legend(&self) -> Option<String> {
-        let names = self.names.iter().enumerate().map(|(node, name)| format!("n{node} is {name}"));
+        let names = self
+            .names
+            .iter()
+            .enumerate()
+            .map(|(node, name)| format!("n{node} is {name}"));
         (!self.names.is_empty()).then(|| names.collect::<Vec<_>>().join(", "))
     }
 }
@@ -68,8 +84,15 @@ pub(crate) fn folder(out: Option<&Path>, options: &Options, node: &str) -> Resul
 
 /// The path of that folder.
 pub(crate) fn place(out: Option<&Path>, options: &Options, node: &str) -> PathBuf {
-    let plain: String = node.chars().map(|c| if c.is_ascii_alphanumeric() { c } else { '-' }).collect();
-    let name = plain.split('-').filter(|word| !word.is_empty()).collect::<Vec<_>>().join("-");
+    let plain: String = node
+        .chars()
+        .map(|c| if c.is_ascii_alphanumeric() { c } else { '-' })
+        .collect();
+    let name = plain
+        .split('-')
+        .filter(|word| !word.is_empty())
+        .collect::<Vec<_>>()
+        .join("-");
     let default = || {
         PathBuf::from(catalog::NAME)
             .join(options.workload.to_string())
@@ -109,9 +132,14 @@ impl Finished<'_> {
             Style::Goals => {
                 self.print_summary();
                 // A challenge's conclusion explains a failure only by its goals.
-                let has_unmet_goal =
-                    self.checked.goals.iter().any(|goal| goal.validity > Some(Validity::Valid));
-                if self.exit_code() > u8::from(has_unmet_goal) || self.checked.broken_protocol().is_some() {
+                let has_unmet_goal = self
+                    .checked
+                    .goals
+                    .iter()
+                    .any(|goal| goal.validity > Some(Validity::Valid));
+                if self.exit_code() > u8::from(has_unmet_goal)
+                    || self.checked.broken_protocol().is_some()
+                {
                     self.print_verdict();
                 }
             }
@@ -121,32 +149,59 @@ impl Finished<'_> {
 
     /// The exit code of the verdict, of a crash, or of an interruption.
     pub(crate) fn exit_code(&self) -> u8 {
-        let code = if self.exited().is_empty() { self.checked.verdict.exit_code() } else { CRASH };
-        if self.run.interrupted { INTERRUPTED } else { code }
+        let code = if self.exited().is_empty() {
+            self.checked.verdict.exit_code()
+        } else {
+            CRASH
+        };
+        if self.run.interrupted {
+            INTERRUPTED
+        } else {
+            code
+        }
     }
 
     /// Writes the run's files.
     pub(crate) fn write(&self) -> Result<Written, Exit> {
-        let Self { options, labels, run, checked, folder, .. } = *self;
+        let Self {
+            options,
+            labels,
+            run,
+            checked,
+            folder,
+            ..
+        } = *self;
         let mut results = results::to_json(options, &labels.node, run, checked);
         if !labels.is_virtual {
             // This run cannot be repeated exactly, so the results include the command that runs the test again.
             results["command"] = json!(labels.command);
         }
-        folder.write("results.edn", &edn::from_results(&results)).map_err(Exit::crash)?;
+        folder
+            .write("results.edn", &edn::from_results(&results))
+            .map_err(Exit::crash)?;
         let results = serde_json::to_string_pretty(&results).map_err(Exit::crash)? + "\n";
         let is_told = labels.is_virtual && !run.trace.is_empty();
-        let told = if is_told { story::tell(run, checked) } else { Vec::new() };
-        folder.write("results.json", &results).map_err(Exit::crash)?;
+        let told = if is_told {
+            story::tell(run, checked)
+        } else {
+            Vec::new()
+        };
+        folder
+            .write("results.json", &results)
+            .map_err(Exit::crash)?;
         folder.write_history(run).map_err(Exit::crash)?;
         if !labels.has_logs && !run.trace.is_empty() {
-            folder.write_node_logs(&run.trace, options.node_count).map_err(Exit::crash)?;
+            folder
+                .write_node_logs(&run.trace, options.node_count)
+                .map_err(Exit::crash)?;
         }
         if !run.trace.is_empty() {
             folder.write_messages(run).map_err(Exit::crash)?;
         }
         if let Some(saved) = self.saved {
-            folder.write(saved::FILE_NAME, &saved.to_text()).map_err(Exit::crash)?;
+            folder
+                .write(saved::FILE_NAME, &saved.to_text())
+                .map_err(Exit::crash)?;
         }
         let files = self.files();
         let shown = RunLabels {
@@ -159,11 +214,14 @@ impl Finished<'_> {
         let story: &[Sentence] = if told.len() <= 80 { &told } else { &[] };
         let mut data = PageData::from_run(options, shown, run, checked, story);
         data.seed = labels.seed;
-        data.node.extend(labels.legend().map(|legend| format!(" ({legend})")));
+        data.node
+            .extend(labels.legend().map(|legend| format!(" ({legend})")));
         if let Some(picture) = page::diagram_svg(&data) {
             folder.write("diagram.svg", &picture).map_err(Exit::crash)?;
         }
-        folder.write("index.html", &page::render(&data)).map_err(Exit::crash)?;
+        folder
+            .write("index.html", &page::render(&data))
+            .map_err(Exit::crash)?;
         if let Some(catalog) = Catalog::of(folder.path()) {
             catalog.end(folder.path()).map_err(Exit::crash)?;
         }
@@ -171,16 +229,35 @@ impl Finished<'_> {
     }
 
     fn print_summary(&self) {
-        let Self { options, labels, run, checked, folder, .. } = *self;
+        let Self {
+            options,
+            labels,
+            run,
+            checked,
+            folder,
+            ..
+        } = *self;
         let paint = Paint::of_stdout();
-        let seed = labels.seed.map(|seed| format!(", seed {seed}")).unwrap_or_default();
-        say(paint.bold(&format!("Test of `{}` with the {} workload{seed}", labels.node, options.workload)));
+        let seed = labels
+            .seed
+            .map(|seed| format!(", seed {seed}"))
+            .unwrap_or_default();
+        say(paint.bold(&format!(
+            "Test of `{}` with the {} workload{seed}",
+            labels.node, options.workload
+        )));
         for line in summary::lines(options, run, checked) {
             say(line);
         }
-        labels.legend().into_iter().for_each(|legend| say(format!("nodes        {legend}")));
+        labels
+            .legend()
+            .into_iter()
+            .for_each(|legend| say(format!("nodes        {legend}")));
         let path = folder.path().display();
-        say(format!("files        {path}/ ({})", self.files().join(", ")));
+        say(format!(
+            "files        {path}/ ({})",
+            self.files().join(", ")
+        ));
         say(format!("page         {path}/index.html"));
         say(format!("again        {}", labels.command));
         if !checked.goals.is_empty() {
@@ -198,7 +275,10 @@ impl Finished<'_> {
             [] => {
                 let verdict = match checked.reservation() {
                     Some(reservation) => {
-                        format!("{} {reservation}", paint.coloured(checked.verdict, "Valid."))
+                        format!(
+                            "{} {reservation}",
+                            paint.coloured(checked.verdict, "Valid.")
+                        )
                     }
                     None => paint.verdict(checked.verdict),
                 };
@@ -216,7 +296,11 @@ impl Finished<'_> {
 
     /// The files of the run besides its page. A run without a trace is one that was only judged again.
     fn files(&self) -> Vec<String> {
-        let traced = if self.run.trace.is_empty() { &[][..] } else { &["messages.jsonl", "node-logs/"] };
+        let traced = if self.run.trace.is_empty() {
+            &[][..]
+        } else {
+            &["messages.jsonl", "node-logs/"]
+        };
         ["results.json", "results.edn", "history.jsonl"]
             .iter()
             .chain(traced)
@@ -226,7 +310,11 @@ impl Finished<'_> {
 
     /// The nodes that exited by themselves. As in Maelstrom, the run then counts as a crash, but its files are written.
     fn exited(&self) -> Vec<&str> {
-        let exits = self.run.mistakes.iter().filter(|mistake| mistake.kind == MistakeKind::Exited);
+        let exits = self
+            .run
+            .mistakes
+            .iter()
+            .filter(|mistake| mistake.kind == MistakeKind::Exited);
         exits.map(|mistake| &*mistake.node).collect()
     }
 }

@@ -107,9 +107,15 @@ impl SearchCommand {
         if !kind.serves().contains(&"g-counter") {
             return Err(Exit::usage(format!("--node: {kind} is not a counter")));
         }
-        if self.from_zero && !matches!(kind, BuiltIn::Kind(NodeKind::Lossy | NodeKind::Cas | NodeKind::Keys))
+        if self.from_zero
+            && !matches!(
+                kind,
+                BuiltIn::Kind(NodeKind::Lossy | NodeKind::Cas | NodeKind::Keys)
+            )
         {
-            return Err(Exit::usage(format!("--from-zero: {kind} does not store plain numbers")));
+            return Err(Exit::usage(format!(
+                "--from-zero: {kind} does not store plain numbers"
+            )));
         }
         self.settings.check(kind)?;
         let label = self.settings.label(kind);
@@ -120,7 +126,14 @@ impl SearchCommand {
             }
             let settings = self.settings.settings();
             let (label, from_zero, bounds) = (label.clone(), self.from_zero, self.bounds());
-            let case = Case { label, kind, settings, rule, from_zero, bounds };
+            let case = Case {
+                label,
+                kind,
+                settings,
+                rule,
+                from_zero,
+                bounds,
+            };
             let outcome = self.search(case)?;
             if !self.json {
                 self.print(&outcome);
@@ -128,32 +141,50 @@ impl SearchCommand {
             outcomes.push(outcome);
         }
         self.print_json(&outcomes)?;
-        Ok(interrupt::code(outcomes.iter().map(Outcome::exit_code).fold(0, worse)))
+        Ok(interrupt::code(
+            outcomes.iter().map(Outcome::exit_code).fold(0, worse),
+        ))
     }
 
     fn run_all(&self) -> Result<u8, Exit> {
         if !self.json {
-            say(format!("{}; up to {} attempts per retry loop", self.bounds(), self.attempts));
+            say(format!(
+                "{}; up to {} attempts per retry loop",
+                self.bounds(),
+                self.attempts
+            ));
             let columns = self.rules().into_iter().map(|rule| match rule {
                 Rule::Definition => " by the definition |",
                 Rule::Maelstrom => " on Maelstrom's store |",
             });
             let columns: Vec<_> = columns.collect();
-            say(format!("\n| counter |{}\n|---|{}", columns.concat(), "---|".repeat(columns.len())));
+            say(format!(
+                "\n| counter |{}\n|---|{}",
+                columns.concat(),
+                "---|".repeat(columns.len())
+            ));
         }
         let (mut code, mut outcomes) = (0, Vec::new());
         for row in ROWS.iter().take_while(|_| !interrupt::is_asked()) {
             let words: Vec<_> = row.node.iter().map(|word| (*word).to_owned()).collect();
             let node = NodeFlags::from_words(&words).map_err(Exit::crash)?;
-            let (kind, settings) =
-                node.kind_and_settings().ok_or_else(|| Exit::crash("a row without a node"))?;
+            let (kind, settings) = node
+                .kind_and_settings()
+                .ok_or_else(|| Exit::crash("a row without a node"))?;
             let mut line = format!("| {} |", row.name);
             for rule in self.rules() {
                 // The swap from a sum to itself needs a stored sum.
                 let from_zero = settings.fence == Fence::Identity;
                 let (label, settings) = (words[1..].join(" "), settings.clone());
                 let bounds = row.within(self.bounds());
-                let case = Case { label, kind, settings, rule, from_zero, bounds };
+                let case = Case {
+                    label,
+                    kind,
+                    settings,
+                    rule,
+                    from_zero,
+                    bounds,
+                };
                 let outcome = self.search(case)?;
                 let as_claimed = self.is_as_claimed(row, &outcome);
                 let _ = write!(
@@ -180,7 +211,10 @@ impl SearchCommand {
     }
 
     fn rules(&self) -> Vec<Rule> {
-        self.store.map_or_else(|| vec![Rule::Definition, Rule::Maelstrom], |rule| vec![rule])
+        self.store.map_or_else(
+            || vec![Rule::Definition, Rule::Maelstrom],
+            |rule| vec![rule],
+        )
     }
 
     fn bounds(&self) -> Bounds {
@@ -194,7 +228,10 @@ impl SearchCommand {
     }
 
     fn search(&self, case: Case) -> Result<Outcome, Exit> {
-        let settings = Settings { attempts: self.attempts, ..case.settings.clone() };
+        let settings = Settings {
+            attempts: self.attempts,
+            ..case.settings.clone()
+        };
         let mut seeds = vec![1];
         if settings.fence == Fence::Random {
             seeds.push(unlucky_seed());
@@ -211,15 +248,27 @@ impl SearchCommand {
         let started = present();
         let result = search(&searched, &case.bounds, &mut |so_far| {
             line.tell(|| {
-                let Census { operations, states, .. } = so_far;
-                let (operations, states) = (counted(operations, "operation"), counted(states, "state"));
-                format!("{}, {}: programs of {operations}, {states}", case.label, case.rule)
+                let Census {
+                    operations, states, ..
+                } = so_far;
+                let (operations, states) =
+                    (counted(operations, "operation"), counted(states, "state"));
+                format!(
+                    "{}, {}: programs of {operations}, {states}",
+                    case.label, case.rule
+                )
             });
             interrupt::flow()
         });
         line.finish();
-        let (verdict, census) = result.map_err(|error| Exit::usage(format!("{}: {error}", case.label)))?;
-        Ok(Outcome { case, verdict, census, seconds: started.elapsed().as_secs_f64() })
+        let (verdict, census) =
+            result.map_err(|error| Exit::usage(format!("{}: {error}", case.label)))?;
+        Ok(Outcome {
+            case,
+            verdict,
+            census,
+            seconds: started.elapsed().as_secs_f64(),
+        })
     }
 
     /// True unless the outcome contradicts the expected verdict of the row. Bounds that are too small contradict nothing.
@@ -233,13 +282,28 @@ impl SearchCommand {
     }
 
     fn print(&self, outcome: &Outcome) {
-        let Outcome { case, verdict, census, seconds } = outcome;
-        say(Paint::of_stdout().bold(&format!("{} over seq-kv, {}", case.label, in_words(case.rule))));
+        let Outcome {
+            case,
+            verdict,
+            census,
+            seconds,
+        } = outcome;
+        say(Paint::of_stdout().bold(&format!(
+            "{} over seq-kv, {}",
+            case.label,
+            in_words(case.rule)
+        )));
         let attempts = counted(self.attempts, "attempt");
-        say(format!("bounds       {}; up to {attempts} per retry loop", self.bounds()));
+        say(format!(
+            "bounds       {}; up to {attempts} per retry loop",
+            self.bounds()
+        ));
         say(format!("required     {}", demanded(case.kind)));
         match verdict {
-            Verdict::Right => say(format!("right        all {} executions", grouped(census.executions))),
+            Verdict::Right => say(format!(
+                "right        all {} executions",
+                grouped(census.executions)
+            )),
             Verdict::Wrong(found) => say(format!(
                 "wrong        after {}, in {}; nothing shorter is wrong\n\n{found}",
                 counted(found.operations, "client operation"),
@@ -334,7 +398,11 @@ impl Outcome {
         match &self.verdict {
             Verdict::Right => format!("right: all {} executions", grouped(self.census.executions)),
             Verdict::Wrong(found) => {
-                format!("wrong: {}, {}", counted(found.operations, "operation"), counted(found.steps, "step"))
+                format!(
+                    "wrong: {}, {}",
+                    counted(found.operations, "operation"),
+                    counted(found.steps, "step")
+                )
             }
             Verdict::GivenUp if interrupt::is_asked() => "unknown: interrupted".into(),
             Verdict::GivenUp => "unknown: too many states".into(),
@@ -342,7 +410,12 @@ impl Outcome {
     }
 
     fn to_json(&self) -> Json {
-        let Self { case, verdict, census, .. } = self;
+        let Self {
+            case,
+            verdict,
+            census,
+            ..
+        } = self;
         let found = match verdict {
             Verdict::Wrong(found) => json!({
                 "operations": found.operations,
@@ -400,6 +473,9 @@ mod tests {
 
     #[test]
     fn the_worst_verdict_decides() {
-        assert_eq!([worse(0, 2), worse(2, 1), worse(1, 0), worse(0, 0)], [2, 1, 1, 0]);
+        assert_eq!(
+            [worse(0, 2), worse(2, 1), worse(1, 0), worse(0, 0)],
+            [2, 1, 1, 0]
+        );
     }
 }

@@ -25,7 +25,11 @@ impl Row {
     /// would take minutes. The name of the row states its bounds.
     pub(super) fn within(&self, bounds: Bounds) -> Bounds {
         match self.right {
-            Right::Everywhere => Bounds { operations: bounds.operations.min(3), timers: 0, ..bounds },
+            Right::Everywhere => Bounds {
+                operations: bounds.operations.min(3),
+                timers: 0,
+                ..bounds
+            },
             _ => bounds,
         }
     }
@@ -48,11 +52,31 @@ const fn row(name: &'static str, node: &'static [&'static str], right: Right) ->
 pub(super) const ROWS: &[Row] = &[
     row("read, add, write", &["--node", "lossy"], Right::Nowhere),
     row("CAS loop, plain read", &["--node", "cas"], Right::Nowhere),
-    row("CAS loop, identity CAS as read check", &["--node", "cas", "--fence", "identity"], Right::Nowhere),
-    row("CAS loop, constant written before read", &["--node", "cas", "--fence", "constant"], Right::Nowhere),
-    row("CAS loop, random 0..99 before read", &["--node", "cas", "--fence", "random"], Right::Nowhere),
-    row("CAS loop, fresh value before read", &["--node", "cas", "--fence", "fresh"], Right::OnMaelstroms),
-    row("key per node, plain reads", &["--node", "keys"], Right::Nowhere),
+    row(
+        "CAS loop, identity CAS as read check",
+        &["--node", "cas", "--fence", "identity"],
+        Right::Nowhere,
+    ),
+    row(
+        "CAS loop, constant written before read",
+        &["--node", "cas", "--fence", "constant"],
+        Right::Nowhere,
+    ),
+    row(
+        "CAS loop, random 0..99 before read",
+        &["--node", "cas", "--fence", "random"],
+        Right::Nowhere,
+    ),
+    row(
+        "CAS loop, fresh value before read",
+        &["--node", "cas", "--fence", "fresh"],
+        Right::OnMaelstroms,
+    ),
+    row(
+        "key per node, plain reads",
+        &["--node", "keys"],
+        Right::Nowhere,
+    ),
     row(
         "key per node, fresh value before reads",
         &["--node", "keys", "--fence", "fresh"],
@@ -63,9 +87,21 @@ pub(super) const ROWS: &[Row] = &[
         &["--node", "locked", "--no-fencing"],
         Right::OnMaelstromsUnlessLost,
     ),
-    row("lock in the store", &["--node", "locked"], Right::OnMaelstroms),
-    row("slots without the swap before reads", &["--node", "slots", "--without", "barrier"], Right::Nowhere),
-    row("own key by CAS, then the others' (slots)", &["--node", "slots"], Right::OnMaelstroms),
+    row(
+        "lock in the store",
+        &["--node", "locked"],
+        Right::OnMaelstroms,
+    ),
+    row(
+        "slots without the swap before reads",
+        &["--node", "slots", "--without", "barrier"],
+        Right::Nowhere,
+    ),
+    row(
+        "own key by CAS, then the others' (slots)",
+        &["--node", "slots"],
+        Right::OnMaelstroms,
+    ),
     row(
         "one CAS chain, reads by CAS (chain); up to 3 operations, no timer fires",
         &["--node", "chain"],

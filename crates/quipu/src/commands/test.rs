@@ -81,7 +81,9 @@ Exit codes: 0 valid, 1 invalid, 2 unknown, 130 interrupted, 254 usage error, 255
 
 impl TestCommand {
     pub(crate) fn run(self) -> Result<u8, Exit> {
-        let mut options = self.test.options(self.program.stock(self.servers.stock())?)?;
+        let mut options = self
+            .test
+            .options(self.program.stock(self.servers.stock())?)?;
         self.servers.schedule_faults(&mut options)?;
         if let Some(flag) = self.servers.given() {
             self.node.refuse_with(flag)?;
@@ -96,11 +98,18 @@ impl TestCommand {
         }
         interrupt::listen();
         for index in 0..self.test_count {
-            let out = self
-                .out
-                .as_ref()
-                .map(|out| if self.test_count > 1 { out.join(index.to_string()) } else { out.clone() });
-            let repeat = if index == 0 { Repeat::Twice } else { Repeat::Once };
+            let out = self.out.as_ref().map(|out| {
+                if self.test_count > 1 {
+                    out.join(index.to_string())
+                } else {
+                    out.clone()
+                }
+            });
+            let repeat = if index == 0 {
+                Repeat::Twice
+            } else {
+                Repeat::Once
+            };
             let code = self.run_once(&options, out.as_deref(), repeat)?;
             if !goes_on(code) {
                 return Ok(code);
@@ -118,16 +127,29 @@ impl TestCommand {
                 let folder = folder(out, options, &label)?;
                 let (run, checked) = self.servers.run(options, &folder)?;
                 let labels = Labels::new(label, as_typed(&words), options, false);
-                Tested { labels, run, checked, saved: None, folder }
+                Tested {
+                    labels,
+                    run,
+                    checked,
+                    saved: None,
+                    folder,
+                }
             }
             None => self.subject().run(options, out, repeat)?,
         };
         log_net(&tested.run, self.log_net_send, self.log_net_recv);
-        tested.finished(options).report(if self.json { Style::Json } else { Style::Summary })
+        tested.finished(options).report(if self.json {
+            Style::Json
+        } else {
+            Style::Summary
+        })
     }
 
     const fn subject(&self) -> Subject<'_> {
-        Subject { node: &self.node, program: &self.program }
+        Subject {
+            node: &self.node,
+            program: &self.program,
+        }
     }
 }
 
@@ -138,20 +160,28 @@ pub(crate) fn run_in_virtual_time(
     world_seed: u64,
     make: &MakeNode,
 ) -> Result<(Run, Checked), Exit> {
-    with_progress(interrupt::flow, |watch| simulate_watched(options, plan, world_seed, make, true, watch))
-        .map_err(Exit::crash)
+    with_progress(interrupt::flow, |watch| {
+        simulate_watched(options, plan, world_seed, make, true, watch)
+    })
+    .map_err(Exit::crash)
 }
 
 /// Runs a test in a world in real time, and shows its progress.
 pub(crate) fn run_in_real_time(options: &Options, world: &mut dyn World) -> Result<Run, Exit> {
-    with_progress(interrupt::flow, |watch| run(options, &Plan::Random, world, watch)).map_err(Exit::crash)
+    with_progress(interrupt::flow, |watch| {
+        run(options, &Plan::Random, world, watch)
+    })
+    .map_err(Exit::crash)
 }
 
 /// A function that ends a run early by breaking, such as [`interrupt::flow`].
 pub(crate) type Stop = fn() -> ControlFlow<()>;
 
 /// Calls `run` with a callback that shows its progress.
-fn with_progress<T>(stop: Stop, run: impl FnOnce(&mut dyn FnMut(Progress<'_>) -> ControlFlow<()>) -> T) -> T {
+fn with_progress<T>(
+    stop: Stop,
+    run: impl FnOnce(&mut dyn FnMut(Progress<'_>) -> ControlFlow<()>) -> T,
+) -> T {
     let mut line = LiveLine::new();
     let (mut elapsed, mut prefix) = (Duration::ZERO, "");
     let result = run(&mut |progress: Progress<'_>| {
@@ -175,8 +205,15 @@ fn log_net(run: &Run, sent: bool, received: bool) {
             _ => false,
         };
         if wanted {
-            let word = if event.kind == TraceKind::Sent { "send" } else { "recv" };
-            complain(format!("{} {word} {} -> {}: {}", event.at, event.from, event.to, event.label));
+            let word = if event.kind == TraceKind::Sent {
+                "send"
+            } else {
+                "recv"
+            };
+            complain(format!(
+                "{} {word} {} -> {}: {}",
+                event.at, event.from, event.to, event.label
+            ));
         }
     }
 }

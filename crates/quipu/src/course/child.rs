@@ -42,8 +42,16 @@ mod tests {
 
     #[test]
     fn a_process_runs_until_it_ends_or_is_stopped() {
-        let output = run(Command::new("echo").arg("done").stdout(Stdio::piped()), &|| false).unwrap();
+        let output = run(
+            Command::new("echo").arg("done").stdout(Stdio::piped()),
+            &|| false,
+        )
+        .unwrap();
         assert_eq!(output.unwrap().stdout, b"done\n");
-        assert!(run(Command::new("sleep").arg("1000"), &|| true).unwrap().is_none());
+        assert!(
+            run(Command::new("sleep").arg("1000"), &|| true)
+                .unwrap()
+                .is_none()
+        );
     }
 }

@@ -52,12 +52,21 @@ pub(crate) struct Outcome {
 }
 
 /// Checks a project, and records it if it is solved. `stop` is asked between runs, and can end the check.
-pub(crate) fn check(project: &Project, settings: Settings, stop: &dyn Fn() -> bool) -> Result<Outcome, Exit> {
+pub(crate) fn check(
+    project: &Project,
+    settings: Settings,
+    stop: &dyn Fn() -> bool,
+) -> Result<Outcome, Exit> {
     toolchain::find(project.language).map_err(Exit::usage)?;
     let outcome = match (toolchain::build(project), project.exercise) {
         _ if interrupt::is_asked() => Outcome::of(Status::Interrupted, Vec::new()),
-        (Err(printed), _) => Outcome::of(Status::DoesNotBuild, printed.lines().map(str::to_owned).collect()),
-        (Ok((_, runtime)), Exercise::Task(task)) => check_task(project, task, runtime, settings, stop)?,
+        (Err(printed), _) => Outcome::of(
+            Status::DoesNotBuild,
+            printed.lines().map(str::to_owned).collect(),
+        ),
+        (Ok((_, runtime)), Exercise::Task(task)) => {
+            check_task(project, task, runtime, settings, stop)?
+        }
         (Ok((program, _)), Exercise::Challenge(challenge)) => {
             check_challenge(challenge, &program, settings, stop)?
         }
@@ -81,12 +90,24 @@ fn check_task(
     let mut line = LiveLine::new();
     let grade = grade::grade(&subject, &rules, seeds, &mut |progress| {
         line.tell(|| match progress {
-            grade::Progress { stage, done: 0, total: 0 } => stage.to_owned(),
-            grade::Progress { stage, done, total: 0 } => format!("{stage}: run {done}"),
+            grade::Progress {
+                stage,
+                done: 0,
+                total: 0,
+            } => stage.to_owned(),
+            grade::Progress {
+                stage,
+                done,
+                total: 0,
+            } => format!("{stage}: run {done}"),
             grade::Progress { stage, done, total } => format!("{stage}: {done} of {total}"),
         });
         let skips = !settings.shrinks && progress.stage == grade::SHRINKING;
-        if skips || stop() { ControlFlow::Break(()) } else { interrupt::flow() }
+        if skips || stop() {
+            ControlFlow::Break(())
+        } else {
+            interrupt::flow()
+        }
     });
     line.finish();
     if interrupt::is_asked() || stop() || matches!(grade.verdict, Verdict::Interrupted) {
@@ -100,9 +121,19 @@ fn check_task(
     if let Verdict::Wrong(failure) = &grade.verdict {
         let path = project.private_file("failure.html")?;
         fs::write(&path, &failure.page).map_err(|error| failed("write", &path, &error))?;
-        lines.extend([String::new(), format!("The diagram of this run is in {}.", path.display())]);
+        lines.extend([
+            String::new(),
+            format!("The diagram of this run is in {}.", path.display()),
+        ]);
     }
-    Ok(Outcome::of(if grade.is_solved() { Status::Solved } else { Status::Failed }, lines))
+    Ok(Outcome::of(
+        if grade.is_solved() {
+            Status::Solved
+        } else {
+            Status::Failed
+        },
+        lines,
+    ))
 }
 
 /// Runs `quipu challenge`, which prints its own verdict unless JSON is wanted.
@@ -114,18 +145,25 @@ fn check_challenge(
 ) -> Result<Outcome, Exit> {
     let unstarted = |error| Exit::crash(format!("cannot start `quipu challenge`: {error}"));
     let mut command = Command::new(env::current_exe().map_err(unstarted)?);
-    command.args(["challenge", &challenge.to_string(), "--virtual", "--bin"]).arg(program);
+    command
+        .args(["challenge", &challenge.to_string(), "--virtual", "--bin"])
+        .arg(program);
     command.args(settings.seeds.map(|seeds| format!("--seeds={seeds}")));
     if settings.as_json {
         command.arg("--json").stdout(Stdio::piped());
     }
 
-    let output = child::run(&mut command, &|| stop() || interrupt::is_asked()).map_err(unstarted)?;
+    let output =
+        child::run(&mut command, &|| stop() || interrupt::is_asked()).map_err(unstarted)?;
     let Some(output) = output.filter(|_| !interrupt::is_asked()) else {
         return Ok(Outcome::of(Status::Interrupted, Vec::new()));
     };
     Ok(Outcome {
-        status: if output.status.success() { Status::Solved } else { Status::Failed },
+        status: if output.status.success() {
+            Status::Solved
+        } else {
+            Status::Failed
+        },
         lines: Vec::new(),
         challenge: serde_json::from_slice(&output.stdout).unwrap_or_default(),
     })
@@ -133,7 +171,11 @@ fn check_challenge(
 
 impl Outcome {
     const fn of(status: Status, lines: Vec<String>) -> Self {
-        Self { status, lines, challenge: Json::Null }
+        Self {
+            status,
+            lines,
+            challenge: Json::Null,
+        }
     }
 
     pub(crate) fn is_solved(&self) -> bool {
@@ -187,7 +229,9 @@ impl Outcome {
             Status::Interrupted => return,
             Status::Unconfirmed => {
                 let seeds = grade::PROGRAM_RUNS;
-                return say(format!("No failure was found. Solving {label} takes at least {seeds} seeds."));
+                return say(format!(
+                    "No failure was found. Solving {label} takes at least {seeds} seeds."
+                ));
             }
             Status::DoesNotBuild => ": the program does not build",
             Status::Solved | Status::Failed => "",
@@ -195,13 +239,20 @@ impl Outcome {
         self.lines.iter().for_each(say);
         say("");
         if !self.is_solved() {
-            return say(
-                paint.coloured(Validity::Invalid, &format!("You have not solved {label} yet{reason}."))
-            );
+            return say(paint.coloured(
+                Validity::Invalid,
+                &format!("You have not solved {label} yet{reason}."),
+            ));
         }
 
-        for (heading, name) in [("Why the reference solution works", "Solution"), ("Limits", "Limits")] {
-            page::print(&page::section(heading, project.exercise.text().section(name).as_deref()));
+        for (heading, name) in [
+            ("Why the reference solution works", "Solution"),
+            ("Limits", "Limits"),
+        ] {
+            page::print(&page::section(
+                heading,
+                project.exercise.text().section(name).as_deref(),
+            ));
         }
         say(paint.coloured(Validity::Valid, &format!("You have solved {label}.")));
         say(Progress::of_user(true).summary());

@@ -17,7 +17,9 @@ use crate::terminal::{Paint, say, text_width};
 /// Prints Markdown, followed by an empty line.
 pub(crate) fn print(markdown: &str) {
     let paint = Paint::of_stdout();
-    plain::markdown(markdown, text_width(), &|text| paint.bold(text)).iter().for_each(say);
+    plain::markdown(markdown, text_width(), &|text| paint.bold(text))
+        .iter()
+        .for_each(say);
 }
 
 /// Prints a project's exercise and the messages of its workload.
@@ -40,7 +42,10 @@ pub(crate) fn print_first_steps(project: &Project) {
 pub(crate) fn print_hints(project: &Project) -> Result<(), Exit> {
     let hints = project.exercise.text().hints(project.language);
     let file = project.private_file("hints")?;
-    let seen: usize = fs::read_to_string(&file).ok().and_then(|text| text.trim().parse().ok()).unwrap_or(0);
+    let seen: usize = fs::read_to_string(&file)
+        .ok()
+        .and_then(|text| text.trim().parse().ok())
+        .unwrap_or(0);
     let count = seen.saturating_add(1).min(hints.len());
     fs::write(&file, format!("{count}\n")).map_err(|error| failed("write", &file, &error))?;
 
@@ -50,7 +55,10 @@ pub(crate) fn print_hints(project: &Project) -> Result<(), Exit> {
     if count == hints.len() {
         say("There are no more hints.");
         if project.exercise.solution(project.language).is_some() {
-            say(format!("`{}` prints the solution.", project.check_command(&["--solution"])));
+            say(format!(
+                "`{}` prints the solution.",
+                project.check_command(&["--solution"])
+            ));
         }
     }
     Ok(())
@@ -65,21 +73,35 @@ pub(crate) fn print_list(progress: &Progress) {
         }
         say(paint.bold(title));
         for exercise in exercises {
-            let mark = if solved.contains(&exercise.id()) { "done" } else { "" };
-            say(format!("{mark:>4}  {:<18}{}", exercise.id(), exercise.title()));
+            let mark = if solved.contains(&exercise.id()) {
+                "done"
+            } else {
+                ""
+            };
+            say(format!(
+                "{mark:>4}  {:<18}{}",
+                exercise.id(),
+                exercise.title()
+            ));
         }
         say("");
     };
     for part in task::parts() {
         print_part(&part.title, part.tasks().map(Exercise::Task).collect());
     }
-    print_part("Gossip Glomers", Challenge::all().map(Exercise::Challenge).collect());
+    print_part(
+        "Gossip Glomers",
+        Challenge::all().map(Exercise::Challenge).collect(),
+    );
     say(progress.summary());
 }
 
 /// Returns the README of a project.
 pub(crate) fn readme(exercise: Exercise, language: Language) -> Result<String, Exit> {
-    let Statement { mut markdown, has_stores } = Statement::of(exercise)?;
+    let Statement {
+        mut markdown,
+        has_stores,
+    } = Statement::of(exercise)?;
     let source = language.source_path();
     let _ = write!(
         markdown,
@@ -87,7 +109,11 @@ pub(crate) fn readme(exercise: Exercise, language: Language) -> Result<String, E
     );
     let _ = write!(markdown, "\n## Calls of a node\n\n{}", language.reference());
     if has_stores {
-        let _ = write!(markdown, "\n{}", section("Messages of `seq-kv`", messages::section("seq-kv")));
+        let _ = write!(
+            markdown,
+            "\n{}",
+            section("Messages of `seq-kv`", messages::section("seq-kv"))
+        );
     }
     Ok(markdown.trim_end().to_owned() + "\n")
 }
@@ -120,20 +146,32 @@ impl Statement {
             Exercise::Challenge(challenge) => (challenge.runs(0).swap_remove(0), None),
         };
         let has_stores = !options.nemesis.contains(&NemesisKind::NoStore)
-            && !matches!(options.workload, Workload::Echo | Workload::UniqueIds | Workload::Broadcast);
+            && !matches!(
+                options.workload,
+                Workload::Echo | Workload::UniqueIds | Workload::Broadcast
+            );
 
         let text = exercise.text();
         let markdown = [
-            format!("# {} ({})\n\n{}\n\n", exercise.title(), exercise.label(), text.problem()),
+            format!(
+                "# {} ({})\n\n{}\n\n",
+                exercise.title(),
+                exercise.label(),
+                text.problem()
+            ),
             section("Task", text.section("Task").as_deref()),
             section("The test", conditions.as_deref()),
             section("Messages", messages::section(&options.workload.to_string())),
         ];
-        Ok(Self { markdown: markdown.concat(), has_stores })
+        Ok(Self {
+            markdown: markdown.concat(),
+            has_stores,
+        })
     }
 }
 
 /// Returns a section of Markdown, or nothing if it has no body.
 pub(crate) fn section(heading: &str, body: Option<&str>) -> String {
-    body.map(|body| format!("## {heading}\n\n{}\n\n", body.trim())).unwrap_or_default()
+    body.map(|body| format!("## {heading}\n\n{}\n\n", body.trim()))
+        .unwrap_or_default()
 }

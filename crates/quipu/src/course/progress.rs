@@ -19,20 +19,34 @@ pub(crate) struct Progress(Option<PathBuf>);
 impl Progress {
     /// In `$XDG_STATE_HOME/quipu`, or `~/.local/state/quipu`.
     pub(crate) fn of_user(wanted: bool) -> Self {
-        let given = var_os("XDG_STATE_HOME").map(PathBuf::from).filter(|path| path.is_absolute());
+        let given = var_os("XDG_STATE_HOME")
+            .map(PathBuf::from)
+            .filter(|path| path.is_absolute());
         let state = given.or_else(|| Some(Path::new(&var_os("HOME")?).join(".local/state")));
-        Self(state.filter(|_| wanted).map(|state| state.join("quipu").join("lessons")))
+        Self(
+            state
+                .filter(|_| wanted)
+                .map(|state| state.join("quipu").join("lessons")),
+        )
     }
 
     /// The lines of the file, among them the names of the completed lessons.
     pub(crate) fn done(&self) -> BTreeSet<String> {
-        let text = self.0.as_ref().and_then(|path| fs::read_to_string(path).ok()).unwrap_or_default();
+        let text = self
+            .0
+            .as_ref()
+            .and_then(|path| fs::read_to_string(path).ok())
+            .unwrap_or_default();
         text.lines().map(str::to_owned).collect()
     }
 
     /// The ids of the solved exercises.
     pub(crate) fn solved(&self) -> BTreeSet<String> {
-        self.done().iter().filter_map(|line| line.strip_prefix(SOLVED)).map(str::to_owned).collect()
+        self.done()
+            .iter()
+            .filter_map(|line| line.strip_prefix(SOLVED))
+            .map(str::to_owned)
+            .collect()
     }
 
     /// Returns the first unsolved exercise after `current`, or else the first one before it.
@@ -48,8 +62,13 @@ impl Progress {
     /// The numbers of solved tasks and challenges, as a sentence.
     pub(crate) fn summary(&self) -> String {
         let solved = self.solved();
-        let all = Exercise::all().filter(|exercise| solved.contains(&exercise.id())).count();
-        let tasks = task::all().iter().filter(|task| solved.contains(task.id)).count();
+        let all = Exercise::all()
+            .filter(|exercise| solved.contains(&exercise.id()))
+            .count();
+        let tasks = task::all()
+            .iter()
+            .filter(|task| solved.contains(task.id))
+            .count();
         let (task_count, count) = (task::all().len(), Exercise::all().count());
         format!(
             "Solved: {tasks} of {task_count} tasks, {} of {} challenges.",
@@ -71,7 +90,11 @@ impl Progress {
             let append = |mut file: File| file.write_all(format!("{name}\n").as_bytes());
             // The command itself has succeeded, so a write error is ignored.
             let _ = path.parent().map(fs::create_dir_all);
-            let _ = File::options().create(true).append(true).open(path).and_then(append);
+            let _ = File::options()
+                .create(true)
+                .append(true)
+                .open(path)
+                .and_then(append);
         }
     }
 }

@@ -34,15 +34,26 @@ pub(crate) struct Project {
 impl Project {
     /// Returns the project with the default name in `parent`, such as `or-set-go`. It may not exist yet.
     pub(crate) fn in_parent(parent: &Path, exercise: Exercise, language: Language) -> Self {
-        let prefix = if matches!(exercise, Exercise::Challenge(_)) { "challenge-" } else { "" };
+        let prefix = if matches!(exercise, Exercise::Challenge(_)) {
+            "challenge-"
+        } else {
+            ""
+        };
         let directory = parent.join(format!("{prefix}{}-{}", exercise.id(), language.name()));
-        Self { directory, exercise, language }
+        Self {
+            directory,
+            exercise,
+            language,
+        }
     }
 
     /// Finds the project that contains a path.
     pub(crate) fn find(path: &Path) -> Result<Self, Exit> {
         let full = fs::canonicalize(path).map_err(|error| failed("find", path, &error))?;
-        let Some(root) = full.ancestors().find(|directory| directory.join(MARKER).is_file()) else {
+        let Some(root) = full
+            .ancestors()
+            .find(|directory| directory.join(MARKER).is_file())
+        else {
             return Err(Exit::usage(format!(
                 "{} is not in a project (no {MARKER}); name a project's directory, or start one with `{} new`",
                 full.display(),
@@ -53,10 +64,14 @@ impl Project {
         let marker = directory.join(MARKER);
         let text = fs::read(&marker).map_err(|error| failed("read", &marker, &error))?;
 
-        let text = text.strip_prefix(BYTE_ORDER_MARK.as_bytes()).unwrap_or(&text);
+        let text = text
+            .strip_prefix(BYTE_ORDER_MARK.as_bytes())
+            .unwrap_or(&text);
         let json: Json = serde_json::from_slice(text).unwrap_or_default();
         let exercise = json["exercise"].as_str().and_then(Exercise::find);
-        let language = Language::ALL.into_iter().find(|language| json["language"] == language.name());
+        let language = Language::ALL
+            .into_iter()
+            .find(|language| json["language"] == language.name());
         let (exercise, language) = exercise.zip(language).ok_or_else(|| {
             let example = r#"{"exercise": "or-set", "language": "go"}"#;
             Exit::usage(format!(
@@ -64,7 +79,11 @@ impl Project {
                 marker.display()
             ))
         })?;
-        Ok(Self { directory, exercise, language })
+        Ok(Self {
+            directory,
+            exercise,
+            language,
+        })
     }
 
     /// Returns the project that is run through this file, which Quipu has written or built. Its name tells nothing.
@@ -113,7 +132,11 @@ impl Project {
 
     /// Returns the path of one of the project's files, as the user would type it.
     pub(crate) fn path(&self, name: &str) -> PathBuf {
-        if self.directory == Path::new(".") { name.into() } else { self.directory.join(name) }
+        if self.directory == Path::new(".") {
+            name.into()
+        } else {
+            self.directory.join(name)
+        }
     }
 
     /// Returns the path of a file that Quipu keeps for this project, and creates its directory.
@@ -134,7 +157,9 @@ impl Project {
     /// Returns the shell command that runs `quipu check` on this project with some flags.
     pub(crate) fn check_command(&self, flags: &[&str]) -> String {
         let mut words = vec!["quipu".to_owned(), "check".to_owned()];
-        words.extend((self.directory != Path::new(".")).then(|| self.directory.display().to_string()));
+        words.extend(
+            (self.directory != Path::new(".")).then(|| self.directory.display().to_string()),
+        );
         words.extend(flags.iter().map(|flag| (*flag).to_owned()));
         as_typed(&words)
     }
@@ -143,14 +168,20 @@ impl Project {
     pub(crate) fn sibling(&self, exercise: Exercise) -> Self {
         let full = fs::canonicalize(&self.directory).unwrap_or_else(|_| self.directory.clone());
         let sibling = Self::in_parent(full.parent().unwrap_or(&full), exercise, self.language);
-        Self { directory: relative(&sibling.directory), ..sibling }
+        Self {
+            directory: relative(&sibling.directory),
+            ..sibling
+        }
     }
 
     fn files(&self) -> Result<Vec<(PathBuf, String)>, Exit> {
-        let Self { exercise, language, .. } = *self;
+        let Self {
+            exercise, language, ..
+        } = *self;
         let start = exercise.start(language);
-        let start =
-            start.ok_or_else(|| Exit::usage(format!("{} has no starter in {language}", exercise.label())))?;
+        let start = start.ok_or_else(|| {
+            Exit::usage(format!("{} has no starter in {language}", exercise.label()))
+        })?;
         let marker = json!({ "exercise": exercise.id(), "language": language.name() });
         let ignored = GENERATED.map(|name| format!("{name}/\n")).concat();
 
@@ -160,7 +191,12 @@ impl Project {
             (".gitignore".into(), format!(".quipu/\n{ignored}")),
             (MARKER.into(), format!("{marker:#}\n")),
         ];
-        files.extend(language.runtime().into_iter().map(|(path, text)| (path.into(), text.to_owned())));
+        files.extend(
+            language
+                .runtime()
+                .into_iter()
+                .map(|(path, text)| (path.into(), text.to_owned())),
+        );
         Ok(files)
     }
 
@@ -175,13 +211,20 @@ impl Project {
         if !self.directory.is_dir() {
             refuse_existing(&self.directory)?;
         }
-        files.iter().try_for_each(|(name, _)| refuse_existing(&self.directory.join(name)))?;
-        files.iter().try_for_each(|(name, text)| write_new(&self.directory.join(name), text))
+        files
+            .iter()
+            .try_for_each(|(name, _)| refuse_existing(&self.directory.join(name)))?;
+        files
+            .iter()
+            .try_for_each(|(name, text)| write_new(&self.directory.join(name), text))
     }
 
     fn collect_sources(&self, directory: &Path, depth: usize, found: &mut Vec<PathBuf>) {
         for entry in fs::read_dir(directory).into_iter().flatten().flatten() {
-            let (path, name) = (entry.path(), entry.file_name().to_string_lossy().into_owned());
+            let (path, name) = (
+                entry.path(),
+                entry.file_name().to_string_lossy().into_owned(),
+            );
             if name.starts_with('.') || GENERATED.contains(&name.as_str()) {
                 continue;
             }
@@ -190,7 +233,16 @@ impl Project {
                 if depth > 0 {
                     self.collect_sources(&path, depth - 1, found);
                 }
-            } else if [self.language.extension(), "cjs", "mjs", "mod", "sum", "toml"].contains(&extension) {
+            } else if [
+                self.language.extension(),
+                "cjs",
+                "mjs",
+                "mod",
+                "sum",
+                "toml",
+            ]
+            .contains(&extension)
+            {
                 found.push(path);
             }
         }
@@ -202,7 +254,10 @@ pub(crate) fn refuse_existing(path: &Path) -> Result<(), Exit> {
     if path.symlink_metadata().is_err() {
         return Ok(());
     }
-    Err(Exit::usage(format!("{} already exists and was not changed; name another directory", path.display())))
+    Err(Exit::usage(format!(
+        "{} already exists and was not changed; name another directory",
+        path.display()
+    )))
 }
 
 /// The error of a file operation.
@@ -226,10 +281,17 @@ fn write_new(path: &Path, text: &str) -> Result<(), Exit> {
 /// Returns an absolute path relative to the current directory, if it is near.
 fn relative(full: &Path) -> PathBuf {
     let current = std::env::current_dir().unwrap_or_default();
-    let near = current.ancestors().take(3).enumerate().find_map(|(levels, ancestor)| {
-        let up = std::iter::repeat_n(std::path::Component::ParentDir, levels);
-        Some(up.chain(full.strip_prefix(ancestor).ok()?.components()).collect::<PathBuf>())
-    });
+    let near = current
+        .ancestors()
+        .take(3)
+        .enumerate()
+        .find_map(|(levels, ancestor)| {
+            let up = std::iter::repeat_n(std::path::Component::ParentDir, levels);
+            Some(
+                up.chain(full.strip_prefix(ancestor).ok()?.components())
+                    .collect::<PathBuf>(),
+            )
+        });
     match near {
         Some(path) if path.as_os_str().is_empty() => ".".into(),
         Some(path) => path,

@@ -22,8 +22,7 @@ const VERSION_TIMEOUT: Duration = Duration::from_mins(1);
 const BUILD_TIMEOUT: Duration = Duration::from_mins(10);
 
 /// Compiles a file without running it, and reports an error without a traceback.
-const PYTHON_SYNTAX_CHECK: &str =
-    "import sys; sys.tracebacklimit = 0; compile(open(sys.argv[1], 'rb').read(), sys.argv[1], 'exec')";
+const PYTHON_SYNTAX_CHECK: &str = "import sys; sys.tracebacklimit = 0; compile(open(sys.argv[1], 'rb').read(), sys.argv[1], 'exec')";
 
 /// Does the same for a plain script. `node --check` would also accept a module.
 const JAVASCRIPT_SYNTAX_CHECK: &str = r#"
@@ -43,7 +42,12 @@ struct Tool(&'static str, &'static str, [u32; 2], &'static str);
 const GO: Tool = Tool("go", "version", [1, 21], "https://go.dev/dl");
 const NODE: Tool = Tool("node", "--version", [18, 0], "https://nodejs.org");
 const CARGO: Tool = Tool("cargo", "--version", [1, 85], "https://rustup.rs");
-const PYTHON: Tool = Tool("python3", "--version", [3, 10], "https://www.python.org/downloads");
+const PYTHON: Tool = Tool(
+    "python3",
+    "--version",
+    [3, 10],
+    "https://www.python.org/downloads",
+);
 
 /// Checks that the tools of a language are installed. The error says what to install.
 pub(crate) fn find(language: Language) -> Result<(), String> {
@@ -56,12 +60,17 @@ pub(crate) fn find(language: Language) -> Result<(), String> {
     };
     for Tool(name, argument, oldest @ [major, minor], source) in tools {
         let (mut command, began) = (Command::new(name), present());
-        command.arg(argument).stdout(Stdio::piped()).stderr(Stdio::null());
+        command
+            .arg(argument)
+            .stdout(Stdio::piped())
+            .stderr(Stdio::null());
         let problem = match child::run(&mut command, &|| began.elapsed() > VERSION_TIMEOUT) {
             Err(_) => "is not on the PATH",
             Ok(None) => "does not answer",
             Ok(Some(output)) if !output.status.success() => "does not run",
-            Ok(Some(output)) if version(&output.stdout).is_some_and(|found| found < *oldest) => "is too old",
+            Ok(Some(output)) if version(&output.stdout).is_some_and(|found| found < *oldest) => {
+                "is too old"
+            }
             Ok(_) => continue,
         };
         return Err(format!(
@@ -73,8 +82,9 @@ pub(crate) fn find(language: Language) -> Result<(), String> {
 
 fn version(printed: &[u8]) -> Option<[u32; 2]> {
     let text = String::from_utf8_lossy(printed);
-    let mut numbers =
-        text.split(|letter: char| !letter.is_ascii_digit()).filter_map(|part| part.parse().ok());
+    let mut numbers = text
+        .split(|letter: char| !letter.is_ascii_digit())
+        .filter_map(|part| part.parse().ok());
     Some([numbers.next()?, numbers.next()?])
 }
 
@@ -84,7 +94,14 @@ pub(super) type Built = Result<(PathBuf, Runtime), String>;
 /// Builds a project, and shows the progress.
 pub(super) fn build(project: &Project) -> Built {
     let (news, received) = mpsc::channel();
-    let (build, began) = (Build { project: project.clone(), began: present(), news }, present());
+    let (build, began) = (
+        Build {
+            project: project.clone(),
+            began: present(),
+            news,
+        },
+        present(),
+    );
     // The build has its own thread, because the harness waits for Go, and `cargo` for a lock, without a timeout.
     thread::spawn(move || build.news.send(News::Ended(Box::new(build.prepare()))));
 
@@ -103,7 +120,9 @@ pub(super) fn build(project: &Project) -> Built {
             Err(RecvTimeoutError::Disconnected) => break Err("the build has crashed".into()),
             Err(_) if interrupt::is_asked() => break Err("interrupted".into()),
             // The thread gets the time to stop its compiler.
-            Err(_) if began.elapsed() > BUILD_TIMEOUT + Duration::from_secs(5) => break Err(too_long()),
+            Err(_) if began.elapsed() > BUILD_TIMEOUT + Duration::from_secs(5) => {
+                break Err(too_long());
+            }
             Err(_) => {}
         }
     };
@@ -142,18 +161,23 @@ impl Build {
     /// Returns a command that runs in the project.
     pub(super) fn command(&self, compiler: &str) -> Command {
         let mut command = Command::new(compiler);
-        command.current_dir(&self.project.directory).stdout(Stdio::piped()).stderr(Stdio::piped());
+        command
+            .current_dir(&self.project.directory)
+            .stdout(Stdio::piped())
+            .stderr(Stdio::piped());
         command
     }
 
     /// Runs a compiler, prints its warnings, and returns its stdout.
     pub(super) fn run(&self, command: &mut Command) -> Result<String, String> {
         let output = child::run(command, &|| self.began.elapsed() > BUILD_TIMEOUT);
-        let output =
-            output.map_err(|error| format!("cannot run {}: {error}", command.get_program().display()))?;
+        let output = output
+            .map_err(|error| format!("cannot run {}: {error}", command.get_program().display()))?;
         let output = output.ok_or_else(too_long)?;
 
-        let diagnostics = String::from_utf8_lossy(&output.stderr).trim_end().to_owned();
+        let diagnostics = String::from_utf8_lossy(&output.stderr)
+            .trim_end()
+            .to_owned();
         if !output.status.success() {
             return Err(diagnostics);
         }
@@ -184,7 +208,10 @@ impl Build {
                 project.path("runtime/main.py")
             }
             Language::JavaScript => {
-                self.run(self.command("node").args(["-e", JAVASCRIPT_SYNTAX_CHECK, source]))?;
+                self.run(
+                    self.command("node")
+                        .args(["-e", JAVASCRIPT_SYNTAX_CHECK, source]),
+                )?;
                 project.path("runtime/main.js")
             }
         };
@@ -192,10 +219,14 @@ impl Build {
         // An error of the native compiler needs no remarks on WASI.
         let native_error = || {
             let arguments = ["build", "-buildvcs=false", "-o", "/dev/null", "."];
-            (project.language == Language::Go).then(|| self.run(self.command("go").args(arguments)).err())?
+            (project.language == Language::Go)
+                .then(|| self.run(self.command("go").args(arguments)).err())?
         };
         let runtime = Runtime::prepare(&program, &[], &mut |activity| self.note(activity));
-        Ok((program, runtime.map_err(|error| native_error().unwrap_or_else(|| error.to_string()))?))
+        Ok((
+            program,
+            runtime.map_err(|error| native_error().unwrap_or_else(|| error.to_string()))?,
+        ))
     }
 }
 
@@ -207,7 +238,10 @@ mod tests {
     fn the_version_of_each_tool_is_read() {
         assert_eq!(version(b"go version go1.21.3 linux/amd64"), Some([1, 21]));
         assert_eq!(version(b"v20.20.2"), Some([20, 20]));
-        assert_eq!(version(b"cargo 1.85.0 (d73d2caf9 2024-12-31)"), Some([1, 85]));
+        assert_eq!(
+            version(b"cargo 1.85.0 (d73d2caf9 2024-12-31)"),
+            Some([1, 85])
+        );
         assert_eq!(version(b"Python 3.9.1"), Some([3, 9]));
         assert_eq!(version(b"unknown"), None);
     }

@@ -19,7 +19,8 @@ use crate::interrupt;
 use crate::terminal::{Paint, say};
 
 const POLL: Duration = Duration::from_millis(150);
-const KEYS: &str = "Save a file, or press  h: hint  t: task  r: run again  n: next  l: list  q: quit";
+const KEYS: &str =
+    "Save a file, or press  h: hint  t: task  r: run again  n: next  l: list  q: quit";
 
 /// Runs until the learner quits. Returns the exit code of the last check.
 pub(crate) fn watch(mut project: Project, settings: Settings) -> Result<u8, Exit> {
@@ -31,8 +32,9 @@ pub(crate) fn watch(mut project: Project, settings: Settings) -> Result<u8, Exit
         let previous = std::mem::replace(&mut seen, snapshot(&project));
         if seen == previous && checked.as_ref() != Some(&seen) {
             say(Paint::of_stdout().bold(&format!("\nChecking {}\n", project.source().display())));
-            let outcome =
-                judge::check(&project, settings, &|| keys.has_quit() || snapshot(&project) != seen)?;
+            let outcome = judge::check(&project, settings, &|| {
+                keys.has_quit() || snapshot(&project) != seen
+            })?;
             outcome.print(&project);
             code = outcome.code();
             checked = (!outcome.is_interrupted()).then(|| seen.clone());
@@ -84,13 +86,20 @@ struct Keys {
 impl Keys {
     fn read() -> Self {
         let (sender, pressed) = mpsc::channel();
-        let keys = Self { pressed, has_quit: Arc::default() };
+        let keys = Self {
+            pressed,
+            has_quit: Arc::default(),
+        };
         let has_quit = Arc::clone(&keys.has_quit);
         thread::spawn(move || {
-            stdin().lock().bytes().map_while(Result::ok).try_for_each(|key| {
-                has_quit.fetch_or(key.eq_ignore_ascii_case(&b'q'), Ordering::Relaxed);
-                sender.send(key)
-            })
+            stdin()
+                .lock()
+                .bytes()
+                .map_while(Result::ok)
+                .try_for_each(|key| {
+                    has_quit.fetch_or(key.eq_ignore_ascii_case(&b'q'), Ordering::Relaxed);
+                    sender.send(key)
+                })
         });
         keys
     }
@@ -108,7 +117,8 @@ impl SingleKeys {
     fn enable() -> Option<Self> {
         let original = termios::tcgetattr(stdin()).ok()?;
         let mut mode = original.clone();
-        mode.local_modes.remove(LocalModes::ICANON | LocalModes::ECHO);
+        mode.local_modes
+            .remove(LocalModes::ICANON | LocalModes::ECHO);
         mode.special_codes[SpecialCodeIndex::VMIN] = 1;
         termios::tcsetattr(stdin(), OptionalActions::Now, &mode).ok()?;
         Some(Self(original))

@@ -41,10 +41,16 @@ Examples:
 impl BackupCommand {
     pub(crate) fn run(&self) -> Result<ExitCode, Exit> {
         let mut line = LiveLine::new();
-        let size = backup(&self.data, &self.directory, |size| line.tell(|| format!("{} MB", size >> 20)));
+        let size = backup(&self.data, &self.directory, |size| {
+            line.tell(|| format!("{} MB", size >> 20))
+        });
         line.finish();
         let size = size.map_err(Exit::crash)?;
-        say(format!("{} has {:.1} MB", self.directory.display(), size as f64 / 1e6));
+        say(format!(
+            "{} has {:.1} MB",
+            self.directory.display(),
+            size as f64 / 1e6
+        ));
         Ok(ExitCode::SUCCESS)
     }
 }

@@ -16,13 +16,22 @@ use crate::exit::Exit;
 /// Parts of errors, with the cause and the cure.
 const CURES: [(&str, &str); 5] = [
     ("NOAUTH", "requires a password: set --requirepass"),
-    ("accepts only TLS", "accepts only TLS: set --cacert, or use a rediss:// address"),
-    ("CertificateRequired", "requires a certificate: set --cert and --key"),
+    (
+        "accepts only TLS",
+        "accepts only TLS: set --cacert, or use a rediss:// address",
+    ),
+    (
+        "CertificateRequired",
+        "requires a certificate: set --cert and --key",
+    ),
     (
         "UnknownIssuer",
         "has a certificate that is not signed by a CA in --cacert, or without it, by one of the system's",
     ),
-    ("InvalidContentType", "does not use TLS: omit --cacert, and use no rediss:// address"),
+    (
+        "InvalidContentType",
+        "does not use TLS: omit --cacert, and use no rediss:// address",
+    ),
 ];
 
 /// The address of a running server, with the login and the certificates for it.
@@ -32,7 +41,12 @@ pub(super) struct Access {
     #[arg(long, value_name = "ADDRESS", default_value = "127.0.0.1:6379", value_parser = Unechoed::<ServerUrl>::new())]
     server: ServerUrl,
     /// Password of the server, unless the URL has one
-    #[arg(long, value_name = "PASSWORD", env = "QUIPU_REQUIREPASS", hide_env_values = true)]
+    #[arg(
+        long,
+        value_name = "PASSWORD",
+        env = "QUIPU_REQUIREPASS",
+        hide_env_values = true
+    )]
     requirepass: Option<String>,
     /// User to authenticate as, unless the URL has one [default: default]
     #[arg(long, value_name = "NAME")]
@@ -68,31 +82,59 @@ impl Access {
 
     /// Returns the access to another server. What its URL leaves out is taken from this one.
     pub(super) fn to(&self, other: &ServerUrl) -> Self {
-        let login = if other.password.is_empty() { &self.server } else { other };
+        let login = if other.password.is_empty() {
+            &self.server
+        } else {
+            other
+        };
         let uses_tls = other.uses_tls || self.server.uses_tls;
         Self {
-            server: ServerUrl { location: other.location.clone(), uses_tls, ..login.clone() },
+            server: ServerUrl {
+                location: other.location.clone(),
+                uses_tls,
+                ..login.clone()
+            },
             ..self.clone()
         }
     }
 
     /// Returns the server with its login. Fails if a certificate or a key cannot be used.
     pub(super) fn remote(&self) -> io::Result<Remote> {
-        let ServerUrl { location, uses_tls, user, password, .. } = &self.server;
-        let [user, password] = [(user, &self.user), (password, &self.requirepass)]
-            .map(|(in_url, flag)| flag.as_ref().filter(|_| in_url.is_empty()).unwrap_or(in_url));
+        let ServerUrl {
+            location,
+            uses_tls,
+            user,
+            password,
+            ..
+        } = &self.server;
+        let [user, password] =
+            [(user, &self.user), (password, &self.requirepass)].map(|(in_url, flag)| {
+                flag.as_ref()
+                    .filter(|_| in_url.is_empty())
+                    .unwrap_or(in_url)
+            });
         let remote = Remote::new(location.clone()).with_login(user, password);
-        let Self { cacert, cert, key, .. } = self.clone();
+        let Self {
+            cacert, cert, key, ..
+        } = self.clone();
         if !uses_tls && cacert.is_none() && cert.is_none() {
             return Ok(remote);
         }
-        let tls = Tls { ca_cert_file: cacert, cert_file: cert, key_file: key, ..Tls::default() };
-        remote.with_tls(&tls).map_err(|problem| io::Error::new(ErrorKind::InvalidInput, problem))
+        let tls = Tls {
+            ca_cert_file: cacert,
+            cert_file: cert,
+            key_file: key,
+            ..Tls::default()
+        };
+        remote
+            .with_tls(&tls)
+            .map_err(|problem| io::Error::new(ErrorKind::InvalidInput, problem))
     }
 
     /// Sends a command and returns the texts and numbers of its reply in order.
     pub(super) fn ask(&self, words: &[&str]) -> Result<Vec<String>, Exit> {
-        self.call(words).map_err(|error| Exit::usage(self.problem(&error)))
+        self.call(words)
+            .map_err(|error| Exit::usage(self.problem(&error)))
     }
 
     /// Does the same. Errors of the kind [`ErrorKind::Other`] are replies of the server.

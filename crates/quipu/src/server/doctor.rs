@@ -61,13 +61,21 @@ impl DoctorCommand {
     pub(crate) fn run(&self) -> Result<ExitCode, Exit> {
         let survey = Survey::take(&self.access, self.reset)?;
         let report = diagnose(&survey, &self.ignore);
-        say(if self.json { format!("{:#}", report.json()) } else { report.text() });
+        say(if self.json {
+            format!("{:#}", report.json())
+        } else {
+            report.text()
+        });
         Ok(ExitCode::from(report.exit_code()))
     }
 }
 
 /// Derives all findings from a survey, except the races on keys with an `ignored` prefix.
 fn diagnose<'a>(survey: &'a Survey, ignored: &[String]) -> Report<'a> {
-    let findings = [health::check(survey), races::check(survey, ignored), settings::check(survey)];
+    let findings = [
+        health::check(survey),
+        races::check(survey, ignored),
+        settings::check(survey),
+    ];
     Report::new(survey, findings.into_iter().flatten().collect())
 }

@@ -103,23 +103,39 @@ impl ImportCommand {
         let nodes = match self.access.call(&["CLUSTER", "NODES"]) {
             Ok(nodes) => nodes.concat(),
             // A server without a cluster refuses. The import reports all other refusals.
-            Err(error) if error.kind() == ErrorKind::Other => return Ok(vec![(self.access.clone(), None)]),
+            Err(error) if error.kind() == ErrorKind::Other => {
+                return Ok(vec![(self.access.clone(), None)]);
+            }
             Err(error) => return Err(Exit::usage(self.access.problem(&error))),
         };
         let servers: Vec<_> = nodes.lines().filter_map(with_slots).collect();
-        let served: usize = servers.iter().flat_map(|(_, slots)| slots).map(ExactSizeIterator::len).sum();
+        let served: usize = servers
+            .iter()
+            .flat_map(|(_, slots)| slots)
+            .map(ExactSizeIterator::len)
+            .sum();
         if served != SLOTS {
             return Err(Exit::crash(format!(
                 "the cluster serves {served} of {SLOTS} slots: start all its servers first"
             )));
         }
-        Ok(servers.into_iter().map(|(address, slots)| (self.access.at(&address), Some(slots))).collect())
+        Ok(servers
+            .into_iter()
+            .map(|(address, slots)| (self.access.at(&address), Some(slots)))
+            .collect())
     }
 
     fn import(&self, import: &mut Import, line: &mut LiveLine) -> Result<(), ImportError> {
         let size: u64 = self.files.iter().map(|file| size(file)).sum();
         import_files(import, &self.files, &mut |summary, read| {
-            line.tell(|| format!("{}, {} of {} MB", contents(summary), read.min(size) >> 20, size >> 20));
+            line.tell(|| {
+                format!(
+                    "{}, {} of {} MB",
+                    contents(summary),
+                    read.min(size) >> 20,
+                    size >> 20
+                )
+            });
             interrupt::flow()
         })
     }
@@ -145,7 +161,8 @@ fn watch(address: &str, remote: &Remote, end: &Receiver<()>) {
 
 /// Returns the size of a file, or of the files in a directory.
 fn size(path: &Path) -> u64 {
-    let sizes = fs::read_dir(path).map(|files| files.flatten().filter_map(|file| file.metadata().ok()));
+    let sizes =
+        fs::read_dir(path).map(|files| files.flatten().filter_map(|file| file.metadata().ok()));
     match sizes {
         Ok(sizes) => sizes.map(|file| file.len()).sum(),
         Err(_) => fs::metadata(path).map_or(0, |file| file.len()),
@@ -155,7 +172,10 @@ fn size(path: &Path) -> u64 {
 /// Says what is imported.
 fn contents(summary: &Summary) -> String {
     let mut parts = vec![format!("{} keys", summary.keys)];
-    for (count, what) in [(summary.libraries, "function libraries"), (summary.commands, "commands")] {
+    for (count, what) in [
+        (summary.libraries, "function libraries"),
+        (summary.commands, "commands"),
+    ] {
         if count > 0 {
             parts.push(format!("{count} {what}"));
         }

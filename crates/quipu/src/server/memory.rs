@@ -20,7 +20,10 @@ pub(crate) fn allocated() -> u64 {
 }
 
 /// Starts a thread that returns unused memory to the system. By itself, the allocator does that only while the program is busy.
-#[expect(clippy::disallowed_methods, reason = "the thread has nothing else to do")]
+#[expect(
+    clippy::disallowed_methods,
+    reason = "the thread has nothing else to do"
+)]
 pub(crate) fn spawn_purger() {
     std::thread::spawn(|| {
         loop {

@@ -46,7 +46,13 @@ impl RepairCommand {
         });
         let mut line = LiveLine::new();
         let progress = |file: &str| line.tell(|| format!("reading {file}"));
-        let result = repair(&self.directory, &new, self.site.as_deref(), self.alone, progress);
+        let result = repair(
+            &self.directory,
+            &new,
+            self.site.as_deref(),
+            self.alone,
+            progress,
+        );
         line.finish();
         let repaired = result.map_err(Exit::usage)?;
         let new = new.display().to_string();
@@ -68,7 +74,9 @@ impl RepairCommand {
             say(format!("lost: {part} of {}", lost.file));
         }
         if repaired.lacks_snapshot {
-            say("lost: data older than the write-ahead log, because the snapshot is missing or damaged");
+            say(
+                "lost: data older than the write-ahead log, because the snapshot is missing or damaged",
+            );
         }
         if repaired.lacks_manifest {
             say(
@@ -76,13 +84,22 @@ impl RepairCommand {
             );
         }
         if !repaired.keys.is_empty() {
-            say("These keys may be wrong. Keys that were changed only in the lost part cannot be listed:");
-            repaired.keys.iter().for_each(|key| say(format!("  {}", key.escape_ascii())));
+            say(
+                "These keys may be wrong. Keys that were changed only in the lost part cannot be listed:",
+            );
+            repaired
+                .keys
+                .iter()
+                .for_each(|key| say(format!("  {}", key.escape_ascii())));
         }
         if !self.alone && (repaired.lacks_snapshot || !repaired.lost.is_empty()) {
             say("The other sites will send the missing data. If there are none, use --alone.");
         }
-        let peer = if repaired.lacks_snapshot && !self.alone { " --peer HOST:PORT" } else { "" };
+        let peer = if repaired.lacks_snapshot && !self.alone {
+            " --peer HOST:PORT"
+        } else {
+            ""
+        };
         complain(format!("start it with: quipu serve --data {new}{peer}"));
     }
 }
@@ -90,9 +107,15 @@ impl RepairCommand {
 fn json(repaired: &Repaired, new: &str) -> String {
     let lost = repaired.lost.iter();
     let lost: Vec<_> = lost
-        .map(|lost| serde_json::json!({ "file": lost.file, "from": lost.from, "until": lost.until }))
+        .map(
+            |lost| serde_json::json!({ "file": lost.file, "from": lost.from, "until": lost.until }),
+        )
         .collect();
-    let keys: Vec<String> = repaired.keys.iter().map(|key| key.escape_ascii().to_string()).collect();
+    let keys: Vec<String> = repaired
+        .keys
+        .iter()
+        .map(|key| key.escape_ascii().to_string())
+        .collect();
     serde_json::json!({
         "folder": new,
         "records": repaired.records,

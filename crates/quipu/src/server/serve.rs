@@ -26,7 +26,8 @@ use std::rc::Rc;
 
 use clap::Args;
 use quipu_server::{
-    Config, Fsync, LegacyCredentials, Level, Policy, PreviousSite, Ready, StartError, UnixSocket, serve,
+    Config, Fsync, LegacyCredentials, Level, Policy, PreviousSite, Ready, StartError, UnixSocket,
+    serve,
 };
 
 use super::connection::{Unechoed, refuse_url};
@@ -47,7 +48,8 @@ pub(crate) use spelling::respell;
 use tls::TlsFlags;
 use tunables::TunableFlags;
 use values::{
-    Address, Given, Interfaces, Memory, Peer, PrefixMode, SiteName, first, first_list, resolve, value, values,
+    Address, Given, Interfaces, Memory, Peer, PrefixMode, SiteName, first, first_list, resolve,
+    value, values,
 };
 
 /// Run a Redis-compatible server with active-active replication.
@@ -204,8 +206,15 @@ struct Settings {
 impl ServeCommand {
     pub(crate) fn run(self) -> Result<ExitCode, Exit> {
         let file = self.file.or_else(|| value(self.config));
-        refuse_url(file.as_slice(), "write --peer before each address of a site")?;
-        let Combined { settings, config, warnings } = sources::combine(self.settings, self.redis, file)?;
+        refuse_url(
+            file.as_slice(),
+            "write --peer before each address of a site",
+        )?;
+        let Combined {
+            settings,
+            config,
+            warnings,
+        } = sources::combine(self.settings, self.redis, file)?;
         settings.log.check()?;
         settings.failover.check()?;
         let mut messages = Messages::new(value(settings.log_format), value(settings.logfile));
@@ -236,12 +245,20 @@ impl ServeCommand {
             (_, true) => PreviousSite::Stays,
             _ => PreviousSite::StaysWithWarning,
         };
-        let config = Config { alone: self.alone, has_moved: self.moved, previous_site, ..config };
+        let config = Config {
+            alone: self.alone,
+            has_moved: self.moved,
+            previous_site,
+            ..config
+        };
         let (at_start, later) = (Rc::clone(&messages), Rc::clone(&messages));
         let (level, introduction) = (config.level, Introduction::of(&config));
         let running = Rc::clone(&service);
         let ready = move |ready: &Ready| {
-            ready.notes.iter().for_each(|note| at_start.write(Level::Warning, note));
+            ready
+                .notes
+                .iter()
+                .for_each(|note| at_start.write(Level::Warning, note));
             if is_one_of_several {
                 return say(processes::READY);
             }
@@ -251,9 +268,11 @@ impl ServeCommand {
             }
         };
         spawn_purger();
-        serve(config, ready, move |level, text| later.write(level, &text)).map_err(|error| match error {
-            StartError::Unsaved { .. } => Exit::crash(error),
-            _ => Exit::usage(error),
+        serve(config, ready, move |level, text| later.write(level, &text)).map_err(|error| {
+            match error {
+                StartError::Unsaved { .. } => Exit::crash(error),
+                _ => Exit::usage(error),
+            }
         })?;
         if !is_one_of_several && level <= Level::Notice {
             messages.write(Level::Notice, STOPPED);
@@ -285,8 +304,14 @@ impl Settings {
             aclfile: first(self.aclfile, other.aclfile),
             secret: first(self.secret, other.secret),
             maxclients: first(self.maxclients, other.maxclients),
-            maxclients_per_address: first(self.maxclients_per_address, other.maxclients_per_address),
-            maxcommands_per_second: first(self.maxcommands_per_second, other.maxcommands_per_second),
+            maxclients_per_address: first(
+                self.maxclients_per_address,
+                other.maxclients_per_address,
+            ),
+            maxcommands_per_second: first(
+                self.maxcommands_per_second,
+                other.maxcommands_per_second,
+            ),
             maxmemory: first(self.maxmemory, other.maxmemory),
             remember_ids: first(self.remember_ids, other.remember_ids),
             tls: self.tls.or(other.tls),
@@ -310,17 +335,29 @@ impl Settings {
 
     fn config(self) -> Config {
         let port = value(self.port);
-        let bind: Vec<_> = values(self.bind).into_iter().flat_map(|interfaces| interfaces.0).collect();
+        let bind: Vec<_> = values(self.bind)
+            .into_iter()
+            .flat_map(|interfaces| interfaces.0)
+            .collect();
         // As in Redis, 0 leaves the permissions to the umask.
-        let mode = value(self.unixsocketperm).map(|permissions| permissions.0).filter(|mode| *mode != 0);
+        let mode = value(self.unixsocketperm)
+            .map(|permissions| permissions.0)
+            .filter(|mode| *mode != 0);
         Config {
             site: value(self.site).map(|name| name.0),
-            bind: if bind.is_empty() { vec![Ipv4Addr::LOCALHOST.into()] } else { bind },
+            bind: if bind.is_empty() {
+                vec![Ipv4Addr::LOCALHOST.into()]
+            } else {
+                bind
+            },
             port: port.unwrap_or(PORT),
             or_next_port: port.is_none(),
             unix_socket: value(self.unixsocket).map(|path| UnixSocket { path, mode }),
             data: value(self.data).unwrap_or_else(|| "./quipu-data".into()),
-            peers: values(self.peer).into_iter().map(|peer| peer.0.location.to_string()).collect(),
+            peers: values(self.peer)
+                .into_iter()
+                .map(|peer| peer.0.location.to_string())
+                .collect(),
             modes: values(self.consistency)
                 .into_iter()
                 .map(|PrefixMode(prefix, mode)| (prefix, mode))

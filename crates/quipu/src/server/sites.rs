@@ -80,20 +80,34 @@ impl MembersCommand {
         let info = self.access.ask(&["INFO", "replication"])?.concat();
         let fields = fields_of(&info);
         // Earlier releases lack some fields.
-        let field =
-            |wanted: &str| fields.iter().find(|(name, _)| *name == wanted).map_or("", |(_, value)| value);
+        let field = |wanted: &str| {
+            fields
+                .iter()
+                .find(|(name, _)| *name == wanted)
+                .map_or("", |(_, value)| value)
+        };
         let elections = Election::parse(&fields);
         // A site can have another role in each range.
-        let role = |name| if let [election] = &elections[..] { Some(election.role_of(name)) } else { None };
+        let role = |name| {
+            if let [election] = &elections[..] {
+                Some(election.role_of(name))
+            } else {
+                None
+            }
+        };
         // Witnesses are no members, and have no lasting address.
         let witnesses = (0..fields.len()).map_while(|index| {
-            let (name, link) =
-                field(&format!("witness{index}")).strip_prefix("name=")?.rsplit_once(",link=")?;
+            let (name, link) = field(&format!("witness{index}"))
+                .strip_prefix("name=")?
+                .rsplit_once(",link=")?;
             Some([name, "-", if link == "up" { "linked" } else { "away" }])
         });
         // A server lists the members of each of its ranges.
         let rows = words.as_chunks::<3>().0;
-        let members = rows.iter().enumerate().filter(|(at, row)| !rows[..*at].contains(row));
+        let members = rows
+            .iter()
+            .enumerate()
+            .filter(|(at, row)| !rows[..*at].contains(row));
         let members = members.map(|(_, member)| member.each_ref().map(String::as_str));
         let members = members.map(|member| (member, role(member[0])));
         let members = members.chain(witnesses.map(|witness| (witness, Some("witness"))));
@@ -120,7 +134,9 @@ impl MembersCommand {
             say("this server is a read-only replica that follows the shared log of these sites");
         }
         for site in outdated {
-            say(format!("{site} keeps the older format: it runs an older Quipu, or is not linked"));
+            say(format!(
+                "{site} keeps the older format: it runs an older Quipu, or is not linked"
+            ));
         }
         problems.into_iter().for_each(say);
         Ok(ExitCode::SUCCESS)
@@ -131,13 +147,19 @@ impl ForgetCommand {
     pub(crate) fn run(&self) -> Result<ExitCode, Exit> {
         let site = &self.site;
         if !self.remove()? {
-            return Err(Exit::usage(format!("there is no site `{site}`; see `quipu members`")));
+            return Err(Exit::usage(format!(
+                "there is no site `{site}`; see `quipu members`"
+            )));
         }
         let failure = format!("{site} was removed from the members, but is still a voter");
-        let elections = wait_for_elections(&self.access, &failure, &|election| !election.has_voter(site))?;
+        let elections = wait_for_elections(&self.access, &failure, &|election| {
+            !election.has_voter(site)
+        })?;
         say(format!("{site} was removed from the cluster"));
         if elections.iter().any(Election::lacks_voters) {
-            say("fewer than three voters remain: the home is fixed until there is a third site or a witness");
+            say(
+                "fewer than three voters remain: the home is fixed until there is a third site or a witness",
+            );
         }
         Ok(ExitCode::SUCCESS)
     }
@@ -156,7 +178,9 @@ impl ForgetCommand {
                     return Err(Exit::usage(self.access.problem(&error)));
                 }
                 Err(_) if begin.elapsed() > LINK_TIMEOUT => {
-                    return Err(Exit::usage(format!("{site} is linked and still running: stop it first")));
+                    return Err(Exit::usage(format!(
+                        "{site} is linked and still running: stop it first"
+                    )));
                 }
                 Err(_) => {
                     line.tell(|| format!("waiting for the link to {site} to end"));
@@ -178,7 +202,11 @@ impl MoveCommand {
         }
         let mut left = from.held()?;
         if !left.contains(&range) {
-            let problem = format!("{} does not hold range {range}, only {}", from.address(), left.join(","));
+            let problem = format!(
+                "{} does not hold range {range}, only {}",
+                from.address(),
+                left.join(",")
+            );
             return Err(Exit::usage(problem));
         }
         left.retain(|held| *held != range);
@@ -188,7 +216,12 @@ impl MoveCommand {
             ));
         }
         let held = to.held()?;
-        to.ask(&["CONFIG", "SET", "hold", &format!("{},{range}", held.join(","))])?;
+        to.ask(&[
+            "CONFIG",
+            "SET",
+            "hold",
+            &format!("{},{range}", held.join(",")),
+        ])?;
         let (begin, mut line) = (present(), LiveLine::new());
         // The server refuses until another one has the content.
         while let Err(problem) = from.ask(&["CONFIG", "SET", "hold", &left.join(",")]) {
@@ -196,14 +229,20 @@ impl MoveCommand {
                 return Err(problem);
             }
             if !to.held()?.contains(&range) {
-                return Err(Exit::usage(format!("{} cannot take range {range}: see its log", to.address())));
+                return Err(Exit::usage(format!(
+                    "{} cannot take range {range}: see its log",
+                    to.address()
+                )));
             }
             line.tell(|| format!("{} is receiving range {range}", to.address()));
             sleep(LOOK);
         }
         while from.still_has(&range)? {
             if begin.elapsed() > PATIENCE {
-                return Err(Exit::crash(format!("{} has not released range {range}", from.address())));
+                return Err(Exit::crash(format!(
+                    "{} has not released range {range}",
+                    from.address()
+                )));
             }
             line.tell(|| format!("{} is handing over range {range}", from.address()));
             sleep(LOOK);
@@ -211,7 +250,9 @@ impl MoveCommand {
         line.finish();
         say(format!("{} holds range {range}", to.address()));
         if held.contains(&range) {
-            say("it was a holder before, so the range has one copy less: failover needs three voters");
+            say(
+                "it was a holder before, so the range has one copy less: failover needs three voters",
+            );
         }
         Ok(ExitCode::SUCCESS)
     }
@@ -220,14 +261,20 @@ impl MoveCommand {
 impl Access {
     /// Returns the numbers of the ranges that a server should hold.
     fn held(&self) -> Result<Vec<String>, Exit> {
-        let setting = self.ask(&["CONFIG", "GET", "hold"])?.pop().unwrap_or_default();
+        let setting = self
+            .ask(&["CONFIG", "GET", "hold"])?
+            .pop()
+            .unwrap_or_default();
         Ok(setting.split(',').map(str::to_owned).collect())
     }
 
     /// Returns true while a server has the content of a range, even if it no longer should.
     fn still_has(&self, range: &str) -> Result<bool, Exit> {
         let info = self.ask(&["INFO", "cluster"])?.concat();
-        let held = info.lines().find_map(|line| line.strip_prefix("ranges_held:")).unwrap_or_default();
+        let held = info
+            .lines()
+            .find_map(|line| line.strip_prefix("ranges_held:"))
+            .unwrap_or_default();
         Ok(held.split(',').any(|held| held == range))
     }
 }

@@ -2,7 +2,9 @@
 
 use quipu_harness::history::{Options, Run, Workload};
 use quipu_harness::report::store::RunFolder;
-use quipu_harness::world::servers::{Address, ServerConfig, ServerError, ServerWorld, Start, serves};
+use quipu_harness::world::servers::{
+    Address, ServerConfig, ServerError, ServerWorld, Start, serves,
+};
 
 use crate::commands::run_in_real_time;
 use crate::exit::Exit;
@@ -10,7 +12,9 @@ use crate::exit::Exit;
 /// Refuses a workload that has no Redis commands.
 pub(crate) fn check_workload(workload: Workload) -> Result<(), Exit> {
     if !serves(workload) {
-        return Err(Exit::usage(format!("--workload: Redis has no commands for {workload}")));
+        return Err(Exit::usage(format!(
+            "--workload: Redis has no commands for {workload}"
+        )));
     }
     Ok(())
 }
@@ -24,8 +28,11 @@ pub(crate) fn run_test(
 ) -> Result<Run, Exit> {
     let config = match start {
         Some(command) => {
-            let start =
-                Start { command: command.to_owned(), logs: folder.node_logs(), folders: folder.node_files() };
+            let start = Start {
+                command: command.to_owned(),
+                logs: folder.node_logs(),
+                folders: folder.node_files(),
+            };
             ServerConfig::Start(start, options.node_count)
         }
         None => ServerConfig::Running(running.to_vec()),

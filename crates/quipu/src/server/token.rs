@@ -29,7 +29,12 @@ pub struct TokenCommand {
     #[arg(long, value_name = "SECONDS", default_value_t = 3600, value_parser = clap::value_parser!(u32).range(1..))]
     ttl: u32,
     /// The server's --token-secret
-    #[arg(long, value_name = "SECRET", env = "QUIPU_TOKEN_SECRET", hide_env_values = true)]
+    #[arg(
+        long,
+        value_name = "SECRET",
+        env = "QUIPU_TOKEN_SECRET",
+        hide_env_values = true
+    )]
     token_secret: String,
     /// Print the token and its expiry time as JSON
     #[arg(long)]
@@ -50,12 +55,23 @@ impl TokenCommand {
             )));
         }
         #[expect(clippy::disallowed_methods, reason = "a token expires in real time")]
-        let now = SystemTime::now().duration_since(UNIX_EPOCH).unwrap_or_default().as_secs();
+        let now = SystemTime::now()
+            .duration_since(UNIX_EPOCH)
+            .unwrap_or_default()
+            .as_secs();
         let expires = now + u64::from(self.ttl);
-        let claims =
-            Claims { user: self.user.clone(), expires, read: self.read.clone(), write: self.write.clone() };
+        let claims = Claims {
+            user: self.user.clone(),
+            expires,
+            read: self.read.clone(),
+            write: self.write.clone(),
+        };
         let token = claims.sign(&self.token_secret);
-        say(if self.json { json!({ "token": token, "expires": expires }).to_string() } else { token });
+        say(if self.json {
+            json!({ "token": token, "expires": expires }).to_string()
+        } else {
+            token
+        });
         Ok(ExitCode::SUCCESS)
     }
 }

@@ -8,8 +8,12 @@ use crate::Folder;
 #[ignore = "needs python3"]
 fn a_counter_that_reads_old_states_is_told_which_answer_was_old() {
     let folder = Folder::new();
-    let program = concat!(env!("CARGO_MANIFEST_DIR"), "/../../examples/nodes/swap_counter.py");
-    let options = "-w g-counter --node-count 3 --rate 50 --time-limit 1 --quiet-time 0.5 --seq-kv adversary";
+    let program = concat!(
+        env!("CARGO_MANIFEST_DIR"),
+        "/../../examples/nodes/swap_counter.py"
+    );
+    let options =
+        "-w g-counter --node-count 3 --rate 50 --time-limit 1 --quiet-time 0.5 --seq-kv adversary";
     let ended = folder.quipu(&format!("test {options} --out run --bin {program}"));
     assert_eq!(ended.code, Some(1), "{ended:?}");
     let cause = ended.line("cause");
@@ -20,9 +24,18 @@ fn a_counter_that_reads_old_states_is_told_which_answer_was_old() {
 
     let again = folder.quipu("replay run --story");
     assert_eq!(again.code, Some(1), "{again:?}");
-    assert!(again.stdout.contains("from an old state"), "the story is told from what was saved: {again:?}");
-    assert!(again.stdout.contains(&format!("Cause: {cause}.")), "{again:?}");
-    assert!(again.line("again").starts_with("quipu test -w g-counter"), "{again:?}");
+    assert!(
+        again.stdout.contains("from an old state"),
+        "the story is told from what was saved: {again:?}"
+    );
+    assert!(
+        again.stdout.contains(&format!("Cause: {cause}.")),
+        "{again:?}"
+    );
+    assert!(
+        again.line("again").starts_with("quipu test -w g-counter"),
+        "{again:?}"
+    );
 }
 
 /// Runs `mistaken_counter.py` with a mistake, and returns the sentence of its first cause.
@@ -30,20 +43,30 @@ fn cause_of(folder: &Folder, mistake: &str, options: &str) -> String {
     let program = concat!(env!("CARGO_MANIFEST_DIR"), "/tests/cli/mistaken_counter.py");
     let load = "-w g-counter --rate 100 --time-limit 1 --quiet-time 1 --latency 20 --seed 1";
     let checks = "--strict --node-availability 0.95";
-    let ended = folder
-        .quipu(&format!("test {load} {checks} {options} --out run --bin python3 -- {program} {mistake}"));
+    let ended = folder.quipu(&format!(
+        "test {load} {checks} {options} --out run --bin python3 -- {program} {mistake}"
+    ));
     assert_eq!(ended.code, Some(1), "{mistake}: {ended:?}");
     let cause = ended.line("cause").to_owned();
 
     // The log is that of a node in the sentence, and the page has it too.
-    let node = ended.line("stderr").trim_start_matches("the last lines of ").trim_end_matches("'s log:");
+    let node = ended
+        .line("stderr")
+        .trim_start_matches("the last lines of ")
+        .trim_end_matches("'s log:");
     assert!(
         cause.contains(node) && ended.stdout.contains(&format!("    {node} got ")),
         "{mistake}: {ended:?}"
     );
-    assert!(ended.stdout.contains("  1. ") && ended.stdout.contains(" asks n"), "{mistake}: {ended:?}");
+    assert!(
+        ended.stdout.contains("  1. ") && ended.stdout.contains(" asks n"),
+        "{mistake}: {ended:?}"
+    );
     let page = folder.read("run/index.html");
-    assert!(page.contains("Why it failed") && page.contains(&format!("{node} got ")), "{mistake}");
+    assert!(
+        page.contains("Why it failed") && page.contains(&format!("{node} got ")),
+        "{mistake}"
+    );
     cause
 }
 
@@ -70,7 +93,11 @@ fn common_mistakes_are_named_in_virtual_time() {
         let cause = cause_of(&folder, mistake, "--virtual --node-count 3");
         assert!(cause.contains(expected), "{mistake}: {cause}");
     }
-    let cause = cause_of(&folder, "overlaps", "--virtual --node-count 1 --concurrency 3");
+    let cause = cause_of(
+        &folder,
+        "overlaps",
+        "--virtual --node-count 1 --concurrency 3",
+    );
     assert!(cause.starts_with("Overlapping swaps: "), "{cause}");
 }
 
@@ -78,9 +105,10 @@ fn common_mistakes_are_named_in_virtual_time() {
 #[ignore = "needs python3"]
 fn common_mistakes_are_named_in_real_time() {
     let folder = Folder::new();
-    for (mistake, expected) in
-        [("ignores", "Failed compare-and-swap ignored: "), ("blocks", "Blocked read loop: ")]
-    {
+    for (mistake, expected) in [
+        ("ignores", "Failed compare-and-swap ignored: "),
+        ("blocks", "Blocked read loop: "),
+    ] {
         let cause = cause_of(&folder, mistake, "--node-count 3");
         assert!(cause.starts_with(expected), "{mistake}: {cause}");
     }
@@ -92,8 +120,15 @@ fn a_second_init_ok_is_named() {
     let folder = Folder::new();
     let program = concat!(env!("CARGO_MANIFEST_DIR"), "/tests/cli/mistaken_counter.py");
     let options = "-w g-counter --node-count 1 --time-limit 1 --virtual";
-    let ended = folder.quipu(&format!("test {options} --bin python3 -- {program} init-twice"));
-    assert!(ended.line("mistake").starts_with("n0 answered init twice: "), "{ended:?}");
+    let ended = folder.quipu(&format!(
+        "test {options} --bin python3 -- {program} init-twice"
+    ));
+    assert!(
+        ended
+            .line("mistake")
+            .starts_with("n0 answered init twice: "),
+        "{ended:?}"
+    );
 }
 
 #[test]
@@ -101,8 +136,15 @@ fn the_page_and_the_list_name_the_challenge_and_the_page_has_its_goals() {
     let folder = Folder::new();
     let ended = folder.quipu("challenge 1 --seed 1");
     let page = folder.read(ended.line("page"));
-    assert!(page.contains("<h1>Challenge 1: Echo") && page.contains(">Goals</h2>"), "{ended:?}");
-    assert!(folder.read("store/index.html").contains(">Challenge 1: Echo"));
+    assert!(
+        page.contains("<h1>Challenge 1: Echo") && page.contains(">Goals</h2>"),
+        "{ended:?}"
+    );
+    assert!(
+        folder
+            .read("store/index.html")
+            .contains(">Challenge 1: Echo")
+    );
 }
 
 /// Keeps each log in the memory of the node that was asked.
@@ -134,10 +176,16 @@ for line in sys.stdin:
 fn logs_in_the_memory_of_each_node_are_named() {
     let folder = Folder::new();
     fs::write(folder.path("logs.py"), LOGS).unwrap();
-    let options = "-w kafka --node-count 2 --concurrency 2n --rate 100 --time-limit 2 --quiet-time 0.5";
-    let ended = folder.quipu(&format!("test {options} --out run --bin python3 -- logs.py"));
+    let options =
+        "-w kafka --node-count 2 --concurrency 2n --rate 100 --time-limit 2 --quiet-time 0.5";
+    let ended = folder.quipu(&format!(
+        "test {options} --out run --bin python3 -- logs.py"
+    ));
     assert_eq!(ended.code, Some(1), "{ended:?}");
-    assert!(ended.line("cause").contains(" had kept its data to itself"), "{ended:?}");
+    assert!(
+        ended.line("cause").contains(" had kept its data to itself"),
+        "{ended:?}"
+    );
     assert_eq!(ended.line("lesson"), "quipu learn logs");
 }
 

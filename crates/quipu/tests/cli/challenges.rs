@@ -11,10 +11,18 @@ fn the_solution_runs_by_default_and_passes() {
     for number in ["1", "3c", "4"] {
         let ended = folder.quipu(&format!("challenge {number} --seed 1 --json"));
         let report = ended.json();
-        assert_eq!((ended.code, &report["result"]), (Some(0), &"passed".into()), "{report:#}");
+        assert_eq!(
+            (ended.code, &report["result"]),
+            (Some(0), &"passed".into()),
+            "{report:#}"
+        );
         for run in report["runs"].as_array().unwrap() {
             let has_partitions = run["options"]["nemesis"][0] == "partition";
-            assert_eq!(run["fault-counts"]["partition"].is_u64(), has_partitions, "{run:#}");
+            assert_eq!(
+                run["fault-counts"]["partition"].is_u64(),
+                has_partitions,
+                "{run:#}"
+            );
         }
     }
 }
@@ -22,23 +30,49 @@ fn the_solution_runs_by_default_and_passes() {
 #[test]
 fn a_missed_goal_fails_the_challenge_and_stays_in_the_list() {
     let folder = Folder::new();
-    assert_eq!(folder.quipu("challenge").line("3b"), "Multi-node broadcast           not run");
+    assert_eq!(
+        folder.quipu("challenge").line("3b"),
+        "Multi-node broadcast           not run"
+    );
 
-    let ended = folder.quipu("challenge 3b --node broadcast --flush 6000 --gossip-interval 7000 --seed 1");
+    let ended =
+        folder.quipu("challenge 3b --node broadcast --flush 6000 --gossip-interval 7000 --seed 1");
     assert_eq!(ended.code, Some(1), "{ended:?}");
     let missed = ended.line("missed");
     assert!(
         missed.starts_with("maximum latency below 5000 ms") && missed.ends_with("Quipu only"),
         "{missed}"
     );
-    assert_eq!(ended.line("note"), "Maelstrom's own checks would call this run valid");
-    assert!(ended.line("Maelstrom").starts_with("valid") && ended.line("Quipu").starts_with("invalid"));
-    assert!(ended.line("not met").starts_with("the goal \"maximum latency below 5000 ms\""), "{ended:?}");
+    assert_eq!(
+        ended.line("note"),
+        "Maelstrom's own checks would call this run valid"
+    );
+    assert!(
+        ended.line("Maelstrom").starts_with("valid") && ended.line("Quipu").starts_with("invalid")
+    );
+    assert!(
+        ended
+            .line("not met")
+            .starts_with("the goal \"maximum latency below 5000 ms\""),
+        "{ended:?}"
+    );
     assert!(ended.stdout.ends_with("Challenge 3b failed.\n"));
-    assert!(folder.read("store/broadcast/latest/results.edn").ends_with("\n :valid? false}\n"));
+    assert!(
+        folder
+            .read("store/broadcast/latest/results.edn")
+            .ends_with("\n :valid? false}\n")
+    );
 
-    assert!(folder.quipu("challenge").line("3b").contains("failed   built-in node broadcast --flush 6000"));
-    assert_eq!(folder.quipu("challenge --json").json()[3]["last"]["result"], "failed");
+    assert!(
+        folder
+            .quipu("challenge")
+            .line("3b")
+            .contains("failed   built-in node broadcast --flush 6000")
+    );
+    assert_eq!(
+        folder.quipu("challenge --json").json()[3]["last"]["result"],
+        "failed"
+    );
     let again = ended.line("again").strip_prefix("quipu").unwrap();
     assert_eq!(folder.quipu(again).stdout, ended.stdout);
     for command in ["analyze store/latest", "replay store/latest"] {
@@ -55,41 +89,67 @@ fn a_program_that_does_not_start_replaces_an_earlier_success() {
     let folder = Folder::new();
     assert_eq!(folder.quipu("challenge 1").code, Some(0));
     assert_eq!(folder.quipu("challenge 1 --bin false").code, Some(255));
-    assert!(folder.quipu("challenge").line("1 ").contains("crashed  false, seed "));
+    assert!(
+        folder
+            .quipu("challenge")
+            .line("1 ")
+            .contains("crashed  false, seed ")
+    );
 
     assert_eq!(folder.quipu("challenge 1").code, Some(0));
     let listed = folder.quipu("challenge");
-    assert!(listed.line("1 ").contains("crashed  false"), "Quipu's solution leaves it there: {listed:?}");
+    assert!(
+        listed.line("1 ").contains("crashed  false"),
+        "Quipu's solution leaves it there: {listed:?}"
+    );
 
     fs::write(folder.path("store/challenges/1.json"), "{").unwrap();
     let listed = folder.quipu("challenge");
-    assert!(listed.code == Some(0) && listed.stderr.contains("1.json"), "{listed:?}");
+    assert!(
+        listed.code == Some(0) && listed.stderr.contains("1.json"),
+        "{listed:?}"
+    );
 }
 
 #[test]
 fn many_seeds_keep_the_goals_and_name_a_command_that_repeats_the_failure() {
     let folder = Folder::new();
-    let ended = folder.quipu("challenge 3b --flush 6000 --gossip-interval 7000 --seed 1 --seeds 3 --strict");
+    let ended = folder
+        .quipu("challenge 3b --flush 6000 --gossip-interval 7000 --seed 1 --seeds 3 --strict");
     assert_eq!(ended.code, Some(1), "{ended:?}");
-    assert_eq!(ended.line("seeds"), "0 of 3 seeds passed; Maelstrom's own checks pass 1");
+    assert_eq!(
+        ended.line("seeds"),
+        "0 of 3 seeds passed; Maelstrom's own checks pass 1"
+    );
 
     let again = folder.quipu(ended.line("again").strip_prefix("quipu").unwrap());
     for label in ["operations", "missed", "again"] {
         assert_eq!(again.line(label), ended.line(label));
     }
-    let report = folder.quipu("challenge 3b --seeds 2 --strict --json").json();
+    let report = folder
+        .quipu("challenge 3b --seeds 2 --strict --json")
+        .json();
     assert_eq!(report["seeds"]["passed"], 2, "{report:#}");
-    assert_eq!(report["runs"][0]["options"]["concurrency"], 10, "two clients per node: {report:#}");
+    assert_eq!(
+        report["runs"][0]["options"]["concurrency"], 10,
+        "two clients per node: {report:#}"
+    );
 }
 
 #[test]
 fn the_rounds_of_challenge_4_replay() {
     let folder = Folder::new();
     let ended = folder.quipu("challenge 4 --node gossip --seed 1 --out run");
-    assert_eq!((ended.code, ended.line("Maelstrom").split(',').next()), (Some(1), Some("valid")));
+    assert_eq!(
+        (ended.code, ended.line("Maelstrom").split(',').next()),
+        (Some(1), Some("valid"))
+    );
     let replayed = folder.quipu("replay run/restarts");
     assert_eq!(replayed.code, Some(1), "{replayed:?}");
-    assert!(replayed.line("missed").starts_with("nodes are stateless"), "{replayed:?}");
+    assert!(
+        replayed.line("missed").starts_with("nodes are stateless"),
+        "{replayed:?}"
+    );
 }
 
 #[test]
@@ -102,10 +162,14 @@ fn a_write_cycle_fails_only_where_quipu_is_stricter_than_maelstrom() {
 {:type :ok, :f :txn, :value [[:w 8 2] [:w 7 2] [:r 8 1]], :process 1, :time 40, :index 3}
 ";
     fs::write(folder.path("history.edn"), history).unwrap();
-    let command = "analyze history.edn -w txn-rw-register --consistency-models read-uncommitted --out out";
+    let command =
+        "analyze history.edn -w txn-rw-register --consistency-models read-uncommitted --out out";
     assert_eq!(folder.quipu(command).code, Some(0));
     let strict = folder.quipu(&format!("{command} --strict"));
-    assert!(strict.code == Some(1) && strict.stdout.contains("G0"), "{strict:?}");
+    assert!(
+        strict.code == Some(1) && strict.stdout.contains("G0"),
+        "{strict:?}"
+    );
 }
 
 #[test]
@@ -117,9 +181,15 @@ fn the_short_help_fits_one_screen() {
 #[test]
 fn a_missing_or_ambiguous_number_is_a_usage_error() {
     let folder = Folder::new();
-    for (command, cure) in [("challenge 3", "3a, 3b, 3c, 3d, 3e"), ("challenge --bin false", "1, 2, 3a")] {
+    for (command, cure) in [
+        ("challenge 3", "3a, 3b, 3c, 3d, 3e"),
+        ("challenge --bin false", "1, 2, 3a"),
+    ] {
         let ended = folder.quipu(command);
-        assert!(ended.code == Some(254) && ended.stderr.contains(cure), "{ended:?}");
+        assert!(
+            ended.code == Some(254) && ended.stderr.contains(cure),
+            "{ended:?}"
+        );
     }
 }
 
@@ -127,8 +197,18 @@ fn a_missing_or_ambiguous_number_is_a_usage_error() {
 fn the_summary_admits_that_no_link_was_cut_and_strict_cuts_one() {
     let folder = Folder::new();
     let command = "test --node gossip --node-count 3 --time-limit 4 --nemesis partition --seed 5";
-    assert!(folder.quipu(command).line("faults").starts_with("no link was cut"));
-    assert!(folder.quipu(&format!("{command} --strict")).line("faults").starts_with("1 partition, for "));
+    assert!(
+        folder
+            .quipu(command)
+            .line("faults")
+            .starts_with("no link was cut")
+    );
+    assert!(
+        folder
+            .quipu(&format!("{command} --strict"))
+            .line("faults")
+            .starts_with("1 partition, for ")
+    );
 }
 
 #[test]

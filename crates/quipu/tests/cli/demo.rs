@@ -29,12 +29,23 @@ impl Demo {
     fn start() -> Self {
         let ports = lock_ports();
         let mut command = Command::new(env!("CARGO_BIN_EXE_quipu"));
-        command.args(["demo", "--sites", "--no-open", "--port", "0"]).stdout(Stdio::piped());
+        command
+            .args(["demo", "--sites", "--no-open", "--port", "0"])
+            .stdout(Stdio::piped());
         let mut child = command.spawn().unwrap();
         let mut line = String::new();
-        BufReader::new(child.stdout.as_mut().unwrap()).read_line(&mut line).unwrap();
-        let address = line.split_once("http://").unwrap_or_else(|| panic!("no address in {line:?}")).1;
-        Self { host: address.trim_end().trim_end_matches('/').to_owned(), child, _ports: ports }
+        BufReader::new(child.stdout.as_mut().unwrap())
+            .read_line(&mut line)
+            .unwrap();
+        let address = line
+            .split_once("http://")
+            .unwrap_or_else(|| panic!("no address in {line:?}"))
+            .1;
+        Self {
+            host: address.trim_end().trim_end_matches('/').to_owned(),
+            child,
+            _ports: ports,
+        }
     }
 
     /// Sends a request with the headers of another page or of the own one, and returns the status.
@@ -53,7 +64,13 @@ impl Demo {
     }
 
     fn post(&self, path: &str, body: &str) {
-        let status = self.request("POST", path, body, &self.host, &format!("http://{}", self.host));
+        let status = self.request(
+            "POST",
+            path,
+            body,
+            &self.host,
+            &format!("http://{}", self.host),
+        );
         assert_eq!(status, 204, "{path} {body}");
     }
 
@@ -61,7 +78,12 @@ impl Demo {
     fn until(&self, what: &str, is_wanted: impl Fn(&Json) -> bool) -> Json {
         let mut stream = TcpStream::connect(&self.host).unwrap();
         stream.set_read_timeout(Some(PATIENCE)).unwrap();
-        write!(stream, "GET /events HTTP/1.1\r\nHost: {}\r\n\r\n", self.host).unwrap();
+        write!(
+            stream,
+            "GET /events HTTP/1.1\r\nHost: {}\r\n\r\n",
+            self.host
+        )
+        .unwrap();
         let mut last = Json::Null;
         for line in BufReader::new(stream).lines().map_while(Result::ok) {
             if let Some(data) = line.strip_prefix("data: ") {
@@ -76,7 +98,13 @@ impl Demo {
 
     fn signal(&self, name: &str) {
         let id = self.child.id().to_string();
-        assert!(Command::new("kill").args([name, &id]).status().unwrap().success());
+        assert!(
+            Command::new("kill")
+                .args([name, &id])
+                .status()
+                .unwrap()
+                .success()
+        );
     }
 
     /// Checks that the servers and their folder are gone soon.
@@ -84,8 +112,16 @@ impl Demo {
     fn leaves_nothing(&self, ports: &[u16]) {
         let folder = std::env::temp_dir().join(format!("quipu-demo-{}", self.child.id()));
         let begin = Instant::now();
-        while folder.exists() || ports.iter().any(|port| TcpStream::connect(("127.0.0.1", *port)).is_ok()) {
-            assert!(begin.elapsed() < PATIENCE, "a server or {} is left", folder.display());
+        while folder.exists()
+            || ports
+                .iter()
+                .any(|port| TcpStream::connect(("127.0.0.1", *port)).is_ok())
+        {
+            assert!(
+                begin.elapsed() < PATIENCE,
+                "a server or {} is left",
+                folder.display()
+            );
             std::thread::sleep(Duration::from_millis(50));
         }
     }
@@ -105,16 +141,31 @@ fn commands(port: u16) -> u64 {
     stream.set_read_timeout(Some(PATIENCE)).unwrap();
     stream.write_all(b"INFO stats\r\n").unwrap();
     let mut lines = BufReader::new(stream).lines().map_while(Result::ok);
-    lines.find_map(|line| line.strip_prefix("total_commands_processed:")?.trim().parse().ok()).unwrap()
+    lines
+        .find_map(|line| {
+            line.strip_prefix("total_commands_processed:")?
+                .trim()
+                .parse()
+                .ok()
+        })
+        .unwrap()
 }
 
 fn ports(state: &Json) -> Vec<u16> {
     let sites = state["sites"].as_array().unwrap();
-    sites.iter().map(|site| site["port"].as_u64().unwrap().try_into().unwrap()).collect()
+    sites
+        .iter()
+        .map(|site| site["port"].as_u64().unwrap().try_into().unwrap())
+        .collect()
 }
 
 fn likes(state: &Json) -> Vec<&Json> {
-    state["sites"].as_array().unwrap().iter().map(|site| &site["likes"]).collect()
+    state["sites"]
+        .as_array()
+        .unwrap()
+        .iter()
+        .map(|site| &site["likes"])
+        .collect()
 }
 
 #[test]
@@ -124,26 +175,43 @@ fn sites_that_are_cut_off_count_and_agree_afterwards() {
     demo.post("/links/0/1/cut", "");
     demo.post("/links/2/1/cut", "");
     let first = demo.until("the first state", |_| true);
-    assert_eq!([0, 1, 2].map(|site| first["sites"][site]["here"].as_i64()), [4, 3, 3].map(Some), "{first:#}");
+    assert_eq!(
+        [0, 1, 2].map(|site| first["sites"][site]["here"].as_i64()),
+        [4, 3, 3].map(Some),
+        "{first:#}"
+    );
     for site in [0, 0, 1, 1] {
         demo.post(&format!("/sites/{site}/commands"), "INCR likes");
     }
     demo.until("each side has its own", |state| likes(state) == [2, 2, 2]);
-    demo.until("Tokyo has lost the home", |state| state["sites"][1]["home"] == "");
+    demo.until("Tokyo has lost the home", |state| {
+        state["sites"][1]["home"] == ""
+    });
     demo.post("/sites/1/commands", "SET lock Tokyo NX PX 30000");
-    let refused = demo.until("the lock is refused", |state| state["story"][0]["detail"].is_string());
-    assert!(refused["story"][0]["text"].as_str().unwrap().contains("home"), "{refused:#}");
+    let refused = demo.until("the lock is refused", |state| {
+        state["story"][0]["detail"].is_string()
+    });
+    assert!(
+        refused["story"][0]["text"]
+            .as_str()
+            .unwrap()
+            .contains("home"),
+        "{refused:#}"
+    );
     // Tokyo has three of the ten lamps.
     for _ in 0..4 {
         demo.post("/sites/1/commands", "QUIPU.STOCK TAKE lamps 1");
     }
     demo.until("the fourth lamp is refused", |state| {
-        state["story"][0]["detail"].as_str().is_some_and(|error| error.starts_with("UNREACHABLE"))
+        state["story"][0]["detail"]
+            .as_str()
+            .is_some_and(|error| error.starts_with("UNREACHABLE"))
     });
     demo.post("/links/0/1/healed", "");
     demo.post("/links/2/1/healed", "");
-    let state =
-        demo.until("all agree", |state| likes(state) == [4, 4, 4] && state["story"][0]["detail"].is_null());
+    let state = demo.until("all agree", |state| {
+        likes(state) == [4, 4, 4] && state["story"][0]["detail"].is_null()
+    });
     let told = &state["story"][0]["text"];
     assert_eq!(
         told,
@@ -151,7 +219,9 @@ fn sites_that_are_cut_off_count_and_agree_afterwards() {
     );
 
     demo.post("/sites/0/commands", "SHUTDOWN");
-    demo.until("Paris has stopped", |state| state["sites"][0]["phase"] == "stopped");
+    demo.until("Paris has stopped", |state| {
+        state["sites"][0]["phase"] == "stopped"
+    });
     demo.post("/sites/0/start", "");
     demo.until("Paris has its data", |state| {
         state["sites"][0]["phase"] == "running" && likes(state) == [4, 4, 4]
@@ -165,7 +235,10 @@ fn sites_that_are_cut_off_count_and_agree_afterwards() {
         std::thread::sleep(Duration::from_millis(600));
         commands(port) > before + 1
     } {
-        assert!(begin.elapsed() < PATIENCE, "the site is asked although no page is open");
+        assert!(
+            begin.elapsed() < PATIENCE,
+            "the site is asked although no page is open"
+        );
     }
 
     demo.signal("-INT");
@@ -176,9 +249,17 @@ fn sites_that_are_cut_off_count_and_agree_afterwards() {
 #[test]
 fn a_lock_and_its_token_survive_the_kill_of_the_home() {
     let demo = Demo::start();
-    let token = |state: &Json| state["fence"]["token"].as_str().unwrap().parse::<u64>().unwrap();
+    let token = |state: &Json| {
+        state["fence"]["token"]
+            .as_str()
+            .unwrap()
+            .parse::<u64>()
+            .unwrap()
+    };
     demo.post("/sites/2/commands", "SET lock Oslo NX PX 300000");
-    let before = demo.until("Oslo has a token", |state| state["fence"]["holder"] == "Oslo");
+    let before = demo.until("Oslo has a token", |state| {
+        state["fence"]["holder"] == "Oslo"
+    });
     let home = before["home"].as_u64().unwrap();
     demo.post(&format!("/sites/{home}/kill"), "");
     let after = demo.until("another site is the home", |state| {
@@ -186,15 +267,22 @@ fn a_lock_and_its_token_survive_the_kill_of_the_home() {
     });
     let new = usize::try_from(after["home"].as_u64().unwrap()).unwrap();
     assert_eq!(after["sites"][new]["lock"]["holder"], "Oslo", "{after:#}");
-    assert!(after["sites"][new]["term"].as_u64() > before["sites"][new]["term"].as_u64(), "{after:#}");
+    assert!(
+        after["sites"][new]["term"].as_u64() > before["sites"][new]["term"].as_u64(),
+        "{after:#}"
+    );
     assert_eq!(token(&after), token(&before));
 
     let commands = format!("/sites/{new}/commands");
     demo.post(&commands, "SET lock Tokyo NX PX 300000");
-    demo.until("the lock is refused", |state| state["story"].to_string().contains("because Oslo has it"));
+    demo.until("the lock is refused", |state| {
+        state["story"].to_string().contains("because Oslo has it")
+    });
     demo.post(&commands, "FCALL release 1 lock Oslo");
     demo.post(&commands, "SET lock Tokyo NX PX 300000");
-    let next = demo.until("Tokyo has a token", |state| state["fence"]["holder"] == "Tokyo");
+    let next = demo.until("Tokyo has a token", |state| {
+        state["fence"]["holder"] == "Tokyo"
+    });
     assert!(token(&next) > token(&before), "{next:#}");
 }
 
@@ -206,7 +294,10 @@ fn other_pages_cannot_use_a_demo_and_a_killed_one_leaves_nothing() {
     for (host, origin) in [
         (&*host, "http://example.org"),
         (&host, "null"),
-        (&format!("example.org:{port}"), &*format!("http://example.org:{port}")),
+        (
+            &format!("example.org:{port}"),
+            &*format!("http://example.org:{port}"),
+        ),
         ("example.org", &own),
     ] {
         assert_eq!(
@@ -214,7 +305,11 @@ fn other_pages_cannot_use_a_demo_and_a_killed_one_leaves_nothing() {
             403,
             "{host} {origin}"
         );
-        assert_eq!(demo.request("GET", "/", "", host, origin), 403, "{host} {origin}");
+        assert_eq!(
+            demo.request("GET", "/", "", host, origin),
+            403,
+            "{host} {origin}"
+        );
     }
     for (path, body, status) in [
         ("/", "", 405),
@@ -224,7 +319,11 @@ fn other_pages_cannot_use_a_demo_and_a_killed_one_leaves_nothing() {
         ("/links/1/1/cut", "", 404),
         ("/links/0/1/burnt", "", 404),
     ] {
-        assert_eq!(demo.request("POST", path, body, &host, &own), status, "{path} {body}");
+        assert_eq!(
+            demo.request("POST", path, body, &host, &own),
+            status,
+            "{path} {body}"
+        );
     }
     let state = demo.until("nothing was counted", |state| likes(state) == [0, 0, 0]);
     demo.signal("-KILL");

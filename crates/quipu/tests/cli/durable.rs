@@ -18,10 +18,18 @@ impl Process {
     /// Starts the node in the folder and initialises it.
     fn start(folder: &Folder, words: &[&str]) -> Self {
         let mut command = Command::new(env!("CARGO_BIN_EXE_maelstrom-counter"));
-        command.args(words).current_dir(&folder.0).stdin(Stdio::piped()).stdout(Stdio::piped());
+        command
+            .args(words)
+            .current_dir(&folder.0)
+            .stdin(Stdio::piped())
+            .stdout(Stdio::piped());
         let mut child = command.spawn().unwrap();
         let (input, output) = (child.stdin.take().unwrap(), child.stdout.take().unwrap());
-        let mut process = Self { child, input, output: BufReader::new(output).lines() };
+        let mut process = Self {
+            child,
+            input,
+            output: BufReader::new(output).lines(),
+        };
         let init = json!({"type": "init", "node_id": "n0", "node_ids": ["n0"]});
         assert_eq!(process.ask(init)["type"], "init_ok");
         process
@@ -30,13 +38,21 @@ impl Process {
     /// Sends a request and returns the body of the reply.
     fn ask(&mut self, mut body: Json) -> Json {
         body["msg_id"] = 1.into();
-        writeln!(self.input, "{}", json!({"src": "c0", "dest": "n0", "body": body})).unwrap();
+        writeln!(
+            self.input,
+            "{}",
+            json!({"src": "c0", "dest": "n0", "body": body})
+        )
+        .unwrap();
         let reply: Json = serde_json::from_str(&self.output.next().unwrap().unwrap()).unwrap();
         reply["body"].clone()
     }
 
     fn add(&mut self, delta: i64) {
-        assert_eq!(self.ask(json!({"type": "add", "delta": delta}))["type"], "add_ok");
+        assert_eq!(
+            self.ask(json!({"type": "add", "delta": delta}))["type"],
+            "add_ok"
+        );
     }
 
     fn read(&mut self) -> Json {

@@ -8,16 +8,37 @@ fn the_failure_of_cas_is_found_and_shrunk_to_one_add_and_one_read() {
     let ended = folder.quipu("explore --node cas -w g-counter --seeds 20 --out shrunk");
     assert_eq!(ended.code, Some(1), "{ended:?}");
     assert!(ended.line("failed").contains(" of 20 = "));
-    assert!(ended.stdout.contains("stale: adds are missing from a final read"));
-    assert!(ended.stdout.contains("shrunk to 2 operations, 2 nodes, 0 faults"), "{ended:?}");
-    assert!(ended.stdout.contains("asks n1: add 1"), "the story begins with the add: {ended:?}");
-    assert!(ended.stdout.contains("n0 read 0; acceptable: 1"), "{ended:?}");
+    assert!(
+        ended
+            .stdout
+            .contains("stale: adds are missing from a final read")
+    );
+    assert!(
+        ended
+            .stdout
+            .contains("shrunk to 2 operations, 2 nodes, 0 faults"),
+        "{ended:?}"
+    );
+    assert!(
+        ended.stdout.contains("asks n1: add 1"),
+        "the story begins with the add: {ended:?}"
+    );
+    assert!(
+        ended.stdout.contains("n0 read 0; acceptable: 1"),
+        "{ended:?}"
+    );
 
     let again = ended.line("again").strip_prefix("quipu ").unwrap();
     let replayed = folder.quipu(&format!("{again} --out replayed"));
     assert_eq!(replayed.code, Some(1), "{replayed:?}");
-    assert_eq!(folder.read("replayed/history.jsonl"), folder.read("shrunk/history.jsonl"));
-    assert!(replayed.stdout.contains("n0 read 0; acceptable: 1"), "it tells the same story");
+    assert_eq!(
+        folder.read("replayed/history.jsonl"),
+        folder.read("shrunk/history.jsonl")
+    );
+    assert!(
+        replayed.stdout.contains("n0 read 0; acceptable: 1"),
+        "it tells the same story"
+    );
 }
 
 #[test]
@@ -37,16 +58,29 @@ fn the_json_of_an_exploration_is_one_document() {
     let found = failing.json();
     assert_eq!(found["seeds"], 20);
     let failures = found["failures"].as_u64().unwrap();
-    assert!((1..20).contains(&failures), "cas fails often, and not always: {failures}");
-    assert_eq!((&found["shortest"]["operations"], &found["shortest"]["nodes"]), (&2.into(), &2.into()));
+    assert!(
+        (1..20).contains(&failures),
+        "cas fails often, and not always: {failures}"
+    );
+    assert_eq!(
+        (
+            &found["shortest"]["operations"],
+            &found["shortest"]["nodes"]
+        ),
+        (&2.into(), &2.into())
+    );
     assert_eq!(found["shortest"]["results"]["valid?"], false);
     assert_eq!(found["shortest"]["folder"], "shrunk");
 
-    let right =
-        folder.quipu("explore --node chain --time-limit 5 --seeds 20 --nemesis partition --strict --json");
+    let right = folder.quipu(
+        "explore --node chain --time-limit 5 --seeds 20 --nemesis partition --strict --json",
+    );
     assert_eq!(right.code, Some(0));
     let found = right.json();
-    assert_eq!((&found["failures"], found["shortest"].is_null()), (&0.into(), true));
+    assert_eq!(
+        (&found["failures"], found["shortest"].is_null()),
+        (&0.into(), true)
+    );
 }
 
 #[test]

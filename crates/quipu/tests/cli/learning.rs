@@ -16,7 +16,10 @@ fn without_a_name_the_lessons_are_listed_in_their_parts() {
         .collect();
     assert_eq!(lessons.len(), 26, "{ended:?}");
     assert!(lessons[0].contains("lost-update"), "{ended:?}");
-    assert!(ended.stdout.contains("A counter without a store"), "{ended:?}");
+    assert!(
+        ended.stdout.contains("A counter without a store"),
+        "{ended:?}"
+    );
 }
 
 #[test]
@@ -44,11 +47,32 @@ fn pages_and_skeletons_are_written_and_nothing_is_overwritten() {
     let folder = Folder::new();
     let ended = folder.quipu("learn fixed-point --seeds 60 --pages site --no-progress");
     assert_eq!(ended.code, Some(0), "{ended:?}");
-    assert!(folder.read("site/index.html").contains("13-fixed-point.html"));
-    assert!(folder.read("site/13-fixed-point.html").contains("pictures/fixed-point-1.svg"));
-    assert!(folder.read("site/pictures/fixed-point-1.svg").starts_with("<svg "));
-    for released in ["store_counter.rs", "peer_counter.py", "set.py", "store_logs.rs"] {
-        assert!(!folder.read(&format!("site/skeletons/{released}")).is_empty());
+    assert!(
+        folder
+            .read("site/index.html")
+            .contains("13-fixed-point.html")
+    );
+    assert!(
+        folder
+            .read("site/13-fixed-point.html")
+            .contains("pictures/fixed-point-1.svg")
+    );
+    assert!(
+        folder
+            .read("site/pictures/fixed-point-1.svg")
+            .starts_with("<svg ")
+    );
+    for released in [
+        "store_counter.rs",
+        "peer_counter.py",
+        "set.py",
+        "store_logs.rs",
+    ] {
+        assert!(
+            !folder
+                .read(&format!("site/skeletons/{released}"))
+                .is_empty()
+        );
     }
     assert_eq!(folder.quipu("learn cart --exercise mine").code, Some(0));
     fs::write(folder.path("mine/cart.py"), "my work").unwrap();
@@ -65,7 +89,11 @@ fn the_course_is_one_page_that_replaces_its_earlier_version() {
         assert_eq!(ended.code, Some(0), "{ended:?}");
         assert_eq!(ended.stdout, "wrote course/index.html\n");
     }
-    assert!(folder.read("course/index.html").starts_with("<!doctype html>\n<!-- quipu learn -->"));
+    assert!(
+        folder
+            .read("course/index.html")
+            .starts_with("<!doctype html>\n<!-- quipu learn -->")
+    );
     assert_eq!(fs::read_dir(folder.path("course")).unwrap().count(), 1);
 }
 
@@ -76,14 +104,22 @@ fn the_course_for_homework_has_no_solutions() {
     for (flag, has_solution) in [("", true), ("--without-solutions", false)] {
         let ended = folder.quipu(&format!("learn --html course {flag}"));
         assert_eq!(ended.code, Some(0), "{ended:?}");
-        assert_eq!(folder.read("course/index.html").contains(solution), has_solution);
+        assert_eq!(
+            folder.read("course/index.html").contains(solution),
+            has_solution
+        );
     }
 }
 
 #[test]
 fn an_unknown_lesson_is_refused() {
     let folder = Folder::new();
-    for words in ["learn 0", "learn astrology", "learn --exercise here", "learn --open astrology"] {
+    for words in [
+        "learn 0",
+        "learn astrology",
+        "learn --exercise here",
+        "learn --open astrology",
+    ] {
         let ended = folder.quipu(words);
         assert_eq!(ended.code, Some(254), "quipu {words}: {ended:?}");
         assert_eq!(ended.stdout, "", "quipu {words} printed something");

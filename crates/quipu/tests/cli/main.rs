@@ -88,12 +88,18 @@ impl Ended {
     fn line(&self, name: &str) -> &str {
         let mut lines = self.stdout.lines();
         let found = lines.find_map(|line| line.strip_prefix(name));
-        found.unwrap_or_else(|| panic!("no line `{name}` in {self:?}")).trim()
+        found
+            .unwrap_or_else(|| panic!("no line `{name}` in {self:?}"))
+            .trim()
     }
 }
 
 fn run(program: &str, words: &[&str], directory: &Path) -> Ended {
-    let output = Command::new(program).args(words).current_dir(directory).output().unwrap();
+    let output = Command::new(program)
+        .args(words)
+        .current_dir(directory)
+        .output()
+        .unwrap();
     Ended {
         code: output.status.code(),
         stdout: String::from_utf8(output.stdout).unwrap(),

@@ -8,9 +8,19 @@ use clap::error::ErrorKind;
 use quipu::Cli;
 
 fn pages(directory: &Path) -> Vec<PathBuf> {
-    let paths = fs::read_dir(directory).unwrap().map(|entry| entry.unwrap().path());
-    let paths = paths.flat_map(|path| if path.is_dir() { pages(&path) } else { vec![path] });
-    paths.filter(|path| path.extension().is_some_and(|extension| extension == "md")).collect()
+    let paths = fs::read_dir(directory)
+        .unwrap()
+        .map(|entry| entry.unwrap().path());
+    let paths = paths.flat_map(|path| {
+        if path.is_dir() {
+            pages(&path)
+        } else {
+            vec![path]
+        }
+    });
+    paths
+        .filter(|path| path.extension().is_some_and(|extension| extension == "md"))
+        .collect()
 }
 
 /// The arguments of the first command in a line of shell code. Quotes group words.
@@ -37,17 +47,25 @@ fn arguments(line: &str) -> Vec<String> {
 fn every_quipu_command_in_a_shell_block_is_accepted() {
     let root = Path::new(env!("CARGO_MANIFEST_DIR")).join("../..");
     let (mut count, mut refused) = (0, Vec::new());
-    for page in pages(&root.join("docs")).into_iter().chain([root.join("README.md")]) {
+    for page in pages(&root.join("docs"))
+        .into_iter()
+        .chain([root.join("README.md")])
+    {
         let text = fs::read_to_string(&page).unwrap().replace("\\\n", " ");
-        let blocks = text.split("```sh\n").skip(1).filter_map(|rest| rest.split("```").next());
+        let blocks = text
+            .split("```sh\n")
+            .skip(1)
+            .filter_map(|rest| rest.split("```").next());
         // The values of shell variables are unknown here.
-        for line in
-            blocks.flat_map(str::lines).filter(|line| line.starts_with("quipu ") && !line.contains('$'))
+        for line in blocks
+            .flat_map(str::lines)
+            .filter(|line| line.starts_with("quipu ") && !line.contains('$'))
         {
             count += 1;
             match Cli::try_parse_from(arguments(line)) {
                 Err(error)
-                    if ![ErrorKind::DisplayHelp, ErrorKind::DisplayVersion].contains(&error.kind()) =>
+                    if ![ErrorKind::DisplayHelp, ErrorKind::DisplayVersion]
+                        .contains(&error.kind()) =>
                 {
                     refused.push(format!("{}: {line}\n{error}", page.display()));
                 }

@@ -50,7 +50,8 @@ fn write_counter(folder: &Folder) {
 
 fn tested(folder: &Folder, words: &str) -> Ended {
     write_counter(folder);
-    let test = "test -w pn-counter --node-count 2 --rate 50 --time-limit 1 --quiet-time 1 --out run";
+    let test =
+        "test -w pn-counter --node-count 2 --rate 50 --time-limit 1 --quiet-time 1 --out run";
     folder.quipu(&format!("{test} {words}"))
 }
 
@@ -61,10 +62,16 @@ fn a_program_in_another_language_is_judged() {
     let ended = tested(&folder, "--json --bin ./counter.py");
     assert_eq!(ended.code, Some(0), "{ended:?}");
     let results = ended.json();
-    assert_eq!((&results["valid?"], &results["node"]), (&true.into(), &"counter.py".into()));
+    assert_eq!(
+        (&results["valid?"], &results["node"]),
+        (&true.into(), &"counter.py".into())
+    );
     assert_eq!(results["mistakes"], serde_json::json!([]));
     assert!(folder.path("run/node-logs/n1.log").exists());
-    assert!(!folder.path("run/run.json").exists(), "a run in real time cannot be had again");
+    assert!(
+        !folder.path("run/run.json").exists(),
+        "a run in real time cannot be had again"
+    );
 }
 
 /// The checks alone find no error, because the harness continues to read the node's output.
@@ -74,16 +81,33 @@ fn garbage_on_stdout_makes_the_run_invalid_and_the_last_line_says_why() {
     let folder = Folder::new();
     let ended = tested(&folder, "--bin ./counter.py -- garbage");
     assert_eq!(ended.code, Some(1), "{ended:?}");
-    assert!(ended.stdout.contains("mistake      n0 printed a line on stdout that is not a JSON object"));
     assert!(
-        ended.stdout.contains("of its stdout: not JSON at column 1: expected value: adding"),
+        ended
+            .stdout
+            .contains("mistake      n0 printed a line on stdout that is not a JSON object")
+    );
+    assert!(
+        ended
+            .stdout
+            .contains("of its stdout: not JSON at column 1: expected value: adding"),
         "{ended:?}"
     );
-    assert!(!ended.line("final reads").contains("no answer"), "{ended:?}");
+    assert!(
+        !ended.line("final reads").contains("no answer"),
+        "{ended:?}"
+    );
     let last = ended.stdout.lines().last().unwrap();
     let why = "n0, n1 printed a line on stdout that is not a JSON object; Maelstrom ignores all later messages of such a node.";
-    assert!(last.starts_with("Analysis invalid!") && last.ends_with(why), "{last}");
-    assert!(ended.line("again").ends_with("--bin ./counter.py -- garbage"), "{ended:?}");
+    assert!(
+        last.starts_with("Analysis invalid!") && last.ends_with(why),
+        "{last}"
+    );
+    assert!(
+        ended
+            .line("again")
+            .ends_with("--bin ./counter.py -- garbage"),
+        "{ended:?}"
+    );
 }
 
 #[test]
@@ -92,7 +116,10 @@ fn an_interpreter_on_the_path_gets_the_script_that_lies_here() {
     let folder = Folder::new();
     let ended = tested(&folder, "--bin python3 -- counter.py");
     assert_eq!(ended.code, Some(0), "{ended:?}");
-    assert!(ended.line("again").ends_with("--bin python3 -- counter.py"), "{ended:?}");
+    assert!(
+        ended.line("again").ends_with("--bin python3 -- counter.py"),
+        "{ended:?}"
+    );
 }
 
 /// Ignored nodes give no final read. Maelstrom accepts this; here the verdict is unknown.
@@ -104,10 +131,21 @@ fn like_maelstrom_a_run_without_final_reads_is_unknown_and_invalid_if_strict() {
     let other = std::thread::spawn(move || tested(&Folder::new(), &format!("--strict {deaf}")));
     let ended = tested(&Folder::new(), deaf);
     assert_eq!(ended.code, Some(2), "{ended:?}");
-    assert!(ended.line("note").ends_with("would call this run valid"), "{ended:?}");
+    assert!(
+        ended.line("note").ends_with("would call this run valid"),
+        "{ended:?}"
+    );
     assert!(ended.line("final reads").contains("no answer"), "{ended:?}");
-    assert!(ended.line("every read").starts_with("final-reads-present: "), "{ended:?}");
-    assert!(ended.line("again").contains("--like-maelstrom"), "{ended:?}");
+    assert!(
+        ended
+            .line("every read")
+            .starts_with("final-reads-present: "),
+        "{ended:?}"
+    );
+    assert!(
+        ended.line("again").contains("--like-maelstrom"),
+        "{ended:?}"
+    );
     let strict = other.join().unwrap();
     assert_eq!(strict.code, Some(1), "{strict:?}");
 }
@@ -118,10 +156,21 @@ fn a_node_that_exits_makes_the_run_a_crash() {
     let folder = Folder::new();
     let ended = tested(&folder, "--bin ./counter.py -- exit");
     assert_eq!(ended.code, Some(255), "{ended:?}");
-    assert!(ended.stdout.contains("n0 exited by itself: exit status: 1 after"), "{ended:?}");
-    assert!(ended.stdout.contains("    tired"), "its last words are told: {ended:?}");
+    assert!(
+        ended
+            .stdout
+            .contains("n0 exited by itself: exit status: 1 after"),
+        "{ended:?}"
+    );
+    assert!(
+        ended.stdout.contains("    tired"),
+        "its last words are told: {ended:?}"
+    );
     let last = ended.stdout.lines().last().unwrap();
-    assert!(last.starts_with("Crashed: n0"), "the verdict of the checks is not the last word: {last}");
+    assert!(
+        last.starts_with("Crashed: n0"),
+        "the verdict of the checks is not the last word: {last}"
+    );
 }
 
 #[test]
@@ -129,10 +178,14 @@ fn the_reason_of_a_crash_is_shown_before_its_long_trace() {
     let folder = Folder::new();
     let script = "read -r init; echo 'panic: no coffee' >&2; seq -f '  frame %g' 30 >&2; exit 2\n";
     fs::write(folder.path("panic.sh"), script).unwrap();
-    let ended = folder.quipu("test -w echo --node-count 1 --time-limit 1 --out run --bin sh -- panic.sh");
+    let ended =
+        folder.quipu("test -w echo --node-count 1 --time-limit 1 --out run --bin sh -- panic.sh");
     assert_eq!(ended.code, Some(255), "{ended:?}");
     for line in ["panic: no coffee", "frame 1", "frame 30"] {
-        assert!(ended.stderr.lines().any(|told| told.trim() == line), "{line}: {ended:?}");
+        assert!(
+            ended.stderr.lines().any(|told| told.trim() == line),
+            "{line}: {ended:?}"
+        );
     }
 }
 
@@ -143,9 +196,15 @@ fn a_node_that_does_not_answer_init_ends_the_test_at_once() {
     let ended = tested(&folder, "--bin ./counter.py -- mute");
     assert_eq!((ended.code, &*ended.stdout), (Some(255), ""), "{ended:?}");
     let first = ended.stderr.lines().next().unwrap();
-    assert!(first.starts_with("error: n") && first.contains("exited by itself: exit status: 1"), "{first}");
+    assert!(
+        first.starts_with("error: n") && first.contains("exited by itself: exit status: 1"),
+        "{first}"
+    );
     assert!(ended.stderr.contains("    no idea what to do"), "{ended:?}");
-    assert!(ended.stderr.contains("run/node-logs"), "it says where the logs are: {ended:?}");
+    assert!(
+        ended.stderr.contains("run/node-logs"),
+        "it says where the logs are: {ended:?}"
+    );
 }
 
 #[test]
@@ -153,8 +212,14 @@ fn a_node_that_does_not_answer_init_ends_the_test_at_once() {
 fn what_a_node_wrote_last_on_stderr_stands_in_the_summary_of_a_run_that_failed() {
     let ended = tested(&Folder::new(), "--seed 1 --bin ./counter.py -- traceback");
     assert_eq!(ended.code, Some(1), "{ended:?}");
-    assert!(ended.line("stderr").starts_with("the last lines of n"), "{ended:?}");
-    assert!(ended.stdout.contains("\n    \\u{1b}[2JKeyError: 'sum'\n"), "no control characters: {ended:?}");
+    assert!(
+        ended.line("stderr").starts_with("the last lines of n"),
+        "{ended:?}"
+    );
+    assert!(
+        ended.stdout.contains("\n    \\u{1b}[2JKeyError: 'sum'\n"),
+        "no control characters: {ended:?}"
+    );
 }
 
 /// The node ignores the end of its stdin, and a wrapper script started it.
@@ -162,11 +227,20 @@ fn what_a_node_wrote_last_on_stderr_stands_in_the_summary_of_a_run_that_failed()
 #[test]
 fn nothing_is_left_running_when_the_harness_is_killed() {
     let folder = Folder::new();
-    fs::write(folder.path("wrapper"), "sh -c 'echo $$ >&2; exec sleep 1000'\n").unwrap();
+    fs::write(
+        folder.path("wrapper"),
+        "sh -c 'echo $$ >&2; exec sleep 1000'\n",
+    )
+    .unwrap();
     let mut words = vec!["test", "-w", "echo", "--node-count", "1", "--out", "run"];
     words.extend(["--bin", "sh", "--", "./wrapper"]);
     let mut command = Command::new(env!("CARGO_BIN_EXE_quipu"));
-    let mut harness = command.args(words).current_dir(&folder.0).stderr(Stdio::null()).spawn().unwrap();
+    let mut harness = command
+        .args(words)
+        .current_dir(&folder.0)
+        .stderr(Stdio::null())
+        .spawn()
+        .unwrap();
     let started = || fs::read_to_string(folder.path("run/node-logs/n0.log")).unwrap_or_default();
     settle(|| started().ends_with('\n'));
     harness.kill().unwrap();
@@ -198,7 +272,9 @@ fn our_own_programs_pass_their_own_test() {
         ("unique-ids", 0.5, format!("{quipu} -- node unique-ids")),
         ("echo", 0.5, format!("{quipu} -- node echo")),
     ] {
-        let ended = folder.quipu(&format!("test -w {workload} --quiet-time {quiet} {short} --bin {program}"));
+        let ended = folder.quipu(&format!(
+            "test -w {workload} --quiet-time {quiet} {short} --bin {program}"
+        ));
         assert_eq!(ended.code, Some(0), "{workload}: {ended:?}");
         assert!(!ended.stdout.contains("mistake"), "{workload}: {ended:?}");
     }
@@ -215,16 +291,26 @@ fn nodes_can_have_any_names() {
     assert_eq!(ended.line("nodes"), "n0 is alpha, n1 is beta, n2 is n0");
     let messages = folder.read("run/messages.jsonl");
     assert!(messages.contains(r#""node_ids":["alpha","beta","n0"]"#));
-    assert!(messages.contains(r#""topology":{"alpha":["beta","n0"]"#), "{messages}");
+    assert!(
+        messages.contains(r#""topology":{"alpha":["beta","n0"]"#),
+        "{messages}"
+    );
 
     fs::write(folder.path("empty"), "\n").unwrap();
     for (names, problem) in [
         (["--nodes", "a, a"], "two nodes are called `a`"),
         (["--nodes-file", "empty"], "empty contains no node names"),
     ] {
-        let words: Vec<_> = ["test"].into_iter().chain(names).chain(node.split(' ')).collect();
+        let words: Vec<_> = ["test"]
+            .into_iter()
+            .chain(names)
+            .chain(node.split(' '))
+            .collect();
         let ended = run(env!("CARGO_BIN_EXE_quipu"), &words, &folder.0);
-        assert_eq!((ended.code, ended.stderr.trim()), (Some(254), &*format!("error: {problem}")));
+        assert_eq!(
+            (ended.code, ended.stderr.trim()),
+            (Some(254), &*format!("error: {problem}"))
+        );
     }
 }
 
@@ -236,7 +322,10 @@ fn an_exploration_of_a_program_is_a_flake_meter() {
     let ended = folder.quipu(&format!("explore {options} --bin {counter} -- gossip"));
     assert_eq!(ended.code, Some(0), "{ended:?}");
     let found = ended.json();
-    assert_eq!((&found["seeds"], &found["failures"]), (&2.into(), &0.into()));
+    assert_eq!(
+        (&found["seeds"], &found["failures"]),
+        (&2.into(), &0.into())
+    );
     assert_eq!(found["node"], "maelstrom-counter gossip");
 }
 
@@ -245,8 +334,11 @@ fn an_exploration_of_a_program_is_a_flake_meter() {
 fn an_exploration_names_mistakes_and_leaves_the_page_of_each_run() {
     let folder = Folder::new();
     write_counter(&folder);
-    let options = "-w pn-counter --node-count 1 --rate 50 --time-limit 1 --quiet-time 0.2 --seeds 2 --jobs 2";
-    let garbage = folder.quipu(&format!("explore {options} --bin ./counter.py --out runs -- garbage"));
+    let options =
+        "-w pn-counter --node-count 1 --rate 50 --time-limit 1 --quiet-time 0.2 --seeds 2 --jobs 2";
+    let garbage = folder.quipu(&format!(
+        "explore {options} --bin ./counter.py --out runs -- garbage"
+    ));
     assert_eq!(garbage.code, Some(1), "{garbage:?}");
     assert_eq!(
         garbage.line("mistake"),
@@ -254,9 +346,17 @@ fn an_exploration_names_mistakes_and_leaves_the_page_of_each_run() {
     );
     assert!(folder.read("runs/1/results.json").contains("adding"));
     assert!(folder.path("runs/1/index.html").exists());
-    assert!(garbage.line("page").contains("runs/0/index.html"), "{garbage:?}");
+    assert!(
+        garbage.line("page").contains("runs/0/index.html"),
+        "{garbage:?}"
+    );
 
-    let exit = folder.quipu(&format!("explore {options} --bin ./counter.py --json -- exit"));
+    let exit = folder.quipu(&format!(
+        "explore {options} --bin ./counter.py --json -- exit"
+    ));
     assert_eq!(exit.code, Some(255), "{exit:?}");
-    assert_eq!(exit.json()["mistakes"], serde_json::json!([{"kind": "exited", "runs": 2}]));
+    assert_eq!(
+        exit.json()["mistakes"],
+        serde_json::json!([{"kind": "exited", "runs": 2}])
+    );
 }

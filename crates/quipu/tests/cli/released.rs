@@ -46,8 +46,20 @@ fn saved_runs_are_judged_and_repeated_as_then() {
                 if name == "program" && command.starts_with("replay") {
                     correct(&mut now);
                 }
-                for part in ["valid?", "workload", "stats", "reads", "failure-kinds", "faults"] {
-                    assert_eq!(now[part], then[part], "{part} of `{command}`: {}", set.join(name).display());
+                for part in [
+                    "valid?",
+                    "workload",
+                    "stats",
+                    "reads",
+                    "failure-kinds",
+                    "faults",
+                ] {
+                    assert_eq!(
+                        now[part],
+                        then[part],
+                        "{part} of `{command}`: {}",
+                        set.join(name).display()
+                    );
                 }
                 // Later releases have more options.
                 for (option, value) in then["options"].as_object().unwrap() {
@@ -63,9 +75,13 @@ fn saved_runs_are_judged_and_repeated_as_then() {
 /// Removes a wrong result: releases reported that final reads agree even if a wrong one differed.
 fn correct(results: &mut Json) {
     let finals = results["workload"]["final-reads"].as_array().unwrap();
-    if finals.iter().any(|read| *read != finals[0]) && results["reads"]["final-reads-agree"]["valid?"] == true
+    if finals.iter().any(|read| *read != finals[0])
+        && results["reads"]["final-reads-agree"]["valid?"] == true
     {
-        results["reads"].as_object_mut().unwrap().remove("final-reads-agree");
+        results["reads"]
+            .as_object_mut()
+            .unwrap()
+            .remove("final-reads-agree");
     }
 }
 
@@ -74,11 +90,20 @@ fn record() {
     let words = ["rev-parse", "--short=7", "HEAD"];
     let commit = run("git", &words, Path::new(env!("CARGO_MANIFEST_DIR"))).stdout;
     let set = sets().join(commit.trim());
-    assert!(!set.exists(), "{} exists: a recorded set never changes", set.display());
-    let node = concat!(env!("CARGO_MANIFEST_DIR"), "/../../examples/nodes/swap_counter.py");
+    assert!(
+        !set.exists(),
+        "{} exists: a recorded set never changes",
+        set.display()
+    );
+    let node = concat!(
+        env!("CARGO_MANIFEST_DIR"),
+        "/../../examples/nodes/swap_counter.py"
+    );
     fs::copy(node, folder.path("counter.py")).unwrap();
     let load = "-w g-counter --node-count 2 --time-limit 1";
-    folder.quipu(&format!("test --bin ./counter.py {load} --rate 10 --quiet-time 1 --out program"));
+    folder.quipu(&format!(
+        "test --bin ./counter.py {load} --rate 10 --quiet-time 1 --out program"
+    ));
     folder.quipu(&format!("explore --node cas {load} --rate 60 --seeds 3000"));
     copy(&folder.path("program"), &set.join("program"));
     copy(&folder.path("store/g-counter/latest"), &set.join("failed"));

@@ -46,8 +46,11 @@ fn tested(folder: &Folder, words: &str, command: &str) -> Ended {
 
 #[test]
 fn three_sites_count_everything_while_links_are_cut_and_processes_killed() {
-    let ended =
-        tested(&Folder::new(), "-w pn-counter --quiet-time 3 --nemesis partition,kill", "quipu serve");
+    let ended = tested(
+        &Folder::new(),
+        "-w pn-counter --quiet-time 3 --nemesis partition,kill",
+        "quipu serve",
+    );
     // On a busy machine, the kills can leave so many adds undecided that the verdict is "unknown".
     assert!(matches!(ended.code, Some(0 | 2)), "{ended:?}");
     assert_eq!(ended.json()["mistakes"], serde_json::json!([]));
@@ -57,20 +60,29 @@ fn three_sites_count_everything_while_links_are_cut_and_processes_killed() {
 fn two_sites_hand_out_each_job_once_and_lock_for_one_client() {
     for workload in ["queue", "lock"] {
         let folder = Folder::new();
-        let ended =
-            tested(&folder, &format!("-w {workload} --node-count 2 --quiet-time 3 --strict"), "quipu serve");
+        let ended = tested(
+            &folder,
+            &format!("-w {workload} --node-count 2 --quiet-time 3 --strict"),
+            "quipu serve",
+        );
         assert_eq!(ended.code, Some(0), "{ended:?}");
         let again = folder.quipu("analyze run --json");
-        assert_eq!(again.json()["workload"], ended.json()["workload"], "{again:?}");
+        assert_eq!(
+            again.json()["workload"],
+            ended.json()["workload"],
+            "{again:?}"
+        );
     }
 }
 
 #[test]
 fn a_script_kills_the_home_for_good_and_only_an_elected_one_is_replaced() {
     let test = |command: &str| {
-        let load =
-            "test -w queue --rate 100 --concurrency 3n --time-limit 13 --quiet-time 2 --out run --json";
-        let words: Vec<_> = load.split(' ').chain(["--faults", "3:kill:n0", "--start", command]).collect();
+        let load = "test -w queue --rate 100 --concurrency 3n --time-limit 13 --quiet-time 2 --out run --json";
+        let words: Vec<_> = load
+            .split(' ')
+            .chain(["--faults", "3:kill:n0", "--start", command])
+            .collect();
         crate::run(env!("CARGO_BIN_EXE_quipu"), &words, &Folder::new().0)
     };
     let fixed = std::thread::spawn(move || test("quipu serve"));
@@ -88,7 +100,10 @@ fn a_script_kills_the_home_for_good_and_only_an_elected_one_is_replaced() {
 fn a_script_needs_servers_that_the_test_starts() {
     let ended = Folder::new().quipu("test --faults 1:kill:n0");
     assert_eq!((ended.code, &*ended.stdout), (Some(254), ""), "{ended:?}");
-    assert!(ended.stderr.contains("--faults requires --start"), "{ended:?}");
+    assert!(
+        ended.stderr.contains("--faults requires --start"),
+        "{ended:?}"
+    );
 }
 
 /// Tests three sites at a distance and under faults, with two workloads that need a single order of operations.
@@ -97,12 +112,16 @@ fn test_order(command: &str) -> [Ended; 2] {
     let load = "--rate 60 --concurrency 2n --time-limit 6 --quiet-time 0 --seed 8 --out run --json";
     let faults = "--latency 20 --nemesis partition,kill,pause --nemesis-interval 2";
     let test = |workload| {
-        let (words, folder) = (format!("test -w {workload} {load} {faults} --start"), Folder::new());
+        let (words, folder) = (
+            format!("test -w {workload} {load} {faults} --start"),
+            Folder::new(),
+        );
         let words: Vec<_> = words.split_whitespace().chain([command]).collect();
         crate::run(env!("CARGO_BIN_EXE_quipu"), &words, &folder.0)
     };
     std::thread::scope(|scope| {
-        let tests = ["lin-kv", "txn-list-append"].map(|workload| scope.spawn(move || test(workload)));
+        let tests =
+            ["lin-kv", "txn-list-append"].map(|workload| scope.spawn(move || test(workload)));
         tests.map(|test| test.join().unwrap())
     })
 }
@@ -111,7 +130,10 @@ fn test_order(command: &str) -> [Ended; 2] {
 fn three_sites_in_strong_mode_are_linearizable() {
     for ended in test_order("quipu serve --consistency strong") {
         assert_eq!(ended.code, Some(0), "{ended:?}");
-        assert!(ended.json()["stats"]["ok-count"].as_u64() >= Some(30), "{ended:?}");
+        assert!(
+            ended.json()["stats"]["ok-count"].as_u64() >= Some(30),
+            "{ended:?}"
+        );
     }
 }
 
@@ -127,7 +149,8 @@ fn three_sites_in_the_default_mode_are_not_linearizable() {
 #[ignore = "needs python3"]
 fn a_server_that_forgets_acknowledged_changes_is_found_out() {
     let one = "-w g-counter --node-count 1 --quiet-time 0";
-    let correct = std::thread::spawn(move || tested(&Folder::new(), one, "python3 counter.py correct"));
+    let correct =
+        std::thread::spawn(move || tested(&Folder::new(), one, "python3 counter.py correct"));
     let forgetful = tested(&Folder::new(), one, "python3 counter.py forgetful");
     assert_eq!(forgetful.code, Some(1), "{forgetful:?}");
     let correct = correct.join().unwrap();
@@ -140,15 +163,22 @@ fn a_refused_change_has_not_happened() {
     let one = "-w g-counter --node-count 1 --quiet-time 0";
     let ended = tested(&Folder::new(), one, "python3 counter.py full");
     let stats = &ended.json()["stats"];
-    assert_eq!((ended.code, &stats["info-count"]), (Some(0), &serde_json::json!(0)), "{ended:?}");
+    assert_eq!(
+        (ended.code, &stats["info-count"]),
+        (Some(0), &serde_json::json!(0)),
+        "{ended:?}"
+    );
     assert_ne!(stats["fail-count"], 0, "{ended:?}");
 }
 
 #[test]
 fn servers_that_do_not_know_each_other_disagree() {
     let folder = Folder::new();
-    let ended =
-        tested(&folder, "-w g-counter --node-count 2 --quiet-time 0", "unset QUIPU_PEER; quipu serve");
+    let ended = tested(
+        &folder,
+        "-w g-counter --node-count 2 --quiet-time 0",
+        "unset QUIPU_PEER; quipu serve",
+    );
     assert_eq!(ended.code, Some(1), "{ended:?}");
 }
 
@@ -156,7 +186,10 @@ fn servers_that_do_not_know_each_other_disagree() {
 fn a_server_that_does_not_start_ends_the_test_with_its_last_words() {
     let ended = tested(&Folder::new(), "-w g-counter", "echo no licence; exit 3");
     assert_eq!((ended.code, &*ended.stdout), (Some(255), ""), "{ended:?}");
-    assert!(ended.stderr.contains("n0 ended while it was starting"), "{ended:?}");
+    assert!(
+        ended.stderr.contains("n0 ended while it was starting"),
+        "{ended:?}"
+    );
     assert!(ended.stderr.contains("no licence"), "{ended:?}");
 }
 
@@ -164,5 +197,8 @@ fn a_server_that_does_not_start_ends_the_test_with_its_last_words() {
 fn an_unreachable_server_is_wrong_usage() {
     let ended = Folder::new().quipu("test --redis 127.0.0.1:1");
     assert_eq!((ended.code, &*ended.stdout), (Some(254), ""), "{ended:?}");
-    assert!(ended.stderr.contains("127.0.0.1:1 cannot be reached"), "{ended:?}");
+    assert!(
+        ended.stderr.contains("127.0.0.1:1 cannot be reached"),
+        "{ended:?}"
+    );
 }

@@ -13,8 +13,14 @@ fn a_stored_run_is_judged_again_as_it_was() {
     let faults = "--node-count 3 --rate 50 --time-limit 5 --nemesis-interval 2 --strict";
     for (test, code) in [
         ("-w lin-kv --node stale-kv --nemesis partition --seed 1", 1),
-        ("-w txn-list-append --node stale-txn --nemesis pause --seed 1", 1),
-        ("-w txn-rw-register --node txn --nemesis partition --consistency-models read-committed --seed 1", 0),
+        (
+            "-w txn-list-append --node stale-txn --nemesis pause --seed 1",
+            1,
+        ),
+        (
+            "-w txn-rw-register --node txn --nemesis partition --consistency-models read-committed --seed 1",
+            0,
+        ),
         ("-w cart --nemesis partition,kill --seed 3", 0),
     ] {
         let ran = folder.quipu(&format!("test {test} {faults} --json"));
@@ -22,17 +28,31 @@ fn a_stored_run_is_judged_again_as_it_was() {
         let again = folder.quipu("analyze store/latest --json");
         assert_eq!(again.code, Some(code), "{again:?}");
         let (ran, again) = (ran.json(), again.json());
-        for part in
-            ["valid?", "workload", "stats", "reads", "failure-kinds", "options", "faults", "latency-ms"]
-        {
+        for part in [
+            "valid?",
+            "workload",
+            "stats",
+            "reads",
+            "failure-kinds",
+            "options",
+            "faults",
+            "latency-ms",
+        ] {
             assert_eq!(again[part], ran[part], "{test}: {part}");
         }
-        assert!(folder.read("store/latest/analysis/index.html").contains("</html>"));
+        assert!(
+            folder
+                .read("store/latest/analysis/index.html")
+                .contains("</html>")
+        );
     }
     // The run itself must stay as it was.
     let refused = folder.quipu("analyze store/latest --out store/cart/latest");
     assert_eq!(refused.code, Some(254), "{refused:?}");
-    assert!(refused.stderr.contains("is the run's own directory"), "{refused:?}");
+    assert!(
+        refused.stderr.contains("is the run's own directory"),
+        "{refused:?}"
+    );
 }
 
 #[test]
@@ -46,18 +66,36 @@ fn a_history_of_maelstrom_is_judged_and_a_broken_one_explained() {
     let ended = folder.quipu("analyze history.edn");
     assert_eq!(ended.code, Some(1), "{ended:?}");
     assert_eq!(ended.line("workload"), "1 duplicate id, e.g. 7 (2 times)");
-    assert!(ended.stdout.starts_with("Test of `history.edn` with the unique-ids workload\n"), "{ended:?}");
-    assert!(ended.stdout.lines().last().unwrap().starts_with("Analysis invalid!"));
+    assert!(
+        ended
+            .stdout
+            .starts_with("Test of `history.edn` with the unique-ids workload\n"),
+        "{ended:?}"
+    );
+    assert!(
+        ended
+            .stdout
+            .lines()
+            .last()
+            .unwrap()
+            .starts_with("Analysis invalid!")
+    );
 
     fs::write(folder.path("history.edn"), format!("{events}\n{{:type")).unwrap();
     let ended = folder.quipu("analyze history.edn");
     assert_eq!(ended.code, Some(1), "{ended:?}");
-    assert_eq!(ended.stderr, "warning: the history is truncated; skipping the incomplete line 5\n");
+    assert_eq!(
+        ended.stderr,
+        "warning: the history is truncated; skipping the incomplete line 5\n"
+    );
 
     fs::write(folder.path("history.edn"), format!("{events}\n{{:type]")).unwrap();
     let ended = folder.quipu("analyze history.edn");
     assert_eq!(ended.code, Some(254), "{ended:?}");
-    assert_eq!(ended.stderr, "error: cannot analyze history.edn: line 5, column 7: `]` does not match\n");
+    assert_eq!(
+        ended.stderr,
+        "error: cannot analyze history.edn: line 5, column 7: `]` does not match\n"
+    );
 }
 
 #[test]
@@ -67,21 +105,45 @@ fn a_history_may_come_from_stdin() {
     fs::write(folder.path("printed"), events).unwrap();
     let mut command = Command::new(env!("CARGO_BIN_EXE_quipu"));
     let stdin = fs::File::open(folder.path("printed")).unwrap();
-    let output = command.args(["analyze", "-"]).stdin(stdin).current_dir(&folder.0).output().unwrap();
+    let output = command
+        .args(["analyze", "-"])
+        .stdin(stdin)
+        .current_dir(&folder.0)
+        .output()
+        .unwrap();
     assert_eq!(output.status.code(), Some(0), "{output:?}");
     let told = String::from_utf8(output.stdout).unwrap();
-    assert!(told.starts_with("Test of `stdin` with the txn-list-append workload\n"), "{told}");
-    assert!(told.contains("\nmodel        strict-serializable (assumed, "), "{told}");
+    assert!(
+        told.starts_with("Test of `stdin` with the txn-list-append workload\n"),
+        "{told}"
+    );
+    assert!(
+        told.contains("\nmodel        strict-serializable (assumed, "),
+        "{told}"
+    );
     assert!(folder.path("analysis/index.html").exists());
 }
 
 #[test]
 fn the_store_lists_its_runs_and_links_to_the_newest() {
     let folder = Folder::new();
-    for test in ["-w echo --seed 1", "-w g-counter --seed 2", "-w echo --seed 3"] {
-        assert_eq!(folder.quipu(&format!("test {test} --time-limit 1")).code, Some(0));
+    for test in [
+        "-w echo --seed 1",
+        "-w g-counter --seed 2",
+        "-w echo --seed 3",
+    ] {
+        assert_eq!(
+            folder.quipu(&format!("test {test} --time-limit 1")).code,
+            Some(0)
+        );
     }
-    let link = |name: &str| fs::read_link(folder.path(name)).unwrap().to_str().unwrap().to_owned();
+    let link = |name: &str| {
+        fs::read_link(folder.path(name))
+            .unwrap()
+            .to_str()
+            .unwrap()
+            .to_owned()
+    };
     assert_eq!(link("store/latest"), "echo/echo-3");
     assert_eq!(link("store/current"), "echo/echo-3");
     assert_eq!(link("store/echo/latest"), "echo-3");
@@ -89,7 +151,10 @@ fn the_store_lists_its_runs_and_links_to_the_newest() {
     let page = folder.read("store/index.html");
     let places = ["echo/echo-1", "echo/echo-3", "g-counter/chain-2"];
     for place in places {
-        assert!(page.contains(&format!("href='{place}/index.html'")), "{place}");
+        assert!(
+            page.contains(&format!("href='{place}/index.html'")),
+            "{place}"
+        );
     }
     assert!(page.contains("3 runs, 3 valid."));
 }
@@ -101,17 +166,32 @@ fn every_message_is_recorded_with_its_fate() {
     assert_eq!(folder.quipu(test).code, Some(0));
     let results: Json = serde_json::from_str(&folder.read("run/results.json")).unwrap();
     let messages = folder.read("run/messages.jsonl");
-    let messages: Vec<Json> = messages.lines().map(|line| serde_json::from_str(line).unwrap()).collect();
+    let messages: Vec<Json> = messages
+        .lines()
+        .map(|line| serde_json::from_str(line).unwrap())
+        .collect();
     assert_eq!(results["net"]["all"]["send-count"], messages.len());
-    let of = |fate: &str| messages.iter().filter(|message| message["fate"] == fate).collect::<Vec<_>>();
-    assert!(
-        of("lost")
+    let of = |fate: &str| {
+        messages
             .iter()
-            .all(|message| message["lost"] == "loss" && message["received"] == serde_json::json!([]))
+            .filter(|message| message["fate"] == fate)
+            .collect::<Vec<_>>()
+    };
+    assert!(
+        of("lost").iter().all(
+            |message| message["lost"] == "loss" && message["received"] == serde_json::json!([])
+        )
     );
-    assert!(of("duplicated").iter().all(|message| message["received"].as_array().unwrap().len() == 2));
+    assert!(
+        of("duplicated")
+            .iter()
+            .all(|message| message["received"].as_array().unwrap().len() == 2)
+    );
     assert!(!of("lost").is_empty() && !of("duplicated").is_empty() && !of("delivered").is_empty());
-    let asked = messages.iter().find(|message| message["body"]["type"] == "broadcast").unwrap();
+    let asked = messages
+        .iter()
+        .find(|message| message["body"]["type"] == "broadcast")
+        .unwrap();
     assert!(asked["src"].as_str().unwrap().starts_with('c') && asked["body"]["message"].is_u64());
 }
 
@@ -120,17 +200,33 @@ fn the_demonstration_passes_with_a_line_for_each_workload() {
     let folder = Folder::new();
     let ended = folder.quipu("demo");
     assert_eq!(ended.code, Some(0), "{ended:?}");
-    let valid = ended.stdout.lines().filter(|line| line.starts_with("valid ")).count();
+    let valid = ended
+        .stdout
+        .lines()
+        .filter(|line| line.starts_with("valid "))
+        .count();
     assert!(valid >= 14, "{ended:?}");
-    assert!(ended.stdout.contains(&format!("\n{valid} of {valid} workloads are valid: ")), "{ended:?}");
-    assert_eq!(fs::read_dir(&folder.0).unwrap().count(), 0, "it writes no files");
+    assert!(
+        ended
+            .stdout
+            .contains(&format!("\n{valid} of {valid} workloads are valid: ")),
+        "{ended:?}"
+    );
+    assert_eq!(
+        fs::read_dir(&folder.0).unwrap().count(),
+        0,
+        "it writes no files"
+    );
 }
 
 /// Files of earlier versions lack newer options.
 #[test]
 fn a_saved_run_without_some_options_takes_their_defaults() {
     let folder = Folder::new();
-    assert_eq!(folder.quipu("test --time-limit 1 --seed 4 --out run").code, Some(0));
+    assert_eq!(
+        folder.quipu("test --time-limit 1 --seed 4 --out run").code,
+        Some(0)
+    );
     let mut saved: Json = serde_json::from_str(&folder.read("run/run.json")).unwrap();
     let options = saved["options"].as_object_mut().unwrap();
     let newer = [
@@ -145,11 +241,17 @@ fn a_saved_run_without_some_options_takes_their_defaults() {
         "idle_nodes",
         "max_operations",
     ];
-    for name in newer.into_iter().chain(["node_availability", "time_spread"]) {
+    for name in newer
+        .into_iter()
+        .chain(["node_availability", "time_spread"])
+    {
         assert!(options.remove(name).is_some(), "{name}");
     }
     fs::write(folder.path("old.json"), saved.to_string()).unwrap();
     let ended = folder.quipu("replay old.json --out again");
     assert_eq!(ended.code, Some(0), "{ended:?}");
-    assert_eq!(folder.read("again/history.jsonl"), folder.read("run/history.jsonl"));
+    assert_eq!(
+        folder.read("again/history.jsonl"),
+        folder.read("run/history.jsonl")
+    );
 }

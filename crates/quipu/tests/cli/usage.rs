@@ -12,9 +12,20 @@ fn refused(folder: &Folder, words: &str, problem: &str) {
     assert_eq!(ended.code, Some(254), "quipu {words}: {ended:?}");
     assert_eq!(ended.stdout, "", "quipu {words} printed results");
     let first = ended.stderr.lines().next().unwrap_or_default();
-    assert!(first.starts_with("error: "), "quipu {words}: {}", ended.stderr);
-    assert!(ended.stderr.contains(problem), "quipu {words}: `{problem}` is missing in {}", ended.stderr);
-    assert!(!folder.path("store").exists(), "quipu {words} has written files");
+    assert!(
+        first.starts_with("error: "),
+        "quipu {words}: {}",
+        ended.stderr
+    );
+    assert!(
+        ended.stderr.contains(problem),
+        "quipu {words}: `{problem}` is missing in {}",
+        ended.stderr
+    );
+    assert!(
+        !folder.path("store").exists(),
+        "quipu {words} has written files"
+    );
 }
 
 #[test]
@@ -26,16 +37,34 @@ fn options_that_cannot_work_are_refused() {
         ("test --node-count -1", "-1 is not in"),
         ("test --rate -1", "--rate: must be 0 or more"),
         ("test --rate nan", "--rate: must be 0 or more"),
-        ("test --rate 1e-300", "--rate: must be 0, which sends nothing, or at least"),
+        (
+            "test --rate 1e-300",
+            "--rate: must be 0, which sends nothing, or at least",
+        ),
         ("test --latency-dist uniform", "give --latency above 0"),
-        ("test --latency-dist exponential --latency 0", "give --latency above 0"),
+        (
+            "test --latency-dist exponential --latency 0",
+            "give --latency above 0",
+        ),
         ("test --latency-dist gaussian", "'gaussian'"),
         ("test --loss 2", "--loss: must be a probability"),
-        ("test --duplicate -0.1", "--duplicate: must be a probability"),
+        (
+            "test --duplicate -0.1",
+            "--duplicate: must be a probability",
+        ),
         ("test --nemesis meteor", "'meteor'"),
-        ("test --nemesis partition,partition", "--nemesis: lists a kind of fault twice"),
-        ("test --nemesis-interval 0", "--nemesis-interval: must be from"),
-        ("test --nemesis-interval 1e300", "--nemesis-interval: must be from"),
+        (
+            "test --nemesis partition,partition",
+            "--nemesis: lists a kind of fault twice",
+        ),
+        (
+            "test --nemesis-interval 0",
+            "--nemesis-interval: must be from",
+        ),
+        (
+            "test --nemesis-interval 1e300",
+            "--nemesis-interval: must be from",
+        ),
         ("test --quiet-time -1", "--quiet-time: must be from 0"),
         ("test --time-limit 1.5", "'1.5'"),
         ("test --time-spread 2", "--time-spread: must be"),
@@ -47,15 +76,30 @@ fn options_that_cannot_work_are_refused() {
         ("test --seed x", "'x'"),
         ("test --test-count 0", "--test-count"),
         ("explore --seeds 0", "--seeds"),
-        ("explore -w cart --without context", "--without: cart has no part `context`; its parts: additions"),
+        (
+            "explore -w cart --without context",
+            "--without: cart has no part `context`; its parts: additions",
+        ),
         ("test -w echo --without floors", "its parts: none"),
-        ("node slots --without context", "--without: slots has no part `context`"),
-        ("search --node keys --without floors", "--without: keys has no part `floors`"),
+        (
+            "node slots --without context",
+            "--without: slots has no part `context`",
+        ),
+        (
+            "search --node keys --without floors",
+            "--without: keys has no part `floors`",
+        ),
         ("rates --only nothing-of-the-kind", "--only"),
-        ("search --node gossip", "gossip: the node gossips or keeps records"),
+        (
+            "search --node gossip",
+            "gossip: the node gossips or keeps records",
+        ),
         ("search --node echo", "echo is not a counter"),
         ("search --fence fresh", "select one with --node"),
-        ("search --node chain --from-zero", "chain does not store plain numbers"),
+        (
+            "search --node chain --from-zero",
+            "chain does not store plain numbers",
+        ),
         ("search --store lin-kv", "definition or maelstrom"),
         ("search --nodes 4", "--nodes"),
         ("search --operations 1", "--operations"),
@@ -72,12 +116,27 @@ fn options_that_cannot_work_with_servers_are_refused() {
     for (words, problem) in [
         ("test --redis localhost", "HOST:PORT"),
         ("test -w queue", "give `quipu test` --redis or --start"),
-        ("test -w lock --bin true", "give `quipu test` --redis or --start"),
-        ("test --redis 127.0.0.1:1 --nemesis kill", "--nemesis requires --start"),
-        ("test --redis 127.0.0.1:1 --latency 10", "--latency requires --start"),
-        ("test --start true -w text", "Redis has no commands for text"),
+        (
+            "test -w lock --bin true",
+            "give `quipu test` --redis or --start",
+        ),
+        (
+            "test --redis 127.0.0.1:1 --nemesis kill",
+            "--nemesis requires --start",
+        ),
+        (
+            "test --redis 127.0.0.1:1 --latency 10",
+            "--latency requires --start",
+        ),
+        (
+            "test --start true -w text",
+            "Redis has no commands for text",
+        ),
         ("test --start true --loss 0.1", "do not work with servers"),
-        ("test --start true --nemesis store-partition", "servers support partition, kill and pause"),
+        (
+            "test --start true --nemesis store-partition",
+            "servers support partition, kill and pause",
+        ),
     ] {
         refused(&folder, words, problem);
     }
@@ -88,8 +147,14 @@ fn nodes_that_do_not_fit_are_refused() {
     let folder = Folder::new();
     for (words, problem) in [
         ("test --node nobody", "'nobody'"),
-        ("test --node chain -w g-set", "chain does not serve g-set; these do: g-set"),
-        ("test --node gossip --bin /bin/cat", "--bin cannot be used with flags of built-in nodes"),
+        (
+            "test --node chain -w g-set",
+            "chain does not serve g-set; these do: g-set",
+        ),
+        (
+            "test --node gossip --bin /bin/cat",
+            "--bin cannot be used with flags of built-in nodes",
+        ),
         ("test --like-maelstrom", "--bin"),
         ("test -- argument", "--bin"),
     ] {
@@ -102,7 +167,10 @@ fn programs_that_cannot_be_started_are_refused() {
     let folder = Folder::new();
     fs::create_dir(folder.path("directory")).unwrap();
     fs::write(folder.path("text"), "hello\n").unwrap();
-    for (name, text) in [("headless", "hello\n"), ("orphan", "#!/no/such/interpreter\n")] {
+    for (name, text) in [
+        ("headless", "hello\n"),
+        ("orphan", "#!/no/such/interpreter\n"),
+    ] {
         fs::write(folder.path(name), text).unwrap();
         fs::set_permissions(folder.path(name), fs::Permissions::from_mode(0o755)).unwrap();
     }
@@ -112,13 +180,29 @@ fn programs_that_cannot_be_started_are_refused() {
             &format!("{command} --bin missing"),
             "program `missing` was not found in this directory or on the PATH",
         );
-        refused(&folder, &format!("{command} --bin directory"), "`directory` is a directory");
-        refused(&folder, &format!("{command} --bin text"), "`text` is not executable (try: chmod +x text)");
+        refused(
+            &folder,
+            &format!("{command} --bin directory"),
+            "`directory` is a directory",
+        );
+        refused(
+            &folder,
+            &format!("{command} --bin text"),
+            "`text` is not executable (try: chmod +x text)",
+        );
     }
     let out = folder.path("out");
     let out = out.display();
-    refused(&folder, &format!("test --out {out} --bin headless"), "a script needs a first line");
-    refused(&folder, &format!("test --out {out} --bin orphan"), "the interpreter in its first line");
+    refused(
+        &folder,
+        &format!("test --out {out} --bin headless"),
+        "a script needs a first line",
+    );
+    refused(
+        &folder,
+        &format!("test --out {out} --bin orphan"),
+        "the interpreter in its first line",
+    );
 }
 
 #[test]
@@ -126,7 +210,11 @@ fn a_folder_that_cannot_be_written_is_told_before_the_run() {
     let folder = Folder::new();
     fs::write(folder.path("file"), "").unwrap();
     for command in ["test", "explore --node cas --seeds 4", "replay --seed 1"] {
-        refused(&folder, &format!("{command} --out file/below"), "cannot write to file/below");
+        refused(
+            &folder,
+            &format!("{command} --out file/below"),
+            "cannot write to file/below",
+        );
     }
 }
 
@@ -145,51 +233,115 @@ fn saved_runs_that_make_no_sense_are_refused() {
     fs::write(folder.path("garbage"), "hello").unwrap();
     refused(&folder, "replay", "nothing to replay");
     refused(&folder, "replay missing", "cannot replay missing");
-    refused(&folder, "replay empty", "cannot replay empty/run.json: the file does not exist");
-    refused(&folder, "replay garbage", "cannot replay garbage: expected value");
+    refused(
+        &folder,
+        "replay empty",
+        "cannot replay empty/run.json: the file does not exist",
+    );
+    refused(
+        &folder,
+        "replay garbage",
+        "cannot replay garbage: expected value",
+    );
 
     let ended = folder.quipu("explore --node cas --seeds 20 --time-limit 5 --out shrunk");
     assert_eq!(ended.code, Some(1), "{ended:?}");
     let saved = folder.read("shrunk/run.json");
     for (from, to, problem) in [
-        (r#""version": 1"#, r#""version": 99"#, "the format has version 99"),
-        (r#""worker": "#, r#""worker": 7"#, ", but the last worker is 1"),
-        (r#""add": 1"#, r#""echo": "x""#, "which is not an operation of g-counter"),
-        (r#""cas""#, r#""unheard-of""#, "invalid value 'unheard-of' for '--node"),
-        (r#""node_count": 2"#, r#""node_count": 0"#, "--node-count: must be at least 1"),
+        (
+            r#""version": 1"#,
+            r#""version": 99"#,
+            "the format has version 99",
+        ),
+        (
+            r#""worker": "#,
+            r#""worker": 7"#,
+            ", but the last worker is 1",
+        ),
+        (
+            r#""add": 1"#,
+            r#""echo": "x""#,
+            "which is not an operation of g-counter",
+        ),
+        (
+            r#""cas""#,
+            r#""unheard-of""#,
+            "invalid value 'unheard-of' for '--node",
+        ),
+        (
+            r#""node_count": 2"#,
+            r#""node_count": 0"#,
+            "--node-count: must be at least 1",
+        ),
     ] {
         let edited = saved.replacen(from, to, 1);
         assert_ne!(edited, saved, "{from} is not in {saved}");
         fs::write(folder.path("edited"), edited).unwrap();
         refused(&folder, "replay edited", problem);
     }
-    refused(&folder, "replay shrunk --node gossip", "cannot be used with '--node");
+    refused(
+        &folder,
+        "replay shrunk --node gossip",
+        "cannot be used with '--node",
+    );
 }
 
 #[test]
 fn help_and_version_are_no_errors() {
     let folder = Folder::new();
     let version = folder.quipu("--version");
-    assert_eq!((version.code, &version.stdout), (Some(0), &folder.quipu("-V").stdout));
-    assert!(version.stdout.starts_with(concat!("quipu ", env!("CARGO_PKG_VERSION"), " (")), "{version:?}");
+    assert_eq!(
+        (version.code, &version.stdout),
+        (Some(0), &folder.quipu("-V").stdout)
+    );
+    assert!(
+        version
+            .stdout
+            .starts_with(concat!("quipu ", env!("CARGO_PKG_VERSION"), " (")),
+        "{version:?}"
+    );
     #[cfg(feature = "server")]
-    assert!(version.stdout.ends_with(&format!("storage format {})\n", quipu_server::FORMAT)), "{version:?}");
+    assert!(
+        version
+            .stdout
+            .ends_with(&format!("storage format {})\n", quipu_server::FORMAT)),
+        "{version:?}"
+    );
     for command in ["", "test", "explore", "replay", "rates", "search", "node"] {
         let ended = folder.quipu(&format!("{command} --help"));
         assert_eq!(ended.code, Some(0));
-        assert!(ended.stdout.contains("Examples:"), "quipu {command} --help shows no example");
+        assert!(
+            ended.stdout.contains("Examples:"),
+            "quipu {command} --help shows no example"
+        );
     }
-    let counter = run(env!("CARGO_BIN_EXE_maelstrom-counter"), &["--help"], &folder.0);
-    assert_eq!((counter.code, counter.stdout.contains("Examples:")), (Some(0), true));
+    let counter = run(
+        env!("CARGO_BIN_EXE_maelstrom-counter"),
+        &["--help"],
+        &folder.0,
+    );
+    assert_eq!(
+        (counter.code, counter.stdout.contains("Examples:")),
+        (Some(0), true)
+    );
 }
 
 #[test]
 fn the_overview_groups_the_commands_at_any_width() {
     for width in [40, 80] {
         let mut command = Command::new(env!("CARGO_BIN_EXE_quipu"));
-        let output = command.arg("--help").env("COLUMNS", width.to_string()).output().unwrap();
+        let output = command
+            .arg("--help")
+            .env("COLUMNS", width.to_string())
+            .output()
+            .unwrap();
         let page = String::from_utf8(output.stdout).unwrap();
-        for group in ["Learn:\n  learn", "systems:\n  test", "server:\n  serve", "cluster:\n  members"] {
+        for group in [
+            "Learn:\n  learn",
+            "systems:\n  test",
+            "server:\n  serve",
+            "cluster:\n  members",
+        ] {
             assert!(page.contains(group), "{page}");
         }
         assert!(page.lines().all(|line| line.len() <= width), "{page}");
@@ -201,8 +353,15 @@ fn the_overview_groups_the_commands_at_any_width() {
 #[test]
 fn every_flag_of_the_server_is_under_a_heading() {
     let page = Folder::new().quipu("serve -h").stdout;
-    let general = page.split("\n\n").find(|section| section.starts_with("Options:")).unwrap();
-    assert_eq!(general.matches(" --").count(), 2, "only --config and --help belong here: {general}");
+    let general = page
+        .split("\n\n")
+        .find(|section| section.starts_with("Options:"))
+        .unwrap();
+    assert_eq!(
+        general.matches(" --").count(),
+        2,
+        "only --config and --help belong here: {general}"
+    );
 }
 
 #[cfg(feature = "server")]
@@ -211,8 +370,20 @@ fn the_shared_log_has_two_names_in_a_configuration_file() {
     let folder = Folder::new();
     for name in ["log", "shared-log"] {
         fs::write(folder.path("quipu.conf"), format!("{name} nowhere\n")).unwrap();
-        refused(&folder, "serve --config quipu.conf", "nats://HOST:PORT/NAME");
-        fs::write(folder.path("quipu.conf"), format!("{name}-credentials file\n")).unwrap();
-        refused(&folder, "serve --config quipu.conf", "requires a shared log");
+        refused(
+            &folder,
+            "serve --config quipu.conf",
+            "nats://HOST:PORT/NAME",
+        );
+        fs::write(
+            folder.path("quipu.conf"),
+            format!("{name}-credentials file\n"),
+        )
+        .unwrap();
+        refused(
+            &folder,
+            "serve --config quipu.conf",
+            "requires a shared log",
+        );
     }
 }

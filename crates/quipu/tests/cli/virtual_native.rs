@@ -54,7 +54,11 @@ fn compiled(before_add: &str) -> Folder {
     let folder = Folder::new();
     fs::write(folder.path("counter.c"), COUNTER).unwrap();
     let define = format!("-DBEFORE_ADD={before_add}");
-    let ended = crate::run("cc", &["-pthread", "counter.c", "-o", "counter", &define], &folder.0);
+    let ended = crate::run(
+        "cc",
+        &["-pthread", "counter.c", "-o", "counter", &define],
+        &folder.0,
+    );
     assert_eq!(ended.code, Some(0), "{ended:?}");
     folder
 }
@@ -71,10 +75,14 @@ fn a_race_between_native_threads_is_found_and_shrunk() {
     let ended = tested(&folder, 60);
     assert_eq!(ended.code, Some(0), "one client causes no race: {ended:?}");
 
-    let options = "--node-count 1 --concurrency 4 --rate 400 --time-limit 1 --seeds 1 --shrink-runs 60";
+    let options =
+        "--node-count 1 --concurrency 4 --rate 400 --time-limit 1 --seeds 1 --shrink-runs 60";
     let ended = folder.quipu(&format!("explore {options} --virtual --bin counter --json"));
     assert_eq!(ended.code, Some(1), "{ended:?}");
-    assert!(ended.json()["shortest"]["operations"].as_u64().unwrap() < 20, "{ended:?}");
+    assert!(
+        ended.json()["shortest"]["operations"].as_u64().unwrap() < 20,
+        "{ended:?}"
+    );
 }
 
 #[test]
@@ -82,19 +90,34 @@ fn a_race_between_native_threads_is_found_and_shrunk() {
 fn a_native_program_that_cannot_be_simulated_is_told_the_cause_and_the_way_to_real_time() {
     let cases = [
         ("for (;;) {}", 2, "a spin loop"),
-        ("syscall(SYS_ppoll, 0L, 0L, 0L, 0L, 0L)", 2, "blocked in a system call"),
-        ("memset(memory = malloc(520 << 20), 1, 520 << 20); for (;;) {}", 60, "more than 512 MiB of memory"),
+        (
+            "syscall(SYS_ppoll, 0L, 0L, 0L, 0L, 0L)",
+            2,
+            "blocked in a system call",
+        ),
+        (
+            "memset(memory = malloc(520 << 20), 1, 520 << 20); for (;;) {}",
+            60,
+            "more than 512 MiB of memory",
+        ),
     ];
     for (code, step_timeout, cause) in cases {
         let ended = tested(&compiled(code), step_timeout);
         assert_eq!(ended.code, Some(255), "{ended:?}");
-        assert!(ended.stderr.contains(cause) && ended.stderr.contains("leave out --virtual"), "{ended:?}");
+        assert!(
+            ended.stderr.contains(cause) && ended.stderr.contains("leave out --virtual"),
+            "{ended:?}"
+        );
     }
 
     // Not every system has a static C library, so this program uses none.
     let folder = Folder::new();
     fs::write(folder.path("empty.c"), "void _start(void) {}").unwrap();
-    crate::run("cc", &["-static", "-nostdlib", "empty.c", "-o", "counter"], &folder.0);
+    crate::run(
+        "cc",
+        &["-static", "-nostdlib", "empty.c", "-o", "counter"],
+        &folder.0,
+    );
     let ended = tested(&folder, 60);
     assert_eq!(ended.code, Some(254), "{ended:?}");
     assert!(
@@ -108,9 +131,18 @@ fn a_native_program_that_cannot_be_simulated_is_told_the_cause_and_the_way_to_re
 fn a_missing_c_compiler_is_named() {
     let folder = compiled("");
     let mut command = Command::new(env!("CARGO_BIN_EXE_quipu"));
-    command.args(["test", "--virtual", "--bin", "counter"]).current_dir(&folder.0);
-    let output = command.env("PATH", &folder.0).env("XDG_CACHE_HOME", &folder.0).output().unwrap();
+    command
+        .args(["test", "--virtual", "--bin", "counter"])
+        .current_dir(&folder.0);
+    let output = command
+        .env("PATH", &folder.0)
+        .env("XDG_CACHE_HOME", &folder.0)
+        .output()
+        .unwrap();
     let stderr = String::from_utf8_lossy(&output.stderr);
     assert_eq!(output.status.code(), Some(254), "{stderr}");
-    assert!(stderr.contains("`cc` is not on the PATH") && stderr.contains("leave out --virtual"), "{stderr}");
+    assert!(
+        stderr.contains("`cc` is not on the PATH") && stderr.contains("leave out --virtual"),
+        "{stderr}"
+    );
 }

@@ -47,27 +47,49 @@ fn tested(code: &str) -> Ended {
     // A short timeout could expire in the other cases, on a busy machine.
     let timeout = if code.starts_with("while") { 1 } else { 60 };
     let options = format!("--node-count 1 --time-limit 3 --seed 1 --step-timeout {timeout}");
-    with_counter().quipu(&format!("test {options} --virtual --bin counter.py -- {code}"))
+    with_counter().quipu(&format!(
+        "test {options} --virtual --bin counter.py -- {code}"
+    ))
 }
 
 #[test]
 #[ignore = "needs python3"]
 fn a_saved_run_with_faults_repeats_exactly_and_keeps_the_logs() {
     let folder = with_counter();
-    let options = "--node-count 1 --time-limit 9 --nemesis kill,pause --nemesis-interval 3 --seed 1";
-    let ended = folder.quipu(&format!("test {options} --virtual --bin counter.py --out run"));
+    let options =
+        "--node-count 1 --time-limit 9 --nemesis kill,pause --nemesis-interval 3 --seed 1";
+    let ended = folder.quipu(&format!(
+        "test {options} --virtual --bin counter.py --out run"
+    ));
     let log = folder.read("run/node-logs/n0.log");
-    assert!(log.matches("received init").count() > 1, "the node must restart: {log}\n{ended:?}");
-    assert!(folder.read("run/history.jsonl").contains("pause"), "{ended:?}");
+    assert!(
+        log.matches("received init").count() > 1,
+        "the node must restart: {log}\n{ended:?}"
+    );
+    assert!(
+        folder.read("run/history.jsonl").contains("pause"),
+        "{ended:?}"
+    );
 
     fs::write(folder.path("counter.py"), format!("{COUNTER}# changed")).unwrap();
     fs::create_dir(folder.path("elsewhere")).unwrap();
     let words = ["replay", "../run", "--out", "../again"];
-    let replayed = crate::run(env!("CARGO_BIN_EXE_quipu"), &words, &folder.path("elsewhere"));
+    let replayed = crate::run(
+        env!("CARGO_BIN_EXE_quipu"),
+        &words,
+        &folder.path("elsewhere"),
+    );
     assert_eq!(replayed.code, ended.code, "{replayed:?}");
-    assert!(replayed.stderr.contains("the program has changed"), "{replayed:?}");
+    assert!(
+        replayed.stderr.contains("the program has changed"),
+        "{replayed:?}"
+    );
     for file in ["history.jsonl", "messages.jsonl", "node-logs/n0.log"] {
-        assert_eq!(folder.read(&format!("run/{file}")), folder.read(&format!("again/{file}")), "{file}");
+        assert_eq!(
+            folder.read(&format!("run/{file}")),
+            folder.read(&format!("again/{file}")),
+            "{file}"
+        );
     }
 }
 
@@ -75,11 +97,15 @@ fn a_saved_run_with_faults_repeats_exactly_and_keeps_the_logs() {
 #[ignore = "needs python3"]
 fn explore_shrinks_a_failure_and_names_the_stale_read() {
     let options = "--node-count 2 --time-limit 1 --seq-kv adversary --seeds 2 --shrink-runs 4";
-    let ended = with_counter().quipu(&format!("explore {options} --virtual --bin counter.py --json"));
+    let ended = with_counter().quipu(&format!(
+        "explore {options} --virtual --bin counter.py --json"
+    ));
     assert_eq!(ended.code, Some(1), "{ended:?}");
     let shortest = &ended.json()["shortest"];
     assert!(shortest["operations"].as_u64().unwrap() < 20, "{ended:?}");
-    let cause = shortest["results"]["causes"][0]["sentence"].as_str().unwrap();
+    let cause = shortest["results"]["causes"][0]["sentence"]
+        .as_str()
+        .unwrap();
     assert!(cause.contains("Stale read: seq-kv "), "{cause}");
 }
 
@@ -87,19 +113,36 @@ fn explore_shrinks_a_failure_and_names_the_stale_read() {
 #[ignore = "needs python3"]
 fn a_program_that_cannot_be_simulated_is_told_the_cause() {
     let cases = [
-        ("while True: pass", "it ran for 1 s of real time without waiting: an endless loop"),
-        ("print('x\\n' * 60000, flush=True)", "it printed more than 50000 lines on stdout"),
+        (
+            "while True: pass",
+            "it ran for 1 s of real time without waiting: an endless loop",
+        ),
+        (
+            "print('x\\n' * 60000, flush=True)",
+            "it printed more than 50000 lines on stdout",
+        ),
         (
             "open('../count', 'a').write('x'); ask('write', value=os.path.getsize('../count'))",
             "it depends on",
         ),
-        ("open('now', 'w'); ask('write', value=os.stat('now').st_mtime_ns)", "it reads the real clock"),
+        (
+            "open('now', 'w'); ask('write', value=os.stat('now').st_mtime_ns)",
+            "it reads the real clock",
+        ),
     ];
     for (code, cause) in cases {
         let ended = tested(code);
         assert_eq!(ended.code, Some(255), "{ended:?}");
-        assert!(ended.stderr.contains(&format!("n0 cannot run in virtual time: {cause}")), "{ended:?}");
-        assert!(ended.stderr.contains("to run it again: quipu test"), "{ended:?}");
+        assert!(
+            ended
+                .stderr
+                .contains(&format!("n0 cannot run in virtual time: {cause}")),
+            "{ended:?}"
+        );
+        assert!(
+            ended.stderr.contains("to run it again: quipu test"),
+            "{ended:?}"
+        );
     }
 }
 
@@ -108,11 +151,20 @@ fn a_program_that_cannot_be_simulated_is_told_the_cause() {
 fn mistakes_and_crashes_are_reported_as_in_real_time() {
     let ended = tested("print('adding')");
     assert_eq!(ended.code, Some(1), "{ended:?}");
-    assert!(ended.line("mistake").starts_with("n0 printed a line on stdout that is not a JSON object"));
+    assert!(
+        ended
+            .line("mistake")
+            .starts_with("n0 printed a line on stdout that is not a JSON object")
+    );
 
     let ended = tested("raise KeyError('sum')");
     assert_eq!(ended.code, Some(255), "{ended:?}");
-    assert!(ended.line("mistake").starts_with("n0 exited by itself: exit status: 1"), "{ended:?}");
+    assert!(
+        ended
+            .line("mistake")
+            .starts_with("n0 exited by itself: exit status: 1"),
+        "{ended:?}"
+    );
     assert!(ended.stdout.contains("KeyError: 'sum'"), "{ended:?}");
 }
 
@@ -122,8 +174,14 @@ fn virtual_time_is_refused_for_servers_and_implied_for_built_in_nodes() {
     let folder = Folder::new();
     let ended = folder.quipu("test --virtual --start true");
     assert_eq!(ended.code, Some(254), "{ended:?}");
-    assert!(ended.stderr.contains("servers run in real time"), "{ended:?}");
-    assert_eq!(folder.quipu("test --virtual -w echo --time-limit 1").code, Some(0));
+    assert!(
+        ended.stderr.contains("servers run in real time"),
+        "{ended:?}"
+    );
+    assert_eq!(
+        folder.quipu("test --virtual -w echo --time-limit 1").code,
+        Some(0)
+    );
 }
 
 #[test]
@@ -141,5 +199,8 @@ fn explore_counts_the_runs_in_which_a_fault_occurred() {
 fn a_stale_key_is_named_although_another_key_shows_the_sum() {
     let options = "--node-count 2 --rate 4 --time-limit 1 --seed 22 --seeds 1 --shrink-runs 200";
     let ended = Folder::new().quipu(&format!("explore --node keys {options}"));
-    assert!(ended.line("cause").contains("Stale read: seq-kv "), "{ended:?}");
+    assert!(
+        ended.line("cause").contains("Stale read: seq-kv "),
+        "{ended:?}"
+    );
 }

@@ -8,7 +8,15 @@ use crate::redis::Redis;
 use crate::{Client, Site};
 
 /// Replacements for a number. `N` stands for the number itself.
-const NUMBERS: [&str; 7] = ["+N", "0N", "N.5", "-1", "nan", "9223372036854775807", "-9223372036854775808"];
+const NUMBERS: [&str; 7] = [
+    "+N",
+    "0N",
+    "N.5",
+    "-1",
+    "nan",
+    "9223372036854775807",
+    "-9223372036854775808",
+];
 
 /// Commands that change the connection or its replies, or whose reply has the size of an argument.
 const SKIPPED: [&str; 21] = [
@@ -41,9 +49,16 @@ const MORE: &str = "SELECT 0\nSLOWLOG GET 1\nPUBSUB CHANNELS a\nWAIT 0 1\nMEMORY
 /// Returns the command with one mistake, in all ways.
 fn mutations(words: &[&str]) -> Vec<String> {
     let line = words.join(" ");
-    let mut all = vec![format!("{line} junk"), format!("{line} {}", words[words.len() - 1])];
+    let mut all = vec![
+        format!("{line} junk"),
+        format!("{line} {}", words[words.len() - 1]),
+    ];
     for (at, word) in words.iter().enumerate().skip(1) {
-        let numbers = if word.parse::<f64>().is_ok() { &NUMBERS[..] } else { &[] };
+        let numbers = if word.parse::<f64>().is_ok() {
+            &NUMBERS[..]
+        } else {
+            &[]
+        };
         for new in ["", "junk"].iter().chain(numbers) {
             all.push(format!(
                 "{} {} {}",
@@ -58,19 +73,26 @@ fn mutations(words: &[&str]) -> Vec<String> {
 
 /// Returns for each command whether it fails. In a transaction, no command blocks.
 fn failures(client: &mut Client, commands: &[String]) -> Vec<bool> {
-    let lines: Vec<String> =
-        commands.iter().flat_map(|line| ["MULTI", line, "EXEC"].map(str::to_owned)).collect();
+    let lines: Vec<String> = commands
+        .iter()
+        .flat_map(|line| ["MULTI", line, "EXEC"].map(str::to_owned))
+        .collect();
     let replies = client.pipeline(&lines);
-    replies.chunks(3).map(|replies| replies[2].starts_with('-') || replies[2].starts_with("*[-")).collect()
+    replies
+        .chunks(3)
+        .map(|replies| replies[2].starts_with('-') || replies[2].starts_with("*[-"))
+        .collect()
 }
 
 #[test]
 #[ignore = "needs redis-server"]
 fn nothing_is_accepted_that_redis_refuses() {
     let (redis, site) = (Redis::start(), Site::start("paris", ""));
-    let files = fs::read_dir(Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/serve/redis")).unwrap();
-    let mut scripts: Vec<String> =
-        files.map(|file| fs::read_to_string(file.unwrap().path()).unwrap()).collect();
+    let files =
+        fs::read_dir(Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/serve/redis")).unwrap();
+    let mut scripts: Vec<String> = files
+        .map(|file| fs::read_to_string(file.unwrap().path()).unwrap())
+        .collect();
     scripts.sort_unstable();
     let (mut shapes, mut accepted, mut refused) = (BTreeSet::new(), Vec::new(), 0);
     for script in scripts.iter().map(String::as_str).chain([MORE]) {
@@ -84,7 +106,10 @@ fn nothing_is_accepted_that_redis_refuses() {
                 continue;
             }
             let is_option = |word: &&str| word.bytes().all(|byte| byte.is_ascii_uppercase());
-            if shapes.insert((words.len(), words.iter().copied().filter(is_option).collect::<Vec<_>>())) {
+            if shapes.insert((
+                words.len(),
+                words.iter().copied().filter(is_option).collect::<Vec<_>>(),
+            )) {
                 commands.extend(mutations(&words));
             }
             commands.push(line.to_owned());
@@ -92,8 +117,11 @@ fn nothing_is_accepted_that_redis_refuses() {
         let theirs = failures(&mut Client::connect(redis.port), &commands);
         let ours = failures(&mut site.client(), &commands);
         refused += theirs.iter().filter(|fails| **fails).count();
-        let differing =
-            commands.into_iter().zip(theirs).zip(ours).filter(|((_, theirs), ours)| *theirs && !ours);
+        let differing = commands
+            .into_iter()
+            .zip(theirs)
+            .zip(ours)
+            .filter(|((_, theirs), ours)| *theirs && !ours);
         accepted.extend(differing.map(|((command, _), _)| command));
     }
     assert!(refused > 5000, "only {refused} commands are malformed");

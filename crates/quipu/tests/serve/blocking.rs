@@ -21,7 +21,8 @@ fn begin(site: &Site, line: &str, home: &Site, waiting: usize) -> Client {
 
 fn until_waiting(home: &Site, clients: usize) {
     let wanted = format!("clients_waiting_at_home:{clients}\\r");
-    home.client().until("INFO clients", |info| info.contains(&wanted));
+    home.client()
+        .until("INFO clients", |info| info.contains(&wanted));
 }
 
 #[test]
@@ -62,17 +63,24 @@ fn a_client_that_has_gone_or_waits_no_longer_takes_nothing() {
     let tokyo = Site::join("tokyo", &paris);
     for site in [&paris, &tokyo] {
         let mut client = site.client();
-        client.expect(&[("BLPOP jobs 0.05", NOTHING), ("BLMOVE jobs other LEFT LEFT 0.05", NOTHING)]);
+        client.expect(&[
+            ("BLPOP jobs 0.05", NOTHING),
+            ("BLMOVE jobs other LEFT LEFT 0.05", NOTHING),
+        ]);
         drop(begin(site, "BLPOP jobs 0", &paris, 1));
         until_waiting(&paris, 0);
-        for (reason, reply) in
-            [("TIMEOUT", NOTHING), ("ERROR", "-UNBLOCKED client unblocked via CLIENT UNBLOCK")]
-        {
+        for (reason, reply) in [
+            ("TIMEOUT", NOTHING),
+            ("ERROR", "-UNBLOCKED client unblocked via CLIENT UNBLOCK"),
+        ] {
             let id = client.call("CLIENT ID");
             client.send(b"BZPOPMAX jobs 0\r\n");
             until_waiting(&paris, 1);
             let unblock = format!("CLIENT UNBLOCK {} {reason}", &id[1..]);
-            assert_eq!((site.client().call(&unblock), client.reply()), (":1".to_owned(), reply.to_owned()));
+            assert_eq!(
+                (site.client().call(&unblock), client.reply()),
+                (":1".to_owned(), reply.to_owned())
+            );
             until_waiting(&paris, 0);
         }
         client.expect(&[("RPUSH jobs a", ":1")]);
@@ -87,16 +95,24 @@ fn keyspace_events_tell_what_waiting_clients_have_taken() {
     let (mut client, mut subscriber) = (paris.client(), paris.client());
     client.call("CONFIG SET notify-keyspace-events Elg");
     subscriber.call("PSUBSCRIBE __keyevent*");
-    let mut waiting =
-        [begin(&paris, "BRPOP a 0", &paris, 1), begin(&paris, "BLMOVE a b LEFT RIGHT 0", &paris, 2)];
+    let mut waiting = [
+        begin(&paris, "BRPOP a 0", &paris, 1),
+        begin(&paris, "BLMOVE a b LEFT RIGHT 0", &paris, 2),
+    ];
     client.expect(&[("RPUSH a 1 2", ":2")]);
-    assert_eq!(waiting.each_mut().map(Client::reply), ["*[\"a\" \"2\"]", "\"1\""]);
+    assert_eq!(
+        waiting.each_mut().map(Client::reply),
+        ["*[\"a\" \"2\"]", "\"1\""]
+    );
     let mut event = || {
         let event = subscriber.reply();
         event.rsplit_once("__:").unwrap().1.replace(['"', ']'], "")
     };
     let events: Vec<String> = (0..5).map(|_| event()).collect();
-    assert!(events.contains(&"rpop a".to_owned()) && events.contains(&"rpush b".to_owned()), "{events:?}");
+    assert!(
+        events.contains(&"rpop a".to_owned()) && events.contains(&"rpush b".to_owned()),
+        "{events:?}"
+    );
 }
 
 #[test]
@@ -107,7 +123,8 @@ fn each_element_has_one_receiver() {
     let taken: Vec<String> = std::thread::scope(|scope| {
         let take = |site: &Site, name: &str| {
             let (mut client, line) = (site.client(), format!("{name} jobs 2"));
-            std::iter::from_fn(|| Some(client.call(&line)).filter(|job| job != NOTHING)).collect::<Vec<_>>()
+            std::iter::from_fn(|| Some(client.call(&line)).filter(|job| job != NOTHING))
+                .collect::<Vec<_>>()
         };
         let workers: Vec<_> = sites
             .into_iter()
@@ -116,12 +133,19 @@ fn each_element_has_one_receiver() {
         for site in sites {
             scope.spawn(move || {
                 let mut client = site.client();
-                (0..100).for_each(|job| _ = client.call(&format!("LPUSH jobs {}-{job}", site.name)));
+                (0..100)
+                    .for_each(|job| _ = client.call(&format!("LPUSH jobs {}-{job}", site.name)));
             });
         }
-        workers.into_iter().flat_map(|worker| worker.join().unwrap()).collect()
+        workers
+            .into_iter()
+            .flat_map(|worker| worker.join().unwrap())
+            .collect()
     });
-    assert_eq!((taken.len(), taken.iter().collect::<BTreeSet<_>>().len()), (300, 300));
+    assert_eq!(
+        (taken.len(), taken.iter().collect::<BTreeSet<_>>().len()),
+        (300, 300)
+    );
 }
 
 #[test]
@@ -130,7 +154,10 @@ fn clients_wait_while_the_home_cannot_be_reached() {
     let paris = Site::start("paris", &format!("--announce 127.0.0.1:{}", proxy.port));
     proxy.lead_to(paris.port);
     // Paris must not reach tokyo past the proxy.
-    let tokyo = Site::start("tokyo", &format!("--announce 127.0.0.1:0 --peer 127.0.0.1:{}", proxy.port));
+    let tokyo = Site::start(
+        "tokyo",
+        &format!("--announce 127.0.0.1:0 --peer 127.0.0.1:{}", proxy.port),
+    );
     let mut client = tokyo.client();
     client.until("EXISTS k", |reply| reply.starts_with(':'));
     let mut early = begin(&tokyo, "BLPOP jobs 0", &paris, 1);
@@ -139,7 +166,11 @@ fn clients_wait_while_the_home_cannot_be_reached() {
     let mut late = tokyo.client();
     late.send(b"BRPOP jobs 0\r\n");
     client.expect(&[("BLPOP jobs 0.05", NOTHING), ("RPUSH jobs a b", ":2")]);
-    assert!(client.call("LPOP jobs").starts_with("-LOADING paris decides"));
+    assert!(
+        client
+            .call("LPOP jobs")
+            .starts_with("-LOADING paris decides")
+    );
     proxy.heal();
     let mut taken = [early.reply(), late.reply()];
     taken.sort_unstable();
@@ -151,7 +182,10 @@ fn info_shows_each_queue_with_its_home_and_length() {
     let paris = Site::start("paris", "");
     let tokyo = Site::join("tokyo", &paris);
     let (mut client, mut waiting) = (tokyo.client(), tokyo.client());
-    client.expect(&[("RPUSH jobs a b c", ":3"), ("BLPOP jobs 0", "*[\"jobs\" \"a\"]")]);
+    client.expect(&[
+        ("RPUSH jobs a b c", ":3"),
+        ("BLPOP jobs 0", "*[\"jobs\" \"a\"]"),
+    ]);
     waiting.send(b"BZPOPMIN a,b 0\r\n");
     let lines = "queue0:home=paris,db=0,key=jobs,length=2,waiting_clients=0\\r\\n\
                  queue1:home=paris,db=0,key=a%2Cb,length=0,waiting_clients=1\\r\\n";
@@ -162,21 +196,46 @@ fn info_shows_each_queue_with_its_home_and_length() {
 fn swapdb_wakes_the_clients_of_all_sites() {
     let paris = Site::start("paris", "");
     let tokyo = Site::join("tokyo", &paris);
-    let mut waiting = [begin(&tokyo, "BLPOP jobs 0", &paris, 1), begin(&paris, "BLPOP jobs 0", &paris, 2)];
-    tokyo.client().expect(&[("SELECT 1", "+OK"), ("RPUSH jobs a b", ":2"), ("SWAPDB 0 1", "+OK")]);
-    assert_eq!(waiting.each_mut().map(Client::reply), ["*[\"jobs\" \"a\"]", "*[\"jobs\" \"b\"]"]);
+    let mut waiting = [
+        begin(&tokyo, "BLPOP jobs 0", &paris, 1),
+        begin(&paris, "BLPOP jobs 0", &paris, 2),
+    ];
+    tokyo.client().expect(&[
+        ("SELECT 1", "+OK"),
+        ("RPUSH jobs a b", ":2"),
+        ("SWAPDB 0 1", "+OK"),
+    ]);
+    assert_eq!(
+        waiting.each_mut().map(Client::reply),
+        ["*[\"jobs\" \"a\"]", "*[\"jobs\" \"b\"]"]
+    );
 }
 
 #[test]
 fn a_forwarded_reply_has_the_output_limit_and_loses_no_element() {
     let paris = Site::start("paris", "");
     let tokyo = Site::join("tokyo", &paris);
-    let limit = ("CONFIG SET client-output-buffer-limit \"normal 10kb 0 0\"", "+OK");
+    let limit = (
+        "CONFIG SET client-output-buffer-limit \"normal 10kb 0 0\"",
+        "+OK",
+    );
     let job = "x".repeat(20_000);
-    paris.client().expect(&[limit, ("QUIPU.HOME big: paris", "+OK"), ("SETRANGE big:k 8000 x", ":8001")]);
-    tokyo.client().until("MGET big:k big:k", |reply| reply.starts_with("-ERR the reply is too large"));
-    tokyo.client().expect(&[limit, (&format!("RPUSH jobs {job}"), ":1")]);
-    for (site, line) in [(&tokyo, "LPOP jobs"), (&tokyo, "BLPOP jobs 0"), (&paris, "BLPOP jobs 0")] {
+    paris.client().expect(&[
+        limit,
+        ("QUIPU.HOME big: paris", "+OK"),
+        ("SETRANGE big:k 8000 x", ":8001"),
+    ]);
+    tokyo.client().until("MGET big:k big:k", |reply| {
+        reply.starts_with("-ERR the reply is too large")
+    });
+    tokyo
+        .client()
+        .expect(&[limit, (&format!("RPUSH jobs {job}"), ":1")]);
+    for (site, line) in [
+        (&tokyo, "LPOP jobs"),
+        (&tokyo, "BLPOP jobs 0"),
+        (&paris, "BLPOP jobs 0"),
+    ] {
         let mut worker = site.client();
         worker.send(format!("{line}\r\n").as_bytes());
         assert_eq!(worker.rest(), "");
@@ -190,15 +249,21 @@ fn a_forwarded_reply_has_the_output_limit_and_loses_no_element() {
 fn a_home_with_a_full_disk_hands_out_no_element() {
     let paris = Site::start("paris", "");
     let tokyo = Site::join("tokyo", &paris);
-    let mut workers: Vec<Client> =
-        (1..=5).map(|count| begin(&paris, "BLPOP jobs 0", &paris, count)).collect();
+    let mut workers: Vec<Client> = (1..=5)
+        .map(|count| begin(&paris, "BLPOP jobs 0", &paris, count))
+        .collect();
     paris.limit_files("0");
     tokyo.client().expect(&[("RPUSH jobs a a a a a", ":5")]);
     paris.until_reported("the write-ahead log cannot be written");
     let clients = paris.client().call("CLIENT LIST");
-    let is_served =
-        |line: &&str| line.contains("cmd=blpop") && line.contains(" omem=0 ") && !line.contains("flags=b");
-    assert_eq!(clients.split("\\n").filter(is_served).count(), 0, "{clients}");
+    let is_served = |line: &&str| {
+        line.contains("cmd=blpop") && line.contains(" omem=0 ") && !line.contains("flags=b")
+    };
+    assert_eq!(
+        clients.split("\\n").filter(is_served).count(),
+        0,
+        "{clients}"
+    );
     paris.limit_files("unlimited");
     for worker in &mut workers {
         assert_eq!(worker.reply(), "*[\"jobs\" \"a\"]");

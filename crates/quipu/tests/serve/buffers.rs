@@ -18,14 +18,20 @@ fn mget(megabytes: usize) -> String {
 #[cfg(target_os = "linux")]
 pub(crate) fn peak(site: &Site) -> u64 {
     let status = std::fs::read_to_string(format!("/proc/{}/status", site.child.id())).unwrap();
-    let line = status.lines().find_map(|line| line.strip_prefix("VmHWM:")).unwrap();
+    let line = status
+        .lines()
+        .find_map(|line| line.strip_prefix("VmHWM:"))
+        .unwrap();
     line.trim_end_matches("kB").trim().parse::<u64>().unwrap() >> 10
 }
 
 #[test]
 fn a_reply_beyond_the_hard_limit_disconnects_its_client_alone() {
     let (site, mut other) = site_with_a_large_value("");
-    other.expect(&[("CONFIG SET client-output-buffer-limit \"normal 3mb 0 0\"", "+OK")]);
+    other.expect(&[(
+        "CONFIG SET client-output-buffer-limit \"normal 3mb 0 0\"",
+        "+OK",
+    )]);
     let mut client = site.client();
     client.send(format!("PING\r\n{}SET after 1\r\n", mget(4)).as_bytes());
     assert_eq!(client.rest(), "+PONG\\r\\n");
@@ -40,8 +46,18 @@ fn a_reply_beyond_the_hard_limit_disconnects_its_client_alone() {
 #[test]
 fn a_transaction_completes_although_its_reply_is_too_large() {
     let (site, mut client) = site_with_a_large_value("");
-    client.expect(&[("CONFIG SET client-output-buffer-limit \"normal 3mb 0 0\"", "+OK"), ("MULTI", "+OK")]);
-    client.expect(&[("INCR n", "+QUEUED"), (mget(4).trim(), "+QUEUED"), ("INCR n", "+QUEUED")]);
+    client.expect(&[
+        (
+            "CONFIG SET client-output-buffer-limit \"normal 3mb 0 0\"",
+            "+OK",
+        ),
+        ("MULTI", "+OK"),
+    ]);
+    client.expect(&[
+        ("INCR n", "+QUEUED"),
+        (mget(4).trim(), "+QUEUED"),
+        ("INCR n", "+QUEUED"),
+    ]);
     client.send(b"EXEC\r\n");
     assert_eq!(client.rest(), "");
     site.client().expect(&[("GET n", "\"2\"")]);
@@ -59,7 +75,10 @@ fn maxmemory_limits_a_reply_by_default() {
 #[test]
 fn output_may_exceed_the_soft_limit_only_for_a_while() {
     let (site, mut client) = site_with_a_large_value("");
-    client.expect(&[("CONFIG SET client-output-buffer-limit \"normal 0 1mb 0\"", "+OK")]);
+    client.expect(&[(
+        "CONFIG SET client-output-buffer-limit \"normal 0 1mb 0\"",
+        "+OK",
+    )]);
     client.send(mget(30).as_bytes());
     site.until_reported("its output exceeds client-output-buffer-limit");
 }
@@ -75,7 +94,10 @@ fn the_largest_clients_are_evicted_when_all_exceed_their_budget() {
     }
     site.until_reported("all clients exceed maxmemory-clients");
     let list = small.call("CLIENT LIST");
-    assert!(list.contains("omem=209") && !list.contains("omem=314"), "{list}");
+    assert!(
+        list.contains("omem=209") && !list.contains("omem=314"),
+        "{list}"
+    );
     small.until("CLIENT LIST", |list| list.contains("omem=524"));
     assert_eq!(site.info("evicted_clients"), 1);
 }
@@ -83,27 +105,41 @@ fn the_largest_clients_are_evicted_when_all_exceed_their_budget() {
 #[test]
 fn input_transactions_and_subscriptions_count_against_the_budget() {
     let site = Site::start("paris", "");
-    site.client().expect(&[("CONFIG SET maxmemory-clients 1mb", "+OK")]);
+    site.client()
+        .expect(&[("CONFIG SET maxmemory-clients 1mb", "+OK")]);
     let name = "x".repeat(60_000);
-    let each =
-        |command: &str| (0..20).map(|n| format!("{command} {n}{name}\r\n")).collect::<Vec<_>>().concat();
+    let each = |command: &str| {
+        (0..20)
+            .map(|n| format!("{command} {n}{name}\r\n"))
+            .collect::<Vec<_>>()
+            .concat()
+    };
     let unfinished = format!("*2\r\n$4\r\nECHO\r\n$9000000\r\n{}", name.repeat(20));
-    for (count, input) in
-        (1..).zip([unfinished, format!("MULTI\r\n{}", each("GET")), each("WATCH"), each("SUBSCRIBE")])
-    {
+    for (count, input) in (1..).zip([
+        unfinished,
+        format!("MULTI\r\n{}", each("GET")),
+        each("WATCH"),
+        each("SUBSCRIBE"),
+    ]) {
         let mut stream = std::net::TcpStream::connect(("127.0.0.1", site.port)).unwrap();
         // The server may close the connection before it has everything.
         let _ = std::io::Write::write_all(&mut stream, input.as_bytes());
-        wait_for(&input[..9], || (site.info("evicted_clients") == count).then_some(()));
+        wait_for(&input[..9], || {
+            (site.info("evicted_clients") == count).then_some(())
+        });
     }
 }
 
 #[test]
 fn a_slow_reader_evicts_no_keys() {
-    let (site, mut client) = site_with_a_large_value("--maxmemory 20mb --maxmemory-policy allkeys-lru");
+    let (site, mut client) =
+        site_with_a_large_value("--maxmemory 20mb --maxmemory-policy allkeys-lru");
     client.send(mget(40).as_bytes());
-    wait_for("the reply", || (site.info("mem_not_counted_for_evict") >= 40 << 20).then_some(()));
-    site.client().expect(&[("SET k v", "+OK"), ("DBSIZE", ":2")]);
+    wait_for("the reply", || {
+        (site.info("mem_not_counted_for_evict") >= 40 << 20).then_some(())
+    });
+    site.client()
+        .expect(&[("SET k v", "+OK"), ("DBSIZE", ":2")]);
 }
 
 #[test]
@@ -111,8 +147,17 @@ fn a_smaller_maximum_argument_is_enforced() {
     let site = Site::start("paris", "");
     let mut client = site.client();
     client.expect(&[("CONFIG SET proto-max-bulk-len 1mb", "+OK")]);
-    client.send(format!("*2\r\n$4\r\nECHO\r\n$1048577\r\n{}\r\n", "x".repeat(1_048_577)).as_bytes());
-    assert_eq!(client.rest(), "-ERR Protocol error: invalid bulk length\\r\\n");
+    client.send(
+        format!(
+            "*2\r\n$4\r\nECHO\r\n$1048577\r\n{}\r\n",
+            "x".repeat(1_048_577)
+        )
+        .as_bytes(),
+    );
+    assert_eq!(
+        client.rest(),
+        "-ERR Protocol error: invalid bulk length\\r\\n"
+    );
 }
 
 #[cfg(target_os = "linux")]
@@ -123,13 +168,19 @@ fn short_commands_with_large_changes_wait_for_the_disk() {
         copies.clone(),
         format!("CLIENT REPLY OFF\r\n{copies}CLIENT REPLY ON\r\n"),
         format!("MULTI\r\n{copies}EXEC\r\n"),
-        "EVAL \"for i = 1, 150 do redis.call('COPY', 'big', 'copy', 'REPLACE') end\" 0\r\n".to_owned(),
+        "EVAL \"for i = 1, 150 do redis.call('COPY', 'big', 'copy', 'REPLACE') end\" 0\r\n"
+            .to_owned(),
     ] {
         let (site, mut client) = site_with_a_large_value("--maxmemory 20mb");
         client.send(format!("{input}ECHO end\r\n").as_bytes());
         while client.reply() != "\"end\"" {}
         assert!(site.info("master_repl_offset") > 150 << 20);
-        assert!(peak(&site) < 200, "{} MB after {}", peak(&site), &input[..16]);
+        assert!(
+            peak(&site) < 200,
+            "{} MB after {}",
+            peak(&site),
+            &input[..16]
+        );
     }
 }
 
@@ -137,12 +188,17 @@ fn short_commands_with_large_changes_wait_for_the_disk() {
 #[test]
 fn evicted_clients_free_their_memory_before_others_run() {
     let (site, mut client) = site_with_a_large_value("");
-    client.expect(&[("CONFIG SET maxmemory-clients 50mb", "+OK"), ("CLIENT PAUSE 300", "+OK")]);
+    client.expect(&[
+        ("CONFIG SET maxmemory-clients 50mb", "+OK"),
+        ("CLIENT PAUSE 300", "+OK"),
+    ]);
     let mut readers: Vec<Client> = (0..40).map(|_| site.client()).collect();
     for reader in &mut readers {
         reader.send(mget(20).as_bytes());
     }
-    wait_for("evictions", || (site.info("evicted_clients") >= 38).then_some(()));
+    wait_for("evictions", || {
+        (site.info("evicted_clients") >= 38).then_some(())
+    });
     assert!(peak(&site) < 500, "{} MB", peak(&site));
 }
 
@@ -154,7 +210,9 @@ fn a_transaction_cannot_exceed_maxmemory_by_far() {
         let mut client = tokyo.as_ref().unwrap_or(&paris).client();
         client.until("LPOP none", |reply| reply == "$-1");
         // The pop sends the transaction to the home. On a busy machine its reply can be a timeout, so the keys are checked.
-        let writes: Vec<_> = (0..8).map(|key| format!("SETRANGE {key} 50000000 x\r\n")).collect();
+        let writes: Vec<_> = (0..8)
+            .map(|key| format!("SETRANGE {key} 50000000 x\r\n"))
+            .collect();
         client.send(format!("MULTI\r\nLPOP none\r\n{}EXEC\r\n", writes.concat()).as_bytes());
         let mut reader = paris.client();
         reader.until("EXISTS 0", |reply| reply == ":1");
@@ -170,10 +228,18 @@ fn names_and_tracked_keys_take_little_memory() {
         &format!("CLIENT SETNAME {long}"),
         "-ERR Client names cannot be longer than 4096 bytes.",
     )]);
-    assert!(client.call(&format!("AUTH {long} wrong")).starts_with("-WRONGPASS"));
+    assert!(
+        client
+            .call(&format!("AUTH {long} wrong"))
+            .starts_with("-WRONGPASS")
+    );
     assert!(client.call("ACL LOG").len() < 6000);
     client.expect(&[("CLIENT TRACKING ON", "+OK")]);
-    client.pipeline(&(0..100).map(|key| format!("GET {key}{long}")).collect::<Vec<_>>());
+    client.pipeline(
+        &(0..100)
+            .map(|key| format!("GET {key}{long}"))
+            .collect::<Vec<_>>(),
+    );
     assert_eq!(site.info("tracking_total_keys"), 17);
     let mut follower = site.client();
     follower.expect(&[(&format!("CLIENT TRACKING ON BCAST PREFIX {long}"), "+OK")]);

@@ -9,7 +9,13 @@ use crate::tls::certificates;
 use crate::{TempDir, free_ports};
 
 fn openssl(dir: &TempDir, line: &str) -> bool {
-    Command::new("openssl").args(line.split(' ')).current_dir(&dir.0).output().unwrap().status.success()
+    Command::new("openssl")
+        .args(line.split(' '))
+        .current_dir(&dir.0)
+        .output()
+        .unwrap()
+        .status
+        .success()
 }
 
 /// Makes `server`, `client`, and `v1.crt`, which has version 1 and the server's key.
@@ -21,7 +27,10 @@ fn prepare() -> TempDir {
     assert!(
         openssl(&dir, &format!("req -x509v1 -config /dev/null {sign}"))
             || openssl(&dir, "req -new -key server.key -subj /CN=old -out v1.csr")
-                && openssl(&dir, "x509 -req -in v1.csr -CA ca.crt -CAkey ca.key -out v1.crt")
+                && openssl(
+                    &dir,
+                    "x509 -req -in v1.csr -CA ca.crt -CAkey ca.key -out v1.crt"
+                )
     );
     dir
 }
@@ -31,21 +40,32 @@ fn prepare() -> TempDir {
 fn an_unusable_file_is_named_with_the_cause() {
     let dir = prepare();
     for (make, cause) in [
-        ("pkey -in server.key -aes256 -passout pass:word", "encrypted"),
+        (
+            "pkey -in server.key -aes256 -passout pass:word",
+            "encrypted",
+        ),
         ("ec -in server.key -aes256 -passout pass:word", "encrypted"),
         ("pkey -in server.key -outform DER", "PEM"),
-        ("genpkey -algorithm EC -pkeyopt ec_paramgen_curve:P-521", "P-521"),
+        (
+            "genpkey -algorithm EC -pkeyopt ec_paramgen_curve:P-521",
+            "P-521",
+        ),
         ("ecparam -genkey -name secp256k1", "secp256k1"),
         ("genpkey -algorithm ED448", "Ed448"),
-        ("genpkey -algorithm RSA -pkeyopt rsa_keygen_bits:1024", "size of this RSA key"),
+        (
+            "genpkey -algorithm RSA -pkeyopt rsa_keygen_bits:1024",
+            "size of this RSA key",
+        ),
         ("pkey -in client.key", "does not belong to the key"),
     ] {
         assert!(openssl(&dir, &format!("{make} -out bad.key")), "{make}");
         let refusal = refusal(&dir, "--tls-cert-file v1.crt --tls-key-file bad.key");
-        assert!(refusal.contains(cause) && refusal.contains("bad.key"), "{make}: {refusal}");
+        assert!(
+            refusal.contains(cause) && refusal.contains("bad.key"),
+            "{make}: {refusal}"
+        );
     }
-    let links =
-        "--tls-cert-file v1.crt --tls-key-file server.key --tls-ca-cert-file ca.crt --tls-cluster yes";
+    let links = "--tls-cert-file v1.crt --tls-key-file server.key --tls-ca-cert-file ca.crt --tls-cluster yes";
     assert!(refusal(&dir, links).contains("version 1"));
 }
 
@@ -53,29 +73,41 @@ fn an_unusable_file_is_named_with_the_cause() {
 #[ignore = "needs openssl"]
 fn version_1_and_byte_order_marks_work_and_refused_clients_are_logged() {
     let (dir, port) = (prepare(), free_ports());
-    let read = |name: &str| fs::read_to_string(dir.0.join(name)).unwrap().replace('\n', "\r\n");
-    fs::write(dir.0.join("all.pem"), format!("\u{feff}{}\u{feff}{}", read("v1.crt"), read("server.key")))
-        .unwrap();
+    let read = |name: &str| {
+        fs::read_to_string(dir.0.join(name))
+            .unwrap()
+            .replace('\n', "\r\n")
+    };
+    fs::write(
+        dir.0.join("all.pem"),
+        format!("\u{feff}{}\u{feff}{}", read("v1.crt"), read("server.key")),
+    )
+    .unwrap();
     fs::create_dir(dir.0.join("trusted")).unwrap();
     fs::write(dir.0.join("trusted/1.0"), read("ca.crt")).unwrap();
-    let options =
-        "--tls-cert-file all.pem --tls-key-file all.pem --tls-ca-cert-dir trusted --tls-protocols TLSv1.3";
+    let options = "--tls-cert-file all.pem --tls-key-file all.pem --tls-ca-cert-dir trusted --tls-protocols TLSv1.3";
     let mut site = Process::serve(&dir, &format!("--port {port} {options}"));
     site.client(port);
     let connect = |more: &str| {
         openssl(
             &dir,
-            &format!("s_client -connect 127.0.0.1:{port} -CAfile ca.crt -verify_return_error {more}"),
+            &format!(
+                "s_client -connect 127.0.0.1:{port} -CAfile ca.crt -verify_return_error {more}"
+            ),
         )
     };
     assert!(connect("-cert client.crt -key client.key"));
     assert!(!connect("-cert client.crt -key client.key -tls1_2"));
-    for (identity, cause) in
-        [("-cert v1.crt -key server.key", "version 1"), ("-cert ca.crt -key ca.key", "CA:FALSE")]
-    {
+    for (identity, cause) in [
+        ("-cert v1.crt -key server.key", "version 1"),
+        ("-cert ca.crt -key ca.key", "CA:FALSE"),
+    ] {
         connect(identity);
         site.until_reported(cause);
     }
-    let (_, output) = Process::run(&dir, &format!("members --server 127.0.0.1:{port} --cacert ca.crt"));
+    let (_, output) = Process::run(
+        &dir,
+        &format!("members --server 127.0.0.1:{port} --cacert ca.crt"),
+    );
     assert!(output.contains("version 1"), "{output}");
 }

@@ -19,7 +19,9 @@ impl Client {
         stream.set_read_timeout(Some(TIMEOUT)).unwrap();
         stream.set_write_timeout(Some(TIMEOUT)).unwrap();
         stream.set_nodelay(true).unwrap();
-        Ok(Self { stream: BufReader::new(stream) })
+        Ok(Self {
+            stream: BufReader::new(stream),
+        })
     }
 
     /// Sends a command as a line of text, and returns its reply.
@@ -29,7 +31,9 @@ impl Client {
 
     /// Does the same, and returns an error if the server is gone.
     pub(crate) fn try_call(&mut self, line: &str) -> io::Result<String> {
-        self.stream.get_mut().write_all(format!("{line}\r\n").as_bytes())?;
+        self.stream
+            .get_mut()
+            .write_all(format!("{line}\r\n").as_bytes())?;
         self.try_reply()
     }
 
@@ -38,8 +42,11 @@ impl Client {
         self.send(format!("{line}\r\n").as_bytes());
         let mut head = String::new();
         self.stream.read_line(&mut head).unwrap();
-        let length = head.strip_prefix('$').and_then(|length| length.trim_end().parse().ok());
-        self.bytes(length.unwrap_or_else(|| panic!("{line}: {head}"))).unwrap()
+        let length = head
+            .strip_prefix('$')
+            .and_then(|length| length.trim_end().parse().ok());
+        self.bytes(length.unwrap_or_else(|| panic!("{line}: {head}")))
+            .unwrap()
     }
 
     /// Calls all commands and compares their replies.
@@ -95,7 +102,9 @@ impl Client {
     }
 
     fn list(&mut self, mark: char, length: i64) -> io::Result<String> {
-        let parts = (0..length).map(|_| self.try_reply()).collect::<Result<Vec<_>, _>>()?;
+        let parts = (0..length)
+            .map(|_| self.try_reply())
+            .collect::<Result<Vec<_>, _>>()?;
         Ok(format!("{mark}[{}]", parts.join(" ")))
     }
 

@@ -9,7 +9,11 @@ fn a_pause_holds_up_writes_until_it_ends() {
     worker.expect(&[("MULTI", "+OK"), ("SET k v", "+QUEUED")]);
     boss.expect(&[("CLIENT PAUSE 1000000 WRITE", "+OK")]);
     worker.send(b"EXEC\r\nGET k\r\n");
-    boss.expect(&[("GET k", "$-1"), ("CLIENT PAUSE 1 ALL", "+OK"), ("CLIENT UNPAUSE", "+OK")]);
+    boss.expect(&[
+        ("GET k", "$-1"),
+        ("CLIENT PAUSE 1 ALL", "+OK"),
+        ("CLIENT UNPAUSE", "+OK"),
+    ]);
     assert_eq!([worker.reply(), worker.reply()], ["*[+OK]", "\"v\""]);
     boss.expect(&[("CLIENT PAUSE 50", "+OK"), ("GET k", "\"v\"")]);
 }
@@ -21,10 +25,18 @@ fn a_client_that_waits_for_sites_can_be_released() {
     let id = worker.call("CLIENT ID").replace(':', "");
     let release = format!("CLIENT UNBLOCK {id}");
     boss.expect(&[(&release, ":0")]);
-    for (reason, reply) in [("", ":0"), (" ERROR", "-UNBLOCKED client unblocked via CLIENT UNBLOCK")] {
+    for (reason, reply) in [
+        ("", ":0"),
+        (" ERROR", "-UNBLOCKED client unblocked via CLIENT UNBLOCK"),
+    ] {
         worker.send(b"WAIT 1 0\r\n");
-        boss.until(&format!("CLIENT LIST ID {id}"), |list| list.contains(" flags=b "));
-        boss.expect(&[(&format!("{release}{reason}"), ":1"), (&format!("{release}{reason}"), ":0")]);
+        boss.until(&format!("CLIENT LIST ID {id}"), |list| {
+            list.contains(" flags=b ")
+        });
+        boss.expect(&[
+            (&format!("{release}{reason}"), ":1"),
+            (&format!("{release}{reason}"), ":0"),
+        ]);
         assert_eq!(worker.reply(), reply);
     }
     worker.expect(&[("WAIT 1 1", ":0")]);
@@ -44,26 +56,43 @@ fn a_command_that_a_running_script_refuses_ends_the_transaction() {
     endless.send(b"EVAL \"while true do end\" 0\r\n");
     boss.until("GET n", |reply| reply.contains("BUSY"));
     worker.expect(&[("INCR n", &format!("-{BUSY}"))]);
-    late.expect(&[("EXEC", &format!("-EXECABORT Transaction discarded because of: {BUSY}"))]);
+    late.expect(&[(
+        "EXEC",
+        &format!("-EXECABORT Transaction discarded because of: {BUSY}"),
+    )]);
     boss.expect(&[("SCRIPT KILL", "+OK")]);
     assert!(endless.reply().contains("killed by user"));
-    worker.expect(&[("EXEC", "-EXECABORT Transaction discarded because of previous errors.")]);
+    worker.expect(&[(
+        "EXEC",
+        "-EXECABORT Transaction discarded because of previous errors.",
+    )]);
     boss.expect(&[("GET n", "$-1")]);
 }
 
 #[test]
 fn clients_are_limited_by_address_and_by_second() {
-    let site = Site::start("paris", "--maxclients-per-address 2 --maxcommands-per-second 100");
+    let site = Site::start(
+        "paris",
+        "--maxclients-per-address 2 --maxcommands-per-second 100",
+    );
     let mut clients = [site.client(), site.client()];
-    assert_eq!(clients.each_mut().map(|client| client.call("PING")), ["+PONG", "+PONG"]);
-    assert_eq!(site.client().rest(), "-ERR max number of clients from this address reached\\r\\n");
+    assert_eq!(
+        clients.each_mut().map(|client| client.call("PING")),
+        ["+PONG", "+PONG"]
+    );
+    assert_eq!(
+        site.client().rest(),
+        "-ERR max number of clients from this address reached\\r\\n"
+    );
     let [client, _] = &mut clients;
     // They take less than two seconds.
     let replies = client.pipeline(&vec!["PING".to_owned(); 300]);
     let refused = "-ERR too many commands: at most 100 in a second are allowed for one client";
     assert!(replies.iter().any(|reply| reply == refused), "{replies:?}");
     client.until("PING", |reply| reply == "+PONG");
-    client.until("CONFIG SET maxcommands-per-second 0", |reply| reply == "+OK");
+    client.until("CONFIG SET maxcommands-per-second 0", |reply| {
+        reply == "+OK"
+    });
 }
 
 #[test]
@@ -72,7 +101,8 @@ fn an_idle_client_is_disconnected_unless_it_waits_for_something() {
     let (mut blocked, mut subscriber, mut idle) = (site.client(), site.client(), site.client());
     blocked.send(b"BLPOP jobs 0\r\n");
     subscriber.call("SUBSCRIBE news");
-    site.client().until("INFO clients", |info| info.contains("blocked_clients:1"));
+    site.client()
+        .until("INFO clients", |info| info.contains("blocked_clients:1"));
     idle.expect(&[("CONFIG SET timeout 1", "+OK")]);
     assert_eq!(idle.rest(), "");
     site.client().expect(&[
@@ -87,7 +117,10 @@ fn an_idle_client_is_disconnected_unless_it_waits_for_something() {
 fn no_touch_leaves_the_frequency_of_keys_unchanged() {
     let site = Site::start("paris", "--maxmemory-policy allkeys-lfu");
     let mut client = site.client();
-    client.expect(&[("CONFIG SET lfu-log-factor 0 lfu-decay-time 0", "+OK"), ("SET k v", "+OK")]);
+    client.expect(&[
+        ("CONFIG SET lfu-log-factor 0 lfu-decay-time 0", "+OK"),
+        ("SET k v", "+OK"),
+    ]);
     let mut frequency_after = |commands: &[&str]| {
         for command in commands {
             assert!(!client.call(command).starts_with('-'));
@@ -95,16 +128,24 @@ fn no_touch_leaves_the_frequency_of_keys_unchanged() {
         client.call("OBJECT FREQ k")[1..].parse::<u32>().unwrap()
     };
     let first = frequency_after(&[]);
-    assert_eq!(frequency_after(&["CLIENT NO-TOUCH ON", "GET k", "GET k"]), first);
+    assert_eq!(
+        frequency_after(&["CLIENT NO-TOUCH ON", "GET k", "GET k"]),
+        first
+    );
     assert_eq!(frequency_after(&["TOUCH k"]), first + 1);
-    assert_eq!(frequency_after(&["CLIENT NO-TOUCH OFF", "GET k"]), first + 2);
+    assert_eq!(
+        frequency_after(&["CLIENT NO-TOUCH OFF", "GET k"]),
+        first + 2
+    );
 }
 
 #[test]
 fn replies_keep_their_order_around_a_long_script() {
     let site = Site::start("paris", "--fsync always");
     let long = "EVAL \"for i = 1, 3000000 do end return 2\" 0";
-    let replies = site.client().pipeline(&["INCR n", long, "ECHO 3"].map(str::to_owned));
+    let replies = site
+        .client()
+        .pipeline(&["INCR n", long, "ECHO 3"].map(str::to_owned));
     assert_eq!(replies, [":1", ":2", "\"3\""]);
 }
 
@@ -112,9 +153,15 @@ fn replies_keep_their_order_around_a_long_script() {
 fn only_old_clients_are_killed_by_age() {
     let site = Site::start("paris", "");
     let (mut boss, mut old) = (site.client(), site.client());
-    boss.expect(&[("CLIENT KILL MAXAGE 0", "-ERR maxage should be greater than 0")]);
+    boss.expect(&[(
+        "CLIENT KILL MAXAGE 0",
+        "-ERR maxage should be greater than 0",
+    )]);
     old.until("CLIENT INFO", |info| !info.contains(" age=0 "));
-    boss.expect(&[("CLIENT KILL MAXAGE 1000", ":0"), ("CLIENT KILL MAXAGE 1", ":1")]);
+    boss.expect(&[
+        ("CLIENT KILL MAXAGE 1000", ":0"),
+        ("CLIENT KILL MAXAGE 1", ":1"),
+    ]);
     assert_eq!(old.rest(), "");
 }
 
@@ -123,10 +170,18 @@ fn watched_and_awaited_keys_are_counted() {
     let site = Site::start("paris", "");
     let (mut watcher, mut worker) = (site.client(), site.client());
     worker.send(b"BLPOP b c d 0\r\n");
-    watcher.until("INFO clients", |info| info.contains("total_blocking_keys:3"));
+    watcher.until("INFO clients", |info| {
+        info.contains("total_blocking_keys:3")
+    });
     watcher.expect(&[("WATCH a b", "+OK")]);
     assert!(watcher.call("CLIENT INFO").contains(" watch=2 "));
-    assert_eq!(["watching_clients", "total_watched_keys"].map(|name| site.info(name)), [1, 2]);
+    assert_eq!(
+        ["watching_clients", "total_watched_keys"].map(|name| site.info(name)),
+        [1, 2]
+    );
     watcher.expect(&[("MULTI", "+OK"), ("EXEC", "*[]")]);
-    assert_eq!(["watching_clients", "total_watched_keys"].map(|name| site.info(name)), [0, 0]);
+    assert_eq!(
+        ["watching_clients", "total_watched_keys"].map(|name| site.info(name)),
+        [0, 0]
+    );
 }

@@ -36,14 +36,26 @@ impl Host {
 }
 
 fn library() -> PathBuf {
-    let name = format!("/usr/lib/{}-linux-gnu/faketime/libfaketimeMT.so.1", std::env::consts::ARCH);
-    assert!(std::fs::exists(&name).unwrap(), "this test needs `{name}`; `cargo xtask setup` provides it");
+    let name = format!(
+        "/usr/lib/{}-linux-gnu/faketime/libfaketimeMT.so.1",
+        std::env::consts::ARCH
+    );
+    assert!(
+        std::fs::exists(&name).unwrap(),
+        "this test needs `{name}`; `cargo xtask setup` provides it"
+    );
     name.into()
 }
 
 fn expect_ttl(site: &Site, key: &str) {
-    let reply = site.client().until(&format!("TTL {key}"), |reply| reply != ":-2");
-    assert!((500..=602).contains(&reply[1..].parse::<i64>().unwrap()), "{key} at {}: {reply}", site.name);
+    let reply = site
+        .client()
+        .until(&format!("TTL {key}"), |reply| reply != ":-2");
+    assert!(
+        (500..=602).contains(&reply[1..].parse::<i64>().unwrap()),
+        "{key} at {}: {reply}",
+        site.name
+    );
 }
 
 #[test]
@@ -54,10 +66,19 @@ fn a_home_whose_clock_jumps_keeps_keys_and_locks() {
     let tokyo = Site::join("tokyo", &paris);
     paris.client().expect(&[("SET lock mine NX EX 600", "+OK")]);
     host.set("+1h");
-    paris.client().expect(&[("SET lock yours NX", "$-1"), ("SET new v EX 600", "+OK")]);
+    paris
+        .client()
+        .expect(&[("SET lock yours NX", "$-1"), ("SET new v EX 600", "+OK")]);
     paris.until_reported("the clock of this host is wrong");
-    assert!(paris.client().call("INFO replication").contains("clock_status:wrong"));
-    tokyo.client().until("INFO replication", |reply| reply.contains("clock_wrong_at:paris"));
+    assert!(
+        paris
+            .client()
+            .call("INFO replication")
+            .contains("clock_status:wrong")
+    );
+    tokyo.client().until("INFO replication", |reply| {
+        reply.contains("clock_wrong_at:paris")
+    });
     host.set("+0");
     paris.until_reported("the clock of this host is used again");
     for site in [&paris, &tokyo] {
@@ -72,12 +93,25 @@ fn a_site_that_starts_with_a_wrong_clock_uses_the_right_time_and_does_not_become
     for offset in ["+1h", "-1h"] {
         let (mut paris, host) = (Site::start("paris", ""), Host::new(offset));
         paris.client().expect(&[("SET old v EX 600", "+OK")]);
-        let tokyo =
-            Site::start_as(host.program().as_os_str(), "tokyo", &format!("--peer 127.0.0.1:{}", paris.port));
-        assert_eq!(tokyo.client().until("EXISTS old", |reply| reply.starts_with(':')), ":1");
+        let tokyo = Site::start_as(
+            host.program().as_os_str(),
+            "tokyo",
+            &format!("--peer 127.0.0.1:{}", paris.port),
+        );
+        assert_eq!(
+            tokyo
+                .client()
+                .until("EXISTS old", |reply| reply.starts_with(':')),
+            ":1"
+        );
         tokyo.client().expect(&[("SET new v EX 600", "+OK")]);
         expect_ttl(&paris, "new");
-        assert!(paris.client().call("QUIPU.HOME * tokyo").starts_with("-ERR the clock of tokyo is wrong"));
+        assert!(
+            paris
+                .client()
+                .call("QUIPU.HOME * tokyo")
+                .starts_with("-ERR the clock of tokyo is wrong")
+        );
         assert_eq!(paris.stop(), Some(0));
         assert!(tokyo.client().call("QUIPU.HOME").contains("paris"));
         expect_ttl(&tokyo, "old");

@@ -11,7 +11,12 @@ const MANUAL: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/../../docs/server/com
 const GENERATED: &str = "<!-- Generated from the tables of commands. Do not edit. -->\n\n";
 
 /// Commands whose number of arguments has changed since Redis 7.0.
-const OTHER_ARITY: [&str; 4] = ["command|getkeys", "command|getkeysandflags", "zrank", "zrevrank"];
+const OTHER_ARITY: [&str; 4] = [
+    "command|getkeys",
+    "command|getkeysandflags",
+    "zrank",
+    "zrevrank",
+];
 
 /// Commands and subcommands that Redis 7.0 lacks.
 const NEWER: &[&str] = &[
@@ -60,7 +65,10 @@ impl Tree {
             Some(quoted) => quoted.replace("\\\"", "__").find('"').unwrap() + 2,
             None => rest.find([' ', '[', ']']).unwrap_or(rest.len()),
         };
-        let mut tree = Self { text: rest[..length].trim_matches('"').to_owned(), parts: Vec::new() };
+        let mut tree = Self {
+            text: rest[..length].trim_matches('"').to_owned(),
+            parts: Vec::new(),
+        };
         *rest = &rest[length..];
         if rest.starts_with('[') {
             while !rest.starts_with(']') && !rest.starts_with("[]") {
@@ -74,7 +82,10 @@ impl Tree {
 
     /// Returns the value of a map's field.
     fn get(&self, name: &str) -> Option<&Self> {
-        self.parts.chunks(2).find(|pair| pair[0].text == name).map(|pair| &pair[1])
+        self.parts
+            .chunks(2)
+            .find(|pair| pair[0].text == name)
+            .map(|pair| &pair[1])
     }
 }
 
@@ -83,13 +94,23 @@ impl Tree {
 fn descriptions(client: &mut Client) -> BTreeMap<String, Vec<Tree>> {
     let mut all = BTreeMap::new();
     let mut rest = Tree::of(client, "COMMAND").parts;
-    while let Some(Tree { parts: mut fields, .. }) = rest.pop() {
+    while let Some(Tree {
+        parts: mut fields, ..
+    }) = rest.pop()
+    {
         fields[7].parts.clear();
-        for keys in fields[8].parts.iter_mut().filter(|keys| keys.parts[0].text == "notes") {
+        for keys in fields[8]
+            .parts
+            .iter_mut()
+            .filter(|keys| keys.parts[0].text == "notes")
+        {
             keys.parts.drain(..2);
         }
-        let mut names: Vec<Tree> =
-            fields[9].parts.iter().map(|subcommand| subcommand.parts[0].clone()).collect();
+        let mut names: Vec<Tree> = fields[9]
+            .parts
+            .iter()
+            .map(|subcommand| subcommand.parts[0].clone())
+            .collect();
         names.retain(|name| !NEWER.contains(&&*name.text) && !MISSING.contains(&&*name.text));
         names.sort_by_key(|name| name.text.clone());
         rest.extend(std::mem::replace(&mut fields[9].parts, names));
@@ -114,13 +135,22 @@ fn commands_are_described_as_in_redis() {
         assert!(ours.len() > 300, "{}", ours.len());
         for (name, fields) in &ours {
             // Redis has `SENTINEL` only when it runs as a Sentinel.
-            let is_own =
-                name.starts_with("quipu.") || name.starts_with("sentinel") || NEWER.contains(&&**name);
-            assert_eq!((!is_own).then_some(fields), theirs.get(name), "{version}: {name}");
+            let is_own = name.starts_with("quipu.")
+                || name.starts_with("sentinel")
+                || NEWER.contains(&&**name);
+            assert_eq!(
+                (!is_own).then_some(fields),
+                theirs.get(name),
+                "{version}: {name}"
+            );
         }
         // Existing ACL files can name the commands that are missing.
         for name in theirs.keys().filter(|name| !ours.contains_key(*name)) {
-            assert_eq!(site.client().call(&format!("ACL SETUSER ann +{name}")), "+OK", "{name}");
+            assert_eq!(
+                site.client().call(&format!("ACL SETUSER ann +{name}")),
+                "+OK",
+                "{name}"
+            );
         }
     }
 }
@@ -138,7 +168,10 @@ fn keys_and_their_access_are_those_of_redis() {
         XREAD COUNT 1 STREAMS a b 0 0|XREADGROUP GROUP g c STREAMS a >|XGROUP CREATE a g $|XGROUP DESTROY a g|XINFO STREAM a|\
         OBJECT ENCODING a|MEMORY USAGE a SAMPLES 1|WATCH a b|XGROUP HELP|XGROUP NONE a|GET a b|PING a|ZUNION 0 a|NONE a";
     for call in calls.split('|') {
-        for line in [format!("COMMAND GETKEYS {call}"), format!("COMMAND GETKEYSANDFLAGS {call}")] {
+        for line in [
+            format!("COMMAND GETKEYS {call}"),
+            format!("COMMAND GETKEYSANDFLAGS {call}"),
+        ] {
             assert_eq!(ours.call(&line), theirs.call(&line), "{line}");
         }
     }
@@ -177,10 +210,17 @@ fn syntax(owner: &Tree, separator: &str) -> String {
             _ => field("name").text.clone(),
         };
         assert!(!field("name").text.is_empty(), "{argument:?}");
-        let text = if has("+optional") { format!("[{text}]") } else { text };
+        let text = if has("+optional") {
+            format!("[{text}]")
+        } else {
+            text
+        };
         if has("+multiple") { text + "..." } else { text }
     };
-    let arguments = owner.get("arguments").into_iter().flat_map(|arguments| &arguments.parts);
+    let arguments = owner
+        .get("arguments")
+        .into_iter()
+        .flat_map(|arguments| &arguments.parts);
     arguments.map(show).collect::<Vec<_>>().join(separator)
 }
 
@@ -188,23 +228,35 @@ fn syntax(owner: &Tree, separator: &str) -> String {
 fn the_documentation_has_the_arguments_as_trees() {
     let site = Site::start("paris", "");
     let all = Tree::of(&mut site.client(), "COMMAND DOCS");
-    assert_eq!(site.client().call("COMMAND COUNT"), format!(":{}", all.parts.len() / 2));
+    assert_eq!(
+        site.client().call("COMMAND COUNT"),
+        format!(":{}", all.parts.len() / 2)
+    );
     for command in all.parts.iter().skip(1).step_by(2) {
         syntax(command, " ");
     }
     for (name, wanted) in [
         ("mset", "(key:0 value)..."),
         ("bitop", "AND|OR|XOR|NOT destination:0 key:1..."),
-        ("getex", "key:0 [(EX seconds)|(PX ms)|(EXAT time)|(PXAT time-ms)|PERSIST]"),
+        (
+            "getex",
+            "key:0 [(EX seconds)|(PX ms)|(EXAT time)|(PXAT time-ms)|PERSIST]",
+        ),
         (
             "sort",
             "key:0 [(BY pattern)] [(LIMIT offset count)] [(GET pattern)]... [ASC|DESC] [ALPHA] [(STORE destination:2)]",
         ),
         ("xinfo|stream", "key:0 [(FULL [(COUNT count)])]"),
-        ("quipu.home", "[(prefix site|NONE|REMOVE [FORCE|FIXED])|(prefix AUTO [site])]"),
+        (
+            "quipu.home",
+            "[(prefix site|NONE|REMOVE [FORCE|FIXED])|(prefix AUTO [site])]",
+        ),
     ] {
         let docs = Tree::of(&mut site.client(), &format!("COMMAND DOCS {name} none"));
-        assert_eq!((docs.parts.len(), syntax(docs.get(name).unwrap(), " ")), (2, wanted.to_owned()));
+        assert_eq!(
+            (docs.parts.len(), syntax(docs.get(name).unwrap(), " ")),
+            (2, wanted.to_owned())
+        );
     }
 }
 
@@ -214,10 +266,15 @@ fn the_manual_lists_the_commands_of_the_tables() {
     let docs = Tree::of(&mut Site::start("paris", "").client(), "COMMAND DOCS");
     let mut groups: BTreeMap<&str, Vec<String>> = BTreeMap::new();
     for pair in docs.parts.chunks(2) {
-        groups.entry(&pair[1].get("group").unwrap().text).or_default().push(pair[0].text.to_uppercase());
+        groups
+            .entry(&pair[1].get("group").unwrap().text)
+            .or_default()
+            .push(pair[0].text.to_uppercase());
     }
-    let rows: Vec<String> =
-        groups.iter().map(|(group, names)| format!("| {group} | `{}` |\n", names.join(" "))).collect();
+    let rows: Vec<String> = groups
+        .iter()
+        .map(|(group, names)| format!("| {group} | `{}` |\n", names.join(" ")))
+        .collect();
     let table = format!("| group | commands |\n|---|---|\n{}\n", rows.concat());
     let manual = std::fs::read_to_string(MANUAL).unwrap();
     let (before, rest) = manual.split_once(GENERATED).unwrap();
@@ -232,6 +289,9 @@ fn the_manual_lists_the_commands_of_the_tables() {
         );
     }
     for name in &groups["quipu"] {
-        assert!(explained.contains(name), "docs/server/commands.md does not explain {name}");
+        assert!(
+            explained.contains(name),
+            "docs/server/commands.md does not explain {name}"
+        );
     }
 }

@@ -15,12 +15,27 @@ use crate::{Site, wait_for};
 #[test]
 fn a_site_keeps_its_content_over_a_clean_stop() {
     let mut site = Site::start("paris", "");
-    site.client().expect(&[("INCRBY likes:42 5", ":5"), ("SADD tags a b", ":2"), ("SET s v EX 1000", "+OK")]);
+    site.client().expect(&[
+        ("INCRBY likes:42 5", ":5"),
+        ("SADD tags a b", ":2"),
+        ("SET s v EX 1000", "+OK"),
+    ]);
     assert_eq!(site.stop(), Some(0));
     site.restart();
     let mut client = site.client();
-    client.expect(&[("INCRBY likes:42 5", ":10"), ("SCARD tags", ":2"), ("GET s", "\"v\"")]);
-    assert!(client.call("TTL s").trim_start_matches(':').parse::<i64>().unwrap() > 900);
+    client.expect(&[
+        ("INCRBY likes:42 5", ":10"),
+        ("SCARD tags", ":2"),
+        ("GET s", "\"v\""),
+    ]);
+    assert!(
+        client
+            .call("TTL s")
+            .trim_start_matches(':')
+            .parse::<i64>()
+            .unwrap()
+            > 900
+    );
 }
 
 #[test]
@@ -42,18 +57,30 @@ fn a_full_disk_and_a_kill_lose_nothing_that_was_acknowledged() {
                 let client = site.client();
                 scope.spawn(|| {
                     let mut client = client;
-                    while client.try_call("INCR n").is_ok_and(|reply| reply.starts_with(':')) {
+                    while client
+                        .try_call("INCR n")
+                        .is_ok_and(|reply| reply.starts_with(':'))
+                    {
                         acknowledged.fetch_add(1, Ordering::Relaxed);
                     }
                 });
             }
-            site.client().until("INFO persistence", |info| info.contains("log_problem:File"));
+            site.client()
+                .until("INFO persistence", |info| info.contains("log_problem:File"));
             site.kill();
         });
         site.restart();
-        let value: i64 = site.client().call("GET n").replace('"', "").parse().unwrap();
+        let value: i64 = site
+            .client()
+            .call("GET n")
+            .replace('"', "")
+            .parse()
+            .unwrap();
         let least = acknowledged.load(Ordering::Relaxed);
-        assert!((least..=least + 8).contains(&value), "--fsync {fsync}: {value} after {least}");
+        assert!(
+            (least..=least + 8).contains(&value),
+            "--fsync {fsync}: {value} after {least}"
+        );
     }
 }
 
@@ -63,7 +90,9 @@ fn a_site_with_a_full_disk_confirms_nothing_to_others() {
     let paris = Site::start("paris", "");
     paris.client().expect(&[("SET k v", "+OK")]);
     let tokyo = Site::join("tokyo", &paris);
-    paris.client().expect(&[("INCR n", ":1"), ("WAIT 1 30000", ":1")]);
+    paris
+        .client()
+        .expect(&[("INCR n", ":1"), ("WAIT 1 30000", ":1")]);
     tokyo.limit_files("0");
     let mut client = paris.client();
     client.expect(&[("SET k w", "+OK"), ("WAIT 1 500", ":0")]);
@@ -91,7 +120,10 @@ fn a_missing_emptied_or_shortened_file_stops_the_start_with_its_name() {
     assert_eq!(site.stop(), Some(0));
     drop(paris);
     let data = site.dir.0.join("data");
-    for name in site.files().filter(|name| name.starts_with("log-") || name.starts_with("copy-")) {
+    for name in site
+        .files()
+        .filter(|name| name.starts_with("log-") || name.starts_with("copy-"))
+    {
         let path = data.join(&name);
         let whole = fs::read(&path).unwrap();
         for part in [None, Some(0), Some(whole.len() / 2), Some(whole.len() - 1)] {
@@ -100,12 +132,16 @@ fn a_missing_emptied_or_shortened_file_stops_the_start_with_its_name() {
                 Some(length) => fs::write(&path, &whole[..length]).unwrap(),
             }
             let problem = refusal(&site.dir, "--data data");
-            assert!(problem.contains(&name) && problem.contains("quipu repair"), "{part:?}: {problem}");
+            assert!(
+                problem.contains(&name) && problem.contains("quipu repair"),
+                "{part:?}: {problem}"
+            );
         }
         fs::write(&path, whole).unwrap();
     }
     site.restart();
-    site.client().expect(&[("GET k", "\"v\""), ("GET l", "\"v\"")]);
+    site.client()
+        .expect(&[("GET k", "\"v\""), ("GET l", "\"v\"")]);
 }
 
 fn kill_while_clients_write(options: &str) {
@@ -119,19 +155,32 @@ fn kill_while_clients_write(options: &str) {
                 scope.spawn(move || {
                     loop {
                         sent.fetch_add(1, Ordering::Relaxed);
-                        if !client.try_call("INCR n").is_ok_and(|reply| reply.starts_with(':')) {
+                        if !client
+                            .try_call("INCR n")
+                            .is_ok_and(|reply| reply.starts_with(':'))
+                        {
                             break;
                         }
                         acknowledged.fetch_add(1, Ordering::Relaxed);
                     }
                 });
             }
-            wait_for("writes", || (acknowledged.load(Ordering::Relaxed) > round * 200).then_some(()));
+            wait_for("writes", || {
+                (acknowledged.load(Ordering::Relaxed) > round * 200).then_some(())
+            });
             site.kill();
         });
         site.restart();
-        let value: i64 = site.client().call("GET n").replace('"', "").parse().unwrap();
-        let (least, most) = (acknowledged.load(Ordering::Relaxed), sent.load(Ordering::Relaxed));
+        let value: i64 = site
+            .client()
+            .call("GET n")
+            .replace('"', "")
+            .parse()
+            .unwrap();
+        let (least, most) = (
+            acknowledged.load(Ordering::Relaxed),
+            sent.load(Ordering::Relaxed),
+        );
         assert!(
             (least..=most).contains(&value),
             "{options}: {value} after {least} acknowledged and {most} sent"
@@ -152,7 +201,8 @@ fn sites_add_up_while_one_is_killed_and_returns() {
     tokyo.restart();
     tokyo.client().call("INCRBY likes 10000");
     for site in [&paris, &tokyo, &oslo] {
-        site.client().until("GET likes", |reply| reply == "\"11111\"");
+        site.client()
+            .until("GET likes", |reply| reply == "\"11111\"");
     }
 }
 
@@ -168,7 +218,10 @@ fn a_full_disk_stops_writes_and_nothing_else() {
         let mut writer = site.client();
         writer.send(b"INCR n\r\n");
         client.until("INFO persistence", |info| info.contains("log_problem:File"));
-        assert!(client.call("INCR n").starts_with("-MISCONF "), "--fsync {fsync}");
+        assert!(
+            client.call("INCR n").starts_with("-MISCONF "),
+            "--fsync {fsync}"
+        );
         client.expect(&[("GET k", "\"v\""), ("PING", "+PONG")]);
         site.limit_files("unlimited");
         assert_eq!(writer.reply(), ":1");
@@ -184,11 +237,19 @@ fn a_server_stops_while_the_disk_is_full_and_says_what_is_lost() {
     site.limit_files("0");
     let mut writer = site.client();
     writer.send(b"INCR n\r\n");
-    site.client().until("INFO persistence", |info| info.contains("log_problem:File"));
+    site.client()
+        .until("INFO persistence", |info| info.contains("log_problem:File"));
     assert_eq!(site.stop(), Some(255));
-    wait_for("the message", || site.log.lock().unwrap().contains("has them: `n`").then_some(()));
+    wait_for("the message", || {
+        site.log
+            .lock()
+            .unwrap()
+            .contains("has them: `n`")
+            .then_some(())
+    });
     site.restart();
-    site.client().expect(&[("GET k", "\"v\""), ("GET n", "$-1")]);
+    site.client()
+        .expect(&[("GET k", "\"v\""), ("GET n", "$-1")]);
 }
 
 #[cfg(target_os = "linux")]

@@ -20,7 +20,10 @@ fn write(dir: &TempDir, name: &str, text: &str) -> PathBuf {
 }
 
 fn configured(dir: &TempDir, text: &str) -> Site {
-    Site::start("paris", &format!("--config {}", write(dir, "redis.conf", text).display()))
+    Site::start(
+        "paris",
+        &format!("--config {}", write(dir, "redis.conf", text).display()),
+    )
 }
 
 fn restart(site: &mut Site) {
@@ -42,21 +45,44 @@ fn login(site: &Site, login: &str) -> Client {
 #[ignore = "needs nats-server"]
 fn the_founder_on_a_shared_log_has_its_users_from_the_first_command() {
     let (dir, nats) = (TempDir::new(), Nats::start());
-    let file = write(&dir, "users.acl", "user default off\nuser app on >pw ~* &* +@all\n");
-    let paris = Site::start("paris", &format!("{} --aclfile {}", nats.option(), file.display()));
+    let file = write(
+        &dir,
+        "users.acl",
+        "user default off\nuser app on >pw ~* &* +@all\n",
+    );
+    let paris = Site::start(
+        "paris",
+        &format!("{} --aclfile {}", nats.option(), file.display()),
+    );
     paris.client().expect(&[("SET k 1", NO_LOGIN)]);
     login(&paris, "app pw").until("SET k 1", |reply| reply == "+OK");
 
     let tokyo = Site::start("tokyo", &nats.option());
-    wait_for("the users", || tokyo.client().try_call("AUTH app pw").ok().filter(|reply| reply == "+OK"));
+    wait_for("the users", || {
+        tokyo
+            .client()
+            .try_call("AUTH app pw")
+            .ok()
+            .filter(|reply| reply == "+OK")
+    });
 }
 
 #[test]
 fn a_site_without_a_cluster_goes_by_its_own_file() {
     let dir = TempDir::new();
-    let file = write(&dir, "users.acl", "user default off\nuser app on >pw ~* &* +@all\n");
-    let site =
-        Site::start("tokyo", &format!("--peer 127.0.0.1:{} --aclfile {}", free_ports(), file.display()));
+    let file = write(
+        &dir,
+        "users.acl",
+        "user default off\nuser app on >pw ~* &* +@all\n",
+    );
+    let site = Site::start(
+        "tokyo",
+        &format!(
+            "--peer 127.0.0.1:{} --aclfile {}",
+            free_ports(),
+            file.display()
+        ),
+    );
     site.client().expect(&[("CONFIG GET port", NO_LOGIN)]);
     assert!(login(&site, "app pw").call("GET k").starts_with("-LOADING"));
 }
@@ -80,20 +106,35 @@ fn only_a_changed_file_replaces_the_users() {
     let text = "user default on nopass ~* &* +@all\nuser leaver on >pw ~* +@all\n";
     let [first, second] = ["paris.acl", "tokyo.acl"].map(|name| write(&dir, name, text));
     let paris = Site::start("paris", &format!("--aclfile {}", first.display()));
-    let mut tokyo =
-        Site::start("tokyo", &format!("--peer 127.0.0.1:{} --aclfile {}", paris.port, second.display()));
+    let mut tokyo = Site::start(
+        "tokyo",
+        &format!(
+            "--peer 127.0.0.1:{} --aclfile {}",
+            paris.port,
+            second.display()
+        ),
+    );
     tokyo.until_member();
-    let changes = [("ACL DELUSER leaver", ":1"), ("ACL SETUSER shop on >pw", "+OK"), ("ACL SAVE", "+OK")];
-    paris.client().expect(&[&changes[..], &[("WAIT 1 0", ":1")]].concat());
+    let changes = [
+        ("ACL DELUSER leaver", ":1"),
+        ("ACL SETUSER shop on >pw", "+OK"),
+        ("ACL SAVE", "+OK"),
+    ];
+    paris
+        .client()
+        .expect(&[&changes[..], &[("WAIT 1 0", ":1")]].concat());
     restart(&mut tokyo);
     tokyo.until_member();
     for site in [&paris, &tokyo] {
-        site.client().expect(&[("ACL USERS", "*[\"default\" \"shop\"]")]);
+        site.client()
+            .expect(&[("ACL USERS", "*[\"default\" \"shop\"]")]);
     }
 
     fs::write(&second, "user till on >pw\n").unwrap();
     restart(&mut tokyo);
-    paris.client().until("ACL USERS", |users| users == "*[\"default\" \"till\"]");
+    paris
+        .client()
+        .until("ACL USERS", |users| users == "*[\"default\" \"till\"]");
 }
 
 #[test]
@@ -102,20 +143,32 @@ fn a_restored_site_brings_no_deleted_user_back() {
     let users = "user default on nopass ~* &* +@all\nuser leaver on >pw\n";
     let option = format!("--aclfile {}", write(&dir, "users.acl", users).display());
     let paris = Site::start("paris", &option);
-    let mut tokyo = Site::start("tokyo", &format!("--peer 127.0.0.1:{} {option}", paris.port));
+    let mut tokyo = Site::start(
+        "tokyo",
+        &format!("--peer 127.0.0.1:{} {option}", paris.port),
+    );
     tokyo.until_member();
-    assert_eq!(Process::run(&tokyo.dir, "backup backup --data data").0, Some(0));
+    assert_eq!(
+        Process::run(&tokyo.dir, "backup backup --data data").0,
+        Some(0)
+    );
 
     write(&dir, "users.acl", &format!("{users}user shop on >pw\n"));
-    paris.client().expect(&[("ACL LOAD", "+OK"), ("ACL DELUSER leaver", ":1")]);
+    paris
+        .client()
+        .expect(&[("ACL LOAD", "+OK"), ("ACL DELUSER leaver", ":1")]);
     assert_eq!(tokyo.stop(), Some(0));
     fs::remove_dir_all(tokyo.dir.0.join("data")).unwrap();
     fs::rename(tokyo.dir.0.join("backup"), tokyo.dir.0.join("data")).unwrap();
     tokyo.restart();
 
-    tokyo.client().until("ACL SETUSER till on", |reply| reply == "+OK");
+    tokyo
+        .client()
+        .until("ACL SETUSER till on", |reply| reply == "+OK");
     for site in [&paris, &tokyo] {
-        let users = site.client().until("ACL USERS", |users| users.contains("till"));
+        let users = site
+            .client()
+            .until("ACL USERS", |users| users.contains("till"));
         assert_eq!(users, "*[\"default\" \"shop\" \"till\"]");
     }
 }
@@ -144,14 +197,20 @@ fn a_rewrite_saves_changed_users_only() {
     site.client().expect(&[("CONFIG REWRITE", "+OK")]);
     assert_eq!(conf(), text);
 
-    site.client().expect(&[("ACL SETUSER two on >pw", "+OK"), ("CONFIG REWRITE", "+OK")]);
-    site.client().expect(&[("ACL SETUSER unsaved on >pw", "+OK")]);
+    site.client()
+        .expect(&[("ACL SETUSER two on >pw", "+OK"), ("CONFIG REWRITE", "+OK")]);
+    site.client()
+        .expect(&[("ACL SETUSER unsaved on >pw", "+OK")]);
     restart(&mut site);
-    assert!(logs_in(&site, "unsaved pw"), "the rewritten file does not count as changed");
+    assert!(
+        logs_in(&site, "unsaved pw"),
+        "the rewritten file does not count as changed"
+    );
 
     write(&dir, "redis.conf", &(conf() + "user three on >pw\n"));
     restart(&mut site);
-    site.client().expect(&[("ACL USERS", "*[\"default\" \"one\" \"three\" \"two\"]")]);
+    site.client()
+        .expect(&[("ACL USERS", "*[\"default\" \"one\" \"three\" \"two\"]")]);
     assert!(logs_in(&site, "one pw") && logs_in(&site, "two pw"));
 }
 
@@ -160,8 +219,13 @@ fn a_rewrite_does_not_duplicate_the_users_of_an_included_file() {
     let dir = TempDir::new();
     let included = write(&dir, "users.conf", "user one on >pw\n");
     let site = configured(&dir, &format!("include {}\n", included.display()));
-    site.client().expect(&[("CONFIG REWRITE", "+OK"), ("ACL SETUSER two on >pw", "+OK")]);
-    assert!(site.client().call("CONFIG REWRITE").contains("move their lines to the main file"));
+    site.client()
+        .expect(&[("CONFIG REWRITE", "+OK"), ("ACL SETUSER two on >pw", "+OK")]);
+    assert!(
+        site.client()
+            .call("CONFIG REWRITE")
+            .contains("move their lines to the main file")
+    );
 }
 
 #[test]
@@ -169,11 +233,19 @@ fn a_new_password_replaces_the_one_in_the_line_of_the_default_user() {
     let dir = TempDir::new();
     let line = format!("user default on #{OLD} sanitize-payload ~* &* alldbs +@all\n");
     let mut site = configured(&dir, &format!("requirepass old\n{line}"));
-    let works =
-        |site: &Site| ["old", "new", "newer"].into_iter().filter(|it| logs_in(site, it)).collect::<Vec<_>>();
+    let works = |site: &Site| {
+        ["old", "new", "newer"]
+            .into_iter()
+            .filter(|it| logs_in(site, it))
+            .collect::<Vec<_>>()
+    };
 
     let mut client = login(&site, "old");
-    assert!(client.call("CONFIG SET requirepass new timeout x").starts_with("-ERR"));
+    assert!(
+        client
+            .call("CONFIG SET requirepass new timeout x")
+            .starts_with("-ERR")
+    );
     assert_eq!(works(&site), ["old"]);
     client.expect(&[("CONFIG SET requirepass new", "+OK")]);
     assert_eq!(works(&site), ["new"]);
@@ -186,7 +258,10 @@ fn a_new_password_replaces_the_one_in_the_line_of_the_default_user() {
 #[test]
 fn permissions_of_the_default_user_leave_the_password_to_each_site() {
     let paris = Site::start("paris", "--requirepass one");
-    let tokyo = Site::start("tokyo", &format!("--requirepass two --peer 127.0.0.1:{}", paris.port));
+    let tokyo = Site::start(
+        "tokyo",
+        &format!("--requirepass two --peer 127.0.0.1:{}", paris.port),
+    );
     login(&tokyo, "two").until("EXISTS k", |reply| reply.starts_with(':'));
     login(&paris, "one").expect(&[("ACL SETUSER default -keys", "+OK"), ("WAIT 1 0", ":1")]);
     assert!(login(&tokyo, "two").call("KEYS *").starts_with("-NOPERM"));
@@ -199,7 +274,11 @@ fn files_without_an_effect_and_replaced_users_are_reported() {
     for (flag, text, message) in [
         ("--config", "# nothing\n", "`file` has no settings"),
         ("--aclfile", "\n", "the ACL file `file` has no users"),
-        ("--aclfile", "\u{feff}user ana on\r\n", "are now those of `file`: 1 defined, 0 removed"),
+        (
+            "--aclfile",
+            "\u{feff}user ana on\r\n",
+            "are now those of `file`: 1 defined, 0 removed",
+        ),
         ("--config", &other_password, "`requirepass` has no effect"),
     ] {
         let dir = TempDir::new();

@@ -27,16 +27,22 @@ fn read(name: &str) -> String {
 
 /// Returns the rest of each line that begins with `start`.
 fn after<'a>(text: &'a str, start: &'a str) -> impl Iterator<Item = &'a str> {
-    text.lines().filter_map(move |line| line.trim().strip_prefix(start))
+    text.lines()
+        .filter_map(move |line| line.trim().strip_prefix(start))
 }
 
 /// Reads a list such as `[serve, "a:1"]`.
 fn list(text: &str) -> Vec<String> {
-    text.trim_matches(['[', ']']).split(", ").map(|word| word.trim_matches('"').to_owned()).collect()
+    text.trim_matches(['[', ']'])
+        .split(", ")
+        .map(|word| word.trim_matches('"').to_owned())
+        .collect()
 }
 
 fn pairs<'a>(pairs: impl Iterator<Item = (&'a str, &'a str)>) -> Variables {
-    pairs.map(|(name, value)| (name.to_owned(), value.to_owned())).collect()
+    pairs
+        .map(|(name, value)| (name.to_owned(), value.to_owned()))
+        .collect()
 }
 
 fn image_variables() -> Variables {
@@ -55,16 +61,28 @@ impl Template {
             .filter_map(|line| line.trim().split_once(": "))
             .filter(|(name, _)| name.starts_with("QUIPU_"));
         let own = own.map(|(name, value)| {
-            (name, if value.starts_with("${") { "sesame" } else { value.trim_matches('"') })
+            (
+                name,
+                if value.starts_with("${") {
+                    "sesame"
+                } else {
+                    value.trim_matches('"')
+                },
+            )
         });
         let variables = [image_variables(), pairs(own)].concat();
-        let hosts =
-            after(text.split("\nvolumes:").nth(1).unwrap(), "").filter_map(|line| line.strip_suffix(':'));
+        let hosts = after(text.split("\nvolumes:").nth(1).unwrap(), "")
+            .filter_map(|line| line.strip_suffix(':'));
         let containers = hosts
             .zip(after(&text, "command: "))
             .map(|(host, command)| (host.to_owned(), list(command), variables.clone()));
         let probe = format!("exec {}", after(&text, "- exec ").next().unwrap());
-        Self { containers: containers.collect(), probe, dir: TempDir::new(), first_port: free_ports() }
+        Self {
+            containers: containers.collect(),
+            probe,
+            dir: TempDir::new(),
+            first_port: free_ports(),
+        }
     }
 
     fn kubernetes() -> Self {
@@ -77,31 +95,43 @@ impl Template {
                 variables.extend(pairs([("QUIPU_PORT", "tcp://127.0.0.1:1")].into_iter()));
                 let lines: Vec<_> = text.lines().map(str::trim).collect();
                 for pair in lines.windows(2) {
-                    let (Some(name), Some(source)) =
-                        (pair[0].strip_prefix("- name: "), pair[1].strip_prefix("value"))
-                    else {
+                    let (Some(name), Some(source)) = (
+                        pair[0].strip_prefix("- name: "),
+                        pair[1].strip_prefix("value"),
+                    ) else {
                         continue;
                     };
                     let value = match source.strip_prefix(": ") {
                         // A value can refer to the variables before it.
-                        Some(value) => variables
-                            .iter()
-                            .fold(value.trim_matches('"').to_owned(), |value, (name, known)| {
-                                value.replace(&format!("$({name})"), known)
-                            }),
+                        Some(value) => variables.iter().fold(
+                            value.trim_matches('"').to_owned(),
+                            |value, (name, known)| value.replace(&format!("$({name})"), known),
+                        ),
                         None if source.contains("metadata.namespace") => "shop".to_owned(),
                         None if source.contains("metadata.name") => pod.clone(),
                         None => "sesame".to_owned(),
                     };
                     variables.push((name.to_owned(), value));
                 }
-                let host = format!("{pod}.{}.shop.svc", after(&text, "serviceName: ").next().unwrap());
-                (host, list(after(&text, "args: ").next().unwrap()), variables)
+                let host = format!(
+                    "{pod}.{}.shop.svc",
+                    after(&text, "serviceName: ").next().unwrap()
+                );
+                (
+                    host,
+                    list(after(&text, "args: ").next().unwrap()),
+                    variables,
+                )
             });
-        let paths =
-            after(&text, "httpGet: { path: ").map(|rest| rest.strip_suffix(", port: metrics }").unwrap());
-        let probes: Vec<_> =
-            paths.map(|path| Self::compose().probe.replace("/ready", path.trim_matches('"'))).collect();
+        let paths = after(&text, "httpGet: { path: ")
+            .map(|rest| rest.strip_suffix(", port: metrics }").unwrap());
+        let probes: Vec<_> = paths
+            .map(|path| {
+                Self::compose()
+                    .probe
+                    .replace("/ready", path.trim_matches('"'))
+            })
+            .collect();
         assert_eq!(probes.len(), 3);
         Self {
             containers: containers.collect(),
@@ -119,7 +149,10 @@ impl Template {
     fn localize(&self, at: usize, text: &str) -> String {
         let hosts = self.containers.iter().enumerate();
         let text = hosts.fold(text.to_owned(), |text, (other, (host, ..))| {
-            text.replace(&format!("{host}:6379"), &format!("127.0.0.1:{}", self.port(other)))
+            text.replace(
+                &format!("{host}:6379"),
+                &format!("127.0.0.1:{}", self.port(other)),
+            )
         });
         let metrics = (self.port(at) + 3).to_string();
         match &*text {
@@ -134,9 +167,14 @@ impl Template {
 
     fn start(&self, at: usize) -> Process {
         let (host, arguments, variables) = &self.containers[at];
-        let arguments: Vec<_> = arguments.iter().map(|argument| self.localize(at, argument)).collect();
-        let variables: Vec<_> =
-            variables.iter().map(|(name, value)| (name.clone(), self.localize(at, value))).collect();
+        let arguments: Vec<_> = arguments
+            .iter()
+            .map(|argument| self.localize(at, argument))
+            .collect();
+        let variables: Vec<_> = variables
+            .iter()
+            .map(|(name, value)| (name.clone(), self.localize(at, value)))
+            .collect();
         let mut process = Process::spawn(
             &self.dir,
             host,
@@ -148,7 +186,12 @@ impl Template {
     }
 
     fn is_ready(&self, at: usize) -> bool {
-        Command::new("bash").args(["-c", &self.localize(at, &self.probe)]).output().unwrap().status.success()
+        Command::new("bash")
+            .args(["-c", &self.localize(at, &self.probe)])
+            .output()
+            .unwrap()
+            .status
+            .success()
     }
 
     fn client(&self, at: usize) -> Client {
@@ -163,16 +206,26 @@ impl Template {
         assert!(!self.is_ready(order[0]));
         sites.push(self.start(order[2]));
         for at in 0..3 {
-            self.client(at).until("INCR count", |reply| reply.starts_with(':'));
+            self.client(at)
+                .until("INCR count", |reply| reply.starts_with(':'));
             wait_for("the probes", || self.is_ready(at).then_some(()));
         }
-        self.client(0).until("INFO replication", |info| info.contains("home_spare_voters:1"));
+        self.client(0).until("INFO replication", |info| {
+            info.contains("home_spare_voters:1")
+        });
         let locks = (0..3).map(|at| {
             self.client(at).until("GET count", |reply| reply == "\"3\"");
-            self.client(at).until("SET lock 1 NX", |reply| !reply.starts_with('-'))
+            self.client(at)
+                .until("SET lock 1 NX", |reply| !reply.starts_with('-'))
         });
         assert_eq!(locks.collect::<Vec<_>>(), ["+OK", "$-1", "$-1"]);
-        assert_eq!(sites.iter().filter(|site| site.output().contains("has founded")).count(), 1);
+        assert_eq!(
+            sites
+                .iter()
+                .filter(|site| site.output().contains("has founded"))
+                .count(),
+            1
+        );
         sites
     }
 }
@@ -180,7 +233,14 @@ impl Template {
 #[test]
 fn the_compose_file_forms_one_cluster_in_every_order_of_starting() {
     std::thread::scope(|scope| {
-        for order in [[0, 1, 2], [0, 2, 1], [1, 0, 2], [1, 2, 0], [2, 0, 1], [2, 1, 0]] {
+        for order in [
+            [0, 1, 2],
+            [0, 2, 1],
+            [1, 0, 2],
+            [1, 2, 0],
+            [2, 0, 1],
+            [2, 1, 0],
+        ] {
             scope.spawn(move || drop(Template::compose().form_cluster(order)));
         }
     });
@@ -199,16 +259,36 @@ fn pods_that_lost_their_volumes_wait_for_the_one_with_the_data() {
     }
     // Longer than a founding takes.
     std::thread::sleep(std::time::Duration::from_secs(4));
-    assert!(template.client(0).call("GET last").starts_with("-LOADING this site is waiting"));
+    assert!(
+        template
+            .client(0)
+            .call("GET last")
+            .starts_with("-LOADING this site is waiting")
+    );
     sites.push(template.start(2));
     // Two of three votes are lost with the volumes, so the operator must decide.
-    template.client(2).until("INFO replication", |info| info.contains("quipu-1 have another data directory"));
-    template.client(2).expect(&[("QUIPU.HOME * quipu-2 FORCE", "+OK")]);
+    template.client(2).until("INFO replication", |info| {
+        info.contains("quipu-1 have another data directory")
+    });
+    template
+        .client(2)
+        .expect(&[("QUIPU.HOME * quipu-2 FORCE", "+OK")]);
     for at in 0..3 {
-        template.client(at).until("GET last", |reply| reply == "\"1\"");
-        assert_eq!(template.client(at).until("SET lock 1 NX", |reply| !reply.starts_with('-')), "$-1");
+        template
+            .client(at)
+            .until("GET last", |reply| reply == "\"1\"");
+        assert_eq!(
+            template
+                .client(at)
+                .until("SET lock 1 NX", |reply| !reply.starts_with('-')),
+            "$-1"
+        );
     }
-    assert!(!sites.iter().any(|site| site.output().contains("has founded")));
+    assert!(
+        !sites
+            .iter()
+            .any(|site| site.output().contains("has founded"))
+    );
 }
 
 #[test]
@@ -220,14 +300,19 @@ fn a_site_without_a_majority_acknowledges_no_job_and_still_fills_carts() {
         let mut client = template.client(0);
         assert!(client.call("LPUSH celery job").starts_with('-'));
         client.expect(&[("HINCRBY cart:7 lamp 1", ":1"), ("INCR likes:7", ":1")]);
-        wait_for("the probe", || (template.is_ready(0) == stays_ready).then_some(()));
+        wait_for("the probe", || {
+            (template.is_ready(0) == stays_ready).then_some(())
+        });
     }
 }
 
 #[test]
 fn the_example_of_the_manual_has_the_settings_of_the_templates() {
     let manual = fs::read_to_string(root().join("docs/server/README.md")).unwrap();
-    let modes = after(&manual, "consistency ").next().unwrap().replace(' ', ",");
+    let modes = after(&manual, "consistency ")
+        .next()
+        .unwrap()
+        .replace(' ', ",");
     assert!(read("compose.yaml").contains(&format!("QUIPU_CONSISTENCY: {modes}\n")));
     assert!(manual.contains("\npeer 127.0.0.1:7001 127.0.0.1:7002 127.0.0.1:7003\nfailover yes\n"));
 }
@@ -237,5 +322,6 @@ fn the_founder_loads_the_configured_users() {
     let (dir, port) = (TempDir::new(), free_ports());
     let options = format!("--port {port} --peer 127.0.0.1:{port} --user ann on >one ~* +@all");
     let mut site = Process::serve(&dir, &options);
-    site.client(port).until("AUTH ann one", |reply| reply == "+OK");
+    site.client(port)
+        .until("AUTH ann one", |reply| reply == "+OK");
 }

@@ -32,11 +32,16 @@ int fdatasync(int file) {
 fn with_failing_sync(tools: &TempDir) -> PathBuf {
     fs::write(tools.0.join("sync.c"), FAILING_SYNC).unwrap();
     let mut compile = Command::new("cc");
-    compile.args(["-shared", "-fPIC", "-o", "sync.so", "sync.c"]).current_dir(&tools.0);
+    compile
+        .args(["-shared", "-fPIC", "-o", "sync.so", "sync.c"])
+        .current_dir(&tools.0);
     assert!(compile.status().unwrap().success());
     let (wrapper, library) = (tools.0.join("quipu"), tools.0.join("sync.so"));
-    let script =
-        format!("#!/bin/sh\nLD_PRELOAD='{}' exec '{}' \"$@\"\n", library.display(), program().display());
+    let script = format!(
+        "#!/bin/sh\nLD_PRELOAD='{}' exec '{}' \"$@\"\n",
+        library.display(),
+        program().display()
+    );
     write_script(&wrapper, &script);
     wrapper
 }
@@ -64,12 +69,20 @@ fn waitaof_does_not_count_a_site_whose_fsync_hangs_or_fails() {
     let tokyo = Site::start_as(wrapper.as_os_str(), "tokyo", &options);
     tokyo.until_member();
     let mut client = paris.client();
-    for (site, fault) in [(&tokyo, "hang"), (&paris, "hang"), (&tokyo, "broken"), (&paris, "broken")] {
+    for (site, fault) in [
+        (&tokyo, "hang"),
+        (&paris, "hang"),
+        (&tokyo, "broken"),
+        (&paris, "broken"),
+    ] {
         let is_here = site.port == paris.port;
         client.expect(&[("SET k v", "+OK"), ("WAIT 1 30000", ":1")]);
         fs::write(site.dir.0.join(fault), "").unwrap();
         if !is_here {
-            client.expect(&[("WAITAOF 1 0 30000", "*[:1 :0]"), ("WAITAOF 1 1 200", "*[:1 :0]")]);
+            client.expect(&[
+                ("WAITAOF 1 0 30000", "*[:1 :0]"),
+                ("WAITAOF 1 1 200", "*[:1 :0]"),
+            ]);
         } else if fault == "hang" {
             client.expect(&[("WAITAOF 1 0 200", "*[:0 :0]")]);
         }
@@ -77,7 +90,9 @@ fn waitaof_does_not_count_a_site_whose_fsync_hangs_or_fails() {
         if fault == "broken" {
             site.until_reported("the write-ahead log cannot be written");
         }
-        paris.client().until("CLIENT LIST", |list| list.contains(" flags=b "));
+        paris
+            .client()
+            .until("CLIENT LIST", |list| list.contains(" flags=b "));
         fs::remove_file(site.dir.0.join(fault)).unwrap();
         assert_eq!(client.reply(), "*[:1 :1]", "{fault}");
     }
@@ -90,11 +105,23 @@ fn bgrewriteaof_takes_a_snapshot_or_reports_why_not() {
     for site in [&working, &broken] {
         site.client().expect(&[
             ("SET k v", "+OK"),
-            ("BGREWRITEAOF", "+Background append only file rewriting started"),
+            (
+                "BGREWRITEAOF",
+                "+Background append only file rewriting started",
+            ),
         ]);
     }
-    wait_for("the snapshot", || (working.info("aof_base_size") > 0).then_some(()));
+    wait_for("the snapshot", || {
+        (working.info("aof_base_size") > 0).then_some(())
+    });
     broken.until_reported("a snapshot cannot be written");
-    broken.client().until("INFO persistence", |info| info.contains("aof_last_bgrewrite_status:err"));
-    assert!(working.client().call("INFO persistence").contains("aof_last_bgrewrite_status:ok"));
+    broken.client().until("INFO persistence", |info| {
+        info.contains("aof_last_bgrewrite_status:err")
+    });
+    assert!(
+        working
+            .client()
+            .call("INFO persistence")
+            .contains("aof_last_bgrewrite_status:ok")
+    );
 }

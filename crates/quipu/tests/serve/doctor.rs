@@ -10,19 +10,37 @@ use crate::{Site, program, wait_for};
 /// Runs `quipu` against a site, and returns its exit code and output.
 fn quipu(site: &Site, args: &str) -> (i32, String) {
     let server = ["--server".to_owned(), format!("127.0.0.1:{}", site.port)];
-    let output = Command::new(program()).args(args.split(' ')).args(server).output().unwrap();
-    (output.status.code().unwrap(), String::from_utf8([output.stdout, output.stderr].concat()).unwrap())
+    let output = Command::new(program())
+        .args(args.split(' '))
+        .args(server)
+        .output()
+        .unwrap();
+    (
+        output.status.code().unwrap(),
+        String::from_utf8([output.stdout, output.stderr].concat()).unwrap(),
+    )
 }
 
 /// Returns the exit code of `quipu doctor`, and its findings.
 fn doctor(site: &Site, options: &str) -> (i32, Vec<Value>) {
     let (code, text) = quipu(site, format!("doctor --json {options}").trim_end());
-    (code, serde_json::from_str::<Value>(&text).unwrap()["findings"].as_array().unwrap().clone())
+    (
+        code,
+        serde_json::from_str::<Value>(&text).unwrap()["findings"]
+            .as_array()
+            .unwrap()
+            .clone(),
+    )
 }
 
 fn races(findings: &[Value]) -> Vec<String> {
     let races = findings.iter().filter(|finding| finding["check"] == "race");
-    let line = |race: &Value| format!("{} {} {}", race["severity"], race["prefix"], race["races"][0]["kind"]);
+    let line = |race: &Value| {
+        format!(
+            "{} {} {}",
+            race["severity"], race["prefix"], race["races"][0]["kind"]
+        )
+    };
     races.map(|race| line(race).replace('"', "")).collect()
 }
 
@@ -35,13 +53,18 @@ struct Distant {
 impl Distant {
     fn start() -> Self {
         let proxies = [Proxy::start(), Proxy::start()];
-        let [one, two] = proxies.each_ref().map(|proxy| format!("127.0.0.1:{}", proxy.port));
+        let [one, two] = proxies
+            .each_ref()
+            .map(|proxy| format!("127.0.0.1:{}", proxy.port));
         let paris = Site::start("paris", &format!("--announce {one}"));
         proxies[0].lead_to(paris.port);
         let tokyo = Site::start("tokyo", &format!("--announce {two} --peer {one}"));
         proxies[1].lead_to(tokyo.port);
         tokyo.until_member();
-        Self { sites: [paris, tokyo], proxies }
+        Self {
+            sites: [paris, tokyo],
+            proxies,
+        }
     }
 
     /// Runs commands at both sites while they have no link. `$` stands for the site's name.
@@ -51,7 +74,13 @@ impl Distant {
         self.proxies.iter().for_each(Proxy::heal);
         self.sync();
         let is_race = |finding: &Value| finding["check"] == "race";
-        wait_for("healthy links", || doctor(&self.sites[0], "").1.iter().all(is_race).then_some(()));
+        wait_for("healthy links", || {
+            doctor(&self.sites[0], "")
+                .1
+                .iter()
+                .all(is_race)
+                .then_some(())
+        });
     }
 
     fn run(&self, commands: &[&str]) {
@@ -66,8 +95,15 @@ impl Distant {
 
     fn sync(&self) {
         for (from, to) in [(0, 1), (1, 0)] {
-            let token = self.sites[from].client().call("QUIPU.TOKEN").replace('"', "");
-            self.sites[to].client().until(&format!("QUIPU.READ-AFTER {token} 1000"), |reply| reply == "+OK");
+            let token = self.sites[from]
+                .client()
+                .call("QUIPU.TOKEN")
+                .replace('"', "");
+            self.sites[to]
+                .client()
+                .until(&format!("QUIPU.READ-AFTER {token} 1000"), |reply| {
+                    reply == "+OK"
+                });
         }
     }
 }
@@ -75,27 +111,65 @@ impl Distant {
 #[test]
 fn the_doctor_finds_races_and_its_command_ends_them() {
     let mut cluster = Distant::start();
-    let batch = ["MULTI", "ZADD batch-7f9c2ba4.parts 1 $", "ZCOUNT batch-7f9c2ba4.parts -inf +inf", "EXEC"];
-    cluster.race(&[&batch[..], &["ZADD tick:report:done 1 noon", "INCR 'a\"b:7'"]].concat());
+    let batch = [
+        "MULTI",
+        "ZADD batch-7f9c2ba4.parts 1 $",
+        "ZCOUNT batch-7f9c2ba4.parts -inf +inf",
+        "EXEC",
+    ];
+    cluster.race(
+        &[
+            &batch[..],
+            &["ZADD tick:report:done 1 noon", "INCR 'a\"b:7'"],
+        ]
+        .concat(),
+    );
     let [paris, tokyo] = &cluster.sites;
     let (code, findings) = doctor(tokyo, "");
-    assert_eq!(races(&findings), ["warning batch- count", "warning tick: add", r"note a\b: increment"]);
+    assert_eq!(
+        races(&findings),
+        [
+            "warning batch- count",
+            "warning tick: add",
+            r"note a\b: increment"
+        ]
+    );
     assert_eq!((code, &findings[1]["races"][0]["count"]), (1, &2.into()));
-    assert_eq!(paris.metric(r#"quipu_races_total{kind="add",prefix="tick:"}"#), 1);
-    assert_eq!(paris.metric(r#"quipu_races_total{kind="increment",prefix="a\\"b:"}"#), 1);
+    assert_eq!(
+        paris.metric(r#"quipu_races_total{kind="add",prefix="tick:"}"#),
+        1
+    );
+    assert_eq!(
+        paris.metric(r#"quipu_races_total{kind="increment",prefix="a\\"b:"}"#),
+        1
+    );
     assert_eq!(paris.info("total_races"), 3);
     let (_, text) = quipu(tokyo, "doctor");
-    assert!(text.contains(r#"key "tick:report:done", member "noon""#), "{text}");
+    assert!(
+        text.contains(r#"key "tick:report:done", member "noon""#),
+        "{text}"
+    );
 
     let command = findings[1]["command"].as_str().unwrap();
-    let (fix, _) = command.strip_prefix("quipu ").unwrap().split_once(" --server ").unwrap();
+    let (fix, _) = command
+        .strip_prefix("quipu ")
+        .unwrap()
+        .split_once(" --server ")
+        .unwrap();
     assert_eq!(quipu(tokyo, fix).0, 0, "{command}");
     cluster.sync();
     let (code, findings) = doctor(tokyo, "--ignore batch- --reset");
-    assert_eq!((code, &races(&findings)[1][..]), (0, "note tick: add"), "{findings:?}");
+    assert_eq!(
+        (code, &races(&findings)[1][..]),
+        (0, "note tick: add"),
+        "{findings:?}"
+    );
 
     // The home orders these commands, although the writes of the sites cross on the link.
-    cluster.proxies.iter().for_each(|proxy| proxy.shape(40, None));
+    cluster
+        .proxies
+        .iter()
+        .for_each(|proxy| proxy.shape(40, None));
     cluster.run(&[
         "INCR $",
         "ZADD tick:report:done 2 night",
@@ -104,13 +178,18 @@ fn the_doctor_finds_races_and_its_command_ends_them() {
         "INCR $",
     ]);
     cluster.sync();
-    cluster.sites.iter().for_each(|site| site.client().expect(&[("QUIPU.RACES", "*[]")]));
+    cluster
+        .sites
+        .iter()
+        .for_each(|site| site.client().expect(&[("QUIPU.RACES", "*[]")]));
 
     // The WAL has the frames that raced.
     cluster.sites[1].kill();
     cluster.sites[1].restart();
     let error = "-ERR syntax error: the only option of QUIPU.RACES is RESET";
-    cluster.sites[1].client().expect(&[("QUIPU.RACES", "*[]"), ("QUIPU.RACES x", error)]);
+    cluster.sites[1]
+        .client()
+        .expect(&[("QUIPU.RACES", "*[]"), ("QUIPU.RACES x", error)]);
 }
 
 #[test]
@@ -122,7 +201,12 @@ fn a_plain_write_beside_a_watch_at_the_home_is_a_race() {
 
     cluster.proxies.iter().for_each(Proxy::cut);
     tokyo.expect(&[("INCR k", ":2")]);
-    paris.expect(&[("WATCH k", "+OK"), ("MULTI", "+OK"), ("SET k 20", "+QUEUED"), ("EXEC", "*[+OK]")]);
+    paris.expect(&[
+        ("WATCH k", "+OK"),
+        ("MULTI", "+OK"),
+        ("SET k 20", "+QUEUED"),
+        ("EXEC", "*[+OK]"),
+    ]);
     cluster.proxies.iter().for_each(Proxy::heal);
     cluster.sync();
 
@@ -134,14 +218,25 @@ fn the_doctor_reports_a_lost_home_and_unsafe_settings() {
     let mut paris = Site::start("paris", "");
     let tokyo = Site::join("tokyo", &paris);
     tokyo.until_member();
-    wait_for("a healthy cluster", || (doctor(&paris, "") == (0, Vec::new())).then_some(()));
-    tokyo.client().call("CONFIG SET maxmemory 1gb maxmemory-policy allkeys-lru");
+    wait_for("a healthy cluster", || {
+        (doctor(&paris, "") == (0, Vec::new())).then_some(())
+    });
+    tokyo
+        .client()
+        .call("CONFIG SET maxmemory 1gb maxmemory-policy allkeys-lru");
     tokyo.client().call("LPOP jobs");
     paris.kill();
-    let checks =
-        || doctor(&tokyo, "").1.into_iter().map(|finding| finding["check"].clone()).collect::<Vec<_>>();
+    let checks = || {
+        doctor(&tokyo, "")
+            .1
+            .into_iter()
+            .map(|finding| finding["check"].clone())
+            .collect::<Vec<_>>()
+    };
     wait_for("the findings", || {
-        checks().starts_with(&["home", "link", "eviction", "unchecked"].map(Value::from)).then_some(())
+        checks()
+            .starts_with(&["home", "link", "eviction", "unchecked"].map(Value::from))
+            .then_some(())
     });
     let (code, text) = quipu(&paris, "doctor");
     assert!(code == 254 && text.contains("no answer from"), "{text}");
@@ -150,11 +245,17 @@ fn the_doctor_reports_a_lost_home_and_unsafe_settings() {
 #[test]
 fn the_doctor_logs_in_and_says_what_it_may_not_ask() {
     let site = Site::start("paris", "--fsync no");
-    site.client().expect(&[("ACL SETUSER guest on >pass +info +quipu.members", "+OK")]);
+    site.client()
+        .expect(&[("ACL SETUSER guest on >pass +info +quipu.members", "+OK")]);
     let (code, findings) = doctor(&site, "--user guest --requirepass pass");
     assert_eq!(
         (code, &findings[0]["check"], &findings[1]["check"]),
         (1, &"fsync".into(), &"unchecked".into())
     );
-    assert!(findings[1]["details"][0].as_str().unwrap().contains("QUIPU.RACES fails with NOPERM"));
+    assert!(
+        findings[1]["details"][0]
+            .as_str()
+            .unwrap()
+            .contains("QUIPU.RACES fails with NOPERM")
+    );
 }

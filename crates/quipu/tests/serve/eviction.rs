@@ -6,7 +6,10 @@ use crate::{Site, wait_for};
 /// Returns a metric of `INFO`.
 fn metric(client: &mut Client, name: &str) -> u64 {
     let info = client.call("INFO all");
-    let value = info.split(&format!("\\n{name}:")).nth(1).and_then(|rest| rest.split('\\').next());
+    let value = info
+        .split(&format!("\\n{name}:"))
+        .nth(1)
+        .and_then(|rest| rest.split('\\').next());
     value.and_then(|value| value.parse().ok()).expect(name)
 }
 
@@ -16,10 +19,15 @@ fn a_cache_makes_room_for_new_keys_and_refuses_none() {
     let site = Site::start("paris", "--maxmemory 12 --maxmemory-policy allkeys-lru");
     let mut client = site.client();
     let (small, large) = ("s".repeat(500), "l".repeat(300_000));
-    client.expect(&[("CONFIG GET maxmemory-policy", "*[\"maxmemory-policy\" \"allkeys-lru\"]")]);
+    client.expect(&[(
+        "CONFIG GET maxmemory-policy",
+        "*[\"maxmemory-policy\" \"allkeys-lru\"]",
+    )]);
     client.expect(&[("SET hot 1", "+OK")]);
     for round in 0..8 {
-        let lines: Vec<String> = (0..3000).map(|key| format!("SET {round}:{key} {small}")).collect();
+        let lines: Vec<String> = (0..3000)
+            .map(|key| format!("SET {round}:{key} {small}"))
+            .collect();
         assert!(client.pipeline(&lines).iter().all(|reply| reply == "+OK"));
         client.expect(&[("GET hot", "\"1\"")]);
     }
@@ -28,10 +36,14 @@ fn a_cache_makes_room_for_new_keys_and_refuses_none() {
     assert!(evicted > 5000, "{evicted}");
     // One large value needs the room of a thousand small ones.
     for number in 0..60 {
-        client.send(format!("*3\r\n$3\r\nSET\r\n$3\r\n{number:03}\r\n$300000\r\n{large}\r\n").as_bytes());
+        client.send(
+            format!("*3\r\n$3\r\nSET\r\n$3\r\n{number:03}\r\n$300000\r\n{large}\r\n").as_bytes(),
+        );
         assert_eq!(client.reply(), "+OK");
     }
-    wait_for("room", || (metric(&mut client, "used_memory") <= LIMIT).then_some(()));
+    wait_for("room", || {
+        (metric(&mut client, "used_memory") <= LIMIT).then_some(())
+    });
     client.expect(&[
         ("SET hot 1", "+OK"),
         ("OBJECT FREQ hot", "-ERR An LFU maxmemory policy is not selected, access frequency not tracked. Please note that when switching between policies at runtime LRU and LFU data will take some time to adjust."),
@@ -53,8 +65,14 @@ fn an_eviction_removes_the_key_at_all_sites() {
     let mut listener = tokyo.client();
     listener.call("SUBSCRIBE __keyevent@0__:evicted");
     here.expect(&[("SET k 1", "+OK"), ("WAIT 1 30000", ":1")]);
-    there.expect(&[("CONFIG SET maxmemory-policy allkeys-random maxmemory 1", "+OK")]);
-    assert_eq!(listener.reply(), "*[\"message\" \"__keyevent@0__:evicted\" \"k\"]");
+    there.expect(&[(
+        "CONFIG SET maxmemory-policy allkeys-random maxmemory 1",
+        "+OK",
+    )]);
+    assert_eq!(
+        listener.reply(),
+        "*[\"message\" \"__keyevent@0__:evicted\" \"k\"]"
+    );
     here.until("EXISTS k", |reply| reply == ":0");
 }
 
@@ -62,9 +80,17 @@ fn an_eviction_removes_the_key_at_all_sites() {
 fn consumer_groups_can_be_removed_while_memory_is_full() {
     let site = Site::start("paris", "");
     let mut client = site.client();
-    client.expect(&[("XGROUP CREATE s g 0 MKSTREAM", "+OK"), ("CONFIG SET maxmemory 1", "+OK")]);
-    client.until("XGROUP CREATECONSUMER s g ann", |reply| reply.starts_with("-OOM"));
-    client.expect(&[("XGROUP DELCONSUMER s g ann", ":0"), ("XGROUP DESTROY s g", ":1")]);
+    client.expect(&[
+        ("XGROUP CREATE s g 0 MKSTREAM", "+OK"),
+        ("CONFIG SET maxmemory 1", "+OK"),
+    ]);
+    client.until("XGROUP CREATECONSUMER s g ann", |reply| {
+        reply.starts_with("-OOM")
+    });
+    client.expect(&[
+        ("XGROUP DELCONSUMER s g ann", ":0"),
+        ("XGROUP DESTROY s g", ":1"),
+    ]);
 }
 
 #[test]
@@ -74,8 +100,14 @@ fn a_client_needs_no_memory_for_replies_that_it_has_read() {
     client.expect(&[("SETRANGE k 999999 x", ":1000000")]);
     let before = metric(&mut client, "used_memory");
     let mut readers: Vec<Client> = (0..10).map(|_| site.client()).collect();
-    assert!(readers.iter_mut().all(|reader| reader.call("GET k").ends_with("x\"")));
-    wait_for("the memory", || (metric(&mut client, "used_memory") < before + 1_000_000).then_some(()));
+    assert!(
+        readers
+            .iter_mut()
+            .all(|reader| reader.call("GET k").ends_with("x\""))
+    );
+    wait_for("the memory", || {
+        (metric(&mut client, "used_memory") < before + 1_000_000).then_some(())
+    });
 }
 
 #[test]
@@ -86,25 +118,39 @@ fn room_that_the_log_keeps_for_later_does_not_count() {
     let before = metric(&mut client, "used_memory");
     let lines: Vec<String> = (0..20_000).map(|value| format!("SET k {value}")).collect();
     site.client().pipeline(&lines);
-    wait_for("the sync", || (metric(&mut client, "used_memory") < before + 100_000).then_some(()));
+    wait_for("the sync", || {
+        (metric(&mut client, "used_memory") < before + 100_000).then_some(())
+    });
 }
 
 #[test]
 fn a_range_without_old_keys_gets_the_memory_of_the_others() {
-    let site = Site::start("paris", "--ranges 2 --maxmemory 12 --maxmemory-policy allkeys-lru");
+    let site = Site::start(
+        "paris",
+        "--ranges 2 --maxmemory 12 --maxmemory-policy allkeys-lru",
+    );
     let mut client = site.client();
     let value = "v".repeat(5000);
     // The tags are of the second and of the first range.
     for (tag, keys) in [("foo", 3000), ("bar", 500)] {
         for batch in 0..keys / 100 {
-            let lines: Vec<String> =
-                (0..100).map(|key| format!("SET {{{tag}}}{batch}:{key} {value}")).collect();
-            assert!(client.pipeline(&lines).iter().all(|reply| reply == "+OK"), "{tag} {batch}");
+            let lines: Vec<String> = (0..100)
+                .map(|key| format!("SET {{{tag}}}{batch}:{key} {value}"))
+                .collect();
+            assert!(
+                client.pipeline(&lines).iter().all(|reply| reply == "+OK"),
+                "{tag} {batch}"
+            );
         }
     }
 
-    let newest: Vec<String> =
-        (0..500).map(|key| format!("EXISTS {{bar}}{}:{}", key / 100, key % 100)).collect();
-    let kept = client.pipeline(&newest).iter().filter(|reply| *reply == ":1").count();
+    let newest: Vec<String> = (0..500)
+        .map(|key| format!("EXISTS {{bar}}{}:{}", key / 100, key % 100))
+        .collect();
+    let kept = client
+        .pipeline(&newest)
+        .iter()
+        .filter(|reply| *reply == ":1")
+        .count();
     assert!(site.info("evicted_keys") > 500 && kept > 450, "{kept}");
 }

@@ -7,12 +7,19 @@ use crate::{Site, wait_for};
 /// Starts two sites whose link the proxies can cut.
 fn apart() -> ([Site; 2], [Proxy; 2]) {
     let proxies = [Proxy::start(), Proxy::start()];
-    let options = proxies.each_ref().map(|proxy| format!("--announce 127.0.0.1:{}", proxy.port));
+    let options = proxies
+        .each_ref()
+        .map(|proxy| format!("--announce 127.0.0.1:{}", proxy.port));
     let paris = Site::start("paris", &options[0]);
     proxies[0].lead_to(paris.port);
-    let tokyo = Site::start("tokyo", &format!("{} --peer 127.0.0.1:{}", options[1], proxies[0].port));
+    let tokyo = Site::start(
+        "tokyo",
+        &format!("{} --peer 127.0.0.1:{}", options[1], proxies[0].port),
+    );
     proxies[1].lead_to(tokyo.port);
-    tokyo.client().until("EXISTS k", |reply| reply.starts_with(':'));
+    tokyo
+        .client()
+        .until("EXISTS k", |reply| reply.starts_with(':'));
     ([paris, tokyo], proxies)
 }
 
@@ -20,11 +27,17 @@ fn apart() -> ([Site; 2], [Proxy; 2]) {
 fn a_client_repeats_an_increment_at_another_site_during_a_partition() {
     let ([paris, tokyo], proxies) = apart();
     let mut clients = [paris.client(), tokyo.client()];
-    clients[0].expect(&[("QUIPU.INCRBY likes 5 ID a", ":5"), ("QUIPU.INCRBY likes 5 ID a", ":5")]);
+    clients[0].expect(&[
+        ("QUIPU.INCRBY likes 5 ID a", ":5"),
+        ("QUIPU.INCRBY likes 5 ID a", ":5"),
+    ]);
     clients[1].until("GET likes", |reply| reply == "\"5\"");
     proxies.iter().for_each(Proxy::cut);
     clients[0].expect(&[("QUIPU.INCRBY likes 2 ID b", ":7"), ("INCR likes", ":8")]);
-    clients[1].expect(&[("QUIPU.INCRBY likes 2 ID b", ":7"), ("QUIPU.INCRBY likes 5 ID a", ":7")]);
+    clients[1].expect(&[
+        ("QUIPU.INCRBY likes 2 ID b", ":7"),
+        ("QUIPU.INCRBY likes 5 ID a", ":7"),
+    ]);
     proxies.iter().for_each(Proxy::heal);
     for client in &mut clients {
         client.until("GET likes", |reply| reply == "\"8\"");
@@ -35,7 +48,10 @@ fn a_client_repeats_an_increment_at_another_site_during_a_partition() {
 fn an_id_counts_again_after_its_time() {
     let site = Site::start("paris", "--remember-ids 1");
     let mut client = site.client();
-    client.expect(&[("QUIPU.INCRBY k 1 ID x", ":1"), ("QUIPU.INCRBY k 1 ID x", ":1")]);
+    client.expect(&[
+        ("QUIPU.INCRBY k 1 ID x", ":1"),
+        ("QUIPU.INCRBY k 1 ID x", ":1"),
+    ]);
     client.until("QUIPU.INCRBY k 1 ID x", |reply| reply == ":2");
     client.expect(&[
         ("CONFIG SET remember-ids 86400", "+OK"),
@@ -89,8 +105,14 @@ fn a_batch_is_counted_once_or_not_at_all() {
         ("QUIPU.FROM other", "$-1"),
         ("MULTI", "+OK"),
         ("INCR views", "+QUEUED"),
-        ("QUIPU.FROM log 40", "-ERR QUIPU.FROM must be the first command of its transaction"),
-        ("EXEC", "-EXECABORT Transaction discarded because of previous errors."),
+        (
+            "QUIPU.FROM log 40",
+            "-ERR QUIPU.FROM must be the first command of its transaction",
+        ),
+        (
+            "EXEC",
+            "-EXECABORT Transaction discarded because of previous errors.",
+        ),
     ]);
 }
 
@@ -132,15 +154,27 @@ fn consumers_at_two_sites_count_a_log_exactly_while_sites_are_killed() {
             }
             let mut client = tokyo.client();
             wait_for("some batches", || {
-                let counted = client.call("GET views").trim_matches('"').parse().unwrap_or(0);
+                let counted = client
+                    .call("GET views")
+                    .trim_matches('"')
+                    .parse()
+                    .unwrap_or(0);
                 (counted >= LAST.min(500 * (round + 1))).then_some(())
             });
             proxies.iter().for_each(Proxy::cut);
-            wait_for("a batch", || (client.call("GET views") != "$-1").then_some(()));
+            wait_for("a batch", || {
+                (client.call("GET views") != "$-1").then_some(())
+            });
             proxies.iter().for_each(Proxy::heal);
             for site in [&paris, &tokyo] {
                 let id = site.child.id().to_string();
-                assert!(std::process::Command::new("kill").args(["-9", &id]).status().unwrap().success());
+                assert!(
+                    std::process::Command::new("kill")
+                        .args(["-9", &id])
+                        .status()
+                        .unwrap()
+                        .success()
+                );
             }
         });
         for (site, proxy) in [&mut paris, &mut tokyo].into_iter().zip(&proxies) {

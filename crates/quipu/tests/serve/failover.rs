@@ -42,8 +42,15 @@ impl Voters {
     fn launch(options: [&str; 3]) -> Self {
         let proxies: [Proxy; 3] = std::array::from_fn(|_| Proxy::start());
         let sites = std::array::from_fn(|at| {
-            let peer = if at == 0 { String::new() } else { format!("--peer 127.0.0.1:{}", proxies[0].port) };
-            let options = format!("--announce 127.0.0.1:{} {peer} {}", proxies[at].port, options[at]);
+            let peer = if at == 0 {
+                String::new()
+            } else {
+                format!("--peer 127.0.0.1:{}", proxies[0].port)
+            };
+            let options = format!(
+                "--announce 127.0.0.1:{} {peer} {}",
+                proxies[at].port, options[at]
+            );
             let site = Site::start(NAMES[at], &options);
             proxies[at].lead_to(site.port);
             site
@@ -59,7 +66,9 @@ impl Voters {
                 // Problems are only updated by the next tick.
                 field(site, "home_spare_voters") == "1" && field(site, "home_problem").is_empty()
             });
-            NAMES.iter().position(|name| is_whole && leaders == [*name; 3])
+            NAMES
+                .iter()
+                .position(|name| is_whole && leaders == [*name; 3])
         })
     }
 
@@ -70,7 +79,9 @@ impl Voters {
     }
 
     fn shape(&self, round_trip_ms: u64, bytes_per_second: Option<u32>) {
-        self.proxies.iter().for_each(|proxy| proxy.shape(round_trip_ms / 2, bytes_per_second));
+        self.proxies
+            .iter()
+            .for_each(|proxy| proxy.shape(round_trip_ms / 2, bytes_per_second));
     }
 
     fn restart(&mut self, at: usize) {
@@ -93,21 +104,31 @@ fn wait_for<T>(what: &str, mut attempt: impl FnMut() -> Option<T>) -> T {
 /// Returns a field of `INFO replication`, or an empty text.
 fn field(site: &Site, name: &str) -> String {
     let info = String::from_utf8(site.client().call_for_bytes("INFO replication")).unwrap();
-    info.lines().find_map(|line| line.strip_prefix(name)?.strip_prefix(':')).unwrap_or_default().to_owned()
+    info.lines()
+        .find_map(|line| line.strip_prefix(name)?.strip_prefix(':'))
+        .unwrap_or_default()
+        .to_owned()
 }
 
 fn until_field(site: &Site, name: &str, value: &str) {
-    wait_for(&format!("{name}:{value} at {}", site.name), || (field(site, name) == value).then_some(()));
+    wait_for(&format!("{name}:{value} at {}", site.name), || {
+        (field(site, name) == value).then_some(())
+    });
 }
 
 /// Waits until a site has logged a text at least once.
 fn until_logged(site: &Site, text: &str) {
-    wait_for(text, || site.log.lock().unwrap().contains(text).then_some(()));
+    wait_for(text, || {
+        site.log.lock().unwrap().contains(text).then_some(())
+    });
 }
 
 /// Runs a command of `quipu` against a site. Returns its exit code and its output.
 fn try_quipu(site: &Site, line: &str) -> (Option<i32>, String) {
-    Process::run(&site.dir, &format!("{line} --server 127.0.0.1:{}", site.port))
+    Process::run(
+        &site.dir,
+        &format!("{line} --server 127.0.0.1:{}", site.port),
+    )
 }
 
 /// Runs a command of `quipu` that must succeed, and returns its output.
@@ -118,19 +139,33 @@ fn quipu(site: &Site, line: &str) -> String {
 }
 
 fn signal(site: &Site, name: &str) {
-    assert!(Command::new("kill").args([name, &site.child.id().to_string()]).status().unwrap().success());
+    assert!(
+        Command::new("kill")
+            .args([name, &site.child.id().to_string()])
+            .status()
+            .unwrap()
+            .success()
+    );
 }
 
 /// Calls a command until the site has its content and knows a leader.
 fn decided(client: &mut Client, line: &str) -> String {
-    wait_for(line, || Some(client.call(line)).filter(|reply| !reply.starts_with("-LOADING ")))
+    wait_for(line, || {
+        Some(client.call(line)).filter(|reply| !reply.starts_with("-LOADING "))
+    })
 }
 
 /// Fills the list `jobs` with numbers from 0 on. The decision makes them durable.
 fn add_jobs(site: &Site, count: usize) {
-    let jobs = (0..count).map(|job| job.to_string()).collect::<Vec<_>>().join(" ");
+    let jobs = (0..count)
+        .map(|job| job.to_string())
+        .collect::<Vec<_>>()
+        .join(" ");
     let mut client = site.client();
-    assert_eq!(decided(&mut client, &format!("RPUSH jobs {jobs}")), format!(":{count}"));
+    assert_eq!(
+        decided(&mut client, &format!("RPUSH jobs {jobs}")),
+        format!(":{count}")
+    );
     assert_eq!(decided(&mut client, "LPOP none"), "$-1");
 }
 
@@ -145,7 +180,12 @@ fn with_workers(workers: Vec<Client>, change: impl FnOnce()) {
             // The last pop follows the change.
             let is_last = is_over.load(Ordering::Relaxed);
             let reply = client.call("LPOP jobs");
-            jobs.push(reply.trim_matches('"').parse::<usize>().unwrap_or_else(|_| panic!("{reply}")));
+            jobs.push(
+                reply
+                    .trim_matches('"')
+                    .parse::<usize>()
+                    .unwrap_or_else(|_| panic!("{reply}")),
+            );
             if is_last {
                 return jobs;
             }
@@ -153,11 +193,17 @@ fn with_workers(workers: Vec<Client>, change: impl FnOnce()) {
         }
     };
     let mut jobs: Vec<usize> = std::thread::scope(|scope| {
-        let threads: Vec<_> = workers.into_iter().map(|client| scope.spawn(|| work(client))).collect();
+        let threads: Vec<_> = workers
+            .into_iter()
+            .map(|client| scope.spawn(|| work(client)))
+            .collect();
         let result = std::panic::catch_unwind(std::panic::AssertUnwindSafe(change));
         is_over.store(true, Ordering::Relaxed);
         result.unwrap_or_else(|panic| std::panic::resume_unwind(panic));
-        threads.into_iter().flat_map(|thread| thread.join().unwrap()).collect()
+        threads
+            .into_iter()
+            .flat_map(|thread| thread.join().unwrap())
+            .collect()
     });
     jobs.sort_unstable();
     assert_eq!(jobs, (0..jobs.len()).collect::<Vec<_>>());
@@ -216,10 +262,21 @@ fn clients_get_one_reply_within_three_seconds_of_silence_at_a_long_distance() {
 fn decisions_survive_the_kill_of_all_sites() {
     let mut voters = Voters::start_with(["--failover --fsync no", "--fsync no", "--fsync no"]);
     add_jobs(&voters.sites[0], 3);
-    let syncs = |voters: &Voters| voters.sites.iter().map(|site| site.info("log_fsyncs")).sum::<u64>();
+    let syncs = |voters: &Voters| {
+        voters
+            .sites
+            .iter()
+            .map(|site| site.info("log_fsyncs"))
+            .sum::<u64>()
+    };
     let before = syncs(&voters);
-    voters.sites[1].client().expect(&[("LPOP jobs", "\"0\""), ("SET lock me NX", "+OK")]);
-    assert!(syncs(&voters) >= before + 4, "a majority syncs each decision, whatever --fsync says");
+    voters.sites[1]
+        .client()
+        .expect(&[("LPOP jobs", "\"0\""), ("SET lock me NX", "+OK")]);
+    assert!(
+        syncs(&voters) >= before + 4,
+        "a majority syncs each decision, whatever --fsync says"
+    );
     voters.sites.iter_mut().for_each(Site::kill);
     // The site whose client has the replies stays down.
     voters.restart(0);
@@ -237,7 +294,9 @@ fn a_deposed_leader_hands_out_nothing_twice() {
     let mut stale = leader.client();
     signal(leader, "-STOP");
     stale.send(b"LPOP jobs\r\nSET lock stale NX\r\n");
-    other.client().expect(&[("LPOP jobs", "\"0\""), ("SET lock new NX", "+OK")]);
+    other
+        .client()
+        .expect(&[("LPOP jobs", "\"0\""), ("SET lock new NX", "+OK")]);
     signal(leader, "-CONT");
     assert_eq!([stale.reply(), stale.reply()], ["\"1\"", "$-1"]);
 }
@@ -251,7 +310,13 @@ fn a_large_value_on_a_slow_link_causes_no_election() {
     // The request and the proposal each take two election timeouts.
     let value = "x".repeat(1_000_000);
     let mut client = other.client();
-    client.send(format!("*3\r\n$5\r\nSETNX\r\n$5\r\nlarge\r\n${}\r\n{value}\r\n", value.len()).as_bytes());
+    client.send(
+        format!(
+            "*3\r\n$5\r\nSETNX\r\n$5\r\nlarge\r\n${}\r\n{value}\r\n",
+            value.len()
+        )
+        .as_bytes(),
+    );
     leader.client().expect(&[("INCR plain", ":1")]);
     assert_eq!(client.reply(), ":1");
     client.expect(&[("STRLEN large", ":1000000")]);
@@ -262,14 +327,21 @@ fn a_large_value_on_a_slow_link_causes_no_election() {
 fn a_script_that_outlasts_the_election_timeout_causes_no_election() {
     let voters = Voters::start();
     let mut client = voters.sites[voters.roles()[1]].client();
-    let members = (0..10_000).map(|member| member.to_string()).collect::<Vec<_>>().join(" ");
-    assert_eq!(decided(&mut client, &format!("SADD large {members}")), ":10000");
+    let members = (0..10_000)
+        .map(|member| member.to_string())
+        .collect::<Vec<_>>()
+        .join(" ");
+    assert_eq!(
+        decided(&mut client, &format!("SADD large {members}")),
+        ":10000"
+    );
     // A busy machine can cause an election too, but not in each attempt.
     wait_for("a script without an election", || {
         let term = field(&voters.sites[voters.until_whole()], "home_term");
-        let reply =
-            client.call("EVAL \"while true do redis.call('SINTERCARD',2,KEYS[1],KEYS[1]) end\" 1 large");
-        (reply.contains("runs too long") && field(&voters.sites[voters.until_whole()], "home_term") == term)
+        let reply = client
+            .call("EVAL \"while true do redis.call('SINTERCARD',2,KEYS[1],KEYS[1]) end\" 1 large");
+        (reply.contains("runs too long")
+            && field(&voters.sites[voters.until_whole()], "home_term") == term)
             .then_some(())
     });
 }
@@ -280,17 +352,25 @@ fn election_is_switched_on_and_off_under_load() {
     let [paris, tokyo, oslo] = &voters.sites;
     add_jobs(oslo, 5000);
     for site in &voters.sites {
-        site.client().until("INFO replication", |info| info.matches("link=up").count() == 2);
+        site.client().until("INFO replication", |info| {
+            info.matches("link=up").count() == 2
+        });
         assert_eq!(decided(&mut site.client(), "LPOP none"), "$-1");
     }
     with_workers(voters.sites.iter().map(Site::client).collect(), || {
         for fixed in ["tokyo", "paris"] {
             let report = quipu(oslo, "home --auto");
-            assert!(report.starts_with("the home is elected\n") && report.contains("voters: "), "{report}");
+            assert!(
+                report.starts_with("the home is elected\n") && report.contains("voters: "),
+                "{report}"
+            );
             voters.until_whole();
             assert!(quipu(paris, "home oslo").starts_with("oslo leads in term"));
             let report = quipu(tokyo, &format!("home {fixed} --fixed"));
-            assert_eq!(report, format!("{fixed} is the fixed home, without failover\n"));
+            assert_eq!(
+                report,
+                format!("{fixed} is the fixed home, without failover\n")
+            );
             voters
                 .sites
                 .iter()

@@ -58,7 +58,10 @@ impl Source {
 
 /// Returns a command as a server sends it.
 pub(crate) fn request(line: &str) -> String {
-    let words: Vec<String> = line.split(' ').map(|word| format!("${}\r\n{word}\r\n", word.len())).collect();
+    let words: Vec<String> = line
+        .split(' ')
+        .map(|word| format!("${}\r\n{word}\r\n", word.len()))
+        .collect();
     format!("*{}\r\n{}", words.len(), words.concat())
 }
 
@@ -72,7 +75,9 @@ fn the_end_waits_for_changes_that_are_on_their_way() {
     client.send(b"REPLICAOF NO ONE\r\n");
     let mut question = source.accept("INFO");
     let info = format!("master_repl_offset:{}\r\n", before.len() + after.len());
-    question.write_all(format!("${}\r\n{info}\r\n", info.len()).as_bytes()).unwrap();
+    question
+        .write_all(format!("${}\r\n{info}\r\n", info.len()).as_bytes())
+        .unwrap();
     link.write_all(after.as_bytes()).unwrap();
     assert_eq!(client.reply(), "+OK");
     client.expect(&[("GET b", "\"2\"")]);
@@ -83,7 +88,9 @@ fn the_end_says_so_if_the_redis_does_not_tell_its_place() {
     let site = Site::start("paris", "");
     let (source, mut client) = Source::follow(&site);
     let _link = source.copy(b"");
-    client.until("INFO replication", |reply| reply.contains("master_link_status:up"));
+    client.until("INFO replication", |reply| {
+        reply.contains("master_link_status:up")
+    });
     client.send(b"REPLICAOF NO ONE\r\n");
     drop(source.accept("INFO"));
     assert!(client.reply().ends_with("its last changes may be missing"));
@@ -94,7 +101,9 @@ fn the_shown_place_is_that_of_executed_changes() {
     let site = Site::start("paris", "");
     let (source, mut client) = Source::follow(&site);
     let (mut link, change) = (source.copy(b""), request("SET a 1"));
-    client.until("INFO replication", |reply| reply.contains("master_link_status:up"));
+    client.until("INFO replication", |reply| {
+        reply.contains("master_link_status:up")
+    });
     client.expect(&[("CLIENT PAUSE 500 WRITE", "+OK")]);
     link.write_all(change.as_bytes()).unwrap();
     let place = format!("slave_repl_offset:{}\\r", change.len());
@@ -107,13 +116,19 @@ fn the_first_snapshot_can_be_ended_at_any_time() {
     let site = Site::start("paris", "");
     let (source, mut client) = Source::follow(&site);
     let mut link = source.accept("PSYNC");
-    link.write_all(&[b"+FULLRESYNC name 0\r\n$EOF:", MARK, b"\r\n", BEGIN].concat()).unwrap();
+    link.write_all(&[b"+FULLRESYNC name 0\r\n$EOF:", MARK, b"\r\n", BEGIN].concat())
+        .unwrap();
     // The copy has no end.
     let writer = std::thread::spawn(move || while link.write_all(b"\x00\x01k\x01v").is_ok() {});
-    client.until("INFO replication", |reply| reply.contains("master_sync_in_progress:1"));
+    client.until("INFO replication", |reply| {
+        reply.contains("master_sync_in_progress:1")
+    });
     client.until("GET k", |reply| reply == "\"v\"");
     let reply = client.call("REPLICAOF NO ONE");
-    assert!(reply.starts_with("+OK, but the snapshot is incomplete"), "{reply}");
+    assert!(
+        reply.starts_with("+OK, but the snapshot is incomplete"),
+        "{reply}"
+    );
     assert!(client.call("INFO replication").contains("role:master"));
     writer.join().unwrap();
 }
@@ -124,7 +139,13 @@ fn a_second_copy_comes_into_the_same_databases() {
     let (source, mut client) = Source::follow(&site);
     let mut link = source.copy(b"\x00\x01k\x011");
     // The link is lost within a transaction.
-    link.write_all(["SELECT 3", "SET a 1", "MULTI"].map(request).concat().as_bytes()).unwrap();
+    link.write_all(
+        ["SELECT 3", "SET a 1", "MULTI"]
+            .map(request)
+            .concat()
+            .as_bytes(),
+    )
+    .unwrap();
     client.expect(&[("SELECT 3", "+OK")]);
     client.until("GET a", |reply| reply == "\"1\"");
     drop(link);
@@ -145,7 +166,9 @@ fn a_second_copy_does_not_undo_the_writes_of_another_site() {
     client.until("GET own", |reply| reply == "\"1\"");
     drop(link);
     let _link = source.copy(b"\x00\x01k\x012");
-    client.until("INFO replication", |reply| reply.contains("would undo what clients have written"));
+    client.until("INFO replication", |reply| {
+        reply.contains("would undo what clients have written")
+    });
     client.expect(&[("GET own", "\"1\"")]);
     let reply = client.call("REPLICAOF NO ONE");
     assert!(
@@ -159,10 +182,19 @@ fn the_end_names_a_missing_permission() {
     let site = Site::start("paris", "");
     let (source, mut client) = Source::follow(&site);
     let _link = source.copy(b"");
-    client.until("INFO replication", |reply| reply.contains("master_link_status:up"));
+    client.until("INFO replication", |reply| {
+        reply.contains("master_link_status:up")
+    });
     client.send(b"REPLICAOF NO ONE\r\n");
-    source.accept("INFO").write_all(b"-NOPERM no info\r\n").unwrap();
-    assert!(client.reply().ends_with("Redis refuses INFO: NOPERM no info"));
+    source
+        .accept("INFO")
+        .write_all(b"-NOPERM no info\r\n")
+        .unwrap();
+    assert!(
+        client
+            .reply()
+            .ends_with("Redis refuses INFO: NOPERM no info")
+    );
 }
 
 #[test]
@@ -171,8 +203,13 @@ fn deletions_count_only_if_another_site_can_evict() {
     let tokyo = Site::join("tokyo", &paris);
     let warning = "+OK, but left out: 1 (another site has evicted or deleted keys)";
     for (policy, peers, reply) in [("noeviction", 0, "+OK"), ("allkeys-lru", 1, warning)] {
-        tokyo.client().expect(&[(&format!("CONFIG SET maxmemory 1gb maxmemory-policy {policy}"), "+OK")]);
-        paris.client().until("INFO replication", |info| info.contains(&format!("evicting_peers:{peers}")));
+        tokyo.client().expect(&[(
+            &format!("CONFIG SET maxmemory 1gb maxmemory-policy {policy}"),
+            "+OK",
+        )]);
+        paris.client().until("INFO replication", |info| {
+            info.contains(&format!("evicting_peers:{peers}"))
+        });
         let (source, mut client) = Source::follow(&paris);
         let mut link = source.copy(b"");
         let info = stream(&mut link, "SET k 1");
@@ -190,10 +227,13 @@ fn the_end_names_a_site_that_is_down_and_may_evict_later() {
     let (source, mut client) = Source::follow(&paris);
     let mut link = source.copy(b"");
     tokyo.kill();
-    client.until("INFO replication", |info| info.contains("name=tokyo,link=down"));
+    client.until("INFO replication", |info| {
+        info.contains("name=tokyo,link=down")
+    });
 
     let info = stream(&mut link, "SET k 1");
-    let warning = "+OK, but left out: 1 (sites that do not have all data yet, and may evict keys): tokyo";
+    let warning =
+        "+OK, but left out: 1 (sites that do not have all data yet, and may evict keys): tokyo";
     assert_eq!(end(&source, &mut client, &info), warning);
 }
 
@@ -202,8 +242,9 @@ fn a_group_continues_after_what_the_source_has_handed_out() {
     let site = Site::start("paris", "");
     let (source, mut client) = Source::follow(&site);
     let mut link = source.copy(b"");
-    let claim =
-        |id| format!("XCLAIM x g ann 0 {id} TIME 1700000000000 RETRYCOUNT 1 FORCE JUSTID LASTID {id}");
+    let claim = |id| {
+        format!("XCLAIM x g ann 0 {id} TIME 1700000000000 RETRYCOUNT 1 FORCE JUSTID LASTID {id}")
+    };
     for line in [
         "XADD x 1-1 f a",
         "XADD x 2-1 f b",
@@ -214,14 +255,22 @@ fn a_group_continues_after_what_the_source_has_handed_out() {
     ] {
         link.write_all(request(line).as_bytes()).unwrap();
     }
-    client.until("XINFO GROUPS x", |reply| reply.ends_with("\"entries-read\" :2 \"lag\" :1]]"));
-    client.expect(&[("XREADGROUP GROUP g ann STREAMS x >", "*[*[\"x\" *[*[\"3-1\" *[\"f\" \"c\"]]]]]")]);
+    client.until("XINFO GROUPS x", |reply| {
+        reply.ends_with("\"entries-read\" :2 \"lag\" :1]]")
+    });
+    client.expect(&[(
+        "XREADGROUP GROUP g ann STREAMS x >",
+        "*[*[\"x\" *[*[\"3-1\" *[\"f\" \"c\"]]]]]",
+    )]);
 }
 
 /// Asks for the end, tells the offset as the source, and returns the reply.
 fn end(source: &Source, client: &mut Client, info: &str) -> String {
     client.send(b"REPLICAOF NO ONE\r\n");
-    source.accept("INFO").write_all(format!("${}\r\n{info}\r\n", info.len()).as_bytes()).unwrap();
+    source
+        .accept("INFO")
+        .write_all(format!("${}\r\n{info}\r\n", info.len()).as_bytes())
+        .unwrap();
     client.reply()
 }
 
@@ -233,7 +282,8 @@ fn stream(link: &mut TcpStream, lines: &str) -> String {
 }
 
 /// The keys `k` and `old`, which have expired in 1970.
-const EXPIRED: &[u8] = b"\xfc\x05\0\0\0\0\0\0\0\x00\x01k\x011\xfc\x05\0\0\0\0\0\0\0\x00\x03old\x011";
+const EXPIRED: &[u8] =
+    b"\xfc\x05\0\0\0\0\0\0\0\x00\x01k\x011\xfc\x05\0\0\0\0\0\0\0\x00\x03old\x011";
 
 #[test]
 fn no_site_expires_a_key_before_the_end_or_a_crash() {
@@ -251,12 +301,18 @@ fn no_site_expires_a_key_before_the_end_or_a_crash() {
             paris.options = format!("--peer 127.0.0.1:{}", tokyo.port);
             paris.restart();
             let reply = paris.client().call("REPLICAOF NO ONE");
-            assert!(reply.starts_with("+OK, but a restart has ended the replication"), "{reply}");
+            assert!(
+                reply.starts_with("+OK, but a restart has ended the replication"),
+                "{reply}"
+            );
         } else {
             assert_eq!(end(&source, &mut client, &info), "+OK");
         }
         other.until("KEYS *", |reply| reply == "*[\"k\"]");
-        paris.client().expect(&[("PEXPIRETIME k", ":9000000000000"), ("REPLICAOF NO ONE", "+OK")]);
+        paris.client().expect(&[
+            ("PEXPIRETIME k", ":9000000000000"),
+            ("REPLICAOF NO ONE", "+OK"),
+        ]);
     }
 }
 
@@ -265,30 +321,47 @@ fn the_end_names_what_is_left_out_and_the_rest_is_applied() {
     let site = Site::start("paris", "");
     let (source, mut client) = Source::follow(&site);
     let mut link = source.copy(b"");
-    let lines =
-        "SET a 1; MULTI; INCR a; ARSET array 0 x; SELECT 20; SET far 1; FLUSHDB; SELECT 0; INCR a; EXEC";
+    let lines = "SET a 1; MULTI; INCR a; ARSET array 0 x; SELECT 20; SET far 1; FLUSHDB; SELECT 0; INCR a; EXEC";
     let info = stream(&mut link, lines);
-    client.until("INFO replication", |reply| reply.contains("master_sync_left_out:2"));
+    client.until("INFO replication", |reply| {
+        reply.contains("master_sync_left_out:2")
+    });
     site.until_reported("1 (there is no database 20): far");
     let reply = "+OK, but left out: 1 (ERR unknown command 'ARSET'): ARSET array; left out: 1 (there is no database 20): far";
     assert_eq!(end(&source, &mut client, &info), reply);
     client.expect(&[("GET a", "\"3\""), ("DBSIZE", ":1")]);
-    assert!(client.call("INFO replication").contains("last_master_result:OK, but left out"));
+    assert!(
+        client
+            .call("INFO replication")
+            .contains("last_master_result:OK, but left out")
+    );
 }
 
 #[test]
 fn the_end_is_not_ok_without_a_snapshot_or_a_confirmation() {
     let site = Site::start("paris", "");
     let (_source, mut client) = Source::follow(&site);
-    assert!(client.call("REPLICAOF NO ONE").starts_with("+OK, but the snapshot is incomplete"));
+    assert!(
+        client
+            .call("REPLICAOF NO ONE")
+            .starts_with("+OK, but the snapshot is incomplete")
+    );
     let (source, mut client) = Source::follow(&site);
     let _link = source.copy(b"");
-    client.until("INFO replication", |reply| reply.contains("master_link_status:up"));
+    client.until("INFO replication", |reply| {
+        reply.contains("master_link_status:up")
+    });
     client.send(b"REPLICAOF NO ONE\r\n");
     // The source has restarted, and the link has not noticed it.
     let mut question = source.accept("INFO");
-    question.write_all(b"$43\r\nmaster_replid:other\r\nmaster_repl_offset:0\r\n\r\n").unwrap();
-    assert!(site.client().call("REPLICAOF NO ONE").ends_with("its last changes may be missing"));
+    question
+        .write_all(b"$43\r\nmaster_replid:other\r\nmaster_repl_offset:0\r\n\r\n")
+        .unwrap();
+    assert!(
+        site.client()
+            .call("REPLICAOF NO ONE")
+            .ends_with("its last changes may be missing")
+    );
     assert!(client.reply().ends_with("its last changes may be missing"));
 }
 
@@ -313,10 +386,24 @@ fn a_shard_takes_its_part_of_commands_on_several_keys() {
     let (source, mut client) = Source::follow_at(machine.client(0));
     let mut link = source.copy(b"");
     // The first process has `b`, `c` and `f`, and the second one `a` and `d`.
-    let info = stream(&mut link, "MSET a 1 b 2 c 3 d 4; MULTI; DEL a b; RENAME c f; EXEC; RENAME d c");
-    client.until("INFO replication", |reply| reply.contains("master_sync_left_out:1"));
+    let info = stream(
+        &mut link,
+        "MSET a 1 b 2 c 3 d 4; MULTI; DEL a b; RENAME c f; EXEC; RENAME d c",
+    );
+    client.until("INFO replication", |reply| {
+        reply.contains("master_sync_left_out:1")
+    });
     let reply = end(&source, &mut client, &info);
-    assert!(reply.contains("1 (ERR the command reads a key of another shard): RENAME c;"), "{reply}");
-    assert!(reply.ends_with(&format!("has not run REPLICAOF): 127.0.0.1:{}", machine.port + 1)), "{reply}");
+    assert!(
+        reply.contains("1 (ERR the command reads a key of another shard): RENAME c;"),
+        "{reply}"
+    );
+    assert!(
+        reply.ends_with(&format!(
+            "has not run REPLICAOF): 127.0.0.1:{}",
+            machine.port + 1
+        )),
+        "{reply}"
+    );
     client.expect(&[("KEYS *", "*[\"f\"]")]);
 }

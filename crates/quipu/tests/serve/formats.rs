@@ -66,7 +66,14 @@ fn shared_logs_of_earlier_releases_are_read_whole() {
 fn a_set_that_this_release_records_opens_whole() {
     let set = TempDir::new();
     let format = record::all(&set.0);
-    for check in [check_directory, check_link, check_backup, check_ranges, check_shared_log, elected::check] {
+    for check in [
+        check_directory,
+        check_link,
+        check_backup,
+        check_ranges,
+        check_shared_log,
+        elected::check,
+    ] {
         check(&set.0);
     }
     if std::env::var("QUIPU_RECORD").is_ok_and(|what| what == "release") {
@@ -84,7 +91,9 @@ fn formats() -> PathBuf {
 
 /// Checks every recorded set that has this fixture.
 fn check_sets_with(fixture: &str, check: fn(&Path)) {
-    let sets = fs::read_dir(formats()).unwrap().map(|set| set.unwrap().path());
+    let sets = fs::read_dir(formats())
+        .unwrap()
+        .map(|set| set.unwrap().path());
     let sets: Vec<PathBuf> = sets.filter(|set| set.join(fixture).exists()).collect();
     assert!(!sets.is_empty(), "no set has the fixture `{fixture}`");
     for set in sets {
@@ -99,7 +108,8 @@ fn check_directory(set: &Path) {
     site.client().expect(&[("SET new here", "+OK")]);
     site.kill();
     site.restart();
-    site.client().expect(&[("GET new", "\"here\""), ("SCARD tags", ":4")]);
+    site.client()
+        .expect(&[("GET new", "\"here\""), ("SCARD tags", ":4")]);
 }
 
 fn check_link(set: &Path) {
@@ -109,11 +119,14 @@ fn check_link(set: &Path) {
     let port = listener.local_addr().unwrap().port();
     let site = Site::start("rome", &format!("{NOWHERE} --peer 127.0.0.1:{port}"));
     let _paris = play_accepted(&listener.accept().unwrap().0, &accepted);
-    site.client().until("EXISTS k", |reply| reply.starts_with(':'));
+    site.client()
+        .until("EXISTS k", |reply| reply.starts_with(':'));
     let _tokyo = play_dialled(site.port, &dialled);
     // This is the last change of the link.
-    site.client().until("HGET cart note", |reply| reply == "\"fragile\"");
-    site.client().until("GET city", |reply| reply == "\"paris\"");
+    site.client()
+        .until("HGET cart note", |reply| reply == "\"fragile\"");
+    site.client()
+        .until("GET city", |reply| reply == "\"paris\"");
     // The site adopts the recorded clocks of its peers, by which a field with a TTL of 1 ms may not have expired.
     let mut client = site.client();
     for database in [0, 2] {
@@ -128,7 +141,10 @@ fn check_backup(set: &Path) {
 }
 
 fn check_ranges(set: &Path) {
-    expect_replies(&open(&set.join("ranges"), "--ranges 3"), &set.join("ranges-replies"));
+    expect_replies(
+        &open(&set.join("ranges"), "--ranges 3"),
+        &set.join("ranges-replies"),
+    );
 }
 
 /// A new site joins through the recorded log, while no other site runs.
@@ -139,7 +155,9 @@ fn check_shared_log(set: &Path) {
     let site = Site::start("rome", &format!("{NOWHERE} {}", nats.option()));
     // The last change of the log moves the content to this database.
     wait_for("the end of the log", || {
-        replies(&site, ["SELECT 2", "GET likes"].into_iter()).ends_with("\"42\"\n").then_some(())
+        replies(&site, ["SELECT 2", "GET likes"].into_iter())
+            .ends_with("\"42\"\n")
+            .then_some(())
     });
     expect_replies(&site, &set.join("shared-log-replies"));
 }
@@ -165,8 +183,15 @@ fn replies<'a>(site: &Site, commands: impl Iterator<Item = &'a str>) -> String {
 /// Asks the recorded questions again, and compares the replies.
 fn expect_replies(site: &Site, path: &Path) {
     let recorded = fs::read_to_string(path).unwrap();
-    let commands = recorded.lines().filter_map(|line| line.split_once('\t')).map(|(command, _)| command);
-    assert!(recorded.lines().count() > 40, "{} lacks replies", path.display());
+    let commands = recorded
+        .lines()
+        .filter_map(|line| line.split_once('\t'))
+        .map(|(command, _)| command);
+    assert!(
+        recorded.lines().count() > 40,
+        "{} lacks replies",
+        path.display()
+    );
     for (now, then) in replies(site, commands).lines().zip(recorded.lines()) {
         assert_eq!(now, then, "{}", path.display());
     }
@@ -175,7 +200,9 @@ fn expect_replies(site: &Site, path: &Path) {
 pub(crate) fn copy_directory(from: &Path, to: &Path) {
     fs::create_dir_all(to).unwrap();
     for entry in fs::read_dir(from).unwrap() {
-        let (from, to) = entry.map(|entry| (entry.path(), to.join(entry.file_name()))).unwrap();
+        let (from, to) = entry
+            .map(|entry| (entry.path(), to.join(entry.file_name())))
+            .unwrap();
         if from.is_dir() {
             copy_directory(&from, &to);
         } else {

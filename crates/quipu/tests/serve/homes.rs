@@ -26,7 +26,11 @@ fn move_home(site: &Site, options: &[&str]) {
         .args(options)
         .output()
         .unwrap();
-    assert!(output.status.success(), "{}", String::from_utf8_lossy(&output.stderr));
+    assert!(
+        output.status.success(),
+        "{}",
+        String::from_utf8_lossy(&output.stderr)
+    );
 }
 
 /// Calls a command until the home can be reached.
@@ -36,15 +40,24 @@ fn decided(client: &mut Client, line: &str) -> String {
 
 /// Returns the number of the lock's holder.
 fn fence(client: &mut Client) -> u64 {
-    decided(client, "QUIPU.FENCE lock").trim_start_matches(':').parse().unwrap()
+    decided(client, "QUIPU.FENCE lock")
+        .trim_start_matches(':')
+        .parse()
+        .unwrap()
 }
 
 /// Lets each client do something at the same time.
 fn at_once<T: Send>(clients: &mut [Client], act: impl Fn(&mut Client) -> T + Sync) -> Vec<T> {
     let act = &act;
     std::thread::scope(|scope| {
-        let threads: Vec<_> = clients.iter_mut().map(|client| scope.spawn(move || act(client))).collect();
-        threads.into_iter().map(|thread| thread.join().unwrap()).collect()
+        let threads: Vec<_> = clients
+            .iter_mut()
+            .map(|client| scope.spawn(move || act(client)))
+            .collect();
+        threads
+            .into_iter()
+            .map(|thread| thread.join().unwrap())
+            .collect()
     })
 }
 
@@ -68,7 +81,10 @@ fn elements_and_locks_are_handed_out_once_in_the_whole_cluster() {
             std::iter::from_fn(next).collect::<Vec<String>>()
         });
         let taken = taken.concat();
-        assert_eq!((taken.len(), taken.iter().collect::<BTreeSet<_>>().len()), (60, 60));
+        assert_eq!(
+            (taken.len(), taken.iter().collect::<BTreeSet<_>>().len()),
+            (60, 60)
+        );
         for way in ["ZPOPMIN queue", "MULTI"] {
             let members: Vec<_> = (0..30).map(|job| format!("{job} {job}")).collect();
             clients[0].call(&format!("ZADD queue {}", members.join(" ")));
@@ -96,14 +112,32 @@ fn elements_and_locks_are_handed_out_once_in_the_whole_cluster() {
                 "{way}: {taken:?}"
             );
         }
-        let locks = at_once(&mut clients, |client| decided(client, "SET lock mine NX PX 60000"));
-        assert_eq!(locks.iter().filter(|reply| *reply == "+OK").count(), 1, "{locks:?}");
+        let locks = at_once(&mut clients, |client| {
+            decided(client, "SET lock mine NX PX 60000")
+        });
+        assert_eq!(
+            locks.iter().filter(|reply| *reply == "+OK").count(),
+            1,
+            "{locks:?}"
+        );
         // A transaction runs at the home as a whole.
-        clients[1].expect(&[("MULTI", "+OK"), ("SETNX a 1", "+QUEUED"), ("GET a", "+QUEUED")]);
+        clients[1].expect(&[
+            ("MULTI", "+OK"),
+            ("SETNX a 1", "+QUEUED"),
+            ("GET a", "+QUEUED"),
+        ]);
         assert_eq!(clients[1].call("EXEC"), "*[:1 \"1\"]");
-        clients[1].expect(&[("MULTI", "+OK"), ("SETNX b 1", "+QUEUED"), ("CLIENT ID", "+QUEUED")]);
+        clients[1].expect(&[
+            ("MULTI", "+OK"),
+            ("SETNX b 1", "+QUEUED"),
+            ("CLIENT ID", "+QUEUED"),
+        ]);
         assert!(clients[1].call("EXEC").starts_with("*[:1 :"));
-        clients[1].expect(&[("MULTI", "+OK"), ("SETNX c 1", "+QUEUED"), ("FLUSHDB", "+QUEUED")]);
+        clients[1].expect(&[
+            ("MULTI", "+OK"),
+            ("SETNX c 1", "+QUEUED"),
+            ("FLUSHDB", "+QUEUED"),
+        ]);
         assert_eq!(clients[1].call("EXEC"), "*[:1 +OK]");
         clients[1].expect(&[("GET a", NOTHING), ("EXISTS b", ":0")]);
     }
@@ -116,7 +150,11 @@ redis.call('del', KEYS[1]) redis.call('publish', 'released', KEYS[1]) return 1""
 
 /// Returns the number after that under a key.
 fn next(client: &mut Client, key: &str) -> u32 {
-    client.call(&format!("GET {key}")).trim_matches('"').parse().map_or(1, |number: u32| number + 1)
+    client
+        .call(&format!("GET {key}"))
+        .trim_matches('"')
+        .parse()
+        .map_or(1, |number: u32| number + 1)
 }
 
 #[test]
@@ -136,7 +174,9 @@ fn scripts_and_watched_keys_are_decided_at_the_home() {
         at_once(&mut clients, |client| {
             for _ in 0..10 {
                 let me = holders.fetch_add(1, Ordering::Relaxed);
-                client.until(&format!("SET lock {me} NX PX 30000"), |reply| reply == "+OK");
+                client.until(&format!("SET lock {me} NX PX 30000"), |reply| {
+                    reply == "+OK"
+                });
                 let next = next(client, "count");
                 client.expect(&[(&format!("SET count {next}"), "+OK")]);
                 assert_eq!(client.call(&format!("EVAL {release} 1 lock {me}")), ":1");
@@ -150,7 +190,10 @@ fn scripts_and_watched_keys_are_decided_at_the_home() {
             while counted < 10 {
                 client.expect(&[("WATCH watched", "+OK")]);
                 let next = next(client, "watched");
-                client.expect(&[("MULTI", "+OK"), (&format!("SET watched {next}"), "+QUEUED")]);
+                client.expect(&[
+                    ("MULTI", "+OK"),
+                    (&format!("SET watched {next}"), "+QUEUED"),
+                ]);
                 counted += u32::from(client.call("EXEC") == "*[+OK]");
             }
         });
@@ -161,7 +204,10 @@ fn scripts_and_watched_keys_are_decided_at_the_home() {
     let load = format!("FUNCTION LOAD \"{library}\"");
     assert_eq!(clients[1].call(&load), "\"l\"");
     assert_eq!(clients[0].call(&load), "-ERR Library 'l' already exists");
-    clients[1].expect(&[("FCALL swap 1 swapped a", NOTHING), ("FCALL swap 1 swapped b", "\"a\"")]);
+    clients[1].expect(&[
+        ("FCALL swap 1 swapped a", NOTHING),
+        ("FCALL swap 1 swapped b", "\"a\""),
+    ]);
     // Every site runs scripts on its own if the prefix says so, and scripts that only read.
     clients[0].expect(&[("QUIPU.HOME rate: NONE", "+OK")]);
     clients[1].until("QUIPU.HOME", |homes| homes.contains("NONE"));
@@ -169,11 +215,19 @@ fn scripts_and_watched_keys_are_decided_at_the_home() {
     clients[1].until("INFO replication", |info| !info.contains("link=up"));
     clients[1].expect(&[
         ("EVAL \"return redis.call('INCR', KEYS[1])\" 1 rate:1", ":1"),
-        ("EVAL_RO \"return redis.call('GET', KEYS[1])\" 1 watched", "\"20\""),
-        ("EVAL \"return redis.call('INCR', KEYS[1])\" 1 n", UNREACHABLE),
+        (
+            "EVAL_RO \"return redis.call('GET', KEYS[1])\" 1 watched",
+            "\"20\"",
+        ),
+        (
+            "EVAL \"return redis.call('INCR', KEYS[1])\" 1 n",
+            UNREACHABLE,
+        ),
     ]);
     assert!(
-        clients[1].call("EVAL \"return redis.call('SETNX', 'n', 1)\" 1 rate:1").starts_with("-CROSSSLOT ")
+        clients[1]
+            .call("EVAL \"return redis.call('SETNX', 'n', 1)\" 1 rate:1")
+            .starts_with("-CROSSSLOT ")
     );
 }
 
@@ -182,7 +236,9 @@ fn a_home_moves_by_a_command_by_a_stop_and_by_force() {
     let mut paris = Site::start("paris", "");
     let mut tokyo = Site::join("tokyo", &paris);
     let is_home = |site: &Site, name: &str| {
-        site.client().until("QUIPU.HOME", |homes| homes.contains(&format!("[\"*\" \"{name}\"]")));
+        site.client().until("QUIPU.HOME", |homes| {
+            homes.contains(&format!("[\"*\" \"{name}\"]"))
+        });
     };
     is_home(&tokyo, "paris");
     let mut client = tokyo.client();
@@ -215,9 +271,21 @@ fn a_home_moves_by_a_command_by_a_stop_and_by_force() {
     assert_eq!(tokyo.stop(), Some(0));
     is_home(&paris, "paris");
     let mut client = paris.client();
-    assert_eq!((fence(&mut client), decided(&mut client, "GETDEL lock")), (second, "\"two\"".to_owned()));
-    client.expect(&[("MULTI", "+OK"), ("SET lock six NX", "+QUEUED"), ("QUIPU.FENCE lock", "+QUEUED")]);
+    assert_eq!(
+        (fence(&mut client), decided(&mut client, "GETDEL lock")),
+        (second, "\"two\"".to_owned())
+    );
+    client.expect(&[
+        ("MULTI", "+OK"),
+        ("SET lock six NX", "+QUEUED"),
+        ("QUIPU.FENCE lock", "+QUEUED"),
+    ]);
     let reply = client.call("EXEC");
-    let third = reply.strip_prefix("*[+OK :").and_then(|reply| reply.strip_suffix(']'));
-    assert!(third.and_then(|third| third.parse().ok()) > Some(second), "{second} {reply}");
+    let third = reply
+        .strip_prefix("*[+OK :")
+        .and_then(|reply| reply.strip_suffix(']'));
+    assert!(
+        third.and_then(|third| third.parse().ok()) > Some(second),
+        "{second} {reply}"
+    );
 }

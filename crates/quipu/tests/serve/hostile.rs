@@ -8,7 +8,10 @@ use crate::{Client, Site, wait_for};
 /// Returns the server's memory in megabytes.
 fn memory(client: &mut Client) -> u64 {
     let info = client.call("INFO memory");
-    let used = info.split("used_memory:").nth(1).and_then(|rest| rest.split('\\').next());
+    let used = info
+        .split("used_memory:")
+        .nth(1)
+        .and_then(|rest| rest.split('\\').next());
     used.unwrap().parse::<u64>().unwrap() >> 20
 }
 
@@ -19,13 +22,19 @@ fn nonsense_gets_an_error_and_ends_the_connection() {
         (&b"*1000000000\r\n"[..], "invalid multibulk length"),
         (b"*1\r\n$99999999999999999999\r\n", "invalid bulk length"),
         (b"*1\r\n$-5\r\n", "invalid bulk length"),
-        (b"*2\r\n$3\r\nGET\r\n:1\r\n", "expected \\'$\\', got \\':\\'"),
+        (
+            b"*2\r\n$3\r\nGET\r\n:1\r\n",
+            "expected \\'$\\', got \\':\\'",
+        ),
         (b"SET k \"v\r\n", "unbalanced quotes in request"),
         (&b"x".repeat(70_000), "too big inline request"),
     ] {
         let mut client = site.client();
         client.send(bytes);
-        assert_eq!(client.rest(), format!("-ERR Protocol error: {problem}\\r\\n"));
+        assert_eq!(
+            client.rest(),
+            format!("-ERR Protocol error: {problem}\\r\\n")
+        );
     }
     // The request of a browser that a malicious page has sent here.
     let mut client = site.client();
@@ -39,8 +48,9 @@ fn random_bytes_do_not_stop_the_server() {
     let site = Site::start("paris", "");
     let mut rng = fastrand::Rng::with_seed(1);
     for _ in 0..300 {
-        let bytes: Vec<u8> =
-            (0..200).map(|_| *rng.choice(b"*$:\r\n019- QUIPU.LINK\0\xff").unwrap()).collect();
+        let bytes: Vec<u8> = (0..200)
+            .map(|_| *rng.choice(b"*$:\r\n019- QUIPU.LINK\0\xff").unwrap())
+            .collect();
         let mut stream = TcpStream::connect(("127.0.0.1", site.port)).unwrap();
         // The server may have closed the connection already.
         let _ = stream.write_all(&bytes);
@@ -60,7 +70,9 @@ fn announced_lengths_take_no_memory() {
             half
         })
         .collect();
-    client.until("CLIENT LIST", |list| list.matches(" qbuf=41 ").count() == waiting.len());
+    client.until("CLIENT LIST", |list| {
+        list.matches(" qbuf=41 ").count() == waiting.len()
+    });
     assert!(memory(&mut client) < before + 20);
     drop(waiting);
     assert_eq!(client.call("EXISTS k"), ":0");
@@ -99,7 +111,10 @@ fn a_subscriber_that_does_not_read_is_disconnected() {
     let before = memory(&mut publisher);
     let mut lazy = site.client();
     lazy.call("SUBSCRIBE news");
-    let message = format!("*3\r\n$7\r\nPUBLISH\r\n$4\r\nnews\r\n$1000000\r\n{}\r\n", "x".repeat(1_000_000));
+    let message = format!(
+        "*3\r\n$7\r\nPUBLISH\r\n$4\r\nnews\r\n$1000000\r\n{}\r\n",
+        "x".repeat(1_000_000)
+    );
     wait_for("the subscriber's end", || {
         publisher.send(message.as_bytes());
         (publisher.reply() == ":0").then_some(())
@@ -110,7 +125,10 @@ fn a_subscriber_that_does_not_read_is_disconnected() {
 #[test]
 fn a_false_site_cannot_send_much() {
     let listener = TcpListener::bind("127.0.0.1:0").unwrap();
-    let site = Site::start("paris", &format!("--peer {}", listener.local_addr().unwrap()));
+    let site = Site::start(
+        "paris",
+        &format!("--peer {}", listener.local_addr().unwrap()),
+    );
     let (mut link, _) = listener.accept().unwrap();
     let mut greeting = [0; 22];
     link.read_exact(&mut greeting).unwrap();
@@ -161,12 +179,21 @@ fn a_write_right_after_a_removal_finds_the_room() {
         ("HSET large", "*2\r\n$3\r\nDEL\r\n$5\r\nlarge\r\n", ":1"),
     ] {
         let is_full = (0..100).any(|round| {
-            let lines: Vec<_> = (0..1000).map(|number| format!("{fill} {round}:{number} {value}")).collect();
-            client.pipeline(&lines).last().is_some_and(|reply| reply.starts_with("-OOM"))
+            let lines: Vec<_> = (0..1000)
+                .map(|number| format!("{fill} {round}:{number} {value}"))
+                .collect();
+            client
+                .pipeline(&lines)
+                .last()
+                .is_some_and(|reply| reply.starts_with("-OOM"))
         });
         assert!(is_full);
         // Commands in this form are read together.
         client.send(format!("{removal}*3\r\n$3\r\nSET\r\n$1\r\nk\r\n$1\r\nv\r\n").as_bytes());
-        assert_eq!([client.reply(), client.reply()], [reply, "+OK"], "{removal}");
+        assert_eq!(
+            [client.reply(), client.reply()],
+            [reply, "+OK"],
+            "{removal}"
+        );
     }
 }

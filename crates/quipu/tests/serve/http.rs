@@ -20,7 +20,9 @@ impl Site {
     /// Returns the port for HTTP, or that for metrics.
     pub(crate) fn http_port(&self, path: &str) -> u16 {
         let port = |log: &str| {
-            let line = log.lines().find(|line| line.contains(" http   http") && line.ends_with(path))?;
+            let line = log
+                .lines()
+                .find(|line| line.contains(" http   http") && line.ends_with(path))?;
             line.split([':', '/']).rev().nth(1)?.parse().ok()
         };
         wait_for("the address for HTTP", || port(&self.log.lock().unwrap()))
@@ -42,21 +44,32 @@ impl Site {
 pub(crate) fn open(port: u16, line: &str, head: &str, body: &str) -> BufReader<TcpStream> {
     let mut stream = TcpStream::connect(("127.0.0.1", port)).unwrap();
     stream.set_read_timeout(Some(TIMEOUT)).unwrap();
-    let host = if head.contains("Host:") { "" } else { "Host: localhost\r\n" };
+    let host = if head.contains("Host:") {
+        ""
+    } else {
+        "Host: localhost\r\n"
+    };
     let length = body.len();
-    let head =
-        format!("{line} HTTP/1.1\r\n{host}{head}Connection: close\r\nContent-Length: {length}\r\n\r\n");
+    let head = format!(
+        "{line} HTTP/1.1\r\n{host}{head}Connection: close\r\nContent-Length: {length}\r\n\r\n"
+    );
     stream.write_all((head + body).as_bytes()).unwrap();
     BufReader::new(stream)
 }
 
 pub(crate) fn request(port: u16, line: &str, head: &str, body: &str) -> Response {
     let mut text = String::new();
-    open(port, line, head, body).read_to_string(&mut text).unwrap();
+    open(port, line, head, body)
+        .read_to_string(&mut text)
+        .unwrap();
     let (head, body) = text.split_once("\r\n\r\n").unwrap();
     let status = head.split(' ').nth(1).unwrap().parse().unwrap();
     let body = serde_json::from_str(body).unwrap_or_else(|_| body.into());
-    Response { status, head: head.to_owned(), body }
+    Response {
+        status,
+        head: head.to_owned(),
+        body,
+    }
 }
 
 /// The events of a stream.
@@ -75,7 +88,10 @@ impl Events {
         let (mut line, mut keepalives) = (String::new(), 0);
         while !line.starts_with("data: ") {
             line.clear();
-            assert!(self.0.read_line(&mut line).unwrap() > 0, "the stream has ended");
+            assert!(
+                self.0.read_line(&mut line).unwrap() > 0,
+                "the stream has ended"
+            );
             // They come every 15 seconds, so the socket's timeout never ends the wait.
             keepalives += usize::from(line == ":\n");
             assert!(keepalives < 3, "no event arrives");
@@ -95,46 +111,127 @@ fn every_type_has_paths_of_its_own() {
     for (line, body, status, reply) in [
         ("GET /v1/counters/likes:42", "", 200, json!({ "value": 0 })),
         ("POST /v1/counters/likes:42", "", 200, json!({ "value": 1 })),
-        ("POST /v1/counters/likes:42", r#"{"by": 5}"#, 200, json!({ "value": 6 })),
-        ("POST /v1/counters/likes:42", r#"{"by": -0.5}"#, 200, json!({ "value": 5.5 })),
+        (
+            "POST /v1/counters/likes:42",
+            r#"{"by": 5}"#,
+            200,
+            json!({ "value": 6 }),
+        ),
+        (
+            "POST /v1/counters/likes:42",
+            r#"{"by": -0.5}"#,
+            200,
+            json!({ "value": 5.5 }),
+        ),
         ("DELETE /v1/counters/likes:42", "", 204, json!("")),
-        ("PUT /v1/strings/greeting", r#"{"value": "hé", "seconds": 100}"#, 204, json!("")),
-        ("GET /v1/strings/greeting", "", 200, json!({ "value": "hé" })),
-        ("PATCH /v1/hashes/ada", r#"{"fields": {"name": "Ada", "visits": 7}}"#, 204, json!("")),
+        (
+            "PUT /v1/strings/greeting",
+            r#"{"value": "hé", "seconds": 100}"#,
+            204,
+            json!(""),
+        ),
+        (
+            "GET /v1/strings/greeting",
+            "",
+            200,
+            json!({ "value": "hé" }),
+        ),
+        (
+            "PATCH /v1/hashes/ada",
+            r#"{"fields": {"name": "Ada", "visits": 7}}"#,
+            204,
+            json!(""),
+        ),
         ("POST /v1/hashes/ada/visits", "", 200, json!({ "value": 8 })),
-        ("PUT /v1/hashes/ada/town", r#"{"value": "Oslo"}"#, 204, json!("")),
-        ("GET /v1/hashes/ada/town", "", 200, json!({ "value": "Oslo" })),
+        (
+            "PUT /v1/hashes/ada/town",
+            r#"{"value": "Oslo"}"#,
+            204,
+            json!(""),
+        ),
+        (
+            "GET /v1/hashes/ada/town",
+            "",
+            200,
+            json!({ "value": "Oslo" }),
+        ),
         ("DELETE /v1/hashes/ada/town", "", 204, json!("")),
-        ("GET /v1/hashes/ada", "", 200, json!({ "fields": { "name": "Ada", "visits": "8" } })),
+        (
+            "GET /v1/hashes/ada",
+            "",
+            200,
+            json!({ "fields": { "name": "Ada", "visits": "8" } }),
+        ),
         ("GET /v1/hashes/nobody", "", 200, json!({ "fields": {} })),
-        ("POST /v1/sets/cart:ada", r#"{"members": ["apple"]}"#, 204, json!("")),
+        (
+            "POST /v1/sets/cart:ada",
+            r#"{"members": ["apple"]}"#,
+            204,
+            json!(""),
+        ),
         ("PUT /v1/sets/cart:ada/pear", "", 204, json!("")),
         ("DELETE /v1/sets/cart:ada/apple", "", 204, json!("")),
-        ("GET /v1/sets/cart:ada/apple", "", 200, json!({ "contained": false })),
-        ("GET /v1/sets/cart:ada", "", 200, json!({ "members": ["pear"] })),
-        ("PUT /v1/leaderboards/game/ada", r#"{"score": 7}"#, 204, json!("")),
-        ("PUT /v1/leaderboards/game/bob", r#"{"score": 5}"#, 204, json!("")),
+        (
+            "GET /v1/sets/cart:ada/apple",
+            "",
+            200,
+            json!({ "contained": false }),
+        ),
+        (
+            "GET /v1/sets/cart:ada",
+            "",
+            200,
+            json!({ "members": ["pear"] }),
+        ),
+        (
+            "PUT /v1/leaderboards/game/ada",
+            r#"{"score": 7}"#,
+            204,
+            json!(""),
+        ),
+        (
+            "PUT /v1/leaderboards/game/bob",
+            r#"{"score": 5}"#,
+            204,
+            json!(""),
+        ),
         (
             "POST /v1/leaderboards/game/bob",
             r#"{"by": 2.5}"#,
             200,
             json!({ "rank": 1, "member": "bob", "score": 7.5 }),
         ),
-        ("GET /v1/leaderboards/game/ada", "", 200, json!({ "rank": 2, "member": "ada", "score": 7 })),
+        (
+            "GET /v1/leaderboards/game/ada",
+            "",
+            200,
+            json!({ "rank": 2, "member": "ada", "score": 7 }),
+        ),
         (
             "GET /v1/leaderboards/game?top=1",
             "",
             200,
             json!({ "members": [{ "rank": 1, "member": "bob", "score": 7.5 }], "total": 2 }),
         ),
-        ("POST /v1/stocks/lamp/add", r#"{"count": 3}"#, 200, json!({ "left": 3 })),
+        (
+            "POST /v1/stocks/lamp/add",
+            r#"{"count": 3}"#,
+            200,
+            json!({ "left": 3 }),
+        ),
         ("POST /v1/stocks/lamp/take", "", 200, json!({ "left": 2 })),
-        ("GET /v1/stocks/lamp", "", 200, json!({ "left": 2, "here": 2, "others": {}, "lost": 0 })),
+        (
+            "GET /v1/stocks/lamp",
+            "",
+            200,
+            json!({ "left": 2, "here": 2, "others": {}, "lost": 0 }),
+        ),
     ] {
         assert_eq!(site.ask(line, body, status), reply, "{line}");
     }
     // They are the keys of all other clients.
-    site.client().expect(&[("GET likes:42", "$-1"), ("ZSCORE game ada", "\"7\"")]);
+    site.client()
+        .expect(&[("GET likes:42", "$-1"), ("ZSCORE game ada", "\"7\"")]);
     let seconds: u64 = site.client().call("TTL greeting")[1..].parse().unwrap();
     assert!((70..=100).contains(&seconds), "{seconds}");
 }
@@ -157,7 +254,10 @@ fn a_repeated_request_counts_once() {
     }
     assert_eq!(add("POST /v1/hashes/h/f", "a", "").0, 400);
     site.client().expect(&[("QUIPU.STOCK ADD s 5", ":5")]);
-    assert_eq!([(); 2].map(|()| add("POST /v1/stocks/s/take", "order", "").0), [200, 200]);
+    assert_eq!(
+        [(); 2].map(|()| add("POST /v1/stocks/s/take", "order", "").0),
+        [200, 200]
+    );
     site.client().expect(&[("QUIPU.STOCK TAKE s 1", ":3")]);
 }
 
@@ -166,10 +266,19 @@ fn any_command_works_over_http() {
     let site = Site::start("paris", "--http 0");
     for (body, reply) in [
         (r#"["INCR", "x"]"#, json!({ "result": 1 })),
-        (r#"["SET", "x", 9007199254740992]"#, json!({ "result": "OK" })),
+        (
+            r#"["SET", "x", 9007199254740992]"#,
+            json!({ "result": "OK" }),
+        ),
         (r#"["INCR", "x"]"#, json!({ "result": "9007199254740993" })),
-        (r#"["HSET", "h", "f", {"base64": "/w=="}]"#, json!({ "result": 1 })),
-        (r#"["HGETALL", "h"]"#, json!({ "result": { "f": { "base64": "/w==" } } })),
+        (
+            r#"["HSET", "h", "f", {"base64": "/w=="}]"#,
+            json!({ "result": 1 }),
+        ),
+        (
+            r#"["HGETALL", "h"]"#,
+            json!({ "result": { "f": { "base64": "/w==" } } }),
+        ),
         (
             r#"[["MULTI"], ["INCR", "h"], ["LPUSH", "l", "a"], ["EXEC"]]"#,
             json!([
@@ -189,7 +298,10 @@ fn any_command_works_over_http() {
             ]),
         ),
         // A transaction does not last until the next request.
-        (r#"["BLPOP", "l", "none", 0]"#, json!({ "result": ["l", "a"] })),
+        (
+            r#"["BLPOP", "l", "none", 0]"#,
+            json!({ "result": ["l", "a"] }),
+        ),
     ] {
         assert_eq!(site.ask("POST /v1/commands", body, 200), reply, "{body}");
     }
@@ -201,12 +313,23 @@ fn a_command_without_a_reply_is_refused_with_a_cure() {
     for (body, detail, cure) in [
         ("[]", "a command is empty", "INCR"),
         (r#"[["PING"], []]"#, "a command is empty", "INCR"),
-        (r#"["SUBSCRIBE", "x"]"#, "ERR this command has no reply over HTTP", "/v1/events"),
-        (r#"["QUIPU.FENCE"]"#, "ERR QUIPU.FENCE is called with key", "the Quipu manual"),
+        (
+            r#"["SUBSCRIBE", "x"]"#,
+            "ERR this command has no reply over HTTP",
+            "/v1/events",
+        ),
+        (
+            r#"["QUIPU.FENCE"]"#,
+            "ERR QUIPU.FENCE is called with key",
+            "the Quipu manual",
+        ),
     ] {
         let problem = site.ask("POST /v1/commands", body, 400);
         assert_eq!(problem["detail"], detail);
-        assert!(problem["cure"].as_str().unwrap().contains(cure), "{problem}");
+        assert!(
+            problem["cure"].as_str().unwrap().contains(cure),
+            "{problem}"
+        );
     }
 }
 
@@ -214,7 +337,12 @@ fn a_command_without_a_reply_is_refused_with_a_cure() {
 fn integers_and_decimals_add_up() {
     let site = Site::start("paris", "--http 0");
     for path in ["/v1/counters/n", "/v1/hashes/h/f"] {
-        for (by, value) in [("1.5", json!(1.5)), ("1", json!(2.5)), ("0.5", json!(3)), ("1", json!(4))] {
+        for (by, value) in [
+            ("1.5", json!(1.5)),
+            ("1", json!(2.5)),
+            ("0.5", json!(3)),
+            ("1", json!(4)),
+        ] {
             let body = format!(r#"{{"by": {by}}}"#);
             assert_eq!(
                 site.ask(&format!("POST {path}"), &body, 200),
@@ -223,8 +351,15 @@ fn integers_and_decimals_add_up() {
             );
         }
     }
-    let decimal = site.request("POST /v1/counters/n", "Idempotency-Key: a\r\n", r#"{"by": 1.5}"#);
-    assert_eq!((decimal.status, &decimal.body["cure"]), (400, &json!("send an integer, or omit the header")));
+    let decimal = site.request(
+        "POST /v1/counters/n",
+        "Idempotency-Key: a\r\n",
+        r#"{"by": 1.5}"#,
+    );
+    assert_eq!(
+        (decimal.status, &decimal.body["cure"]),
+        (400, &json!("send an integer, or omit the header"))
+    );
     site.ask("PUT /v1/strings/s", r#"{"value": "seven"}"#, 204);
     site.ask("POST /v1/counters/s", "", 409);
 }
@@ -235,33 +370,74 @@ fn keys_can_have_any_bytes() {
     site.ask("POST /v1/counters/a%2Fb%20%FF%00", "", 200);
     site.client().expect(&[("GET \"a/b \\xff\\x00\"", "\"1\"")]);
     let mut events = Events::open(&site, "key=a%2Fb%20%FF%00&key=a+b");
-    assert_eq!(events.next(), json!({ "key": "a b", "type": "none", "value": null }));
-    assert_eq!(events.next(), json!({ "key": { "base64": "YS9iIP8A" }, "type": "string", "value": "1" }));
+    assert_eq!(
+        events.next(),
+        json!({ "key": "a b", "type": "none", "value": null })
+    );
+    assert_eq!(
+        events.next(),
+        json!({ "key": { "base64": "YS9iIP8A" }, "type": "string", "value": "1" })
+    );
 }
 
 #[test]
 fn errors_have_a_status_a_cause_and_a_cure() {
     let site = Site::start("paris", "--http 0");
-    site.client().expect(&[("SADD set x", ":1"), ("SET word hello", "+OK")]);
+    site.client()
+        .expect(&[("SADD set x", ":1"), ("SET word hello", "+OK")]);
     for (line, body, status, cause) in [
         ("POST /v1/counters/set", "", 409, "WRONGTYPE"),
-        ("POST /v1/counters/word", "", 409, "ERR value is not a valid float"),
-        ("POST /v1/counters/n", r#"{"buy": 1}"#, 400, "unknown field `buy`, expected `by`"),
-        ("POST /v1/counters/n", r#"{"by": "one"}"#, 400, "`one` is not a number"),
+        (
+            "POST /v1/counters/word",
+            "",
+            409,
+            "ERR value is not a valid float",
+        ),
+        (
+            "POST /v1/counters/n",
+            r#"{"buy": 1}"#,
+            400,
+            "unknown field `buy`, expected `by`",
+        ),
+        (
+            "POST /v1/counters/n",
+            r#"{"by": "one"}"#,
+            400,
+            "`one` is not a number",
+        ),
         ("POST /v1/counters/n", "{", 400, "EOF"),
         ("POST /v1/stocks/none/take", "", 409, "SOLDOUT"),
         ("GET /v1/strings/gone", "", 404, "no such key"),
-        ("GET /v1/leaderboards/game/nobody", "", 404, "no such member"),
-        ("GET /v1/leaderboards/game?tip=1", "", 400, "unknown field `tip`"),
+        (
+            "GET /v1/leaderboards/game/nobody",
+            "",
+            404,
+            "no such member",
+        ),
+        (
+            "GET /v1/leaderboards/game?tip=1",
+            "",
+            400,
+            "unknown field `tip`",
+        ),
         ("GET /v1/strings/a/b", "", 404, "no path"),
         ("PUT /v1/counters/n", "", 405, "no PUT"),
         ("GET /v1/events", "", 400, "no keys"),
-        ("POST /v1/commands", r#"["GET"]"#, 400, "wrong number of arguments"),
+        (
+            "POST /v1/commands",
+            r#"["GET"]"#,
+            400,
+            "wrong number of arguments",
+        ),
         ("POST /v1/commands", r#""GET""#, 400, "expected a command"),
     ] {
         let response = site.request(line, "", body);
         let detail = response.body["detail"].as_str().unwrap();
-        assert!(response.status == status && detail.contains(cause), "{line}: {}", response.body);
+        assert!(
+            response.status == status && detail.contains(cause),
+            "{line}: {}",
+            response.body
+        );
         assert!(response.head.contains("application/problem+json"));
         assert!(!response.body["cure"].as_str().unwrap().is_empty());
     }
@@ -270,22 +446,51 @@ fn errors_have_a_status_a_cause_and_a_cure() {
 #[test]
 fn events_begin_with_the_present_value_and_show_changes_of_all_sites() {
     let paris = Site::start("paris", "--http 0");
-    paris.client().expect(&[("SET k 1", "+OK"), ("SADD cart:ada apple", ":1"), ("SET other 1", "+OK")]);
+    paris.client().expect(&[
+        ("SET k 1", "+OK"),
+        ("SADD cart:ada apple", ":1"),
+        ("SET other 1", "+OK"),
+    ]);
     let tokyo = Site::join("tokyo", &paris);
     let mut events = Events::open(&paris, "key=k&prefix=cart:");
-    assert_eq!(events.next(), json!({ "key": "k", "type": "string", "value": "1" }));
-    assert_eq!(events.next(), json!({ "key": "cart:ada", "type": "set", "value": ["apple"] }));
-    tokyo.client().expect(&[("SET other 2", "+OK"), ("SET k2 0", "+OK"), ("INCR k", ":2")]);
-    assert_eq!(events.next(), json!({ "key": "k", "type": "string", "value": "2" }));
+    assert_eq!(
+        events.next(),
+        json!({ "key": "k", "type": "string", "value": "1" })
+    );
+    assert_eq!(
+        events.next(),
+        json!({ "key": "cart:ada", "type": "set", "value": ["apple"] })
+    );
+    tokyo.client().expect(&[
+        ("SET other 2", "+OK"),
+        ("SET k2 0", "+OK"),
+        ("INCR k", ":2"),
+    ]);
+    assert_eq!(
+        events.next(),
+        json!({ "key": "k", "type": "string", "value": "2" })
+    );
     let changes = [
-        ("HSET cart:bob pear 2", json!({ "key": "cart:bob", "type": "hash", "value": { "pear": "2" } })),
-        ("DEL cart:bob", json!({ "key": "cart:bob", "type": "none", "value": null })),
-        ("RPUSH cart:list a b", json!({ "key": "cart:list", "type": "list", "value": ["a", "b"] })),
+        (
+            "HSET cart:bob pear 2",
+            json!({ "key": "cart:bob", "type": "hash", "value": { "pear": "2" } }),
+        ),
+        (
+            "DEL cart:bob",
+            json!({ "key": "cart:bob", "type": "none", "value": null }),
+        ),
+        (
+            "RPUSH cart:list a b",
+            json!({ "key": "cart:list", "type": "list", "value": ["a", "b"] }),
+        ),
         (
             "ZADD cart:top 1 a",
             json!({ "key": "cart:top", "type": "zset", "value": [{ "rank": 1, "member": "a", "score": 1 }] }),
         ),
-        ("SET k 3 PX 20", json!({ "key": "k", "type": "string", "value": "3" })),
+        (
+            "SET k 3 PX 20",
+            json!({ "key": "k", "type": "string", "value": "3" }),
+        ),
         ("PING", json!({ "key": "k", "type": "none", "value": null })),
     ];
     for (command, event) in changes {
@@ -307,7 +512,13 @@ fn a_slow_reader_of_events_misses_no_final_value() {
     }
     client.expect(&[("SET k last", "+OK")]);
     let memory = client.call("INFO memory");
-    let used = memory.split("used_memory:").nth(1).unwrap().split("\\r").next().unwrap();
+    let used = memory
+        .split("used_memory:")
+        .nth(1)
+        .unwrap()
+        .split("\\r")
+        .next()
+        .unwrap();
     assert!(used.parse::<u64>().unwrap() < 40_000_000, "{used} bytes");
     events.until(&json!("last"));
 }
@@ -321,9 +532,15 @@ fn only_pages_of_allowed_origins_can_use_the_server() {
         ("Origin: null\r\n", 403),
         ("Origin: https://shop.example.evil.example\r\n", 403),
         // A name of the page's owner that leads to this machine.
-        ("Host: evil.example:8080\r\nOrigin: http://evil.example:8080\r\n", 403),
+        (
+            "Host: evil.example:8080\r\nOrigin: http://evil.example:8080\r\n",
+            403,
+        ),
         ("Host: evil.example:8080\r\n", 403),
-        ("Host: evil.example:8080\r\nAuthorization: Bearer guess\r\n", 403),
+        (
+            "Host: evil.example:8080\r\nAuthorization: Bearer guess\r\n",
+            403,
+        ),
         ("Origin: http://localhost\r\n", 200),
         ("Host: 127.0.0.1:8080\r\n", 200),
         ("Host: [::1]:8080\r\nOrigin: http://[::1]:8080\r\n", 200),
@@ -331,13 +548,22 @@ fn only_pages_of_allowed_origins_can_use_the_server() {
     ] {
         let response = site.request(line, head, "");
         assert_eq!(response.status, status, "{head}: {}", response.body);
-        let is_shared = response.head.contains("access-control-allow-origin: https://shop.example");
-        assert_eq!(is_shared, head.contains("shop.example\r\n"), "{}", response.head);
+        let is_shared = response
+            .head
+            .contains("access-control-allow-origin: https://shop.example");
+        assert_eq!(
+            is_shared,
+            head.contains("shop.example\r\n"),
+            "{}",
+            response.head
+        );
     }
     assert_eq!(site.client().call("GET n"), "\"4\"");
     let ask = |origin| {
         let head = format!("Origin: {origin}\r\nAccess-Control-Request-Method: POST\r\n");
-        site.request("OPTIONS /v1/counters/n", &head, "").head.contains("access-control-allow-methods:")
+        site.request("OPTIONS /v1/counters/n", &head, "")
+            .head
+            .contains("access-control-allow-methods:")
     };
     assert!(ask("https://shop.example") && !ask("https://evil.example"));
 }
@@ -351,20 +577,45 @@ fn a_password_is_needed_for_everything_but_the_state() {
         ("GET /openapi.json", "", 200),
         ("GET /metrics", "", 401),
         ("GET /v1/counters/n", "", 401),
-        ("GET /v1/events?key=n", "Authorization: Bearer Sesame\r\n", 401),
-        ("GET /v1/counters/n", "Authorization: Bearer sesame\r\n", 200),
+        (
+            "GET /v1/events?key=n",
+            "Authorization: Bearer Sesame\r\n",
+            401,
+        ),
+        (
+            "GET /v1/counters/n",
+            "Authorization: Bearer sesame\r\n",
+            200,
+        ),
         // A page cannot know the password, so names of all kinds are fine.
-        ("GET /v1/counters/n", "Host: quipu.example\r\nAuthorization: Basic OnNlc2FtZQ==\r\n", 200),
-        ("GET /metrics", "Authorization: Basic ZGVmYXVsdDpzZXNhbWU=\r\n", 200),
+        (
+            "GET /v1/counters/n",
+            "Host: quipu.example\r\nAuthorization: Basic OnNlc2FtZQ==\r\n",
+            200,
+        ),
+        (
+            "GET /metrics",
+            "Authorization: Basic ZGVmYXVsdDpzZXNhbWU=\r\n",
+            200,
+        ),
     ] {
         let response = site.request(line, head, "");
         assert_eq!(response.status, status, "{line} {head}: {}", response.body);
         assert_eq!(response.head.contains("www-authenticate: "), status == 401);
     }
     let port = site.http_port("metrics");
-    assert!(request(port, "GET /metrics", "", "").body.as_str().unwrap().contains("\nquipu_ready 1\n"));
+    assert!(
+        request(port, "GET /metrics", "", "")
+            .body
+            .as_str()
+            .unwrap()
+            .contains("\nquipu_ready 1\n")
+    );
     assert_eq!(request(port, "GET /v1/counters/n", "", "").status, 404);
-    assert_eq!(request(port, "GET /metrics", "Host: evil.example\r\n", "").status, 403);
+    assert_eq!(
+        request(port, "GET /metrics", "Host: evil.example\r\n", "").status,
+        403
+    );
 }
 
 #[test]
@@ -378,12 +629,19 @@ fn users_have_their_permissions_over_http_too() {
     ]);
     // `ada:sesame`
     let login = "Authorization: Basic YWRhOnNlc2FtZQ==\r\n";
-    for (line, status) in
-        [("GET /v1/sets/cart:ada", 200), ("GET /v1/strings/secret", 403), ("GET /v1/events?key=secret", 403)]
-    {
+    for (line, status) in [
+        ("GET /v1/sets/cart:ada", 200),
+        ("GET /v1/strings/secret", 403),
+        ("GET /v1/events?key=secret", 403),
+    ] {
         assert_eq!(site.request(line, login, "").status, status, "{line}");
     }
-    let mut events = Events(open(site.http_port("openapi.json"), "GET /v1/events?prefix=", login, ""));
+    let mut events = Events(open(
+        site.http_port("openapi.json"),
+        "GET /v1/events?prefix=",
+        login,
+        "",
+    ));
     assert_eq!(events.next()["key"], "cart:ada");
     client.expect(&[("SET secret 2", "+OK"), ("SADD cart:bob pear", ":1")]);
     assert_eq!(events.next()["key"], "cart:bob");
@@ -395,10 +653,14 @@ fn the_certificate_of_the_server_serves_https_too() {
     let dir = TempDir::new();
     certificates(&dir.0, &["server"]);
     let files = dir.0.display();
-    let flags = format!("--http 0 --tls-cert-file {files}/server.crt --tls-key-file {files}/server.key");
+    let flags =
+        format!("--http 0 --tls-cert-file {files}/server.crt --tls-key-file {files}/server.key");
     let site = Site::start("paris", &flags);
     site.ask("PUT /v1/strings/greeting", r#"{"value": "hello"}"#, 204);
-    let url = format!("https://localhost:{}/v1/strings/greeting", site.http_port("openapi.json"));
+    let url = format!(
+        "https://localhost:{}/v1/strings/greeting",
+        site.http_port("openapi.json")
+    );
     says_hello(
         Command::new("curl")
             .args(["--silent", "--show-error", "--cacert"])
@@ -413,27 +675,41 @@ fn a_site_that_cannot_write_is_alive_and_not_ready() {
     let site = Site::start("paris", "--http 0");
     site.limit_files("1");
     site.client().send(b"SET k v\r\n");
-    wait_for("a full disk", || (site.request("GET /ready", "", "").status == 503).then_some(()));
+    wait_for("a full disk", || {
+        (site.request("GET /ready", "", "").status == 503).then_some(())
+    });
     let problem = site.ask("GET /ready", "", 503);
     assert_eq!(problem["code"], "MISCONF");
     site.ask("GET /health", "", 200);
     site.limit_files("unlimited");
-    wait_for("free space", || (site.request("GET /ready", "", "").status == 200).then_some(()));
+    wait_for("free space", || {
+        (site.request("GET /ready", "", "").status == 200).then_some(())
+    });
 }
 
 #[test]
 fn a_request_that_is_given_up_takes_nothing_and_jobs_come_from_the_home() {
     let paris = Site::start("paris", "");
     paris.client().call("SET k 1");
-    let tokyo = Site::start("tokyo", &format!("--http 0 --peer 127.0.0.1:{}", paris.port));
+    let tokyo = Site::start(
+        "tokyo",
+        &format!("--http 0 --peer 127.0.0.1:{}", paris.port),
+    );
     tokyo.client().until("EXISTS k", |reply| reply == ":1");
     let port = tokyo.http_port("openapi.json");
     let waiting = open(port, "POST /v1/commands", "", r#"["BLPOP", "jobs", 0]"#);
-    paris.client().until("INFO clients", |info| info.contains("clients_waiting_at_home:1"));
+    paris.client().until("INFO clients", |info| {
+        info.contains("clients_waiting_at_home:1")
+    });
     drop(waiting);
-    paris.client().until("INFO clients", |info| info.contains("clients_waiting_at_home:0"));
+    paris.client().until("INFO clients", |info| {
+        info.contains("clients_waiting_at_home:0")
+    });
     paris.client().expect(&[("RPUSH jobs a", ":1")]);
-    assert_eq!(tokyo.ask("POST /v1/commands", r#"["LPOP", "jobs"]"#, 200), json!({ "result": "a" }));
+    assert_eq!(
+        tokyo.ask("POST /v1/commands", r#"["LPOP", "jobs"]"#, 200),
+        json!({ "result": "a" })
+    );
 }
 
 #[test]
@@ -446,19 +722,36 @@ fn the_description_is_valid_and_names_paths_that_exist() {
     for (path, method, operation) in description.operations() {
         ids.push(operation.operation_id.clone().unwrap());
         let names = operation.parameters(&description).unwrap();
-        let names: Vec<_> = names.iter().map(|parameter| format!("{{{}}}", parameter.name)).collect();
-        assert!(path.split('/').all(|part| !part.starts_with('{') || names.iter().any(|name| name == part)));
+        let names: Vec<_> = names
+            .iter()
+            .map(|parameter| format!("{{{}}}", parameter.name))
+            .collect();
+        assert!(
+            path.split('/')
+                .all(|part| !part.starts_with('{') || names.iter().any(|name| name == part))
+        );
         let line = format!("{method} {}", path.replace(['{', '}'], ""));
         let detail = site.request(&line, "", "").body["detail"].to_string();
-        assert!(!detail.contains("no path") && !detail.contains("has no"), "{line}: {detail}");
+        assert!(
+            !detail.contains("no path") && !detail.contains("has no"),
+            "{line}: {detail}"
+        );
     }
     let count = ids.len();
     ids.sort_unstable();
     ids.dedup();
     assert!(ids.len() == count && count > 25);
-    let references = text.split("\"#/components/").skip(1).map(|rest| rest.split('"').next().unwrap());
+    let references = text
+        .split("\"#/components/")
+        .skip(1)
+        .map(|rest| rest.split('"').next().unwrap());
     for reference in references {
         let description: Value = serde_json::from_str(&text).unwrap();
-        assert!(description.pointer(&format!("/components/{reference}")).is_some(), "{reference}");
+        assert!(
+            description
+                .pointer(&format!("/components/{reference}"))
+                .is_some(),
+            "{reference}"
+        );
     }
 }

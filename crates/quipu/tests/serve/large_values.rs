@@ -20,7 +20,10 @@ fn value(byte: u8) -> Vec<u8> {
 /// Sends a command in which `#` stands for the value.
 fn send(client: &mut Client, line: &str, value: &[u8]) {
     client.send(format!("*{}\r\n", line.split(' ').count()).as_bytes());
-    for word in line.split(' ').map(|word| if word == "#" { value } else { word.as_bytes() }) {
+    for word in line
+        .split(' ')
+        .map(|word| if word == "#" { value } else { word.as_bytes() })
+    {
         client.send(format!("${}\r\n", word.len()).as_bytes());
         client.send(word);
         client.send(b"\r\n");
@@ -30,8 +33,17 @@ fn send(client: &mut Client, line: &str, value: &[u8]) {
 /// Reads the value at a site, and checks the site's peak memory so far.
 #[track_caller]
 fn check(site: &Site, idle: u64, read: &str, value: &[u8]) {
-    assert!(site.client().call_for_bytes(read) == value, "{read} at {}", site.name);
-    assert!(peak(site) - idle <= LIMIT, "{} MB at {}", peak(site) - idle, site.name);
+    assert!(
+        site.client().call_for_bytes(read) == value,
+        "{read} at {}",
+        site.name
+    );
+    assert!(
+        peak(site) - idle <= LIMIT,
+        "{} MB at {}",
+        peak(site) - idle,
+        site.name
+    );
 }
 
 #[test]
@@ -49,7 +61,9 @@ fn a_string_is_written_replicated_replaced_saved_and_recovered() {
         client.expect(&[("WAITAOF 1 1 0", "*[:1 :1]")]);
         check(&tokyo, idle, "GET k", value);
     }
-    wait_for("a snapshot", || paris.files().find(|name| name.starts_with("copy-0")));
+    wait_for("a snapshot", || {
+        paris.files().find(|name| name.starts_with("copy-0"))
+    });
     check(&paris, idle, "GET k", &second);
     check(&Site::join("oslo", &paris), idle, "GET k", &second);
     for site in [&mut paris, &mut tokyo] {
@@ -65,16 +79,27 @@ fn a_string_is_received_waits_for_a_link_and_is_skipped_for_a_restarted_site_wit
     let announce = format!("--announce 127.0.0.1:{}", proxy.port);
     let paris = Site::start("paris", &announce);
     proxy.lead_to(paris.port);
-    let mut tokyo = Site::start("tokyo", &format!("--peer 127.0.0.1:{} --announce 127.0.0.1:0", proxy.port));
+    let mut tokyo = Site::start(
+        "tokyo",
+        &format!("--peer 127.0.0.1:{} --announce 127.0.0.1:0", proxy.port),
+    );
     tokyo.until_member();
     let (idle, value) = (peak(&paris), value(b'a'));
-    let has_one_copy =
-        |step| assert!(peak(&paris) - idle <= SIZE * 7 / 5, "{step}: {} MB", peak(&paris) - idle);
+    let has_one_copy = |step| {
+        assert!(
+            peak(&paris) - idle <= SIZE * 7 / 5,
+            "{step}: {} MB",
+            peak(&paris) - idle
+        )
+    };
 
     // Another value occupies the link, so the frame is on disk before the link takes it.
     proxy.shape(0, Some(200_000));
     let mut client = paris.client();
-    for (line, value) in [("SET other #", &value[..5 << 20]), ("SET k # EX 1000", &value)] {
+    for (line, value) in [
+        ("SET other #", &value[..5 << 20]),
+        ("SET k # EX 1000", &value),
+    ] {
         send(&mut client, line, value);
         assert_eq!(client.reply(), "+OK");
     }
@@ -118,16 +143,21 @@ fn a_list_element_is_pushed_replaced_saved_and_recovered() {
         send(&mut client, line, value);
         assert!(!client.reply().starts_with('-'));
         // A list has a copy beside the frame, until that is on disk.
-        wait_for("the sync", || (site.info("mem_aof_buffer") < SIZE << 19).then_some(()));
+        wait_for("the sync", || {
+            (site.info("mem_aof_buffer") < SIZE << 19).then_some(())
+        });
         check(&site, idle, "LINDEX k 1", value);
     }
-    wait_for("a snapshot", || site.files().find(|name| name.starts_with("copy-0")));
+    wait_for("a snapshot", || {
+        site.files().find(|name| name.starts_with("copy-0"))
+    });
     check(&site, idle, "LINDEX k 1", &second);
     site.stop();
     site.restart();
     check(&site, idle, "LINDEX k 1", &second);
     let all = "*[\"before\" \"short\" \"after\"]";
-    site.client().expect(&[("LSET k 1 short", "+OK"), ("LRANGE k 0 -1", all)]);
+    site.client()
+        .expect(&[("LSET k 1 short", "+OK"), ("LRANGE k 0 -1", all)]);
 }
 
 #[test]
@@ -138,7 +168,10 @@ fn a_shared_value_counts_once_as_used_memory_and_can_be_changed() {
     // These commands are in the same buffer as the value.
     client.send(b"GETRANGE k 0 1\r\nAPPEND k !\r\nGETRANGE k -2 -1\r\n");
     let length = format!(":{}", (SIZE << 20) + 1);
-    assert_eq!([(); 4].map(|()| client.reply()), ["+OK", "\"<a\"", &length, "\"a!\""]);
+    assert_eq!(
+        [(); 4].map(|()| client.reply()),
+        ["+OK", "\"<a\"", &length, "\"a!\""]
+    );
     send(&mut client, "SET k #", &value(b'b'));
     assert_eq!(client.reply(), "+OK");
     let used = site.info("used_memory") >> 20;

@@ -12,21 +12,38 @@ use crate::{Site, TempDir, wait_for};
 /// Starts a site that can find the content only in the log, and waits until it shows a value.
 fn until_in_log<const N: usize>(nats: &Nats, sites: [Site; N], command: &str, value: &str) {
     for site in sites {
-        site.client().until("INFO replication", |info| info.contains("shared_log:link=up,lag_bytes=0"));
+        site.client().until("INFO replication", |info| {
+            info.contains("shared_log:link=up,lag_bytes=0")
+        });
     }
     until_all(&[&Site::start("new", &nats.option())], command, value);
 }
 
 /// Returns how often the log has a text.
 fn count_in_log(nats: &Nats, text: &str) -> usize {
-    let files = fs::read_dir(nats.messages("shop-0")).unwrap().map(|file| file.unwrap().path());
+    let files = fs::read_dir(nats.messages("shop-0"))
+        .unwrap()
+        .map(|file| file.unwrap().path());
     let blocks = files.filter(|path| path.extension().is_some_and(|extension| extension == "blk"));
-    blocks.map(|path| String::from_utf8_lossy(&fs::read(path).unwrap()).matches(text).count()).sum()
+    blocks
+        .map(|path| {
+            String::from_utf8_lossy(&fs::read(path).unwrap())
+                .matches(text)
+                .count()
+        })
+        .sum()
 }
 
 fn copy_directory(from: &Path, to: &Path) {
     fs::remove_dir_all(to).unwrap();
-    assert!(Command::new("cp").arg("-R").args([from, to]).status().unwrap().success());
+    assert!(
+        Command::new("cp")
+            .arg("-R")
+            .args([from, to])
+            .status()
+            .unwrap()
+            .success()
+    );
 }
 
 #[test]
@@ -35,19 +52,29 @@ fn a_message_whose_acknowledgement_is_lost_is_stored_once() {
     let nats = Nats::start();
     let proxy = Proxy::start();
     proxy.lead_to(nats.port);
-    let sites = [Site::start("paris", &Nats::option_at(proxy.port)), Site::start("tokyo", &nats.option())];
+    let sites = [
+        Site::start("paris", &Nats::option_at(proxy.port)),
+        Site::start("tokyo", &nats.option()),
+    ];
     until_all(&sites.each_ref(), "EXISTS k", ":0");
     let mut client = sites[0].client();
     for round in 1..=5 {
-        client.until("INFO replication", |info| info.contains("shared_log:link=up,lag_bytes=0"));
+        client.until("INFO replication", |info| {
+            info.contains("shared_log:link=up,lag_bytes=0")
+        });
         proxy.drop_answers();
-        assert_eq!(client.call(&format!("RPUSH l element-{round}")), format!(":{round}"));
+        assert_eq!(
+            client.call(&format!("RPUSH l element-{round}")),
+            format!(":{round}")
+        );
         until_all(&[&sites[1]], "LLEN l", &format!(":{round}"));
         proxy.cut();
         proxy.heal();
     }
     until_in_log(&nats, sites, "LLEN l", ":5");
-    wait_for("the files of the log", || (count_in_log(&nats, "element-5") > 0).then_some(()));
+    wait_for("the files of the log", || {
+        (count_in_log(&nats, "element-5") > 0).then_some(())
+    });
     assert_eq!(count_in_log(&nats, "element-"), 5);
 }
 
@@ -58,7 +85,8 @@ fn sites_append_again_what_nats_loses_with_an_older_directory() {
     let sites = ["paris", "tokyo"].map(|name| Site::start(name, &nats.option()));
     let count = |times: usize, sum: usize| {
         for site in sites.iter().cycle().take(times) {
-            site.client().until("INCR n", |reply| reply.starts_with(':'));
+            site.client()
+                .until("INCR n", |reply| reply.starts_with(':'));
         }
         until_all(&sites.each_ref(), "GET n", &format!("\"{sum}\""));
     };
@@ -85,7 +113,12 @@ fn a_second_process_with_the_same_name_cannot_append_unnoticed() {
     until_all(&[&second], "EXISTS k", ":0");
     wait_for("the message", || {
         first.client().call("INCR n");
-        first.log.lock().unwrap().contains("log: two sites have the same name").then_some(())
+        first
+            .log
+            .lock()
+            .unwrap()
+            .contains("log: two sites have the same name")
+            .then_some(())
     });
 }
 
@@ -102,7 +135,8 @@ fn a_change_that_is_larger_than_a_message_travels_in_parts() {
 }
 
 fn until_info(site: &Site, text: &str) {
-    site.client().until("INFO replication", |info| info.contains(text));
+    site.client()
+        .until("INFO replication", |info| info.contains(text));
 }
 
 #[test]
@@ -114,18 +148,28 @@ fn a_silent_connection_is_reported_and_replaced() {
     let paris = Site::start("paris", &nats.option());
     paris.client().until("SET k old", |reply| reply == "+OK");
     let option = Nats::option_at(proxy.port);
-    let sites =
-        [Site::start("tokyo", &option), Site::start("reader", &format!("{option} --read-only --http 0"))];
+    let sites = [
+        Site::start("tokyo", &option),
+        Site::start("reader", &format!("{option} --read-only --http 0")),
+    ];
     until_all(&sites.each_ref(), "GET k", "\"old\"");
     proxy.drop_answers();
     assert_eq!(paris.client().call("SET k new"), "+OK");
     for site in &sites {
-        until_info(site, "shared_log_problem:the shared log is down: no answer from NATS for 5 seconds");
+        until_info(
+            site,
+            "shared_log_problem:the shared log is down: no answer from NATS for 5 seconds",
+        );
         until_info(site, "shared_log:link=down");
         site.until_reported("link to log: no answer from NATS");
         assert!(site.metric("quipu_shared_log_failures_total") > 0);
     }
-    assert!(sites[1].ask("GET /ready", "", 503).to_string().contains("no answer from NATS"));
+    assert!(
+        sites[1]
+            .ask("GET /ready", "", 503)
+            .to_string()
+            .contains("no answer from NATS")
+    );
     proxy.cut();
     proxy.heal();
     until_all(&sites.each_ref(), "GET k", "\"new\"");
@@ -137,7 +181,9 @@ fn a_limit_that_loses_messages_is_refused_and_a_snapshot_repairs_the_loss() {
     let nats = Nats::start();
     let paris = Site::start("paris", &nats.option());
     for key in ["a", "b", "c"] {
-        paris.client().until(&format!("SET {key} v"), |reply| reply == "+OK");
+        paris
+            .client()
+            .until(&format!("SET {key} v"), |reply| reply == "+OK");
         until_info(&paris, "shared_log:link=up,lag_bytes=0");
     }
     nats.configure("shop-0", "max_msgs", 1);
@@ -150,7 +196,12 @@ fn a_limit_that_loses_messages_is_refused_and_a_snapshot_repairs_the_loss() {
     nats.configure("shop-0", "max_msgs", -1);
     until_info(&paris, "the stream OBJ_shop has max_age");
     nats.configure("OBJ_shop", "max_age", 0);
-    assert_eq!(tokyo.client().until("EXISTS a b c", |reply| reply.starts_with(':')), ":3");
+    assert_eq!(
+        tokyo
+            .client()
+            .until("EXISTS a b c", |reply| reply.starts_with(':')),
+        ":3"
+    );
 }
 
 #[test]
@@ -166,12 +217,19 @@ fn a_snapshot_replaces_unfinished_and_damaged_ones() {
     let only_other_than = |old: &str| {
         wait_for("a new snapshot", || {
             let mut all = nats.snapshots();
-            let is_done = paris.client().call("INFO replication").contains("shared_log:link=up,lag_bytes=0");
-            all.pop().filter(|new| all.is_empty() && new != old && is_done)
+            let is_done = paris
+                .client()
+                .call("INFO replication")
+                .contains("shared_log:link=up,lag_bytes=0");
+            all.pop()
+                .filter(|new| all.is_empty() && new != old && is_done)
         })
     };
     let first = only_other_than("$O.shop.C.unfinished");
-    nats.request("$JS.API.STREAM.PURGE.OBJ_shop", &format!(r#"{{"filter":"{first}","keep":1}}"#));
+    nats.request(
+        "$JS.API.STREAM.PURGE.OBJ_shop",
+        &format!(r#"{{"filter":"{first}","keep":1}}"#),
+    );
     only_other_than(&first);
     until_in_log(&nats, [paris], "GET k", "\"v\"");
 }

@@ -25,7 +25,16 @@ fn random_programs_get_the_replies_of_redis() {
     let site = Site::start("paris", "");
 
     let mut compare = tool_command("python3");
-    compare.arg("-B").arg(root().join("crates/quipu/tests/serve/lua/compare.py"));
-    let output = compare.args([site.port, redis.port].map(|port| port.to_string())).output().unwrap();
-    assert!(output.status.success(), "{}", String::from_utf8_lossy(&[output.stdout, output.stderr].concat()));
+    compare
+        .arg("-B")
+        .arg(root().join("crates/quipu/tests/serve/lua/compare.py"));
+    let output = compare
+        .args([site.port, redis.port].map(|port| port.to_string()))
+        .output()
+        .unwrap();
+    assert!(
+        output.status.success(),
+        "{}",
+        String::from_utf8_lossy(&[output.stdout, output.stderr].concat())
+    );
 }

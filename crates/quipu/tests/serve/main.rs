@@ -114,13 +114,21 @@ impl Site {
 
     fn launch(program: &OsStr, dir: TempDir, name: &str, options: &str) -> Self {
         let (child, port, log) = launch(program, &dir, name, options);
-        Self { child, port, dir, name: name.to_owned(), options: options.to_owned(), log }
+        Self {
+            child,
+            port,
+            dir,
+            name: name.to_owned(),
+            options: options.to_owned(),
+            log,
+        }
     }
 
     /// Starts a server that joins the cluster of another one, and waits until it has the cluster's content.
     fn join(name: &str, other: &Self) -> Self {
         let site = Self::start(name, &format!("--peer 127.0.0.1:{}", other.port));
-        site.client().until("EXISTS k", |reply| reply.starts_with(':'));
+        site.client()
+            .until("EXISTS k", |reply| reply.starts_with(':'));
         site
     }
 
@@ -145,8 +153,13 @@ impl Site {
     /// Returns a number from `INFO`.
     fn info(&self, name: &str) -> u64 {
         let info = self.client().call("INFO everything");
-        let value = info.split(&format!("\\n{name}:")).nth(1).and_then(|rest| rest.split('\\').next());
-        value.and_then(|value| value.parse().ok()).unwrap_or_else(|| panic!("no number `{name}` in {info}"))
+        let value = info
+            .split(&format!("\\n{name}:"))
+            .nth(1)
+            .and_then(|rest| rest.split('\\').next());
+        value
+            .and_then(|value| value.parse().ok())
+            .unwrap_or_else(|| panic!("no number `{name}` in {info}"))
     }
 
     /// Returns the value of a metric. `name` includes the labels, if there are any.
@@ -154,16 +167,26 @@ impl Site {
         let mut scraper = self.client();
         scraper.send(b"GET /metrics HTTP/1.1\r\n\r\n");
         let text = scraper.rest().replace("\\\"", "\"");
-        let value =
-            text.split("\\n").find_map(|line| line.strip_prefix(name)?.strip_prefix(' ')?.parse().ok());
+        let value = text
+            .split("\\n")
+            .find_map(|line| line.strip_prefix(name)?.strip_prefix(' ')?.parse().ok());
         value.unwrap_or_else(|| panic!("no metric `{name}` in {text}"))
     }
 
     /// Limits the size of the server's files, which has the effect of a full disk.
     #[cfg(target_os = "linux")]
     fn limit_files(&self, bytes: &str) {
-        let arguments = [format!("--pid={}", self.child.id()), format!("--fsize={bytes}:unlimited")];
-        assert!(Command::new("prlimit").args(arguments).status().unwrap().success());
+        let arguments = [
+            format!("--pid={}", self.child.id()),
+            format!("--fsize={bytes}:unlimited"),
+        ];
+        assert!(
+            Command::new("prlimit")
+                .args(arguments)
+                .status()
+                .unwrap()
+                .success()
+        );
     }
 
     /// Kills the process, which has no chance to clean up.
@@ -182,15 +205,20 @@ impl Site {
     /// Returns the names of the files in the data directory, ascending.
     fn files(&self) -> impl Iterator<Item = String> {
         let files = std::fs::read_dir(self.dir.0.join("data")).unwrap();
-        let mut names: Vec<String> =
-            files.map(|file| file.unwrap().file_name().into_string().unwrap()).collect();
+        let mut names: Vec<String> = files
+            .map(|file| file.unwrap().file_name().into_string().unwrap())
+            .collect();
         names.sort_unstable();
         names.into_iter()
     }
 
     /// Opens the newest file of a kind.
     fn newest(&self, kind: &str) -> File {
-        let name = self.files().filter(|name| name.starts_with(kind)).last().unwrap();
+        let name = self
+            .files()
+            .filter(|name| name.starts_with(kind))
+            .last()
+            .unwrap();
         let path = self.dir.0.join("data").join(name);
         File::options().read(true).write(true).open(path).unwrap()
     }
@@ -225,11 +253,25 @@ fn program() -> OsString {
 
 fn launch(program: &OsStr, dir: &TempDir, name: &str, options: &str) -> (Child, u16, Log) {
     let mut command = Command::new(program);
-    command.args(["serve", "--port", "0", "--data", "data", "--site", name]).args(options.split_whitespace());
-    let mut child = command.current_dir(&dir.0).stderr(Stdio::piped()).spawn().unwrap();
-    let mut lines = BufReader::new(child.stderr.take().unwrap()).lines().map_while(Result::ok);
+    command
+        .args(["serve", "--port", "0", "--data", "data", "--site", name])
+        .args(options.split_whitespace());
+    let mut child = command
+        .current_dir(&dir.0)
+        .stderr(Stdio::piped())
+        .spawn()
+        .unwrap();
+    let mut lines = BufReader::new(child.stderr.take().unwrap())
+        .lines()
+        .map_while(Result::ok);
     let address = lines.find_map(|line| Some(line.split_once(" listens on ")?.1.to_owned()));
-    let port = address.unwrap().rsplit_once(':').unwrap().1.parse().unwrap();
+    let port = address
+        .unwrap()
+        .rsplit_once(':')
+        .unwrap()
+        .1
+        .parse()
+        .unwrap();
     // The rest of the output must be read, or the server could block on writing it.
     let log = Log::default();
     let copy = Arc::clone(&log);
@@ -244,7 +286,8 @@ impl TempDir {
     fn new() -> Self {
         static COUNT: AtomicU32 = AtomicU32::new(0);
         let number = COUNT.fetch_add(1, Ordering::Relaxed);
-        let path = std::env::temp_dir().join(format!("quipu-serve-{}-{number}", std::process::id()));
+        let path =
+            std::env::temp_dir().join(format!("quipu-serve-{}-{number}", std::process::id()));
         std::fs::create_dir_all(&path).unwrap();
         Self(path)
     }
@@ -271,7 +314,8 @@ fn free_ports() -> u16 {
         let first = 21_000 + 10 * u16::try_from(block).unwrap();
         let lock = File::create(folder.join(format!("{first}.lock"))).unwrap();
         lock.try_lock().ok()?;
-        let is_free = (first..first + 10).all(|port| TcpListener::bind(("127.0.0.1", port)).is_ok());
+        let is_free =
+            (first..first + 10).all(|port| TcpListener::bind(("127.0.0.1", port)).is_ok());
         is_free.then(|| {
             LOCKS.lock().unwrap().push(lock);
             first

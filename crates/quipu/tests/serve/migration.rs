@@ -35,12 +35,27 @@ fn fill(client: &mut Client) {
                 "again".repeat(i + 1)
             ));
             lines.push(format!("SET session{i} x PX {}", 1_000_000 + i));
-            lines.push(format!("RPUSH list{i} {}", many(&|n| format!("{} e{n}", n * n * i))));
+            lines.push(format!(
+                "RPUSH list{i} {}",
+                many(&|n| format!("{} e{n}", n * n * i))
+            ));
             lines.push(format!("SADD set{i} {}", many(&|n| format!("m{n}"))));
-            lines.push(format!("SADD numbers{i} {}", many(&|n| (n * 40 * i).to_string())));
-            lines.push(format!("HSET hash{i} {}", many(&|n| format!("f{n} v{}", n * i))));
-            lines.push(format!("ZADD scores{i} {}", many(&|n| format!("{}.5 m{n}", n * i))));
-            lines.push(format!("PFADD sketch{i} {}", many(&|n| format!("x{}", n * i))));
+            lines.push(format!(
+                "SADD numbers{i} {}",
+                many(&|n| (n * 40 * i).to_string())
+            ));
+            lines.push(format!(
+                "HSET hash{i} {}",
+                many(&|n| format!("f{n} v{}", n * i))
+            ));
+            lines.push(format!(
+                "ZADD scores{i} {}",
+                many(&|n| format!("{}.5 m{n}", n * i))
+            ));
+            lines.push(format!(
+                "PFADD sketch{i} {}",
+                many(&|n| format!("x{}", n * i))
+            ));
             for n in 1..=if i % 10 == 0 { 250 } else { 3 } {
                 lines.push(format!(
                     "XADD stream{i} {n}-{i} name v{n} {}",
@@ -49,14 +64,20 @@ fn fill(client: &mut Client) {
             }
             lines.push(format!("XDEL stream{i} 2-{i}"));
             lines.push(format!("XGROUP CREATE stream{i} g 0"));
-            lines.push(format!("XREADGROUP GROUP g ann COUNT {} STREAMS stream{i} >", 1 + i));
+            lines.push(format!(
+                "XREADGROUP GROUP g ann COUNT {} STREAMS stream{i} >",
+                1 + i
+            ));
             lines.push(format!("XACK stream{i} g 1-{i}"));
         }
     }
     lines.push("FUNCTION LOAD REPLACE \"#!lua name=l\\nredis.register_function('f', function() return 'called' end)\"".to_owned());
     lines.push("SELECT 0".to_owned());
     let replies = client.pipeline(&lines);
-    let failed = lines.iter().zip(&replies).find(|(_, reply)| reply.starts_with('-'));
+    let failed = lines
+        .iter()
+        .zip(&replies)
+        .find(|(_, reply)| reply.starts_with('-'));
     assert_eq!(failed, None);
 }
 
@@ -81,9 +102,15 @@ fn content(port: u16) -> BTreeMap<String, String> {
             if ["+set", "+hash"].contains(&&*kind) {
                 shown = parts(&shown).join(" ");
             }
-            let more =
-                if kind == "+stream" { format!("XPENDING {key} g") } else { format!("PEXPIRETIME {key}") };
-            content.insert(format!("{database} {key}"), format!("{kind} {shown} {}", client.call(&more)));
+            let more = if kind == "+stream" {
+                format!("XPENDING {key} g")
+            } else {
+                format!("PEXPIRETIME {key}")
+            };
+            content.insert(
+                format!("{database} {key}"),
+                format!("{kind} {shown} {}", client.call(&more)),
+            );
         }
     }
     content.insert("function".to_owned(), client.call("FCALL f 0"));
@@ -92,13 +119,24 @@ fn content(port: u16) -> BTreeMap<String, String> {
 
 /// Runs a command of `quipu`, and returns its exit code and its output.
 fn run(words: &[&str]) -> (i32, String) {
-    let Output { status, stdout, stderr } = Command::new(program()).args(words).output().unwrap();
-    (status.code().unwrap(), String::from_utf8([stdout, stderr].concat()).unwrap())
+    let Output {
+        status,
+        stdout,
+        stderr,
+    } = Command::new(program()).args(words).output().unwrap();
+    (
+        status.code().unwrap(),
+        String::from_utf8([stdout, stderr].concat()).unwrap(),
+    )
 }
 
 fn import(path: &Path, site: &Site, options: &[&str]) -> (i32, String) {
     let server = format!("127.0.0.1:{}", site.port);
-    run(&[&["import", path.to_str().unwrap(), "--server", &server], options].concat())
+    run(&[
+        &["import", path.to_str().unwrap(), "--server", &server],
+        options,
+    ]
+    .concat())
 }
 
 #[test]
@@ -109,12 +147,19 @@ fn a_file_of_redis_is_imported() {
     assert_eq!(Client::connect(redis.port).call("SAVE"), "+OK");
     let (site, file) = (Site::start("paris", ""), redis.dir.0.join("dump.rdb"));
     let (code, output) = import(&file, &site, &[]);
-    assert!(code == 0 && output.contains("1 function libraries"), "{code}: {output}");
+    assert!(
+        code == 0 && output.contains("1 function libraries"),
+        "{code}: {output}"
+    );
     assert_eq!(content(site.port), content(redis.port));
     // The hash of sketches is that of Redis.
-    site.client().expect(&[("PFADD sketch5 x5 x10", ":0"), ("SET text1 new", "+OK")]);
+    site.client()
+        .expect(&[("PFADD sketch5 x5 x10", ":0"), ("SET text1 new", "+OK")]);
     let (code, output) = import(&file, &site, &[]);
-    assert!(code == 1 && output.contains("already there (use --replace)"), "{code}: {output}");
+    assert!(
+        code == 1 && output.contains("already there (use --replace)"),
+        "{code}: {output}"
+    );
     site.client().expect(&[("GET text1", "\"new\"")]);
     assert_eq!(import(&file, &site, &["--replace"]).0, 0);
     assert_eq!(content(site.port), content(redis.port));
@@ -124,7 +169,10 @@ fn a_file_of_redis_is_imported() {
     damaged.truncate(middle);
     fs::write(&file, damaged).unwrap();
     let (code, output) = import(&file, &site, &["--replace"]);
-    assert!(code == 255 && output.contains("the end is missing"), "{code}: {output}");
+    assert!(
+        code == 255 && output.contains("the end is missing"),
+        "{code}: {output}"
+    );
     fs::write(&file, "no file of Redis").unwrap();
     assert_eq!(import(&file, &site, &[]).0, 255);
 }
@@ -140,13 +188,20 @@ fn the_commands_of_an_append_only_file_are_imported() {
         ("INCR counter", ":2"),
         ("SET text1 new EX 5000", "+OK"),
     ]);
-    client.expect(&[("MULTI", "+OK"), ("APPEND text1 er", "+QUEUED"), ("EXEC", "*[:5]")]);
+    client.expect(&[
+        ("MULTI", "+OK"),
+        ("APPEND text1 er", "+QUEUED"),
+        ("EXEC", "*[:5]"),
+    ]);
     // The key expires before its commands are imported.
     client.until("EXISTS counter", |reply| reply == ":0");
     let (site, dir) = (Site::start("paris", ""), redis.dir.0.join("appendonlydir"));
     site.client().call("SET k v");
     let (code, output) = import(&dir, &site, &[]);
-    assert!(code == 255 && output.contains("use --replace, or an empty server"), "{code}: {output}");
+    assert!(
+        code == 255 && output.contains("use --replace, or an empty server"),
+        "{code}: {output}"
+    );
     site.client().call("DEL k");
     let (code, output) = import(&dir, &site, &[]);
     assert_eq!(code, 0, "{output}");
@@ -160,13 +215,24 @@ fn an_import_says_that_the_server_cannot_write() {
     let [file, output] = ["appendonly.aof", "output"].map(|name| dir.0.join(name));
     fs::write(&file, "*3\r\n$3\r\nSET\r\n$1\r\nk\r\n$1\r\nv\r\n").unwrap();
     // The writes of the start must not fail, or the import would be refused before it has begun.
-    site.client().expect(&[("SET k old", "+OK"), ("DEL k", ":1")]);
+    site.client()
+        .expect(&[("SET k old", "+OK"), ("DEL k", ":1")]);
     site.limit_files("0");
     let mut import = Command::new(program());
-    import.arg("import").arg(&file).args(["--server", &format!("127.0.0.1:{}", site.port)]);
-    let mut import = import.stdout(Stdio::null()).stderr(File::create(&output).unwrap()).spawn().unwrap();
+    import
+        .arg("import")
+        .arg(&file)
+        .args(["--server", &format!("127.0.0.1:{}", site.port)]);
+    let mut import = import
+        .stdout(Stdio::null())
+        .stderr(File::create(&output).unwrap())
+        .spawn()
+        .unwrap();
     wait_for("the reason", || {
-        fs::read_to_string(&output).unwrap().contains("MISCONF the write-ahead log").then_some(())
+        fs::read_to_string(&output)
+            .unwrap()
+            .contains("MISCONF the write-ahead log")
+            .then_some(())
     });
     site.limit_files("unlimited");
     assert_eq!(import.wait().unwrap().code(), Some(0));
@@ -179,9 +245,14 @@ fn the_end_of_following_resumes_a_lost_link_first() {
     let redis = Redis::start();
     let (site, mut source) = (Site::start("paris", ""), Client::connect(redis.port));
     let mut client = site.client();
-    source.expect(&[("CONFIG SET repl-diskless-sync-delay 0", "+OK"), ("SET early 1", "+OK")]);
+    source.expect(&[
+        ("CONFIG SET repl-diskless-sync-delay 0", "+OK"),
+        ("SET early 1", "+OK"),
+    ]);
     client.expect(&[(&format!("REPLICAOF 127.0.0.1 {}", redis.port), "+OK")]);
-    client.until("INFO replication", |info| info.contains("master_link_status:up"));
+    client.until("INFO replication", |info| {
+        info.contains("master_link_status:up")
+    });
     source.expect(&[("CLIENT KILL TYPE replica", ":1"), ("SET late 1", "+OK")]);
     client.expect(&[("REPLICAOF NO ONE", "+OK"), ("EXISTS early late", ":2")]);
 }
@@ -195,8 +266,13 @@ fn redis_loads_what_is_saved_while_clients_write() {
     let (before, mut client) = (content(site.port), site.client());
     // The file has the content of the moment at which the command began.
     client.send(b"BGSAVE\r\nFLUSHALL\r\n");
-    assert_eq!([client.reply(), client.reply()], ["+Background saving started", "+OK"]);
-    client.until("INFO persistence", |reply| reply.contains("rdb_bgsave_in_progress:0"));
+    assert_eq!(
+        [client.reply(), client.reply()],
+        ["+Background saving started", "+OK"]
+    );
+    client.until("INFO persistence", |reply| {
+        reply.contains("rdb_bgsave_in_progress:0")
+    });
     drop(redis);
     let dir = TempDir::new();
     fs::copy(site.dir.0.join("data/dump.rdb"), dir.0.join("dump.rdb")).unwrap();
@@ -205,13 +281,24 @@ fn redis_loads_what_is_saved_while_clients_write() {
 
     site.client().call("SET k v");
     let file = redis.dir.0.join("copy.rdb");
-    let words = ["-p", &site.port.to_string(), "--rdb", file.to_str().unwrap()];
+    let words = [
+        "-p",
+        &site.port.to_string(),
+        "--rdb",
+        file.to_str().unwrap(),
+    ];
     let copied = Command::new("redis-cli").args(words).output().unwrap();
     assert!(copied.status.success(), "{copied:?}");
-    assert!(fs::read(&file).unwrap().windows(4).any(|bytes| bytes == b"\x01k\x01v"));
+    assert!(
+        fs::read(&file)
+            .unwrap()
+            .windows(4)
+            .any(|bytes| bytes == b"\x01k\x01v")
+    );
     let replica = Redis::start_with(&["--replicaof", "127.0.0.1", &site.port.to_string()]);
-    Client::connect(replica.port)
-        .until("INFO replication", |reply| reply.contains("master_link_status:down"));
+    Client::connect(replica.port).until("INFO replication", |reply| {
+        reply.contains("master_link_status:down")
+    });
 }
 
 #[test]
@@ -260,9 +347,18 @@ fn a_site_follows_a_redis_until_its_clients_have_moved() {
 fn a_backup_has_the_content_of_a_moment() {
     let mut site = Site::start("paris", "");
     let mut client = site.client();
-    client.pipeline(&(0..500).map(|n| format!("SET k{n} {}", "x".repeat(n + 1))).collect::<Vec<_>>());
+    client.pipeline(
+        &(0..500)
+            .map(|n| format!("SET k{n} {}", "x".repeat(n + 1)))
+            .collect::<Vec<_>>(),
+    );
     let (data, backup) = (site.dir.0.join("data"), site.dir.0.join("backup"));
-    let words = ["backup", backup.to_str().unwrap(), "--data", data.to_str().unwrap()];
+    let words = [
+        "backup",
+        backup.to_str().unwrap(),
+        "--data",
+        data.to_str().unwrap(),
+    ];
     let writer = std::thread::spawn(move || {
         // Both keys always have the same value.
         (0..3000).for_each(|n| _ = client.call(&format!("MSET a {n} b {n}")));
@@ -292,14 +388,27 @@ fn a_site_that_lost_its_directory_returns_with_a_backup() {
     paris.client().call("SET k v");
     let mut tokyo = Site::join("tokyo", &paris);
     let (data, backup) = (tokyo.dir.0.join("data"), tokyo.dir.0.join("backup"));
-    assert_eq!(run(&["backup", backup.to_str().unwrap(), "--data", data.to_str().unwrap()]).0, 0);
-    tokyo.client().expect(&[("INCR n", ":1"), ("WAIT 1 30000", ":1")]);
+    assert_eq!(
+        run(&[
+            "backup",
+            backup.to_str().unwrap(),
+            "--data",
+            data.to_str().unwrap()
+        ])
+        .0,
+        0
+    );
+    tokyo
+        .client()
+        .expect(&[("INCR n", ":1"), ("WAIT 1 30000", ":1")]);
     tokyo.kill();
     fs::remove_dir_all(&data).unwrap();
     fs::rename(&backup, &data).unwrap();
     paris.client().expect(&[("INCR n", ":2")]);
     tokyo.restart();
     tokyo.client().until("GET n", |reply| reply == "\"2\"");
-    tokyo.client().expect(&[("INCR n", ":3"), ("WAIT 1 30000", ":1")]);
+    tokyo
+        .client()
+        .expect(&[("INCR n", ":3"), ("WAIT 1 30000", ":1")]);
     paris.client().expect(&[("GET n", "\"3\"")]);
 }

@@ -27,7 +27,12 @@ impl Nats {
         let program = tool("nats-server");
         let port = free_ports();
         let child = launch(&program, port, &dir);
-        Self { program, child, port, dir }
+        Self {
+            program,
+            child,
+            port,
+            dir,
+        }
     }
 
     /// Kills the server and starts it again with the same directory.
@@ -56,7 +61,12 @@ impl Nats {
         let mut stream = TcpStream::connect(("127.0.0.1", self.port)).unwrap();
         stream.set_read_timeout(Some(TIMEOUT)).unwrap();
         let login = r#"CONNECT {"verbose":false,"user":"ann","pass":"s3cret"}"#;
-        write!(stream, "{login}\r\nSUB reply 1\r\nPUB {subject} reply {}\r\n{body}\r\n", body.len()).unwrap();
+        write!(
+            stream,
+            "{login}\r\nSUB reply 1\r\nPUB {subject} reply {}\r\n{body}\r\n",
+            body.len()
+        )
+        .unwrap();
         let mut lines = BufReader::new(stream).lines().map(Result::unwrap);
         assert!(lines.any(|line| line.starts_with("MSG")));
         let reply: Value = serde_json::from_str(&lines.next().unwrap()).unwrap();
@@ -66,14 +76,21 @@ impl Nats {
 
     /// Changes a setting of a stream.
     pub(crate) fn configure(&self, stream: &str, setting: &str, value: i64) {
-        let mut config = self.request(&format!("$JS.API.STREAM.INFO.{stream}"), "")["config"].take();
+        let mut config =
+            self.request(&format!("$JS.API.STREAM.INFO.{stream}"), "")["config"].take();
         config[setting] = value.into();
-        self.request(&format!("$JS.API.STREAM.UPDATE.{stream}"), &config.to_string());
+        self.request(
+            &format!("$JS.API.STREAM.UPDATE.{stream}"),
+            &config.to_string(),
+        );
     }
 
     /// Returns the subjects of the snapshots' chunks.
     pub(crate) fn snapshots(&self) -> Vec<String> {
-        let info = self.request("$JS.API.STREAM.INFO.OBJ_shop", r#"{"subjects_filter":"$O.shop.C.>"}"#);
+        let info = self.request(
+            "$JS.API.STREAM.INFO.OBJ_shop",
+            r#"{"subjects_filter":"$O.shop.C.>"}"#,
+        );
         info["state"]["subjects"]
             .as_object()
             .into_iter()
@@ -83,7 +100,11 @@ impl Nats {
 
     /// Returns the directory with the messages of a stream.
     pub(crate) fn messages(&self, stream: &str) -> PathBuf {
-        self.dir.0.join("jetstream/$G/streams").join(stream).join("msgs")
+        self.dir
+            .0
+            .join("jetstream/$G/streams")
+            .join(stream)
+            .join("msgs")
     }
 }
 
@@ -99,7 +120,14 @@ fn launch(program: &PathBuf, port: u16, dir: &TempDir) -> Child {
     if settings.exists() {
         command.arg("--config").arg(settings);
     }
-    command.args(["--addr", "127.0.0.1", "--port", &port.to_string(), "--jetstream", "--store_dir"]);
+    command.args([
+        "--addr",
+        "127.0.0.1",
+        "--port",
+        &port.to_string(),
+        "--jetstream",
+        "--store_dir",
+    ]);
     command
         .arg(&dir.0)
         .args(["--user", "ann", "--pass", "s3cret"])

@@ -14,7 +14,11 @@ const PUBLIC_KEY: &str = "UDS6PV4JLWNQ6VYL72GYTVYSVE5ASBZX4CX63HKQGAK23PKLDUYSTO
 fn nats(dir: &TempDir, conf: &str) -> (Process, u16) {
     let port = free_ports();
     fs::write(dir.0.join(format!("{port}.conf")), conf).unwrap();
-    let mut server = Process::of_tool(dir, "nats-server", &format!("-a 127.0.0.1 -p {port} -c {port}.conf"));
+    let mut server = Process::of_tool(
+        dir,
+        "nats-server",
+        &format!("-a 127.0.0.1 -p {port} -c {port}.conf"),
+    );
     server.client(port);
     (server, port)
 }
@@ -40,13 +44,23 @@ fn replicates(dir: &TempDir, options: &str) {
 #[ignore = "needs nats-server"]
 fn sites_log_in_with_a_token_or_an_nkey() {
     let dir = TempDir::new();
-    let (_nats, port) = nats(&dir, "jetstream { store_dir: one }\nauthorization { token: \"hunter2/\" }");
-    replicates(&dir, &format!("--shared-log nats://hunter2%2F@127.0.0.1:{port}"));
-    let conf =
-        format!("jetstream {{ store_dir: two }}\nauthorization {{ users: [{{ nkey: {PUBLIC_KEY} }}] }}");
+    let (_nats, port) = nats(
+        &dir,
+        "jetstream { store_dir: one }\nauthorization { token: \"hunter2/\" }",
+    );
+    replicates(
+        &dir,
+        &format!("--shared-log nats://hunter2%2F@127.0.0.1:{port}"),
+    );
+    let conf = format!(
+        "jetstream {{ store_dir: two }}\nauthorization {{ users: [{{ nkey: {PUBLIC_KEY} }}] }}"
+    );
     let (_nats, port) = nats(&dir, &conf);
     fs::write(dir.0.join("user.nk"), format!("{SEED}\r\n{PUBLIC_KEY}\r\n")).unwrap();
-    replicates(&dir, &format!("--shared-log nats://127.0.0.1:{port} --shared-log-credentials user.nk"));
+    replicates(
+        &dir,
+        &format!("--shared-log nats://127.0.0.1:{port} --shared-log-credentials user.nk"),
+    );
 }
 
 #[test]
@@ -59,8 +73,11 @@ fn sites_trust_a_private_authority_and_present_certificates() {
     let log = format!("--shared-log tls://localhost:{port}");
     Process::serve(&dir, &format!("--port 0 {log}"))
         .until_reported("not signed by a trusted CA; see --tls-ca-cert-file");
-    Process::serve(&dir, &format!("--port 0 --data anonymous {log} --tls-ca-cert-file ca.crt"))
-        .until_reported("NATS requires a client certificate");
+    Process::serve(
+        &dir,
+        &format!("--port 0 --data anonymous {log} --tls-ca-cert-file ca.crt"),
+    )
+    .until_reported("NATS requires a client certificate");
     replicates(
         &dir,
         &format!(
@@ -80,12 +97,24 @@ fn sites_use_the_jetstream_of_a_leaf_node_or_of_its_hub() {
         ),
     );
     let remote = format!("leafnodes {{ remotes: [{{ url: \"nats://127.0.0.1:{leaves}\" }}] }}");
-    let (_leaf, port) =
-        nats(&dir, &format!("server_name: edge\njetstream {{ store_dir: edge, domain: edge }}\n{remote}"));
+    let (_leaf, port) = nats(
+        &dir,
+        &format!("server_name: edge\njetstream {{ store_dir: edge, domain: edge }}\n{remote}"),
+    );
     replicates(&dir, &format!("--shared-log nats://127.0.0.1:{port}/near"));
-    replicates(&dir, &format!("--shared-log nats://127.0.0.1:{port}/far --shared-log-domain hub"));
+    replicates(
+        &dir,
+        &format!("--shared-log nats://127.0.0.1:{port}/far --shared-log-domain hub"),
+    );
     for (server, stream) in [("edge", "near-0"), ("hub", "far-0"), ("hub", "OBJ_far")] {
-        assert!(dir.0.join(server).join("jetstream/$G/streams").join(stream).exists(), "{server} {stream}");
+        assert!(
+            dir.0
+                .join(server)
+                .join("jetstream/$G/streams")
+                .join(stream)
+                .exists(),
+            "{server} {stream}"
+        );
     }
 }
 
@@ -93,11 +122,12 @@ fn sites_use_the_jetstream_of_a_leaf_node_or_of_its_hub() {
 #[ignore = "needs nats-server"]
 fn streams_get_a_size_if_the_account_requires_one() {
     let dir = TempDir::new();
-    let account =
-        "jetstream { max_file: 800MB, max_bytes_required: true }, users: [{ user: ann, password: hunter2 }]";
+    let account = "jetstream { max_file: 800MB, max_bytes_required: true }, users: [{ user: ann, password: hunter2 }]";
     let (_nats, port) = nats(
         &dir,
-        &format!("jetstream {{ store_dir: one, max_file: 1GB }}\naccounts {{ shop {{ {account} }} }}"),
+        &format!(
+            "jetstream {{ store_dir: one, max_file: 1GB }}\naccounts {{ shop {{ {account} }} }}"
+        ),
     );
     let log = format!("--shared-log nats://ann:hunter2@127.0.0.1:{port}");
     Process::serve(&dir, &format!("--port 0 {log} --shared-log-max-bytes 5gb"))
@@ -112,7 +142,8 @@ fn streams_get_a_size_if_the_account_requires_one() {
 fn a_site_begins_with_tls_if_nats_does_not_greet() {
     let (dir, port) = (TempDir::new(), free_ports());
     certificates(&dir.0, &["server"]);
-    let options = format!("s_server -rev -accept 127.0.0.1:{port} -cert server.crt -key server.key");
+    let options =
+        format!("s_server -rev -accept 127.0.0.1:{port} -cert server.crt -key server.key");
     let mut silent = Process::of_tool(&dir, "openssl", &options);
     silent.client(port);
     let options = format!("--port 0 --shared-log tls://localhost:{port} --tls-ca-cert-file ca.crt");

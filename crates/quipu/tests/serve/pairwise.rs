@@ -52,10 +52,17 @@ fn shards_without_a_shared_log_are_refused() {
     assert!(refusal(&TempDir::new(), "--ranges 2 --peer 127.0.0.1:1").contains("--shared-log"));
 }
 
-#[expect(clippy::print_stdout, reason = "the last line names the combination that has failed")]
+#[expect(
+    clippy::print_stdout,
+    reason = "the last line names the combination that has failed"
+)]
 fn check_all(operation: Operation) {
-    let limit = std::env::var("QUIPU_COMBINATIONS").map_or(usize::MAX, |limit| limit.parse().unwrap());
-    for features in table::combinations().filter(|features| features.operation == operation).take(limit) {
+    let limit =
+        std::env::var("QUIPU_COMBINATIONS").map_or(usize::MAX, |limit| limit.parse().unwrap());
+    for features in table::combinations()
+        .filter(|features| features.operation == operation)
+        .take(limit)
+    {
         println!("{features:?}");
         let mut trial = Trial::start(features);
         trial.check_invariants();
@@ -76,7 +83,12 @@ struct Trial {
 
 impl Trial {
     fn start(features: Combination) -> Self {
-        let mut trial = Self { cluster: Cluster::start(features), count: 0, popped: 0, locks: 0 };
+        let mut trial = Self {
+            cluster: Cluster::start(features),
+            count: 0,
+            popped: 0,
+            locks: 0,
+        };
         trial.until_protected();
         trial.fill();
         trial
@@ -85,11 +97,18 @@ impl Trial {
     fn fill(&mut self) {
         let (cluster, port) = (&self.cluster, self.cluster.sites[0].port);
         for key in BYSTANDERS {
-            assert_eq!(cluster.call(port, &format!("SET {key} kept EX 9000")), "+OK");
+            assert_eq!(
+                cluster.call(port, &format!("SET {key} kept EX 9000")),
+                "+OK"
+            );
         }
         let jobs: Vec<_> = (0..JOBS).map(job).collect();
         for jobs in jobs.chunks(50) {
-            assert!(cluster.call(port, &format!("RPUSH jobs {}", jobs.join(" "))).starts_with(':'));
+            assert!(
+                cluster
+                    .call(port, &format!("RPUSH jobs {}", jobs.join(" ")))
+                    .starts_with(':')
+            );
         }
         (self.count, self.popped, self.locks) = (0, 0, 0);
     }
@@ -135,17 +154,24 @@ impl Trial {
         self.check_queue();
         self.check_users();
         for key in BYSTANDERS {
-            self.cluster.until_everywhere(&format!("GET {key}"), "\"kept\"");
+            self.cluster
+                .until_everywhere(&format!("GET {key}"), "\"kept\"");
         }
     }
 
     /// Waits until every range of every site could lose a voter.
     fn until_protected(&self) {
-        for site in self.cluster.sites.iter().filter(|_| self.cluster.features.home != Home::Fixed) {
+        for site in self
+            .cluster
+            .sites
+            .iter()
+            .filter(|_| self.cluster.features.home != Home::Fixed)
+        {
             wait_for(&format!("a spare voter at {}", site.name), || {
                 let info = self.cluster.call(site.port, "INFO replication");
                 let mut spares = info.split("spare_voters").skip(1).peekable();
-                (spares.peek().is_some() && spares.all(|rest| rest[1..].starts_with('1'))).then_some(())
+                (spares.peek().is_some() && spares.all(|rest| rest[1..].starts_with('1')))
+                    .then_some(())
             });
         }
     }
@@ -162,7 +188,12 @@ impl Trial {
         }
         if cluster.features.has_http {
             let port = cluster.sites[1].http_port();
-            let response = http::request(port, "POST /v1/counters/count", &cluster.authorization(), "");
+            let response = http::request(
+                port,
+                "POST /v1/counters/count",
+                &cluster.authorization(),
+                "",
+            );
             assert_eq!(response.status, 200, "{}", response.body);
             self.count += 1;
         }
@@ -185,13 +216,22 @@ impl Trial {
     fn check_locks(&mut self) {
         let cluster = &self.cluster;
         // In the local mode, each site decides for itself.
-        let sites = if cluster.features.mode == "local" { &cluster.sites[1..2] } else { &cluster.sites };
+        let sites = if cluster.features.mode == "local" {
+            &cluster.sites[1..2]
+        } else {
+            &cluster.sites
+        };
         for lock in 0..=self.locks {
             let command = format!("SET lock:{lock} held NX EX 9000");
             let replies: Vec<_> = std::thread::scope(|scope| {
-                let racers: Vec<_> =
-                    sites.iter().map(|site| scope.spawn(|| cluster.call(site.port, &command))).collect();
-                racers.into_iter().map(|racer| racer.join().unwrap()).collect()
+                let racers: Vec<_> = sites
+                    .iter()
+                    .map(|site| scope.spawn(|| cluster.call(site.port, &command)))
+                    .collect();
+                racers
+                    .into_iter()
+                    .map(|racer| racer.join().unwrap())
+                    .collect()
             });
             let count = |expected| replies.iter().filter(|reply| *reply == expected).count();
             let holders = usize::from(lock == self.locks);
@@ -211,24 +251,45 @@ impl Trial {
         cluster.until_everywhere("LLEN jobs", &format!(":{}", JOBS - self.popped));
         for site in &cluster.sites {
             let info = cluster.call(site.port, "INFO memory");
-            let used = info.split("used_memory:").nth(1).and_then(|rest| rest.split('\\').next()).unwrap();
+            let used = info
+                .split("used_memory:")
+                .nth(1)
+                .and_then(|rest| rest.split('\\').next())
+                .unwrap();
             let limit = used.parse::<usize>().unwrap() + 500 * JOBS;
-            assert_eq!(cluster.call(site.port, &format!("CONFIG SET maxmemory {limit}")), "+OK");
+            assert_eq!(
+                cluster.call(site.port, &format!("CONFIG SET maxmemory {limit}")),
+                "+OK"
+            );
         }
 
-        assert_eq!(cluster.call(cluster.sites[1].port, "LPOP jobs"), format!("\"{}\"", job(self.popped)));
+        assert_eq!(
+            cluster.call(cluster.sites[1].port, "LPOP jobs"),
+            format!("\"{}\"", job(self.popped))
+        );
         self.popped += 1;
         cluster.until_everywhere("LLEN jobs", &format!(":{}", JOBS - self.popped));
         cluster.until_everywhere("CONFIG SET maxmemory 0", "+OK");
     }
 
     fn check_users(&self) {
-        for site in self.cluster.sites.iter().filter(|_| self.cluster.features.has_acl) {
+        for site in self
+            .cluster
+            .sites
+            .iter()
+            .filter(|_| self.cluster.features.has_acl)
+        {
             let mut client = Client::connect(site.port);
-            client.expect(&[("GET bar", "-NOAUTH Authentication required."), ("AUTH app app", "+OK")]);
+            client.expect(&[
+                ("GET bar", "-NOAUTH Authentication required."),
+                ("AUTH app app", "+OK"),
+            ]);
             assert!(client.call("FLUSHALL").starts_with("-NOPERM"));
             if self.cluster.features.has_http {
-                assert_eq!(http::request(site.http_port(), "POST /v1/counters/count", "", "").status, 401);
+                assert_eq!(
+                    http::request(site.http_port(), "POST /v1/counters/count", "", "").status,
+                    401
+                );
             }
         }
     }
@@ -247,8 +308,12 @@ impl Trial {
         const SKIPPED: [&str; 3] = ["shutdown", "sync", "psync"];
         let (cluster, port) = (&self.cluster, self.cluster.sites[0].port);
         let list = cluster.call(port, "COMMAND LIST");
-        let names: Vec<_> =
-            list.split('"').skip(1).step_by(2).filter(|name| !SKIPPED.contains(name)).collect();
+        let names: Vec<_> = list
+            .split('"')
+            .skip(1)
+            .step_by(2)
+            .filter(|name| !SKIPPED.contains(name))
+            .collect();
         assert!(names.len() > 200, "{list}");
 
         for name in names {

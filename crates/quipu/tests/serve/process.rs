@@ -13,26 +13,53 @@ pub(crate) struct Process {
 
 impl Process {
     /// Starts `quipu` in a directory. `name` is that of the file with its output.
-    pub(crate) fn spawn(dir: &TempDir, name: &str, arguments: &[&str], env: &[(String, String)]) -> Self {
+    pub(crate) fn spawn(
+        dir: &TempDir,
+        name: &str,
+        arguments: &[&str],
+        env: &[(String, String)],
+    ) -> Self {
         let output = dir.0.join(format!("{name}.out"));
         let mut command = Command::new(program());
-        command.args(arguments).envs(env.iter().cloned()).current_dir(&dir.0);
-        Self { child: command.stderr(File::create(&output).unwrap()).spawn().unwrap(), output }
+        command
+            .args(arguments)
+            .envs(env.iter().cloned())
+            .current_dir(&dir.0);
+        Self {
+            child: command
+                .stderr(File::create(&output).unwrap())
+                .spawn()
+                .unwrap(),
+            output,
+        }
     }
 
     /// Starts `quipu serve` with options that are separated by spaces.
     pub(crate) fn serve(dir: &TempDir, options: &str) -> Self {
-        let arguments: Vec<_> = ["serve"].into_iter().chain(options.split_whitespace()).collect();
+        let arguments: Vec<_> = ["serve"]
+            .into_iter()
+            .chain(options.split_whitespace())
+            .collect();
         Self::spawn(dir, "serve", &arguments, &[])
     }
 
     /// Starts another program, with arguments that are separated by spaces.
     pub(crate) fn of_tool(dir: &TempDir, name: &str, arguments: &str) -> Self {
         let output = dir.0.join(format!("{name}.out"));
-        let file = File::options().create(true).append(true).open(&output).unwrap();
+        let file = File::options()
+            .create(true)
+            .append(true)
+            .open(&output)
+            .unwrap();
         let mut command = tool_command(name);
-        command.args(arguments.split_whitespace()).current_dir(&dir.0).stdout(file.try_clone().unwrap());
-        Self { child: command.stderr(file).spawn().unwrap(), output }
+        command
+            .args(arguments.split_whitespace())
+            .current_dir(&dir.0)
+            .stdout(file.try_clone().unwrap());
+        Self {
+            child: command.stderr(file).spawn().unwrap(),
+            output,
+        }
     }
 
     /// Runs a command of `quipu` to its end, and returns its exit code and its output.
@@ -45,7 +72,10 @@ impl Process {
             .env("SSL_CERT_FILE", "ca.crt")
             .env_remove("SSL_CERT_DIR");
         let output = command.output().unwrap();
-        (output.status.code(), String::from_utf8([output.stdout, output.stderr].concat()).unwrap())
+        (
+            output.status.code(),
+            String::from_utf8([output.stdout, output.stderr].concat()).unwrap(),
+        )
     }
 
     pub(crate) fn id(&self) -> u32 {
@@ -58,7 +88,9 @@ impl Process {
 
     /// Waits until the output has a text, and returns all of it.
     pub(crate) fn until_reported(&self, text: &str) -> String {
-        wait_for(text, || Some(self.output()).filter(|output| output.contains(text)))
+        wait_for(text, || {
+            Some(self.output()).filter(|output| output.contains(text))
+        })
     }
 
     /// Waits until the server listens on a port, and connects.
@@ -71,7 +103,13 @@ impl Process {
 
     /// Sends SIGTERM, and waits for a clean end.
     pub(crate) fn stop(&mut self) {
-        assert!(Command::new("kill").arg(self.id().to_string()).status().unwrap().success());
+        assert!(
+            Command::new("kill")
+                .arg(self.id().to_string())
+                .status()
+                .unwrap()
+                .success()
+        );
         assert!(self.child.wait().unwrap().success(), "{}", self.output());
     }
 }

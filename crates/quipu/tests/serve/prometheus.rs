@@ -20,10 +20,20 @@ struct Prometheus {
 
 impl Prometheus {
     fn start(program: &Path, sites: &[&Site]) -> Self {
-        let port = TcpListener::bind("127.0.0.1:0").unwrap().local_addr().unwrap().port();
+        let port = TcpListener::bind("127.0.0.1:0")
+            .unwrap()
+            .local_addr()
+            .unwrap()
+            .port();
         let dir = TempDir::new();
-        let targets: Vec<String> = sites.iter().map(|site| format!("\"127.0.0.1:{}\"", site.port)).collect();
-        let rules = tools::root().join("deploy/prometheus-alerts.yml").canonicalize().unwrap();
+        let targets: Vec<String> = sites
+            .iter()
+            .map(|site| format!("\"127.0.0.1:{}\"", site.port))
+            .collect();
+        let rules = tools::root()
+            .join("deploy/prometheus-alerts.yml")
+            .canonicalize()
+            .unwrap();
         let settings = format!(
             "global: {{ scrape_interval: 1s }}\nrule_files: [\"{}\"]\nscrape_configs:\n  - job_name: quipu\n    static_configs: \
              [{{ targets: [{}] }}]\n",
@@ -33,14 +43,26 @@ impl Prometheus {
         fs::write(dir.0.join("prometheus.yml"), settings).unwrap();
         let mut command = Command::new(program);
         command.args(["--config.file=prometheus.yml", "--storage.tsdb.path=data"]);
-        command.arg(format!("--web.listen-address=127.0.0.1:{port}")).current_dir(&dir.0);
-        let child = command.stdout(Stdio::null()).stderr(Stdio::null()).spawn().unwrap();
-        Self { child, port, _dir: dir }
+        command
+            .arg(format!("--web.listen-address=127.0.0.1:{port}"))
+            .current_dir(&dir.0);
+        let child = command
+            .stdout(Stdio::null())
+            .stderr(Stdio::null())
+            .spawn()
+            .unwrap();
+        Self {
+            child,
+            port,
+            _dir: dir,
+        }
     }
 
     /// Returns the value of a query for each of its series.
     fn query(&self, query: &str) -> Option<Vec<f64>> {
-        let query = query.bytes().fold(String::new(), |query, byte| format!("{query}%{byte:02x}"));
+        let query = query
+            .bytes()
+            .fold(String::new(), |query, byte| format!("{query}%{byte:02x}"));
         let mut socket = TcpStream::connect(("127.0.0.1", self.port)).ok()?;
         write!(socket, "GET /api/v1/query?query={query} HTTP/1.0\r\n\r\n").ok()?;
         let mut answer = String::new();
@@ -48,7 +70,12 @@ impl Prometheus {
         let answer: Value = serde_json::from_str(answer.split_once("\r\n\r\n")?.1).ok()?;
         assert!(answer["error"].is_null(), "{answer}");
         let series = answer["data"]["result"].as_array()?;
-        Some(series.iter().filter_map(|series| series["value"][1].as_str()?.parse().ok()).collect())
+        Some(
+            series
+                .iter()
+                .filter_map(|series| series["value"][1].as_str()?.parse().ok())
+                .collect(),
+        )
     }
 }
 
@@ -70,10 +97,17 @@ fn every_panel_of_the_dashboard_shows_something() {
     let dashboard = fs::read_to_string(tools::root().join("deploy/grafana.json")).unwrap();
     let dashboard: Value = serde_json::from_str(&dashboard).unwrap();
     let panels = dashboard["panels"].as_array().unwrap();
-    let queries = panels.iter().flat_map(|panel| panel["targets"].as_array().unwrap());
+    let queries = panels
+        .iter()
+        .flat_map(|panel| panel["targets"].as_array().unwrap());
     let queries = queries.map(|target| target["expr"].as_str().unwrap());
-    let queries: Vec<_> =
-        queries.map(|query| query.replace("$instance", ".*").replace("$__rate_interval", "1m")).collect();
+    let queries: Vec<_> = queries
+        .map(|query| {
+            query
+                .replace("$instance", ".*")
+                .replace("$__rate_interval", "1m")
+        })
+        .collect();
     assert!(queries.len() > 15);
     let mut client = paris.client();
     for query in &queries {
@@ -84,8 +118,13 @@ fn every_panel_of_the_dashboard_shows_something() {
         });
     }
     assert_eq!(prometheus.query("sum(quipu_ready)"), Some(vec![2.0]));
-    assert_eq!(prometheus.query("ALERTS{alertstate=\"firing\"}"), Some(Vec::new()));
-    let commands = prometheus.query("quipu_calls_total{command=\"get\"}").unwrap();
+    assert_eq!(
+        prometheus.query("ALERTS{alertstate=\"firing\"}"),
+        Some(Vec::new())
+    );
+    let commands = prometheus
+        .query("quipu_calls_total{command=\"get\"}")
+        .unwrap();
     assert!(commands.iter().any(|calls| *calls > 10.0), "{commands:?}");
 }
 
@@ -93,9 +132,10 @@ fn every_panel_of_the_dashboard_shows_something() {
 #[ignore = "needs prometheus"]
 fn the_alerts_fire_when_they_should() {
     let program = tool("promtool");
-    for arguments in
-        [["check", "rules", "prometheus-alerts.yml"], ["test", "rules", "prometheus-alerts-test.yml"]]
-    {
+    for arguments in [
+        ["check", "rules", "prometheus-alerts.yml"],
+        ["test", "rules", "prometheus-alerts-test.yml"],
+    ] {
         let output = Command::new(&program)
             .args(arguments)
             .current_dir(tools::root().join("deploy"))

@@ -9,20 +9,36 @@ use crate::{Site, TIMEOUT};
 fn a_transaction_is_carried_out_as_a_whole_or_not_at_all() {
     let site = Site::start("paris", "");
     let (mut one, mut other) = (site.client(), site.client());
-    one.expect(&[("MULTI", "+OK"), ("INCR n", "+QUEUED"), ("GET n", "+QUEUED")]);
+    one.expect(&[
+        ("MULTI", "+OK"),
+        ("INCR n", "+QUEUED"),
+        ("GET n", "+QUEUED"),
+    ]);
     assert_eq!(other.call("GET n"), "$-1");
     one.expect(&[("EXEC", "*[:1 \"1\"]"), ("EXEC", "-ERR EXEC without MULTI")]);
 
-    one.expect(&[("MULTI", "+OK"), ("INCR n", "+QUEUED"), ("DISCARD", "+OK"), ("GET n", "\"1\"")]);
+    one.expect(&[
+        ("MULTI", "+OK"),
+        ("INCR n", "+QUEUED"),
+        ("DISCARD", "+OK"),
+        ("GET n", "\"1\""),
+    ]);
     one.expect(&[
         ("MULTI", "+OK"),
         ("INCR n", "+QUEUED"),
         ("INCR", "-ERR wrong number of arguments for 'incr' command"),
-        ("EXEC", "-EXECABORT Transaction discarded because of previous errors."),
+        (
+            "EXEC",
+            "-EXECABORT Transaction discarded because of previous errors.",
+        ),
         ("GET n", "\"1\""),
     ]);
     // A command that fails during execution does not stop the others.
-    one.expect(&[("MULTI", "+OK"), ("SADD n x", "+QUEUED"), ("INCR n", "+QUEUED")]);
+    one.expect(&[
+        ("MULTI", "+OK"),
+        ("SADD n x", "+QUEUED"),
+        ("INCR n", "+QUEUED"),
+    ]);
     let wrong = "-WRONGTYPE Operation against a key holding the wrong kind of value";
     assert_eq!(one.call("EXEC"), format!("*[{wrong} :2]"));
 }
@@ -40,7 +56,11 @@ fn a_watched_key_that_has_changed_stops_a_transaction() {
     // Adding a member that is there changes nothing.
     one.expect(&[("SADD set x", ":1"), ("WATCH set", "+OK")]);
     other.expect(&[("SADD set x", ":0")]);
-    one.expect(&[("MULTI", "+OK"), ("SCARD set", "+QUEUED"), ("EXEC", "*[:1]")]);
+    one.expect(&[
+        ("MULTI", "+OK"),
+        ("SCARD set", "+QUEUED"),
+        ("EXEC", "*[:1]"),
+    ]);
 
     // The keys are not watched any more.
     other.expect(&[("SET b 2", "+OK")]);
@@ -56,7 +76,10 @@ fn resp3_has_types_of_its_own_and_messages_between_replies() {
     let site = Site::start("paris", "");
     let (mut one, mut other) = (site.client(), site.client());
     let hello = one.call("HELLO 3 SETNAME app");
-    assert!(hello.starts_with("%[\"server\" \"redis\"") && hello.contains("\"proto\" :3"), "{hello}");
+    assert!(
+        hello.starts_with("%[\"server\" \"redis\"") && hello.contains("\"proto\" :3"),
+        "{hello}"
+    );
     one.expect(&[
         ("CLIENT GETNAME", "\"app\""),
         ("HSET h f v", ":1"),
@@ -70,9 +93,15 @@ fn resp3_has_types_of_its_own_and_messages_between_replies() {
     ]);
     other.expect(&[("PUBLISH news hello", ":1")]);
     assert_eq!(one.reply(), ">[\"message\" \"news\" \"hello\"]");
-    one.expect(&[("UNSUBSCRIBE", ">[\"unsubscribe\" \"news\" :0]"), ("PING", "+PONG")]);
+    one.expect(&[
+        ("UNSUBSCRIBE", ">[\"unsubscribe\" \"news\" :0]"),
+        ("PING", "+PONG"),
+    ]);
     assert!(one.call("HELLO 2").starts_with("*["));
-    one.expect(&[("GET none", "$-1"), ("HELLO 4", "-NOPROTO unsupported protocol version")]);
+    one.expect(&[
+        ("GET none", "$-1"),
+        ("HELLO 4", "-NOPROTO unsupported protocol version"),
+    ]);
 }
 
 #[test]
@@ -106,7 +135,11 @@ fn subscribers_get_what_is_published_on_their_channels() {
         ("PSUBSCRIBE n*", "*[\"psubscribe\" \"n*\" :2]"),
         ("PING", "*[\"pong\" \"\"]"),
     ]);
-    assert!(subscriber.call("GET k").starts_with("-ERR Can't execute 'get'"));
+    assert!(
+        subscriber
+            .call("GET k")
+            .starts_with("-ERR Can't execute 'get'")
+    );
     publisher.expect(&[
         ("PUBLISH news hello", ":2"),
         ("PUBLISH none hello", ":1"),
@@ -115,8 +148,14 @@ fn subscribers_get_what_is_published_on_their_channels() {
         ("PUBSUB NUMPAT", ":1"),
     ]);
     assert_eq!(subscriber.reply(), "*[\"message\" \"news\" \"hello\"]");
-    assert_eq!(subscriber.reply(), "*[\"pmessage\" \"n*\" \"news\" \"hello\"]");
-    assert_eq!(subscriber.reply(), "*[\"pmessage\" \"n*\" \"none\" \"hello\"]");
+    assert_eq!(
+        subscriber.reply(),
+        "*[\"pmessage\" \"n*\" \"news\" \"hello\"]"
+    );
+    assert_eq!(
+        subscriber.reply(),
+        "*[\"pmessage\" \"n*\" \"none\" \"hello\"]"
+    );
     drop(subscriber);
     publisher.until("PUBSUB NUMPAT", |reply| reply == ":0");
 }
@@ -127,15 +166,27 @@ fn subscribers_hear_of_new_and_expired_keys() {
     let (mut subscriber, mut client) = (site.client(), site.client());
     client.expect(&[
         ("CONFIG SET notify-keyspace-events Enx", "+OK"),
-        ("CONFIG GET notify-keyspace-events", "*[\"notify-keyspace-events\" \"xnE\"]"),
+        (
+            "CONFIG GET notify-keyspace-events",
+            "*[\"notify-keyspace-events\" \"xnE\"]",
+        ),
     ]);
     // Subscribing is confirmed although replies are switched off.
     subscriber.call("UNSUBSCRIBE");
     subscriber.send(b"CLIENT REPLY SKIP\r\nPING\r\nCLIENT REPLY OFF\r\nPING\r\n");
-    assert_eq!(subscriber.call("PSUBSCRIBE *"), "*[\"psubscribe\" \"*\" :1]");
+    assert_eq!(
+        subscriber.call("PSUBSCRIBE *"),
+        "*[\"psubscribe\" \"*\" :1]"
+    );
     client.expect(&[("SET k v", "+OK"), ("SET k v PX 1", "+OK")]);
-    assert_eq!(subscriber.reply(), "*[\"pmessage\" \"*\" \"__keyevent@0__:new\" \"k\"]");
-    assert_eq!(subscriber.reply(), "*[\"pmessage\" \"*\" \"__keyevent@0__:expired\" \"k\"]");
+    assert_eq!(
+        subscriber.reply(),
+        "*[\"pmessage\" \"*\" \"__keyevent@0__:new\" \"k\"]"
+    );
+    assert_eq!(
+        subscriber.reply(),
+        "*[\"pmessage\" \"*\" \"__keyevent@0__:expired\" \"k\"]"
+    );
 }
 
 #[test]
@@ -145,7 +196,10 @@ fn a_client_can_stop_the_server() {
     client.expect(&[
         ("MULTI", "+OK"),
         ("SHUTDOWN", "-ERR Command not allowed inside a transaction"),
-        ("EXEC", "-EXECABORT Transaction discarded because of previous errors."),
+        (
+            "EXEC",
+            "-EXECABORT Transaction discarded because of previous errors.",
+        ),
         ("SHUTDOWN ABORT", "-ERR No shutdown in progress."),
         ("SET k v", "+OK"),
     ]);
@@ -160,20 +214,37 @@ fn a_client_can_stop_the_server() {
 fn people_can_see_and_end_what_clients_do() {
     let site = Site::start("paris", "");
     let (mut watcher, mut worker) = (site.client(), site.client());
-    worker.expect(&[("CLIENT SETNAME worker", "+OK"), ("CONFIG SET slowlog-log-slower-than 0", "+OK")]);
+    worker.expect(&[
+        ("CLIENT SETNAME worker", "+OK"),
+        ("CONFIG SET slowlog-log-slower-than 0", "+OK"),
+    ]);
     watcher.expect(&[("MONITOR", "+OK")]);
     worker.expect(&[("SET k \"a b\"", "+OK"), ("AUTH default sesame", "+OK")]);
     assert!(watcher.reply().ends_with("\"SET\" \"k\" \"a b\""));
-    assert!(watcher.reply().ends_with("\"AUTH\" \"(redacted)\" \"(redacted)\""));
-    worker.expect(&[("MULTI", "+OK"), ("DEL", "-ERR wrong number of arguments for 'del' command")]);
+    assert!(
+        watcher
+            .reply()
+            .ends_with("\"AUTH\" \"(redacted)\" \"(redacted)\"")
+    );
+    worker.expect(&[
+        ("MULTI", "+OK"),
+        ("DEL", "-ERR wrong number of arguments for 'del' command"),
+    ]);
     assert!(worker.call("EXEC").starts_with("-EXECABORT"));
     assert!(watcher.reply().ends_with("\"MULTI\""));
     assert!(watcher.reply().ends_with("\"exec\""));
-    assert!(worker.call("SLOWLOG GET 10").contains("*[\"SET\" \"k\" \"a b\"]"));
+    assert!(
+        worker
+            .call("SLOWLOG GET 10")
+            .contains("*[\"SET\" \"k\" \"a b\"]")
+    );
 
     let mut boss = site.client();
     let list = boss.call("CLIENT LIST");
-    assert!(list.contains(" name=worker ") && list.matches("id=").count() == 3, "{list}");
+    assert!(
+        list.contains(" name=worker ") && list.matches("id=").count() == 3,
+        "{list}"
+    );
     assert_eq!(boss.call("CLIENT KILL TYPE normal"), ":2");
     assert_eq!(worker.rest(), "");
 }
@@ -197,7 +268,13 @@ fn a_client_may_write_a_large_pipeline_before_it_reads() {
     stream.set_read_timeout(Some(TIMEOUT)).unwrap();
     // More than the operating system buffers in both directions.
     let (count, text) = (100, format!("$1000000\r\n{}\r\n", "x".repeat(1_000_000)));
-    stream.write_all(format!("*2\r\n$4\r\nECHO\r\n{text}").repeat(count).as_bytes()).unwrap();
+    stream
+        .write_all(
+            format!("*2\r\n$4\r\nECHO\r\n{text}")
+                .repeat(count)
+                .as_bytes(),
+        )
+        .unwrap();
     stream.write_all(b"INCR n\r\n").unwrap();
     stream.shutdown(Shutdown::Write).unwrap();
     let mut replies = Vec::new();

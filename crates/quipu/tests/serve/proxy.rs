@@ -61,7 +61,10 @@ impl Proxy {
 
     /// Sets the one-way delay and the bandwidth, also of open connections.
     pub(crate) fn shape(&self, delay_ms: u64, bytes_per_second: Option<u32>) {
-        let shape = Shape { delay: Duration::from_millis(delay_ms), bytes_per_second };
+        let shape = Shape {
+            delay: Duration::from_millis(delay_ms),
+            bytes_per_second,
+        };
         *self.state.lock().unwrap().shape.lock().unwrap() = shape;
     }
 
@@ -71,7 +74,11 @@ impl Proxy {
 
     /// Drops what the server sends, until the next cut.
     pub(crate) fn drop_answers(&self) {
-        self.state.lock().unwrap().is_mute.store(true, Ordering::SeqCst);
+        self.state
+            .lock()
+            .unwrap()
+            .is_mute
+            .store(true, Ordering::SeqCst);
     }
 
     /// Breaks all connections and accepts no more.
@@ -98,8 +105,18 @@ fn connect(state: &Mutex<State>, from: TcpStream) -> io::Result<()> {
     from.set_nodelay(true)?;
     to.set_nodelay(true)?;
     state.open.extend([from.try_clone()?, to.try_clone()?]);
-    pass(from.try_clone()?, to.try_clone()?, Arc::default(), Arc::clone(&state.shape));
-    pass(to, from, Arc::clone(&state.is_mute), Arc::clone(&state.shape));
+    pass(
+        from.try_clone()?,
+        to.try_clone()?,
+        Arc::default(),
+        Arc::clone(&state.shape),
+    );
+    pass(
+        to,
+        from,
+        Arc::clone(&state.is_mute),
+        Arc::clone(&state.shape),
+    );
     Ok(())
 }
 
@@ -110,7 +127,10 @@ fn pass(mut from: TcpStream, mut to: TcpStream, drops: Arc<AtomicBool>, shape: A
     std::thread::spawn(move || {
         let mut bytes = vec![0; CHUNK];
         while let Ok(length @ 1..) = from.read(&mut bytes) {
-            let Shape { delay, bytes_per_second } = *shape.lock().unwrap();
+            let Shape {
+                delay,
+                bytes_per_second,
+            } = *shape.lock().unwrap();
             if let Some(rate) = bytes_per_second {
                 std::thread::sleep(Duration::from_secs_f64(length as f64 / f64::from(rate)));
             }

@@ -22,7 +22,11 @@ impl<const N: usize> Cluster<N> {
     fn start(options: &str) -> Self {
         let proxies: [Proxy; N] = std::array::from_fn(|_| Proxy::start());
         let sites: [Site; N] = std::array::from_fn(|at| {
-            let peer = if at == 0 { String::new() } else { format!("--peer 127.0.0.1:{}", proxies[0].port) };
+            let peer = if at == 0 {
+                String::new()
+            } else {
+                format!("--peer 127.0.0.1:{}", proxies[0].port)
+            };
             let options = format!("--announce 127.0.0.1:{} {peer} {options}", proxies[at].port);
             let site = Site::start(["paris", "tokyo", "oslo"][at], &options);
             proxies[at].lead_to(site.port);
@@ -30,7 +34,9 @@ impl<const N: usize> Cluster<N> {
             site
         });
         for site in &sites {
-            site.client().until("INFO replication", |info| info.matches("link=up").count() == N - 1);
+            site.client().until("INFO replication", |info| {
+                info.matches("link=up").count() == N - 1
+            });
         }
         let cluster = Self { sites, proxies };
         cluster.shape(None);
@@ -39,7 +45,9 @@ impl<const N: usize> Cluster<N> {
 
     /// Delays all links, and limits their bandwidth.
     fn shape(&self, bytes_per_second: Option<u32>) {
-        self.proxies.iter().for_each(|proxy| proxy.shape(DELAY_MS, bytes_per_second));
+        self.proxies
+            .iter()
+            .for_each(|proxy| proxy.shape(DELAY_MS, bytes_per_second));
     }
 
     fn clients(&self) -> [Client; N] {
@@ -51,7 +59,9 @@ impl<const N: usize> Cluster<N> {
         let mut subscriber = self.sites[at].client();
         subscriber.call(&format!("SUBSCRIBE {channel}"));
         for mut client in self.clients() {
-            client.until(&format!("PUBSUB NUMSUB {channel}"), |reply| !reply.ends_with(":0]"));
+            client.until(&format!("PUBSUB NUMSUB {channel}"), |reply| {
+                !reply.ends_with(":0]")
+            });
         }
         subscriber
     }

@@ -28,7 +28,12 @@ impl Machine {
     pub(crate) fn start_at(port: u16, options: &str) -> Self {
         let dir = TempDir::new();
         let child = launch(&dir, port, options);
-        Self { child, port, dir, options: options.to_owned() }
+        Self {
+            child,
+            port,
+            dir,
+            options: options.to_owned(),
+        }
     }
 
     /// Returns the id of the process that starts the others.
@@ -38,7 +43,10 @@ impl Machine {
 
     /// Starts a machine with some of three ranges.
     pub(crate) fn holding(nats: &Nats, name: &str, held: &str) -> Self {
-        Self::start(&format!("--ranges 3 --hold {held} --site {name} {}", nats.option()))
+        Self::start(&format!(
+            "--ranges 3 --hold {held} --site {name} {}",
+            nats.option()
+        ))
     }
 
     pub(crate) fn client(&self, range: u16) -> Client {
@@ -74,14 +82,20 @@ fn a_process_with_several_ranges_exports_one_file_and_describes_its_cluster() {
     for key in KEYS {
         client.expect(&[(&format!("SET {key} value"), "+OK")]);
     }
-    for (filter, counts) in
-        [("rdb-only 1", [3, 1]), ("rdb-filter-only functions", [0, 1]), ("rdb-filter-only ''", [0, 0])]
-    {
+    for (filter, counts) in [
+        ("rdb-only 1", [3, 1]),
+        ("rdb-filter-only functions", [0, 1]),
+        ("rdb-filter-only ''", [0, 0]),
+    ] {
         let mut client = machine.client(0);
         client.expect(&[(&format!("REPLCONF {filter}"), "+OK")]);
         client.send(b"SYNC\r\n");
         let file = client.rest();
-        assert_eq!(["value", "name=shop"].map(|part| file.matches(part).count()), counts, "{filter}");
+        assert_eq!(
+            ["value", "name=shop"].map(|part| file.matches(part).count()),
+            counts,
+            "{filter}"
+        );
     }
     let id = client.call("CLUSTER MYID");
     client.expect(&[
@@ -94,14 +108,28 @@ fn a_process_with_several_ranges_exports_one_file_and_describes_its_cluster() {
 }
 
 fn terminate(process: u32) {
-    assert!(Command::new("kill").arg(process.to_string()).status().unwrap().success());
+    assert!(
+        Command::new("kill")
+            .arg(process.to_string())
+            .status()
+            .unwrap()
+            .success()
+    );
 }
 
 fn launch(dir: &TempDir, port: u16, options: &str) -> Child {
     let mut command = Command::new(program());
-    command.args(["serve", "--port", &port.to_string(), "--data", "data"]).args(options.split_whitespace());
-    let mut child = command.current_dir(&dir.0).stderr(Stdio::piped()).spawn().unwrap();
-    let mut lines = BufReader::new(child.stderr.take().unwrap()).lines().map_while(Result::ok);
+    command
+        .args(["serve", "--port", &port.to_string(), "--data", "data"])
+        .args(options.split_whitespace());
+    let mut child = command
+        .current_dir(&dir.0)
+        .stderr(Stdio::piped())
+        .spawn()
+        .unwrap();
+    let mut lines = BufReader::new(child.stderr.take().unwrap())
+        .lines()
+        .map_while(Result::ok);
     assert!(lines.any(|line| line.contains("try    redis-cli")));
     std::thread::spawn(move || lines.for_each(drop));
     child
@@ -113,10 +141,15 @@ fn call(mut port: u16, command: &str) -> String {
     let known = port;
     wait_for(command, || {
         let reply = Client::try_connect(port).and_then(|mut client| client.try_call(command));
-        let moved = reply.as_deref().ok().and_then(|reply| reply.strip_prefix("-MOVED ")?.rsplit_once(':'));
+        let moved = reply
+            .as_deref()
+            .ok()
+            .and_then(|reply| reply.strip_prefix("-MOVED ")?.rsplit_once(':'));
         port = moved.map_or(known, |(_, port)| port.parse().unwrap());
         reply.ok().filter(|reply| {
-            !["-MOVED", "-CLUSTERDOWN", "-LOADING"].iter().any(|error| reply.starts_with(error))
+            !["-MOVED", "-CLUSTERDOWN", "-LOADING"]
+                .iter()
+                .any(|error| reply.starts_with(error))
         })
     })
 }
@@ -130,10 +163,14 @@ fn each_process_has_the_keys_of_its_range() {
         let other = KEYS[usize::from(range + 1) % 3];
         let moved = client.call(&format!("GET {other}"));
         assert!(
-            moved.starts_with("-MOVED ") && moved.ends_with(&format!(":{}", machine.port + (range + 1) % 3))
+            moved.starts_with("-MOVED ")
+                && moved.ends_with(&format!(":{}", machine.port + (range + 1) % 3))
         );
         assert_eq!(client.call("DBSIZE"), ":1");
-        assert_eq!(client.call(&format!("MGET {key} {{{key}}}2")), format!("*[\"{range}\" $-1]"));
+        assert_eq!(
+            client.call(&format!("MGET {key} {{{key}}}2")),
+            format!("*[\"{range}\" $-1]")
+        );
         assert_eq!(
             client.call(&format!("MSET {key} 1 {other} 2")),
             "-CROSSSLOT Keys in request don't hash to the same slot"
@@ -147,7 +184,10 @@ fn each_process_has_the_keys_of_its_range() {
     machine.stop();
     machine.restart();
     for (range, key) in (0..).zip(KEYS) {
-        assert_eq!(machine.client(range).call(&format!("GET {key}")), format!("\"{range}\""));
+        assert_eq!(
+            machine.client(range).call(&format!("GET {key}")),
+            format!("\"{range}\"")
+        );
     }
 }
 
@@ -163,11 +203,17 @@ fn transactions_and_scripts_stay_within_a_slot() {
         ("MULTI", "+OK"),
         ("SET bar 3", "+QUEUED"),
         ("SET baz 3", "+QUEUED"),
-        ("EXEC", "-CROSSSLOT Keys in request don't hash to the same slot"),
+        (
+            "EXEC",
+            "-CROSSSLOT Keys in request don't hash to the same slot",
+        ),
         ("GET bar", "\"1\""),
     ]);
     let foreign = client.call("EVAL \"return redis.call('SET','foo','1')\" 1 bar");
-    assert!(foreign.contains("attempted to access a non local key"), "{foreign}");
+    assert!(
+        foreign.contains("attempted to access a non local key"),
+        "{foreign}"
+    );
 }
 
 #[test]
@@ -178,11 +224,16 @@ fn a_server_with_several_ranges_works_as_one() {
         ("ACL SETUSER eve on >pw ~* &* +@all", "+OK"),
         ("CONFIG SET notify-keyspace-events K$", "+OK"),
         ("CONFIG SET maxmemory-policy allkeys-lru", "+OK"),
-        ("SCRIPT LOAD \"return redis.call('INCR',KEYS[1])\"", "\"da8455f0535fd532821b3713a4eccd80fc4b8457\""),
+        (
+            "SCRIPT LOAD \"return redis.call('INCR',KEYS[1])\"",
+            "\"da8455f0535fd532821b3713a4eccd80fc4b8457\"",
+        ),
     ]);
-    let library =
-        "#!lua name=l\\nredis.register_function('up', function(k) return redis.call('INCR',k[1]) end)";
-    assert_eq!(client.call(&format!("FUNCTION LOAD \"{library}\"")), "\"l\"");
+    let library = "#!lua name=l\\nredis.register_function('up', function(k) return redis.call('INCR',k[1]) end)";
+    assert_eq!(
+        client.call(&format!("FUNCTION LOAD \"{library}\"")),
+        "\"l\""
+    );
     let mut subscriber = machine.client(0);
     subscriber.call("PSUBSCRIBE __keyspace*");
     let mut cache = machine.client(0);
@@ -192,18 +243,31 @@ fn a_server_with_several_ranges_works_as_one() {
         assert_eq!(cache.call(&format!("GET {key}")), "_");
     }
     // Replies keep their order, although each command has a log of its own.
-    let lines: Vec<String> = (0..30).map(|place| format!("INCR {}", KEYS[place % 3])).collect();
+    let lines: Vec<String> = (0..30)
+        .map(|place| format!("INCR {}", KEYS[place % 3]))
+        .collect();
     let expected: Vec<String> = (0..30).map(|place| format!(":{}", place / 3 + 1)).collect();
     assert_eq!(client.pipeline(&lines), expected);
     for key in KEYS {
         assert_eq!(cache.reply(), format!(">[\"invalidate\" *[\"{key}\"]]"));
         assert_eq!(client.call(&format!("FCALL up 1 {key}")), ":11");
-        assert_eq!(client.call(&format!("EVALSHA da8455f0535fd532821b3713a4eccd80fc4b8457 1 {key}")), ":12");
-        assert!(subscriber.reply().ends_with(&format!("\"__keyspace@0__:{key}\" \"incrby\"]")));
+        assert_eq!(
+            client.call(&format!(
+                "EVALSHA da8455f0535fd532821b3713a4eccd80fc4b8457 1 {key}"
+            )),
+            ":12"
+        );
+        assert!(
+            subscriber
+                .reply()
+                .ends_with(&format!("\"__keyspace@0__:{key}\" \"incrby\"]"))
+        );
     }
     // One client waits for an element, and another one adds it.
     client.send(b"BLPOP {c}list 0\r\n");
-    machine.client(0).until("INFO clients", |info| info.contains("blocked_clients:1"));
+    machine
+        .client(0)
+        .until("INFO clients", |info| info.contains("blocked_clients:1"));
     assert_eq!(machine.client(0).call("RPUSH {c}list one"), ":1");
     assert_eq!(client.reply(), "*[\"{c}list\" \"one\"]");
     // A watched key of one range does not hold up a transaction of it.
@@ -217,7 +281,10 @@ fn a_server_with_several_ranges_works_as_one() {
         ("WATCH c", "+OK"),
         ("MULTI", "+OK"),
         ("INCR foo", "+QUEUED"),
-        ("EXEC", "-CROSSSLOT Keys in request don't hash to the same slot"),
+        (
+            "EXEC",
+            "-CROSSSLOT Keys in request don't hash to the same slot",
+        ),
         ("DBSIZE", ":3"),
         ("FLUSHALL", "+OK"),
         ("DBSIZE", ":0"),
@@ -230,10 +297,27 @@ fn a_killed_process_starts_again() {
     let mut client = machine.client(1);
     assert_eq!(client.call("SET foo 1"), "+OK");
     let info = client.call("INFO server");
-    let process = info.split_once("process_id:").unwrap().1.split_once('\\').unwrap().0.to_owned();
-    assert!(Command::new("kill").args(["-9", &process]).status().unwrap().success());
-    let value =
-        wait_for("the new process", || Client::try_connect(machine.port + 1).ok()?.try_call("GET foo").ok());
+    let process = info
+        .split_once("process_id:")
+        .unwrap()
+        .1
+        .split_once('\\')
+        .unwrap()
+        .0
+        .to_owned();
+    assert!(
+        Command::new("kill")
+            .args(["-9", &process])
+            .status()
+            .unwrap()
+            .success()
+    );
+    let value = wait_for("the new process", || {
+        Client::try_connect(machine.port + 1)
+            .ok()?
+            .try_call("GET foo")
+            .ok()
+    });
     assert_eq!(value, "\"1\"");
 }
 
@@ -253,7 +337,11 @@ fn count_while(known: u16, moves: impl FnOnce()) {
         moves();
         is_over.store(true, Ordering::Relaxed);
         for (key, count) in writers.map(|writer| writer.join().unwrap()) {
-            assert_eq!(call(known, &format!("GET {key}")), format!("\"{count}\""), "{key}");
+            assert_eq!(
+                call(known, &format!("GET {key}")),
+                format!("\"{count}\""),
+                "{key}"
+            );
         }
     });
 }
@@ -261,18 +349,28 @@ fn count_while(known: u16, moves: impl FnOnce()) {
 /// Runs `quipu move`. Fails with its message.
 pub(crate) fn move_range(range: u16, from: u16, to: u16) -> Result<(), String> {
     let moved = Command::new(program())
-        .args(["move", &range.to_string(), "--server", &format!("127.0.0.1:{from}")])
+        .args([
+            "move",
+            &range.to_string(),
+            "--server",
+            &format!("127.0.0.1:{from}"),
+        ])
         .args(["--to", &format!("127.0.0.1:{to}")])
         .output()
         .unwrap();
-    if moved.status.success() { Ok(()) } else { Err(String::from_utf8_lossy(&moved.stderr).into_owned()) }
+    if moved.status.success() {
+        Ok(())
+    } else {
+        Err(String::from_utf8_lossy(&moved.stderr).into_owned())
+    }
 }
 
 #[test]
 #[ignore = "needs nats-server"]
 fn a_move_outlives_a_restart_with_the_same_flags() {
     let nats = Nats::start();
-    let mut machines = [("ann", "0,2"), ("bob", "1")].map(|(name, held)| Machine::holding(&nats, name, held));
+    let mut machines =
+        [("ann", "0,2"), ("bob", "1")].map(|(name, held)| Machine::holding(&nats, name, held));
     let [ann, bob] = machines.each_ref().map(|machine| machine.port);
     assert_eq!(call(ann, "INCR foo"), ":1");
     let mut waiting = Client::connect(ann);
@@ -298,8 +396,17 @@ fn a_server_with_another_number_of_ranges_serves_nothing() {
     assert_eq!(call(ann.port, "INCR foo"), ":1");
     for flags in ["", "--ranges 4", "--read-only"] {
         let site = Site::start("bob", &format!("{} {flags}", nats.option()));
-        wait_for("the reason", || site.log.lock().unwrap().contains("log has 3 ranges").then_some(()));
-        assert!(site.client().call("GET foo").starts_with("-LOADING"), "{flags}");
+        wait_for("the reason", || {
+            site.log
+                .lock()
+                .unwrap()
+                .contains("log has 3 ranges")
+                .then_some(())
+        });
+        assert!(
+            site.client().call("GET foo").starts_with("-LOADING"),
+            "{flags}"
+        );
     }
 }
 
@@ -330,8 +437,11 @@ fn a_backup_has_all_ranges() {
         assert_eq!(call(machine.port, &format!("INCR {key}")), ":1");
     }
     let mut backup = Command::new(program());
-    let backup =
-        backup.args(["backup", "saved", "--data", "data"]).current_dir(&machine.dir.0).output().unwrap();
+    let backup = backup
+        .args(["backup", "saved", "--data", "data"])
+        .current_dir(&machine.dir.0)
+        .output()
+        .unwrap();
     assert!(backup.status.success(), "{backup:?}");
     machine.stop();
     std::fs::remove_dir_all(machine.dir.0.join("data")).unwrap();
@@ -359,7 +469,13 @@ fn ranges_move_between_servers_without_losing_a_write() {
     let (ann, bob) = (ann.port, bob.port);
     assert_eq!(call(ann, "QUIPU.STOCK ADD {foo}tickets 5"), ":5");
     count_while(ann, || {
-        for (range, from, to) in [(2, ann, bob), (1, bob, ann), (0, ann, bob), (2, bob, ann), (1, ann, bob)] {
+        for (range, from, to) in [
+            (2, ann, bob),
+            (1, bob, ann),
+            (0, ann, bob),
+            (2, bob, ann),
+            (1, ann, bob),
+        ] {
             move_range(range, from, to).unwrap();
         }
     });
@@ -391,7 +507,9 @@ fn a_server_is_replaced_without_losing_a_write() {
         for name in ["cem", "dan"] {
             let new = start(name, "1");
             for machine in [&ann, &old] {
-                machine.client(0).until("CLUSTER NODES", |nodes| nodes.contains(&format!(":{}@", new.port)));
+                machine.client(0).until("CLUSTER NODES", |nodes| {
+                    nodes.contains(&format!(":{}@", new.port))
+                });
             }
             old.stop();
             old = new;
@@ -404,7 +522,8 @@ fn a_server_is_replaced_without_losing_a_write() {
 #[ignore = "needs nats-server"]
 fn older_users_and_functions_do_not_return_with_a_range() {
     let nats = Nats::start();
-    let mut machines = [("ann", "0,2"), ("bob", "1")].map(|(name, held)| Machine::holding(&nats, name, held));
+    let mut machines =
+        [("ann", "0,2"), ("bob", "1")].map(|(name, held)| Machine::holding(&nats, name, held));
     let [ann, bob] = machines.each_ref().map(|machine| machine.port);
     let load = |name: &str, value: u8| {
         let code = format!("redis.register_function('{name}', function() return {value} end)");
@@ -414,15 +533,21 @@ fn older_users_and_functions_do_not_return_with_a_range() {
         call(ann, &format!("SET {key} 1 NX"));
     }
     for port in [ann, bob] {
-        for command in
-            ["ACL SETUSER old on >pw", "ACL SETUSER eve on >first +@all", &load("gone", 1), &load("kept", 1)]
-        {
+        for command in [
+            "ACL SETUSER old on >pw",
+            "ACL SETUSER eve on >first +@all",
+            &load("gone", 1),
+            &load("kept", 1),
+        ] {
             assert!(!call(port, command).starts_with('-'), "{command}");
         }
     }
-    for command in
-        ["ACL DELUSER old", "ACL SETUSER eve resetpass >second", "FUNCTION DELETE gone", &load("kept", 2)]
-    {
+    for command in [
+        "ACL DELUSER old",
+        "ACL SETUSER eve resetpass >second",
+        "FUNCTION DELETE gone",
+        &load("kept", 2),
+    ] {
         assert!(!call(bob, command).starts_with('-'), "{command}");
     }
     move_range(0, ann, bob).unwrap();
@@ -445,7 +570,8 @@ fn a_burst_of_messages_reaches_another_process() {
 #[test]
 fn a_process_disconnects_subscribers_that_have_missed_a_message() {
     let machine = Machine::start("--cores 2");
-    let [mut publisher, mut admin, mut missing, mut idle] = [0, 1, 1, 1].map(|place| machine.client(place));
+    let [mut publisher, mut admin, mut missing, mut idle] =
+        [0, 1, 1, 1].map(|place| machine.client(place));
     missing.call("SUBSCRIBE news");
     idle.call("SUBSCRIBE other");
     // The connection of the other process is refused.
@@ -454,7 +580,10 @@ fn a_process_disconnects_subscribers_that_have_missed_a_message() {
     wait_for("the metric", || {
         let mut scraper = machine.client(0);
         scraper.send(b"GET /metrics HTTP/1.1\r\n\r\n");
-        scraper.rest().contains("quipu_pubsub_dropped_total 1").then_some(())
+        scraper
+            .rest()
+            .contains("quipu_pubsub_dropped_total 1")
+            .then_some(())
     });
     assert_eq!(admin.call("CONFIG SET maxclients 100"), "+OK");
     assert_eq!(missing.rest(), "");
@@ -468,9 +597,12 @@ fn a_forwarded_script_publishes_once_at_every_server() {
     let nats = Nats::start();
     let ann = Machine::holding(&nats, "ann", "0");
     assert_eq!(call(ann.port, "SET bar 1 NX"), "+OK");
-    let [bob, cem] = [("bob", "0"), ("cem", "1-2")].map(|(name, held)| Machine::holding(&nats, name, held));
+    let [bob, cem] =
+        [("bob", "0"), ("cem", "1-2")].map(|(name, held)| Machine::holding(&nats, name, held));
     ann.client(0).until("CLUSTER NODES", |nodes| {
-        [&bob, &cem].iter().all(|one| nodes.contains(&format!(":{}@", one.port)))
+        [&bob, &cem]
+            .iter()
+            .all(|one| nodes.contains(&format!(":{}@", one.port)))
     });
     let mut subscribers = [&ann, &bob, &cem].map(|machine| machine.client(0));
     for subscriber in &mut subscribers {
@@ -478,8 +610,14 @@ fn a_forwarded_script_publishes_once_at_every_server() {
     }
     bob.client(0).until("SET bar 2 NX", |reply| reply == "$-1");
     for payload in ["first", "second"] {
-        bob.client(0).call(&format!("EVAL \"return redis.call('PUBLISH', 'news', '{payload}')\" 1 bar"));
-        assert!(subscribers.iter_mut().all(|subscriber| subscriber.reply().contains(payload)));
+        bob.client(0).call(&format!(
+            "EVAL \"return redis.call('PUBLISH', 'news', '{payload}')\" 1 bar"
+        ));
+        assert!(
+            subscribers
+                .iter_mut()
+                .all(|subscriber| subscriber.reply().contains(payload))
+        );
     }
 }
 
@@ -490,7 +628,9 @@ fn the_spare_capacity_of_another_range_does_not_count_as_used_memory() {
     let before = site.info("used_memory");
     // The tag is of the second range, and the first one reports the memory.
     let commands = |verb: &str, value: &str| {
-        (0..50_000).map(|key| format!("{verb} {{foo}}{key} {value}")).collect::<Vec<_>>()
+        (0..50_000)
+            .map(|key| format!("{verb} {{foo}}{key} {value}"))
+            .collect::<Vec<_>>()
     };
     for commands in [commands("SET", "v"), commands("DEL", "")] {
         for batch in commands.chunks(1000) {

@@ -13,13 +13,18 @@ fn probe(port: u16, path: &str) -> String {
 }
 
 fn until_probe(port: u16, path: &str, expected: &str) {
-    wait_for(expected, || probe(port, path).contains(expected).then_some(()));
+    wait_for(expected, || {
+        probe(port, path).contains(expected).then_some(())
+    });
 }
 
 /// Starts paris, and tokyo with its port for metrics. All traffic between them passes the proxy.
 fn two_sites(options: &str) -> (Site, Site, Proxy, u16) {
     let (proxy, port) = (Proxy::start(), free_ports());
-    let paris = Site::start("paris", &format!("--announce 127.0.0.1:{} {options}", proxy.port));
+    let paris = Site::start(
+        "paris",
+        &format!("--announce 127.0.0.1:{} {options}", proxy.port),
+    );
     proxy.lead_to(paris.port);
     // Nothing listens at the announced address, so only tokyo dials.
     let options = format!(
@@ -35,7 +40,9 @@ fn two_sites(options: &str) -> (Site, Site, Proxy, u16) {
 
 /// Writes 2 MB, and then deletes the session.
 fn log_out_after_a_backlog(site: &Site) {
-    let mut lines: Vec<_> = (0..200).map(|key| format!("SET {key} {}", "x".repeat(10_000))).collect();
+    let mut lines: Vec<_> = (0..200)
+        .map(|key| format!("SET {key} {}", "x".repeat(10_000)))
+        .collect();
     lines.push("DEL session".to_owned());
     site.client().pipeline(&lines);
 }
@@ -43,7 +50,9 @@ fn log_out_after_a_backlog(site: &Site) {
 #[test]
 fn a_restarted_site_is_ready_only_after_it_has_caught_up() {
     let (paris, mut tokyo, proxy, port) = two_sites("");
-    tokyo.client().expect(&[("SET session in", "+OK"), ("WAIT 1 0", ":1")]);
+    tokyo
+        .client()
+        .expect(&[("SET session in", "+OK"), ("WAIT 1 0", ":1")]);
     tokyo.stop();
     log_out_after_a_backlog(&paris);
     proxy.shape(0, Some(1_000_000));
@@ -73,7 +82,10 @@ fn a_site_without_the_home_is_ready_only_if_it_serves_some_keys() {
     let (_paris, tokyo, proxy, port) = two_sites("--consistency strong");
     proxy.cut();
     until_probe(port, "/ready", "all keys are strong");
-    tokyo.client().expect(&[("QUIPU.CONSISTENCY cart: LOCAL", "+OK"), ("INCR cart:1", ":1")]);
+    tokyo.client().expect(&[
+        ("QUIPU.CONSISTENCY cart: LOCAL", "+OK"),
+        ("INCR cart:1", ":1"),
+    ]);
     assert!(probe(port, "/ready").contains(" 200 "));
     assert!(probe(port, "/ready?needs=home").contains(" 503 "));
     proxy.heal();
@@ -85,12 +97,21 @@ fn a_site_without_the_home_is_ready_only_if_it_serves_some_keys() {
 fn a_restarted_site_is_ready_only_after_it_has_read_the_shared_log() {
     let (nats, port) = (Nats::start(), free_ports());
     let mut paris = Site::start("paris", &nats.option());
-    paris.client().until("SET session in", |reply| reply == "+OK");
-    let mut tokyo = Site::start("tokyo", &format!("{} --metrics 127.0.0.1:{port}", nats.option()));
-    tokyo.client().until("GET session", |reply| reply == "\"in\"");
+    paris
+        .client()
+        .until("SET session in", |reply| reply == "+OK");
+    let mut tokyo = Site::start(
+        "tokyo",
+        &format!("{} --metrics 127.0.0.1:{port}", nats.option()),
+    );
+    tokyo
+        .client()
+        .until("GET session", |reply| reply == "\"in\"");
     tokyo.stop();
     log_out_after_a_backlog(&paris);
-    paris.client().until("INFO replication", |info| info.contains("shared_log:link=up,lag_bytes=0"));
+    paris.client().until("INFO replication", |info| {
+        info.contains("shared_log:link=up,lag_bytes=0")
+    });
     paris.kill();
     tokyo.restart();
     until_probe(port, "/ready", " 200 ");
@@ -103,8 +124,13 @@ fn a_site_is_not_ready_while_it_is_far_behind_the_shared_log() {
     let (nats, proxy, port) = (Nats::start(), Proxy::start(), free_ports());
     proxy.lead_to(nats.port);
     let paris = Site::start("paris", &nats.option());
-    paris.client().until("SET session in", |reply| reply == "+OK");
-    let _tokyo = Site::start("tokyo", &format!("{} --metrics 127.0.0.1:{port}", Nats::option_at(proxy.port)));
+    paris
+        .client()
+        .until("SET session in", |reply| reply == "+OK");
+    let _tokyo = Site::start(
+        "tokyo",
+        &format!("{} --metrics 127.0.0.1:{port}", Nats::option_at(proxy.port)),
+    );
     until_probe(port, "/ready", " 200 ");
 
     proxy.shape(0, Some(100_000));

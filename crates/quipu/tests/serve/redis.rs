@@ -39,14 +39,23 @@ impl Redis {
 
     /// Does the same with the program of this name.
     pub(crate) fn launch(program: &str, dir: TempDir, settings: &[&str]) -> Self {
-        let port = TcpListener::bind("127.0.0.1:0").unwrap().local_addr().unwrap().port();
+        let port = TcpListener::bind("127.0.0.1:0")
+            .unwrap()
+            .local_addr()
+            .unwrap()
+            .port();
         let mut command = tool_command(program);
         // The locale decides how scripts compare strings.
         command.env("LC_ALL", "C").args(["--bind", "127.0.0.1"]);
-        command.args(["--port", &port.to_string(), "--save", ""]).args(settings).current_dir(&dir.0);
+        command
+            .args(["--port", &port.to_string(), "--save", ""])
+            .args(settings)
+            .current_dir(&dir.0);
         let child = command.stdout(Stdio::null()).spawn().unwrap();
         let redis = Self { child, port, dir };
-        wait_for("redis-server", || std::net::TcpStream::connect(("127.0.0.1", port)).ok());
+        wait_for("redis-server", || {
+            std::net::TcpStream::connect(("127.0.0.1", port)).ok()
+        });
         redis
     }
 }
@@ -64,7 +73,8 @@ impl Drop for Redis {
 fn replies_are_those_of_a_running_redis() {
     let redis = Redis::start();
     let site = Site::start("paris", "");
-    let files = fs::read_dir(Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/serve/redis")).unwrap();
+    let files =
+        fs::read_dir(Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/serve/redis")).unwrap();
     compare_files(&redis, &site, files.map(|file| file.unwrap().path()));
 }
 
@@ -80,15 +90,25 @@ pub(crate) fn compare_files(redis: &Redis, site: &Site, paths: impl IntoIterator
                 client.call(version);
                 client.call("FLUSHALL");
             }
-            for line in text.lines().filter(|line| !line.is_empty() && !line.starts_with('#')) {
+            for line in text
+                .lines()
+                .filter(|line| !line.is_empty() && !line.starts_with('#'))
+            {
                 let (wanted, reply) = (answer(&mut theirs, line), answer(&mut ours, line));
                 if reply != wanted {
-                    problems.push(format!("{name}, {version}: {line}\n  Redis {wanted}\n  here  {reply}"));
+                    problems.push(format!(
+                        "{name}, {version}: {line}\n  Redis {wanted}\n  here  {reply}"
+                    ));
                 }
             }
         }
     }
-    assert!(problems.is_empty(), "{} replies differ:\n{}", problems.len(), problems.join("\n"));
+    assert!(
+        problems.is_empty(),
+        "{} replies differ:\n{}",
+        problems.len(),
+        problems.join("\n")
+    );
 }
 
 #[test]
@@ -102,13 +122,20 @@ fn redis_restores_dumps() {
         ("INCRBY number -17", "GET number"),
         ("HSET hash a 1 b two", "HGETALL hash"),
         ("SADD set a", "SMEMBERS set"),
-        ("ZADD scores -inf a 1.5 b 3 c", "ZRANGE scores 0 -1 WITHSCORES"),
+        (
+            "ZADD scores -inf a 1.5 b 3 c",
+            "ZRANGE scores 0 -1 WITHSCORES",
+        ),
         ("RPUSH list c a b a", "LRANGE list 0 -1"),
     ] {
         ours.call(write);
         let key = read.split(' ').nth(1).unwrap();
         let dump = ours.call(&format!("DUMP {key}"));
-        assert_eq!(theirs.call(&format!("RESTORE {key} 0 {dump}")), "+OK", "{write}");
+        assert_eq!(
+            theirs.call(&format!("RESTORE {key} 0 {dump}")),
+            "+OK",
+            "{write}"
+        );
         assert_eq!(theirs.call(read), ours.call(read));
     }
 }
@@ -175,7 +202,10 @@ pub(crate) fn random_command(rng: &mut fastrand::Rng, forms: &[&str]) -> String 
         (*rng.choice(&choices).unwrap()).to_owned()
     };
     let form = rng.choice(forms).unwrap();
-    form.split(' ').map(|part| word(part, rng)).collect::<Vec<_>>().join(" ")
+    form.split(' ')
+        .map(|part| word(part, rng))
+        .collect::<Vec<_>>()
+        .join(" ")
 }
 
 #[test]
@@ -190,18 +220,26 @@ fn random_commands_get_the_replies_of_redis() {
         let (mut theirs, mut ours) = (Client::connect(redis.port), site.client());
         theirs.call("FLUSHALL");
         ours.call("FLUSHALL");
-        let commands: Vec<String> = (0..COMMANDS).map(|_| random_command(&mut rng, &forms)).collect();
+        let commands: Vec<String> = (0..COMMANDS)
+            .map(|_| random_command(&mut rng, &forms))
+            .collect();
         let (wanted, replies) = (theirs.pipeline(&commands), ours.pipeline(&commands));
         let mut turns = commands.iter().zip(wanted.iter().zip(&replies)).enumerate();
         // Replies after the first difference can differ because of it, so only the first is reported.
         if let Some((number, (line, (wanted, reply)))) =
             turns.find(|(_, (_, (wanted, reply)))| parts(wanted) != parts(reply))
         {
-            problems
-                .push(format!("seed {seed}, command {number}: {line}\n  Redis {wanted}\n  here  {reply}"));
+            problems.push(format!(
+                "seed {seed}, command {number}: {line}\n  Redis {wanted}\n  here  {reply}"
+            ));
         }
     }
-    assert!(problems.is_empty(), "{} conversations differ:\n{}", problems.len(), problems.join("\n"));
+    assert!(
+        problems.is_empty(),
+        "{} conversations differ:\n{}",
+        problems.len(),
+        problems.join("\n")
+    );
 }
 
 #[test]
@@ -210,24 +248,38 @@ fn events_of_keys_are_those_of_redis() {
     let redis = Redis::start();
     let site = Site::start("paris", "");
     // A key that is named twice in MSET has two events in Redis, and one here.
-    let forms: Vec<&str> = FORMS.split('|').filter(|form| !form.starts_with("MSET")).collect();
+    let forms: Vec<&str> = FORMS
+        .split('|')
+        .filter(|form| !form.starts_with("MSET"))
+        .collect();
     for seed in 0..SEEDS / 4 {
         let mut rng = fastrand::Rng::with_seed(seed);
-        let commands: Vec<String> = (0..COMMANDS).map(|_| random_command(&mut rng, &forms)).collect();
-        assert_eq!(events(site.port, &commands), events(redis.port, &commands), "seed {seed}: {commands:#?}");
+        let commands: Vec<String> = (0..COMMANDS)
+            .map(|_| random_command(&mut rng, &forms))
+            .collect();
+        assert_eq!(
+            events(site.port, &commands),
+            events(redis.port, &commands),
+            "seed {seed}: {commands:#?}"
+        );
     }
 }
 
 /// Executes commands, and returns all notifications about keys.
 fn events(port: u16, commands: &[String]) -> Vec<String> {
     let (mut client, mut subscriber) = (Client::connect(port), Client::connect(port));
-    client.expect(&[("FLUSHALL", "+OK"), ("CONFIG SET notify-keyspace-events KEA", "+OK")]);
+    client.expect(&[
+        ("FLUSHALL", "+OK"),
+        ("CONFIG SET notify-keyspace-events KEA", "+OK"),
+    ]);
     subscriber.call("PSUBSCRIBE __key*");
     client.pipeline(commands);
     // Ends a transaction that may be open.
     client.call("DISCARD");
     client.call("PUBLISH __key_end x");
-    let events = std::iter::from_fn(|| Some(subscriber.reply()).filter(|event| !event.contains("__key_end")));
+    let events = std::iter::from_fn(|| {
+        Some(subscriber.reply()).filter(|event| !event.contains("__key_end"))
+    });
     events.collect()
 }
 
@@ -240,7 +292,10 @@ fn answer(client: &mut Client, line: &str) -> String {
 
 /// Returns the parts of a reply in alphabetical order.
 pub(crate) fn parts(reply: &str) -> Vec<&str> {
-    let mut parts: Vec<&str> = reply.split([' ', '[', ']']).filter(|part| !part.is_empty()).collect();
+    let mut parts: Vec<&str> = reply
+        .split([' ', '[', ']'])
+        .filter(|part| !part.is_empty())
+        .collect();
     parts.sort_unstable();
     parts
 }

@@ -18,7 +18,10 @@ fn write(dir: &TempDir, name: &str, text: &str) {
 
 fn expect_settings(client: &mut Client, settings: &[(&str, &str)]) {
     for (name, value) in settings {
-        assert_eq!(client.call(&format!("CONFIG GET {name}")), format!("*[\"{name}\" \"{value}\"]"));
+        assert_eq!(
+            client.call(&format!("CONFIG GET {name}")),
+            format!("*[\"{name}\" \"{value}\"]")
+        );
     }
 }
 
@@ -39,8 +42,16 @@ fn a_redis_conf_with_includes_and_flags_has_its_meaning_or_is_reported() {
         appendonly no\nappendfsync Always\nsave 60 1\nsave 10 100\nmaxmemory 1073741824\ntimeout 7\n\
         oom-score-adj-values 0 200 800\nclient-output-buffer-limit pubsub 1mb 1kb 5\ninclude conf.d/*.conf\n";
     write(&dir, "redis.conf", conf);
-    write(&dir, "var/conf.d/1.conf", "maxclients 5\nbind localhost\nuser ann on >one ~a:* +get\n");
-    write(&dir, "var/conf.d/2.conf", &format!("maxclients 6\nport {port}\nprimaryauth two\n"));
+    write(
+        &dir,
+        "var/conf.d/1.conf",
+        "maxclients 5\nbind localhost\nuser ann on >one ~a:* +get\n",
+    );
+    write(
+        &dir,
+        "var/conf.d/2.conf",
+        &format!("maxclients 6\nport {port}\nprimaryauth two\n"),
+    );
     write(&dir, "var/conf.d/3.conf.off", "nonsense");
     let systemd = UnixDatagram::bind(dir.0.join("notify")).unwrap();
     systemd.set_read_timeout(Some(TIMEOUT)).unwrap();
@@ -66,7 +77,11 @@ fn a_redis_conf_with_includes_and_flags_has_its_meaning_or_is_reported() {
             ("slowlog-log-slower-than", "-1"),
         ],
     );
-    client.expect(&[("CONFIG SET maxclients 7", "+OK"), ("CONFIG REWRITE", "+OK"), ("AUTH ann one", "+OK")]);
+    client.expect(&[
+        ("CONFIG SET maxclients 7", "+OK"),
+        ("CONFIG REWRITE", "+OK"),
+        ("AUTH ann one", "+OK"),
+    ]);
     assert!(client.call("GET b").starts_with("-NOPERM"));
     let mut message = [0; 8];
     systemd.recv(&mut message).unwrap();
@@ -74,11 +89,17 @@ fn a_redis_conf_with_includes_and_flags_has_its_meaning_or_is_reported() {
     let read = |name: &str| fs::read_to_string(dir.0.join(name));
     assert_eq!(read("var/quipu.pid").unwrap(), format!("{}\n", server.id()));
     let log = read("var/quipu.log").unwrap();
-    assert!(log.contains("no effect on this server: appendonly, save, oom-score-adj-values\n"), "{log}");
+    assert!(
+        log.contains("no effect on this server: appendonly, save, oom-score-adj-values\n"),
+        "{log}"
+    );
     assert_eq!(log.matches("no effect").count(), 1);
     server.stop();
     assert!(read("var/quipu.pid").is_err());
-    expect_settings(&mut Process::serve(&dir, "redis.conf").client(port), &[("maxclients", "7")]);
+    expect_settings(
+        &mut Process::serve(&dir, "redis.conf").client(port),
+        &[("maxclients", "7")],
+    );
 }
 
 #[test]
@@ -86,8 +107,14 @@ fn lines_that_are_unsafe_to_ignore_are_refused_with_their_place_and_the_cure() {
     let dir = TempDir::new();
     write(&dir, "old/dump.rdb", "REDIS");
     for (line, cure) in [
-        ("requirepass #hunter2", "line 2: the text after `requirepass` is a value for Redis"),
-        ("rename-command FLUSHALL", "line 2: expected `rename-command NAME NEW-NAME`"),
+        (
+            "requirepass #hunter2",
+            "line 2: the text after `requirepass` is a value for Redis",
+        ),
+        (
+            "rename-command FLUSHALL",
+            "line 2: expected `rename-command NAME NEW-NAME`",
+        ),
         ("rename-command FLUSHALL get", "that of another command"),
         ("slaveof 127.0.0.1 1", "REPLICAOF"),
         ("cluster-enabled yes", "--ranges"),
@@ -95,7 +122,10 @@ fn lines_that_are_unsafe_to_ignore_are_refused_with_their_place_and_the_cure() {
         ("maxmemroy 1gb", "line 2: there is no setting `maxmemroy`"),
         ("maxmemory lots", "line 2: invalid value 'lots'"),
         ("include redis.conf", "cycle"),
-        ("include missing.conf", "line 2: cannot include `missing.conf`"),
+        (
+            "include missing.conf",
+            "line 2: cannot include `missing.conf`",
+        ),
         ("dir old", "quipu import old/dump.rdb"),
         ("data old", "quipu import old/dump.rdb"),
         ("protected-mode no\nbind ::ffff:127.0.0.1", "--requirepass"),
@@ -103,7 +133,10 @@ fn lines_that_are_unsafe_to_ignore_are_refused_with_their_place_and_the_cure() {
     ] {
         write(&dir, "redis.conf", &format!("# first\n{line}\n"));
         let refusal = refusal(&dir, "redis.conf");
-        assert!(refusal.contains(cure) && !refusal.contains("hunter2"), "{line}: {refusal}");
+        assert!(
+            refusal.contains(cure) && !refusal.contains("hunter2"),
+            "{line}: {refusal}"
+        );
     }
     assert!(refusal(&dir, "--replicaof 127.0.0.1 1").contains("--replicaof: "));
 }
@@ -111,20 +144,29 @@ fn lines_that_are_unsafe_to_ignore_are_refused_with_their_place_and_the_cure() {
 #[test]
 fn the_file_overrides_the_defaults_of_an_image_but_the_data_stays_in_its_volume() {
     let (dir, port) = (TempDir::new(), free_ports());
-    let image = [("QUIPU_DEFAULT_PORT", port.to_string()), ("QUIPU_DEFAULT_DATA", "volume".to_owned())];
+    let image = [
+        ("QUIPU_DEFAULT_PORT", port.to_string()),
+        ("QUIPU_DEFAULT_DATA", "volume".to_owned()),
+    ];
     let image = image.map(|(name, value)| (name.to_owned(), value));
     let mut server = Process::spawn(&dir, "first", &["serve"], &image);
     server.client(port).expect(&[("SET k v", "+OK")]);
     server.stop();
 
-    write(&dir, "redis.conf", &format!("port {}\ndir elsewhere\n", port + 1));
+    write(
+        &dir,
+        "redis.conf",
+        &format!("port {}\ndir elsewhere\n", port + 1),
+    );
     let mut server = Process::spawn(&dir, "second", &["serve", "redis.conf"], &image);
     server.client(port + 1).expect(&[("GET k", "\"v\"")]);
     server.until_reported("the data stays in `volume`");
     assert!(Client::try_connect(port).is_err());
 
     let _backup = Process::spawn(&dir, "backup", &["backup", "copy"], &image);
-    wait_for("a backup of the volume", || dir.0.join("copy/site").exists().then_some(()));
+    wait_for("a backup of the volume", || {
+        dir.0.join("copy/site").exists().then_some(())
+    });
 }
 
 #[test]
@@ -143,8 +185,14 @@ fn renamed_commands_are_unknown_to_clients_and_to_scripts_at_the_home() {
             ("flushall", "ERR unknown command 'flushall'"),
             ("DEL k", "ERR unknown command 'DEL'"),
             ("CONFIG GET port", "ERR unknown command 'CONFIG'"),
-            ("EVAL \"return redis.call('FLUSHALL')\" 0", "ERR Unknown Redis command"),
-            ("EVAL \"return redis.call('del', 'k')\" 1 k", "ERR Unknown Redis command"),
+            (
+                "EVAL \"return redis.call('FLUSHALL')\" 0",
+                "ERR Unknown Redis command",
+            ),
+            (
+                "EVAL \"return redis.call('del', 'k')\" 1 k",
+                "ERR Unknown Redis command",
+            ),
             ("QUIPU.REPLAY 0 FLUSHALL", "cannot be replayed"),
         ] {
             let reply = client.call(line);
@@ -164,7 +212,12 @@ fn renamed_commands_are_unknown_to_clients_and_to_scripts_at_the_home() {
         "--rename-command FLUSHAL \"\"",
     ];
     let mut server = Process::spawn(&dir, "flags", &flags, &[]);
-    assert!(server.client(port).call("KEYS *").starts_with("-ERR unknown command"));
+    assert!(
+        server
+            .client(port)
+            .call("KEYS *")
+            .starts_with("-ERR unknown command")
+    );
     server.until_reported("commands that this server lacks: FLUSHAL");
 }
 
@@ -173,25 +226,43 @@ fn comments_in_other_encodings_are_skipped_and_survive_a_rewrite() {
     let (dir, port) = (TempDir::new(), free_ports());
     let path = dir.0.join("redis.conf");
     // Latin-1, and GBK with a backslash as the second byte of a character.
-    let text =
-        |clients: &[u8]| [b"# Gr\xf6\xdfe\nmaxclients ", clients, b" # \xd7\xee\xb4\xf3\x95\x5c\n"].concat();
+    let text = |clients: &[u8]| {
+        [
+            b"# Gr\xf6\xdfe\nmaxclients ",
+            clients,
+            b" # \xd7\xee\xb4\xf3\x95\x5c\n",
+        ]
+        .concat()
+    };
     fs::write(&path, text(b"5")).unwrap();
     let mut server = Process::serve(&dir, &format!("redis.conf --port {port}"));
     let mut client = server.client(port);
     expect_settings(&mut client, &[("maxclients", "5")]);
-    client.expect(&[("CONFIG SET maxclients 6", "+OK"), ("CONFIG REWRITE", "+OK")]);
+    client.expect(&[
+        ("CONFIG SET maxclients 6", "+OK"),
+        ("CONFIG REWRITE", "+OK"),
+    ]);
     assert_eq!(fs::read(&path).unwrap(), text(b"6"));
 
     fs::write(&path, b"# first\nrequirepass Gr\xf6\xdfe\n").unwrap();
-    assert!(refusal(&dir, "redis.conf").contains("line 2: only comments can have another encoding"));
+    assert!(
+        refusal(&dir, "redis.conf").contains("line 2: only comments can have another encoding")
+    );
 }
 
 #[test]
 fn a_rewritten_memory_limit_gives_each_process_its_share_again() {
     let (dir, port) = (TempDir::new(), free_ports());
-    write(&dir, "redis.conf", &format!("port {port}\ncores 2\nmaxmemory 1000mb\n"));
+    write(
+        &dir,
+        "redis.conf",
+        &format!("port {port}\ncores 2\nmaxmemory 1000mb\n"),
+    );
     let mut server = Process::serve(&dir, "redis.conf");
-    server.client(port).expect(&[("CONFIG SET maxmemory 600000000", "+OK"), ("CONFIG REWRITE", "+OK")]);
+    server.client(port).expect(&[
+        ("CONFIG SET maxmemory 600000000", "+OK"),
+        ("CONFIG REWRITE", "+OK"),
+    ]);
     server.stop();
     let mut server = Process::serve(&dir, "redis.conf");
     expect_settings(&mut server.client(port), &[("maxmemory", "600000000")]);
@@ -204,7 +275,9 @@ fn a_hangup_does_not_end_the_server() {
         let (dir, port) = (TempDir::new(), free_ports());
         let mut server = Process::serve(&dir, &format!("--port {port} {options}"));
         server.until_reported("redis-cli");
-        let hangup = std::process::Command::new("kill").args(["-HUP", &server.id().to_string()]).status();
+        let hangup = std::process::Command::new("kill")
+            .args(["-HUP", &server.id().to_string()])
+            .status();
         assert!(hangup.unwrap().success());
         server.client(port).expect(&[("PING", "+PONG")]);
         server.stop();
@@ -215,13 +288,26 @@ fn a_hangup_does_not_end_the_server() {
 #[test]
 fn ambiguous_lines_keep_their_meaning_with_a_warning() {
     let (dir, port) = (TempDir::new(), free_ports());
-    write(&dir, "quipu.conf", "requirepass =hunter2\nbind 127.0.0.1\nbind 127.0.0.2\nmaxmemory 2097152\n");
+    write(
+        &dir,
+        "quipu.conf",
+        "requirepass =hunter2\nbind 127.0.0.1\nbind 127.0.0.2\nmaxmemory 2097152\n",
+    );
     let mut server = Process::serve(&dir, &format!("--config quipu.conf --port {port}"));
     let mut client = server.client(port);
     client.expect(&[("AUTH hunter2", "+OK")]);
-    expect_settings(&mut client, &[("bind", "127.0.0.1 127.0.0.2"), ("maxmemory", "2199023255552")]);
+    expect_settings(
+        &mut client,
+        &[
+            ("bind", "127.0.0.1 127.0.0.2"),
+            ("maxmemory", "2199023255552"),
+        ],
+    );
     let output = server.output();
-    assert!(output.matches(" warning ").count() == 3 && !output.contains("hunter2"), "{output}");
+    assert!(
+        output.matches(" warning ").count() == 3 && !output.contains("hunter2"),
+        "{output}"
+    );
 }
 
 #[test]
@@ -243,14 +329,22 @@ fn a_single_server_needs_no_secret_and_nobody_can_join_it() {
 #[test]
 fn a_unix_socket_serves_clients_and_is_replaced_only_if_it_is_stale() {
     let dir = TempDir::new();
-    let (path, options) = (dir.0.join("s"), "--port 0 --unixsocket s --unixsocketperm 660");
+    let (path, options) = (
+        dir.0.join("s"),
+        "--port 0 --unixsocket s --unixsocketperm 660",
+    );
     let server = Process::serve(&dir, options);
     let replies = call_socket(&path, "INCR k\r\nCLIENT INFO\r\nCONFIG GET port");
     assert!(
-        [":1\r\n", "addr=s:0", "flags=U", "port\r\n$1\r\n0\r\n"].iter().all(|part| replies.contains(part)),
+        [":1\r\n", "addr=s:0", "flags=U", "port\r\n$1\r\n0\r\n"]
+            .iter()
+            .all(|part| replies.contains(part)),
         "{replies}"
     );
-    assert_eq!(fs::metadata(&path).unwrap().permissions().mode() & 0o777, 0o660);
+    assert_eq!(
+        fs::metadata(&path).unwrap().permissions().mode() & 0o777,
+        0o660
+    );
     assert!(refusal(&dir, "--unixsocket s --data other").contains("another server listens"));
     drop(server);
     let mut server = Process::serve(&dir, options);
@@ -265,18 +359,31 @@ fn a_unix_socket_serves_clients_and_is_replaced_only_if_it_is_stale() {
 fn every_setting_of_a_real_redis_starts_a_server_with_its_default_value() {
     let (dir, port) = (TempDir::new(), free_ports());
     let mut redis = tool_command("redis-server");
-    redis.args(["--bind", "127.0.0.1", "--port", &port.to_string(), "--logfile", "redis.log"]);
+    redis.args([
+        "--bind",
+        "127.0.0.1",
+        "--port",
+        &port.to_string(),
+        "--logfile",
+        "redis.log",
+    ]);
     let mut redis = redis.current_dir(&dir.0).spawn().unwrap();
     wait_for("Redis", || Client::try_connect(port).ok());
-    let settings = tool_command("redis-cli").args(["-p", &port.to_string(), "CONFIG", "GET", "*"]).output();
+    let settings = tool_command("redis-cli")
+        .args(["-p", &port.to_string(), "CONFIG", "GET", "*"])
+        .output();
     redis.kill().unwrap();
     redis.wait().unwrap();
     let settings = String::from_utf8(settings.unwrap().stdout).unwrap();
     let settings: Vec<_> = settings.lines().collect();
     assert!(settings.len() > 200);
-    let lines = settings.chunks(2).map(|pair| format!("{} \"{}\"\n", pair[0], pair[1]));
+    let lines = settings
+        .chunks(2)
+        .map(|pair| format!("{} \"{}\"\n", pair[0], pair[1]));
     write(&dir, "redis.conf", &lines.collect::<Vec<_>>().concat());
-    Process::serve(&dir, "redis.conf").client(port).expect(&[("INCR k", ":1")]);
+    Process::serve(&dir, "redis.conf")
+        .client(port)
+        .expect(&[("INCR k", ":1")]);
 }
 
 #[test]

@@ -12,15 +12,22 @@ fn damage(site: &Site, key: &str) {
     let file = site.newest("log-");
     let mut bytes = vec![0; usize::try_from(file.metadata().unwrap().len()).unwrap()];
     file.read_exact_at(&mut bytes, 0).unwrap();
-    let at = bytes.windows(key.len()).position(|part| part == key.as_bytes()).unwrap();
-    file.write_all_at(b"?", (at + key.len() - 1) as u64).unwrap();
+    let at = bytes
+        .windows(key.len())
+        .position(|part| part == key.as_bytes())
+        .unwrap();
+    file.write_all_at(b"?", (at + key.len() - 1) as u64)
+        .unwrap();
 }
 
 /// Repairs the data directory of a stopped site, and returns what the command prints.
 fn repair(site: &Site, options: &str) -> String {
     assert!(refusal(&site.dir, "--data data").contains("quipu repair data"));
     let mut command = Command::new(env!("CARGO_BIN_EXE_quipu"));
-    command.args(["repair", "data"]).args(options.split_whitespace()).current_dir(&site.dir.0);
+    command
+        .args(["repair", "data"])
+        .args(options.split_whitespace())
+        .current_dir(&site.dir.0);
     let ended = command.output().unwrap();
     assert_eq!(ended.status.code(), Some(0), "{ended:?}");
     fs::rename(site.dir.0.join("data"), site.dir.0.join("damaged")).unwrap();
@@ -42,9 +49,13 @@ fn a_repaired_member_gets_what_is_missing_from_the_others() {
     let paris = Site::start("paris", "");
     paris.client().call("SET k v");
     let mut tokyo = Site::join("tokyo", &paris);
-    tokyo.client().expect(&[("SET k w", "+OK"), ("WAIT 1 30000", ":1")]);
+    tokyo
+        .client()
+        .expect(&[("SET k w", "+OK"), ("WAIT 1 30000", ":1")]);
     for key in ["first", "second", "third"] {
-        tokyo.client().expect(&[(&format!("SET {key} v"), "+OK"), ("WAIT 1 30000", ":1")]);
+        tokyo
+            .client()
+            .expect(&[(&format!("SET {key} v"), "+OK"), ("WAIT 1 30000", ":1")]);
     }
     tokyo.stop();
     damage(&tokyo, "second");
@@ -52,7 +63,9 @@ fn a_repaired_member_gets_what_is_missing_from_the_others() {
     assert!(report.contains("lost: bytes "), "{report}");
     tokyo.restart();
     for key in ["first", "second", "third"] {
-        tokyo.client().until(&format!("GET {key}"), |reply| reply == "\"v\"");
+        tokyo
+            .client()
+            .until(&format!("GET {key}"), |reply| reply == "\"v\"");
     }
 }
 
@@ -61,7 +74,9 @@ fn a_repaired_member_without_its_copy_starts_only_with_another_site() {
     let paris = Site::start("paris", "");
     paris.client().call("SET k v");
     let mut tokyo = Site::join("tokyo", &paris);
-    tokyo.client().expect(&[("SET l v", "+OK"), ("WAIT 1 30000", ":1")]);
+    tokyo
+        .client()
+        .expect(&[("SET l v", "+OK"), ("WAIT 1 30000", ":1")]);
     tokyo.stop();
     tokyo.newest("copy-").set_len(20).unwrap();
     assert!(repair(&tokyo, "").contains("lost: data older than the write-ahead log"));
@@ -83,13 +98,21 @@ fn a_repaired_site_without_others_skips_what_is_lost_and_lists_the_keys() {
     let mut site = Site::start("paris", "");
     write_and_damage(&mut site);
     let report = repair(&site, "--alone --json");
-    assert!(report.contains("\"third\"") && !report.contains("\"first\""), "{report}");
+    assert!(
+        report.contains("\"third\"") && !report.contains("\"first\""),
+        "{report}"
+    );
     site.restart();
-    site.client().expect(&[("GET first", "\"v\""), ("GET second", "$-1"), ("GET third", "\"v\"")]);
+    site.client().expect(&[
+        ("GET first", "\"v\""),
+        ("GET second", "$-1"),
+        ("GET third", "\"v\""),
+    ]);
     site.client().expect(&[("SET fourth v", "+OK")]);
     site.kill();
     site.restart();
-    site.client().expect(&[("GET fourth", "\"v\""), ("GET third", "\"v\"")]);
+    site.client()
+        .expect(&[("GET fourth", "\"v\""), ("GET third", "\"v\"")]);
 }
 
 /// Copies the directory of a stopped site, and starts the copy under a name and with options.
@@ -109,7 +132,11 @@ fn start_copy(of: &Site, name: &str, options: &str) -> Site {
 
 fn members(site: &Site) -> String {
     let reply = site.client().call("QUIPU.MEMBERS");
-    ["paris", "tokyo", "rome"].into_iter().filter(|name| reply.contains(name)).collect::<Vec<_>>().join(" ")
+    ["paris", "tokyo", "rome"]
+        .into_iter()
+        .filter(|name| reply.contains(name))
+        .collect::<Vec<_>>()
+        .join(" ")
 }
 
 #[test]
@@ -122,7 +149,11 @@ fn a_backup_that_is_opened_alone_does_not_touch_the_living_sites() {
     tokyo.restart();
     backup.client().expect(&[("SET k changed", "+OK")]);
     assert_eq!(members(&backup), "tokyo");
-    paris.client().expect(&[("SET l v", "+OK"), ("WAIT 1 30000", ":1"), ("GET k", "\"old\"")]);
+    paris.client().expect(&[
+        ("SET l v", "+OK"),
+        ("WAIT 1 30000", ":1"),
+        ("GET k", "\"old\""),
+    ]);
     assert_eq!(backup.client().call("GET l"), "$-1");
     // The flag changes nothing more at the next start.
     backup.stop();
@@ -134,11 +165,15 @@ fn a_backup_that_is_opened_alone_does_not_touch_the_living_sites() {
 fn a_site_that_was_opened_alone_does_not_depend_on_the_log_of_its_old_cluster() {
     let mut paris = Site::start("paris", "");
     let _tokyo = Site::join("tokyo", &paris);
-    paris.client().until("QUIPU.MEMBERS", |reply| reply.contains("tokyo"));
+    paris
+        .client()
+        .until("QUIPU.MEMBERS", |reply| reply.contains("tokyo"));
     paris.stop();
     assert!(!paris.files().any(|name| name.starts_with("copy-")));
     let backup = start_copy(&paris, "paris", "--alone");
-    wait_for("a copy", || backup.files().find(|name| name.starts_with("copy-0")));
+    wait_for("a copy", || {
+        backup.files().find(|name| name.starts_with("copy-0"))
+    });
 }
 
 #[test]
@@ -146,15 +181,23 @@ fn a_directory_under_another_name_replaces_its_site_or_runs_beside_it() {
     let paris = Site::start("paris", "");
     paris.client().call("SET k v");
     let mut tokyo = Site::join("tokyo", &paris);
-    tokyo.client().until("QUIPU.MEMBERS", |reply| reply.contains("tokyo"));
+    tokyo
+        .client()
+        .until("QUIPU.MEMBERS", |reply| reply.contains("tokyo"));
     tokyo.stop();
-    for (options, all) in
-        [("", "paris tokyo rome"), ("--beside", "paris tokyo rome"), ("--rename", "paris rome")]
-    {
+    for (options, all) in [
+        ("", "paris tokyo rome"),
+        ("--beside", "paris tokyo rome"),
+        ("--rename", "paris rome"),
+    ] {
         let rome = start_copy(&tokyo, "rome", options);
-        paris.client().until("QUIPU.MEMBERS", |reply| reply.contains("rome"));
+        paris
+            .client()
+            .until("QUIPU.MEMBERS", |reply| reply.contains("rome"));
         assert_eq!(members(&rome), all, "{options}");
-        paris.client().until("QUIPU.MEMBERS", |reply| reply.contains("tokyo") == all.contains("tokyo"));
+        paris.client().until("QUIPU.MEMBERS", |reply| {
+            reply.contains("tokyo") == all.contains("tokyo")
+        });
     }
 }
 
@@ -165,10 +208,18 @@ fn a_directory_is_not_repaired_into_one_that_is_in_use() {
     let mut site = Site::start("paris", "");
     site.stop();
     let mut command = Command::new(env!("CARGO_BIN_EXE_quipu"));
-    command.arg("repair").arg(site.dir.0.join("data")).arg("--to").arg(&dir.0);
+    command
+        .arg("repair")
+        .arg(site.dir.0.join("data"))
+        .arg("--to")
+        .arg(&dir.0);
     let ended = command.output().unwrap();
     assert_eq!(ended.status.code(), Some(254));
-    assert!(String::from_utf8(ended.stderr).unwrap().contains("not empty"));
+    assert!(
+        String::from_utf8(ended.stderr)
+            .unwrap()
+            .contains("not empty")
+    );
 }
 
 #[test]
@@ -178,7 +229,10 @@ fn a_repair_reports_that_the_newest_file_was_emptied() {
     site.stop();
     site.newest("log-").set_len(0).unwrap();
     let report = repair(&site, "");
-    assert!(report.contains("lost: bytes 0 to ") && report.contains("--alone"), "{report}");
+    assert!(
+        report.contains("lost: bytes 0 to ") && report.contains("--alone"),
+        "{report}"
+    );
 }
 
 #[test]
@@ -186,7 +240,10 @@ fn a_directory_that_has_lost_its_log_and_its_list_is_not_taken_for_a_new_one() {
     let mut site = Site::start("paris", "");
     site.client().expect(&[("SET k v", "+OK")]);
     site.stop();
-    for name in site.files().filter(|name| name == "folder" || name.starts_with("log-")) {
+    for name in site
+        .files()
+        .filter(|name| name == "folder" || name.starts_with("log-"))
+    {
         fs::remove_file(site.dir.0.join("data").join(name)).unwrap();
     }
     let problem = refusal(&site.dir, "--data data");
@@ -200,7 +257,10 @@ fn a_directory_without_its_name_asks_for_it() {
     site.stop();
     fs::write(site.dir.0.join("data/site"), "").unwrap();
     let problem = refusal(&site.dir, "--data data");
-    assert!(problem.contains("`site` is missing; give the name of the site with --site"), "{problem}");
+    assert!(
+        problem.contains("`site` is missing; give the name of the site with --site"),
+        "{problem}"
+    );
     // Starts with `--site paris`.
     site.restart();
     site.client().expect(&[("GET k", "\"v\"")]);

@@ -10,7 +10,10 @@ fn eval(script: &str) -> String {
 fn a_script_can_be_killed_in_a_library_call_and_between_slow_commands() {
     let site = Site::start("paris", "");
     let (mut boss, mut worker) = (site.client(), site.client());
-    boss.expect(&[("CONFIG SET busy-reply-threshold 1", "+OK"), ("SETRANGE bits 8000000 x", ":8000001")]);
+    boss.expect(&[
+        ("CONFIG SET busy-reply-threshold 1", "+OK"),
+        ("SETRANGE bits 8000000 x", ":8000001"),
+    ]);
     for script in [
         "local t = {0.1} for i = 1, 40 do t = {t, t} end return cjson.encode(t)",
         "return ('a'):rep(500):find('a.-.-.-.-.-.-b')",
@@ -50,19 +53,34 @@ fn scripts_do_the_same_at_the_home_and_for_another_site() {
     let types = eval(
         "redis.setresp(3) return {false, {big_number = '12'}, {verbatim_string = {format = 'txt', string = 'x'}}}",
     );
-    tokyo.client().until(&checks, |reply| reply == "*[:1 :1 :1 :1 :1 :1 :1 $-1 :1]");
-    paris.client().expect(&[("ACL SETUSER ana on >pw ~a:* &a +@all -flushall -time", "+OK")]);
+    tokyo
+        .client()
+        .until(&checks, |reply| reply == "*[:1 :1 :1 :1 :1 :1 :1 $-1 :1]");
+    paris.client().expect(&[(
+        "ACL SETUSER ana on >pw ~a:* &a +@all -flushall -time",
+        "+OK",
+    )]);
     for (name, site) in [("paris", &paris), ("tokyo", &tokyo)] {
         let mut client = site.client();
         client.until("AUTH ana pw", |reply| reply == "+OK");
-        client.expect(&[(&checks, "*[:1 $-1 $-1 $-1 :1 :1 :1 $-1 $-1]"), (&types, "*[:0 \"12\" \"x\"]")]);
+        client.expect(&[
+            (&checks, "*[:1 $-1 $-1 $-1 :1 :1 :1 $-1 $-1]"),
+            (&types, "*[:0 \"12\" \"x\"]"),
+        ]);
         client.call("HELLO 3");
         client.until(&types, |reply| reply == "*[#f (12 \"txt:x\"]");
-        client.expect(&[("SELECT 1", "+OK"), (&eval("return redis.call('select', 1)"), "+OK")]);
+        client.expect(&[
+            ("SELECT 1", "+OK"),
+            (&eval("return redis.call('select', 1)"), "+OK"),
+        ]);
         assert!(
-            client.call(&eval("return redis.call('select', 0)")).contains("cannot select another database")
+            client
+                .call(&eval("return redis.call('select', 0)"))
+                .contains("cannot select another database")
         );
-        client.call(&eval(&format!("redis.log(redis.LOG_WARNING, 'from', '{name}')")));
+        client.call(&eval(&format!(
+            "redis.log(redis.LOG_WARNING, 'from', '{name}')"
+        )));
         paris.until_reported(&format!("script: from {name}"));
     }
 }
@@ -72,11 +90,17 @@ fn monitor_shows_a_script_and_then_its_commands() {
     let site = Site::start("paris", "");
     let (mut monitor, mut client) = (site.client(), site.client());
     monitor.expect(&[("MONITOR", "+OK")]);
-    client.call(&eval("redis.call('set', 'k', 1) redis.call('ping') redis.call('publish', 'c', 2)"));
+    client.call(&eval(
+        "redis.call('set', 'k', 1) redis.call('ping') redis.call('publish', 'c', 2)",
+    ));
     client.call("GET k");
-    for part in
-        ["] \"EVAL\"", "[0 lua] \"set\" \"k\" \"1\"", "[0 lua] \"ping\"", "[0 lua] \"publish\"", "] \"GET\""]
-    {
+    for part in [
+        "] \"EVAL\"",
+        "[0 lua] \"set\" \"k\" \"1\"",
+        "[0 lua] \"ping\"",
+        "[0 lua] \"publish\"",
+        "] \"GET\"",
+    ] {
         let line = monitor.reply();
         assert!(line.contains(part), "{line}");
     }
@@ -89,24 +113,47 @@ fn the_flags_of_a_script_have_their_effect() {
     let mut client = site.client();
     let read_only = flagged("", "return 1").replace("EVAL", "EVAL_RO");
     client.expect(&[
-        (&read_only, "-ERR Can not execute a script with write flag using *_ro command."),
+        (
+            &read_only,
+            "-ERR Can not execute a script with write flag using *_ro command.",
+        ),
         (&flagged("no-cluster", "return 1"), ":1"),
         ("SCRIPT DEBUG YES", "-ERR this server has no Lua debugger"),
         ("CONFIG SET maxmemory 1", "+OK"),
     ]);
     client.until("SET k v", |reply| reply.starts_with("-OOM"));
-    assert!(client.call(&flagged("", "return 1")).starts_with("-OOM allow-oom flag is not set"));
+    assert!(
+        client
+            .call(&flagged("", "return 1"))
+            .starts_with("-OOM allow-oom flag is not set")
+    );
     client.expect(&[
         (&flagged("no-writes", "return 1"), ":1"),
-        (&flagged("allow-oom", "return redis.call('set', 'k', 1)"), "+OK"),
+        (
+            &flagged("allow-oom", "return redis.call('set', 'k', 1)"),
+            "+OK",
+        ),
     ]);
-    assert!(client.call(&eval("return redis.call('set', 'k', 1)")).starts_with("-OOM"));
-    client.expect(&[("CONFIG SET maxmemory 0", "+OK"), (&flagged("", "return 1"), ":1")]);
-    assert!(client.call("INFO memory").contains("number_of_cached_scripts:5"));
+    assert!(
+        client
+            .call(&eval("return redis.call('set', 'k', 1)"))
+            .starts_with("-OOM")
+    );
+    client.expect(&[
+        ("CONFIG SET maxmemory 0", "+OK"),
+        (&flagged("", "return 1"), ":1"),
+    ]);
+    assert!(
+        client
+            .call("INFO memory")
+            .contains("number_of_cached_scripts:5")
+    );
     let cluster = Site::start("tokyo", "--ranges 2");
     cluster
         .client()
-        .until(&flagged("no-cluster", "return 1"), |reply| reply.contains("'no-cluster' flag is set"));
+        .until(&flagged("no-cluster", "return 1"), |reply| {
+            reply.contains("'no-cluster' flag is set")
+        });
 }
 
 #[test]
@@ -115,8 +162,17 @@ fn a_home_that_runs_a_script_stays_reachable() {
     let tokyo = Site::join("tokyo", &paris);
     let (mut boss, mut worker, mut other) = (paris.client(), paris.client(), tokyo.client());
     other.until("SETNX first 1", |reply| reply.starts_with(':'));
-    boss.expect(&[("CONFIG SET busy-reply-threshold 2500", "+OK"), ("SETRANGE bits 8000000 x", ":8000001")]);
-    worker.send(format!("{}\r\n", eval("while true do redis.call('bitcount', 'bits') end")).as_bytes());
+    boss.expect(&[
+        ("CONFIG SET busy-reply-threshold 2500", "+OK"),
+        ("SETRANGE bits 8000000 x", ":8000001"),
+    ]);
+    worker.send(
+        format!(
+            "{}\r\n",
+            eval("while true do redis.call('bitcount', 'bits') end")
+        )
+        .as_bytes(),
+    );
     boss.until("GET k", |reply| reply.contains("BUSY"));
     let info = other.call("INFO replication");
     assert!(info.contains("site=paris,status=up"), "{info}");

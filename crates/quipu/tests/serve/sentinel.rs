@@ -16,26 +16,38 @@ fn address(port: u16) -> String {
 }
 
 fn until_named(site: &Site, master: &Site) {
-    site.client().until(ASK, |reply| reply == address(master.port));
+    site.client()
+        .until(ASK, |reply| reply == address(master.port));
 }
 
 /// Returns a client that has joined the same channels as go-redis.
 fn subscriber(site: &Site) -> Client {
     let mut client = site.client();
-    assert!(client.call("SUBSCRIBE +switch-master +replica-reconf-done").ends_with(":1]"));
+    assert!(
+        client
+            .call("SUBSCRIBE +switch-master +replica-reconf-done")
+            .ends_with(":1]")
+    );
     client.reply();
     client
 }
 
 fn switch(old: &Site, new: &Site) -> String {
-    format!("*[\"message\" \"+switch-master\" \"mymaster 127.0.0.1 {} 127.0.0.1 {}\"]", old.port, new.port)
+    format!(
+        "*[\"message\" \"+switch-master\" \"mymaster 127.0.0.1 {} 127.0.0.1 {}\"]",
+        old.port, new.port
+    )
 }
 
 /// Returns the values of a field in all entries of a reply.
 fn values(client: &mut Client, subcommand: &str, field: &str) -> Vec<String> {
     let reply = client.call(&format!("SENTINEL {subcommand}"));
     let value = |rest: &str| rest.split('"').next().unwrap().to_owned();
-    reply.split(&format!("\"{field}\" \"")).skip(1).map(value).collect()
+    reply
+        .split(&format!("\"{field}\" \""))
+        .skip(1)
+        .map(value)
+        .collect()
 }
 
 #[test]
@@ -45,31 +57,58 @@ fn clients_are_sent_to_the_home_and_leave_it_when_it_is_lost() {
     let (mut tokyo, oslo) = (Site::join("tokyo", &paris), Site::join("oslo", &paris));
     for site in [&paris, &tokyo, &oslo] {
         until_named(site, &paris);
-        site.client().until("SENTINEL CKQUORUM mymaster", |reply| reply.starts_with("+OK 3 usable"));
+        site.client().until("SENTINEL CKQUORUM mymaster", |reply| {
+            reply.starts_with("+OK 3 usable")
+        });
     }
     let mut client = oslo.client();
     assert_eq!(values(&mut client, "MASTERS", "num-other-sentinels"), ["2"]);
     assert_eq!(values(&mut client, "MASTER mymaster", "flags"), ["master"]);
-    assert_eq!(values(&mut client, "REPLICAS mymaster", "site"), ["tokyo", "oslo"]);
+    assert_eq!(
+        values(&mut client, "REPLICAS mymaster", "site"),
+        ["tokyo", "oslo"]
+    );
     let id = tokyo.client().call("SENTINEL MYID");
-    assert_eq!(values(&mut client, "SENTINELS mymaster", "runid")[1], id.trim_matches('"'));
+    assert_eq!(
+        values(&mut client, "SENTINELS mymaster", "runid")[1],
+        id.trim_matches('"')
+    );
 
     let mut at_oslo = subscriber(&oslo);
     paris.kill();
-    client.until("SENTINEL CKQUORUM mymaster", |reply| reply.starts_with("+OK 2 usable"));
-    assert_eq!(client.call(ASK), address(paris.port), "the home may be restarting");
-    assert_eq!(values(&mut client, "MASTERS", "flags"), ["s_down,master,disconnected"]);
+    client.until("SENTINEL CKQUORUM mymaster", |reply| {
+        reply.starts_with("+OK 2 usable")
+    });
+    assert_eq!(
+        client.call(ASK),
+        address(paris.port),
+        "the home may be restarting"
+    );
+    assert_eq!(
+        values(&mut client, "MASTERS", "flags"),
+        ["s_down,master,disconnected"]
+    );
     let mut at_tokyo = subscriber(&tokyo);
-    assert_eq!([at_tokyo.reply(), at_oslo.reply()], [switch(&paris, &tokyo), switch(&paris, &oslo)]);
+    assert_eq!(
+        [at_tokyo.reply(), at_oslo.reply()],
+        [switch(&paris, &tokyo), switch(&paris, &oslo)]
+    );
     assert_eq!(client.call(ASK), address(oslo.port));
-    assert_eq!(values(&mut client, "SLAVES mymaster", "flags"), ["s_down,slave,disconnected", "slave"]);
+    assert_eq!(
+        values(&mut client, "SLAVES mymaster", "flags"),
+        ["s_down,slave,disconnected", "slave"]
+    );
 
-    tokyo.client().expect(&[("QUIPU.HOME * tokyo FORCE", "+OK")]);
+    tokyo
+        .client()
+        .expect(&[("QUIPU.HOME * tokyo FORCE", "+OK")]);
     assert_eq!(at_oslo.reply(), switch(&oslo, &tokyo));
     // The answer of tokyo has not changed, and the messages of oslo stay there.
     at_tokyo.expect(&[("PING", "*[\"pong\" \"\"]")]);
     tokyo.kill();
-    client.until("SENTINEL CKQUORUM mymaster", |reply| reply.starts_with("-NOQUORUM 1 usable"));
+    client.until("SENTINEL CKQUORUM mymaster", |reply| {
+        reply.starts_with("-NOQUORUM 1 usable")
+    });
     // A minority cannot tell a lost home from its own isolation.
     client.until(ASK, |reply| reply == "*-1");
     client.expect(&[("INCR cart:1", ":1")]);
@@ -89,7 +128,10 @@ fn a_site_that_refuses_all_keys_does_not_stand_in_for_the_home() {
 fn only_a_connection_for_discovery_sees_the_mode_of_a_sentinel() {
     let site = Site::start("paris", "");
     for (lines, mode) in [
-        (&["HELLO 3", "SENTINEL MASTERS", "INFO replication", "PING"][..], "sentinel"),
+        (
+            &["HELLO 3", "SENTINEL MASTERS", "INFO replication", "PING"][..],
+            "sentinel",
+        ),
         (&["CLIENT SETNAME app", "SENTINEL MASTERS"], "standalone"),
         (&["CONFIG GET databases", "SENTINEL MASTERS"], "standalone"),
         (&["SENTINEL MASTERS", "GET k"], "standalone"),
@@ -97,7 +139,12 @@ fn only_a_connection_for_discovery_sees_the_mode_of_a_sentinel() {
     ] {
         let mut client = site.client();
         client.pipeline(&lines.iter().map(ToString::to_string).collect::<Vec<_>>());
-        assert!(client.call("INFO server").contains(&format!("redis_mode:{mode}")), "{lines:?}");
+        assert!(
+            client
+                .call("INFO server")
+                .contains(&format!("redis_mode:{mode}")),
+            "{lines:?}"
+        );
     }
 }
 
@@ -109,7 +156,11 @@ fn on_request_the_listed_replicas_report_that_role() {
     let mut client = tokyo.client();
     assert!(client.call("ROLE").starts_with("*[\"master\""));
     client.expect(&[("CONFIG SET sentinel-replica-role yes", "+OK")]);
-    assert!(client.call("ROLE").starts_with(&format!("*[\"slave\" \"127.0.0.1\" :{}", paris.port)));
+    assert!(
+        client
+            .call("ROLE")
+            .starts_with(&format!("*[\"slave\" \"127.0.0.1\" :{}", paris.port))
+    );
     assert!(paris.client().call("ROLE").starts_with("*[\"master\""));
 }
 
@@ -118,7 +169,10 @@ fn the_name_is_a_setting_and_other_settings_of_a_sentinel_are_refused() {
     let site = Site::start("paris", "--sentinel-master-name shop");
     let mut client = site.client();
     client.expect(&[
-        ("SENTINEL GET-PRIMARY-ADDR-BY-NAME shop", &address(site.port)),
+        (
+            "SENTINEL GET-PRIMARY-ADDR-BY-NAME shop",
+            &address(site.port),
+        ),
         (ASK, "*-1"),
         (
             "SENTINEL MASTER mymaster",
@@ -130,11 +184,17 @@ fn the_name_is_a_setting_and_other_settings_of_a_sentinel_are_refused() {
     for (command, part) in [
         ("CONFIG SET sentinel-master-name \"a b\"", "one word"),
         ("SENTINEL FAILOVER shop", "`quipu home SITE`"),
-        ("SENTINEL MONITOR other 127.0.0.1 1 2", "only its own cluster"),
+        (
+            "SENTINEL MONITOR other 127.0.0.1 1 2",
+            "only its own cluster",
+        ),
         ("SENTINEL HELP", "+GET-MASTER-ADDR-BY-NAME"),
         ("HELLO 3", "proto"),
         (ASK, "_"),
-        ("SENTINEL MASTERS", "*[%[\"name\" \"shop\" \"ip\" \"127.0.0.1\""),
+        (
+            "SENTINEL MASTERS",
+            "*[%[\"name\" \"shop\" \"ip\" \"127.0.0.1\"",
+        ),
     ] {
         let reply = client.call(command);
         assert!(reply.contains(part), "{command}: {reply}");
@@ -160,10 +220,24 @@ fn clients_log_in_and_a_user_can_be_limited_to_discovery() {
 #[test]
 fn a_site_that_is_loading_or_sharded_names_no_master() {
     let loading = Site::start("tokyo", &format!("--peer 127.0.0.1:{}", free_ports()));
-    loading.client().expect(&[(ASK, "*-1"), ("SENTINEL MASTERS", "*[]")]);
-    assert_eq!(values(&mut loading.client(), "REPLICAS mymaster", "master-link-status"), ["err"]);
+    loading
+        .client()
+        .expect(&[(ASK, "*-1"), ("SENTINEL MASTERS", "*[]")]);
+    assert_eq!(
+        values(
+            &mut loading.client(),
+            "REPLICAS mymaster",
+            "master-link-status"
+        ),
+        ["err"]
+    );
     let sharded = Machine::start("--ranges 2");
-    assert!(sharded.client(0).call(ASK).contains("use a client for Redis Cluster"));
+    assert!(
+        sharded
+            .client(0)
+            .call(ASK)
+            .contains("use a client for Redis Cluster")
+    );
 }
 
 #[test]
@@ -173,7 +247,9 @@ fn a_wildcard_address_is_never_named() {
     paris.client().expect(&[(ASK, &address(port))]);
     let tokyo = Site::join("tokyo", &paris);
     until_named(&tokyo, &tokyo);
-    tokyo.client().expect(&[("SENTINEL SENTINELS mymaster", "*[]")]);
+    tokyo
+        .client()
+        .expect(&[("SENTINEL SENTINELS mymaster", "*[]")]);
 }
 
 #[test]
@@ -183,14 +259,24 @@ fn a_client_of_the_tls_port_is_never_sent_to_a_plain_one() {
     certificates(&dir.0, &["server"]);
     let (files, port) = (dir.0.display(), free_ports());
     let paris = Site::start("paris", "");
-    let tls =
-        format!("--tls-port {port} --tls-cert-file {files}/server.crt --tls-key-file {files}/server.key");
-    let tokyo = Machine::start(&format!("--site tokyo --peer 127.0.0.1:{} {tls}", paris.port));
-    tokyo.client(0).until(ASK, |reply| reply == address(paris.port));
+    let tls = format!(
+        "--tls-port {port} --tls-cert-file {files}/server.crt --tls-key-file {files}/server.key"
+    );
+    let tokyo = Machine::start(&format!(
+        "--site tokyo --peer 127.0.0.1:{} {tls}",
+        paris.port
+    ));
+    tokyo
+        .client(0)
+        .until(ASK, |reply| reply == address(paris.port));
     let mut cli = Command::new("redis-cli");
-    cli.args(["-p", &port.to_string(), "--tls", "--cacert", "ca.crt"]).args(ASK.split(' '));
+    cli.args(["-p", &port.to_string(), "--tls", "--cacert", "ca.crt"])
+        .args(ASK.split(' '));
     let output = cli.current_dir(&dir.0).output().unwrap();
-    assert_eq!(String::from_utf8_lossy(&output.stdout), format!("127.0.0.1\n{port}\n"));
+    assert_eq!(
+        String::from_utf8_lossy(&output.stdout),
+        format!("127.0.0.1\n{port}\n")
+    );
 }
 
 #[test]
@@ -200,11 +286,18 @@ fn sites_of_a_shared_log_name_the_home_and_a_read_replica_only_lists_itself() {
     let paris = Site::start("paris", &nats.option());
     until_named(&paris, &paris);
     let tokyo = Site::start("tokyo", &nats.option());
-    tokyo.client().until("SENTINEL CKQUORUM mymaster", |reply| reply.starts_with("+OK 2 usable"));
+    tokyo.client().until("SENTINEL CKQUORUM mymaster", |reply| {
+        reply.starts_with("+OK 2 usable")
+    });
     until_named(&tokyo, &paris);
     let reader = Site::start("reader", &format!("{} --read-only", nats.option()));
     let mut client = reader.client();
-    client.until("SENTINEL SENTINELS mymaster", |reply| reply.contains("tokyo"));
+    client.until("SENTINEL SENTINELS mymaster", |reply| {
+        reply.contains("tokyo")
+    });
     client.expect(&[(ASK, "*-1")]);
-    assert_eq!(values(&mut client, "REPLICAS mymaster", "port"), [reader.port.to_string()]);
+    assert_eq!(
+        values(&mut client, "REPLICAS mymaster", "port"),
+        [reader.port.to_string()]
+    );
 }

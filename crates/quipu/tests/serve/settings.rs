@@ -7,9 +7,19 @@ use crate::{Site, TempDir};
 /// Runs a server that must not start, and returns its error message.
 pub(crate) fn refusal(dir: &TempDir, options: &str) -> String {
     let mut command = Command::new(env!("CARGO_BIN_EXE_quipu"));
-    command.args(["serve", "--port", "0"]).args(options.split_whitespace()).current_dir(&dir.0);
+    command
+        .args(["serve", "--port", "0"])
+        .args(options.split_whitespace())
+        .current_dir(&dir.0);
     // Empty variables count as not set.
-    for name in ["REQUIREPASS", "SECRET", "SITE", "PEER", "MAXCLIENTS", "CONFIG"] {
+    for name in [
+        "REQUIREPASS",
+        "SECRET",
+        "SITE",
+        "PEER",
+        "MAXCLIENTS",
+        "CONFIG",
+    ] {
         command.env(format!("QUIPU_{name}"), "");
     }
     let ended = command.output().unwrap();
@@ -34,12 +44,19 @@ fn a_server_refuses_what_would_not_be_safe() {
         .args(["members", "--server", &format!("127.0.0.1:{}", site.port)])
         .output()
         .unwrap();
-    assert!(String::from_utf8(members.stderr).unwrap().contains("requires a password"));
+    assert!(
+        String::from_utf8(members.stderr)
+            .unwrap()
+            .contains("requires a password")
+    );
 
     assert!(refusal(&site.dir, "--data other --peer 127.0.0.1").contains("HOST:PORT"));
 
     // A site without the secret receives no content.
-    let stranger = Site::start("stranger", &format!("--secret two --peer 127.0.0.1:{}", site.port));
+    let stranger = Site::start(
+        "stranger",
+        &format!("--secret two --peer 127.0.0.1:{}", site.port),
+    );
     assert!(stranger.client().call("SET k v").starts_with("-LOADING"));
 }
 
@@ -52,11 +69,18 @@ fn a_file_of_settings_is_read_like_flags() {
         let refusal = refusal(&dir, "--config quipu.conf");
         assert!(refusal.contains(problem), "{refusal}");
     }
-    std::fs::write(&path, "\u{feff}fsync\talways  # safe\nmaxclients 2\nrequirepass \"\"\nport =\n").unwrap();
+    std::fs::write(
+        &path,
+        "\u{feff}fsync\talways  # safe\nmaxclients 2\nrequirepass \"\"\nport =\n",
+    )
+    .unwrap();
     let site = Site::start("paris", &format!("--config {}", path.display()));
     let (mut one, _two) = (site.client(), site.client());
     one.expect(&[("CONFIG GET appendfsync", "*[\"appendfsync\" \"always\"]")]);
-    assert_eq!(site.client().rest(), "-ERR max number of clients reached\\r\\n");
+    assert_eq!(
+        site.client().rest(),
+        "-ERR max number of clients reached\\r\\n"
+    );
 }
 
 #[test]
@@ -66,7 +90,8 @@ fn a_password_in_quotes_is_accepted_with_them_too() {
     std::fs::write(&path, "requirepass \"sesame\" # for clients\n").unwrap();
     let site = Site::start("paris", &format!("--config {}", path.display()));
     site.client().expect(&[("AUTH sesame", "+OK")]);
-    site.client().expect(&[(r#"AUTH '"sesame" # for clients'"#, "+OK")]);
+    site.client()
+        .expect(&[(r#"AUTH '"sesame" # for clients'"#, "+OK")]);
     assert!(site.client().call("AUTH \"sesame").starts_with('-'));
 }
 
@@ -86,14 +111,29 @@ fn commands_that_people_of_redis_type_by_habit_are_answered() {
         ),
     ]);
     let info = client.call("INFO server");
-    assert!(info.contains(&format!("config_file:{}", path.display())) && info.contains("run_id:"), "{info}");
-    assert!(client.call("MEMORY STATS").contains("\"keys.bytes-per-key\" :0"));
+    assert!(
+        info.contains(&format!("config_file:{}", path.display())) && info.contains("run_id:"),
+        "{info}"
+    );
+    assert!(
+        client
+            .call("MEMORY STATS")
+            .contains("\"keys.bytes-per-key\" :0")
+    );
     // An error after a wait counts as any other.
     let mut waiting = site.client();
     let id = waiting.call("CLIENT ID").replace(':', "");
     waiting.send(b"BLPOP list 0\r\n");
     client.until(&format!("CLIENT UNBLOCK {id} ERROR"), |reply| reply == ":1");
     assert!(waiting.reply().starts_with("-UNBLOCKED"));
-    assert!(client.call("INFO errorstats").contains("errorstat_UNBLOCKED:count=1"));
-    assert!(client.call("INFO commandstats").contains("cmdstat_blpop:calls=1"));
+    assert!(
+        client
+            .call("INFO errorstats")
+            .contains("errorstat_UNBLOCKED:count=1")
+    );
+    assert!(
+        client
+            .call("INFO commandstats")
+            .contains("cmdstat_blpop:calls=1")
+    );
 }

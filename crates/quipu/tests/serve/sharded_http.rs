@@ -31,10 +31,15 @@ const HTTP: u16 = 5;
 /// Starts a machine, and waits until all its processes listen.
 fn start(processes: u16, options: &str) -> Machine {
     let port = free_ports();
-    let options = format!("--cores {processes} --http {} --token-secret {SECRET} {options}", port + HTTP);
+    let options = format!(
+        "--cores {processes} --http {} --token-secret {SECRET} {options}",
+        port + HTTP
+    );
     let machine = Machine::start_at(port, &options);
     for port in port + HTTP..port + HTTP + processes {
-        wait_for("a process", || std::net::TcpStream::connect(("127.0.0.1", port)).ok());
+        wait_for("a process", || {
+            std::net::TcpStream::connect(("127.0.0.1", port)).ok()
+        });
     }
     machine
 }
@@ -47,12 +52,25 @@ struct Page {
 
 impl Page {
     fn at(machine: &Machine, process: u16) -> Self {
-        let claims = Claims { user: None, expires: 1 << 33, read: Vec::new(), write: vec!["*".into()] };
-        Self { port: machine.port + HTTP + process, token: claims.sign(SECRET) }
+        let claims = Claims {
+            user: None,
+            expires: 1 << 33,
+            read: Vec::new(),
+            write: vec!["*".into()],
+        };
+        Self {
+            port: machine.port + HTTP + process,
+            token: claims.sign(SECRET),
+        }
     }
 
     fn request(&self, line: &str, body: &Value) -> Response {
-        request(self.port, &format!("{line}?token={}", self.token), "", &body.to_string())
+        request(
+            self.port,
+            &format!("{line}?token={}", self.token),
+            "",
+            &body.to_string(),
+        )
     }
 
     /// Repeats a request until its status is no longer one that asks for a retry.
@@ -69,7 +87,10 @@ impl Page {
     fn send(&self, first: usize, commands: &[Value]) -> Vec<Value> {
         let batch = json!({ "first": first, "commands": commands });
         let response = self.ask(&format!("POST /v1/sources/{SOURCE}"), &batch);
-        assert!(response["position"].as_u64() >= Some((first + commands.len() - 1) as u64), "{response}");
+        assert!(
+            response["position"].as_u64() >= Some((first + commands.len() - 1) as u64),
+            "{response}"
+        );
         response["results"].as_array().unwrap().clone()
     }
 
@@ -87,8 +108,16 @@ impl Page {
 fn until(events: &mut Events, wanted: &Value) -> Value {
     loop {
         let event = events.next();
-        assert!(event["error"].is_null() && event["value"]["error"].is_null(), "{event}");
-        if wanted.as_object().unwrap().iter().all(|(field, value)| event[field] == *value) {
+        assert!(
+            event["error"].is_null() && event["value"]["error"].is_null(),
+            "{event}"
+        );
+        if wanted
+            .as_object()
+            .unwrap()
+            .iter()
+            .all(|(field, value)| event[field] == *value)
+        {
             return event;
         }
     }
@@ -96,9 +125,17 @@ fn until(events: &mut Events, wanted: &Value) -> Value {
 
 /// Runs commands at the first process with a password, and returns the result or the error of each.
 fn run(machine: &Machine, login: &str, lines: &str) -> Vec<String> {
-    let commands: Vec<Vec<_>> = lines.split(", ").map(|line| line.split(' ').collect()).collect();
+    let commands: Vec<Vec<_>> = lines
+        .split(", ")
+        .map(|line| line.split(' ').collect())
+        .collect();
     let head = format!("Authorization: {login}\r\n");
-    let response = request(machine.port + HTTP, "POST /v1/commands", &head, &json!(commands).to_string());
+    let response = request(
+        machine.port + HTTP,
+        "POST /v1/commands",
+        &head,
+        &json!(commands).to_string(),
+    );
     assert_eq!(response.status, 200, "{}", response.body);
 
     let show = |outcome: &Value| match outcome["error"].as_str() {
@@ -125,12 +162,24 @@ impl Drop for Frozen {
 }
 
 fn signal(name: &str, process: &str) {
-    assert!(Command::new("kill").args([name, process]).status().unwrap().success());
+    assert!(
+        Command::new("kill")
+            .args([name, process])
+            .status()
+            .unwrap()
+            .success()
+    );
 }
 
 fn info(machine: &Machine, process: u16, name: &str) -> String {
     let info = machine.client(process).call("INFO");
-    info.split_once(&format!("{name}:")).unwrap().1.split_once('\\').unwrap().0.to_owned()
+    info.split_once(&format!("{name}:"))
+        .unwrap()
+        .1
+        .split_once('\\')
+        .unwrap()
+        .0
+        .to_owned()
 }
 
 #[test]
@@ -138,20 +187,39 @@ fn one_address_runs_the_commands_of_all_ranges_in_order() {
     let machine = start(3, "--requirepass sesame");
     let page = Page::at(&machine, 0);
     for key in ["bar", "c", "foo"] {
-        assert_eq!(page.ask(&format!("POST /v1/counters/{key}"), &json!({ "by": 2 })), json!({ "value": 2 }));
+        assert_eq!(
+            page.ask(&format!("POST /v1/counters/{key}"), &json!({ "by": 2 })),
+            json!({ "value": 2 })
+        );
     }
 
     for (lines, expected) in [
-        ("INCR foo, INCR bar, PING, INCR c, GET foo, HGET foo a, GET", "3 3 PONG 3 3 WRONGTYPE ERR"),
-        ("MULTI, INCR foo, INCR {foo}2, EXEC, GET bar", "OK QUEUED QUEUED [4,1] 3"),
-        ("MULTI, INCR foo, NONSENSE, EXEC, GET foo", "OK QUEUED ERR EXECABORT 4"),
+        (
+            "INCR foo, INCR bar, PING, INCR c, GET foo, HGET foo a, GET",
+            "3 3 PONG 3 3 WRONGTYPE ERR",
+        ),
+        (
+            "MULTI, INCR foo, INCR {foo}2, EXEC, GET bar",
+            "OK QUEUED QUEUED [4,1] 3",
+        ),
+        (
+            "MULTI, INCR foo, NONSENSE, EXEC, GET foo",
+            "OK QUEUED ERR EXECABORT 4",
+        ),
         ("MGET foo c, EVAL return(KEYS[1]) 1 foo", "CROSSSLOT foo"),
         ("GET foo, QUIT, INCR foo", "4 OK ERR"),
         // These need a session at the holder.
-        ("WATCH foo, MULTI, INCR foo, EXEC", "MOVED OK MOVED EXECABORT"),
+        (
+            "WATCH foo, MULTI, INCR foo, EXEC",
+            "MOVED OK MOVED EXECABORT",
+        ),
         ("BLPOP {foo}jobs 0, GET foo", "MOVED 4"),
     ] {
-        assert_eq!(run(&machine, "Bearer sesame", lines).join(" "), expected, "{lines}");
+        assert_eq!(
+            run(&machine, "Bearer sesame", lines).join(" "),
+            expected,
+            "{lines}"
+        );
     }
 }
 
@@ -161,10 +229,17 @@ fn the_limit_of_replies_holds_for_other_ranges() {
     let mut client = machine.client(0);
     client.expect(&[
         ("AUTH sesame", "+OK"),
-        ("CONFIG SET client-output-buffer-limit 'normal 100kb 0 0'", "+OK"),
+        (
+            "CONFIG SET client-output-buffer-limit 'normal 100kb 0 0'",
+            "+OK",
+        ),
     ]);
 
-    let replies = run(&machine, "Bearer sesame", "SETRANGE foo 200000 x, PING, GET foo, INCR bar");
+    let replies = run(
+        &machine,
+        "Bearer sesame",
+        "SETRANGE foo 200000 x, PING, GET foo, INCR bar",
+    );
     assert_eq!(replies, ["200001", "PONG", "ERR", "ERR"]);
     client.expect(&[("EXISTS bar", ":0")]);
 }
@@ -174,7 +249,9 @@ fn a_user_needs_the_right_at_both_servers() {
     let machine = start(2, "--requirepass sesame");
     let set_user = |process, rules: &str| {
         let command = format!("ACL SETUSER eve reset >pw {rules}");
-        machine.client(process).expect(&[("AUTH sesame", "+OK"), (&command, "+OK")]);
+        machine
+            .client(process)
+            .expect(&[("AUTH sesame", "+OK"), (&command, "+OK")]);
     };
     let as_eve = |lines| run(&machine, "Basic ZXZlOnB3", lines).join(" ");
 
@@ -184,15 +261,26 @@ fn a_user_needs_the_right_at_both_servers() {
     assert_eq!(as_eve("SET foo 1"), "NOPERM");
 
     set_user(1, "on ~* +@all -decr");
-    assert_eq!(as_eve("SET foo 1, INCR foo, DECR foo, GET foo"), "OK NOPERM NOPERM 1");
-    assert_eq!(as_eve("MULTI, SET foo 2, INCR foo, EXEC, GET foo"), "OK QUEUED NOPERM EXECABORT 1");
-    assert_eq!(as_eve("EVAL redis.call('INCR',KEYS[1]) 1 foo, GET foo"), "MOVED 1");
+    assert_eq!(
+        as_eve("SET foo 1, INCR foo, DECR foo, GET foo"),
+        "OK NOPERM NOPERM 1"
+    );
+    assert_eq!(
+        as_eve("MULTI, SET foo 2, INCR foo, EXEC, GET foo"),
+        "OK QUEUED NOPERM EXECABORT 1"
+    );
+    assert_eq!(
+        as_eve("EVAL redis.call('INCR',KEYS[1]) 1 foo, GET foo"),
+        "MOVED 1"
+    );
 }
 
 #[test]
 fn a_token_works_where_the_default_user_cannot_log_in() {
     let machine = start(2, "");
-    machine.client(1).expect(&[("ACL SETUSER default off", "+OK")]);
+    machine
+        .client(1)
+        .expect(&[("ACL SETUSER default off", "+OK")]);
     assert_eq!(Page::at(&machine, 0).count("foo"), 0);
 }
 
@@ -201,10 +289,19 @@ fn a_prefix_is_refused_unless_one_server_has_all_its_keys() {
     let machine = start(2, "--requirepass sesame");
     let status = |process: u16, prefix: &str| {
         let line = format!("HEAD /v1/events?prefix={prefix}");
-        request(machine.port + HTTP + process, &line, "Authorization: Bearer sesame\r\n", "").status
+        request(
+            machine.port + HTTP + process,
+            &line,
+            "Authorization: Bearer sesame\r\n",
+            "",
+        )
+        .status
     };
     assert_eq!([0, 1].map(|process| status(process, "cart:")), [400, 400]);
-    assert_eq!([0, 1].map(|process| status(process, "%7Bfoo%7D:")), [400, 200]);
+    assert_eq!(
+        [0, 1].map(|process| status(process, "%7Bfoo%7D:")),
+        [400, 200]
+    );
 }
 
 #[test]
@@ -227,10 +324,21 @@ fn a_read_that_a_script_has_held_up_is_repeated() {
 
 #[test]
 fn a_holder_serves_only_servers_with_its_password_or_secret() {
-    for (options, status) in [("--requirepass sesame", 503), ("--requirepass sesame --secret shared", 200)] {
+    for (options, status) in [
+        ("--requirepass sesame", 503),
+        ("--requirepass sesame --secret shared", 200),
+    ] {
         let machine = start(2, options);
-        machine.client(1).expect(&[("AUTH sesame", "+OK"), ("CONFIG SET requirepass other", "+OK")]);
-        assert_eq!(Page::at(&machine, 0).request("POST /v1/counters/foo", &json!({})).status, status);
+        machine.client(1).expect(&[
+            ("AUTH sesame", "+OK"),
+            ("CONFIG SET requirepass other", "+OK"),
+        ]);
+        assert_eq!(
+            Page::at(&machine, 0)
+                .request("POST /v1/counters/foo", &json!({}))
+                .status,
+            status
+        );
     }
 }
 
@@ -247,7 +355,10 @@ fn servers_use_tls_for_each_other() {
              --tls-ca-cert-file {files}/ca.crt --tls-cluster yes"
         ),
     );
-    assert_eq!(Page::at(&machine, 0).ask("POST /v1/counters/foo", &json!({})), json!({ "value": 1 }));
+    assert_eq!(
+        Page::at(&machine, 0).ask("POST /v1/counters/foo", &json!({})),
+        json!({ "value": 1 })
+    );
 }
 
 #[test]
@@ -260,13 +371,22 @@ fn states_and_presence_reach_the_pages_of_all_processes() {
 
     let generation = ada.ask("POST /v1/states/foo", &json!({ "delta": MILK }))["generation"].take();
     until(&mut events, &json!({ "state": "foo", "version": MILK }));
-    ada.ask("POST /v1/states/foo", &json!({ "delta": TEA, "generation": generation }));
+    ada.ask(
+        "POST /v1/states/foo",
+        &json!({ "delta": TEA, "generation": generation }),
+    );
     assert_eq!(events.next(), json!({ "state": "foo", "delta": TEA }));
-    assert_eq!(bob.ask("GET /v1/states/foo", &json!({})), json!({ "value": ["milk", "tea"] }));
+    assert_eq!(
+        bob.ask("GET /v1/states/foo", &json!({})),
+        json!({ "value": ["milk", "tea"] })
+    );
 
     let stream = ada.events(&format!("presence=foo&client={of_ada}"));
     until(&mut events, &json!({ "client": of_ada, "joined": true }));
-    ada.ask("POST /v1/presence/foo", &json!({ "client": of_ada, "number": 1, "value": "here" }));
+    ada.ask(
+        "POST /v1/presence/foo",
+        &json!({ "client": of_ada, "number": 1, "value": "here" }),
+    );
     until(&mut events, &json!({ "client": of_ada, "value": "here" }));
     drop(stream);
     until(&mut events, &json!({ "client": of_ada, "left": true }));
@@ -276,7 +396,9 @@ fn states_and_presence_reach_the_pages_of_all_processes() {
 fn all_streams_share_one_connection() {
     let machine = start(2, "");
     let page = Page::at(&machine, 0);
-    machine.client(0).expect(&[("CONFIG SET http-client-streams 0 http-client-rate 0", "+OK")]);
+    machine
+        .client(0)
+        .expect(&[("CONFIG SET http-client-streams 0 http-client-rate 0", "+OK")]);
     let mut streams: Vec<_> = (0..100).map(|_| page.events("key=foo")).collect();
     for events in &mut streams {
         until(events, &json!({ "type": "none" }));
@@ -286,7 +408,9 @@ fn all_streams_share_one_connection() {
     for events in &mut streams {
         until(events, &json!({ "value": "1" }));
     }
-    let connections: u32 = info(&machine, 1, "total_connections_received").parse().unwrap();
+    let connections: u32 = info(&machine, 1, "total_connections_received")
+        .parse()
+        .unwrap();
     assert!(connections < 10, "{connections}");
 }
 
@@ -299,13 +423,26 @@ fn an_event_has_the_position_in_the_slot_of_its_key() {
 
     page.send(
         1,
-        &[json!(["INCR", "foo"]), json!(["INCR", "bar"]), json!(["INCR", "foo"]), json!(["INCR", "bar"])],
+        &[
+            json!(["INCR", "foo"]),
+            json!(["INCR", "bar"]),
+            json!(["INCR", "foo"]),
+            json!(["INCR", "bar"]),
+        ],
     );
     let event = until(&mut events, &json!({ "type": "string" }));
-    assert_eq!((&event["value"], &event["sources"]), (&json!("2"), &json!({ SOURCE: 3 })));
-    assert_eq!(page.events(&format!("key=bar&source={SOURCE}")).next()["sources"], json!({ SOURCE: 4 }));
+    assert_eq!(
+        (&event["value"], &event["sources"]),
+        (&json!("2"), &json!({ SOURCE: 3 }))
+    );
+    assert_eq!(
+        page.events(&format!("key=bar&source={SOURCE}")).next()["sources"],
+        json!({ SOURCE: 4 })
+    );
 
-    let seconds: u64 = machine.client(1).call(&format!("TTL {SOURCE_OF_FOO}"))[1..].parse().unwrap();
+    let seconds: u64 = machine.client(1).call(&format!("TTL {SOURCE_OF_FOO}"))[1..]
+        .parse()
+        .unwrap();
     assert!(seconds > 29 * 86_400, "{seconds}");
 }
 
@@ -313,15 +450,27 @@ fn an_event_has_the_position_in_the_slot_of_its_key() {
 fn a_transaction_stores_its_own_errors() {
     let machine = start(2, "");
     let page = Page::at(&machine, 0);
-    let batch =
-        [json!(["INCR", "foo"]), json!(["SADD", "foo", "a"]), json!(["INCR", "bar"]), json!(["INCR", "foo"])];
+    let batch = [
+        json!(["INCR", "foo"]),
+        json!(["SADD", "foo", "a"]),
+        json!(["INCR", "bar"]),
+        json!(["INCR", "foo"]),
+    ];
     let error = page.send(1, &batch).remove(1);
-    assert!(error["error"].as_str().unwrap().starts_with("WRONGTYPE"), "{error}");
+    assert!(
+        error["error"].as_str().unwrap().starts_with("WRONGTYPE"),
+        "{error}"
+    );
 
     // A crash can come before the second transaction.
-    machine.client(1).expect(&[(&format!("DEL {SOURCE_OF_FOO}:refused"), ":1")]);
+    machine
+        .client(1)
+        .expect(&[(&format!("DEL {SOURCE_OF_FOO}:refused"), ":1")]);
     let repeated = json!({ "repeated": true });
-    assert_eq!(page.send(1, &batch), [repeated.clone(), error, repeated.clone(), repeated]);
+    assert_eq!(
+        page.send(1, &batch),
+        [repeated.clone(), error, repeated.clone(), repeated]
+    );
 }
 
 /// Sends random batches to random pages. A lost response makes the next batch begin at the same command.
@@ -338,23 +487,31 @@ fn send_with_losses(seed: u64, pages: &[Page]) {
     let (mut confirmed, mut errors) = (0, BTreeMap::new());
     while confirmed < commands.len() {
         let end = (confirmed + rng.usize(1..15)).min(commands.len());
-        let results = pages[rng.usize(..pages.len())].send(confirmed + 1, &commands[confirmed..end]);
+        let results =
+            pages[rng.usize(..pages.len())].send(confirmed + 1, &commands[confirmed..end]);
         for (index, result) in (confirmed..).zip(results) {
             assert_eq!(
                 result["error"].is_null(),
                 commands[index][0] == "INCR",
                 "seed {seed}, {index}: {result}"
             );
-            let first = errors.entry(index).or_insert_with(|| result["error"].clone());
+            let first = errors
+                .entry(index)
+                .or_insert_with(|| result["error"].clone());
             assert_eq!(*first, result["error"], "seed {seed}, {index}");
         }
         confirmed = if rng.bool() { end } else { confirmed };
     }
 
     for (page, key) in pages.iter().flat_map(|page| keys.map(|key| (page, key))) {
-        let count = commands.iter().filter(|command| **command == json!(["INCR", key])).count();
+        let count = commands
+            .iter()
+            .filter(|command| **command == json!(["INCR", key]))
+            .count();
         let key = key.replace('{', "%7B").replace('}', "%7D");
-        wait_for(&format!("{count} at {key}, seed {seed}"), || (page.count(&key) == count).then_some(()));
+        wait_for(&format!("{count} at {key}, seed {seed}"), || {
+            (page.count(&key) == count).then_some(())
+        });
     }
 }
 
@@ -382,17 +539,33 @@ fn a_killed_holder_stalls_no_other_range_and_its_readers_recover() {
     let commands = [json!(["INCR", "foo"]), json!(["INCR", "bar"])];
     let batch = json!({ "first": 1, "commands": commands });
     wait_for("a refusal", || {
-        (page.request(&format!("POST /v1/sources/{SOURCE}"), &batch).status == 503).then_some(())
+        (page
+            .request(&format!("POST /v1/sources/{SOURCE}"), &batch)
+            .status
+            == 503)
+            .then_some(())
     });
-    until(&mut events, &json!({ "key": "bar", "value": "1", "sources": { SOURCE: 2 } }));
+    until(
+        &mut events,
+        &json!({ "key": "bar", "value": "1", "sources": { SOURCE: 2 } }),
+    );
     let mut late = page.events("key=foo&key=bar");
     assert_eq!(late.next()["key"], "bar");
 
     drop(supervisor);
-    assert_eq!(page.send(1, &commands), [json!({ "result": 1 }), json!({ "repeated": true })]);
-    until(&mut events, &json!({ "key": "foo", "value": "1", "sources": { SOURCE: 1 } }));
+    assert_eq!(
+        page.send(1, &commands),
+        [json!({ "result": 1 }), json!({ "repeated": true })]
+    );
+    until(
+        &mut events,
+        &json!({ "key": "foo", "value": "1", "sources": { SOURCE: 1 } }),
+    );
     until(&mut late, &json!({ "key": "foo", "value": "1" }));
-    assert_eq!(cart.next(), json!({ "state": "{foo}cart", "version": MILK }));
+    assert_eq!(
+        cart.next(),
+        json!({ "state": "{foo}cart", "version": MILK })
+    );
 }
 
 #[test]
@@ -404,7 +577,10 @@ fn a_silent_holder_is_given_up() {
     let holder = Frozen::new(info(&machine, 1, "process_id"));
     let mut events = page.events("key=foo&key=%7Bbar%7D");
     until(&mut events, &json!({ "key": "{bar}" }));
-    assert_eq!(page.request("POST /v1/counters/foo", &json!({})).body["code"], "CLUSTERDOWN");
+    assert_eq!(
+        page.request("POST /v1/counters/foo", &json!({})).body["code"],
+        "CLUSTERDOWN"
+    );
 
     drop(holder);
     machine.client(1).expect(&[("INCR foo", ":1")]);
@@ -428,9 +604,17 @@ fn two_sharded_sites_count_once_and_see_each_other() {
     until(&mut events, &json!({ "state": "cart", "version": MILK }));
 
     let address = format!(":{}@", tokyo.port + 1);
-    paris.client(0).until("CLUSTER NODES", |nodes| nodes.contains(&address));
-    drop(ada.events("presence=cart&client=ada-0123456789abcdef").next());
-    until(&mut events, &json!({ "client": "ada-0123456789abcdef", "left": true }));
+    paris
+        .client(0)
+        .until("CLUSTER NODES", |nodes| nodes.contains(&address));
+    drop(
+        ada.events("presence=cart&client=ada-0123456789abcdef")
+            .next(),
+    );
+    until(
+        &mut events,
+        &json!({ "client": "ada-0123456789abcdef", "left": true }),
+    );
 
     send_with_losses(7, &[ada, Page::at(&paris, 1), bob, Page::at(&tokyo, 0)]);
 }
@@ -439,7 +623,12 @@ fn two_sharded_sites_count_once_and_see_each_other() {
 #[ignore = "needs nats-server"]
 fn pages_follow_a_range_that_moves() {
     let nats = Nats::start();
-    let server = |name, held| start(1, &format!("--ranges 4 --hold {held} --site {name} {}", nats.option()));
+    let server = |name, held| {
+        start(
+            1,
+            &format!("--ranges 4 --hold {held} --site {name} {}", nats.option()),
+        )
+    };
     let [ann, bob, cem] = [server("ann", "0"), server("bob", "1,2"), server("cem", "3")];
     let (page, query) = (Page::at(&ann, 0), format!("key=foo&source={SOURCE}"));
     let mut streams = [page.events(&query), Page::at(&cem, 0).events(&query)];
@@ -463,7 +652,10 @@ fn pages_follow_a_range_that_moves() {
         });
 
         for events in &mut streams {
-            until(events, &json!({ "value": sent.to_string(), "sources": { SOURCE: sent } }));
+            until(
+                events,
+                &json!({ "value": sent.to_string(), "sources": { SOURCE: sent } }),
+            );
         }
 
         // The streams must also hear of a change that follows their last reads.
@@ -479,7 +671,12 @@ fn pages_follow_a_range_that_moves() {
 #[ignore = "needs nats-server"]
 fn a_new_range_reports_changes_to_earlier_streams() {
     let nats = Nats::start();
-    let server = |name, held| start(1, &format!("--ranges 3 --hold {held} --site {name} {}", nats.option()));
+    let server = |name, held| {
+        start(
+            1,
+            &format!("--ranges 3 --hold {held} --site {name} {}", nats.option()),
+        )
+    };
     let (ann, bob) = (server("ann", "0"), server("bob", "1,2"));
     let page = Page::at(&ann, 0);
     let mut events = page.events("key=foo");

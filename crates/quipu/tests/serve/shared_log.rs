@@ -18,7 +18,8 @@ fn counts_add_up_although_the_log_and_a_site_are_killed() {
     let mut nats = Nats::start();
     let mut sites = ["paris", "tokyo", "oslo"].map(|name| Site::start(name, &nats.option()));
     for site in &sites {
-        site.client().until("INCR n", |reply| reply.starts_with(':'));
+        site.client()
+            .until("INCR n", |reply| reply.starts_with(':'));
     }
     until_all(&sites.each_ref(), "GET n", "\"3\"");
     // Without the log, every site goes on.
@@ -32,8 +33,12 @@ fn counts_add_up_although_the_log_and_a_site_are_killed() {
     until_all(&sites.each_ref(), "GET n", "\"6\"");
     // Commands that one site decides work, too.
     let [paris, tokyo, _] = &sites;
-    paris.client().until("SET lock a NX", |reply| reply == "+OK");
-    tokyo.client().until("SET lock b NX", |reply| reply == "$-1");
+    paris
+        .client()
+        .until("SET lock a NX", |reply| reply == "+OK");
+    tokyo
+        .client()
+        .until("SET lock b NX", |reply| reply == "$-1");
     assert_eq!(tokyo.client().call("WAIT 2 5000"), ":2");
 }
 
@@ -43,13 +48,20 @@ fn a_killed_site_is_linked_again_at_once() {
     let nats = Nats::start();
     let mut sites = ["paris", "tokyo"].map(|name| Site::start(name, &nats.option()));
     for site in &sites {
-        site.client().until("INCR n", |reply| reply.starts_with(':'));
+        site.client()
+            .until("INCR n", |reply| reply.starts_with(':'));
         site.client().until("WAIT 1 1000", |reply| reply == ":1");
     }
     sites[1].kill();
     sites[1].restart();
-    sites[1].client().until("WAIT 1 1000", |reply| reply == ":1");
-    assert!(!sites.iter().any(|site| site.log.lock().unwrap().contains("two sites")));
+    sites[1]
+        .client()
+        .until("WAIT 1 1000", |reply| reply == ":1");
+    assert!(
+        !sites
+            .iter()
+            .any(|site| site.log.lock().unwrap().contains("two sites"))
+    );
 }
 
 #[test]
@@ -61,12 +73,25 @@ fn a_server_that_only_reads_follows_the_log_and_is_no_member() {
     let mut reader = Site::start("reader", &format!("{} --read-only", nats.option()));
     until_all(&[&reader], "GET k", "\"v\"");
     let mut client = reader.client();
-    for write in ["SET k w", "BLPOP l 0", "FUNCTION FLUSH", "ACL SETUSER ann on"] {
-        assert_eq!(client.call(write), "-READONLY You can't write against a read only replica.", "{write}");
+    for write in [
+        "SET k w",
+        "BLPOP l 0",
+        "FUNCTION FLUSH",
+        "ACL SETUSER ann on",
+    ] {
+        assert_eq!(
+            client.call(write),
+            "-READONLY You can't write against a read only replica.",
+            "{write}"
+        );
     }
     assert!(client.call("QUIPU.HOME").contains("paris"));
     assert!(client.call("ROLE").contains("\"slave\" \"127.0.0.1\""));
-    assert!(client.call("INFO replication").contains("master_link_status:up"));
+    assert!(
+        client
+            .call("INFO replication")
+            .contains("master_link_status:up")
+    );
     // Home and deadline are those of the others.
     assert_eq!(paris.client().call("SET lock a NX PX 2000"), "+OK");
     client.until("GET lock", |reply| reply == "\"a\"");
@@ -94,7 +119,9 @@ fn a_server_that_only_reads_applies_an_edit_to_a_concurrent_value() {
     let mut nats = Nats::start();
     let mut sites = ["paris", "tokyo"].map(|name| Site::start(name, &nats.option()));
     let long = "x".repeat(2000);
-    sites[0].client().until(&format!("SET k {long}"), |reply| reply == "+OK");
+    sites[0]
+        .client()
+        .until(&format!("SET k {long}"), |reply| reply == "+OK");
     until_all(&sites.each_ref(), "STRLEN k", ":2000");
     nats.stop();
     // Only the difference goes into the log, after a change that replaces the rest.
@@ -124,7 +151,10 @@ fn messages_that_nats_does_not_accept_are_named_at_once() {
 #[ignore = "needs nats-server"]
 fn a_site_that_stops_leaves_every_acknowledged_write_in_the_log() {
     let nats = Nats::start();
-    let (mut paris, tokyo) = (Site::start("paris", &nats.option()), Site::start("tokyo", &nats.option()));
+    let (mut paris, tokyo) = (
+        Site::start("paris", &nats.option()),
+        Site::start("tokyo", &nats.option()),
+    );
     until_all(&[&paris, &tokyo], "EXISTS k", ":0");
     let port = paris.port;
     let writers: Vec<_> = (0..8)
@@ -140,8 +170,16 @@ fn a_site_that_stops_leaves_every_acknowledged_write_in_the_log() {
         .collect();
     tokyo.client().until("GET n7", |count| count.len() > 3);
     assert_eq!(paris.stop(), Some(0));
-    for (writer, count) in writers.into_iter().map(|writer| writer.join().unwrap()).enumerate() {
-        until_all(&[&tokyo], &format!("GET n{writer}"), &format!("\"{count}\""));
+    for (writer, count) in writers
+        .into_iter()
+        .map(|writer| writer.join().unwrap())
+        .enumerate()
+    {
+        until_all(
+            &[&tokyo],
+            &format!("GET n{writer}"),
+            &format!("\"{count}\""),
+        );
     }
 }
 
@@ -194,12 +232,22 @@ fn with_fsync_log_a_site_that_loses_its_directory_loses_no_acknowledged_write() 
     nats.stop();
     site.until_reported("no connection to NATS");
     let mut client = site.client();
-    client.until("INCR n", |reply| reply.starts_with("-MISCONF the shared log"));
+    client.until("INCR n", |reply| {
+        reply.starts_with("-MISCONF the shared log")
+    });
     assert_eq!(client.call("GET k"), "\"v\"");
-    assert!(client.call("INFO replication").contains("shared_log:link=down"));
+    assert!(
+        client
+            .call("INFO replication")
+            .contains("shared_log:link=down")
+    );
     nats.restart();
     client.until("INCR n", |reply| reply.starts_with(':'));
-    assert!(client.call("INFO replication").contains("shared_log:link=up"));
+    assert!(
+        client
+            .call("INFO replication")
+            .contains("shared_log:link=up")
+    );
 }
 
 #[test]
@@ -209,10 +257,13 @@ fn a_cluster_changes_from_links_to_a_log_and_back_while_it_counts() {
     let mut paris = Site::start("paris", "");
     let mut tokyo = Site::join("tokyo", &paris);
     // Each start takes another port, so tokyo cannot find a site that does not know it.
-    paris.client().until("QUIPU.MEMBERS", |members| members.contains("tokyo"));
+    paris
+        .client()
+        .until("QUIPU.MEMBERS", |members| members.contains("tokyo"));
     let mut count = 0;
     let mut add = |site: &Site| {
-        site.client().until("INCR n", |reply| reply.starts_with(':'));
+        site.client()
+            .until("INCR n", |reply| reply.starts_with(':'));
         count += 1;
         format!("\"{count}\"")
     };
@@ -227,7 +278,10 @@ fn a_cluster_changes_from_links_to_a_log_and_back_while_it_counts() {
             add(&tokyo);
             let sum = add(&paris);
             wait_for("the sum", || {
-                [&paris, &tokyo].iter().all(|site| site.client().call("GET n") == sum).then_some(())
+                [&paris, &tokyo]
+                    .iter()
+                    .all(|site| site.client().call("GET n") == sum)
+                    .then_some(())
             });
         }
     }
@@ -238,12 +292,17 @@ pub(crate) fn check_burst(mut publisher: Client, mut subscriber: Client) {
     subscriber.call("SUBSCRIBE news");
     let large = "x".repeat(1_200_000);
     let payloads = || {
-        (0..15_000).map(|number| number.to_string()).chain((0..8).map(|number| format!("{large}{number}")))
+        (0..15_000)
+            .map(|number| number.to_string())
+            .chain((0..8).map(|number| format!("{large}{number}")))
     };
     std::thread::scope(|scope| {
         scope.spawn(|| {
             let command = |payload: String| {
-                format!("*3\r\n$7\r\nPUBLISH\r\n$4\r\nnews\r\n${}\r\n{payload}\r\n", payload.len())
+                format!(
+                    "*3\r\n$7\r\nPUBLISH\r\n$4\r\nnews\r\n${}\r\n{payload}\r\n",
+                    payload.len()
+                )
             };
             publisher.send(payloads().map(command).collect::<String>().as_bytes());
         });
@@ -263,7 +322,10 @@ pub(crate) fn with_replica(nats: &Nats, is_site_behind: bool) -> (Proxy, [Site; 
     let option = |is_behind| Nats::option_at(if is_behind { proxy.port } else { nats.port });
     let paris = Site::start("paris", &option(is_site_behind));
     paris.client().until("SET k v", |reply| reply == "+OK");
-    let reader = Site::start("reader", &format!("{} --read-only", option(!is_site_behind)));
+    let reader = Site::start(
+        "reader",
+        &format!("{} --read-only", option(!is_site_behind)),
+    );
     until_all(&[&reader], "GET k", "\"v\"");
     (proxy, [paris, reader])
 }
@@ -284,7 +346,9 @@ fn a_burst_of_messages_reaches_another_site() {
     let [paris, tokyo] = ["paris", "tokyo"].map(|name| Site::start(name, &nats.option()));
     let mut subscriber = tokyo.client();
     subscriber.call("SUBSCRIBE news");
-    paris.client().until("PUBSUB NUMSUB news", |reply| reply.ends_with(":1]"));
+    paris
+        .client()
+        .until("PUBSUB NUMSUB news", |reply| reply.ends_with(":1]"));
     check_burst(paris.client(), subscriber);
 }
 
@@ -295,11 +359,17 @@ fn publishers_wait_for_a_slow_connection_to_nats_while_writes_pass() {
     let (proxy, [paris, reader]) = with_replica(&nats, true);
     proxy.shape(5, Some(200_000));
     let [mut client, mut waiting] = [paris.client(), paris.client()];
-    client.call("EVAL \"for i = 1, 100 do redis.call('publish', 'news', string.rep('x', 100000)) end\" 0");
+    client.call(
+        "EVAL \"for i = 1, 100 do redis.call('publish', 'news', string.rep('x', 100000)) end\" 0",
+    );
     waiting.send(b"PUBLISH news x\r\n");
     assert_eq!(client.call("INCR n"), ":1");
     until_all(&[&reader], "GET n", "\"1\"");
-    assert!(!client.call("INFO commandstats").contains("cmdstat_publish:"));
+    assert!(
+        !client
+            .call("INFO commandstats")
+            .contains("cmdstat_publish:")
+    );
     proxy.shape(0, None);
     assert_eq!(waiting.reply(), ":0");
 }
@@ -310,13 +380,20 @@ fn a_read_replica_disconnects_subscribers_that_have_missed_a_message() {
     for is_site_behind in [true, false] {
         let nats = Nats::start();
         let (proxy, [paris, reader]) = with_replica(&nats, is_site_behind);
-        let (mut subscriber, cut) = (reader.client(), if is_site_behind { &paris } else { &reader });
+        let (mut subscriber, cut) = (
+            reader.client(),
+            if is_site_behind { &paris } else { &reader },
+        );
         subscriber.call("SUBSCRIBE news");
         proxy.cut();
-        cut.client().until("INFO replication", |info| info.contains("shared_log:link=down"));
+        cut.client().until("INFO replication", |info| {
+            info.contains("shared_log:link=down")
+        });
         paris.client().call("PUBLISH news lost");
         if is_site_behind {
-            wait_for("the metric", || (paris.metric("quipu_pubsub_dropped_total") > 0).then_some(()));
+            wait_for("the metric", || {
+                (paris.metric("quipu_pubsub_dropped_total") > 0).then_some(())
+            });
         }
         proxy.heal();
         assert_eq!(subscriber.rest(), "");

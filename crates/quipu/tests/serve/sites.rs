@@ -11,7 +11,9 @@ use crate::{Site, wait_for};
 
 /// Waits until a site is linked to this many others.
 fn until_linked(site: &Site, others: usize) {
-    site.client().until("INFO replication", |text| text.matches("link=up").count() == others);
+    site.client().until("INFO replication", |text| {
+        text.matches("link=up").count() == others
+    });
 }
 
 #[test]
@@ -22,7 +24,9 @@ fn messages_reach_the_subscribers_of_all_sites() {
     subscriber.expect(&[("SUBSCRIBE news", "*[\"subscribe\" \"news\" :1]")]);
     until_linked(&paris, 1);
     let (mut publisher, mut local) = (paris.client(), paris.client());
-    publisher.until("PUBSUB NUMSUB news none", |reply| reply == "*[\"news\" :1 \"none\" :0]");
+    publisher.until("PUBSUB NUMSUB news none", |reply| {
+        reply == "*[\"news\" :1 \"none\" :0]"
+    });
     local.call("SUBSCRIBE news");
     publisher.expect(&[("PUBLISH news hello", ":2"), ("PUBLISH none hello", ":0")]);
     assert_eq!(subscriber.reply(), "*[\"message\" \"news\" \"hello\"]");
@@ -31,7 +35,9 @@ fn messages_reach_the_subscribers_of_all_sites() {
     drop(subscriber);
     publisher.until("PUBLISH news hello", |reply| reply == ":1");
     publisher.expect(&[("PUBSUB NUMSUB news", "*[\"news\" :1]")]);
-    tokyo.client().until("PUBSUB NUMSUB news", |reply| reply == "*[\"news\" :1]");
+    tokyo
+        .client()
+        .until("PUBSUB NUMSUB news", |reply| reply == "*[\"news\" :1]");
 }
 
 #[test]
@@ -50,11 +56,21 @@ fn wait_counts_the_sites_that_have_what_the_client_wrote() {
 #[test]
 fn waitaof_makes_sites_sync_what_the_client_wrote() {
     let paris = Site::start("paris", "--fsync no");
-    let mut tokyo = Site::start("tokyo", &format!("--fsync no --peer 127.0.0.1:{}", paris.port));
+    let mut tokyo = Site::start(
+        "tokyo",
+        &format!("--fsync no --peer 127.0.0.1:{}", paris.port),
+    );
     tokyo.client().until("EXISTS k", |reply| reply == ":0");
     let mut client = paris.client();
-    client.expect(&[("SET k v", "+OK"), ("WAIT 1 30000", ":1"), ("WAITAOF 0 0 0", "*[:0 :0]")]);
-    client.expect(&[("WAITAOF 1 0 30000", "*[:1 :0]"), ("WAITAOF 1 1 30000", "*[:1 :1]")]);
+    client.expect(&[
+        ("SET k v", "+OK"),
+        ("WAIT 1 30000", ":1"),
+        ("WAITAOF 0 0 0", "*[:0 :0]"),
+    ]);
+    client.expect(&[
+        ("WAITAOF 1 0 30000", "*[:1 :0]"),
+        ("WAITAOF 1 1 30000", "*[:1 :1]"),
+    ]);
     tokyo.kill();
     client.expect(&[("SET k w", "+OK"), ("WAITAOF 0 1 50", "*[:0 :0]")]);
     tokyo.restart();
@@ -66,16 +82,23 @@ fn only_one_site_wins_a_compare_and_set() {
     let paris = Site::start("paris", "");
     let tokyo = Site::join("tokyo", &paris);
     let mut clients = [paris.client(), tokyo.client()];
-    for (command, won, lost) in
-        [("SET k b IFEQ a", "+OK", "$-1"), ("DELEX k IFEQ a", ":1", ":0"), ("DELIFEQ k a", ":1", ":0")]
-    {
+    for (command, won, lost) in [
+        ("SET k b IFEQ a", "+OK", "$-1"),
+        ("DELEX k IFEQ a", ":1", ":0"),
+        ("DELIFEQ k a", ":1", ":0"),
+    ] {
         for _ in 0..10 {
             clients[0].expect(&[("SET k a", "+OK"), ("WAIT 1 30000", ":1")]);
             let replies = std::thread::scope(|scope| {
-                let calls = clients.each_mut().map(|client| scope.spawn(|| client.call(command)));
+                let calls = clients
+                    .each_mut()
+                    .map(|client| scope.spawn(|| client.call(command)));
                 calls.map(|call| call.join().unwrap())
             });
-            assert!(replies == [won, lost] || replies == [lost, won], "{command}: {replies:?}");
+            assert!(
+                replies == [won, lost] || replies == [lost, won],
+                "{command}: {replies:?}"
+            );
         }
     }
 }
@@ -85,12 +108,24 @@ fn fields_expire_at_all_sites_and_after_a_restart() {
     let paris = Site::start("paris", "");
     let mut tokyo = Site::join("tokyo", &paris);
     let mut client = paris.client();
-    client.until("HSETEX h PXAT 4000000000000 FIELDS 2 goes 1 stays 2", |reply| reply == ":1");
-    client.expect(&[("HPEXPIRE h 200 FIELDS 1 goes", "*[:1]"), ("WAIT 1 30000", ":1")]);
+    client.until(
+        "HSETEX h PXAT 4000000000000 FIELDS 2 goes 1 stays 2",
+        |reply| reply == ":1",
+    );
+    client.expect(&[
+        ("HPEXPIRE h 200 FIELDS 1 goes", "*[:1]"),
+        ("WAIT 1 30000", ":1"),
+    ]);
     tokyo.kill();
     tokyo.restart();
-    tokyo.client().until("HPEXPIRETIME h FIELDS 2 goes stays", |reply| reply == "*[:-2 :4000000000000]");
-    client.until("INFO", |info| info.contains("expired_subkeys:1") && info.contains("subexpiry=1"));
+    tokyo
+        .client()
+        .until("HPEXPIRETIME h FIELDS 2 goes stays", |reply| {
+            reply == "*[:-2 :4000000000000]"
+        });
+    client.until("INFO", |info| {
+        info.contains("expired_subkeys:1") && info.contains("subexpiry=1")
+    });
 }
 
 #[test]
@@ -102,7 +137,10 @@ fn a_client_that_travels_reads_what_it_wrote() {
         assert_eq!(at_paris.call("INCR n"), format!(":{number}"));
         let token = at_paris.call("QUIPU.TOKEN").replace('"', "");
         let mut at_tokyo = tokyo.client();
-        assert_eq!(at_tokyo.call(&format!("QUIPU.READ-AFTER {token} 30000")), "+OK");
+        assert_eq!(
+            at_tokyo.call(&format!("QUIPU.READ-AFTER {token} 30000")),
+            "+OK"
+        );
         assert_eq!(at_tokyo.call("GET n"), format!("\"{number}\""));
     }
     tokyo.kill();
@@ -111,8 +149,16 @@ fn a_client_that_travels_reads_what_it_wrote() {
     drop(paris);
     tokyo.restart();
     let mut at_tokyo = tokyo.client();
-    assert!(at_tokyo.call(&format!("QUIPU.READ-AFTER {token} 50")).starts_with("-TIMEOUT "));
-    assert!(at_tokyo.call("QUIPU.READ-AFTER nonsense 50").starts_with("-ERR "));
+    assert!(
+        at_tokyo
+            .call(&format!("QUIPU.READ-AFTER {token} 50"))
+            .starts_with("-TIMEOUT ")
+    );
+    assert!(
+        at_tokyo
+            .call("QUIPU.READ-AFTER nonsense 50")
+            .starts_with("-ERR ")
+    );
 }
 
 #[test]
@@ -130,7 +176,8 @@ fn sites_that_were_cut_off_from_each_other_add_up() {
             };
             let site = Site::start(name, &(announce + &peer));
             proxy.lead_to(site.port);
-            site.client().until("EXISTS k", |reply| reply.starts_with(':'));
+            site.client()
+                .until("EXISTS k", |reply| reply.starts_with(':'));
             site
         })
         .collect();
@@ -151,7 +198,9 @@ fn sites_that_were_cut_off_from_each_other_add_up() {
         if round % 2 == 1 {
             let all = format!("\"{}\"", 7 * CHANGES * sites.len() * (round + 1));
             assert!(
-                sites.iter().all(|site| site.client().call("GET sum") != all),
+                sites
+                    .iter()
+                    .all(|site| site.client().call("GET sum") != all),
                 "the sites still were linked"
             );
             proxies.iter().for_each(Proxy::heal);
@@ -161,7 +210,9 @@ fn sites_that_were_cut_off_from_each_other_add_up() {
     for site in &sites {
         let mut client = site.client();
         client.until("GET sum", |reply| reply == format!("\"{}\"", 7 * changes));
-        client.until("HGET cart apples", |reply| reply == format!("\"{changes}\""));
+        client.until("HGET cart apples", |reply| {
+            reply == format!("\"{changes}\"")
+        });
         client.until("SCARD visitors", |reply| reply == format!(":{changes}"));
     }
 }
@@ -182,8 +233,12 @@ fn change(site: &Site, round: usize) {
 /// Returns the allocated memory, in bytes.
 fn memory(site: &Site) -> u64 {
     let info = site.client().call("INFO memory");
-    let used = info.split("used_memory:").nth(1).and_then(|rest| rest.split("\\r").next());
-    used.and_then(|used| used.parse().ok()).expect("INFO shows the memory")
+    let used = info
+        .split("used_memory:")
+        .nth(1)
+        .and_then(|rest| rest.split("\\r").next());
+    used.and_then(|used| used.parse().ok())
+        .expect("INFO shows the memory")
 }
 
 #[test]
@@ -193,20 +248,34 @@ fn a_flush_empties_all_sites_and_their_memory() {
     let mut tokyo = Site::join("tokyo", &paris);
     paris.until_reported("link to tokyo: in sync");
     let empty = [&paris, &tokyo].map(memory);
-    let keys: Vec<String> = (0..KEYS).map(|key| format!("SET key:{key} {}", "v".repeat(100))).collect();
+    let keys: Vec<String> = (0..KEYS)
+        .map(|key| format!("SET key:{key} {}", "v".repeat(100)))
+        .collect();
     paris.client().pipeline(&keys);
     paris.client().expect(&[("WAIT 1 30000", ":1")]);
     let log = || paris.newest("log-").metadata().unwrap().len();
     let before = log();
-    paris.client().expect(&[("FLUSHALL", "+OK"), ("SET k v", "+OK"), ("WAIT 1 30000", ":1")]);
-    assert!(log() < before + 1000, "the log has grown from {before} to {} bytes", log());
+    paris.client().expect(&[
+        ("FLUSHALL", "+OK"),
+        ("SET k v", "+OK"),
+        ("WAIT 1 30000", ":1"),
+    ]);
+    assert!(
+        log() < before + 1000,
+        "the log has grown from {before} to {} bytes",
+        log()
+    );
     for (site, empty) in [&paris, &tokyo].into_iter().zip(empty) {
         assert_eq!(site.client().call("DBSIZE"), ":1");
-        wait_for("the memory is free", || (memory(site) < empty + 3_000_000).then_some(()));
+        wait_for("the memory is free", || {
+            (memory(site) < empty + 3_000_000).then_some(())
+        });
     }
     tokyo.kill();
     tokyo.restart();
-    tokyo.client().expect(&[("GET k", "\"v\""), ("DBSIZE", ":1")]);
+    tokyo
+        .client()
+        .expect(&[("GET k", "\"v\""), ("DBSIZE", ":1")]);
     until_linked(&tokyo, 1);
 }
 
@@ -218,7 +287,10 @@ fn an_idle_site_returns_the_memory_of_a_flush_to_the_system() {
     // Asking the server would keep it busy.
     let resident = || {
         let status = std::fs::read_to_string(format!("/proc/{}/status", paris.child.id())).unwrap();
-        let line = status.lines().find_map(|line| line.strip_prefix("VmRSS:")).unwrap();
+        let line = status
+            .lines()
+            .find_map(|line| line.strip_prefix("VmRSS:"))
+            .unwrap();
         line.trim().trim_end_matches(" kB").parse::<u64>().unwrap() << 10
     };
     let empty = resident();
@@ -229,7 +301,9 @@ fn an_idle_site_returns_the_memory_of_a_flush_to_the_system() {
     }
     assert!(resident() > empty + 80 * MB);
     client.expect(&[("FLUSHALL", "+OK")]);
-    wait_for("the memory is returned", || (resident() < empty + 40 * MB).then_some(()));
+    wait_for("the memory is returned", || {
+        (resident() < empty + 40 * MB).then_some(())
+    });
 }
 
 #[test]
@@ -237,7 +311,11 @@ fn a_new_site_is_filled_while_the_others_serve() {
     let paris = Site::start("paris", "");
     let mut client = paris.client();
     let count = 20_000;
-    client.pipeline(&(0..count).map(|key| format!("INCRBY key:{key} {key}")).collect::<Vec<_>>());
+    client.pipeline(
+        &(0..count)
+            .map(|key| format!("INCRBY key:{key} {key}"))
+            .collect::<Vec<_>>(),
+    );
     let tokyo = std::thread::scope(|scope| {
         let joining = scope.spawn(|| Site::join("tokyo", &paris));
         wait_for("the copy", || {
@@ -249,14 +327,24 @@ fn a_new_site_is_filled_while_the_others_serve() {
     let meanwhile = client.call("GET meanwhile");
     let mut there = tokyo.client();
     there.until("GET meanwhile", |reply| reply == meanwhile);
-    there.expect(&[("DBSIZE", &format!(":{}", count + 1)), ("GET key:19999", "\"19999\"")]);
+    there.expect(&[
+        ("DBSIZE", &format!(":{}", count + 1)),
+        ("GET key:19999", "\"19999\""),
+    ]);
 }
 
 #[test]
 fn a_site_reports_each_time_that_another_one_is_in_sync_again() {
     let paris = Site::start("paris", "");
     let mut tokyo = Site::join("tokyo", &paris);
-    let reports = || paris.log.lock().unwrap().matches("link to tokyo: in sync").count();
+    let reports = || {
+        paris
+            .log
+            .lock()
+            .unwrap()
+            .matches("link to tokyo: in sync")
+            .count()
+    };
     wait_for("the first report", || (reports() == 1).then_some(()));
     tokyo.kill();
     tokyo.restart();
@@ -276,10 +364,17 @@ fn a_site_that_cannot_join_says_why() {
         .args(["members", "--server", &format!("127.0.0.1:{}", second.port)])
         .output()
         .unwrap();
-    assert!(String::from_utf8(members.stderr).unwrap().contains("LOADING"));
+    assert!(
+        String::from_utf8(members.stderr)
+            .unwrap()
+            .contains("LOADING")
+    );
 
     let listener = TcpListener::bind("127.0.0.1:0").unwrap();
-    let oslo = Site::start("oslo", &format!("--peer 127.0.0.1:1,{}", listener.local_addr().unwrap()));
+    let oslo = Site::start(
+        "oslo",
+        &format!("--peer 127.0.0.1:1,{}", listener.local_addr().unwrap()),
+    );
     let (mut link, _) = listener.accept().unwrap();
     link.write_all(b"-ERR unknown command\r\n").unwrap();
     oslo.until_reported("this is not a Quipu server");
@@ -293,7 +388,9 @@ fn a_forgotten_site_that_returns_is_filled_again_and_keeps_its_writes() {
     tokyo.client().expect(&[("INCR n", ":1")]);
     paris.client().until("GET n", |reply| reply == "\"1\"");
     tokyo.stop();
-    paris.client().expect(&[("SET k v", "+OK"), ("QUIPU.FORGET tokyo", ":1")]);
+    paris
+        .client()
+        .expect(&[("SET k v", "+OK"), ("QUIPU.FORGET tokyo", ":1")]);
     // The log of a new site begins after the copy that it has received.
     let oslo = Site::join("oslo", &paris);
     paris.stop();
@@ -306,7 +403,8 @@ fn a_forgotten_site_that_returns_is_filled_again_and_keeps_its_writes() {
         client.until("GET k", |reply| reply == "\"v\"");
         client.until("GET n", |reply| reply == "\"2\"");
     }
-    oslo.client().until("QUIPU.MEMBERS", |members| members.contains("\"tokyo\""));
+    oslo.client()
+        .until("QUIPU.MEMBERS", |members| members.contains("\"tokyo\""));
 }
 
 #[test]
@@ -320,7 +418,8 @@ fn a_forgotten_site_that_returns_soon_is_a_member_again() {
     tokyo.restart();
     for site in [&paris, &tokyo] {
         until_linked(site, 1);
-        site.client().until("QUIPU.MEMBERS", |members| members.contains("\"tokyo\""));
+        site.client()
+            .until("QUIPU.MEMBERS", |members| members.contains("\"tokyo\""));
     }
 }
 
@@ -329,7 +428,10 @@ fn a_site_can_join_one_that_has_too_many_clients() {
     let paris = Site::start("paris", "--maxclients 1");
     let mut client = paris.client();
     client.expect(&[("SET k v", "+OK")]);
-    assert_eq!(paris.client().rest(), "-ERR max number of clients reached\\r\\n");
+    assert_eq!(
+        paris.client().rest(),
+        "-ERR max number of clients reached\\r\\n"
+    );
     assert_eq!(Site::join("tokyo", &paris).client().call("GET k"), "\"v\"");
 }
 
@@ -338,11 +440,15 @@ fn a_site_with_a_long_name_can_be_forgotten_and_renamed() {
     let paris = Site::start("paris", "");
     let mut tokyo = Site::join("tokyo.example.com", &paris);
     let mut client = paris.client();
-    client.until("QUIPU.MEMBERS", |members| members.contains("\"tokyo.example.com\""));
+    client.until("QUIPU.MEMBERS", |members| {
+        members.contains("\"tokyo.example.com\"")
+    });
     tokyo.kill();
     client.until("QUIPU.FORGET tokyo.example.com", |reply| reply == ":1");
     tokyo.restart();
-    client.until("QUIPU.MEMBERS", |members| members.contains("\"tokyo.example.com\""));
+    client.until("QUIPU.MEMBERS", |members| {
+        members.contains("\"tokyo.example.com\"")
+    });
     tokyo.stop();
     (tokyo.name, tokyo.options) = ("tokyo".to_owned(), "--rename".to_owned());
     tokyo.restart();
@@ -356,9 +462,13 @@ fn a_site_with_a_long_name_is_shown_and_made_the_home_by_that_name() {
     let first = Site::start("checkout-prod-quipu-0", "");
     let second = Site::join("checkout-prod-quipu-1", &first);
     let mut client = first.client();
-    client.until("QUIPU.MEMBERS", |members| members.matches("checkout-prod-quipu-").count() == 2);
+    client.until("QUIPU.MEMBERS", |members| {
+        members.matches("checkout-prod-quipu-").count() == 2
+    });
     client.expect(&[("QUIPU.HOME * checkout-prod-quipu-1", "+OK")]);
-    second.client().until("QUIPU.HOME", |homes| homes == "*[*[\"*\" \"checkout-prod-quipu-1\"]]");
+    second.client().until("QUIPU.HOME", |homes| {
+        homes == "*[*[\"*\" \"checkout-prod-quipu-1\"]]"
+    });
     assert!(!client.call("INFO replication").contains('~'));
     drop(second);
     first.until_reported("the home checkout-prod-quipu-1 is unreachable");
@@ -367,7 +477,9 @@ fn a_site_with_a_long_name_is_shown_and_made_the_home_by_that_name() {
 #[test]
 fn sites_that_forgot_each_other_rejoin_after_their_logs_were_compacted() {
     let mut sites = vec![Site::start("paris", "")];
-    sites[0].client().expect(&[("SADD set old gone", ":2"), ("INCRBY n 1", ":1")]);
+    sites[0]
+        .client()
+        .expect(&[("SADD set old gone", ":2"), ("INCRBY n 1", ":1")]);
     sites.push(Site::join("tokyo", &sites[0]));
     sites[1].until_member();
     sites.iter_mut().for_each(Site::kill);
@@ -380,13 +492,19 @@ fn sites_that_forgot_each_other_rejoin_after_their_logs_were_compacted() {
             (&format!("QUIPU.FORGET {other}"), ":1"),
             ("INCRBY n 5", ":6"),
             (&format!("SADD set {name}"), ":1"),
-            (&format!("SREM set {}", if other == "tokyo" { "gone" } else { "old" }), ":1"),
+            (
+                &format!("SREM set {}", if other == "tokyo" { "gone" } else { "old" }),
+                ":1",
+            ),
         ]);
         // The log of a new site begins after the snapshot that it has received.
         let heir = Site::join(heir, site);
         site.kill();
         // Snapshots are not merged while a member may still have the frames.
-        heir.client().until(&format!("QUIPU.FORGET {}", site.name), |reply| reply == ":1");
+        heir.client()
+            .until(&format!("QUIPU.FORGET {}", site.name), |reply| {
+                reply == ":1"
+            });
         heirs.push(heir);
     }
     heirs[1].stop();
@@ -395,7 +513,9 @@ fn sites_that_forgot_each_other_rejoin_after_their_logs_were_compacted() {
     for site in &heirs {
         let mut client = site.client();
         client.until("GET n", |reply| reply == "\"11\"");
-        client.until("SORT_RO set ALPHA", |reply| reply == "*[\"paris\" \"tokyo\"]");
+        client.until("SORT_RO set ALPHA", |reply| {
+            reply == "*[\"paris\" \"tokyo\"]"
+        });
     }
     heirs[1].kill();
     heirs[1].restart();

@@ -27,7 +27,10 @@ struct Distant {
 impl Distant {
     fn start(name: &str, options: &str) -> Self {
         let proxy = Proxy::slow(0, DELAY_MS, BYTES_PER_SECOND);
-        let site = Site::start(name, &format!("--announce 127.0.0.1:{} {options}", proxy.port));
+        let site = Site::start(
+            name,
+            &format!("--announce 127.0.0.1:{} {options}", proxy.port),
+        );
         proxy.lead_to(site.port);
         site.client().until("LPOP none", |reply| reply == "$-1");
         Self { site, proxy }
@@ -35,7 +38,9 @@ impl Distant {
 
     fn back_up(&self) {
         let mut command = Command::new(program());
-        command.args(["backup", "backup", "--data", "data"]).current_dir(&self.site.dir.0);
+        command
+            .args(["backup", "backup", "--data", "data"])
+            .current_dir(&self.site.dir.0);
         assert!(command.output().unwrap().status.success());
     }
 
@@ -71,7 +76,9 @@ impl Load {
             loop {
                 std::thread::sleep(Duration::from_millis(20));
                 if self.is_over.load(SeqCst)
-                    || !client.as_mut().is_ok_and(|client| work(self, client).is_ok())
+                    || !client
+                        .as_mut()
+                        .is_ok_and(|client| work(self, client).is_ok())
                 {
                     break;
                 }
@@ -81,7 +88,10 @@ impl Load {
 
     fn produce(&self, client: &mut Client) -> std::io::Result<()> {
         let job = self.next_job.fetch_add(1, SeqCst);
-        if client.try_call(&format!("RPUSH jobs {job}"))?.starts_with(':') {
+        if client
+            .try_call(&format!("RPUSH jobs {job}"))?
+            .starts_with(':')
+        {
             self.pushed.lock().unwrap().push(job.to_string());
         }
         if client.try_call("INCR n")?.starts_with(':') {
@@ -93,14 +103,19 @@ impl Load {
     fn consume(&self, client: &mut Client) -> std::io::Result<()> {
         let reply = client.try_call("BLPOP jobs 0.3")?;
         if let Some(job) = reply.strip_prefix("*[\"jobs\" \"") {
-            self.popped.lock().unwrap().push(job.trim_end_matches("\"]").to_owned());
+            self.popped
+                .lock()
+                .unwrap()
+                .push(job.trim_end_matches("\"]").to_owned());
         }
         Ok(())
     }
 
     fn wait_for_progress(&self) {
         let before = self.popped.lock().unwrap().len();
-        wait_for("more jobs", || (self.popped.lock().unwrap().len() > before + 10).then_some(()));
+        wait_for("more jobs", || {
+            (self.popped.lock().unwrap().len() > before + 10).then_some(())
+        });
     }
 }
 
@@ -114,17 +129,25 @@ impl Drop for Ending<'_> {
 }
 
 fn set_large(key: &str) -> String {
-    format!("*3\r\n$3\r\nSET\r\n${}\r\n{key}\r\n${LARGE}\r\n{}", key.len(), "x".repeat(LARGE))
+    format!(
+        "*3\r\n$3\r\nSET\r\n${}\r\n{key}\r\n${LARGE}\r\n{}",
+        key.len(),
+        "x".repeat(LARGE)
+    )
 }
 
 /// Follows a Redis over a slow link while it extends its sessions, and takes over from it.
 fn migrate(site: &Site) {
     let redis = Redis::start_with(&["--repl-diskless-sync-delay", "0"]);
-    let (proxy, mut source) =
-        (Proxy::slow(redis.port, DELAY_MS, BYTES_PER_SECOND), Client::connect(redis.port));
+    let (proxy, mut source) = (
+        Proxy::slow(redis.port, DELAY_MS, BYTES_PER_SECOND),
+        Client::connect(redis.port),
+    );
     let mut client = site.client();
     client.expect(&[(&format!("REPLICAOF 127.0.0.1 {}", proxy.port), "+OK")]);
-    client.until("INFO replication", |info| info.contains("master_link_status:up"));
+    client.until("INFO replication", |info| {
+        info.contains("master_link_status:up")
+    });
     // The large value delays the new TTL until after the old one.
     source.pipeline(&[
         "SET session x PX 300".to_owned(),
@@ -137,8 +160,14 @@ fn migrate(site: &Site) {
 /// Acquires a lock, and returns its fencing token.
 fn fencing_token(site: &Site, lock: usize) -> u64 {
     let mut client = site.client();
-    client.until(&format!("SET lock:{lock} x NX"), |reply| !reply.starts_with('-'));
-    client.until(&format!("QUIPU.FENCE lock:{lock}"), |reply| reply.starts_with(':'))[1..].parse().unwrap()
+    client.until(&format!("SET lock:{lock} x NX"), |reply| {
+        !reply.starts_with('-')
+    });
+    client.until(&format!("QUIPU.FENCE lock:{lock}"), |reply| {
+        reply.starts_with(':')
+    })[1..]
+        .parse()
+        .unwrap()
 }
 
 #[test]
@@ -162,18 +191,32 @@ fn nothing_is_lost_or_repeated_through_a_migration_stops_and_restores() {
         let mut token = fencing_token(&sites[0].site, steps.len());
         for (step, (index, from_backup)) in steps.into_iter().enumerate() {
             load.wait_for_progress();
-            sites[index].site.client().expect(&[(&set_large(&format!("large:{step}")), "+OK")]);
+            sites[index]
+                .site
+                .client()
+                .expect(&[(&set_large(&format!("large:{step}")), "+OK")]);
             sites[index].restart(from_backup);
             load.ports[index].store(sites[index].site.port, SeqCst);
             let earlier = std::mem::replace(&mut token, fencing_token(&sites[index].site, step));
-            assert!(token > earlier, "step {step}: the token {token} follows {earlier}");
+            assert!(
+                token > earlier,
+                "step {step}: the token {token} follows {earlier}"
+            );
         }
     });
-    let (mut pushed, mut popped) = (load.pushed.into_inner().unwrap(), load.popped.into_inner().unwrap());
+    let (mut pushed, mut popped) = (
+        load.pushed.into_inner().unwrap(),
+        load.popped.into_inner().unwrap(),
+    );
     for Distant { site, .. } in &sites {
         let mut client = site.client();
-        client.until("GET n", |reply| reply == format!("\"{}\"", load.increments.load(SeqCst)));
-        client.until("EXISTS session blob large:0 large:1 large:2 large:3", |reply| reply == ":6");
+        client.until("GET n", |reply| {
+            reply == format!("\"{}\"", load.increments.load(SeqCst))
+        });
+        client.until(
+            "EXISTS session blob large:0 large:1 large:2 large:3",
+            |reply| reply == ":6",
+        );
         // A pop at the home waits for everything that this site has.
         let rest = client.until("LPOP jobs 100000", |reply| !reply.starts_with('-'));
         popped.extend(rest.split('"').skip(1).step_by(2).map(str::to_owned));

@@ -31,9 +31,25 @@ impl<'a> Page<'a> {
     /// Returns a page that may read `public:*`, and write `cart` and `likes*`, for some seconds.
     #[expect(clippy::disallowed_methods, reason = "tokens expire in real time")]
     fn expiring(site: &'a Site, user: &str, seconds: u64) -> Self {
-        let expires = SystemTime::now().duration_since(UNIX_EPOCH).unwrap().as_secs() + seconds;
-        let (read, write) = (vec!["public:*".into()], vec!["cart".into(), "likes*".into()]);
-        Self { site, token: Claims { user: Some(user.into()), expires, read, write }.sign(SECRET) }
+        let expires = SystemTime::now()
+            .duration_since(UNIX_EPOCH)
+            .unwrap()
+            .as_secs()
+            + seconds;
+        let (read, write) = (
+            vec!["public:*".into()],
+            vec!["cart".into(), "likes*".into()],
+        );
+        Self {
+            site,
+            token: Claims {
+                user: Some(user.into()),
+                expires,
+                read,
+                write,
+            }
+            .sign(SECRET),
+        }
     }
 
     fn new(site: &'a Site, user: &str) -> Self {
@@ -42,7 +58,11 @@ impl<'a> Page<'a> {
 
     #[track_caller]
     fn ask(&self, line: &str, body: &Value, status: u16) -> Value {
-        self.site.ask(&format!("{line}?token={}", self.token), &body.to_string(), status)
+        self.site.ask(
+            &format!("{line}?token={}", self.token),
+            &body.to_string(),
+            status,
+        )
     }
 
     #[track_caller]
@@ -52,7 +72,11 @@ impl<'a> Page<'a> {
 
     #[track_caller]
     fn send(&self, first: u64, commands: &Value) -> Value {
-        self.ask(&format!("POST /v1/sources/{SOURCE}"), &json!({ "first": first, "commands": commands }), 200)
+        self.ask(
+            &format!("POST /v1/sources/{SOURCE}"),
+            &json!({ "first": first, "commands": commands }),
+            200,
+        )
     }
 
     fn events(&self, query: &str) -> Events {
@@ -62,9 +86,14 @@ impl<'a> Page<'a> {
 
 fn two_sites() -> [Site; 2] {
     let paris = Site::start("paris", OPTIONS);
-    let tokyo = Site::start("tokyo", &format!("{OPTIONS} --peer 127.0.0.1:{}", paris.port));
+    let tokyo = Site::start(
+        "tokyo",
+        &format!("{OPTIONS} --peer 127.0.0.1:{}", paris.port),
+    );
     paris.client().call("SET linked yes");
-    tokyo.client().until("GET linked", |reply| reply == "\"yes\"");
+    tokyo
+        .client()
+        .until("GET linked", |reply| reply == "\"yes\"");
     [paris, tokyo]
 }
 
@@ -76,17 +105,27 @@ fn a_state_reaches_other_sites_survives_a_crash_and_stays_removed() {
     assert_eq!(events.next(), json!({ "state": "cart", "version": null }));
     let generation = ada.exchange(&json!({ "delta": MILK }), 200)["generation"].clone();
     assert_eq!(events.next(), json!({ "state": "cart", "version": MILK }));
-    let exchanged = json!({ "news": false, "generation": generation, "delta": MILK, "version": MILK });
+    let exchanged =
+        json!({ "news": false, "generation": generation, "delta": MILK, "version": MILK });
     assert_eq!(bob.exchange(&json!({ "version": "" }), 200), exchanged);
     let offer = json!({ "delta": TEA, "generation": generation });
-    assert_eq!(ada.exchange(&offer, 200), json!({ "news": true, "generation": generation }));
+    assert_eq!(
+        ada.exchange(&offer, 200),
+        json!({ "news": true, "generation": generation })
+    );
     assert_eq!(events.next(), json!({ "state": "cart", "delta": TEA }));
-    assert_eq!(bob.events("key=cart").next()["value"], json!(["milk", "tea"]));
+    assert_eq!(
+        bob.events("key=cart").next()["value"],
+        json!(["milk", "tea"])
+    );
 
     paris.kill();
     paris.restart();
     let ada = Page::new(&paris, "ada");
-    assert_eq!(ada.ask("GET /v1/states/cart", &json!({}), 200), json!({ "value": ["milk", "tea"] }));
+    assert_eq!(
+        ada.ask("GET /v1/states/cart", &json!({}), 200),
+        json!({ "value": ["milk", "tea"] })
+    );
     let mut events = bob.events("state=cart");
     events.next();
     ada.ask("DELETE /v1/states/cart", &json!({}), 204);
@@ -99,8 +138,12 @@ fn a_state_reaches_other_sites_survives_a_crash_and_stays_removed() {
 fn a_first_upload_has_a_generation_if_the_key_was_created_empty() {
     let site = Site::start("paris", OPTIONS);
     let ada = Page::new(&site, "ada");
-    assert_eq!(ada.exchange(&json!({ "delta": EMPTY }), 200)["generation"], Value::Null);
-    let generation = ada.exchange(&json!({ "delta": EMPTY, "create": true }), 200)["generation"].clone();
+    assert_eq!(
+        ada.exchange(&json!({ "delta": EMPTY }), 200)["generation"],
+        Value::Null
+    );
+    let generation =
+        ada.exchange(&json!({ "delta": EMPTY, "create": true }), 200)["generation"].clone();
 
     let upload = json!({ "delta": MILK, "generation": generation });
     ada.exchange(&upload, 200);
@@ -111,8 +154,10 @@ fn a_first_upload_has_a_generation_if_the_key_was_created_empty() {
 #[test]
 fn sites_agree_on_a_state_after_two_pages_have_shared_a_writer_id() {
     // Two first additions to an `OrSet` by one writer.
-    let [milk, tea] =
-        ["AQUBBnNoYXJlZAEBAAABBnNoYXJlZAEBAARtaWxr", "AQUBBnNoYXJlZAEBAAABBnNoYXJlZAEBAAN0ZWE="];
+    let [milk, tea] = [
+        "AQUBBnNoYXJlZAEBAAABBnNoYXJlZAEBAARtaWxr",
+        "AQUBBnNoYXJlZAEBAAABBnNoYXJlZAEBAAN0ZWE=",
+    ];
     let [mut paris, mut tokyo] = two_sites();
     tokyo.until_member();
     tokyo.kill();
@@ -134,30 +179,50 @@ fn a_refused_exchange_changes_nothing() {
     let site = Site::start("paris", OPTIONS);
     let ada = Page::new(&site, "ada");
     ada.exchange(&json!({ "delta": MILK }), 200);
-    site.client().expect(&[("CONFIG SET http-max-key-size 10", "+OK")]);
+    site.client()
+        .expect(&[("CONFIG SET http-max-key-size 10", "+OK")]);
     for (offer, status, code) in [
         (json!({ "delta": "AQQBBG1p" }), 400, json!("BADSTATE")),
-        (json!({ "delta": TEA, "version": "/w==" }), 400, json!("BADSTATE")),
+        (
+            json!({ "delta": TEA, "version": "/w==" }),
+            400,
+            json!("BADSTATE"),
+        ),
         (json!({ "delta": "not base64" }), 400, Value::Null),
         (json!({ "delta": "AQIA" }), 409, json!("WRONGTYPE")),
         (json!({ "delta": TEA }), 413, json!("TOOLARGE")),
     ] {
         assert_eq!(ada.exchange(&offer, status)["code"], code, "{offer}");
     }
-    assert_eq!(ada.ask("GET /v1/states/cart", &json!({}), 200), json!({ "value": ["milk"] }));
-    assert_eq!(site.metric("quipu_http_refusals_total{code=\"BADSTATE\"}"), 2);
+    assert_eq!(
+        ada.ask("GET /v1/states/cart", &json!({}), 200),
+        json!({ "value": ["milk"] })
+    );
+    assert_eq!(
+        site.metric("quipu_http_refusals_total{code=\"BADSTATE\"}"),
+        2
+    );
 }
 
 #[test]
 fn a_saved_file_keeps_states() {
     let site = Site::start("paris", "--http 0");
-    site.ask("POST /v1/states/cart", &json!({ "delta": MILK }).to_string(), 200);
+    site.ask(
+        "POST /v1/states/cart",
+        &json!({ "delta": MILK }).to_string(),
+        200,
+    );
     site.client().expect(&[("SAVE", "+OK")]);
     let other = Site::start("tokyo", "--http 0");
-    let (code, output) =
-        Process::run(&site.dir, &format!("import data/dump.rdb --server 127.0.0.1:{}", other.port));
+    let (code, output) = Process::run(
+        &site.dir,
+        &format!("import data/dump.rdb --server 127.0.0.1:{}", other.port),
+    );
     assert_eq!(code, Some(0), "{output}");
-    assert_eq!(other.ask("GET /v1/states/cart", "", 200), json!({ "value": ["milk"] }));
+    assert_eq!(
+        other.ask("GET /v1/states/cart", "", 200),
+        json!({ "value": ["milk"] })
+    );
 }
 
 #[test]
@@ -165,21 +230,45 @@ fn commands_of_a_source_count_once_at_any_site() {
     let [paris, tokyo] = two_sites();
     let (here, there) = (Page::new(&paris, "ada"), Page::new(&tokyo, "ada"));
     let like = json!(["INCR", "likes"]);
-    assert_eq!(here.send(1, &json!([like])), json!({ "position": 1, "results": [{ "result": 1 }] }));
-    let refused = [json!(["INCR", "other"]), json!(["SADD", "likes", "a"]), json!(["INCRBY", "likes"])];
-    let results = there.send(1, &json!([like, refused[0], refused[1], refused[2], ["FLUSHALL"], like]));
-    let codes: Vec<_> = (1..5).map(|at| &results["results"][at]["error"].as_str().unwrap()[..3]).collect();
+    assert_eq!(
+        here.send(1, &json!([like])),
+        json!({ "position": 1, "results": [{ "result": 1 }] })
+    );
+    let refused = [
+        json!(["INCR", "other"]),
+        json!(["SADD", "likes", "a"]),
+        json!(["INCRBY", "likes"]),
+    ];
+    let results = there.send(
+        1,
+        &json!([like, refused[0], refused[1], refused[2], ["FLUSHALL"], like]),
+    );
+    let codes: Vec<_> = (1..5)
+        .map(|at| &results["results"][at]["error"].as_str().unwrap()[..3])
+        .collect();
     assert_eq!(codes, ["NOP", "WRO", "ERR", "ERR"], "{results}");
     assert_eq!(
         [&results["results"][0], &results["results"][5]],
         [&json!({ "repeated": true }), &json!({ "result": 2 })]
     );
     // The response was lost.
-    let again = here.send(1, &json!([like, refused[0], refused[1], refused[2], ["FLUSHALL"], like]));
-    assert!((1..5).all(|at| again["results"][at] == results["results"][at]), "{again}");
-    assert_eq!(here.send(6, &json!([like])), json!({ "position": 6, "results": [{ "repeated": true }] }));
+    let again = here.send(
+        1,
+        &json!([like, refused[0], refused[1], refused[2], ["FLUSHALL"], like]),
+    );
+    assert!(
+        (1..5).all(|at| again["results"][at] == results["results"][at]),
+        "{again}"
+    );
+    assert_eq!(
+        here.send(6, &json!([like])),
+        json!({ "position": 6, "results": [{ "repeated": true }] })
+    );
     // The client has dropped commands that were too old.
-    assert_eq!(here.send(9, &json!([like])), json!({ "position": 9, "results": [{ "result": 3 }] }));
+    assert_eq!(
+        here.send(9, &json!([like])),
+        json!({ "position": 9, "results": [{ "result": 3 }] })
+    );
     let ttl = paris.client().call(&format!("TTL quipu:source:{SOURCE}"));
     assert!(ttl.starts_with(":259"), "{ttl}");
 }
@@ -194,26 +283,40 @@ fn a_refusal_is_reported_until_a_response_arrives_although_its_batch_grows() {
 
     // A new token changes nothing about the commands that were refused.
     let results = ada.send(1, &json!([like, like, like, like]))["results"].clone();
-    assert_eq!(results, json!([error, { "repeated": true }, error, { "result": 2 }]));
+    assert_eq!(
+        results,
+        json!([error, { "repeated": true }, error, { "result": 2 }])
+    );
 
     site.client().expect(&[("ACL SETUSER default -set", "+OK")]);
-    assert_eq!(ada.send(5, &json!([denied, like]))["results"], json!([error, { "result": 3 }]));
+    assert_eq!(
+        ada.send(5, &json!([denied, like]))["results"],
+        json!([error, { "result": 3 }])
+    );
 }
 
 #[test]
 fn a_refusal_is_stored_although_the_client_leaves_during_its_batch() {
     let [to_paris, to_tokyo] = [Proxy::start(), Proxy::start()];
-    let home = Site::start("paris", &format!("{OPTIONS} --announce 127.0.0.1:{}", to_paris.port));
+    let home = Site::start(
+        "paris",
+        &format!("{OPTIONS} --announce 127.0.0.1:{}", to_paris.port),
+    );
     to_paris.lead_to(home.port);
-    let options =
-        format!("{OPTIONS} --announce 127.0.0.1:{} --peer 127.0.0.1:{}", to_tokyo.port, to_paris.port);
+    let options = format!(
+        "{OPTIONS} --announce 127.0.0.1:{} --peer 127.0.0.1:{}",
+        to_tokyo.port, to_paris.port
+    );
     let tokyo = Site::start("tokyo", &options);
     to_tokyo.lead_to(tokyo.port);
-    tokyo.client().until("SETNX likes:text words", |reply| reply.starts_with(':'));
+    tokyo
+        .client()
+        .until("SETNX likes:text words", |reply| reply.starts_with(':'));
     to_paris.shape(300, None);
     to_tokyo.shape(300, None);
 
-    let batch = json!({ "first": 1, "commands": [["INCR", "likes:text"], ["INCR", "likes"]] }).to_string();
+    let batch =
+        json!({ "first": 1, "commands": [["INCR", "likes:text"], ["INCR", "likes"]] }).to_string();
     let token = Page::new(&tokyo, "ada").token;
     let page = open(
         tokyo.http_port("openapi.json"),
@@ -224,7 +327,9 @@ fn a_refusal_is_stored_although_the_client_leaves_during_its_batch() {
     home.client().until("GET likes", |reply| reply == "\"1\"");
     drop(page);
     home.client()
-        .until(&format!("GET quipu:source:{SOURCE}:refused"), |reply| reply.contains("not an integer"));
+        .until(&format!("GET quipu:source:{SOURCE}:refused"), |reply| {
+            reply.contains("not an integer")
+        });
 }
 
 #[test]
@@ -237,50 +342,89 @@ fn an_error_of_the_execution_is_stored_with_its_batch() {
     for (site, first) in sites.iter().zip([1, 6]) {
         let ada = Page::new(site, "ada");
         let results = ada.send(first, &batch)["results"].take();
-        assert!(results[1]["error"].as_str().unwrap().starts_with("WRONGTYPE"), "{results}");
+        assert!(
+            results[1]["error"]
+                .as_str()
+                .unwrap()
+                .starts_with("WRONGTYPE"),
+            "{results}"
+        );
 
         // As if the transaction after the batch had never run.
-        site.client().expect(&[(&format!("DEL quipu:source:{SOURCE}:refused"), ":1")]);
+        site.client()
+            .expect(&[(&format!("DEL quipu:source:{SOURCE}:refused"), ":1")]);
 
         let (error, repeated) = (&results[1], json!({ "repeated": true }));
         let again = ada.send(first, &batch)["results"].take();
-        assert_eq!([0, 1, 3, 4].map(|at| &again[at]), [&repeated, error, &repeated, error]);
+        assert_eq!(
+            [0, 1, 3, 4].map(|at| &again[at]),
+            [&repeated, error, &repeated, error]
+        );
     }
 }
 
 #[test]
 fn an_outbox_is_never_evicted() {
-    let site = Site::start("paris", &format!("{OPTIONS} --maxmemory-policy volatile-lru"));
-    let (ada, batch) = (Page::new(&site, "ada"), json!([["INCR", "likes"], ["INCR", "other"]]));
+    let site = Site::start(
+        "paris",
+        &format!("{OPTIONS} --maxmemory-policy volatile-lru"),
+    );
+    let (ada, batch) = (
+        Page::new(&site, "ada"),
+        json!([["INCR", "likes"], ["INCR", "other"]]),
+    );
     let error = ada.send(1, &batch)["results"][1].clone();
 
     let mut client = site.client();
-    client.expect(&[("SET cached 1 EX 600", "+OK"), ("CONFIG SET maxmemory 1", "+OK")]);
+    client.expect(&[
+        ("SET cached 1 EX 600", "+OK"),
+        ("CONFIG SET maxmemory 1", "+OK"),
+    ]);
     client.until("SET new 1", |reply| reply.starts_with("-OOM"));
     client.expect(&[("EXISTS cached", ":0"), ("CONFIG SET maxmemory 0", "+OK")]);
     client.until("SET new 1", |reply| reply == "+OK");
-    assert_eq!(ada.send(1, &batch)["results"], json!([{ "repeated": true }, error]));
+    assert_eq!(
+        ada.send(1, &batch)["results"],
+        json!([{ "repeated": true }, error])
+    );
 }
 
 #[test]
 fn states_and_commands_of_a_source_survive_the_loss_of_an_elected_home() {
-    let mut voters =
-        Voters::start_with([&format!("{OPTIONS} --failover --consistency cart=strong"), OPTIONS, OPTIONS]);
+    let mut voters = Voters::start_with([
+        &format!("{OPTIONS} --failover --consistency cart=strong"),
+        OPTIONS,
+        OPTIONS,
+    ]);
     let [leader, one, other] = voters.roles();
     let like = json!(["INCR", "likes"]);
     let page = Page::new(&voters.sites[leader], "ada");
     let generation = page.exchange(&json!({ "delta": MILK }), 200)["generation"].clone();
-    assert_eq!(page.send(1, &json!([like])), json!({ "position": 1, "results": [{ "result": 1 }] }));
+    assert_eq!(
+        page.send(1, &json!([like])),
+        json!({ "position": 1, "results": [{ "result": 1 }] })
+    );
     voters.sites[leader].kill();
 
     let page = Page::new(&voters.sites[one], "ada");
     let results = json!([{ "repeated": true }, { "result": 2 }]);
-    assert_eq!(page.send(1, &json!([like, like])), json!({ "position": 2, "results": results }));
+    assert_eq!(
+        page.send(1, &json!([like, like])),
+        json!({ "position": 2, "results": results })
+    );
     let offer = json!({ "delta": TEA, "generation": generation });
-    assert_eq!(page.exchange(&offer, 200), json!({ "news": true, "generation": generation }));
+    assert_eq!(
+        page.exchange(&offer, 200),
+        json!({ "news": true, "generation": generation })
+    );
     let reader = Page::new(&voters.sites[other], "bob");
-    assert_eq!(reader.ask("GET /v1/states/cart", &json!({}), 200), json!({ "value": ["milk", "tea"] }));
-    voters.sites[other].client().until("GET likes", |likes| likes == "\"2\"");
+    assert_eq!(
+        reader.ask("GET /v1/states/cart", &json!({}), 200),
+        json!({ "value": ["milk", "tea"] })
+    );
+    voters.sites[other]
+        .client()
+        .until("GET likes", |likes| likes == "\"2\"");
 }
 
 #[test]
@@ -291,13 +435,19 @@ fn a_value_always_matches_the_positions_in_its_event() {
     let query = format!("key=likes&source={SOURCE}");
     let mut streams = [Page::new(&paris, "ada").events(&query), ada.events(&query)];
     std::thread::scope(|scope| {
-        scope.spawn(|| (1..=LIKES).for_each(|number| _ = ada.send(number, &json!([["INCR", "likes"]]))));
+        scope.spawn(|| {
+            (1..=LIKES).for_each(|number| _ = ada.send(number, &json!([["INCR", "likes"]])))
+        });
         for events in &mut streams {
             let mut position = 0;
             while position < LIKES {
                 let event = events.next();
                 position = event["sources"][SOURCE].as_u64().unwrap();
-                assert_eq!(event["value"].as_str().unwrap_or("0"), position.to_string(), "{event}");
+                assert_eq!(
+                    event["value"].as_str().unwrap_or("0"),
+                    position.to_string(),
+                    "{event}"
+                );
             }
         }
     });
@@ -310,17 +460,27 @@ fn presence_reaches_other_sites_and_ends_with_the_last_stream() {
     let query = |client: &str| format!("presence=public:note&client={client}-0123456789abcdef");
     let mut watcher = bob.events(&query("bob"));
     assert_eq!(watcher.next()["joined"], true);
-    paris.client().until("PUBLISH quipu:presence:public:note junk", |receivers| receivers == ":1");
+    paris
+        .client()
+        .until("PUBLISH quipu:presence:public:note junk", |receivers| {
+            receivers == ":1"
+        });
     let streams = [(); 2].map(|()| ada.events(&query("ada")));
     let about = |name: &str, value: Value| {
-        let mut event = json!({ "presence": "public:note", "client": "ada-0123456789abcdef", "user": "ada" });
+        let mut event =
+            json!({ "presence": "public:note", "client": "ada-0123456789abcdef", "user": "ada" });
         event[name] = value;
         event
     };
-    assert_eq!([watcher.next(), watcher.next()], [(); 2].map(|()| about("joined", true.into())));
+    assert_eq!(
+        [watcher.next(), watcher.next()],
+        [(); 2].map(|()| about("joined", true.into()))
+    );
     let [first, second] = streams;
     drop(first);
-    wait_for("the end of the first stream", || (paris.metric("quipu_http_event_streams") == 1).then_some(()));
+    wait_for("the end of the first stream", || {
+        (paris.metric("quipu_http_event_streams") == 1).then_some(())
+    });
     let value = json!({ "client": "ada-0123456789abcdef", "number": 1, "value": "a\nb" });
     ada.ask("POST /v1/presence/public:note", &value, 204);
     assert_eq!(watcher.next()["value"], "a\nb");
@@ -351,9 +511,14 @@ fn a_token_gives_its_rights_and_no_others() {
         ada.ask(line, &body, status);
     }
     assert!(ada.send(1, &json!([["DEL", "likes", "private"]]))["results"][0]["error"].is_string());
-    site.ask(&format!("GET /v1/events?prefix=likes&token={}", ada.token), "", 403);
-    let mut events =
-        ada.events(&format!("key=private&state=private&presence=private&client={SOURCE}&key=likes"));
+    site.ask(
+        &format!("GET /v1/events?prefix=likes&token={}", ada.token),
+        "",
+        403,
+    );
+    let mut events = ada.events(&format!(
+        "key=private&state=private&presence=private&client={SOURCE}&key=likes"
+    ));
     for field in ["key", "state", "presence"] {
         let event = events.next();
         assert!(
@@ -364,9 +529,18 @@ fn a_token_gives_its_rights_and_no_others() {
     assert_eq!(events.next()["value"], "1");
 
     site.ask("GET /v1/counters/likes", "", 401);
-    let forged = Page { site: &site, token: format!("{}A", ada.token) };
-    assert_eq!(forged.ask("GET /v1/counters/likes", &json!({}), 401)["code"], "BADTOKEN");
-    assert_eq!(Site::start("open", OPTIONS).ask("GET /v1/counters/likes", "", 401)["code"], "BADTOKEN");
+    let forged = Page {
+        site: &site,
+        token: format!("{}A", ada.token),
+    };
+    assert_eq!(
+        forged.ask("GET /v1/counters/likes", &json!({}), 401)["code"],
+        "BADTOKEN"
+    );
+    assert_eq!(
+        Site::start("open", OPTIONS).ask("GET /v1/counters/likes", "", 401)["code"],
+        "BADTOKEN"
+    );
 }
 
 #[test]
@@ -375,32 +549,53 @@ fn a_stream_ends_when_its_token_expires() {
     let ada = Page::expiring(&site, "ada", 3);
     let header = format!("Authorization: Bearer {}\r\n", ada.token);
     let mut text = String::new();
-    open(site.http_port("openapi.json"), "GET /v1/events?key=likes", &header, "")
-        .read_to_string(&mut text)
-        .unwrap();
+    open(
+        site.http_port("openapi.json"),
+        "GET /v1/events?key=likes",
+        &header,
+        "",
+    )
+    .read_to_string(&mut text)
+    .unwrap();
     assert!(text.contains("data: "), "{text}");
     let line = format!("GET /v1/counters/likes?token={}", ada.token);
-    wait_for("the expiry", || (site.request(&line, "", "").body["code"] == "EXPIRED").then_some(()));
+    wait_for("the expiry", || {
+        (site.request(&line, "", "").body["code"] == "EXPIRED").then_some(())
+    });
 }
 
 #[test]
 fn rates_sizes_and_streams_are_limited() {
     let site = Site::start("paris", OPTIONS);
-    let set = |settings: &str| site.client().expect(&[(&format!("CONFIG SET {settings}"), "+OK")]);
+    let set = |settings: &str| {
+        site.client()
+            .expect(&[(&format!("CONFIG SET {settings}"), "+OK")])
+    };
     let [ada, bob] = ["ada", "bob"].map(|user| Page::new(&site, user));
     set("http-max-key-size 1kb http-client-streams 1");
     let add = |number: usize| json!(["SADD", "likes:by", format!("{number:0300}")]);
-    let results =
-        ada.send(1, &json!([add(1), add(2), add(3), add(4), ["SREM", "likes:by", "a"]]))["results"].clone();
+    let results = ada.send(
+        1,
+        &json!([add(1), add(2), add(3), add(4), ["SREM", "likes:by", "a"]]),
+    )["results"]
+        .clone();
     assert!(
         results[0]["result"] == 1 && results[3]["error"].is_string() && results[4]["result"] == 0,
         "{results}"
     );
-    ada.ask("POST /v1/sets/likes:by", &json!({ "members": ["x".repeat(500)] }), 413);
+    ada.ask(
+        "POST /v1/sets/likes:by",
+        &json!({ "members": ["x".repeat(500)] }),
+        413,
+    );
 
     let mut events = ada.events("key=likes");
     events.next();
-    site.ask(&format!("GET /v1/events?key=likes&token={}", ada.token), "", 429);
+    site.ask(
+        &format!("GET /v1/events?key=likes&token={}", ada.token),
+        "",
+        429,
+    );
 
     let is_limited = |page: &Page<'_>, key: &str| {
         let line = format!("POST /v1/counters/{key}?token={}", page.token);
@@ -415,7 +610,9 @@ fn rates_sizes_and_streams_are_limited() {
     // A batch counts as several requests, and still gets its turn.
     let batch = json!({ "first": 1, "commands": vec![["INCR", "likes:4"]; 5] }).to_string();
     let line = format!("POST /v1/sources/batch-0123456789?token={}", ada.token);
-    wait_for("the batch", || (site.request(&line, "", &batch).status == 200).then_some(()));
+    wait_for("the batch", || {
+        (site.request(&line, "", &batch).status == 200).then_some(())
+    });
     // A stream of many keys uses up the rate, too.
     let cy = Page::new(&site, "cy");
     cy.events(&["key=likes"; 500].join("&")).next();
@@ -425,10 +622,19 @@ fn rates_sizes_and_streams_are_limited() {
 #[test]
 fn the_program_signs_tokens_that_the_server_accepts() {
     let site = Site::start("paris", OPTIONS);
-    let (code, token) =
-        Process::run(&TempDir::new(), &format!("token --write likes --token-secret {SECRET}"));
+    let (code, token) = Process::run(
+        &TempDir::new(),
+        &format!("token --write likes --token-secret {SECRET}"),
+    );
     assert_eq!(code, Some(0), "{token}");
-    Page { site: &site, token: token.trim().to_owned() }.ask("POST /v1/counters/likes", &json!({}), 200);
+    Page {
+        site: &site,
+        token: token.trim().to_owned(),
+    }
+    .ask("POST /v1/counters/likes", &json!({}), 200);
     let (code, output) = Process::run(&TempDir::new(), "serve --port 0 --token-secret hunter2");
-    assert!(code != Some(0) && output.contains("32 bytes") && !output.contains("hunter2"), "{output}");
+    assert!(
+        code != Some(0) && output.contains("32 bytes") && !output.contains("hunter2"),
+        "{output}"
+    );
 }

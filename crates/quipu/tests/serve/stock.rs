@@ -16,7 +16,10 @@ fn sell_out(sites: &[&Site]) -> usize {
                 })
             })
             .collect();
-        buyers.into_iter().filter_map(|buyer| buyer.join().unwrap()).sum()
+        buyers
+            .into_iter()
+            .filter_map(|buyer| buyer.join().unwrap())
+            .sum()
     })
 }
 
@@ -24,16 +27,26 @@ fn sell_out(sites: &[&Site]) -> usize {
 fn each_unit_is_sold_once_and_at_every_site() {
     let paris = Site::start("paris", "");
     let mut tokyo = Site::join("tokyo", &paris);
-    paris.client().expect(&[("QUIPU.STOCK ADD tickets 300", ":300")]);
-    tokyo.client().until("QUIPU.STOCK SHOW tickets", |reply| reply.contains(":300"));
+    paris
+        .client()
+        .expect(&[("QUIPU.STOCK ADD tickets 300", ":300")]);
+    tokyo
+        .client()
+        .until("QUIPU.STOCK SHOW tickets", |reply| reply.contains(":300"));
     assert_eq!(sell_out(&[&paris, &tokyo]), 300);
     for site in [&paris, &tokyo] {
-        site.client().expect(&[("QUIPU.STOCK TAKE tickets 1", "-SOLDOUT 0 left")]);
+        site.client()
+            .expect(&[("QUIPU.STOCK TAKE tickets 1", "-SOLDOUT 0 left")]);
     }
     // What another site holds can be bought once that is linked.
     let mut client = tokyo.client();
-    client.expect(&[("QUIPU.STOCK ADD tickets 5", ":5"), ("QUIPU.STOCK TAKE tickets 1", ":4")]);
-    paris.client().until("QUIPU.STOCK SHOW tickets", |reply| reply.contains(":4"));
+    client.expect(&[
+        ("QUIPU.STOCK ADD tickets 5", ":5"),
+        ("QUIPU.STOCK TAKE tickets 1", ":4"),
+    ]);
+    paris
+        .client()
+        .until("QUIPU.STOCK SHOW tickets", |reply| reply.contains(":4"));
     tokyo.kill();
     let mut client = paris.client();
     client.until("QUIPU.STOCK TAKE tickets 1", |reply| {
@@ -47,27 +60,44 @@ fn each_unit_is_sold_once_and_at_every_site() {
 #[test]
 fn a_site_has_its_stock_at_once_after_a_kill_and_a_copy_of_its_directory_has_none() {
     let mut paris = Site::start("paris", "");
-    paris.client().expect(&[("QUIPU.STOCK ADD tickets 5", ":5"), ("QUIPU.STOCK TAKE tickets 2", ":3")]);
+    paris.client().expect(&[
+        ("QUIPU.STOCK ADD tickets 5", ":5"),
+        ("QUIPU.STOCK TAKE tickets 2", ":3"),
+    ]);
     paris.kill();
     paris.restart();
-    paris.client().expect(&[("QUIPU.STOCK TAKE tickets 1", ":2")]);
+    paris
+        .client()
+        .expect(&[("QUIPU.STOCK TAKE tickets 1", ":2")]);
     assert_eq!(paris.stop(), Some(0));
     let dir = paris.dir.0.clone();
-    for words in
-        [["cp", "-a", "data", "copy"], ["mv", "-T", "data", "original"], ["mv", "-T", "copy", "data"]]
-    {
-        assert!(Command::new(words[0]).args(&words[1..]).current_dir(&dir).status().unwrap().success());
+    for words in [
+        ["cp", "-a", "data", "copy"],
+        ["mv", "-T", "data", "original"],
+        ["mv", "-T", "copy", "data"],
+    ] {
+        assert!(
+            Command::new(words[0])
+                .args(&words[1..])
+                .current_dir(&dir)
+                .status()
+                .unwrap()
+                .success()
+        );
     }
     paris.restart();
     let shown = r#"*["left" :0 "here" :0 "others" *[] "lost" :2]"#;
-    paris
-        .client()
-        .expect(&[("QUIPU.STOCK SHOW tickets", shown), ("QUIPU.STOCK TAKE tickets 1", "-SOLDOUT 0 left")]);
+    paris.client().expect(&[
+        ("QUIPU.STOCK SHOW tickets", shown),
+        ("QUIPU.STOCK TAKE tickets 1", "-SOLDOUT 0 left"),
+    ]);
     paris.kill();
     // The operator says that the original is never used again.
     "--moved".clone_into(&mut paris.options);
     paris.restart();
-    paris.client().expect(&[("QUIPU.STOCK TAKE tickets 2", ":0")]);
+    paris
+        .client()
+        .expect(&[("QUIPU.STOCK TAKE tickets 2", ":0")]);
 }
 
 #[test]

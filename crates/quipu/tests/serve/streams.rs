@@ -7,7 +7,11 @@ use crate::client::Client;
 
 /// Returns the contents of the entries in a reply. Each is the value of a field `job`.
 fn jobs(reply: &str) -> Vec<String> {
-    reply.split("*[\"job\" \"").skip(1).filter_map(|rest| Some(rest.split_once('"')?.0.to_owned())).collect()
+    reply
+        .split("*[\"job\" \"")
+        .skip(1)
+        .filter_map(|rest| Some(rest.split_once('"')?.0.to_owned()))
+        .collect()
 }
 
 #[test]
@@ -18,7 +22,8 @@ fn clients_wait_at_their_own_site_for_entries_of_all() {
     let mut waiting = sites.map(|site| {
         let mut client = site.client();
         client.send(b"XREAD BLOCK 0 STREAMS none x 0 $\r\n");
-        site.client().until("INFO clients", |info| info.contains("blocked_clients:1\\r"));
+        site.client()
+            .until("INFO clients", |info| info.contains("blocked_clients:1\\r"));
         client
     });
     tokyo.client().call("XADD x * job one");
@@ -26,7 +31,10 @@ fn clients_wait_at_their_own_site_for_entries_of_all() {
         assert_eq!(jobs(&client.reply()), ["one"]);
     }
     let mut client = paris.client();
-    client.expect(&[("XREAD BLOCK 10 STREAMS x $", "*-1"), ("XREAD BLOCK 10 STREAMS none +", "*-1")]);
+    client.expect(&[
+        ("XREAD BLOCK 10 STREAMS x $", "*-1"),
+        ("XREAD BLOCK 10 STREAMS none +", "*-1"),
+    ]);
     assert_eq!(jobs(&client.call("XREAD STREAMS x +")), ["one"]);
 }
 
@@ -40,11 +48,17 @@ fn nobody_waits_for_a_group_that_is_gone() {
         client.expect(&[("XGROUP CREATE x g $ MKSTREAM", "+OK")]);
         let mut waiting = tokyo.client();
         waiting.send(b"XREADGROUP GROUP g c BLOCK 0 STREAMS x >\r\n");
-        client.until("INFO clients", |info| info.contains("clients_waiting_at_home:1\\r"));
+        client.until("INFO clients", |info| {
+            info.contains("clients_waiting_at_home:1\\r")
+        });
         assert_eq!(tokyo.info("total_blocking_keys_on_nokey"), 1);
         client.call(removal);
         let reply = waiting.reply();
-        let code = if removal.starts_with("SET") { "-WRONGTYPE " } else { "-NOGROUP " };
+        let code = if removal.starts_with("SET") {
+            "-WRONGTYPE "
+        } else {
+            "-NOGROUP "
+        };
         assert!(reply.starts_with(code), "{removal}: {reply}");
     }
 }
@@ -54,11 +68,16 @@ fn each_entry_of_a_group_has_one_consumer_and_a_new_home_continues() {
     let paris = Site::start("paris", "");
     let tokyo = Site::join("tokyo", &paris);
     let sites = [&paris, &tokyo];
-    tokyo.client().expect(&[("XGROUP CREATE x g $ MKSTREAM", "+OK")]);
+    tokyo
+        .client()
+        .expect(&[("XGROUP CREATE x g $ MKSTREAM", "+OK")]);
     let taken: Vec<String> = std::thread::scope(|scope| {
         let take = |site: &Site, name: &str| {
             let (mut client, mut taken) = (site.client(), Vec::new());
-            let line = format!("XREADGROUP GROUP g {}-{name} COUNT 2 BLOCK 3000 STREAMS x >", site.name);
+            let line = format!(
+                "XREADGROUP GROUP g {}-{name} COUNT 2 BLOCK 3000 STREAMS x >",
+                site.name
+            );
             loop {
                 let new = jobs(&client.call(&line));
                 if new.is_empty() {
@@ -82,9 +101,15 @@ fn each_entry_of_a_group_has_one_consumer_and_a_new_home_continues() {
                 }
             });
         }
-        workers.into_iter().flat_map(|worker| worker.join().unwrap()).collect()
+        workers
+            .into_iter()
+            .flat_map(|worker| worker.join().unwrap())
+            .collect()
     });
-    assert_eq!((taken.len(), taken.iter().collect::<BTreeSet<_>>().len()), (200, 200));
+    assert_eq!(
+        (taken.len(), taken.iter().collect::<BTreeSet<_>>().len()),
+        (200, 200)
+    );
     for site in sites {
         let mut client: Client = site.client();
         client.until("XPENDING x g", |reply| reply.starts_with("*[:200 "));
@@ -95,8 +120,7 @@ fn each_entry_of_a_group_has_one_consumer_and_a_new_home_continues() {
 fn a_script_reads_with_block_and_does_not_wait() {
     let site = Site::start("paris", "");
     let mut client = site.client();
-    let read =
-        "EVAL \"return redis.call('XREADGROUP', 'GROUP', 'g', 'c', 'BLOCK', 0, 'STREAMS', 'x', '>')\" 1 x";
+    let read = "EVAL \"return redis.call('XREADGROUP', 'GROUP', 'g', 'c', 'BLOCK', 0, 'STREAMS', 'x', '>')\" 1 x";
     client.expect(&[("XGROUP CREATE x g $ MKSTREAM", "+OK"), (read, "$-1")]);
     client.call("XADD x * job one");
     assert_eq!(jobs(&client.call(read)), ["one"]);

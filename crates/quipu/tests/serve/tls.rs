@@ -41,10 +41,20 @@ client.pipeline().set('greeting', 'hello').get('greeting').exec().then(([, [, te
 /// Makes certificates as `docs/server/security.md` does: an authority, and a certificate for each name.
 pub(crate) fn certificates(dir: &Path, names: &[&str]) {
     let make = |name: &str, more: &str| {
-        let files = format!("-newkey ec -pkeyopt ec_paramgen_curve:P-256 -keyout {name}.key -out {name}.crt");
+        let files = format!(
+            "-newkey ec -pkeyopt ec_paramgen_curve:P-256 -keyout {name}.key -out {name}.crt"
+        );
         let line = format!("req -x509 -nodes -days 30 -subj /CN={name} {files} {more}");
-        let output = Command::new("openssl").args(line.split(' ')).current_dir(dir).output().unwrap();
-        assert!(output.status.success(), "{}", String::from_utf8_lossy(&output.stderr));
+        let output = Command::new("openssl")
+            .args(line.split(' '))
+            .current_dir(dir)
+            .output()
+            .unwrap();
+        assert!(
+            output.status.success(),
+            "{}",
+            String::from_utf8_lossy(&output.stderr)
+        );
     };
     if !dir.join("ca.crt").exists() {
         make("ca", "-batch");
@@ -62,7 +72,12 @@ pub(crate) fn certificates(dir: &Path, names: &[&str]) {
 pub(crate) fn says_hello(command: &mut Command) {
     let output = command.output().unwrap();
     let said = String::from_utf8_lossy(&output.stdout).contains("hello");
-    assert!(said, "{}: {}", command.get_program().display(), String::from_utf8_lossy(&output.stderr));
+    assert!(
+        said,
+        "{}: {}",
+        command.get_program().display(),
+        String::from_utf8_lossy(&output.stderr)
+    );
 }
 
 #[test]
@@ -71,7 +86,11 @@ fn clients_use_tls() {
     let dir = TempDir::new();
     certificates(&dir.0, &["server", "client"]);
     let files = dir.0.display();
-    let free = TcpListener::bind("127.0.0.1:0").unwrap().local_addr().unwrap().port();
+    let free = TcpListener::bind("127.0.0.1:0")
+        .unwrap()
+        .local_addr()
+        .unwrap()
+        .port();
     let site = Site::start(
         "paris",
         &format!(
@@ -84,16 +103,30 @@ fn clients_use_tls() {
     let port = free.to_string();
     let cli = |options: &str| {
         let mut command = Command::new("redis-cli");
-        command.args(["-p", &port, "--tls", "--cacert", "ca.crt"]).args(options.split_whitespace());
+        command
+            .args(["-p", &port, "--tls", "--cacert", "ca.crt"])
+            .args(options.split_whitespace());
         command.current_dir(&dir.0);
         command
     };
     says_hello(&mut cli("--cert client.crt --key client.key ECHO hello"));
     let output = cli("PING").output().unwrap();
-    assert!(!String::from_utf8_lossy(&output.stdout).contains("PONG"), "a client needs a certificate");
-    says_hello(Command::new(tools().join("python/bin/python")).args(["-c", PYTHON, &port]).arg(&dir.0));
+    assert!(
+        !String::from_utf8_lossy(&output.stdout).contains("PONG"),
+        "a client needs a certificate"
+    );
+    says_hello(
+        Command::new(tools().join("python/bin/python"))
+            .args(["-c", PYTHON, &port])
+            .arg(&dir.0),
+    );
     let modules = tools().join("javascript/node_modules");
-    says_hello(Command::new("node").env("NODE_PATH", modules).args(["-e", NODE, &port]).arg(&dir.0));
+    says_hello(
+        Command::new("node")
+            .env("NODE_PATH", modules)
+            .args(["-e", NODE, &port])
+            .arg(&dir.0),
+    );
     let mut plain = Client::connect(free);
     plain.send(b"PING\r\n");
     assert!(!plain.rest().contains("PONG"));
@@ -106,15 +139,24 @@ fn commands_say_what_a_port_with_tls_needs() {
     let dir = TempDir::new();
     certificates(&dir.0, &["server", "client"]);
     let files = dir.0.display();
-    let free = TcpListener::bind("127.0.0.1:0").unwrap().local_addr().unwrap().port();
+    let free = TcpListener::bind("127.0.0.1:0")
+        .unwrap()
+        .local_addr()
+        .unwrap()
+        .port();
     let identity = format!("--tls-cert-file {files}/server.crt --tls-key-file {files}/server.key");
     let plain = Site::start("oslo", "");
-    let site =
-        Site::start("paris", &format!("--tls-port {free} {identity} --tls-ca-cert-file {files}/ca.crt"));
+    let site = Site::start(
+        "paris",
+        &format!("--tls-port {free} {identity} --tls-ca-cert-file {files}/ca.crt"),
+    );
     let run = |line: &str, port: u16| {
         let server = format!("127.0.0.1:{port}");
         let mut command = Command::new(program());
-        command.args(line.split(' ')).args(["--server", &server]).current_dir(&dir.0);
+        command
+            .args(line.split(' '))
+            .args(["--server", &server])
+            .current_dir(&dir.0);
         let output = command.output().unwrap();
         (
             output.status.code(),
@@ -126,15 +168,37 @@ fn commands_say_what_a_port_with_tls_needs() {
         ("members", site.port, "accepts only TLS: set --cacert"),
         ("home paris", site.port, "accepts only TLS: set --cacert"),
         ("forget tokyo", site.port, "accepts only TLS: set --cacert"),
-        ("import dump.rdb", site.port, "accepts only TLS: set --cacert"),
-        ("members --cacert ca.crt", site.port, "requires a certificate: set --cert and --key"),
-        ("members --cacert client.crt", site.port, "not signed by a CA in --cacert"),
-        ("members --cacert ca.crt", plain.port, "does not use TLS: omit --cacert"),
+        (
+            "import dump.rdb",
+            site.port,
+            "accepts only TLS: set --cacert",
+        ),
+        (
+            "members --cacert ca.crt",
+            site.port,
+            "requires a certificate: set --cert and --key",
+        ),
+        (
+            "members --cacert client.crt",
+            site.port,
+            "not signed by a CA in --cacert",
+        ),
+        (
+            "members --cacert ca.crt",
+            plain.port,
+            "does not use TLS: omit --cacert",
+        ),
     ] {
         let (code, text) = run(line, port);
-        assert!(code == Some(254) && text.contains(cure), "{line}: {code:?} {text}");
+        assert!(
+            code == Some(254) && text.contains(cure),
+            "{line}: {code:?} {text}"
+        );
     }
-    let (code, text) = run("members --cacert ca.crt --cert client.crt --key client.key", site.port);
+    let (code, text) = run(
+        "members --cacert ca.crt --cert client.crt --key client.key",
+        site.port,
+    );
     assert!(code == Some(0) && text.contains("this site"), "{text}");
 }
 
@@ -152,18 +216,37 @@ fn certificates_are_read_again() {
     let mut client = site.client();
     let shown = || {
         let port = site.port;
-        let script =
-            format!("openssl s_client -connect 127.0.0.1:{port} </dev/null 2>/dev/null | grep '^subject'");
-        String::from_utf8(Command::new("sh").args(["-c", &script]).output().unwrap().stdout).unwrap()
+        let script = format!(
+            "openssl s_client -connect 127.0.0.1:{port} </dev/null 2>/dev/null | grep '^subject'"
+        );
+        String::from_utf8(
+            Command::new("sh")
+                .args(["-c", &script])
+                .output()
+                .unwrap()
+                .stdout,
+        )
+        .unwrap()
     };
     assert_eq!(shown().trim(), "subject=CN = server");
     for kind in ["crt", "key"] {
-        std::fs::copy(dir.0.join(format!("other.{kind}")), dir.0.join(format!("server.{kind}"))).unwrap();
+        std::fs::copy(
+            dir.0.join(format!("other.{kind}")),
+            dir.0.join(format!("server.{kind}")),
+        )
+        .unwrap();
     }
-    wait_for("the new certificate", || shown().contains("other").then_some(()));
+    wait_for("the new certificate", || {
+        shown().contains("other").then_some(())
+    });
     certificates(&dir.0, &["third"]);
     let change = format!("CONFIG SET tls-cert-file {files}/third.crt");
-    assert!(client.call(&change).contains("Unable to update TLS configuration"), "its key is missing");
+    assert!(
+        client
+            .call(&change)
+            .contains("Unable to update TLS configuration"),
+        "its key is missing"
+    );
     client.expect(&[
         (&format!("{change} tls-key-file {files}/third.key"), "+OK"),
         ("CONFIG GET tls-port", "*[\"tls-port\" \"0\"]"),
@@ -190,9 +273,13 @@ fn sites_change_to_tls_one_after_the_other() {
     let tokyo = Site::join("tokyo", &paris);
     let mut sites = [paris, tokyo];
     let count = |sites: &[Site; 2]| {
-        let total = sites[0].client().until("INCR n", |reply| reply.starts_with(':')).replace(':', "");
+        let total = sites[0]
+            .client()
+            .until("INCR n", |reply| reply.starts_with(':'))
+            .replace(':', "");
         for site in sites {
-            site.client().until("GET n", |reply| reply == format!("\"{total}\""));
+            site.client()
+                .until("GET n", |reply| reply == format!("\"{total}\""));
         }
     };
     // At first, the other site has no TLS.
@@ -201,13 +288,20 @@ fn sites_change_to_tls_one_after_the_other() {
         count(&sites);
     }
     let [paris, tokyo] = &sites;
-    tokyo.client().until("INFO replication", |text| text.contains("link=up") && text.contains("tls=1"));
+    tokyo.client().until("INFO replication", |text| {
+        text.contains("link=up") && text.contains("tls=1")
+    });
     let oslo = Site::start("oslo", &format!("--peer 127.0.0.1:{}", paris.port));
     paris.until_reported("link to oslo: refused, because it does not use TLS with a certificate");
     assert!(oslo.client().call("GET n").starts_with("-LOADING"));
     let server = format!("127.0.0.1:{}", paris.port);
     let mut members = Command::new(program());
-    members.args(["members", "--server", &server, "--cacert"]).arg(dir.0.join("ca.crt"));
+    members
+        .args(["members", "--server", &server, "--cacert"])
+        .arg(dir.0.join("ca.crt"));
     let output = String::from_utf8(members.output().unwrap().stdout).unwrap();
-    assert!(output.contains("this site") && output.contains("linked"), "{output}");
+    assert!(
+        output.contains("this site") && output.contains("linked"),
+        "{output}"
+    );
 }

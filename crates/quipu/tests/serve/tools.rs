@@ -10,7 +10,10 @@ use std::process::Command;
 pub(crate) fn tool(name: &str) -> PathBuf {
     let provided = ["bin", "usr/bin", "usr/sbin"].map(|directory| tools().join(directory));
     let path = std::env::var_os("PATH").unwrap_or_default();
-    let mut candidates = provided.into_iter().chain(std::env::split_paths(&path)).map(|path| path.join(name));
+    let mut candidates = provided
+        .into_iter()
+        .chain(std::env::split_paths(&path))
+        .map(|path| path.join(name));
     let found = candidates.find(|path| path.is_file());
     found.unwrap_or_else(|| panic!("this test needs `{name}`; `cargo xtask setup` provides it"))
 }
@@ -18,7 +21,11 @@ pub(crate) fn tool(name: &str) -> PathBuf {
 /// Returns a command that starts such a program.
 pub(crate) fn tool_command(name: &str) -> Command {
     // Redis is one program with several names. The package `redis-tools` has it, and starts no service.
-    let mut command = Command::new(tool(if name == "redis-server" { "redis-check-rdb" } else { name }));
+    let mut command = Command::new(tool(if name == "redis-server" {
+        "redis-check-rdb"
+    } else {
+        name
+    }));
     command.arg0(name);
     command
 }
@@ -28,7 +35,10 @@ pub(crate) fn tool_command(name: &str) -> Command {
 #[cfg(target_os = "linux")]
 pub(crate) fn write_script(path: &Path, text: &str) {
     let mut shell = Command::new("sh");
-    shell.args(["-c", r#"printf %s "$1" > "$0" && chmod +x "$0""#]).arg(path).arg(text);
+    shell
+        .args(["-c", r#"printf %s "$1" > "$0" && chmod +x "$0""#])
+        .arg(path)
+        .arg(text);
     assert!(shell.status().unwrap().success());
 }
 

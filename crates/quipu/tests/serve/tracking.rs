@@ -36,20 +36,38 @@ fn readers_hear_once_of_every_kind_of_change() {
         writer.call(line);
         writer.call(line);
         let key = if line.starts_with("SADD") { "set" } else { "k" };
-        assert_eq!(news(&mut reader), [format!(">[\"invalidate\" *[\"{key}\"]]")], "{line}");
+        assert_eq!(
+            news(&mut reader),
+            [format!(">[\"invalidate\" *[\"{key}\"]]")],
+            "{line}"
+        );
     }
     for line in ["FLUSHALL", "FLUSHDB", "SWAPDB 0 1"] {
         writer.call(line);
         assert_eq!(news(&mut reader), [">[\"invalidate\" _]"], "{line}");
     }
-    reader.expect(&[("MULTI", "+OK"), ("SET k v PX 20", "+QUEUED"), ("GET k", "+QUEUED")]);
+    reader.expect(&[
+        ("MULTI", "+OK"),
+        ("SET k v PX 20", "+QUEUED"),
+        ("GET k", "+QUEUED"),
+    ]);
     reader.expect(&[("EXEC", "*[+OK \"v\"]")]);
     assert_eq!(reader.reply(), ">[\"invalidate\" *[\"k\"]]");
-    reader.expect(&[("GET k", "_"), ("MULTI", "+OK"), ("GET k", "+QUEUED"), ("SET k w", "+QUEUED")]);
+    reader.expect(&[
+        ("GET k", "_"),
+        ("MULTI", "+OK"),
+        ("GET k", "+QUEUED"),
+        ("SET k w", "+QUEUED"),
+    ]);
     reader.expect(&[("EXEC", "*[_ +OK]")]);
     assert_eq!(news(&mut reader), [">[\"invalidate\" *[\"k\"]]"]);
     let script = "EVAL \"redis.call('SET', 'k', 'two') return redis.call('GET', 'k')\" 0";
-    reader.expect(&[("SELECT 2", "+OK"), (script, "\"two\""), ("GET k", "\"two\""), ("SELECT 0", "+OK")]);
+    reader.expect(&[
+        ("SELECT 2", "+OK"),
+        (script, "\"two\""),
+        ("GET k", "\"two\""),
+        ("SELECT 0", "+OK"),
+    ]);
     reader.expect(&[("GET k", "\"w\""), ("CLIENT TRACKING OFF", "+OK")]);
     writer.expect(&[("SET k v", "+OK")]);
     assert!(news(&mut reader).is_empty());
@@ -70,25 +88,44 @@ fn options_choose_the_keys_and_the_receiver() {
     assert_eq!(news(&mut reader), [">[\"invalidate\" *[\"c\"]]"]);
 
     let mut follower = tracker(&site, "BCAST PREFIX user: PREFIX x");
-    writer.expect(&[("MSET user:1 a user:2 b other c", "+OK"), ("SELECT 1", "+OK"), ("SET x 1", "+OK")]);
+    writer.expect(&[
+        ("MSET user:1 a user:2 b other c", "+OK"),
+        ("SELECT 1", "+OK"),
+        ("SET x 1", "+OK"),
+    ]);
     let mut messages = vec![follower.reply()];
     while !messages.iter().any(|message| message.contains("\"x\"")) {
         messages.push(follower.reply());
     }
-    assert_eq!(messages, [">[\"invalidate\" *[\"user:1\" \"user:2\"]]", ">[\"invalidate\" *[\"x\"]]"]);
+    assert_eq!(
+        messages,
+        [
+            ">[\"invalidate\" *[\"user:1\" \"user:2\"]]",
+            ">[\"invalidate\" *[\"x\"]]"
+        ]
+    );
 
     let mut receiver = site.client();
     let id = receiver.call("CLIENT ID").replace(':', "");
     receiver.call("SUBSCRIBE __redis__:invalidate");
     let mut reader = site.client();
-    reader.expect(&[(&format!("CLIENT TRACKING ON REDIRECT {id}"), "+OK"), ("GET k", "$-1")]);
+    reader.expect(&[
+        (&format!("CLIENT TRACKING ON REDIRECT {id}"), "+OK"),
+        ("GET k", "$-1"),
+    ]);
     reader.expect(&[("CLIENT GETREDIR", &format!(":{id}")), ("SET k v", "+OK")]);
-    assert_eq!(receiver.reply(), "*[\"message\" \"__redis__:invalidate\" *[\"k\"]]");
+    assert_eq!(
+        receiver.reply(),
+        "*[\"message\" \"__redis__:invalidate\" *[\"k\"]]"
+    );
     reader.call("HELLO 3");
     drop(receiver);
     writer.until("CLIENT LIST", |list| !list.contains(&format!("id={id} ")));
     reader.expect(&[("GET k", "\"v\""), ("SET k w", "+OK")]);
-    assert_eq!(news(&mut reader), [format!(">[\"tracking-redir-broken\" :{id}]")]);
+    assert_eq!(
+        news(&mut reader),
+        [format!(">[\"tracking-redir-broken\" :{id}]")]
+    );
 }
 
 #[test]
@@ -113,11 +150,18 @@ fn readers_hear_of_changes_at_other_sites() {
 /// Starts paris, the home of all keys, and tokyo, which reaches it only through the proxy.
 fn strong_sites() -> (Site, Site, Proxy) {
     let proxy = Proxy::start();
-    let paris = Site::start("paris", &format!("--consistency strong --announce 127.0.0.1:{}", proxy.port));
+    let paris = Site::start(
+        "paris",
+        &format!("--consistency strong --announce 127.0.0.1:{}", proxy.port),
+    );
     proxy.lead_to(paris.port);
     let tokyo = Site::start(
         "tokyo",
-        &format!("--peer 127.0.0.1:{} --announce 127.0.0.1:{}", proxy.port, free_ports()),
+        &format!(
+            "--peer 127.0.0.1:{} --announce 127.0.0.1:{}",
+            proxy.port,
+            free_ports()
+        ),
     );
     tokyo.until_member();
     (paris, tokyo, proxy)
@@ -129,16 +173,34 @@ fn stale(key: &str) -> String {
 
 /// Takes and renews a lock as rueidis does, and expects only the changes of another client to invalidate it.
 fn hold_lock(site: &Site, other: &Site) {
-    let (mut holder, mut waiter) = (tracker(site, "OPTOUT NOLOOP"), tracker(site, "OPTOUT NOLOOP"));
-    let script = |call: &str| format!("EVAL \"redis.call({call}) return redis.call('GET', KEYS[1])\" 1 lock");
-    holder.expect(&[(&script("'SET', KEYS[1], 'me', 'NX', 'PX', 600000"), "\"me\"")]);
+    let (mut holder, mut waiter) = (
+        tracker(site, "OPTOUT NOLOOP"),
+        tracker(site, "OPTOUT NOLOOP"),
+    );
+    let script = |call: &str| {
+        format!("EVAL \"redis.call({call}) return redis.call('GET', KEYS[1])\" 1 lock")
+    };
+    holder.expect(&[(
+        &script("'SET', KEYS[1], 'me', 'NX', 'PX', 600000"),
+        "\"me\"",
+    )]);
     waiter.expect(&[(&script("'SET', KEYS[1], 'you', 'NX'"), "\"me\"")]);
     holder.expect(&[(&script("'PEXPIRE', KEYS[1], 700000"), "\"me\"")]);
     assert_eq!(waiter.reply(), stale("lock"));
-    holder.expect(&[("GET n", "_"), ("INCR n", ":1"), ("PEXPIRE n 600000", ":1"), ("INCR n", ":2")]);
+    holder.expect(&[
+        ("GET n", "_"),
+        ("INCR n", ":1"),
+        ("PEXPIRE n 600000", ":1"),
+        ("INCR n", ":2"),
+    ]);
     assert_eq!(news(&mut holder), [""; 0]);
-    other.client().expect(&[("DEL lock", ":1"), ("DEL n", ":1")]);
-    assert_eq!([holder.reply(), holder.reply()], [stale("lock"), stale("n")]);
+    other
+        .client()
+        .expect(&[("DEL lock", ":1"), ("DEL n", ":1")]);
+    assert_eq!(
+        [holder.reply(), holder.reply()],
+        [stale("lock"), stale("n")]
+    );
 }
 
 /// Runs scripts that read keys without declaring them, and expects an invalidation for each change of those.
@@ -149,21 +211,35 @@ fn read_undeclared(site: &Site, other: &Site) {
     let caching = ("CLIENT CACHING YES", "+OK");
 
     writer.expect(&[("MSET alone 1 queued 2 uncached 3", "+OK")]);
-    reader.expect(&[caching, (&get("alone"), "\"1\""), (&get("uncached"), "\"3\"")]);
-    reader.expect(&[caching, ("MULTI", "+OK"), (&get("queued"), "+QUEUED"), ("EXEC", "*[\"2\"]")]);
+    reader.expect(&[
+        caching,
+        (&get("alone"), "\"1\""),
+        (&get("uncached"), "\"3\""),
+    ]);
+    reader.expect(&[
+        caching,
+        ("MULTI", "+OK"),
+        (&get("queued"), "+QUEUED"),
+        ("EXEC", "*[\"2\"]"),
+    ]);
     assert_eq!(news(&mut reader), [""; 0]);
     for key in ["uncached", "alone", "queued"] {
         writer.expect(&[(&format!("DEL {key}"), ":1")]);
     }
-    assert_eq!([reader.reply(), reader.reply()], [stale("alone"), stale("queued")]);
+    assert_eq!(
+        [reader.reply(), reader.reply()],
+        [stale("alone"), stale("queued")]
+    );
 
     // This key changes before the asking site knows that it was read.
-    let change =
-        script("local old = redis.call('GET', 'early') redis.call('SET', 'early', 'new') return old");
+    let change = script(
+        "local old = redis.call('GET', 'early') redis.call('SET', 'early', 'new') return old",
+    );
     reader.expect(&[caching, (&change, "_")]);
     assert_eq!(reader.reply(), stale("early"));
 
-    let too_many = script("for n = 1, 20 do redis.call('GET', string.rep('k', 60000) .. n) end return 1");
+    let too_many =
+        script("for n = 1, 20 do redis.call('GET', string.rep('k', 60000) .. n) end return 1");
     reader.expect(&[caching, (&too_many, ":1")]);
     assert_eq!(reader.reply(), ">[\"invalidate\" _]");
 }
@@ -206,7 +282,10 @@ fn a_lost_home_invalidates_its_strong_keys() {
     let (mut reader, mut follower) = (tracker(&tokyo, ""), tracker(&tokyo, "BCAST PREFIX flag"));
     reader.expect(&[("GET flag", "_")]);
     proxy.cut();
-    assert_eq!([reader.reply(), follower.reply()], [">[\"invalidate\" _]"; 2]);
+    assert_eq!(
+        [reader.reply(), follower.reply()],
+        [">[\"invalidate\" _]"; 2]
+    );
 }
 
 #[test]
@@ -215,13 +294,21 @@ fn tracked_reads_share_a_round_trip() {
     let mut reader = tracker(&tokyo, "OPTIN");
     // A round trip for each read would take longer than a test may wait.
     proxy.shape(100, None);
-    let read = |key| ["CLIENT CACHING YES".to_owned(), format!("GET {key}"), "GET uncached".to_owned()];
+    let read = |key| {
+        [
+            "CLIENT CACHING YES".to_owned(),
+            format!("GET {key}"),
+            "GET uncached".to_owned(),
+        ]
+    };
     let lines: Vec<_> = (0..200).flat_map(read).collect();
     let replies = std::thread::spawn(move || (reader.pipeline(&lines), reader));
     crate::wait_for("the replies", || replies.is_finished().then_some(()));
     let (replies, mut reader) = replies.join().unwrap();
     assert_eq!(replies, ["+OK", "_", "_"].repeat(200));
-    paris.client().expect(&[("SET uncached 1", "+OK"), ("SET 7 1", "+OK")]);
+    paris
+        .client()
+        .expect(&[("SET uncached 1", "+OK"), ("SET 7 1", "+OK")]);
     assert_eq!(reader.reply(), stale("7"));
 }
 

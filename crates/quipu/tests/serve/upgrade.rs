@@ -30,7 +30,9 @@ fn under_load(sites: [&Site; 2], change: impl FnOnce()) -> i64 {
 }
 
 fn writes_format(site: &Site, format: u8) -> bool {
-    site.client().call("INFO replication").contains(&format!("format:{format}"))
+    site.client()
+        .call("INFO replication")
+        .contains(&format!("format:{format}"))
 }
 
 /// Upgrades a cluster of three sites from `previous`, with one rollback on the way. Calls `check` before each restart.
@@ -39,7 +41,8 @@ fn upgrade(previous: &OsStr, check: impl Fn(&[Site])) -> Vec<Site> {
     paris.client().call("INCRBY k 1");
     let join = |name: &str| {
         let site = Site::start_as(previous, name, &format!("--peer 127.0.0.1:{}", paris.port));
-        site.client().until("EXISTS k", |reply| reply.starts_with(':'));
+        site.client()
+            .until("EXISTS k", |reply| reply.starts_with(':'));
         site
     };
     let (tokyo, oslo) = (join("tokyo"), join("oslo"));
@@ -52,15 +55,20 @@ fn upgrade(previous: &OsStr, check: impl Fn(&[Site])) -> Vec<Site> {
         total += under_load([&sites[0], &sites[1]], || {
             changed.stop();
             changed.restart_as(release);
-            changed.client().until("INFO replication", |info| info.matches("link=up").count() == 2);
+            changed.client().until("INFO replication", |info| {
+                info.matches("link=up").count() == 2
+            });
         });
         sites.insert(at, changed);
         for site in &sites {
-            site.client().until("GET n", |reply| reply == format!("\"{total}\""));
+            site.client()
+                .until("GET n", |reply| reply == format!("\"{total}\""));
         }
     }
     for site in &sites {
-        wait_for("the newest format", || writes_format(site, FORMAT).then_some(()));
+        wait_for("the newest format", || {
+            writes_format(site, FORMAT).then_some(())
+        });
     }
     sites
 }
@@ -84,10 +92,18 @@ fn sites_are_replaced_one_at_a_time_without_losing_a_write() {
 fn a_cluster_keeps_the_older_format_until_its_last_site_is_upgraded() {
     let previous = tool(OLDER_FORMAT).into_os_string();
     let mut sites = upgrade(&previous, |sites| {
-        assert!(sites.iter().all(|site| !writes_format(site, 5) && !writes_format(site, FORMAT)));
+        assert!(
+            sites
+                .iter()
+                .all(|site| !writes_format(site, 5) && !writes_format(site, FORMAT))
+        );
     });
     // An older site is refused, and both operators hear why.
-    let old = Site::start_as(&previous, "rome", &format!("--peer 127.0.0.1:{}", sites[0].port));
+    let old = Site::start_as(
+        &previous,
+        "rome",
+        &format!("--peer 127.0.0.1:{}", sites[0].port),
+    );
     old.until_reported("install the newer Quipu for rome");
     sites[0].until_reported("install the newer Quipu for rome");
     // A cluster of the earlier release has no home, so each site decides alone.
@@ -109,7 +125,12 @@ fn sites_of_two_releases_read_the_secret_of_one_file() {
     std::fs::write(&path, "secret \"one # two\"  # for all sites\n").unwrap();
     let options = format!("--config {}", path.display());
     let paris = Site::start_as(&previous, "paris", &options);
-    let tokyo = Site::start("tokyo", &format!("{options} --peer 127.0.0.1:{}", paris.port));
-    tokyo.client().until("EXISTS k", |reply| reply.starts_with(':'));
+    let tokyo = Site::start(
+        "tokyo",
+        &format!("{options} --peer 127.0.0.1:{}", paris.port),
+    );
+    tokyo
+        .client()
+        .until("EXISTS k", |reply| reply.starts_with(':'));
     tokyo.until_reported("link to paris: in sync");
 }

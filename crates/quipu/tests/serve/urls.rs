@@ -8,24 +8,70 @@ use crate::{Site, TempDir, free_ports};
 
 #[test]
 fn urls_log_in_and_no_message_shows_their_passwords() {
-    let (dir, site) = (TempDir::new(), Site::start("paris", "--requirepass hunter2@ --secret one"));
+    let (dir, site) = (
+        TempDir::new(),
+        Site::start("paris", "--requirepass hunter2@ --secret one"),
+    );
     let port = site.port;
     for (line, code, text) in [
-        (format!("members --server redis://:hunter2%40@127.0.0.1:{port}/0"), 0, "this site"),
-        (format!("members --server redis://default:hunter2@@localhost:{port}"), 0, "this site"),
-        (format!("members --server redis://:hunter2@127.0.0.1:{port}"), 254, "WRONGPASS"),
-        (format!("members --server rediss://:hunter2@127.0.0.1:{port}"), 254, "does not use TLS"),
-        (format!("import dump.rdb --server redis://:hunter2@127.0.0.1:{port}/3"), 254, "remove the number"),
         (
-            format!("members --server redis://:hunter2@127.0.0.1:{}", free_ports()),
+            format!("members --server redis://:hunter2%40@127.0.0.1:{port}/0"),
+            0,
+            "this site",
+        ),
+        (
+            format!("members --server redis://default:hunter2@@localhost:{port}"),
+            0,
+            "this site",
+        ),
+        (
+            format!("members --server redis://:hunter2@127.0.0.1:{port}"),
+            254,
+            "WRONGPASS",
+        ),
+        (
+            format!("members --server rediss://:hunter2@127.0.0.1:{port}"),
+            254,
+            "does not use TLS",
+        ),
+        (
+            format!("import dump.rdb --server redis://:hunter2@127.0.0.1:{port}/3"),
+            254,
+            "remove the number",
+        ),
+        (
+            format!(
+                "members --server redis://:hunter2@127.0.0.1:{}",
+                free_ports()
+            ),
             254,
             "no answer from 127.0.0.1",
         ),
-        ("members --server redis://:hunter2@127.0.0.1:x".to_owned(), 254, "HOST:PORT"),
-        ("move 1 --to hunter2@127.0.0.1:1".to_owned(), 254, "HOST:PORT"),
-        ("serve --peer http://:hunter2@127.0.0.1:1".to_owned(), 254, "HOST:PORT"),
-        ("serve --port 0 --peer rediss://:hunter2@127.0.0.1:1".to_owned(), 254, "--tls-cert-file"),
-        ("serve --shared-log nat://ann:hunter2@127.0.0.1:1".to_owned(), 254, "nats://HOST:PORT"),
+        (
+            "members --server redis://:hunter2@127.0.0.1:x".to_owned(),
+            254,
+            "HOST:PORT",
+        ),
+        (
+            "move 1 --to hunter2@127.0.0.1:1".to_owned(),
+            254,
+            "HOST:PORT",
+        ),
+        (
+            "serve --peer http://:hunter2@127.0.0.1:1".to_owned(),
+            254,
+            "HOST:PORT",
+        ),
+        (
+            "serve --port 0 --peer rediss://:hunter2@127.0.0.1:1".to_owned(),
+            254,
+            "--tls-cert-file",
+        ),
+        (
+            "serve --shared-log nat://ann:hunter2@127.0.0.1:1".to_owned(),
+            254,
+            "nats://HOST:PORT",
+        ),
     ] {
         let (ended, output) = Process::run(&dir, &line);
         assert!(
@@ -34,11 +80,21 @@ fn urls_log_in_and_no_message_shows_their_passwords() {
         );
     }
     let own = free_ports();
-    let mut tokyo =
-        Process::serve(&dir, &format!("--port {own} --secret one --peer redis://:hunter2@127.0.0.1:{port}"));
+    let mut tokyo = Process::serve(
+        &dir,
+        &format!("--port {own} --secret one --peer redis://:hunter2@127.0.0.1:{port}"),
+    );
     let mut client = tokyo.client(own);
-    assert!(!tokyo.until_reported("link to paris: in sync").contains("hunter2"));
-    assert!(client.call("REPLICAOF redis://:hunter2@127.0.0.1 1").starts_with("-ERR give a host name"));
+    assert!(
+        !tokyo
+            .until_reported("link to paris: in sync")
+            .contains("hunter2")
+    );
+    assert!(
+        client
+            .call("REPLICAOF redis://:hunter2@127.0.0.1 1")
+            .starts_with("-ERR give a host name")
+    );
 }
 
 #[test]
@@ -63,7 +119,10 @@ fn migrations_use_tls_and_users_at_both_ends() {
         ("SAVE", "+OK"),
     ]);
     source.expect(&[
-        ("ACL SETUSER copier on >one +psync +replconf +ping +info", "+OK"),
+        (
+            "ACL SETUSER copier on >one +psync +replconf +ping +info",
+            "+OK",
+        ),
         ("ACL SETUSER default >two", "+OK"),
     ]);
     let users = "user default off\nuser ann on >three ~* &* +@all\n";
@@ -74,10 +133,19 @@ fn migrations_use_tls_and_users_at_both_ends() {
         --tls-client-cert-file client.crt --tls-client-key-file client.key";
     let mut site = Process::serve(&dir, &format!("--port {second} --data follower {options}"));
     let mut client = site.client(second);
-    client.expect(&[("AUTH ann three", "+OK"), (&format!("REPLICAOF 127.0.0.1 {redis_tls}"), "+OK")]);
-    client.until("INFO replication", |info| info.contains("master_link_status:up"));
+    client.expect(&[
+        ("AUTH ann three", "+OK"),
+        (&format!("REPLICAOF 127.0.0.1 {redis_tls}"), "+OK"),
+    ]);
+    client.until("INFO replication", |info| {
+        info.contains("master_link_status:up")
+    });
     source.expect(&[("INCR k", ":2")]);
-    client.expect(&[("REPLICAOF NO ONE", "+OK"), ("GET k", "\"2\""), ("STRLEN large", ":3000001")]);
+    client.expect(&[
+        ("REPLICAOF NO ONE", "+OK"),
+        ("GET k", "\"2\""),
+        ("STRLEN large", ":3000001"),
+    ]);
 
     let site = Process::serve(
         &dir,
@@ -86,18 +154,28 @@ fn migrations_use_tls_and_users_at_both_ends() {
     site.until_reported("listens on");
     let import = |more: &str| Process::run(&dir, &format!("import dump.rdb --replace {more}"));
     for access in [
-        format!("--server rediss://ann:three@localhost:{own_tls} --cert client.crt --key client.key"),
+        format!(
+            "--server rediss://ann:three@localhost:{own_tls} --cert client.crt --key client.key"
+        ),
         format!(
             "--server 127.0.0.1:{own_tls} --user ann --requirepass three --cacert ca.crt --cert client.crt --key client.key"
         ),
         "--server ./s --user ann --requirepass three".to_owned(),
     ] {
         let (code, output) = import(&access);
-        assert!(code == Some(0) && output.contains("imported 2 keys"), "{access}: {output}");
+        assert!(
+            code == Some(0) && output.contains("imported 2 keys"),
+            "{access}: {output}"
+        );
     }
     // A certificate from one of the system's authorities must name the server.
-    let (code, output) = import(&format!("--server rediss://ann:three@[::ffff:127.0.0.1]:{own_tls}"));
-    assert!(code == Some(254) && output.contains("subjectAltName"), "{output}");
+    let (code, output) = import(&format!(
+        "--server rediss://ann:three@[::ffff:127.0.0.1]:{own_tls}"
+    ));
+    assert!(
+        code == Some(254) && output.contains("subjectAltName"),
+        "{output}"
+    );
 }
 
 #[test]
@@ -105,11 +183,20 @@ fn a_misplaced_url_does_not_show_its_password() {
     let (dir, port) = (TempDir::new(), free_ports());
     let address = format!("127.0.0.1:{port}");
     for (line, cure) in [
-        (format!("serve --port 0 --peer {address}"), "--peer before each address"),
+        (
+            format!("serve --port 0 --peer {address}"),
+            "--peer before each address",
+        ),
         (format!("import --server {address}"), "REPLICAOF"),
-        (format!("members --server {address}"), "unexpected argument 'redis://…'"),
+        (
+            format!("members --server {address}"),
+            "unexpected argument 'redis://…'",
+        ),
     ] {
         let (code, output) = Process::run(&dir, &format!("{line} redis://:hunter2@{address}"));
-        assert!(code == Some(254) && output.contains(cure) && !output.contains("hunter2"), "{output}");
+        assert!(
+            code == Some(254) && output.contains(cure) && !output.contains("hunter2"),
+            "{output}"
+        );
     }
 }

@@ -4,7 +4,8 @@ use std::fs;
 
 use crate::{Site, TempDir};
 
-const NO_KEY: &str = "-NOPERM this user has no permissions to access one of the keys used as arguments";
+const NO_KEY: &str =
+    "-NOPERM this user has no permissions to access one of the keys used as arguments";
 
 #[test]
 fn all_sites_have_the_same_users() {
@@ -16,7 +17,10 @@ fn all_sites_have_the_same_users() {
     client.expect(&[
         ("SET a:1 v", "+OK"),
         ("SET b:1 v", NO_KEY),
-        ("FLUSHALL", "-NOPERM this user has no permissions to run the 'flushall' command"),
+        (
+            "FLUSHALL",
+            "-NOPERM this user has no permissions to run the 'flushall' command",
+        ),
         (
             "PUBLISH b hello",
             "-NOPERM this user has no permissions to access one of the channels used as arguments",
@@ -27,18 +31,27 @@ fn all_sites_have_the_same_users() {
     client.expect(&[
         ("SETNX a:2 v", ":1"),
         ("SETNX b:2 v", NO_KEY),
-        ("EVAL \"return redis.call('SET', KEYS[1], 'v')\" 1 a:3", "+OK"),
+        (
+            "EVAL \"return redis.call('SET', KEYS[1], 'v')\" 1 a:3",
+            "+OK",
+        ),
         ("EVAL \"return redis.pcall('PUBLISH', 'a', 'v')\" 0", ":0"),
     ]);
     for call in ["'SET', 'b:3', 'v'", "'FLUSHALL'", "'PUBLISH', 'b', 'v'"] {
         let reply = client.call(&format!("EVAL \"return redis.call({call})\" 0"));
-        assert!(reply.contains("The user executing the script can't "), "{reply}");
+        assert!(
+            reply.contains("The user executing the script can't "),
+            "{reply}"
+        );
     }
     boss.expect(&[("FLUSHALL", "+OK"), ("EXISTS a:3 b:3", ":0")]);
     tokyo.kill();
     tokyo.restart();
     let mut client = tokyo.client();
-    client.expect(&[("AUTH ana wrong", "-WRONGPASS invalid username-password pair or user is disabled.")]);
+    client.expect(&[(
+        "AUTH ana wrong",
+        "-WRONGPASS invalid username-password pair or user is disabled.",
+    )]);
     client.until("AUTH ana pw", |reply| reply == "+OK");
     boss.expect(&[("ACL DELUSER ana", ":1")]);
     assert!(client.rest().is_empty(), "the client is disconnected");
@@ -61,9 +74,17 @@ fn users_come_from_a_file() {
     assert_eq!(site.stop(), Some(0));
     site.restart();
     let mut client = site.client();
-    client.expect(&[("AUTH bob x", "+OK"), ("GET k", "$-1"), ("AUTH ana pw", "+OK"), ("ACL SAVE", "+OK")]);
+    client.expect(&[
+        ("AUTH bob x", "+OK"),
+        ("GET k", "$-1"),
+        ("AUTH ana pw", "+OK"),
+        ("ACL SAVE", "+OK"),
+    ]);
     let text = fs::read_to_string(&file).unwrap();
-    assert!(text.contains("user bob on nopass ~* resetchannels -@all +get\n"), "{text}");
+    assert!(
+        text.contains("user bob on nopass ~* resetchannels -@all +get\n"),
+        "{text}"
+    );
     fs::write(&file, "user ana on >pw ~* &* +@all\n").unwrap();
     client.expect(&[("ACL LOAD", "+OK"), ("ACL USERS", "*[\"ana\" \"default\"]")]);
 }
@@ -74,9 +95,15 @@ fn the_home_checks_the_script_of_a_user_who_was_just_created() {
     let tokyo = Site::join("tokyo", &paris);
     let mut client = tokyo.client();
     client.until("SETNX ready 1", |reply| reply.starts_with(':'));
-    client.expect(&[("ACL SETUSER ana on nopass ~* -@all +eval +get", "+OK"), ("AUTH ana x", "+OK")]);
+    client.expect(&[
+        ("ACL SETUSER ana on nopass ~* -@all +eval +get", "+OK"),
+        ("AUTH ana x", "+OK"),
+    ]);
     let reply = client.call("EVAL \"return redis.call('SET', 'b', 1)\" 1 b");
-    assert!(reply.contains("The user executing the script can't run this command"), "{reply}");
+    assert!(
+        reply.contains("The user executing the script can't run this command"),
+        "{reply}"
+    );
     client.expect(&[("EVAL \"return redis.call('GET', 'b')\" 1 b", "$-1")]);
 }
 
@@ -85,7 +112,11 @@ fn denials_are_numbered_and_counted() {
     let site = Site::start("paris", "");
     let (mut boss, mut client) = (site.client(), site.client());
     boss.expect(&[("ACL SETUSER ana on nopass ~* +@all", "+OK")]);
-    assert!(client.call("HELLO 2 AUTH ana x nonsense").starts_with("-ERR Syntax"));
+    assert!(
+        client
+            .call("HELLO 2 AUTH ana x nonsense")
+            .starts_with("-ERR Syntax")
+    );
     client.expect(&[("ACL WHOAMI", "\"default\""), ("AUTH ana x", "+OK")]);
     client.send(b"BLPOP jobs 0\r\n");
     boss.until("INFO clients", |info| info.contains("blocked_clients:1"));
@@ -93,6 +124,12 @@ fn denials_are_numbered_and_counted() {
     assert_eq!(client.reply(), NO_KEY);
     client.expect(&[("GET a", NO_KEY), ("GET b", NO_KEY), ("GET a", NO_KEY)]);
     let latest = boss.call("ACL LOG 1");
-    assert!(latest.contains("\"count\" :2") && latest.contains("\"entry-id\" :0"), "{latest}");
-    assert_eq!(["acl_access_denied_key", "acl_access_denied_cmd"].map(|name| site.info(name)), [3, 0]);
+    assert!(
+        latest.contains("\"count\" :2") && latest.contains("\"entry-id\" :0"),
+        "{latest}"
+    );
+    assert_eq!(
+        ["acl_access_denied_key", "acl_access_denied_cmd"].map(|name| site.info(name)),
+        [3, 0]
+    );
 }

@@ -19,7 +19,10 @@ impl Macros {
     pub(super) fn among<'a>(items: impl Iterator<Item = &'a Item>) -> Self {
         let rules = items.filter_map(|item| {
             let Item::Macro(item) = item else { return None };
-            Some((item.ident.as_ref()?.to_string(), Rule::parse.parse2(item.mac.tokens.clone()).ok()?))
+            Some((
+                item.ident.as_ref()?.to_string(),
+                Rule::parse.parse2(item.mac.tokens.clone()).ok()?,
+            ))
         });
         Self(rules.collect())
     }
@@ -27,10 +30,18 @@ impl Macros {
     /// The items, with those that macros make of them.
     pub(super) fn expanded(&self, items: &[Item]) -> Vec<Item> {
         let expand = |item: &Item| {
-            let Item::Macro(call) = item else { return vec![item.clone()] };
-            let rule = call.mac.path.get_ident().and_then(|name| self.0.get(&name.to_string()));
-            let file = rule.and_then(|rule| syn::parse2::<syn::File>(rule.apply(&call.mac.tokens)?).ok());
-            file.map(|file| self.expanded(&file.items)).unwrap_or_default()
+            let Item::Macro(call) = item else {
+                return vec![item.clone()];
+            };
+            let rule = call
+                .mac
+                .path
+                .get_ident()
+                .and_then(|name| self.0.get(&name.to_string()));
+            let file =
+                rule.and_then(|rule| syn::parse2::<syn::File>(rule.apply(&call.mac.tokens)?).ok());
+            file.map(|file| self.expanded(&file.items))
+                .unwrap_or_default()
         };
         items.iter().flat_map(expand).collect()
     }
@@ -51,7 +62,10 @@ impl Rule {
         input.parse::<Token![=>]>()?;
         braced!(result in input);
         input.parse::<Option<Token![;]>>()?;
-        Ok(Self { arguments, result: result.parse()? })
+        Ok(Self {
+            arguments,
+            result: result.parse()?,
+        })
     }
 
     /// The result for these arguments, unless they do not fit.

@@ -4,7 +4,9 @@ use std::collections::BTreeMap;
 
 use proc_macro2::TokenTree;
 use quote::ToTokens;
-use syn::{Attribute, FnArg, GenericArgument, ImplItemFn, Item, PathArguments, ReturnType, Signature, Type};
+use syn::{
+    Attribute, FnArg, GenericArgument, ImplItemFn, Item, PathArguments, ReturnType, Signature, Type,
+};
 
 use crate::compare::demand;
 
@@ -14,11 +16,18 @@ pub(super) struct Options(BTreeMap<String, String>);
 impl Options {
     pub(super) fn of(attributes: &[Attribute]) -> Self {
         let mut options = BTreeMap::new();
-        for attribute in attributes.iter().filter(|attribute| attribute.path().is_ident("wasm_bindgen")) {
+        for attribute in attributes
+            .iter()
+            .filter(|attribute| attribute.path().is_ident("wasm_bindgen"))
+        {
             // Without options there are no parentheses, which is an error to this method.
             let _ = attribute.parse_nested_meta(|option| {
                 let value = match option.value() {
-                    Ok(value) => value.parse::<TokenTree>()?.to_string().trim_matches('"').to_owned(),
+                    Ok(value) => value
+                        .parse::<TokenTree>()?
+                        .to_string()
+                        .trim_matches('"')
+                        .to_owned(),
                     Err(_) => String::new(),
                 };
                 options.insert(text(&option.path), value);
@@ -79,7 +88,9 @@ impl Aliases {
 /// The first type in the angle brackets of a type.
 fn parameter(kind: &Type) -> Option<&Type> {
     let Type::Path(kind) = kind else { return None };
-    let PathArguments::AngleBracketed(arguments) = &kind.path.segments.last()?.arguments else { return None };
+    let PathArguments::AngleBracketed(arguments) = &kind.path.segments.last()?.arguments else {
+        return None;
+    };
     arguments.args.iter().find_map(|argument| match argument {
         GenericArgument::Type(kind) => Some(kind),
         _ => None,
@@ -87,7 +98,11 @@ fn parameter(kind: &Type) -> Option<&Type> {
 }
 
 pub(super) fn text(tokens: &impl ToTokens) -> String {
-    tokens.to_token_stream().to_string().replace(' ', "").replace("&mut", "&mut ")
+    tokens
+        .to_token_stream()
+        .to_string()
+        .replace(' ', "")
+        .replace("&mut", "&mut ")
 }
 
 pub(super) fn of_method(class: &str, method: &ImplItemFn, aliases: &Aliases) -> Vec<String> {
@@ -113,9 +128,14 @@ pub(super) fn of_function(
         },
     };
     let result = options.get("unchecked_return_type").unwrap_or(result);
-    let name = options.get("js_name").unwrap_or_else(|| signature.ident.to_string());
+    let name = options
+        .get("js_name")
+        .unwrap_or_else(|| signature.ident.to_string());
     let name = if is_new {
-        format!("new {}", prefix.trim_start_matches("static ").trim_end_matches('.'))
+        format!(
+            "new {}",
+            prefix.trim_start_matches("static ").trim_end_matches('.')
+        )
     } else {
         format!("{prefix}{name}")
     };
@@ -124,17 +144,25 @@ pub(super) fn of_function(
     }
     let mut lines = Vec::new();
     let mut needed = Vec::new();
-    let arguments = signature.inputs.iter().filter_map(|argument| match argument {
-        FnArg::Typed(argument) => Some(argument),
-        FnArg::Receiver(_) => None,
-    });
+    let arguments = signature
+        .inputs
+        .iter()
+        .filter_map(|argument| match argument {
+            FnArg::Typed(argument) => Some(argument),
+            FnArg::Receiver(_) => None,
+        });
     for (place, argument) in (1..).zip(arguments) {
         let (kind, is_optional) = aliases.shown(&argument.ty);
-        let kind = Options::of(&argument.attrs).get("unchecked_param_type").unwrap_or(kind);
+        let kind = Options::of(&argument.attrs)
+            .get("unchecked_param_type")
+            .unwrap_or(kind);
         lines.push(format!("{name}, argument {place}: {kind}"));
         needed.extend((!is_optional).then(|| place.to_string()));
     }
-    lines.push(demand(&format!("pass {name}"), &needed.iter().map(String::as_str).collect::<Vec<_>>()));
+    lines.push(demand(
+        &format!("pass {name}"),
+        &needed.iter().map(String::as_str).collect::<Vec<_>>(),
+    ));
     lines.extend((!is_new).then(|| format!("{name} returns: {result}")));
     lines
 }

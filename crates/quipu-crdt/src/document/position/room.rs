@@ -54,7 +54,8 @@ pub(super) fn after(last: &Place, depth: u32) -> Option<(i64, u64)> {
 
 /// The rank and number of a run before the first one, or `None` if no rank is free.
 pub(super) fn before(first: &Place, depth: u32) -> Option<(i64, u64)> {
-    beyond(first.rank.checked_neg()?, depth).map(|rank| (-rank, Habit::of(first).at_the_end().number()))
+    beyond(first.rank.checked_neg()?, depth)
+        .map(|rank| (-rank, Habit::of(first).at_the_end().number()))
 }
 
 fn beyond(rank: i64, depth: u32) -> Option<i64> {
@@ -70,17 +71,32 @@ pub(super) fn is_newer(one: &Place, other: &Place) -> bool {
 
 impl Habit {
     fn between(left: Self, right: Self) -> Self {
-        let (newer, side) = if left.age >= right.age { (left, Side::Right) } else { (right, Side::Left) };
+        let (newer, side) = if left.age >= right.age {
+            (left, Side::Right)
+        } else {
+            (right, Side::Left)
+        };
         let age = (newer.age + 1).min(AGE_MAX);
         // Trust grows by 1 when the number of right guesses has doubled.
         let is_double = age & ((1 << newer.trust) - 1) == 0;
-        let trust = if newer.next() == side { newer.trust + u64::from(is_double) } else { 0 };
-        Self { age, trust: trust.min(TRUST_MAX), sides: newer.sides << 1 | u8::from(side == Side::Right) }
+        let trust = if newer.next() == side {
+            newer.trust + u64::from(is_double)
+        } else {
+            0
+        };
+        Self {
+            age,
+            trust: trust.min(TRUST_MAX),
+            sides: newer.sides << 1 | u8::from(side == Side::Right),
+        }
     }
 
     /// The habit of a run at an end, beside one with this habit. It is no older.
     fn at_the_end(self) -> Self {
-        Self { age: self.age, ..Self::default() }
+        Self {
+            age: self.age,
+            ..Self::default()
+        }
     }
 
     /// The side of this run on which the next item is expected: the one that followed the longest repetition of
@@ -91,12 +107,24 @@ impl Habit {
             (differ | 1 << (u8::BITS - period)).trailing_zeros()
         };
         let period = (1..u8::BITS).rev().max_by_key(repeated).unwrap_or(1);
-        if self.sides >> (period - 1) & 1 == 0 { Side::Left } else { Side::Right }
+        if self.sides >> (period - 1) & 1 == 0 {
+            Side::Left
+        } else {
+            Side::Right
+        }
     }
 
     fn of(place: &Place) -> Self {
-        let number = if place.way.steps == 0 { place.number } else { 0 };
-        Self { age: number >> 12, trust: number >> 8 & TRUST_MAX, sides: number.to_le_bytes()[0] }
+        let number = if place.way.steps == 0 {
+            place.number
+        } else {
+            0
+        };
+        Self {
+            age: number >> 12,
+            trust: number >> 8 & TRUST_MAX,
+            sides: number.to_le_bytes()[0],
+        }
     }
 
     fn number(self) -> u64 {

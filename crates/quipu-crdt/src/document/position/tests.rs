@@ -9,7 +9,10 @@ use super::*;
 use crate::{NodeName, ReplicaId};
 
 fn dot(name: &str, counter: u64) -> Dot {
-    Dot::new(ReplicaId::new(NodeName::new(name), 1), NonZeroU64::new(counter).expect("not 0"))
+    Dot::new(
+        ReplicaId::new(NodeName::new(name), 1),
+        NonZeroU64::new(counter).expect("not 0"),
+    )
 }
 
 /// Inserts `count` items and checks that each lies between its neighbours. `next` returns the author and
@@ -20,7 +23,9 @@ fn list(count: u64, mut next: impl FnMut(u64, usize) -> (&'static str, usize)) -
         let (author, at) = next(number, list.len());
         let left = at.checked_sub(1).map(|left| &list[left]);
         let new = Position::between(left, list.get(at), dot(author, number)).expect("room");
-        assert!(left.is_none_or(|left| *left < new) && list.get(at).is_none_or(|right| new < *right));
+        assert!(
+            left.is_none_or(|left| *left < new) && list.get(at).is_none_or(|right| new < *right)
+        );
         list.insert(at, new);
     }
     assert!(list.is_sorted_by(|a, b| a < b));
@@ -56,11 +61,23 @@ fn what_one_author_inserts_forwards_backwards_or_inwards_is_one_run() {
         ("backwards", |_, _| 0),
         ("in the middle", |_, len| len / 2),
         ("in the middle, rounded up", |_, len| len.div_ceil(2)),
-        ("lowest, highest, second lowest ...", |number, _| usize::try_from(number / 2).expect("few")),
-        ("nested pairs", |number, len| if number % 2 == 1 { len / 2 } else { len / 2 + 1 }),
+        ("lowest, highest, second lowest ...", |number, _| {
+            usize::try_from(number / 2).expect("few")
+        }),
+        ("nested pairs", |number, len| {
+            if number % 2 == 1 {
+                len / 2
+            } else {
+                len / 2 + 1
+            }
+        }),
     ];
     for (pattern, at) in patterns {
-        assert_eq!(deepest(&list(300, |number, len| ("a", at(number, len)))), 1, "{pattern}");
+        assert_eq!(
+            deepest(&list(300, |number, len| ("a", at(number, len)))),
+            1,
+            "{pattern}"
+        );
     }
 }
 
@@ -69,17 +86,26 @@ fn what_one_author_inserts_forwards_backwards_or_inwards_is_one_run() {
 fn a_position_lies_between_its_neighbours() {
     let mut random = 1_u64;
     let list = list(3000, |number, len| {
-        random = random.wrapping_mul(6_364_136_223_846_793_005).wrapping_add(1);
+        random = random
+            .wrapping_mul(6_364_136_223_846_793_005)
+            .wrapping_add(1);
         let author = ["a", "b", "c"][usize::try_from((random >> 40) % 3).expect("small")];
         let spread = (len as u64 + 1).min(if number % 7 == 0 { u64::MAX } else { 5 });
-        (author, usize::try_from((random >> 33) % spread).expect("small"))
+        (
+            author,
+            usize::try_from((random >> 33) % spread).expect("small"),
+        )
     });
     // Comparing the places one by one gives the same order.
     let places: Vec<Vec<Place>> = list.iter().map(Position::places).collect();
     assert!(places.is_sorted_by(|a, b| a < b) && deepest(&list) > 3);
     for at in (0..list.len()).step_by(7) {
         let (one, other) = (at, (at * 31 + 5) % list.len());
-        let common = places[one].iter().zip(&places[other]).take_while(|(a, b)| a == b).count();
+        let common = places[one]
+            .iter()
+            .zip(&places[other])
+            .take_while(|(a, b)| a == b)
+            .count();
         assert_eq!(list[one].common(&list[other]) as usize, common);
         assert_eq!(list[one].cmp(&list[other]), one.cmp(&other));
     }
@@ -98,9 +124,12 @@ fn runs_at_both_ends_and_turns_at_the_end_are_one_place_deep() {
 type Turn = fn(u64) -> &'static str;
 
 const TURNS: [(&str, Turn); 2] = [
-    ("3 authors", |number| ["a", "b", "c"][usize::try_from(number % 3).expect("small")]),
+    ("3 authors", |number| {
+        ["a", "b", "c"][usize::try_from(number % 3).expect("small")]
+    }),
     ("10 authors", |number| {
-        ["a", "b", "c", "d", "e", "f", "g", "h", "i", "j"][usize::try_from(number % 10).expect("small")]
+        ["a", "b", "c", "d", "e", "f", "g", "h", "i", "j"]
+            [usize::try_from(number % 10).expect("small")]
     }),
 ];
 
@@ -128,8 +157,13 @@ fn random_places_are_few_places_deep() {
     for (authors, turn) in TURNS {
         let mut random = 1_u64;
         let depth = deepest(&list(8000, |number, len| {
-            random = random.wrapping_mul(6_364_136_223_846_793_005).wrapping_add(1);
-            (turn(number), usize::try_from((random >> 33) % (len as u64 + 1)).expect("small"))
+            random = random
+                .wrapping_mul(6_364_136_223_846_793_005)
+                .wrapping_add(1);
+            (
+                turn(number),
+                usize::try_from((random >> 33) % (len as u64 + 1)).expect("small"),
+            )
         }));
         assert!(depth <= 8, "{authors}: {depth}");
     }
@@ -164,8 +198,15 @@ fn deep_paths_share_what_they_have_in_common() {
 
 #[test]
 fn a_path_of_a_million_places_is_freed_without_a_deep_stack() {
-    let place = Place { rank: 0, run: dot("a", 1), way: Way::default(), number: 0 };
-    let path = (0..1_000_000).fold(None, |rest, _| Some(Position::new(rest, place))).expect("places");
+    let place = Place {
+        rank: 0,
+        run: dot("a", 1),
+        way: Way::default(),
+        number: 0,
+    };
+    let path = (0..1_000_000)
+        .fold(None, |rest, _| Some(Position::new(rest, place)))
+        .expect("places");
     let copy = path.clone();
     assert_eq!(path.depth(), 1_000_000);
     drop(path);
@@ -177,7 +218,9 @@ fn a_path_of_a_million_places_is_freed_without_a_deep_stack() {
 fn positions_are_read_as_they_were_written() {
     let mut random = 1_u64;
     let list = list(500, |_, len| {
-        random = random.wrapping_mul(6_364_136_223_846_793_005).wrapping_add(1);
+        random = random
+            .wrapping_mul(6_364_136_223_846_793_005)
+            .wrapping_add(1);
         (
             ["a", "b"][usize::from(random >> 63 == 0)],
             usize::try_from((random >> 33) % 3).expect("small").min(len),
@@ -199,11 +242,18 @@ fn positions_are_read_as_they_were_written() {
 fn what_is_no_position_is_refused() {
     let before = list(3, |_, len| ("a", len)).pop();
     let read = |json: &str| {
-        Position::read(serde_json::from_str(json).expect("a form"), before.as_ref()).map(|path| path.depth())
+        Position::read(serde_json::from_str(json).expect("a form"), before.as_ref())
+            .map(|path| path.depth())
     };
     let place = |rank: i64, way: u64| format!(r#"[0,[[[{rank},["a@1",1]],{way},0]]]"#);
     let beside: String = "[0,[[null,4,3]]]".into();
-    for good in [place(0, 0), place(RANK_MAX, 0), place(-RANK_MAX, 6), place(0, 11), beside] {
+    for good in [
+        place(0, 0),
+        place(RANK_MAX, 0),
+        place(-RANK_MAX, 6),
+        place(0, 11),
+        beside,
+    ] {
         assert_eq!(read(&good), Ok(1), "{good}");
     }
     assert_eq!(read(r#"[1,[[[0,["b@1",1]],0,0]]]"#), Ok(2));

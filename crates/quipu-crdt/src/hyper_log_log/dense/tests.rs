@@ -27,7 +27,9 @@ fn a_register_is_raised_and_joined_whatever_stands_beside_it() {
         for other in 0..=MOST {
             let lane = usize::from(one.wrapping_mul(7).wrapping_add(other)) % LANES as usize;
             let fill = |seed: u8| -> Vec<u8> {
-                (0..32).map(|index: u8| seed.wrapping_add(index.wrapping_mul(11)) % (MOST + 1)).collect()
+                (0..32)
+                    .map(|index: u8| seed.wrapping_add(index.wrapping_mul(11)) % (MOST + 1))
+                    .collect()
             };
             let (mut ours, mut theirs) = (fill(one), fill(other));
             (ours[lane], theirs[lane]) = (one, other);
@@ -36,7 +38,11 @@ fn a_register_is_raised_and_joined_whatever_stands_beside_it() {
             let includes = ours.iter().zip(&theirs).all(|(our, their)| our >= their);
             assert_eq!(joined.includes(&right), includes, "{ours:?} {theirs:?}");
             joined.join(&right);
-            let higher: Vec<u8> = ours.iter().zip(&theirs).map(|(our, their)| *our.max(their)).collect();
+            let higher: Vec<u8> = ours
+                .iter()
+                .zip(&theirs)
+                .map(|(our, their)| *our.max(their))
+                .collect();
             assert_eq!(unpacked(&joined), higher, "{ours:?} {theirs:?}");
             assert!(joined == packed(&higher) && joined.includes(&right));
         }
@@ -54,7 +60,10 @@ fn both_halves_of_a_block_are_compared() {
             assert!(!ours.includes(&theirs));
             ours.join(&theirs);
             assert!(ours == theirs);
-            assert_eq!(ours.harmonic().estimate().to_bits(), theirs.harmonic().estimate().to_bits());
+            assert_eq!(
+                ours.harmonic().estimate().to_bits(),
+                theirs.harmonic().estimate().to_bits()
+            );
         }
     }
 }
@@ -65,7 +74,9 @@ fn a_register_that_is_raised_again_has_the_bits_of_its_last_rank_alone() {
         for first in 1..MOST {
             for second in first + 1..=MOST {
                 let mut all = Dense::<PRECISION>::new();
-                assert!(all.raise(Entry::new(index, first)) && all.raise(Entry::new(index, second)));
+                assert!(
+                    all.raise(Entry::new(index, first)) && all.raise(Entry::new(index, second))
+                );
                 assert_eq!(all.get(index), second);
             }
         }

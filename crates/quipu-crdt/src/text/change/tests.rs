@@ -6,7 +6,10 @@ use super::*;
 use crate::NodeName;
 
 fn id(name: &str, seq: u32) -> Id {
-    Id { replica: ReplicaId::new(NodeName::new(name), 1), seq }
+    Id {
+        replica: ReplicaId::new(NodeName::new(name), 1),
+        seq,
+    }
 }
 
 fn run(seq: u32, left: Option<Id>, text: &str) -> Run {
@@ -15,11 +18,21 @@ fn run(seq: u32, left: Option<Id>, text: &str) -> Run {
 
 fn part(seq: u32, left: Option<Id>, text: &str) -> Part<'_> {
     let chars = u32::try_from(text.chars().count()).unwrap();
-    Part { id: id("m", seq), left, right: None, chars, text: Some(text) }
+    Part {
+        id: id("m", seq),
+        left,
+        right: None,
+        chars,
+        text: Some(text),
+    }
 }
 
 fn dropped(seq: u32, left: Option<Id>, chars: u32) -> Run {
-    Run { text: None, chars, ..run(seq, left, "") }
+    Run {
+        text: None,
+        chars,
+        ..run(seq, left, "")
+    }
 }
 
 /// A text that takes no memory until it is written to.
@@ -31,14 +44,32 @@ fn zeros(bytes: usize) -> Snippet {
 fn a_run_takes_in_what_goes_on_where_it_ends() {
     let long = "é".repeat(9000);
     for (one, next, whole) in [
-        (run(1, None, "ab"), run(3, Some(id("m", 2)), "cd"), run(1, None, "abcd")),
-        (run(1, None, &long), run(9001, Some(id("m", 9000)), &long), run(1, None, &long.repeat(2))),
-        (dropped(4, None, 2), dropped(6, Some(id("m", 5)), 3), dropped(4, None, 5)),
+        (
+            run(1, None, "ab"),
+            run(3, Some(id("m", 2)), "cd"),
+            run(1, None, "abcd"),
+        ),
+        (
+            run(1, None, &long),
+            run(9001, Some(id("m", 9000)), &long),
+            run(1, None, &long.repeat(2)),
+        ),
+        (
+            dropped(4, None, 2),
+            dropped(6, Some(id("m", 5)), 3),
+            dropped(4, None, 5),
+        ),
     ] {
         let mut joined = one.clone();
         assert!(joined.extend(&next));
         assert_eq!(joined, whole);
-        assert_eq!((joined.slice(0, one.chars), joined.slice(one.chars, whole.chars)), (one, next));
+        assert_eq!(
+            (
+                joined.slice(0, one.chars),
+                joined.slice(one.chars, whole.chars)
+            ),
+            (one, next)
+        );
     }
 }
 
@@ -46,8 +77,16 @@ fn a_run_takes_in_what_goes_on_where_it_ends() {
 fn a_run_takes_in_nothing_else() {
     let one = run(1, None, "ab");
     let next = part(3, Some(id("m", 2)), "c");
-    let other_right = Part { right: Some(id("n", 1)), ..next }.to_run();
-    let other_replica = Part { id: id("n", 3), ..next }.to_run();
+    let other_right = Part {
+        right: Some(id("n", 1)),
+        ..next
+    }
+    .to_run();
+    let other_replica = Part {
+        id: id("n", 3),
+        ..next
+    }
+    .to_run();
     for next in [
         run(4, Some(id("m", 2)), "c"),
         run(3, Some(id("m", 1)), "c"),
@@ -67,7 +106,11 @@ fn a_run_takes_in_nothing_else() {
 fn no_run_grows_beyond_what_a_span_holds() {
     let most = Span::MOST_BYTES;
     let chars = u32::try_from(most).unwrap() - 1;
-    let mut run_of_most = Run { chars, text: Some(zeros(most - 1)), ..run(1, None, "") };
+    let mut run_of_most = Run {
+        chars,
+        text: Some(zeros(most - 1)),
+        ..run(1, None, "")
+    };
     let next = |seq: u32| run(seq, Some(id("m", seq - 1)), "x");
     assert!(run_of_most.extend(&next(chars + 1)));
     assert!(!run_of_most.extend(&next(chars + 2)));
@@ -97,13 +140,20 @@ fn a_text_is_the_same_however_it_is_kept() {
 
 #[test]
 fn ranges_in_any_order_are_a_list_that_is_as_short_as_can_be() {
-    let range = |name: &str, start: u32, end: u32| IdRange { replica: id(name, 1).replica, start, end };
+    let range = |name: &str, start: u32, end: u32| IdRange {
+        replica: id(name, 1).replica,
+        start,
+        end,
+    };
     let (first, second) = (range("m", 2, 5), range("n", 5, 7));
     assert!(matches!(Ranges::of(vec![]), Ranges::None));
     assert!(matches!(Ranges::of(vec![first]), Ranges::One(only) if only == first));
     for (ranges, shortest) in [
         (vec![second, first], vec![first, second]),
-        (vec![range("m", 4, 5), range("m", 2, 3), range("m", 3, 4)], vec![first]),
+        (
+            vec![range("m", 4, 5), range("m", 2, 3), range("m", 3, 4)],
+            vec![first],
+        ),
         (vec![range("m", 2, 5), range("m", 3, 4)], vec![first]),
         (vec![first, range("m", 6, 7)], vec![first, range("m", 6, 7)]),
     ] {

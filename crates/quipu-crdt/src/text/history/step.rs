@@ -36,7 +36,11 @@ pub(super) struct Renames(Vec<(IdRange, Id)>);
 
 impl UndoStep {
     pub(super) const fn new(selection: Option<Selection>) -> Self {
-        Self { inserted: Vec::new(), deleted: Vec::new(), selection }
+        Self {
+            inserted: Vec::new(),
+            deleted: Vec::new(),
+            selection,
+        }
     }
 
     /// Adds an edit that was just made, so that `text` still has the content of what it deleted.
@@ -44,12 +48,22 @@ impl UndoStep {
         let sequence = text.read();
         match &delta.known {
             Known::Little(change) => {
-                change.insert().into_iter().for_each(|run| self.add_inserted(replica, run.part()));
-                change.deleted().iter().for_each(|range| self.add_deleted(&sequence, *range));
+                change
+                    .insert()
+                    .into_iter()
+                    .for_each(|run| self.add_inserted(replica, run.part()));
+                change
+                    .deleted()
+                    .iter()
+                    .for_each(|range| self.add_deleted(&sequence, *range));
             }
             Known::Much(changes) => {
-                changes.parts().for_each(|part| self.add_inserted(replica, part));
-                changes.deleted().for_each(|range| self.add_deleted(&sequence, range));
+                changes
+                    .parts()
+                    .for_each(|part| self.add_inserted(replica, part));
+                changes
+                    .deleted()
+                    .for_each(|range| self.add_deleted(&sequence, range));
             }
         }
     }
@@ -63,10 +77,19 @@ impl UndoStep {
 
     /// Replaces the ids of characters that were restored by their new ids.
     pub(super) fn follow(&mut self, renames: &Renames) {
-        self.inserted = self.inserted.iter().flat_map(|range| renames.of_range(*range)).collect();
+        self.inserted = self
+            .inserted
+            .iter()
+            .flat_map(|range| renames.of_range(*range))
+            .collect();
         self.normalize();
         if let Some(Selection { anchor, head }) = &mut self.selection {
-            for dot in [&mut anchor.character, &mut anchor.before, &mut head.character, &mut head.before] {
+            for dot in [
+                &mut anchor.character,
+                &mut anchor.before,
+                &mut head.character,
+                &mut head.before,
+            ] {
                 *dot = dot.map(|dot| renames.of_dot(dot).unwrap_or(dot));
             }
         }
@@ -74,13 +97,18 @@ impl UndoStep {
 
     /// True if reverting the step would change the visible text.
     pub(super) fn is_visible(&self, replica: ReplicaId, text: &Text) -> bool {
-        let alive: u64 = self.alive(&text.read()).iter().map(|run| u64::from(run.chars)).sum();
+        let alive: u64 = self
+            .alive(&text.read())
+            .iter()
+            .map(|run| u64::from(run.chars))
+            .sum();
         let deleted: u64 = self.deleted.iter().map(|run| u64::from(run.chars)).sum();
         if alive != deleted || alive == 0 {
             return alive != deleted;
         }
         let mut trial = text.clone();
-        self.revert(replica, &mut trial, Unit::Chars).is_err() || trial.to_string() != text.to_string()
+        self.revert(replica, &mut trial, Unit::Chars).is_err()
+            || trial.to_string() != text.to_string()
     }
 
     /// Deletes what the step inserted, and restores what it deleted.
@@ -95,7 +123,10 @@ impl UndoStep {
         let alive = self.alive(sequence);
         let deleted: Vec<IdRange> = alive.iter().map(|run| ids(run.part())).collect();
 
-        let mut log = Log { unit: Some(unit), edits: Vec::new() };
+        let mut log = Log {
+            unit: Some(unit),
+            edits: Vec::new(),
+        };
         for range in &deleted {
             sequence.take_deleted(*range, &mut log);
         }
@@ -104,9 +135,18 @@ impl UndoStep {
         }
 
         let inserted = runs.iter().map(|run| ids(run.part())).collect();
-        let mut inverse = Self { inserted, deleted: alive, selection: self.selection };
+        let mut inverse = Self {
+            inserted,
+            deleted: alive,
+            selection: self.selection,
+        };
         inverse.follow(&renames);
-        Ok(Reversal { delta: Text::of_parts(Parts { runs, deleted }), edits: log.edits, inverse, renames })
+        Ok(Reversal {
+            delta: Text::of_parts(Parts { runs, deleted }),
+            edits: log.edits,
+            inverse,
+            renames,
+        })
     }
 
     fn add_inserted(&mut self, replica: ReplicaId, part: Part<'_>) {
@@ -138,22 +178,41 @@ impl UndoStep {
     }
 
     fn normalize(&mut self) {
-        self.inserted = Ranges::of(core::mem::take(&mut self.inserted)).as_slice().to_vec();
+        self.inserted = Ranges::of(core::mem::take(&mut self.inserted))
+            .as_slice()
+            .to_vec();
     }
 
     /// The inserted characters that are still visible.
     fn alive(&self, sequence: &Sequence) -> Vec<Run> {
-        let parts = self.inserted.iter().flat_map(|range| spans(sequence, *range));
+        let parts = self
+            .inserted
+            .iter()
+            .flat_map(|range| spans(sequence, *range));
         let is_visible = |gap: &Gap| !sequence.tree.span(gap.leaf, gap.index).deleted;
-        parts.filter(|(_, end)| is_visible(end)).map(|(part, _)| part.to_run()).collect()
+        parts
+            .filter(|(_, end)| is_visible(end))
+            .map(|(part, _)| part.to_run())
+            .collect()
     }
 }
 
 impl Reversal {
     /// The anchor and the head of the selection in the changed text.
-    pub(super) fn selection(&self, direction: Direction, text: &Text, unit: Unit) -> (usize, usize) {
-        let recorded = self.inverse.selection.filter(|_| direction == Direction::Undo);
-        let resolve = |ends: Selection| text.resolve(ends.anchor, unit).zip(text.resolve(ends.head, unit));
+    pub(super) fn selection(
+        &self,
+        direction: Direction,
+        text: &Text,
+        unit: Unit,
+    ) -> (usize, usize) {
+        let recorded = self
+            .inverse
+            .selection
+            .filter(|_| direction == Direction::Undo);
+        let resolve = |ends: Selection| {
+            text.resolve(ends.anchor, unit)
+                .zip(text.resolve(ends.head, unit))
+        };
         recorded.and_then(resolve).unwrap_or_else(|| {
             let caret = self.edits.iter().fold(0, |caret: usize, edit| match edit {
                 Edit::Insert { at, text } => caret.max(*at) + Measure::of(text).in_unit(unit),
@@ -168,18 +227,32 @@ impl Renames {
     /// The current ids of these characters.
     fn of_range(&self, mut rest: IdRange) -> impl Iterator<Item = IdRange> {
         core::iter::from_fn(move || {
-            let (found, count) = (rest.start < rest.end).then(|| lookup(&self.0, |(old, _)| *old, rest))?;
-            let kept = Id { replica: rest.replica, seq: rest.start };
-            let Id { replica, seq } = found.map_or(kept, |(old, new)| new.plus(rest.start - old.start));
+            let (found, count) =
+                (rest.start < rest.end).then(|| lookup(&self.0, |(old, _)| *old, rest))?;
+            let kept = Id {
+                replica: rest.replica,
+                seq: rest.start,
+            };
+            let Id { replica, seq } =
+                found.map_or(kept, |(old, new)| new.plus(rest.start - old.start));
             rest.start += count;
-            Some(IdRange { replica, start: seq, end: seq + count })
+            Some(IdRange {
+                replica,
+                start: seq,
+                end: seq + count,
+            })
         })
     }
 
     fn of_dot(&self, dot: Dot) -> Option<Dot> {
         let start = u32::try_from(dot.counter.get()).ok()?;
-        let new =
-            self.of_range(IdRange { replica: dot.replica, start, end: start.checked_add(1)? }).next()?;
+        let new = self
+            .of_range(IdRange {
+                replica: dot.replica,
+                start,
+                end: start.checked_add(1)?,
+            })
+            .next()?;
         Some(Dot::new(new.replica, NonZeroU64::new(new.start.into())?))
     }
 }
@@ -211,11 +284,20 @@ fn restore(
     };
     let index_of = |id: Id| pieces.binary_search_by_key(&id, |piece| piece.id).ok();
     let mut is_first = alloc::vec![true; pieces.len()];
-    pieces.iter().filter_map(|piece| index_of(right_of(piece)?)).for_each(|next| is_first[next] = false);
+    pieces
+        .iter()
+        .filter_map(|piece| index_of(right_of(piece)?))
+        .for_each(|next| is_first[next] = false);
 
-    let seq = sequence.replicas.find(replica).map_or(1, |number| sequence.replicas.get(number).next);
+    let seq = sequence
+        .replicas
+        .find(replica)
+        .map_or(1, |number| sequence.replicas.get(number).next);
     let mut next = Id { replica, seq };
-    let mut renames: Vec<_> = pieces.iter().map(|piece| (ids(piece.part()), piece.id)).collect();
+    let mut renames: Vec<_> = pieces
+        .iter()
+        .map(|piece| (ids(piece.part()), piece.id))
+        .collect();
     let mut runs = Vec::new();
     let content = |index: usize| pieces[index].part().text.unwrap_or_default();
     for first in (0..pieces.len()).filter(|index| is_first[*index]) {
@@ -223,13 +305,25 @@ fn restore(
         while let Some(index) = current {
             let piece = &pieces[index];
             renames[index].1 = next;
-            next.seq = next.seq.checked_add(piece.chars).ok_or(TextError::Exhausted { replica })?;
+            next.seq = next
+                .seq
+                .checked_add(piece.chars)
+                .ok_or(TextError::Exhausted { replica })?;
             text.push_str(content(index));
             let right = right_of(piece);
             current = right.and_then(index_of);
             if current.is_none_or(|index| text.len() + content(index).len() > Span::MOST_BYTES) {
                 let left = Some(piece.id.plus(piece.chars - 1));
-                runs.push(Part { id, left, right, chars: next.seq - id.seq, text: Some(&text) }.to_run());
+                runs.push(
+                    Part {
+                        id,
+                        left,
+                        right,
+                        chars: next.seq - id.seq,
+                        text: Some(&text),
+                    }
+                    .to_run(),
+                );
                 (id, text) = (next, String::new());
             }
         }
@@ -241,21 +335,34 @@ fn restore(
 /// place in this text.
 fn spans(sequence: &Sequence, mut rest: IdRange) -> impl Iterator<Item = (Part<'_>, Gap)> {
     core::iter::from_fn(move || {
-        let id = (rest.start < rest.end).then_some(Id { replica: rest.replica, seq: rest.start })?;
+        let id = (rest.start < rest.end).then_some(Id {
+            replica: rest.replica,
+            seq: rest.start,
+        })?;
         let gap = sequence.place_of(sequence.replicas.locate(id)?.0)?;
         let span = sequence.tree.span(gap.leaf, gap.index);
         let (part, _) = sequence.part(span, gap.offset).split(rest.end - rest.start);
         rest.start = part.end();
-        Some((part, Gap { offset: gap.offset + part.chars, ..gap }))
+        Some((
+            part,
+            Gap {
+                offset: gap.offset + part.chars,
+                ..gap
+            },
+        ))
     })
 }
 
 /// Finds the entry that contains the first character of `range`, among entries with ascending ranges. Also
 /// returns for how many characters of `range` this answer holds.
 fn lookup<T>(entries: &[T], ids: impl Fn(&T) -> IdRange, range: IdRange) -> (Option<&T>, u32) {
-    let at =
-        entries.partition_point(|entry| (ids(entry).replica, ids(entry).end) <= (range.replica, range.start));
-    let (found, until) = match entries.get(at).filter(|entry| ids(entry).replica == range.replica) {
+    let at = entries.partition_point(|entry| {
+        (ids(entry).replica, ids(entry).end) <= (range.replica, range.start)
+    });
+    let (found, until) = match entries
+        .get(at)
+        .filter(|entry| ids(entry).replica == range.replica)
+    {
         Some(entry) if ids(entry).start <= range.start => (Some(entry), ids(entry).end),
         Some(entry) => (None, ids(entry).start),
         None => (None, range.end),
@@ -264,5 +371,9 @@ fn lookup<T>(entries: &[T], ids: impl Fn(&T) -> IdRange, range: IdRange) -> (Opt
 }
 
 fn ids(part: Part<'_>) -> IdRange {
-    IdRange { replica: part.id.replica, start: part.id.seq, end: part.end() }
+    IdRange {
+        replica: part.id.replica,
+        start: part.id.seq,
+        end: part.end(),
+    }
 }

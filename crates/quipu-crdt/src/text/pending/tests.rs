@@ -14,10 +14,15 @@ impl Pending {
         let waiting: BTreeSet<Id> = self.waiting.iter().map(|(_, run)| *run).collect();
         assert!(waiting.iter().eq(self.runs.keys()) && waiting.len() == self.waiting.len());
         let origins = |run: Id| [self.runs[&run].left(), self.runs[&run].right()];
-        assert!(self.waiting.iter().all(|(missing, run)| origins(*run).contains(&Some(*missing))));
+        assert!(
+            self.waiting
+                .iter()
+                .all(|(missing, run)| origins(*run).contains(&Some(*missing)))
+        );
         let ranges: Vec<IdRange> = self.deleted().collect();
         assert!(ranges.iter().all(|range| range.start < range.end));
-        let apart = |pair: &[IdRange]| pair[0].replica != pair[1].replica || pair[0].end < pair[1].start;
+        let apart =
+            |pair: &[IdRange]| pair[0].replica != pair[1].replica || pair[0].end < pair[1].start;
         assert!(ranges.windows(2).all(apart), "ranges do not touch");
     }
 }

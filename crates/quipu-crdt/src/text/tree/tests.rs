@@ -8,11 +8,21 @@ impl Tree {
     /// Panics unless the links and the sizes are right, and every look-up gives the same result as in a list.
     pub(in crate::text) fn assert_sound(&self) {
         let mut leaves = Vec::new();
-        assert_eq!(self.assert_sound_below(self.root, self.height, NONE, &mut leaves), self.total);
-        assert_eq!(leaves, self.leaves_in_order().collect::<Vec<_>>(), "the chain is the order");
+        assert_eq!(
+            self.assert_sound_below(self.root, self.height, NONE, &mut leaves),
+            self.total
+        );
+        assert_eq!(
+            leaves,
+            self.leaves_in_order().collect::<Vec<_>>(),
+            "the chain is the order"
+        );
         assert_eq!((leaves[0], leaves.len()), (0, self.leaves.len()));
         for (at, one) in leaves.iter().enumerate() {
-            for other in [leaves[(at * 7 + 3) % leaves.len()], leaves[(at + 1) % leaves.len()]] {
+            for other in [
+                leaves[(at * 7 + 3) % leaves.len()],
+                leaves[(at + 1) % leaves.len()],
+            ] {
                 let place = leaves.iter().position(|leaf| *leaf == other).unwrap();
                 assert_eq!(self.compare_leaves(*one, other), at.cmp(&place));
             }
@@ -20,22 +30,37 @@ impl Tree {
         self.assert_places(&leaves);
     }
 
-    fn assert_sound_below(&self, node: u32, height: u32, above: u32, leaves: &mut Vec<u32>) -> Measure {
+    fn assert_sound_below(
+        &self,
+        node: u32,
+        height: u32,
+        above: u32,
+        leaves: &mut Vec<u32>,
+    ) -> Measure {
         assert_eq!(self.parent(node, height), above, "a node knows its parent");
         if height == 0 {
             leaves.push(node);
             let spans = &self.leaf(node).spans;
             assert!(spans.len() <= LEAF && (!spans.is_empty() || self.leaves.len() == 1));
-            return spans.iter().fold(Measure::default(), |sum, span| sum.plus(span.visible()));
+            return spans
+                .iter()
+                .fold(Measure::default(), |sum, span| sum.plus(span.visible()));
         }
         let inner = &self.inner[node as usize];
         assert!((1..=INNER).contains(&inner.children.len()));
         let mut sum = Measure::default();
         let owing = self.owing(node, height as usize - 1);
         for (slot, (child, size)) in inner.children.iter().zip(&inner.sizes).enumerate() {
-            let owed = if owing == Some(slot) { self.way.owed } else { Measure::default() };
+            let owed = if owing == Some(slot) {
+                self.way.owed
+            } else {
+                Measure::default()
+            };
             let size = size.plus(owed);
-            assert_eq!(self.assert_sound_below(*child, height - 1, node, leaves), size);
+            assert_eq!(
+                self.assert_sound_below(*child, height - 1, node, leaves),
+                size
+            );
             sum = sum.plus(size);
         }
         assert_eq!(inner.children.len(), inner.sizes.len());
@@ -58,31 +83,59 @@ impl Tree {
                 }) {
                     if offset > start.in_unit(unit) && offset <= end.in_unit(unit) {
                         let place = self.find(unit, offset);
-                        assert_eq!((place.leaf, place.index, place.start), (*leaf, index, start));
+                        assert_eq!(
+                            (place.leaf, place.index, place.start),
+                            (*leaf, index, start)
+                        );
                     }
                 }
                 start = end;
             }
         }
-        assert_eq!(before.and_then(|(leaf, index)| self.after(leaf, index)), None);
+        assert_eq!(
+            before.and_then(|(leaf, index)| self.after(leaf, index)),
+            None
+        );
     }
 }
 
 /// A visible or deleted span of one character of two or three bytes, which cannot be merged with its
 /// neighbours.
 fn span(number: u32) -> Span {
-    let id = super::super::span::Local { replica: number % 3, seq: 1 + 2 * number };
+    let id = super::super::span::Local {
+        replica: number % 3,
+        seq: 1 + 2 * number,
+    };
     let edge = super::super::span::Local::EDGE;
     let bytes = 2 + number % 2;
     let deleted = number.is_multiple_of(5);
-    Span { id, left: edge, right: edge, text: 0, chars: 1, utf16: 1, bytes, deleted }
+    Span {
+        id,
+        left: edge,
+        right: edge,
+        text: 0,
+        chars: 1,
+        utf16: 1,
+        bytes,
+        deleted,
+    }
 }
 
 #[test]
 fn a_tree_is_built_of_any_number_of_spans() {
     let filled = LEAF * 3 / 4;
     let node = filled * (INNER * 3 / 4);
-    for count in [0, 1, filled, filled + 1, 5 * filled, node, node + 1, 12 * node, 12 * node + 1] {
+    for count in [
+        0,
+        1,
+        filled,
+        filled + 1,
+        5 * filled,
+        node,
+        node + 1,
+        12 * node,
+        12 * node + 1,
+    ] {
         let mut builder = Builder::default();
         for number in 0..count {
             builder.push(span(u32::try_from(number).unwrap()));
@@ -90,7 +143,11 @@ fn a_tree_is_built_of_any_number_of_spans() {
         let tree = builder.finish();
         tree.assert_sound();
         assert_eq!(tree.iter().count(), count);
-        assert_eq!(tree.leaves.len(), count.div_ceil(filled).max(1), "leaves are full except for some room");
+        assert_eq!(
+            tree.leaves.len(),
+            count.div_ceil(filled).max(1),
+            "leaves are full except for some room"
+        );
     }
 }
 
@@ -136,7 +193,10 @@ fn leaves_split_wherever_spans_come() {
                 "typing at the end leaves full leaves"
             );
             let parents = tree.inner.len() - 1;
-            assert!(full(parents, tree.leaves.len().div_ceil(INNER)), "and full nodes");
+            assert!(
+                full(parents, tree.leaves.len().div_ceil(INNER)),
+                "and full nodes"
+            );
         }
     }
 }

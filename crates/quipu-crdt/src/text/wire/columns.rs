@@ -24,7 +24,8 @@ const LEVEL: u8 = 5;
 /// bytes.
 pub(super) fn write(column: &[u8], most_ratio: usize, to: &mut Vec<u8>) {
     let packed = may_shrink(column).then(|| compress_to_vec(column, LEVEL));
-    let is_good = |packed: &Vec<u8>| packed.len() < column.len() && column.len() <= packed.len() * most_ratio;
+    let is_good =
+        |packed: &Vec<u8>| packed.len() < column.len() && column.len() <= packed.len() * most_ratio;
     let length = (column.len() as u64) << 1;
     if let Some(packed) = packed.filter(is_good) {
         write_number(length | 1, to);
@@ -48,11 +49,15 @@ const FIXED_CODE: usize = 48;
 /// False if packing cannot make the column shorter. This is cheap to see, while the packer clears several
 /// hundred kilobytes for each column. Most columns of a few edits are short.
 fn may_shrink(column: &[u8]) -> bool {
-    let is_repeated = |(at, part): (usize, &[u8])| column[at + 1..].windows(3).any(|later| later == part);
+    let is_repeated =
+        |(at, part): (usize, &[u8])| column[at + 1..].windows(3).any(|later| later == part);
     column.len() >= FIXED_CODE || column.windows(3).enumerate().any(is_repeated)
 }
 
-pub(super) fn read<'a>(most_ratio: usize, input: &mut Input<'a>) -> Result<Cow<'a, [u8]>, Malformed> {
+pub(super) fn read<'a>(
+    most_ratio: usize,
+    input: &mut Input<'a>,
+) -> Result<Cow<'a, [u8]>, Malformed> {
     let length = input.number()?;
     let size = usize::try_from(length >> 1).map_err(|_| Malformed::Truncated)?;
     if length & 1 == 0 {
@@ -65,7 +70,8 @@ pub(super) fn read<'a>(most_ratio: usize, input: &mut Input<'a>) -> Result<Cow<'
     }
     let mut column = vec![0; size];
     let flags = TINFL_FLAG_USING_NON_WRAPPING_OUTPUT_BUF;
-    let (status, read, written) = decompress(&mut DecompressorOxide::new(), packed, &mut column, 0, flags);
+    let (status, read, written) =
+        decompress(&mut DecompressorOxide::new(), packed, &mut column, 0, flags);
     if status == TINFLStatus::Done && read == packed.len() && written == size {
         Ok(Cow::Owned(column))
     } else {

@@ -103,15 +103,26 @@ struct Piece {
 
 impl Piece {
     /// The start of the document, after which the first piece is put.
-    const START: Self = Self { id: Local::EDGE, chars: 1, left: Local::EDGE, right: Local::EDGE };
+    const START: Self = Self {
+        id: Local::EDGE,
+        chars: 1,
+        left: Local::EDGE,
+        right: Local::EDGE,
+    };
 
     fn last(&self) -> Local {
-        Local { seq: self.id.seq + (self.chars - 1), ..self.id }
+        Local {
+            seq: self.id.seq + (self.chars - 1),
+            ..self.id
+        }
     }
 
     /// The id with which the run would continue.
     fn end(&self) -> Local {
-        Local { seq: self.id.seq + self.chars, ..self.id }
+        Local {
+            seq: self.id.seq + self.chars,
+            ..self.id
+        }
     }
 }
 

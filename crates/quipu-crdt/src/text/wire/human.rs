@@ -46,11 +46,26 @@ impl Serialize for Form {
 
 impl Serialize for RunForm {
     fn serialize<S: Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
-        let Self { id, left, right, text, dropped } = self;
-        let ids = [("id", Some(id)), ("left", left.as_ref()), ("right", right.as_ref())];
-        let present = [left.is_some(), right.is_some(), text.is_some(), dropped.is_some()];
-        let mut map =
-            serializer.serialize_map(Some(1 + present.into_iter().filter(|there| *there).count()))?;
+        let Self {
+            id,
+            left,
+            right,
+            text,
+            dropped,
+        } = self;
+        let ids = [
+            ("id", Some(id)),
+            ("left", left.as_ref()),
+            ("right", right.as_ref()),
+        ];
+        let present = [
+            left.is_some(),
+            right.is_some(),
+            text.is_some(),
+            dropped.is_some(),
+        ];
+        let mut map = serializer
+            .serialize_map(Some(1 + present.into_iter().filter(|there| *there).count()))?;
         for (name, id) in ids.into_iter().filter_map(|(name, id)| Some((name, id?))) {
             map.serialize_entry(name, id)?;
         }
@@ -77,7 +92,11 @@ impl Form {
         let deleted = Ranges::of(sequence.deleted().collect());
         Self {
             runs: sequence.runs().into_iter().map(form).collect(),
-            deleted: deleted.as_slice().iter().map(|range| (range.replica, range.start, range.end)).collect(),
+            deleted: deleted
+                .as_slice()
+                .iter()
+                .map(|range| (range.replica, range.start, range.end))
+                .collect(),
         }
     }
 
@@ -87,7 +106,11 @@ impl Form {
             if start == 0 || start >= end {
                 return Err(Malformed::BadRange);
             }
-            parts.deleted.push(IdRange { replica, start, end });
+            parts.deleted.push(IdRange {
+                replica,
+                start,
+                end,
+            });
         }
         let deleted = in_order(parts.deleted)?;
         parts.deleted = deleted.as_slice().into();
@@ -99,8 +122,9 @@ impl Form {
             parts.runs.push(run);
         }
         Run::sort(&mut parts.runs);
-        let overlap =
-            |pair: &[Run]| pair[0].id.replica == pair[1].id.replica && pair[0].end() > pair[1].id.seq;
+        let overlap = |pair: &[Run]| {
+            pair[0].id.replica == pair[1].id.replica && pair[0].end() > pair[1].id.seq
+        };
         if parts.runs.windows(2).any(overlap) {
             return Err(Malformed::Twice);
         }
@@ -111,7 +135,11 @@ impl Form {
 impl RunForm {
     fn into_run(self) -> Result<Run, Malformed> {
         let id = |(replica, seq): (ReplicaId, u32)| {
-            if seq == 0 { Err(Malformed::BadNumber) } else { Ok(Id { replica, seq }) }
+            if seq == 0 {
+                Err(Malformed::BadNumber)
+            } else {
+                Ok(Id { replica, seq })
+            }
         };
         let (chars, text) = match (self.text.as_deref(), self.dropped) {
             (Some(text), None) if text.len() <= Span::MOST_BYTES => {
@@ -120,8 +148,17 @@ impl RunForm {
             (None, Some(chars)) => (chars, None),
             _ => return Err(Malformed::BadText),
         };
-        let (left, right) = (self.left.map(id).transpose()?, self.right.map(id).transpose()?);
-        check_run(Part { id: id(self.id)?, left, right, chars, text })
+        let (left, right) = (
+            self.left.map(id).transpose()?,
+            self.right.map(id).transpose()?,
+        );
+        check_run(Part {
+            id: id(self.id)?,
+            left,
+            right,
+            chars,
+            text,
+        })
     }
 }
 

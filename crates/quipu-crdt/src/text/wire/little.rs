@@ -34,7 +34,12 @@ pub(super) fn write(change: &Change, to: &mut Vec<u8>) {
 
 /// Writes the run and the deletions, and returns the flags. The length of a text is left out if it `may_end` the bytes and
 /// does.
-pub(super) fn write_rest(change: &Change, replicas: &[ReplicaId], may_end: bool, to: &mut Vec<u8>) -> u8 {
+pub(super) fn write_rest(
+    change: &Change,
+    replicas: &[ReplicaId],
+    may_end: bool,
+    to: &mut Vec<u8>,
+) -> u8 {
     let mut flags = 0;
     let deleted = change.deleted();
     let id = |id: Id, base: u32, to: &mut Vec<u8>| {
@@ -74,7 +79,14 @@ pub(super) fn write_rest(change: &Change, replicas: &[ReplicaId], may_end: bool,
         write_number(deleted.len() as u64, to);
         let mut base = change.insert().map_or(0, |run| run.id.seq);
         for range in deleted {
-            id(Id { replica: range.replica, seq: range.start }, base, to);
+            id(
+                Id {
+                    replica: range.replica,
+                    seq: range.start,
+                },
+                base,
+                to,
+            );
             write_number(u64::from(range.end - range.start), to);
             base = range.end;
         }
@@ -96,19 +108,31 @@ pub(super) fn read_rest(
 ) -> Result<Change, Malformed> {
     let of_run = LEFT | LEFT_OWN | RIGHT | RIGHT_NEXT | DROPPED;
     let both = |one: u8, other: u8| flags & one != 0 && flags & other != 0;
-    if both(LEFT, LEFT_OWN) || both(RIGHT, RIGHT_NEXT) || (flags & RUN == 0 && flags & of_run != 0) {
+    if both(LEFT, LEFT_OWN) || both(RIGHT, RIGHT_NEXT) || (flags & RUN == 0 && flags & of_run != 0)
+    {
         return Err(Malformed::UnknownForm);
     }
     let ends = may_end && flags & DELETED == 0;
-    let run = if flags & RUN == 0 { None } else { Some(read_run(flags, replicas, ends, input)?) };
+    let run = if flags & RUN == 0 {
+        None
+    } else {
+        Some(read_run(flags, replicas, ends, input)?)
+    };
     let mut deleted = Ranges::None;
     if flags & DELETED != 0 {
         let mut base = run.as_ref().map_or(0, |run| run.id.seq);
         let mut range = |input: &mut Input<'_>| -> Result<IdRange, Malformed> {
-            let Id { replica, seq: start } = read_id(replicas, base, input)?;
+            let Id {
+                replica,
+                seq: start,
+            } = read_id(replicas, base, input)?;
             let end = start.checked_add(input.small()?).filter(|end| *end > start);
             base = end.ok_or(Malformed::BadRange)?;
-            Ok(IdRange { replica, start, end: base })
+            Ok(IdRange {
+                replica,
+                start,
+                end: base,
+            })
         };
         deleted = match input.number()? {
             0 => return Err(Malformed::BadRange),
@@ -116,22 +140,39 @@ pub(super) fn read_rest(
             count => in_order((0..count).map(|_| range(input)).collect::<Result<_, _>>()?)?,
         };
     }
-    let is_lost = run.as_ref().is_some_and(|run| run.text.is_none() && !deleted.cover(run));
+    let is_lost = run
+        .as_ref()
+        .is_some_and(|run| run.text.is_none() && !deleted.cover(run));
     let change = Change::new(run, deleted);
     // A single replica is named by every id.
     let names_all = replicas.len() == 1 && flags & (RUN | DELETED) != 0;
     if !names_all && *self::replicas(&change) != *replicas {
         return Err(Malformed::BadReplica);
     }
-    if is_lost { Err(Malformed::TextLost) } else { Ok(change) }
+    if is_lost {
+        Err(Malformed::TextLost)
+    } else {
+        Ok(change)
+    }
 }
 
-fn read_run(flags: u8, replicas: &[ReplicaId], ends: bool, input: &mut Input<'_>) -> Result<Run, Malformed> {
+fn read_run(
+    flags: u8,
+    replicas: &[ReplicaId],
+    ends: bool,
+    input: &mut Input<'_>,
+) -> Result<Run, Malformed> {
     let id = read_id(replicas, 0, input)?;
     let mut left = None;
     if flags & LEFT_OWN != 0 {
-        left =
-            Some(Id { seq: id.seq.checked_sub(1).filter(|seq| *seq > 0).ok_or(Malformed::BadRange)?, ..id });
+        left = Some(Id {
+            seq: id
+                .seq
+                .checked_sub(1)
+                .filter(|seq| *seq > 0)
+                .ok_or(Malformed::BadRange)?,
+            ..id
+        });
     } else if flags & LEFT != 0 {
         left = Some(read_id(replicas, id.seq, input)?);
     }
@@ -142,22 +183,38 @@ fn read_run(flags: u8, replicas: &[ReplicaId], ends: bool, input: &mut Input<'_>
         right = Some(read_id(replicas, id.seq, input)?);
     }
     let is_rest = ends && flags & DROPPED == 0;
-    let size = if is_rest { narrow(input.left().min(LITTLE + 1)) } else { input.small()? };
+    let size = if is_rest {
+        narrow(input.left().min(LITTLE + 1))
+    } else {
+        input.small()?
+    };
     let (mut text, mut chars) = (None, size);
     if flags & DROPPED == 0 {
-        let slice = core::str::from_utf8(input.take(size as usize)?).map_err(|_| Malformed::BadText)?;
+        let slice =
+            core::str::from_utf8(input.take(size as usize)?).map_err(|_| Malformed::BadText)?;
         if slice.len() > LITTLE {
             return Err(Malformed::BadText);
         }
         chars = narrow(Measure::of(slice).chars);
         text = Some(slice);
     }
-    check_run(Part { id, left, right, chars, text })
+    check_run(Part {
+        id,
+        left,
+        right,
+        chars,
+        text,
+    })
 }
 
 /// The character after one, of the same replica.
 fn next(id: Option<Id>) -> Option<Id> {
-    id.and_then(|id| Some(Id { seq: id.seq.checked_add(1)?, ..id }))
+    id.and_then(|id| {
+        Some(Id {
+            seq: id.seq.checked_add(1)?,
+            ..id
+        })
+    })
 }
 
 /// Checks that a run is possible by itself.
@@ -167,7 +224,9 @@ pub(super) fn check_run(run: Part<'_>) -> Result<Run, Malformed> {
         return Err(Malformed::BadRange);
     }
     let own = |origin: Option<Id>| {
-        origin.is_some_and(|id| id.replica == run.id.replica && id.seq >= run.id.seq && id.seq < run.end())
+        origin.is_some_and(|id| {
+            id.replica == run.id.replica && id.seq >= run.id.seq && id.seq < run.end()
+        })
     };
     if own(run.left) || own(run.right) || (run.left.is_some() && run.left == run.right) {
         return Err(Malformed::Misplaced);
@@ -179,7 +238,11 @@ fn read_id(replicas: &[ReplicaId], base: u32, input: &mut Input<'_>) -> Result<I
     let place = if replicas.len() > 1 { input.size()? } else { 0 };
     let replica = *replicas.get(place).ok_or(Malformed::NoSuchReplica)?;
     let seq = input.near(base)?;
-    if seq == 0 { Err(Malformed::BadNumber) } else { Ok(Id { replica, seq }) }
+    if seq == 0 {
+        Err(Malformed::BadNumber)
+    } else {
+        Ok(Id { replica, seq })
+    }
 }
 
 /// All replicas that a change names, in order.
@@ -192,7 +255,9 @@ pub(super) fn replicas(change: &Change) -> Ids {
     };
     if let Some(run) = change.insert() {
         let origins = [run.left(), run.right()].into_iter().flatten();
-        core::iter::once(run.id).chain(origins).for_each(|id| add(id.replica));
+        core::iter::once(run.id)
+            .chain(origins)
+            .for_each(|id| add(id.replica));
     }
     change.deleted().iter().for_each(|range| add(range.replica));
     replicas

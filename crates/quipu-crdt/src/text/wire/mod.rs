@@ -97,7 +97,9 @@ impl<'de> Visitor<'de> for TextVisitor {
     }
 
     fn visit_map<A: MapAccess<'de>>(self, map: A) -> Result<Text, A::Error> {
-        human::Form::deserialize(MapAccessDeserializer::new(map))?.into_text().map_err(A::Error::custom)
+        human::Form::deserialize(MapAccessDeserializer::new(map))?
+            .into_text()
+            .map_err(A::Error::custom)
     }
 
     fn visit_bytes<E: Error>(self, bytes: &[u8]) -> Result<Text, E> {
@@ -118,7 +120,9 @@ fn read(bytes: &[u8]) -> Result<Text, Malformed> {
     let first = input.byte()?;
     #[cfg(feature = "wire")]
     if first == saved::FORM {
-        return Ok(Text { known: Known::Much(saved::read(bytes)?.into()) });
+        return Ok(Text {
+            known: Known::Much(saved::read(bytes)?.into()),
+        });
     }
     if first & little::FULL == 0 {
         let change = little::read(first, &mut input)?;
@@ -127,7 +131,9 @@ fn read(bytes: &[u8]) -> Result<Text, Malformed> {
     }
     let sequence = full::read(first, &mut input)?;
     input.finish()?;
-    Ok(Text { known: Known::Much(sequence.into()) })
+    Ok(Text {
+        known: Known::Much(sequence.into()),
+    })
 }
 
 /// The reason why bytes are not a text.
@@ -158,7 +164,9 @@ impl fmt::Display for Malformed {
             Self::BadNumber => "a number is longer than it needs to be or out of range",
             Self::BadText => "a run's text is not UTF-8, or shorter or longer than the runs say",
             Self::BadReplica => "a replica's name is invalid, or the replicas are not in order",
-            Self::Compressed => "a compressed column is damaged, or expands more than any encoder allows",
+            Self::Compressed => {
+                "a compressed column is damaged, or expands more than any encoder allows"
+            }
             Self::UnknownForm => "the first byte does not stand for any form of a text",
             Self::NoSuchReplica => "an id names a replica that is not in the list",
             Self::BadRange => "a run or a deletion is empty, or its numbers are beyond 2^32 - 1",
@@ -176,7 +184,11 @@ impl fmt::Display for Malformed {
 fn in_order(ranges: Vec<super::change::IdRange>) -> Result<Ranges, Malformed> {
     let count = ranges.len();
     let ranges = Ranges::of(ranges);
-    if ranges.as_slice().len() == count { Ok(ranges) } else { Err(Malformed::Twice) }
+    if ranges.as_slice().len() == count {
+        Ok(ranges)
+    } else {
+        Err(Malformed::Twice)
+    }
 }
 
 #[cfg(test)]

@@ -53,7 +53,11 @@ impl<'a> Input<'a> {
             }
             value |= bits << shift;
             if byte < 0x80 {
-                return if byte == 0 { Err(Malformed::BadNumber) } else { Ok(value) };
+                return if byte == 0 {
+                    Err(Malformed::BadNumber)
+                } else {
+                    Ok(value)
+                };
             }
         }
         Err(Malformed::BadNumber)
@@ -73,20 +77,33 @@ impl<'a> Input<'a> {
     pub(super) fn near(&mut self, base: u32) -> Result<u32, Malformed> {
         let folded = self.number()?;
         let distance = i64::try_from(folded >> 1).map_err(|_| Malformed::BadNumber)?;
-        let distance = if folded & 1 == 0 { distance } else { -1 - distance };
-        let value = i64::from(base).checked_add(distance).ok_or(Malformed::BadNumber)?;
+        let distance = if folded & 1 == 0 {
+            distance
+        } else {
+            -1 - distance
+        };
+        let value = i64::from(base)
+            .checked_add(distance)
+            .ok_or(Malformed::BadNumber)?;
         u32::try_from(value).map_err(|_| Malformed::BadNumber)
     }
 
     #[inline]
     pub(super) fn take(&mut self, len: usize) -> Result<&'a [u8], Malformed> {
-        let (taken, rest) = self.bytes.split_at_checked(len).ok_or(Malformed::Truncated)?;
+        let (taken, rest) = self
+            .bytes
+            .split_at_checked(len)
+            .ok_or(Malformed::Truncated)?;
         self.bytes = rest;
         Ok(taken)
     }
 
     pub(super) fn finish(&self) -> Result<(), Malformed> {
-        if self.is_empty() { Ok(()) } else { Err(Malformed::Trailing) }
+        if self.is_empty() {
+            Ok(())
+        } else {
+            Err(Malformed::Trailing)
+        }
     }
 
     /// Reads replicas, which must be in order and occur once.
@@ -126,7 +143,10 @@ impl<'a> Input<'a> {
     }
 }
 
-#[expect(clippy::cast_possible_truncation, reason = "the lowest 7 bits are meant")]
+#[expect(
+    clippy::cast_possible_truncation,
+    reason = "the lowest 7 bits are meant"
+)]
 pub(super) fn write(mut value: u64, to: &mut Vec<u8>) {
     while value >= 0x80 {
         to.push(value as u8 | 0x80);
@@ -139,7 +159,11 @@ pub(super) fn write(mut value: u64, to: &mut Vec<u8>) {
 pub(super) fn write_near(value: u32, base: u32, to: &mut Vec<u8>) {
     let distance = i64::from(value) - i64::from(base);
     write(
-        if distance < 0 { ((-1 - distance).unsigned_abs() << 1) | 1 } else { distance.unsigned_abs() << 1 },
+        if distance < 0 {
+            ((-1 - distance).unsigned_abs() << 1) | 1
+        } else {
+            distance.unsigned_abs() << 1
+        },
         to,
     );
 }
@@ -170,7 +194,9 @@ fn write_replica(replica: &ReplicaId, to: &mut Vec<u8>) {
 
 /// The index of a replica in a list that contains it.
 pub(super) fn place(replicas: &[ReplicaId], id: Id) -> u64 {
-    replicas.binary_search(&id.replica).expect("all replicas were collected") as u64
+    replicas
+        .binary_search(&id.replica)
+        .expect("all replicas were collected") as u64
 }
 
 #[cfg(test)]

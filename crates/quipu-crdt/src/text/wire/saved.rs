@@ -100,7 +100,9 @@ impl Text {
     pub fn load(bytes: &[u8]) -> Result<Self, DecodeError> {
         match form_of(bytes) {
             Some(form) => match open(form) {
-                Ok(known) => Ok(Self { known: Known::Much(known) }),
+                Ok(known) => Ok(Self {
+                    known: Known::Much(known),
+                }),
                 Err(_) => Err(DecodeError::Malformed { at: bytes.len() }),
             },
             None => crate::wire::decode(bytes),
@@ -127,7 +129,11 @@ fn form_of(bytes: &[u8]) -> Option<&[u8]> {
 /// Checks the digest and returns the full form.
 fn checked(form: &[u8]) -> Result<&[u8], Malformed> {
     let (head, full) = form.split_at_checked(HEAD).ok_or(Malformed::Truncated)?;
-    if head[1..] == xxh3_64(full).to_le_bytes() { Ok(full) } else { Err(Malformed::Damaged) }
+    if head[1..] == xxh3_64(full).to_le_bytes() {
+        Ok(full)
+    } else {
+        Err(Malformed::Damaged)
+    }
 }
 
 /// Reads everything.
@@ -162,7 +168,15 @@ fn open(form: &[u8]) -> Result<Whole, Malformed> {
         return Ok(read(form)?.into());
     }
     let (text, size) = (end - text.len()..end, Measure::of(visible));
-    Ok(Whole::Saved(Saved { bytes: form.into(), text, size, sequence: OnceBox::new() }.into()))
+    Ok(Whole::Saved(
+        Saved {
+            bytes: form.into(),
+            text,
+            size,
+            sequence: OnceBox::new(),
+        }
+        .into(),
+    ))
 }
 
 impl Saved {
@@ -189,7 +203,9 @@ impl Saved {
             let mut alone = Sequence::default();
             let nobody = ReplicaId::new(NodeName::new("?"), xxh3_64(&self.bytes));
             let inserted = alone.insert(nobody, Offset::Chars(0), self.text());
-            inserted.map(|_| alone).expect("a text of this length fits into a new document")
+            inserted
+                .map(|_| alone)
+                .expect("a text of this length fits into a new document")
         })
     }
 }

@@ -27,7 +27,9 @@ impl Text {
     /// Only texts have this form. Programs that were made before it cannot read it. Texts with more than one run of
     /// characters, such as whole documents, are written as `wire::encode` writes them.
     pub fn encode_short(&self) -> Vec<u8> {
-        let Some(change) = self.as_little() else { return encode(self) };
+        let Some(change) = self.as_little() else {
+            return encode(self);
+        };
         let replicas = little::replicas(&change);
         if replicas.is_empty() {
             return encode(self);
@@ -47,7 +49,9 @@ impl Text {
             little::read_rest(flags, &replicas, true, &mut input).map(Self::of)
         };
         match (read(), input.left()) {
-            (Err(_), left) => Err(DecodeError::Malformed { at: bytes.len() - left }),
+            (Err(_), left) => Err(DecodeError::Malformed {
+                at: bytes.len() - left,
+            }),
             (Ok(_), left @ 1..) => Err(DecodeError::Trailing { bytes: left }),
             (Ok(text), 0) => Ok(text),
         }

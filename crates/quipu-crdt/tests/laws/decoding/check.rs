@@ -4,9 +4,9 @@
 
 use quipu_crdt::wire::{self, Encoded};
 use quipu_crdt::{
-    AmountCounter, BoundedCounter, Cart, Causal, Document, DwFlag, EwFlag, GCounter, GSet, HyperLogLog,
-    Lattice, LwwRegister, MvRegister, OrMap, OrSet, PnCounter, ResettableCounter, RwSet, Text, Unit,
-    VersionVector, WindowedCounter,
+    AmountCounter, BoundedCounter, Cart, Causal, Document, DwFlag, EwFlag, GCounter, GSet,
+    HyperLogLog, Lattice, LwwRegister, MvRegister, OrMap, OrSet, PnCounter, ResettableCounter,
+    RwSet, Text, Unit, VersionVector, WindowedCounter,
 };
 
 use xxhash_rust::xxh3::xxh3_64;
@@ -58,8 +58,14 @@ static DECODERS: [Decoder; 20] = [
     Decoder::of::<Causal<Document>>(),
     Decoder::of::<Text>(),
     Decoder {
-        binary: Checks { decode: |bytes| from_saved(bytes).is_some(), check: check_saved },
-        json: Checks { decode: |bytes| from_json::<Text>(bytes).is_some(), check: check_json::<Text> },
+        binary: Checks {
+            decode: |bytes| from_saved(bytes).is_some(),
+            check: check_saved,
+        },
+        json: Checks {
+            decode: |bytes| from_json::<Text>(bytes).is_some(),
+            check: check_json::<Text>,
+        },
     },
 ];
 
@@ -89,8 +95,14 @@ pub fn pick(input: &[u8]) -> Option<(&'static Decoder, &[u8])> {
 impl Decoder {
     /// The decoder of a type.
     pub const fn of<T: Lattice + Encoded>() -> Self {
-        let binary = Checks { decode: |bytes| from_binary::<T>(bytes).is_some(), check: check_binary::<T> };
-        let json = Checks { decode: |bytes| from_json::<T>(bytes).is_some(), check: check_json::<T> };
+        let binary = Checks {
+            decode: |bytes| from_binary::<T>(bytes).is_some(),
+            check: check_binary::<T>,
+        };
+        let json = Checks {
+            decode: |bytes| from_json::<T>(bytes).is_some(),
+            check: check_json::<T>,
+        };
         Self { binary, json }
     }
 
@@ -117,7 +129,9 @@ impl Decoder {
 pub fn envelope<T: Lattice + Encoded>() -> Vec<u8> {
     let mut kinds = Vec::new();
     T::kinds(&mut kinds);
-    std::iter::once(wire::VERSION).chain(kinds.into_iter().map(|kind| kind as u8)).collect()
+    std::iter::once(wire::VERSION)
+        .chain(kinds.into_iter().map(|kind| kind as u8))
+        .collect()
 }
 
 /// Adds the envelope, so that a fuzzer need not find it for each type.
@@ -131,7 +145,12 @@ fn from_binary<T: Lattice + Encoded>(bytes: &[u8]) -> Option<T> {
 fn from_saved(bytes: &[u8]) -> Option<Text> {
     let mut saved = envelope::<Text>();
     let length = postcard::to_allocvec(&(bytes.len() + 9)).expect("a number is always written");
-    saved.extend(length.into_iter().chain([3]).chain(xxh3_64(bytes).to_le_bytes()));
+    saved.extend(
+        length
+            .into_iter()
+            .chain([3])
+            .chain(xxh3_64(bytes).to_le_bytes()),
+    );
     saved.extend_from_slice(bytes);
     Text::load(&saved).ok()
 }
@@ -143,7 +162,10 @@ fn from_json<T: Lattice + Encoded>(bytes: &[u8]) -> Option<T> {
 fn check_binary<T: Lattice + Encoded>(bytes: &[u8]) {
     if let Some(state) = from_binary::<T>(bytes) {
         let again = wire::decode::<T>(&wire::encode(&state));
-        assert!(again.is_ok_and(|again| again == state), "the decoded state changes when encoded again");
+        assert!(
+            again.is_ok_and(|again| again == state),
+            "the decoded state changes when encoded again"
+        );
         check_state(&state);
     }
 }
@@ -152,23 +174,38 @@ fn check_saved(bytes: &[u8]) {
     if let Some(text) = from_saved(bytes) {
         let shown = text.to_string();
         check_state(&text);
-        assert!(text.joined(&Text::default()).to_string() == shown, "the text changes when it is used");
+        assert!(
+            text.joined(&Text::default()).to_string() == shown,
+            "the text changes when it is used"
+        );
     }
 }
 
 fn check_json<T: Lattice + Encoded>(bytes: &[u8]) {
     if let Some(state) = from_json::<T>(bytes) {
         let text = json::to_json(&state);
-        assert!(from_json::<T>(text.as_bytes()).is_some_and(|again| again == state), "does not come back");
+        assert!(
+            from_json::<T>(text.as_bytes()).is_some_and(|again| again == state),
+            "does not come back"
+        );
         check_state(&state);
     }
 }
 
 /// Checks conditions that every state satisfies by itself.
 fn check_state<T: Lattice>(state: &T) {
-    assert!(state.clone().joined(state) == *state, "joining a state with itself changes it");
-    assert!(T::default().joined(state) == *state, "joining with nothing changes it");
+    assert!(
+        state.clone().joined(state) == *state,
+        "joining a state with itself changes it"
+    );
+    assert!(
+        T::default().joined(state) == *state,
+        "joining with nothing changes it"
+    );
     assert!(state.includes(state) && state.includes(&T::default()));
     assert!(state.difference(state).is_bottom());
-    assert!(state.difference(&T::default()) == *state, "nothing known, and not all of it is lacking");
+    assert!(
+        state.difference(&T::default()) == *state,
+        "nothing known, and not all of it is lacking"
+    );
 }

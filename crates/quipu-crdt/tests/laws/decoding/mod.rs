@@ -26,7 +26,11 @@ const ON_TOP: usize = 8 * 1024;
 fn replay(decoder: &Decoder, encoding: Encoding, input: &[u8]) {
     let taken = allocation_counter::measure(|| _ = decoder.decode(encoding, input)).bytes_max;
     let allowed = (ON_TOP + PER_BYTE * (input.len() + 1)) as u64;
-    assert!(taken <= allowed, "{taken} bytes held for an input of {}: {input:02x?}", input.len());
+    assert!(
+        taken <= allowed,
+        "{taken} bytes held for an input of {}: {input:02x?}",
+        input.len()
+    );
     decoder.check(encoding, input);
 }
 
@@ -51,7 +55,10 @@ pub(crate) fn damage<T: Lattice + Encoded>(name: &str) {
     for step in vectors["steps"].as_array().expect("a list") {
         let state = &step["state"];
         let bytes = unhex(state["bytes"].as_str().expect("text"));
-        damage_state::<T>(&bytes[check::envelope::<T>().len()..], state["json"].to_string().as_bytes());
+        damage_state::<T>(
+            &bytes[check::envelope::<T>().len()..],
+            state["json"].to_string().as_bytes(),
+        );
     }
 }
 
@@ -64,7 +71,9 @@ pub(crate) fn damage_state<T: Lattice + Encoded>(binary: &[u8], json: &[u8]) {
 
 fn unhex(text: &str) -> Vec<u8> {
     let digits = text.as_bytes().chunks(2);
-    digits.map(|pair| u8::from_str_radix(&String::from_utf8_lossy(pair), 16).expect("hexadecimal")).collect()
+    digits
+        .map(|pair| u8::from_str_radix(&String::from_utf8_lossy(pair), 16).expect("hexadecimal"))
+        .collect()
 }
 
 /// The ways to damage the byte at a position.
@@ -80,7 +89,10 @@ const DAMAGES: [fn(&mut Vec<u8>, usize); 8] = [
     |bytes, at| bytes.insert(at, bytes[at]),
     // The largest length or number that a varint can hold.
     |bytes, at| {
-        bytes.splice(at..=at, [0xff, 0xff, 0xff, 0xff, 0xff, 0xff, 0xff, 0xff, 0xff, 0x01]);
+        bytes.splice(
+            at..=at,
+            [0xff, 0xff, 0xff, 0xff, 0xff, 0xff, 0xff, 0xff, 0xff, 0x01],
+        );
     },
 ];
 

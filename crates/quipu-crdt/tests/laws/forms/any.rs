@@ -35,7 +35,9 @@ fn read<T: Serialize + DeserializeOwned + PartialEq + Debug + 'static>(
 }
 
 impl AnyState {
-    pub(crate) fn of<T: Serialize + DeserializeOwned + PartialEq + Debug + 'static>(state: T) -> Self {
+    pub(crate) fn of<T: Serialize + DeserializeOwned + PartialEq + Debug + 'static>(
+        state: T,
+    ) -> Self {
         READ.set(read::<T>);
         Self(Rc::new(state))
     }

@@ -67,7 +67,9 @@ impl Format for ReadableMessagePack {
     fn write<T: Serialize>(value: &T) -> Result<Vec<u8>, String> {
         let mut bytes = Vec::new();
         let mut serializer = rmp_serde::Serializer::new(&mut bytes).with_human_readable();
-        value.serialize(&mut serializer).map_err(|error| error.to_string())?;
+        value
+            .serialize(&mut serializer)
+            .map_err(|error| error.to_string())?;
         Ok(bytes)
     }
 

@@ -44,8 +44,13 @@ struct Flattened {
 }
 
 /// Writes and reads a value. Returns false if serde cannot write it in this place.
-fn comes_back<F: Format, T: Serialize + DeserializeOwned + PartialEq + Debug>(name: &str, value: &T) -> bool {
-    let Ok(bytes) = F::write(value) else { return false };
+fn comes_back<F: Format, T: Serialize + DeserializeOwned + PartialEq + Debug>(
+    name: &str,
+    value: &T,
+) -> bool {
+    let Ok(bytes) = F::write(value) else {
+        return false;
+    };
     let read = F::read::<T>(&bytes);
     let shown = String::from_utf8_lossy(&bytes);
     assert_eq!(read.as_ref(), Ok(value), "{name} in {}: {shown}", F::NAME);
@@ -60,7 +65,13 @@ fn unwritable<F: Format>(name: &str, state: &AnyState) -> usize {
         comes_back::<F, _>(name, &Tagged::State(state())),
         comes_back::<F, _>(name, &TaggedField::State { state: state() }),
         comes_back::<F, _>(name, &Untagged::State(state())),
-        comes_back::<F, _>(name, &Flattened { id: 7, state: state() }),
+        comes_back::<F, _>(
+            name,
+            &Flattened {
+                id: 7,
+                state: state(),
+            },
+        ),
     ];
     written.into_iter().filter(|written| !written).count()
 }

@@ -6,10 +6,10 @@ use std::num::NonZeroU64;
 
 use quipu_crdt::text::{Bias, Offset};
 use quipu_crdt::{
-    Amount, AmountCounter, BoundedCounter, Cart, Causal, CausalContext, Document, Dot, DwFlag, EwFlag, Float,
-    GCounter, GSet, Hlc, HybridClock, HyperLogLog, Json, Lattice, LwwRegister, MvRegister, NodeName, OrMap,
-    OrSet, PnCounter, ReadContext, ReplicaId, ResettableCounter, RwSet, Text, Unit, VersionVector,
-    WindowedCounter, path,
+    Amount, AmountCounter, BoundedCounter, Cart, Causal, CausalContext, Document, Dot, DwFlag,
+    EwFlag, Float, GCounter, GSet, Hlc, HybridClock, HyperLogLog, Json, Lattice, LwwRegister,
+    MvRegister, NodeName, OrMap, OrSet, PnCounter, ReadContext, ReplicaId, ResettableCounter,
+    RwSet, Text, Unit, VersionVector, WindowedCounter, path,
 };
 use serde::Serialize;
 use serde::de::DeserializeOwned;
@@ -33,7 +33,10 @@ impl Unit for Wei {
 
 /// Two replicas; the name of the first one looks like an id.
 fn replicas() -> [ReplicaId; 2] {
-    [ReplicaId::new(NodeName::new("a@1"), 0x1f), ReplicaId::new(NodeName::new("b"), u64::MAX)]
+    [
+        ReplicaId::new(NodeName::new("a@1"), 0x1f),
+        ReplicaId::new(NodeName::new("b"), u64::MAX),
+    ]
 }
 
 /// A state, changed at two replicas that have exchanged everything.
@@ -54,10 +57,18 @@ where
 {
     assert!(!state.is_bottom(), "{name}");
     check(name, &AnyState::of(state.clone()), unwritable_places);
-    check(&format!("{name}, empty"), &AnyState::of(T::default()), unwritable_places);
+    check(
+        &format!("{name}, empty"),
+        &AnyState::of(T::default()),
+        unwritable_places,
+    );
     let json = to_value(state);
     let passed_on = in_javascript(json.clone());
-    assert_eq!(from_value::<T>(passed_on).as_ref(), Ok(state), "{name} in JavaScript: {json}");
+    assert_eq!(
+        from_value::<T>(passed_on).as_ref(),
+        Ok(state),
+        "{name} in JavaScript: {json}"
+    );
 }
 
 /// Returns the JSON that a JavaScript program writes after reading this. Every number is a 64-bit float
@@ -70,7 +81,10 @@ fn in_javascript(json: Value) -> Value {
             Value::Number(digits.parse::<Number>().expect("a number"))
         }
         Value::Array(items) => items.into_iter().map(in_javascript).collect(),
-        Value::Object(fields) => fields.into_iter().map(|(key, value)| (key, in_javascript(value))).collect(),
+        Value::Object(fields) => fields
+            .into_iter()
+            .map(|(key, value)| (key, in_javascript(value)))
+            .collect(),
         other => other,
     }
 }
@@ -82,17 +96,32 @@ fn counters_come_back() {
         &by_two(|state: &mut GCounter, by| _ = state.increment(by, ROUNDED + 1).unwrap()),
         0,
     );
-    check_state("PnCounter", &by_two(|state: &mut PnCounter, by| _ = state.add(by, -i64::MAX).unwrap()), 0);
+    check_state(
+        "PnCounter",
+        &by_two(|state: &mut PnCounter, by| _ = state.add(by, -i64::MAX).unwrap()),
+        0,
+    );
     check_state(
         "AmountCounter",
-        &by_two(|state: &mut AmountCounter<Euro>, by| _ = state.add(by, "1.5".parse().unwrap()).unwrap()),
+        &by_two(|state: &mut AmountCounter<Euro>, by| {
+            _ = state.add(by, "1.5".parse().unwrap()).unwrap()
+        }),
         0,
     );
     check_state(
         "BoundedCounter",
         &by_two(|state: &mut BoundedCounter, by| {
             state.increment(by, ROUNDED + 3).unwrap();
-            state.transfer(by, ReplicaId { incarnation: 5, ..by }, ROUNDED + 1).unwrap();
+            state
+                .transfer(
+                    by,
+                    ReplicaId {
+                        incarnation: 5,
+                        ..by
+                    },
+                    ROUNDED + 1,
+                )
+                .unwrap();
         }),
         0,
     );
@@ -109,7 +138,11 @@ fn counters_come_back() {
 
 #[test]
 fn sets_and_registers_come_back() {
-    check_state("VersionVector", &by_two(|state: &mut VersionVector, by| _ = state.next_dot(by).unwrap()), 0);
+    check_state(
+        "VersionVector",
+        &by_two(|state: &mut VersionVector, by| _ = state.next_dot(by).unwrap()),
+        0,
+    );
     // A list: serde cannot tag it, and cannot flatten it.
     check_state("GSet", &GSet::from_iter(["a", "b"].map(String::from)), 2);
     for elements in [3, 3000] {
@@ -118,12 +151,21 @@ fn sets_and_registers_come_back() {
         check_state("HyperLogLog", &sketch, 0);
     }
     let mut register = LwwRegister::<Option<String>>::default();
-    register.set(replicas()[0], &mut HybridClock::new(u64::MAX), ROUNDED + 1, None).unwrap();
+    register
+        .set(
+            replicas()[0],
+            &mut HybridClock::new(u64::MAX),
+            ROUNDED + 1,
+            None,
+        )
+        .unwrap();
     check_state("LwwRegister", &register, 0);
     check_state(
         "MvRegister",
         &by_two(|state: &mut Causal<MvRegister<Vec<(String, u8)>>>, by| {
-            _ = state.write_over(by, &ReadContext::default(), vec![("b".into(), 1)]).unwrap();
+            _ = state
+                .write_over(by, &ReadContext::default(), vec![("b".into(), 1)])
+                .unwrap();
         }),
         0,
     );
@@ -147,8 +189,16 @@ fn dot_stores_come_back() {
         }),
         0,
     );
-    check_state("EwFlag", &by_two(|state: &mut Causal<EwFlag>, by| _ = state.enable(by).unwrap()), 0);
-    check_state("DwFlag", &by_two(|state: &mut Causal<DwFlag>, by| _ = state.disable(by).unwrap()), 0);
+    check_state(
+        "EwFlag",
+        &by_two(|state: &mut Causal<EwFlag>, by| _ = state.enable(by).unwrap()),
+        0,
+    );
+    check_state(
+        "DwFlag",
+        &by_two(|state: &mut Causal<DwFlag>, by| _ = state.disable(by).unwrap()),
+        0,
+    );
     check_state(
         "ResettableCounter",
         &by_two(|state: &mut Causal<ResettableCounter>, by| {
@@ -171,25 +221,33 @@ fn maps_come_back() {
     check_state(
         "OrMap of numbers",
         &by_two(|state: &mut Causal<OrMap<u64, ResettableCounter>>, by| {
-            state.update(by, u64::MAX, |count, writer| count.add(writer, 1)).unwrap();
-        }),
-        0,
-    );
-    check_state(
-        "OrMap of replicas",
-        &by_two(|state: &mut Causal<OrMap<ReplicaId, (EwFlag, DwFlag)>>, by| {
             state
-                .update(by, by, |flags, writer| {
-                    Ok::<_, ()>((flags.0.enable(writer).unwrap(), DwFlag::default()))
-                })
+                .update(by, u64::MAX, |count, writer| count.add(writer, 1))
                 .unwrap();
         }),
         0,
     );
     check_state(
+        "OrMap of replicas",
+        &by_two(
+            |state: &mut Causal<OrMap<ReplicaId, (EwFlag, DwFlag)>>, by| {
+                state
+                    .update(by, by, |flags, writer| {
+                        Ok::<_, ()>((flags.0.enable(writer).unwrap(), DwFlag::default()))
+                    })
+                    .unwrap();
+            },
+        ),
+        0,
+    );
+    check_state(
         "OrMap of truths and signed numbers",
         &by_two(|state: &mut Causal<OrMap<bool, OrMap<i8, EwFlag>>>, by| {
-            state.update(by, true, |map, writer| map.update(writer, -3, EwFlag::enable)).unwrap();
+            state
+                .update(by, true, |map, writer| {
+                    map.update(writer, -3, EwFlag::enable)
+                })
+                .unwrap();
         }),
         0,
     );
@@ -211,21 +269,39 @@ fn documents_and_texts_come_back() {
         "Document",
         &by_two(|state: &mut Causal<Document>, by| {
             let float = Float::new(0.1).map(Json::Float).unwrap();
-            let items = [Json::Int(i64::MIN), float, Json::Null, Json::Bool(true), "text".into()];
-            state.set(by, &path!["list"], items.into_iter().collect::<Json>()).unwrap();
-            state.set(by, &path!["count"], Json::Counter(i128::from(i64::MAX))).unwrap();
+            let items = [
+                Json::Int(i64::MIN),
+                float,
+                Json::Null,
+                Json::Bool(true),
+                "text".into(),
+            ];
+            state
+                .set(by, &path!["list"], items.into_iter().collect::<Json>())
+                .unwrap();
+            state
+                .set(by, &path!["count"], Json::Counter(i128::from(i64::MAX)))
+                .unwrap();
             state.set(by, &path!["object"], Json::object()).unwrap();
         }),
         0,
     );
     // One run, which has a form of its own, and many.
-    check_state("Text, little", &Text::default().insert(replicas()[0], Offset::Chars(0), "abc").unwrap(), 0);
+    check_state(
+        "Text, little",
+        &Text::default()
+            .insert(replicas()[0], Offset::Chars(0), "abc")
+            .unwrap(),
+        0,
+    );
     check_state(
         "Text",
         &by_two(|state: &mut Text, by| {
             state.insert(by, Offset::Chars(0), "tree").unwrap();
             state.insert(by, Offset::Chars(2), "\u{e4}").unwrap();
-            state.delete(by, Offset::Chars(1)..Offset::Chars(2)).unwrap();
+            state
+                .delete(by, Offset::Chars(1)..Offset::Chars(2))
+                .unwrap();
         }),
         0,
     );
@@ -237,7 +313,14 @@ fn values_come_back() {
     // Text and lists: serde cannot tag them, and cannot flatten them.
     check("ReplicaId", &AnyState::of(a), 2);
     check("Dot", &AnyState::of(Dot::new(b, NonZeroU64::MAX)), 2);
-    check("Hlc", &AnyState::of(Hlc { millis: u64::MAX, counter: 1 }), 2);
+    check(
+        "Hlc",
+        &AnyState::of(Hlc {
+            millis: u64::MAX,
+            counter: 1,
+        }),
+        2,
+    );
     check("Float", &AnyState::of(Float::new(1.0).unwrap()), 2);
     for minor in [0, -1, i128::from(i64::MIN)] {
         check("Amount", &AnyState::of(Amount::<Wei>::from_minor(minor)), 2);
@@ -246,5 +329,9 @@ fn values_come_back() {
     check("Version", &AnyState::of(set.version()), 0);
     let mut text = Text::default();
     text.insert(a, Offset::Chars(0), "abc").unwrap();
-    check("Anchor", &AnyState::of(text.anchor(Offset::Chars(1), Bias::Left).unwrap()), 0);
+    check(
+        "Anchor",
+        &AnyState::of(text.anchor(Offset::Chars(1), Bias::Left).unwrap()),
+        0,
+    );
 }

@@ -25,7 +25,9 @@ const STALL_SECONDS: f64 = 0.9;
 impl<'a> Wait<'_, 'a> {
     /// The node waits for a lock that does not change hands any more.
     pub(super) fn held_lock(&self, asked: &[Exchange<'a>]) -> Option<Cause> {
-        let tries = asked.iter().filter(|it| (it.is_refused() || it.is_read()) && self.is_of_lock(it));
+        let tries = asked
+            .iter()
+            .filter(|it| (it.is_refused() || it.is_read()) && self.is_of_lock(it));
         let tries = most_frequent(tries, |it| key_of(it));
         let last = *tries.last()?;
         let key = key_of(last)?;
@@ -34,41 +36,69 @@ impl<'a> Wait<'_, 'a> {
         if count < LOOP_MIN || self.seconds_left(taken.served) < STALL_SECONDS {
             return None;
         }
-        let is_killed = self.timeline.crash_after(taken.node, taken.served).is_some_and(|at| at < self.end);
+        let is_killed = self
+            .timeline
+            .crash_after(taken.node, taken.served)
+            .is_some_and(|at| at < self.end);
         let sentence = format!(
             "Lock not released: n{} set key {key} to {} and {}; n{} tried {count} times to take the lock and {}",
             taken.node,
             taken.put()?,
-            if is_killed { "was killed" } else { "did not reset it" },
+            if is_killed {
+                "was killed"
+            } else {
+                "did not reset it"
+            },
             self.op.node,
             self.ending()
         );
         let mut cause = Self::found(CauseKind::LockHeld, "", sentence, last);
         cause.told_by.extend(taken.messages());
-        Some(Cause { message: Some(taken.question), ..cause })
+        Some(Cause {
+            message: Some(taken.question),
+            ..cause
+        })
     }
 
     /// True if the key of a request is a lock rather than data, judged by its name or by its values.
     fn is_of_lock(&self, exchange: &Exchange<'_>) -> bool {
-        let name = key_of(exchange).map(ToString::to_string).unwrap_or_default().to_lowercase();
+        let name = key_of(exchange)
+            .map(ToString::to_string)
+            .unwrap_or_default()
+            .to_lowercase();
         let is_node = |value: &Value| matches!(value.to_string().parse(), Ok(Endpoint::Node(_)));
         let has_lock_values = match &exchange.seen.request {
-            KvRequest::CompareAndSwap { from, to, .. } => match (number(Some(from)), number(Some(to))) {
-                (Some(0), Some(to)) => self.op.delta().is_some_and(|delta| to != i128::from(delta)),
-                _ => is_node(to) || matches!(to, Value::Bool(_)),
-            },
+            KvRequest::CompareAndSwap { from, to, .. } => {
+                match (number(Some(from)), number(Some(to))) {
+                    (Some(0), Some(to)) => {
+                        self.op.delta().is_some_and(|delta| to != i128::from(delta))
+                    }
+                    _ => is_node(to) || matches!(to, Value::Bool(_)),
+                }
+            }
             _ => exchange.seen.held.as_ref().is_some_and(is_node),
         };
-        let is_named = |word: &str| ["lock", "mutex", "lease"].iter().any(|lock| word.starts_with(lock));
+        let is_named = |word: &str| {
+            ["lock", "mutex", "lease"]
+                .iter()
+                .any(|lock| word.starts_with(lock))
+        };
         has_lock_values || name.split(|c: char| !c.is_alphabetic()).any(is_named)
     }
 
     /// The node repeats a refused swap with the same expected value.
     pub(super) fn same_swap(&self, asked: &[Exchange<'a>]) -> Option<Cause> {
-        let refused = asked.iter().filter(|it| it.is_refused() && !self.is_of_lock(it));
+        let refused = asked
+            .iter()
+            .filter(|it| it.is_refused() && !self.is_of_lock(it));
         let same = most_frequent(refused, |it| it.seen.request.to_string());
-        let (first, last) = (*same.first()?, *same.last().filter(|_| same.len() >= LOOP_MIN)?);
-        let KvRequest::CompareAndSwap { key, from, .. } = &last.seen.request else { return None };
+        let (first, last) = (
+            *same.first()?,
+            *same.last().filter(|_| same.len() >= LOOP_MIN)?,
+        );
+        let KvRequest::CompareAndSwap { key, from, .. } = &last.seen.request else {
+            return None;
+        };
         let rereads = asked.iter().filter(|it| {
             let shows_it = it.seen.held.as_ref().is_none_or(|held| held == from);
             it.is_read() && key_of(it) == Some(key) && it.served > first.served && shows_it
@@ -87,7 +117,12 @@ impl<'a> Wait<'_, 'a> {
                 quoted(latest)
             ),
         };
-        Some(Self::found(CauseKind::EndlessRetries, "compare-and-swap", sentence, last))
+        Some(Self::found(
+            CauseKind::EndlessRetries,
+            "compare-and-swap",
+            sentence,
+            last,
+        ))
     }
 
     /// The node reads one key again and again. `refusal` is the last swap that it sent for this request.
@@ -101,9 +136,16 @@ impl<'a> Wait<'_, 'a> {
         let reads = most_frequent(after().filter(|it| it.is_read()), |it| key_of(it));
         // Other requests read the key too, once each and again after each of their swaps.
         let explained = 2 * self.other_requests() + after().filter(|it| !it.is_read()).count();
-        let last = *reads.last().filter(|_| reads.len() >= READS_MIN + explained)?;
-        let since =
-            refusal.map(|it| format!("after {} refused its {}, ", it.service, quoted(&it.seen.request)));
+        let last = *reads
+            .last()
+            .filter(|_| reads.len() >= READS_MIN + explained)?;
+        let since = refusal.map(|it| {
+            format!(
+                "after {} refused its {}, ",
+                it.service,
+                quoted(&it.seen.request)
+            )
+        });
         let sentence = format!(
             "Endless retries: {}n{} read key {} {} times and {}",
             since.unwrap_or_default(),
@@ -112,27 +154,41 @@ impl<'a> Wait<'_, 'a> {
             reads.len(),
             self.ending()
         );
-        let mut cause =
-            Self::found(CauseKind::EndlessRetries, "compare-and-swap", sentence, refusal.unwrap_or(last));
+        let mut cause = Self::found(
+            CauseKind::EndlessRetries,
+            "compare-and-swap",
+            sentence,
+            refusal.unwrap_or(last),
+        );
         cause.told_by.extend(last.messages());
-        Some(Cause { sure: refusal.is_some(), ..cause })
+        Some(Cause {
+            sure: refusal.is_some(),
+            ..cause
+        })
     }
 
     /// The service refused the swaps for this request, and the node stalled, gave up, or kept trying.
     pub(super) fn after_refusals(&self, refused: &[Exchange<'a>]) -> Option<Cause> {
         let known = |it: &Exchange<'_>| self.timeline.known(it).unwrap_or(it.served);
         let pause = |(index, it): (usize, &Exchange<'a>)| {
-            let next =
-                refused.get(index + 1).map_or(0.0, |next| self.seconds_left(self.timeline.asked(next)));
+            let next = refused
+                .get(index + 1)
+                .map_or(0.0, |next| self.seconds_left(self.timeline.asked(next)));
             (self.seconds_left(known(it)) - next, *it)
         };
-        let (seconds, before_pause) =
-            refused.iter().enumerate().map(pause).max_by(|a, b| a.0.total_cmp(&b.0))?;
+        let (seconds, before_pause) = refused
+            .iter()
+            .enumerate()
+            .map(pause)
+            .max_by(|a, b| a.0.total_cmp(&b.0))?;
         let last = refused.last()?;
         let (node, service, ending) = (self.op.node, last.service, self.ending());
         if seconds >= STALL_SECONDS {
             // A lost message explains the pause better.
-            if self.sent().any(|(_, it)| it.lost.is_some() && it.sent > before_pause.served) {
+            if self
+                .sent()
+                .any(|(_, it)| it.lost.is_some() && it.sent > before_pause.served)
+            {
                 return None;
             }
             let sentence = format!(
@@ -140,7 +196,12 @@ impl<'a> Wait<'_, 'a> {
                  {seconds:.1} s, and {ending}",
                 quoted(&before_pause.seen.request)
             );
-            return Some(Self::found(CauseKind::Stalled, "compare-and-swap", sentence, &before_pause));
+            return Some(Self::found(
+                CauseKind::Stalled,
+                "compare-and-swap",
+                sentence,
+                &before_pause,
+            ));
         }
         let has_given_up = self.op.answer != Answer::Missing && !self.op.is_ok();
         let (kind, name) = match refused.len() {
@@ -149,8 +210,10 @@ impl<'a> Wait<'_, 'a> {
             _ => return None,
         };
         let swaps = counted(refused.len(), "compare-and-swap");
-        let sentence =
-            format!("{name}: {service} refused {swaps} of key {}, and n{node} {ending}", key_of(last)?);
+        let sentence = format!(
+            "{name}: {service} refused {swaps} of key {}, and n{node} {ending}",
+            key_of(last)?
+        );
         Some(Self::found(kind, "compare-and-swap", sentence, last))
     }
 }
@@ -164,5 +227,8 @@ fn most_frequent<'e, 'a, K: Ord>(
     for exchange in exchanges {
         groups.entry(by(exchange)).or_default().push(exchange);
     }
-    groups.into_values().max_by_key(Vec::len).unwrap_or_default()
+    groups
+        .into_values()
+        .max_by_key(Vec::len)
+        .unwrap_or_default()
 }

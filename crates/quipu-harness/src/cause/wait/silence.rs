@@ -24,11 +24,16 @@ impl<'a> Wait<'_, 'a> {
             return None;
         }
         let (node, question) = (self.op.node, quoted(&first.seen.request));
-        let answered =
-            format!("{} answered n{node}'s {question}, but n{node} {}", first.service, self.ending());
+        let answered = format!(
+            "{} answered n{node}'s {question}, but n{node} {}",
+            first.service,
+            self.ending()
+        );
         let sentence = match self.later_requests(known) {
             (0, 0) => {
-                format!("Answer not read: {answered}; {IN_READ_LOOP}, or it misses the answer's in_reply_to")
+                format!(
+                    "Answer not read: {answered}; {IN_READ_LOOP}, or it misses the answer's in_reply_to"
+                )
             }
             (ignored, noticed) if ignored > noticed => format!(
                 "Blocked read loop: {answered}, and did not react to {}; {IN_READ_LOOP}",
@@ -44,13 +49,23 @@ impl<'a> Wait<'_, 'a> {
 
     /// True if more questions follow right after an answer than the requests of other clients explain.
     fn acts_on_answers(&self, asked: &[Exchange<'a>]) -> bool {
-        let mut answers: Vec<usize> = asked.iter().filter_map(|it| self.timeline.known(it)).collect();
+        let mut answers: Vec<usize> = asked
+            .iter()
+            .filter_map(|it| self.timeline.known(it))
+            .collect();
         answers.sort_unstable();
         let follows = |at: &usize| {
             let before = &answers[..answers.partition_point(|known| known < at)];
-            before.last().is_some_and(|known| self.is_reaction(*known, *at))
+            before
+                .last()
+                .is_some_and(|known| self.is_reaction(*known, *at))
         };
-        asked.iter().map(|it| self.timeline.asked(it)).filter(follows).count() > self.other_requests()
+        asked
+            .iter()
+            .map(|it| self.timeline.asked(it))
+            .filter(follows)
+            .count()
+            > self.other_requests()
     }
 
     /// True if the node has served a request with the help of a service.
@@ -58,12 +73,23 @@ impl<'a> Wait<'_, 'a> {
         let timeline = self.timeline;
         let served = timeline.run.history.iter().zip(&timeline.operations);
         let served = served.filter(|(op, _)| op.node == self.op.node && op.is_ok());
-        served.filter_map(|(_, asked)| asked.received.zip(asked.reply)).any(|(received, (_, replied))| {
-            let since = timeline.exchanges.partition_point(|it| it.served < received);
-            let during = timeline.exchanges[since..].iter().take_while(|it| it.served < replied);
-            let mut own = during.filter(|it| it.node == self.op.node && timeline.asked(it) > received);
-            own.any(|it| timeline.known(it).is_some_and(|known| self.is_reaction(known, replied)))
-        })
+        served
+            .filter_map(|(_, asked)| asked.received.zip(asked.reply))
+            .any(|(received, (_, replied))| {
+                let since = timeline
+                    .exchanges
+                    .partition_point(|it| it.served < received);
+                let during = timeline.exchanges[since..]
+                    .iter()
+                    .take_while(|it| it.served < replied);
+                let mut own =
+                    during.filter(|it| it.node == self.op.node && timeline.asked(it) > received);
+                own.any(|it| {
+                    timeline
+                        .known(it)
+                        .is_some_and(|known| self.is_reaction(known, replied))
+                })
+            })
     }
 
     /// The numbers of requests after a position that the node ignored, and to which it reacted.
@@ -71,11 +97,19 @@ impl<'a> Wait<'_, 'a> {
         let (timeline, node) = (self.timeline, self.op.node);
         let crash = timeline.crash_after(node, since).unwrap_or(usize::MAX);
         // Gossip on a timer is no reaction.
-        let reactions = timeline.sent_by(node).filter(|(_, it)| !it.is_between_nodes());
+        let reactions = timeline
+            .sent_by(node)
+            .filter(|(_, it)| !it.is_between_nodes());
         let reactions: Vec<usize> = reactions.map(|(_, it)| it.sent).collect();
-        let requests =
-            timeline.run.history.iter().zip(&timeline.operations).filter(|(op, _)| op.node == node);
-        let later = requests.filter_map(|(_, asked)| asked.received).filter(|at| (since..crash).contains(at));
+        let requests = timeline
+            .run
+            .history
+            .iter()
+            .zip(&timeline.operations)
+            .filter(|(op, _)| op.node == node);
+        let later = requests
+            .filter_map(|(_, asked)| asked.received)
+            .filter(|at| (since..crash).contains(at));
         let (noticed, ignored): (Vec<usize>, Vec<usize>) = later.partition(|at| {
             let next = reactions.get(reactions.partition_point(|sent| sent < at));
             next.is_some_and(|sent| self.is_reaction(*at, *sent))
@@ -90,7 +124,9 @@ impl<'a> Wait<'_, 'a> {
     /// A message of the node, or a service's answer to it, was lost.
     pub(super) fn lost_message(&self, asked: &[Exchange<'a>]) -> Option<Cause> {
         let passages = &self.timeline.passages;
-        let answers = asked.iter().filter_map(|it| Some((it.answer?, passages.get(&it.answer?)?)));
+        let answers = asked
+            .iter()
+            .filter_map(|it| Some((it.answer?, passages.get(&it.answer?)?)));
         let is_lost = |(_, it): &(u64, &Passage)| it.lost.is_some() && it.received.is_empty();
         let lost: Vec<_> = self.sent().chain(answers).filter(is_lost).collect();
         let (id, first) = *lost.iter().min_by_key(|(id, _)| *id)?;
@@ -100,7 +136,11 @@ impl<'a> Wait<'_, 'a> {
             first.from,
             first.to,
             why(first.lost?),
-            if lost.len() > 1 { format!(", like {} more", lost.len() - 1) } else { String::new() },
+            if lost.len() > 1 {
+                format!(", like {} more", lost.len() - 1)
+            } else {
+                String::new()
+            },
             self.op.node,
             self.ending()
         );
@@ -115,7 +155,10 @@ impl<'a> Wait<'_, 'a> {
 
     /// The node sent a message to another node, and stopped reacting to requests.
     pub(super) fn waits_for_peer(&self) -> Option<Cause> {
-        let (id, sent) = self.sent().next().filter(|(_, it)| matches!(it.to, Endpoint::Node(_)))?;
+        let (id, sent) = self
+            .sent()
+            .next()
+            .filter(|(_, it)| matches!(it.to, Endpoint::Node(_)))?;
         let (ignored, noticed) = self.later_requests(sent.sent);
         let sentence = format!(
             "Blocked read loop: n{} sent {} to {}, {}, and did not react to {}; {IN_READ_LOOP}",
@@ -125,7 +168,9 @@ impl<'a> Wait<'_, 'a> {
             self.ending(),
             counted(ignored, "later request")
         );
-        (ignored > 0 && noticed == 0 && self.is_reaction(self.start, sent.sent))
-            .then(|| Cause { message: Some(id), ..Cause::possible(CauseKind::Blocked, "", sentence) })
+        (ignored > 0 && noticed == 0 && self.is_reaction(self.start, sent.sent)).then(|| Cause {
+            message: Some(id),
+            ..Cause::possible(CauseKind::Blocked, "", sentence)
+        })
     }
 }

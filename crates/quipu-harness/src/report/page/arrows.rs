@@ -35,7 +35,8 @@ const LENGTHS: [usize; 4] = [usize::MAX, 20, 12, 7];
 /// The centres of the characters of a text with its middle at `(x, y)`, along the unit vector `(ux, uy)`.
 fn characters(words: &str, (x, y): Point, (ux, uy): Point) -> impl Iterator<Item = Point> {
     let count = words.chars().count();
-    let offsets = (0..count).map(move |index| (index as f64 + 0.5 - count as f64 / 2.0) * CHARACTER);
+    let offsets =
+        (0..count).map(move |index| (index as f64 + 0.5 - count as f64 / 2.0) * CHARACTER);
     offsets.map(move |offset| (x + ux * offset, y + uy * offset))
 }
 
@@ -84,23 +85,42 @@ pub(super) fn draw(canvas: &mut Canvas<'_>, flight: &Flight<'_>, labels: &mut La
     };
     for (index, moment) in flight.received.iter().enumerate() {
         let end = (target, canvas.rows.y(*moment));
-        markup.push_str(&arrow(from, end, if index == 0 { "line" } else { "line again" }));
+        markup.push_str(&arrow(
+            from,
+            end,
+            if index == 0 { "line" } else { "line again" },
+        ));
     }
     let end = if let Some(moment) = flight.received.first() {
         (target, canvas.rows.y(*moment))
     } else {
-        class.push_str(if message.lost.is_some() { " lost" } else { " pending" });
+        class.push_str(if message.lost.is_some() {
+            " lost"
+        } else {
+            " pending"
+        });
         let stop = stump_end(from, target);
-        writeln!(markup, "<path class='line' d='M{:.1} {:.1}L{:.1} {:.1}'/>", from.0, from.1, stop.0, stop.1)
-            .expect("writing to a string cannot fail");
+        writeln!(
+            markup,
+            "<path class='line' d='M{:.1} {:.1}L{:.1} {:.1}'/>",
+            from.0, from.1, stop.0, stop.1
+        )
+        .expect("writing to a string cannot fail");
         if message.lost.is_some() {
             labels.above.push_str(&cross(stop));
         }
         stop
     };
-    let title = format!("{} to {}: {} ({fate})", message.from, message.to, message.label);
-    writeln!(canvas.svg, "<g class='{class}' tabindex='0'><title>{}</title>{markup}</g>", escape(&title))
-        .expect("writing to a string cannot fail");
+    let title = format!(
+        "{} to {}: {} ({fate})",
+        message.from, message.to, message.label
+    );
+    writeln!(
+        canvas.svg,
+        "<g class='{class}' tabindex='0'><title>{}</title>{markup}</g>",
+        escape(&title)
+    )
+    .expect("writing to a string cannot fail");
     let mut words = label_of(&message.label);
     if message.lost.is_some() && message.received.is_empty() {
         words.push_str(" ✗ lost");
@@ -134,7 +154,11 @@ fn arrow(from: (f64, f64), to: (f64, f64), class: &str) -> String {
 
 /// The mark at the end of a lost message.
 fn cross((x, y): (f64, f64)) -> String {
-    format!("<path class='cross' d='M{:.1} {:.1}l10 10m0 -10l-10 10'/>\n", x - 5.0, y - 5.0)
+    format!(
+        "<path class='cross' d='M{:.1} {:.1}l10 10m0 -10l-10 10'/>\n",
+        x - 5.0,
+        y - 5.0
+    )
 }
 
 /// The number of the sentence in the story, shown where the message is sent.
@@ -159,22 +183,34 @@ impl Labels {
     }
 
     fn is_free(&self, (x, y): Point) -> bool {
-        self.taken.iter().all(|other| (other.0 - x).powi(2) + (other.1 - y).powi(2) >= CLEARANCE.powi(2))
+        self.taken
+            .iter()
+            .all(|other| (other.0 - x).powi(2) + (other.1 - y).powi(2) >= CLEARANCE.powi(2))
     }
 
     /// Places a label as near to `right` as possible, in the first line from `top` on that is free of labels and arrows. No label
     /// of an arrow can be placed afterwards.
     pub(super) fn at_right(&mut self, words: &str, (right, top): Point, class: &str) {
         for (from, to) in std::mem::take(&mut self.lines) {
-            let at = |share: f64| (from.0 + (to.0 - from.0) * share, from.1 + (to.1 - from.1) * share);
-            self.taken.extend((0..=LINE_POINTS).map(|point| at(f64::from(point) / f64::from(LINE_POINTS))));
+            let at = |share: f64| {
+                (
+                    from.0 + (to.0 - from.0) * share,
+                    from.1 + (to.1 - from.1) * share,
+                )
+            };
+            self.taken.extend(
+                (0..=LINE_POINTS).map(|point| at(f64::from(point) / f64::from(LINE_POINTS))),
+            );
         }
         let candidates = |words: &str| {
             let x = right - words.chars().count() as f64 * CHARACTER / 2.0;
             // The left margin holds the times.
-            let places =
-                (0..20).map(|step| x - 40.0 * f64::from(step)).filter(|left| *left >= 64.0 + right - x);
-            places.flat_map(|x| (0..10).map(move |line| (x, top + 7.0 * f64::from(line)))).collect()
+            let places = (0..20)
+                .map(|step| x - 40.0 * f64::from(step))
+                .filter(|left| *left >= 64.0 + right - x);
+            places
+                .flat_map(|x| (0..10).map(move |line| (x, top + 7.0 * f64::from(line))))
+                .collect()
         };
         self.put(words, &candidates, 0.0, class);
     }
@@ -182,12 +218,21 @@ impl Labels {
     /// Places a label above or below a line, rotated like it, as near to its middle as possible.
     fn along(&mut self, words: &str, from: Point, to: Point, class: &str) {
         let (dx, dy) = (to.0 - from.0, to.1 - from.1);
-        let angle = if dx.abs() < 1.0 { 0.0 } else { (dy / dx).atan() };
+        let angle = if dx.abs() < 1.0 {
+            0.0
+        } else {
+            (dy / dx).atan()
+        };
         let (sin, cos) = angle.sin_cos();
         let mut candidates = Vec::new();
         for lift in [9.0, -9.0] {
-            for share in [0.5, 0.44, 0.56, 0.38, 0.62, 0.32, 0.68, 0.26, 0.74, 0.2, 0.8] {
-                candidates.push((from.0 + dx * share + sin * lift, from.1 + dy * share - cos * lift));
+            for share in [
+                0.5, 0.44, 0.56, 0.38, 0.62, 0.32, 0.68, 0.26, 0.74, 0.2, 0.8,
+            ] {
+                candidates.push((
+                    from.0 + dx * share + sin * lift,
+                    from.1 + dy * share - cos * lift,
+                ));
             }
         }
         self.put(words, &|_| candidates.clone(), angle, class);
@@ -197,21 +242,33 @@ impl Labels {
     pub(super) fn beside(&mut self, words: &str, (x, y): Point, class: &str) {
         let candidates = |words: &str| {
             let reach = words.chars().count() as f64 * CHARACTER / 2.0 + 12.0;
-            [0.0, 15.0, -15.0].iter().flat_map(|dy| [(x + reach, y + dy), (x - reach, y + dy)]).collect()
+            [0.0, 15.0, -15.0]
+                .iter()
+                .flat_map(|dy| [(x + reach, y + dy), (x - reach, y + dy)])
+                .collect()
         };
         self.put(words, &candidates, 0.0, class);
     }
 
     /// Places the middle of a label at the first free candidate. `angle` is its rotation in radians.
-    fn put(&mut self, words: &str, candidates: &dyn Fn(&str) -> Vec<Point>, angle: f64, class: &str) {
+    fn put(
+        &mut self,
+        words: &str,
+        candidates: &dyn Fn(&str) -> Vec<Point>,
+        angle: f64,
+        class: &str,
+    ) {
         let direction = (angle.cos(), angle.sin());
         let found = LENGTHS.iter().find_map(|length| {
             let words = shorten(words, *length);
-            let fits =
-                |middle: &Point| characters(&words, *middle, direction).all(|point| self.is_free(point));
+            let fits = |middle: &Point| {
+                characters(&words, *middle, direction).all(|point| self.is_free(point))
+            };
             Some((candidates(&words).into_iter().find(fits)?, words))
         });
-        let Some(((x, y), words)) = found.filter(|_| !words.is_empty()) else { return };
+        let Some(((x, y), words)) = found.filter(|_| !words.is_empty()) else {
+            return;
+        };
         self.taken.extend(characters(&words, (x, y), direction));
         writeln!(
             self.markup,

@@ -17,7 +17,10 @@ pub(super) enum Role {
 
 /// The role of a participant, derived from its name.
 pub(super) fn role_of(name: &str) -> Role {
-    let numbered = |letter| name.strip_prefix(letter).and_then(|digits: &str| digits.parse().ok());
+    let numbered = |letter| {
+        name.strip_prefix(letter)
+            .and_then(|digits: &str| digits.parse().ok())
+    };
     if let Some(number) = numbered('n') {
         Role::Node(number)
     } else if let Some(number) = numbered('c') {
@@ -42,7 +45,11 @@ pub(super) fn columns(data: &PageData) -> Vec<Column> {
     let half = nodes.len().div_ceil(2);
     let mut columns = Vec::new();
     let mut push = |name: &str, on_left| {
-        columns.push(Column { name: name.to_owned(), role: role_of(name), on_left });
+        columns.push(Column {
+            name: name.to_owned(),
+            role: role_of(name),
+            on_left,
+        });
     };
     for (_, node) in &nodes[..half] {
         for (_, client) in clients.remove(node).into_iter().flatten() {
@@ -67,15 +74,21 @@ pub(super) fn columns(data: &PageData) -> Vec<Column> {
 
 type Named = BTreeSet<(Role, String)>;
 
-type Participants = (Vec<(Role, String)>, BTreeSet<String>, BTreeMap<String, Named>);
+type Participants = (
+    Vec<(Role, String)>,
+    BTreeSet<String>,
+    BTreeMap<String, Named>,
+);
 
 /// The nodes in order, the services in order, and the clients of each node.
 fn participants(data: &PageData) -> Participants {
     let mut nodes = Named::new();
     let mut services = BTreeSet::new();
     let mut node_of: BTreeMap<String, String> = BTreeMap::new();
-    let pairs =
-        data.messages.iter().flat_map(|message| [(&message.from, &message.to), (&message.to, &message.from)]);
+    let pairs = data
+        .messages
+        .iter()
+        .flat_map(|message| [(&message.from, &message.to), (&message.to, &message.from)]);
     let places = data.events.iter().map(|event| (&event.place, &event.place));
     for (name, other) in pairs.chain(places) {
         match role_of(name) {
@@ -86,7 +99,10 @@ fn participants(data: &PageData) -> Participants {
     }
     let mut clients: BTreeMap<String, Named> = BTreeMap::new();
     for (client, node) in node_of {
-        clients.entry(node).or_default().insert((role_of(&client), client));
+        clients
+            .entry(node)
+            .or_default()
+            .insert((role_of(&client), client));
     }
     (nodes.into_iter().collect(), services, clients)
 }

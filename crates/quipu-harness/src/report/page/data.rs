@@ -84,7 +84,9 @@ pub enum Verdict {
 impl PageData {
     /// True if the message is the decisive one of a cause.
     pub(super) fn is_decisive(&self, message: u64) -> bool {
-        self.causes.iter().any(|cause| cause.message == Some(message))
+        self.causes
+            .iter()
+            .any(|cause| cause.message == Some(message))
     }
 }
 

@@ -56,7 +56,10 @@ pub fn diagram_svg(data: &PageData) -> Option<String> {
     }
     // The decisive message has the first choice of a place for its label.
     for is_decisive in [true, false] {
-        for flight in flights.iter().filter(|flight| shown.is_decisive(flight.message.id) == is_decisive) {
+        for flight in flights
+            .iter()
+            .filter(|flight| shown.is_decisive(flight.message.id) == is_decisive)
+        {
             arrows::draw(&mut canvas, flight, &mut labels);
         }
     }
@@ -70,7 +73,11 @@ pub fn diagram_svg(data: &PageData) -> Option<String> {
 
 /// True if the run has messages, but few enough for the diagram.
 pub(super) fn is_drawn(data: &PageData) -> bool {
-    let of_load = data.messages.iter().filter(|message| message.sent >= data.began).count();
+    let of_load = data
+        .messages
+        .iter()
+        .filter(|message| message.sent >= data.began)
+        .count();
     (1..=SMALL_RUN_MESSAGES_MAX).contains(&of_load)
 }
 
@@ -78,22 +85,47 @@ impl<'a> Canvas<'a> {
     fn new(data: &'a PageData, flights: &[Flight<'_>]) -> Self {
         let columns = columns(data);
         let rows = Rows::place(data, flights, LANE_TOP + 26.0);
-        let longest =
-            data.messages.iter().map(|message| label_of(&message.label).chars().count()).max().unwrap_or(0);
+        let longest = data
+            .messages
+            .iter()
+            .map(|message| label_of(&message.label).chars().count())
+            .max()
+            .unwrap_or(0);
         // Two short labels fit side by side, as on arrows that cross.
         let label = longest as f64 * CHARACTER;
-        let pitch = (label + 60.0).max((2.0 * label + 70.0).min(200.0)).clamp(120.0, 280.0);
-        let words = |op: &PageOperation| asked(op).chars().count().max(answered(op).chars().count());
+        let pitch = (label + 60.0)
+            .max((2.0 * label + 70.0).min(200.0))
+            .clamp(120.0, 280.0);
+        let words =
+            |op: &PageOperation| asked(op).chars().count().max(answered(op).chars().count());
         // A wrong answer is set in a larger size.
-        let beside = 20.0 + 1.2 * CHARACTER * data.operations.iter().map(words).max().unwrap_or(4) as f64;
+        let beside =
+            20.0 + 1.2 * CHARACTER * data.operations.iter().map(words).max().unwrap_or(4) as f64;
         let margin = |left: bool| {
-            let outermost = if left { columns.first() } else { columns.last() };
-            if outermost.is_some_and(|column| matches!(column.role, Role::Client(_))) { beside } else { 50.0 }
+            let outermost = if left {
+                columns.first()
+            } else {
+                columns.last()
+            };
+            if outermost.is_some_and(|column| matches!(column.role, Role::Client(_))) {
+                beside
+            } else {
+                50.0
+            }
         };
         let left = 56.0 + margin(true);
-        let spots: Vec<f64> = (0..columns.len()).map(|index| left + pitch * index as f64).collect();
+        let spots: Vec<f64> = (0..columns.len())
+            .map(|index| left + pitch * index as f64)
+            .collect();
         let width = spots.last().copied().unwrap_or(left) + margin(false) + 10.0;
-        Self { data, columns, spots, rows, width, svg: String::new() }
+        Self {
+            data,
+            columns,
+            spots,
+            rows,
+            width,
+            svg: String::new(),
+        }
     }
 
     /// The x coordinate of a participant.
@@ -103,7 +135,9 @@ impl<'a> Canvas<'a> {
     }
 
     fn put(&mut self, arguments: std::fmt::Arguments<'_>) {
-        self.svg.write_fmt(arguments).expect("writing to a string cannot fail");
+        self.svg
+            .write_fmt(arguments)
+            .expect("writing to a string cannot fail");
         self.svg.push('\n');
     }
 
@@ -112,8 +146,10 @@ impl<'a> Canvas<'a> {
         let data = self.data;
         let mut shaded = Vec::new();
         for fault in &data.faults {
-            let (from, to) =
-                (self.rows.y((fault.from, 0)), self.rows.y((fault.to, 0)).min(self.rows.bottom + 8.0));
+            let (from, to) = (
+                self.rows.y((fault.from, 0)),
+                self.rows.y((fault.to, 0)).min(self.rows.bottom + 8.0),
+            );
             if to - from < 2.0 {
                 continue;
             }
@@ -164,8 +200,14 @@ impl<'a> Canvas<'a> {
                 Role::Client(_) => "client",
                 Role::Service => "service",
             };
-            let radius = if matches!(column.role, Role::Client(_)) { 14.0 } else { 5.0 };
-            self.put(format_args!("<path class='lane' d='M{x:.1} {top:.1}V{bottom:.1}'/>"));
+            let radius = if matches!(column.role, Role::Client(_)) {
+                14.0
+            } else {
+                5.0
+            };
+            self.put(format_args!(
+                "<path class='lane' d='M{x:.1} {top:.1}V{bottom:.1}'/>"
+            ));
             self.put(format_args!(
                 "<rect class='head {class}' x='{:.1}' y='{HEADER_TOP}' width='{:.1}' height='{HEADER_HEIGHT}' rx='{radius}'/>\
                  <text class='head-text {class}' x='{x:.1}' y='{:.1}' text-anchor='middle'>{name}</text>",
@@ -187,7 +229,9 @@ impl<'a> Canvas<'a> {
                 PageEventKind::Crashed | PageEventKind::Paused => since = since.or(Some(y)),
                 PageEventKind::Restarted | PageEventKind::Resumed => {
                     if let Some(from) = since.take() {
-                        self.put(format_args!("<path class='outage' d='M{x:.1} {from:.1}V{y:.1}'/>"));
+                        self.put(format_args!(
+                            "<path class='outage' d='M{x:.1} {from:.1}V{y:.1}'/>"
+                        ));
                     }
                 }
                 PageEventKind::Observed | PageEventKind::Stale => {}
@@ -195,7 +239,9 @@ impl<'a> Canvas<'a> {
         }
         if let Some(from) = since {
             let bottom = self.rows.bottom + 22.0;
-            self.put(format_args!("<path class='outage' d='M{x:.1} {from:.1}V{bottom:.1}'/>"));
+            self.put(format_args!(
+                "<path class='outage' d='M{x:.1} {from:.1}V{bottom:.1}'/>"
+            ));
         }
     }
 
@@ -247,8 +293,10 @@ impl<'a> Canvas<'a> {
                     self.rows.y(flight.sent),
                     self.rows.y((operation.completed, 0)),
                 );
-                let on_left =
-                    self.columns.iter().any(|column| column.name == flight.message.from && column.on_left);
+                let on_left = self
+                    .columns
+                    .iter()
+                    .any(|column| column.name == flight.message.from && column.on_left);
                 self.operation(operation, (x, from, to), on_left, labels);
             }
         }
@@ -272,13 +320,28 @@ impl<'a> Canvas<'a> {
             Some(wrong) => format!("{asked} {answered}: {wrong}"),
             None => format!("{asked} {answered}"),
         };
-        let (anchor, text_x) = if on_left { ("end", x - 12.0) } else { ("start", x + 12.0) };
+        let (anchor, text_x) = if on_left {
+            ("end", x - 12.0)
+        } else {
+            ("start", x + 12.0)
+        };
         // Two lines of text need a bar of some length.
-        let second = if to - from > 16.0 { to + 3.5 } else { from + 16.0 };
+        let second = if to - from > 16.0 {
+            to + 3.5
+        } else {
+            from + 16.0
+        };
         for (words, y) in [(&asked, from), (&answered, second - 3.5)] {
             labels.avoid(
                 words,
-                (if on_left { text_x - half_width(words) } else { text_x + half_width(words) }, y),
+                (
+                    if on_left {
+                        text_x - half_width(words)
+                    } else {
+                        text_x + half_width(words)
+                    },
+                    y,
+                ),
             );
         }
         self.put(format_args!(
@@ -299,15 +362,25 @@ impl<'a> Canvas<'a> {
         for event in &data.events {
             let (x, y) = (self.x(&event.place), self.rows.y((event.at, 0)));
             let (class, shape) = match event.kind {
-                PageEventKind::Crashed => {
-                    ("crashed", format!("M{:.1} {:.1}l10 10m0 -10l-10 10", x - 5.0, y - 5.0))
+                PageEventKind::Crashed => (
+                    "crashed",
+                    format!("M{:.1} {:.1}l10 10m0 -10l-10 10", x - 5.0, y - 5.0),
+                ),
+                PageEventKind::Paused => (
+                    "paused",
+                    format!("M{:.1} {:.1}v10m5 0v-10", x - 2.5, y - 5.0),
+                ),
+                PageEventKind::Restarted | PageEventKind::Resumed => (
+                    "restarted",
+                    format!("M{:.1} {:.1}l9 6l-9 6z", x - 4.0, y - 6.0),
+                ),
+                PageEventKind::Observed => (
+                    "observed",
+                    format!("M{x:.1} {:.1}l5 5l-5 5l-5 -5z", y - 5.0),
+                ),
+                PageEventKind::Stale => {
+                    ("stale", format!("M{x:.1} {:.1}l7 7l-7 7l-7 -7z", y - 7.0))
                 }
-                PageEventKind::Paused => ("paused", format!("M{:.1} {:.1}v10m5 0v-10", x - 2.5, y - 5.0)),
-                PageEventKind::Restarted | PageEventKind::Resumed => {
-                    ("restarted", format!("M{:.1} {:.1}l9 6l-9 6z", x - 4.0, y - 6.0))
-                }
-                PageEventKind::Observed => ("observed", format!("M{x:.1} {:.1}l5 5l-5 5l-5 -5z", y - 5.0)),
-                PageEventKind::Stale => ("stale", format!("M{x:.1} {:.1}l7 7l-7 7l-7 -7z", y - 7.0)),
             };
             let text = shorten(&event.text, LABEL_CHARACTERS_MAX);
             self.put(format_args!(
@@ -326,7 +399,11 @@ impl<'a> Canvas<'a> {
             "Message diagram of {}: {} between {}; time runs down",
             self.data.title,
             counted(self.data.messages.len() as u64, "message"),
-            self.columns.iter().map(|column| column.name.as_str()).collect::<Vec<_>>().join(", ")
+            self.columns
+                .iter()
+                .map(|column| column.name.as_str())
+                .collect::<Vec<_>>()
+                .join(", ")
         );
         let summary = escape(&summary);
         format!(
@@ -345,7 +422,10 @@ fn half_width(words: &str) -> f64 {
 
 /// The request, as shown next to the client's lane.
 fn asked(operation: &PageOperation) -> String {
-    shorten(format!("{} {}", operation.function, operation.argument).trim(), BESIDE_CHARACTERS_MAX)
+    shorten(
+        format!("{} {}", operation.function, operation.argument).trim(),
+        BESIDE_CHARACTERS_MAX,
+    )
 }
 
 /// The result of an operation, as shown next to the client's lane.

@@ -109,7 +109,11 @@ impl Embedded {
 pub(super) fn embed(data: &PageData) -> Embedded {
     let clock = Clock { began: data.began };
     let (lanes, lanes_total) = lanes(data);
-    let (chosen, excerpts) = if is_drawn(data) { (Vec::new(), Vec::new()) } else { messages(data, clock) };
+    let (chosen, excerpts) = if is_drawn(data) {
+        (Vec::new(), Vec::new())
+    } else {
+        messages(data, clock)
+    };
     let (places, sent) = placed(data, &chosen, clock);
     let (rate, rate_width) = rate_bins(data);
     let lane_names = lanes.values().map(|(_, name)| name.clone()).collect();
@@ -149,7 +153,10 @@ struct Clock {
 impl Clock {
     /// Milliseconds since the load began, rounded to a tenth of a microsecond.
     fn millis(self, nanos: u64) -> f64 {
-        let (span, sign) = (nanos.abs_diff(self.began), if nanos < self.began { -1.0 } else { 1.0 });
+        let (span, sign) = (
+            nanos.abs_diff(self.began),
+            if nanos < self.began { -1.0 } else { 1.0 },
+        );
         sign * (span as f64 / 100.0).round() / 1e4
     }
 }
@@ -161,19 +168,37 @@ type Lanes = BTreeMap<(Role, u32), (usize, String)>;
 ///
 /// Lanes are in the order of the map: by node, then by worker.
 fn lanes(data: &PageData) -> (Lanes, usize) {
-    let workers: BTreeMap<(Role, u32), &str> =
-        data.operations.iter().map(|op| ((role_of(&op.node), op.worker), op.node.as_str())).collect();
+    let workers: BTreeMap<(Role, u32), &str> = data
+        .operations
+        .iter()
+        .map(|op| ((role_of(&op.node), op.worker), op.node.as_str()))
+        .collect();
     let total = workers.len();
     let named = workers.into_iter().take(LANES_MAX).enumerate();
-    (named.map(|(lane, (key, node))| (key, (lane, format!("{node} · worker {}", key.1)))).collect(), total)
+    (
+        named
+            .map(|(lane, (key, node))| (key, (lane, format!("{node} · worker {}", key.1))))
+            .collect(),
+        total,
+    )
 }
 
 /// The first operations, plus wrong and final ones beyond them.
 fn operations(data: &PageData, lanes: &Lanes, clock: Clock) -> Vec<ShownOperation> {
-    let lane_of = |op: &PageOperation| lanes.get(&(role_of(&op.node), op.worker)).map(|(lane, _)| *lane);
-    let on_lanes = || data.operations.iter().filter_map(|op| lane_of(op).map(|lane| (op, lane)));
+    let lane_of = |op: &PageOperation| {
+        lanes
+            .get(&(role_of(&op.node), op.worker))
+            .map(|(lane, _)| *lane)
+    };
+    let on_lanes = || {
+        data.operations
+            .iter()
+            .filter_map(|op| lane_of(op).map(|lane| (op, lane)))
+    };
     let later = on_lanes().skip(OPERATIONS_MAX);
-    let special = later.filter(|(op, _)| op.wrong.is_some() || op.is_final).take(WRONG_OPERATIONS_MAX);
+    let special = later
+        .filter(|(op, _)| op.wrong.is_some() || op.is_final)
+        .take(WRONG_OPERATIONS_MAX);
     let shown = on_lanes().take(OPERATIONS_MAX).chain(special);
     shown
         .map(|(op, lane)| ShownOperation {
@@ -192,53 +217,93 @@ fn operations(data: &PageData, lanes: &Lanes, clock: Clock) -> Vec<ShownOperatio
 
 /// The first messages of the load, and those around the decisive message and the first wrong operations.
 fn messages(data: &PageData, clock: Clock) -> (Vec<&PageMessage>, Vec<Excerpt>) {
-    let load = data.messages.partition_point(|message| message.sent < data.began);
+    let load = data
+        .messages
+        .partition_point(|message| message.sent < data.began);
     let loaded = &data.messages[load..];
     let mut ids: BTreeSet<usize> = (0..loaded.len().min(MESSAGES_MAX)).collect();
-    let end = |index: usize| loaded.get(index).map_or(0.0, |message| clock.millis(message.sent));
-    let first =
-        |title: &str, from: usize, to: usize| Excerpt { title: title.into(), from: end(from), to: end(to) };
+    let end = |index: usize| {
+        loaded
+            .get(index)
+            .map_or(0.0, |message| clock.millis(message.sent))
+    };
+    let first = |title: &str, from: usize, to: usize| Excerpt {
+        title: title.into(),
+        from: end(from),
+        to: end(to),
+    };
     let mut excerpts = Vec::new();
     if let Some(last) = ids.last() {
         excerpts.push(first("Beginning", 0, *last));
     }
-    if let Some(decisive) = loaded.iter().position(|message| data.is_decisive(message.id)) {
+    if let Some(decisive) = loaded
+        .iter()
+        .position(|message| data.is_decisive(message.id))
+    {
         let half = MESSAGES_AROUND_MAX / 4;
         let window = decisive.saturating_sub(half)..(decisive + half).min(loaded.len());
         excerpts.push(first(CAUSE, window.start, window.end - 1));
         ids.extend(window);
     }
-    let wrong = data.operations.iter().filter(|op| op.wrong.is_some()).take(EXCERPTS_MAX);
+    let wrong = data
+        .operations
+        .iter()
+        .filter(|op| op.wrong.is_some())
+        .take(EXCERPTS_MAX);
     for (number, op) in wrong.enumerate() {
         let after = loaded.partition_point(|message| message.sent <= op.completed);
         let window = after.saturating_sub(MESSAGES_AROUND_MAX * 3 / 4)
             ..(after + MESSAGES_AROUND_MAX / 4).min(loaded.len());
         if !window.is_empty() {
-            excerpts.push(first(&format!("Wrong read {}", number + 1), window.start, window.end - 1));
+            excerpts.push(first(
+                &format!("Wrong read {}", number + 1),
+                window.start,
+                window.end - 1,
+            ));
             ids.extend(window);
         }
     }
-    (ids.into_iter().map(|index| &loaded[index]).collect(), excerpts)
+    (
+        ids.into_iter().map(|index| &loaded[index]).collect(),
+        excerpts,
+    )
 }
 
 /// The participants of the chosen messages, and the messages with participants as indices.
-fn placed(data: &PageData, chosen: &[&PageMessage], clock: Clock) -> (Vec<String>, Vec<ShownMessage>) {
+fn placed(
+    data: &PageData,
+    chosen: &[&PageMessage],
+    clock: Clock,
+) -> (Vec<String>, Vec<ShownMessage>) {
     if chosen.is_empty() {
         return (Vec::new(), Vec::new());
     }
-    let seen: BTreeSet<&str> =
-        chosen.iter().flat_map(|message| [message.from.as_str(), message.to.as_str()]).collect();
+    let seen: BTreeSet<&str> = chosen
+        .iter()
+        .flat_map(|message| [message.from.as_str(), message.to.as_str()])
+        .collect();
     let all = columns(data).into_iter().map(|column| column.name);
-    let places: Vec<String> = all.filter(|name| seen.contains(name.as_str())).take(PLACES_MAX).collect();
-    let index: BTreeMap<&str, usize> =
-        places.iter().enumerate().map(|(index, name)| (name.as_str(), index)).collect();
+    let places: Vec<String> = all
+        .filter(|name| seen.contains(name.as_str()))
+        .take(PLACES_MAX)
+        .collect();
+    let index: BTreeMap<&str, usize> = places
+        .iter()
+        .enumerate()
+        .map(|(index, name)| (name.as_str(), index))
+        .collect();
     let messages = chosen.iter().filter_map(|message| {
         Some(ShownMessage {
             id: message.id,
             from: *index.get(message.from.as_str())?,
             to: *index.get(message.to.as_str())?,
             sent: clock.millis(message.sent),
-            received: message.received.iter().take(4).map(|at| clock.millis(*at)).collect(),
+            received: message
+                .received
+                .iter()
+                .take(4)
+                .map(|at| clock.millis(*at))
+                .collect(),
             lost: message.lost.clone(),
             label: shorten(&message.label, TEXT_MAX),
             stale: message.stale,

@@ -7,8 +7,8 @@ use quipu_sim::{Endpoint, LossCause, TraceEvent, TraceKind};
 use serde_json::Value as Json;
 
 use super::data::{
-    Figure, FinalRead, PageData, PageEvent, PageEventKind, PageFault, PageFinding, PageGoal, PageLog,
-    PageMessage, PageMistake, PageOperation, PageOutcome, PageReadCheck, Verdict,
+    Figure, FinalRead, PageData, PageEvent, PageEventKind, PageFault, PageFinding, PageGoal,
+    PageLog, PageMessage, PageMistake, PageOperation, PageOutcome, PageReadCheck, Verdict,
 };
 use super::{proof, why};
 use crate::cause::culprit;
@@ -42,7 +42,10 @@ impl PageData {
         let operations = operations(run, checked);
         Self {
             causes: why::causes(run, checked, &operations),
-            log: culprit::log(options, run, checked).map(|log| PageLog { node: log.node, lines: log.lines }),
+            log: culprit::log(options, run, checked).map(|log| PageLog {
+                node: log.node,
+                lines: log.lines,
+            }),
             goals: checked.goals.iter().map(PageGoal::from).collect(),
             proofs: proof::proofs(&run.history, checked),
             title: format!("{} on {}", subject(options), labels.node),
@@ -59,7 +62,12 @@ impl PageData {
             strict: options.strict,
             findings: checked.findings.iter().map(PageFinding::from).collect(),
             reads: checked.reads.iter().map(PageReadCheck::from).collect(),
-            acceptable: checked.workload().acceptable.as_ref().map(ToString::to_string).unwrap_or_default(),
+            acceptable: checked
+                .workload()
+                .acceptable
+                .as_ref()
+                .map(ToString::to_string)
+                .unwrap_or_default(),
             finals: finals(run, checked),
             figures: figures(run),
             mistakes: run.mistakes.iter().map(PageMistake::from).collect(),
@@ -76,7 +84,9 @@ impl PageData {
 
 /// The challenge of a run, or else its workload.
 pub(crate) fn subject(options: &Options) -> String {
-    options.run_title().unwrap_or_else(|| options.workload.to_string())
+    options
+        .run_title()
+        .unwrap_or_else(|| options.workload.to_string())
 }
 
 impl From<Validity> for Verdict {
@@ -102,15 +112,19 @@ impl From<&Finding> for PageFinding {
 
 /// The scalar details of a finding. Nested details are only in the results file.
 fn brief(finding: &Finding) -> String {
-    let plain = finding.details.iter().filter(|(name, _)| *name != "valid?").filter_map(|(name, value)| {
-        let words = match value {
-            Json::Number(number) if number.is_f64() => format!("{:.4}", number.as_f64()?),
-            Json::String(text) => text.clone(),
-            Json::Number(_) | Json::Bool(_) => value.to_string(),
-            Json::Null | Json::Array(_) | Json::Object(_) => return None,
-        };
-        Some(format!("{name} {words}"))
-    });
+    let plain = finding
+        .details
+        .iter()
+        .filter(|(name, _)| *name != "valid?")
+        .filter_map(|(name, value)| {
+            let words = match value {
+                Json::Number(number) if number.is_f64() => format!("{:.4}", number.as_f64()?),
+                Json::String(text) => text.clone(),
+                Json::Number(_) | Json::Bool(_) => value.to_string(),
+                Json::Null | Json::Array(_) | Json::Object(_) => return None,
+            };
+            Some(format!("{name} {words}"))
+        });
     plain.collect::<Vec<_>>().join(", ")
 }
 
@@ -121,7 +135,11 @@ impl From<&crate::check::ReadCheck> for PageReadCheck {
             is_recorded: check.is_recorded,
             checked: check.checked,
             violations: check.violations,
-            examples: check.examples.iter().map(|example| example.text.clone()).collect(),
+            examples: check
+                .examples
+                .iter()
+                .map(|example| example.text.clone())
+                .collect(),
         }
     }
 }
@@ -140,7 +158,10 @@ impl From<&crate::history::Mistake> for PageMistake {
 /// The final reads. The polls that end a test of logs are not among them, because they are only judged together.
 fn finals(run: &Run, checked: &Checked) -> Vec<FinalRead> {
     let wrong = &checked.workload().wrong_finals;
-    let finals = run.history.iter().filter(|op| op.is_final && op.action == Action::Read);
+    let finals = run
+        .history
+        .iter()
+        .filter(|op| op.is_final && op.action == Action::Read);
     let final_read = |op: &Operation| FinalRead {
         worker: op.worker,
         node: format!("n{}", op.node),
@@ -161,12 +182,21 @@ fn figures(run: &Run) -> Vec<Figure> {
 
 fn operations(run: &Run, checked: &Checked) -> Vec<PageOperation> {
     let examples = checked.reads.iter().flat_map(|check| &check.examples);
-    let blamed = checked.workload().blamed.iter().map(|operation| (*operation, "part of a contradiction"));
-    let wrong: BTreeMap<usize, &str> =
-        examples.map(|example| (example.operation, example.text.as_str())).chain(blamed).collect();
+    let blamed = checked
+        .workload()
+        .blamed
+        .iter()
+        .map(|operation| (*operation, "part of a contradiction"));
+    let wrong: BTreeMap<usize, &str> = examples
+        .map(|example| (example.operation, example.text.as_str()))
+        .chain(blamed)
+        .collect();
     let finals = finals(run, checked);
     let bad_final = |op: &Operation| {
-        op.is_final && finals.iter().any(|read| read.worker == op.worker && !read.right && op.is_ok())
+        op.is_final
+            && finals
+                .iter()
+                .any(|read| read.worker == op.worker && !read.right && op.is_ok())
     };
     let operation = |(index, op): (usize, &Operation)| {
         let text = op.action.to_string();
@@ -236,9 +266,18 @@ pub(crate) fn from_trace<'a>(
             TraceKind::Observed(_) if event.from != Endpoint::Service(Service::SeqKv) => {}
             TraceKind::Observed(observation) => {
                 shown_old_state = observation.picked < observation.newest;
-                let kind = if shown_old_state { PageEventKind::Stale } else { PageEventKind::Observed };
+                let kind = if shown_old_state {
+                    PageEventKind::Stale
+                } else {
+                    PageEventKind::Observed
+                };
                 let text = format!("state {} of {}", observation.picked, observation.newest);
-                events.push(PageEvent { at, place: event.from.to_string(), kind, text });
+                events.push(PageEvent {
+                    at,
+                    place: event.from.to_string(),
+                    kind,
+                    text,
+                });
             }
             TraceKind::Unwanted | TraceKind::Fault => {}
             TraceKind::Crashed => events.push(node_event(event, PageEventKind::Crashed)),
@@ -251,7 +290,9 @@ pub(crate) fn from_trace<'a>(
 }
 
 fn message(event: &TraceEvent, stale: bool, story: &[Sentence]) -> PageMessage {
-    let told = story.iter().position(|sentence| sentence.messages.contains(&event.id));
+    let told = story
+        .iter()
+        .position(|sentence| sentence.messages.contains(&event.id));
     PageMessage {
         id: event.id,
         from: event.from.to_string(),
@@ -266,7 +307,12 @@ fn message(event: &TraceEvent, stale: bool, story: &[Sentence]) -> PageMessage {
 }
 
 fn node_event(event: &TraceEvent, kind: PageEventKind) -> PageEvent {
-    PageEvent { at: event.at.as_nanos(), place: event.from.to_string(), kind, text: event.label.clone() }
+    PageEvent {
+        at: event.at.as_nanos(),
+        place: event.from.to_string(),
+        kind,
+        text: event.label.clone(),
+    }
 }
 
 const fn why(cause: LossCause) -> &'static str {

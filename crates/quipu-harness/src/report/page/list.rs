@@ -45,7 +45,13 @@ fn summary(runs: &[ListedRun], most: usize) -> String {
     for verdict in [Verdict::Valid, Verdict::Invalid, Verdict::Unknown] {
         let number = runs.iter().filter(|run| run.verdict == verdict).count() as u64;
         if number > 0 {
-            write!(summary, ", {} {}", count(number), verdict.word().to_lowercase()).expect(TO_STRING);
+            write!(
+                summary,
+                ", {} {}",
+                count(number),
+                verdict.word().to_lowercase()
+            )
+            .expect(TO_STRING);
         }
     }
     if runs.len() > most {
@@ -57,7 +63,12 @@ fn summary(runs: &[ListedRun], most: usize) -> String {
 const TO_STRING: &str = "writing to a string cannot fail";
 
 fn row(run: &ListedRun) -> String {
-    let place: String = run.place.split('/').map(encoded).collect::<Vec<_>>().join("/");
+    let place: String = run
+        .place
+        .split('/')
+        .map(encoded)
+        .collect::<Vec<_>>()
+        .join("/");
     format!(
         "<tr><th scope='row'><a href='{place}/index.html'>{} <span class='on'>on {}</span></a></th><td>{}</td>\
          <td class='remark'>{}</td><td class='number seed'>{}</td><td class='number operations'>{}</td>\
@@ -89,20 +100,40 @@ fn encoded(name: &str) -> String {
 /// A time as date, separator, hour and minute.
 fn utc(seconds: u64, separator: char) -> String {
     let (mut days, minutes) = (seconds / 86_400, seconds / 60 % 1440);
-    let is_leap =
-        |year: u64| year.is_multiple_of(4) && (!year.is_multiple_of(100) || year.is_multiple_of(400));
+    let is_leap = |year: u64| {
+        year.is_multiple_of(4) && (!year.is_multiple_of(100) || year.is_multiple_of(400))
+    };
     let mut year = 1970;
     while days >= 365 + u64::from(is_leap(year)) {
         days -= 365 + u64::from(is_leap(year));
         year += 1;
     }
-    let lengths = [31, 28 + u64::from(is_leap(year)), 31, 30, 31, 30, 31, 31, 30, 31, 30, 31];
+    let lengths = [
+        31,
+        28 + u64::from(is_leap(year)),
+        31,
+        30,
+        31,
+        30,
+        31,
+        31,
+        30,
+        31,
+        30,
+        31,
+    ];
     let mut month = 0;
     while days >= lengths[month] {
         days -= lengths[month];
         month += 1;
     }
-    format!("{year}-{:02}-{:02}{separator}{:02}:{:02}", month + 1, days + 1, minutes / 60, minutes % 60)
+    format!(
+        "{year}-{:02}-{:02}{separator}{:02}:{:02}",
+        month + 1,
+        days + 1,
+        minutes / 60,
+        minutes % 60
+    )
 }
 
 #[cfg(test)]

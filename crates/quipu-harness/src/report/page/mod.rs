@@ -32,8 +32,9 @@ mod sample;
 mod tests;
 
 pub use data::{
-    Figure, FinalRead, PageCause, PageData, PageEvent, PageEventKind, PageFault, PageFinding, PageGoal,
-    PageLog, PageMessage, PageMistake, PageOperation, PageOutcome, PageProof, PageReadCheck, Verdict,
+    Figure, FinalRead, PageCause, PageData, PageEvent, PageEventKind, PageFault, PageFinding,
+    PageGoal, PageLog, PageMessage, PageMistake, PageOperation, PageOutcome, PageProof,
+    PageReadCheck, Verdict,
 };
 pub use diagram::{SMALL_RUN_MESSAGES_MAX, diagram_svg};
 pub use from_run::RunLabels;
@@ -61,7 +62,9 @@ const SCRIPT: &str = concat!(
 pub fn render(data: &PageData) -> String {
     let embedded = embed::embed(data);
     // In a script element, only `<` can end the element or begin a comment. In JSON, `<` occurs only within strings.
-    let json = serde_json::to_string(&embedded).expect("maps have text keys only").replace('<', "\\u003c");
+    let json = serde_json::to_string(&embedded)
+        .expect("maps have text keys only")
+        .replace('<', "\\u003c");
     fill(TEMPLATE, |name| match name {
         "title" => escape(&format!("{}: {}", data.title, data.verdict.word())),
         "style" => STYLE.to_owned(),
@@ -92,7 +95,9 @@ fn fill(template: &str, part: impl Fn(&str) -> String) -> String {
     let mut page = String::new();
     let mut rest = template;
     while let Some((before, after)) = rest.split_once("{{") {
-        let (name, after) = after.split_once("}}").expect("every `{{` of the template is closed");
+        let (name, after) = after
+            .split_once("}}")
+            .expect("every `{{` of the template is closed");
         page.push_str(before);
         page.push_str(&part(name));
         rest = after;

@@ -48,15 +48,25 @@ pub(super) fn cells(data: &PageData) -> BTreeMap<String, Vec<Cell>> {
             continue;
         }
         let (at, took) = (op.invoked.saturating_sub(data.began), latency(op));
-        #[expect(clippy::cast_possible_truncation, reason = "a logarithm of a 64 bit number is small")]
+        #[expect(
+            clippy::cast_possible_truncation,
+            reason = "a logarithm of a 64 bit number is small"
+        )]
         let row = ((took.max(1) as f64).log10() * ROWS_PER_DECADE).floor() as i64;
         let of_function = sums.entry(&op.function).or_default();
-        let cell = of_function.entry((op.outcome, at / width, row)).or_insert((0, 0.0, 0.0));
+        let cell = of_function
+            .entry((op.outcome, at / width, row))
+            .or_insert((0, 0.0, 0.0));
         *cell = (cell.0 + 1, cell.1 + at as f64, cell.2 + took as f64);
     }
     let mark = |((outcome, _, _), (count, at, took)): (Place, Sums)| {
         let mean = |sum: f64| (sum / count as f64 / 100.0).round() / 1e4;
-        Cell { at: mean(at), took: mean(took), outcome, count }
+        Cell {
+            at: mean(at),
+            took: mean(took),
+            outcome,
+            count,
+        }
     };
     let named = |(function, cells): (&str, BTreeMap<Place, Sums>)| {
         (function.to_owned(), cells.into_iter().map(mark).collect())
@@ -71,7 +81,8 @@ pub(super) fn rate_bins(data: &PageData) -> (Vec<RateBin>, f64) {
     let length = usize::try_from(span / width + 1).expect("at most RATE_BINS bins");
     let mut bins = vec![RateBin::default(); length];
     for op in &data.operations {
-        let index = usize::try_from(op.completed.saturating_sub(data.began) / width).unwrap_or(usize::MAX);
+        let index =
+            usize::try_from(op.completed.saturating_sub(data.began) / width).unwrap_or(usize::MAX);
         let bin = &mut bins[index.min(length - 1)];
         match op.outcome {
             PageOutcome::Ok => bin.ok += 1,
@@ -126,7 +137,8 @@ pub(super) fn function_rows(data: &PageData) -> BTreeMap<String, FunctionRow> {
             match op.outcome {
                 PageOutcome::Ok => {
                     row.ok += 1;
-                    row.latencies.extend((!data.lacks_times).then(|| latency(op)));
+                    row.latencies
+                        .extend((!data.lacks_times).then(|| latency(op)));
                 }
                 PageOutcome::Info => row.info += 1,
                 PageOutcome::Fail => row.fail += 1,

@@ -36,9 +36,20 @@ pub(super) fn proofs(history: &[Operation], checked: &Checked) -> Vec<PageProof>
             )
         };
         let (sentence, story) = (proof.sentence.clone(), proof.story(history));
-        PageProof { sentence, story, picture, caption: caption.into() }
+        PageProof {
+            sentence,
+            story,
+            picture,
+            caption: caption.into(),
+        }
     };
-    checked.workload().proofs.iter().take(PROOFS_MAX).map(proof).collect()
+    checked
+        .workload()
+        .proofs
+        .iter()
+        .take(PROOFS_MAX)
+        .map(proof)
+        .collect()
 }
 
 /// The section about the contradictions; empty if there are none.
@@ -51,7 +62,11 @@ pub(super) fn section(data: &PageData) -> String {
          <p class='lead'>The fewest operations that contradict each other.</p>",
     );
     for proof in &data.proofs {
-        let class = if proof.picture.is_some() { "story" } else { "story alone" };
+        let class = if proof.picture.is_some() {
+            "story"
+        } else {
+            "story alone"
+        };
         put(
             &mut section,
             format_args!(
@@ -75,7 +90,8 @@ pub(super) fn section(data: &PageData) -> String {
 }
 
 fn put(text: &mut String, more: std::fmt::Arguments<'_>) {
-    text.write_fmt(more).expect("writing to a string cannot fail");
+    text.write_fmt(more)
+        .expect("writing to a string cannot fail");
 }
 
 /// Width of the part of the picture that shows the time.
@@ -88,19 +104,29 @@ fn bars(proof: &Proof, history: &[Operation]) -> Option<String> {
         return None;
     }
     let is_open = |op: &Operation| matches!(op.outcome, Outcome::Info(_));
-    let mut times: Vec<_> =
-        told.iter().flat_map(|index| [history[*index].invoked, history[*index].completed]).collect();
+    let mut times: Vec<_> = told
+        .iter()
+        .flat_map(|index| [history[*index].invoked, history[*index].completed])
+        .collect();
     times.sort();
     times.dedup();
     let name = |index: &usize| format!("{} n{}", words(&history[*index]), history[*index].node);
-    let longest = told.iter().map(|index| name(index).chars().count()).max().unwrap_or(0);
+    let longest = told
+        .iter()
+        .map(|index| name(index).chars().count())
+        .max()
+        .unwrap_or(0);
     let left = 16.0 + CHARACTER * longest as f64;
     let (right, step) = (left + BARS_WIDTH, BARS_WIDTH / times.len().max(2) as f64);
     let x = |time| left + step * (0.5 + times.partition_point(|other| *other < time) as f64);
     let mut svg = String::new();
     for (row, index) in told.iter().enumerate() {
         let (op, y) = (&history[*index], 16.0 + 34.0 * row as f64);
-        let class = if proof.operations.contains(index) { "bar wrong" } else { "bar" };
+        let class = if proof.operations.contains(index) {
+            "bar wrong"
+        } else {
+            "bar"
+        };
         let end = if is_open(op) { right } else { x(op.completed) };
         let open = if is_open(op) { " open" } else { "" };
         put(
@@ -138,13 +164,17 @@ fn circle(proof: &Proof) -> Option<String> {
     let place = |turn: f64, radius: f64| {
         // The first transaction is on the left, and the circle turns clockwise.
         let angle = TAU * (turn / count as f64 + 0.5);
-        (middle_x + radius * angle.cos(), middle_y + radius * angle.sin())
+        (
+            middle_x + radius * angle.cos(),
+            middle_y + radius * angle.sin(),
+        )
     };
     let gap = 29.0 / (radius * TAU / count as f64);
     let mut svg = String::new();
     for link in &proof.links {
         let turn = link.from as f64;
-        let ((from_x, from_y), (to_x, to_y)) = (place(turn + gap, radius), place(turn + 1.0 - gap, radius));
+        let ((from_x, from_y), (to_x, to_y)) =
+            (place(turn + gap, radius), place(turn + 1.0 - gap, radius));
         let (label_x, label_y) = place(turn + 0.5, radius + 14.0);
         let side = label_x - middle_x;
         let anchor = if side > 8.0 {

@@ -12,9 +12,17 @@ use crate::world::MakeNode;
 fn page_of(node: NodeKind, options: &Options, plan: &Plan) -> PageData {
     let make: MakeNode = Arc::new(move || node.build(&Settings::default()));
     let (run, checked) = simulate(options, plan, world_seed(options.seed), &make, true).unwrap();
-    let story = if run.history.len() < 12 { tell(&run, &checked) } else { Vec::new() };
-    let labels =
-        RunLabels { node: "cas", command: "quipu test -w g-counter --seed 3", is_virtual: true, files: &[] };
+    let story = if run.history.len() < 12 {
+        tell(&run, &checked)
+    } else {
+        Vec::new()
+    };
+    let labels = RunLabels {
+        node: "cas",
+        command: "quipu test -w g-counter --seed 3",
+        is_virtual: true,
+        files: &[],
+    };
     PageData::from_run(options, labels, &run, &checked, &story)
 }
 
@@ -37,7 +45,13 @@ fn a_real_run_with_faults_fills_its_page() {
 
 #[test]
 fn the_shrunk_real_failure_has_a_picture_with_the_old_state_in_it() {
-    let options = Options { node_count: 2, concurrency: 2, rate: 1.0, time_limit: 1, ..Options::default() };
+    let options = Options {
+        node_count: 2,
+        concurrency: 2,
+        rate: 1.0,
+        time_limit: 1,
+        ..Options::default()
+    };
     let script = crate::history::Script {
         operations: vec![crate::history::ScriptedOperation {
             at: std::time::Duration::ZERO,
@@ -48,13 +62,22 @@ fn the_shrunk_real_failure_has_a_picture_with_the_old_state_in_it() {
         final_reads: vec![1],
     };
     let failing = (0..200).find_map(|seed| {
-        let data =
-            page_of(NodeKind::Cas, &Options { seed, ..options.clone() }, &Plan::Script(script.clone()));
+        let data = page_of(
+            NodeKind::Cas,
+            &Options {
+                seed,
+                ..options.clone()
+            },
+            &Plan::Script(script.clone()),
+        );
         (data.verdict == Validity::Invalid.into()).then_some(data)
     });
     let data = failing.expect("about half of these runs fail");
     let picture = diagram_svg(&data).expect("the run is small");
-    assert!(picture.contains("class='event stale'"), "the old state is marked");
+    assert!(
+        picture.contains("class='event stale'"),
+        "the old state is marked"
+    );
     write_if_asked("real-shrunk", &render(&data));
 }
 

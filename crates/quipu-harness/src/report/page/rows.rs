@@ -47,7 +47,10 @@ pub(super) fn flights(messages: &[PageMessage]) -> Vec<Flight<'_>> {
     let mut ranks: BTreeMap<(&str, u64), u32> = BTreeMap::new();
     let mut flights = Vec::new();
     for message in messages {
-        let rank = ranks.get(&(message.from.as_str(), message.sent)).copied().unwrap_or(0);
+        let rank = ranks
+            .get(&(message.from.as_str(), message.sent))
+            .copied()
+            .unwrap_or(0);
         let mut received = Vec::new();
         for &at in &message.received {
             let least = if at == message.sent { rank + 1 } else { 0 };
@@ -55,7 +58,11 @@ pub(super) fn flights(messages: &[PageMessage]) -> Vec<Flight<'_>> {
             *known = (*known).max(least);
             received.push((at, least));
         }
-        flights.push(Flight { message, sent: (message.sent, rank), received });
+        flights.push(Flight {
+            message,
+            sent: (message.sent, rank),
+            received,
+        });
     }
     flights
 }
@@ -63,19 +70,30 @@ pub(super) fn flights(messages: &[PageMessage]) -> Vec<Flight<'_>> {
 impl Rows {
     /// Places the moments of all flights, events and client operations, and of the faults within the shown time span.
     pub(super) fn place(data: &PageData, flights: &[Flight<'_>], top: f64) -> Self {
-        let mut moments: Vec<Moment> =
-            flights.iter().flat_map(|flight| flight.received.iter().copied().chain([flight.sent])).collect();
+        let mut moments: Vec<Moment> = flights
+            .iter()
+            .flat_map(|flight| flight.received.iter().copied().chain([flight.sent]))
+            .collect();
         moments.extend(data.events.iter().map(|event| (event.at, 0)));
         let (first, last) = (moments.iter().min().copied(), moments.iter().max().copied());
         let shown = first.map_or(0, |m| m.0)..=last.map_or(0, |m| m.0);
         let ends = data.faults.iter().flat_map(|fault| [fault.from, fault.to]);
         moments.extend(ends.filter(|at| shown.contains(at)).map(|at| (at, 0)));
         // An operation without an answer ends when its client gives up. That moment gets its own row.
-        moments.extend(data.operations.iter().map(|op| (op.completed, 0)).filter(|m| m.0 >= *shown.start()));
+        moments.extend(
+            data.operations
+                .iter()
+                .map(|op| (op.completed, 0))
+                .filter(|m| m.0 >= *shown.start()),
+        );
         moments.sort_unstable();
         moments.dedup();
         let typical = typical_gap(&moments);
-        let mut rows = Self { places: Vec::new(), breaks: Vec::new(), bottom: top };
+        let mut rows = Self {
+            places: Vec::new(),
+            breaks: Vec::new(),
+            bottom: top,
+        };
         let mut previous: Option<Moment> = None;
         for moment in moments {
             if let Some(previous) = previous {
@@ -90,7 +108,10 @@ impl Rows {
     fn descend(&mut self, gap: u64, typical: f64) {
         let times = gap as f64 / typical;
         if times > 30.0 && gap > 20_000_000 {
-            self.breaks.push(Break { y: self.bottom + BREAK_HEIGHT / 2.0, nanos: gap });
+            self.breaks.push(Break {
+                y: self.bottom + BREAK_HEIGHT / 2.0,
+                nanos: gap,
+            });
             self.bottom += BREAK_HEIGHT;
         } else {
             self.bottom += ROW_HEIGHT + STRETCH_MAX * ((1.0 + times).log2() / 6.0).min(1.0);
@@ -100,7 +121,9 @@ impl Rows {
     /// The vertical position of a moment; interpolated if it lies between two rows.
     pub(super) fn y(&self, moment: Moment) -> f64 {
         let above = self.places[..self.places.partition_point(|(row, _)| *row <= moment)].last();
-        let below = self.places.get(self.places.partition_point(|(row, _)| *row < moment));
+        let below = self
+            .places
+            .get(self.places.partition_point(|(row, _)| *row < moment));
         match (above, below) {
             (Some((from, low)), Some((to, high))) if to.0 > from.0 => {
                 low + (high - low) * ((moment.0 - from.0) as f64 / (to.0 - from.0) as f64)
@@ -112,14 +135,21 @@ impl Rows {
 
     /// The distinct times with their vertical positions, from top to bottom.
     pub(super) fn times(&self) -> impl Iterator<Item = (u64, f64)> {
-        self.places.iter().filter(|((_, rank), _)| *rank == 0).map(|((at, _), y)| (*at, *y))
+        self.places
+            .iter()
+            .filter(|((_, rank), _)| *rank == 0)
+            .map(|((at, _), y)| (*at, *y))
     }
 }
 
 /// The median of the gaps between moments, at least a microsecond.
 fn typical_gap(moments: &[Moment]) -> f64 {
-    let mut gaps: Vec<_> =
-        moments.windows(2).map(|pair| pair[1].0 - pair[0].0).filter(|gap| *gap > 0).collect();
+    let mut gaps: Vec<_> = moments
+        .windows(2)
+        .map(|pair| pair[1].0 - pair[0].0)
+        .filter(|gap| *gap > 0)
+        .collect();
     gaps.sort_unstable();
-    gaps.get(gaps.len() / 2).map_or(1e6, |gap| (*gap as f64).max(1e3))
+    gaps.get(gaps.len() / 2)
+        .map_or(1e6, |gap| (*gap as f64).max(1e3))
 }

@@ -3,8 +3,8 @@
 use quipu_node::Rng;
 
 use super::data::{
-    Figure, FinalRead, PageData, PageEvent, PageEventKind, PageFault, PageFinding, PageMessage, PageMistake,
-    PageOperation, PageOutcome, PageReadCheck, Verdict,
+    Figure, FinalRead, PageData, PageEvent, PageEventKind, PageFault, PageFinding, PageMessage,
+    PageMistake, PageOperation, PageOutcome, PageReadCheck, Verdict,
 };
 
 const MILLI: u64 = 1_000_000;
@@ -23,10 +23,18 @@ pub(super) fn long_run(count: u64, valid: bool) -> PageData {
     for index in 0..count {
         let invoked = BEGAN + index * 10 * MILLI;
         let first = usize::try_from(index * 5 % 12).unwrap();
-        let free =
-            (first..first + 12).map(|worker| worker % 12).find(|worker| busy_until[*worker] <= invoked);
+        let free = (first..first + 12)
+            .map(|worker| worker % 12)
+            .find(|worker| busy_until[*worker] <= invoked);
         let worker = free.expect("not all workers wait at once");
-        operation(&mut data, &mut rng, (index, u32::try_from(worker).unwrap()), invoked, &mut total, valid);
+        operation(
+            &mut data,
+            &mut rng,
+            (index, u32::try_from(worker).unwrap()),
+            invoked,
+            &mut total,
+            valid,
+        );
         busy_until[worker] = data.operations.last().unwrap().completed;
     }
     for worker in 0..12 {
@@ -72,7 +80,12 @@ fn partitions(rng: &mut Rng, healed: u64) -> Vec<PageFault> {
     while at < healed {
         let to = (at + SECOND + rng.below(5 * SECOND)).min(healed);
         let text = ["n0 | n1 n2", "n1 | n0 n2", "n2 → n0 n1 cut"][faults.len() % 3];
-        faults.push(PageFault { kind: "partition".into(), text: text.into(), from: at, to });
+        faults.push(PageFault {
+            kind: "partition".into(),
+            text: text.into(),
+            from: at,
+            to,
+        });
         at = to + SECOND + rng.below(4 * SECOND);
     }
     faults
@@ -93,7 +106,11 @@ fn operation(
         .any(|fault| (fault.from..fault.to).contains(&invoked) && fault.text.starts_with(&node));
     let silent = cut && rng.below(30) == 0;
     let refused = cut && !silent && rng.below(4) == 0;
-    let took = if silent { 5 * SECOND } else { MILLI + rng.below(1 + rng_tail(index)) };
+    let took = if silent {
+        5 * SECOND
+    } else {
+        MILLI + rng.below(1 + rng_tail(index))
+    };
     let is_read = rng.below(2) == 0;
     let delta = i64::try_from(rng.below(5)).unwrap();
     let outcome = match (silent, refused) {
@@ -111,14 +128,22 @@ fn operation(
         &node,
         worker,
         (invoked, invoked + took),
-        &if is_read { "read".to_owned() } else { format!("add {delta}") },
+        &if is_read {
+            "read".to_owned()
+        } else {
+            format!("add {delta}")
+        },
         cut,
     );
     data.operations.push(PageOperation {
         worker,
         process: worker,
         function: if is_read { "read" } else { "add" }.into(),
-        argument: if is_read { String::new() } else { delta.to_string() },
+        argument: if is_read {
+            String::new()
+        } else {
+            delta.to_string()
+        },
         result: match outcome {
             PageOutcome::Ok if is_read => total.to_string(),
             PageOutcome::Ok => String::new(),
@@ -136,7 +161,11 @@ fn operation(
 
 /// A few requests take much longer than most.
 const fn rng_tail(index: u64) -> u64 {
-    if index.is_multiple_of(37) { 180 * MILLI } else { 8 * MILLI }
+    if index.is_multiple_of(37) {
+        180 * MILLI
+    } else {
+        8 * MILLI
+    }
 }
 
 fn talk(
@@ -156,7 +185,11 @@ fn talk(
             from: from.into(),
             to: to.into(),
             sent: at,
-            received: if lost { Vec::new() } else { vec![at + step / 2 + rng.below(1 + step / 2)] },
+            received: if lost {
+                Vec::new()
+            } else {
+                vec![at + step / 2 + rng.below(1 + step / 2)]
+            },
             lost: lost.then(|| "partition".to_owned()),
             label,
             stale: false,
@@ -177,7 +210,12 @@ fn talk(
 fn final_read(data: &mut PageData, worker: u32, total: i64, is_wrong: bool) {
     let node = format!("n{}", worker % 3);
     let value = if is_wrong { total - 4 } else { total };
-    data.finals.push(FinalRead { worker, node: node.clone(), value: value.to_string(), right: !is_wrong });
+    data.finals.push(FinalRead {
+        worker,
+        node: node.clone(),
+        value: value.to_string(),
+        right: !is_wrong,
+    });
     data.operations.push(PageOperation {
         worker,
         process: worker,
@@ -194,7 +232,11 @@ fn final_read(data: &mut PageData, worker: u32, total: i64, is_wrong: bool) {
 }
 
 fn judge(data: &mut PageData, valid: bool, total: i64) {
-    let verdict = if valid { Verdict::Valid } else { Verdict::Invalid };
+    let verdict = if valid {
+        Verdict::Valid
+    } else {
+        Verdict::Invalid
+    };
     (data.verdict, data.maelstrom, data.acceptable) =
         (verdict, verdict, format!("[{total}, {}]", total + 12));
     let finding = |name: &str, verdict, sentence: Option<String>, details: &str| PageFinding {
@@ -204,13 +246,22 @@ fn judge(data: &mut PageData, valid: bool, total: i64) {
         details: details.into(),
     };
     data.findings = vec![
-        finding("stats", Verdict::Valid, None, "count 2006, fail-count 70, info-count 56, ok-count 1880"),
+        finding(
+            "stats",
+            Verdict::Valid,
+            None,
+            "count 2006, fail-count 70, info-count 56, ok-count 1880",
+        ),
         finding("availability", Verdict::Valid, None, "ok-fraction 0.9372"),
         finding(
             "workload",
             verdict,
-            (!valid)
-                .then(|| format!("2 of 6 final reads show {}, which no set of adds explains.", total - 4)),
+            (!valid).then(|| {
+                format!(
+                    "2 of 6 final reads show {}, which no set of adds explains.",
+                    total - 4
+                )
+            }),
             "errors 0",
         ),
     ];
@@ -220,7 +271,11 @@ fn judge(data: &mut PageData, valid: bool, total: i64) {
         is_recorded: true,
         checked: 912,
         violations,
-        examples: if violations > 0 { vec![example.into(), example.replace('4', "7")] } else { Vec::new() },
+        examples: if violations > 0 {
+            vec![example.into(), example.replace('4', "7")]
+        } else {
+            Vec::new()
+        },
     };
     data.reads = vec![
         check("bounds", 0, ""),
@@ -237,7 +292,10 @@ fn judge(data: &mut PageData, valid: bool, total: i64) {
             node: "n1".into(),
             words: "printed a line on stdout that is not a JSON object".into(),
             count: 3,
-            examples: vec!["line 12: \"starting </script><b>up\"".into(), "line 13: \"ready\"".into()],
+            examples: vec![
+                "line 12: \"starting </script><b>up\"".into(),
+                "line 13: \"ready\"".into(),
+            ],
         }];
     }
 }
@@ -249,30 +307,67 @@ pub(super) fn shrunk_run() -> PageData {
     let mut data = empty("cas", BEGAN, at(11_000), at(21_000) + quiet);
     data.title = "g-counter on cas, shrunk".into();
     data.command = "quipu replay store/g-counter-7/shrunk.json --story".into();
-    let mut message = |from: &str, to: &str, sent: u64, took: u64, label: &str, stale: bool, step: u32| {
-        data.messages.push(PageMessage {
-            id: data.messages.len() as u64,
-            from: from.into(),
-            to: to.into(),
-            sent,
-            received: if took == 0 { Vec::new() } else { vec![sent + took * 1000] },
-            lost: (took == 0).then(|| "loss".to_owned()),
-            label: label.into(),
-            stale,
-            step: (step > 0).then_some(step),
-        });
-    };
+    let mut message =
+        |from: &str, to: &str, sent: u64, took: u64, label: &str, stale: bool, step: u32| {
+            data.messages.push(PageMessage {
+                id: data.messages.len() as u64,
+                from: from.into(),
+                to: to.into(),
+                sent,
+                received: if took == 0 {
+                    Vec::new()
+                } else {
+                    vec![sent + took * 1000]
+                },
+                lost: (took == 0).then(|| "loss".to_owned()),
+                label: label.into(),
+                stale,
+                step: (step > 0).then_some(step),
+            });
+        };
     message("c4", "n0", at(0), 1000, "add 3", false, 1);
     message("n0", "seq-kv", at(1000), 900, "read counter", false, 0);
-    message("seq-kv", "n0", at(1900), 1100, "error 20: no such key", false, 0);
-    message("n0", "seq-kv", at(3000), 1000, "cas 0 → 3, create", false, 2);
+    message(
+        "seq-kv",
+        "n0",
+        at(1900),
+        1100,
+        "error 20: no such key",
+        false,
+        0,
+    );
+    message(
+        "n0",
+        "seq-kv",
+        at(3000),
+        1000,
+        "cas 0 → 3, create",
+        false,
+        2,
+    );
     message("n1", "n0", at(3100), 0, "heartbeat", false, 0);
     message("seq-kv", "n0", at(4000), 1200, "cas_ok", false, 3);
     message("n0", "c4", at(5200), 800, "add_ok", false, 0);
     let late = at(10_000) + quiet;
     message("c5", "n1", late, 900, "read", false, 4);
-    message("n1", "seq-kv", late + 900_000, 1000, "read counter", false, 0);
-    message("seq-kv", "n1", late + 1_900_000, 1100, "error 20: no such key", true, 5);
+    message(
+        "n1",
+        "seq-kv",
+        late + 900_000,
+        1000,
+        "read counter",
+        false,
+        0,
+    );
+    message(
+        "seq-kv",
+        "n1",
+        late + 1_900_000,
+        1100,
+        "error 20: no such key",
+        true,
+        5,
+    );
     message("n1", "c5", late + 3_000_000, 900, "read_ok 0", false, 6);
     shrunk_operations(&mut data, late);
     data
@@ -280,12 +375,31 @@ pub(super) fn shrunk_run() -> PageData {
 
 fn shrunk_operations(data: &mut PageData, late: u64) {
     let at = |micros: u64| BEGAN + micros * 1000;
-    let event =
-        |at, place: &str, kind, text: &str| PageEvent { at, place: place.into(), kind, text: text.into() };
+    let event = |at, place: &str, kind, text: &str| PageEvent {
+        at,
+        place: place.into(),
+        kind,
+        text: text.into(),
+    };
     data.events = vec![
-        event(at(1900), "seq-kv", PageEventKind::Observed, "shows state 0 of 0"),
-        event(at(4000), "seq-kv", PageEventKind::Observed, "counter becomes 3: state 1"),
-        event(late + 1_900_000, "seq-kv", PageEventKind::Stale, "shows state 0 of 1"),
+        event(
+            at(1900),
+            "seq-kv",
+            PageEventKind::Observed,
+            "shows state 0 of 0",
+        ),
+        event(
+            at(4000),
+            "seq-kv",
+            PageEventKind::Observed,
+            "counter becomes 3: state 1",
+        ),
+        event(
+            late + 1_900_000,
+            "seq-kv",
+            PageEventKind::Stale,
+            "shows state 0 of 1",
+        ),
     ];
     let read = PageOperation {
         worker: 1,
@@ -317,7 +431,12 @@ fn shrunk_operations(data: &mut PageData, late: u64) {
     data.ended = late + 3_900_000;
     judge(data, false, 3);
     data.acceptable = "[3]".into();
-    data.finals = vec![FinalRead { worker: 1, node: "n1".into(), value: "0".into(), right: false }];
+    data.finals = vec![FinalRead {
+        worker: 1,
+        node: "n1".into(),
+        value: "0".into(),
+        right: false,
+    }];
     data.mistakes.clear();
     data.messages_total = data.messages.len() as u64;
     data.findings[2].sentence = Some("The final read of worker 1 shows 0; acceptable is 3.".into());

@@ -31,7 +31,11 @@ pub(super) fn chip(verdict: Verdict, word: &str) -> String {
 
 /// The title, the verdict, and the command that repeats the run.
 pub(super) fn header(data: &PageData) -> String {
-    let clock = if data.virtual_time { "virtual time" } else { "real time" };
+    let clock = if data.virtual_time {
+        "virtual time"
+    } else {
+        "real time"
+    };
     let [load, whole] = [data.healed, data.ended].map(|end| span(end.saturating_sub(data.began)));
     let times = if data.lacks_times {
         String::new()
@@ -40,7 +44,10 @@ pub(super) fn header(data: &PageData) -> String {
             "<div><dt>Load</dt><dd>{load}</dd></div><div><dt>Whole run</dt><dd>{whole} of {clock}</dd></div>"
         )
     };
-    let seed = data.seed.map(|seed| format!("<div><dt>Seed</dt><dd>{seed}</dd></div>")).unwrap_or_default();
+    let seed = data
+        .seed
+        .map(|seed| format!("<div><dt>Seed</dt><dd>{seed}</dd></div>"))
+        .unwrap_or_default();
     format!(
         "<p class='kicker'>Quipu run report</p><h1>{}</h1>\
          <div class='verdict {}' role='status'><svg viewBox='0 0 24 24' aria-hidden='true'>{}</svg>\
@@ -61,14 +68,21 @@ pub(super) fn header(data: &PageData) -> String {
 /// The reason for the verdict, in one sentence.
 fn reason(data: &PageData) -> String {
     let violations: u64 = data.reads.iter().map(|check| check.violations).sum();
-    let failed = |verdict| data.findings.iter().filter(move |finding| finding.verdict == verdict);
+    let failed = |verdict| {
+        data.findings
+            .iter()
+            .filter(move |finding| finding.verdict == verdict)
+    };
     match data.verdict {
         Verdict::Invalid => {
             let said = failed(Verdict::Invalid).find_map(|finding| finding.sentence.clone());
             said.unwrap_or_else(|| match failed(Verdict::Invalid).next() {
                 Some(finding) => format!("The check “{}” failed.", finding.name),
                 None => {
-                    format!("Quipu’s additional checks of reads found {}.", counted(violations, "violation"))
+                    format!(
+                        "Quipu’s additional checks of reads found {}.",
+                        counted(violations, "violation")
+                    )
                 }
             })
         }
@@ -91,9 +105,14 @@ pub(super) fn story(data: &PageData) -> String {
     if data.story.is_empty() && picture.is_none() {
         return String::new();
     }
-    let mut section =
-        String::from("<section aria-labelledby='story-title'><h2 id='story-title'>What happened</h2>");
-    let class = if data.story.is_empty() || picture.is_none() { "story alone" } else { "story" };
+    let mut section = String::from(
+        "<section aria-labelledby='story-title'><h2 id='story-title'>What happened</h2>",
+    );
+    let class = if data.story.is_empty() || picture.is_none() {
+        "story alone"
+    } else {
+        "story"
+    };
     write!(section, "<div class='{class}'>").expect(TO_STRING);
     if !data.story.is_empty() {
         write!(section, "<ol>{}</ol>", items(&data.story)).expect(TO_STRING);
@@ -137,12 +156,20 @@ pub(super) fn figures(data: &PageData) -> String {
             format!("{:.2} %", (share * 100.0).floor() / 100.0)
         };
         let (failed, open) = (count(all.fail), count(all.info));
-        tile("Operations", &count(all.total()), &format!("{failed} failed, {open} without an answer"));
+        tile(
+            "Operations",
+            &count(all.total()),
+            &format!("{failed} failed, {open} without an answer"),
+        );
         tile("Availability", &share, "operations that succeeded");
         if let (Some(median), Some(high), Some(most)) =
             (all.latency(0.5), all.latency(0.99), all.latency(1.0))
         {
-            tile("Median latency", &span(median), &format!("99 %: {}, maximum {}", span(high), span(most)));
+            tile(
+                "Median latency",
+                &span(median),
+                &format!("99 %: {}, maximum {}", span(high), span(most)),
+            );
         }
     }
     for figure in &data.figures {
@@ -155,11 +182,18 @@ pub(super) fn figures(data: &PageData) -> String {
 pub(super) fn checks(data: &PageData) -> String {
     let mut rows = String::new();
     for finding in &data.findings {
-        let found = finding.sentence.clone().unwrap_or_else(|| shorten(&finding.details, 200));
+        let found = finding
+            .sentence
+            .clone()
+            .unwrap_or_else(|| shorten(&finding.details, 200));
         row(
             &mut rows,
             &finding.name,
-            if ["challenge", "node-availability"].contains(&&*finding.name) { "Quipu" } else { "Maelstrom" },
+            if ["challenge", "node-availability"].contains(&&*finding.name) {
+                "Quipu"
+            } else {
+                "Maelstrom"
+            },
             &chip(finding.verdict, finding.verdict.word()),
             &escape(&found),
         );
@@ -171,12 +205,21 @@ pub(super) fn checks(data: &PageData) -> String {
             0 => (Verdict::Valid, "Holds"),
             _ => (Verdict::Invalid, "Violated"),
         };
-        let mut found =
-            format!("{} checked, {}", count(check.checked), counted(check.violations, "violation"));
+        let mut found = format!(
+            "{} checked, {}",
+            count(check.checked),
+            counted(check.violations, "violation")
+        );
         if !check.examples.is_empty() {
             write!(found, "<ul>{}</ul>", items(&check.examples)).expect(TO_STRING);
         }
-        row(&mut rows, &check.name, "every read", &chip(verdict, word), &found);
+        row(
+            &mut rows,
+            &check.name,
+            "every read",
+            &chip(verdict, word),
+            &found,
+        );
     }
     let counts = if data.strict {
         "With <code>--strict</code>, a violation in one of them fails the run"
@@ -226,7 +269,11 @@ pub(super) fn finals(data: &PageData) -> String {
     }
     let (mut rows, total) = (String::new(), groups.len());
     for ((right, value), readers) in groups.into_iter().take(ROWS_MAX) {
-        let (verdict, word) = if right { (Verdict::Valid, "Correct") } else { (Verdict::Invalid, "Wrong") };
+        let (verdict, word) = if right {
+            (Verdict::Valid, "Correct")
+        } else {
+            (Verdict::Invalid, "Wrong")
+        };
         write!(
             rows,
             "<tr><th scope='row' class='number'>{}</th><td>{}</td><td class='number'>{}</td><td>{}</td></tr>",
@@ -240,7 +287,10 @@ pub(super) fn finals(data: &PageData) -> String {
     let acceptable = match data.acceptable.as_str() {
         "" => String::new(),
         values => {
-            format!("<p class='lead'>Acceptable: <strong>{}</strong></p>", escape(&shorten(values, 400)))
+            format!(
+                "<p class='lead'>Acceptable: <strong>{}</strong></p>",
+                escape(&shorten(values, 400))
+            )
         }
     };
     format!(
@@ -255,7 +305,10 @@ fn first_of(total: usize, most: usize, word: &str) -> String {
     if total <= most {
         return String::new();
     }
-    format!("<p class='quiet'>The first {most} of {}.</p>", counted(total as u64, word))
+    format!(
+        "<p class='quiet'>The first {most} of {}.</p>",
+        counted(total as u64, word)
+    )
 }
 
 /// The protocol mistakes of nodes.
@@ -265,8 +318,11 @@ pub(super) fn mistakes(data: &PageData) -> String {
     }
     let mut listed = String::new();
     for mistake in data.mistakes.iter().take(ROWS_MAX) {
-        let times =
-            if mistake.count > 1 { format!(" ({} times)", count(mistake.count)) } else { String::new() };
+        let times = if mistake.count > 1 {
+            format!(" ({} times)", count(mistake.count))
+        } else {
+            String::new()
+        };
         write!(
             listed,
             "<li><strong>{}</strong> {}{times}<ul>{}</ul></li>",
@@ -331,7 +387,11 @@ pub(super) fn timeline(data: &PageData, embedded: &Embedded) -> String {
     format!(
         "<section aria-labelledby='timeline-title'><h2 id='timeline-title'>Operations</h2>\
          <p class='lead'>{shown}. One lane per worker. Tall bars are writes, low bars are reads.</p>{KEY}{}</section>",
-        view("timeline", "Timeline of operations per worker, with faults shaded", height)
+        view(
+            "timeline",
+            "Timeline of operations per worker, with faults shaded",
+            height
+        )
     )
 }
 
@@ -340,7 +400,10 @@ pub(super) fn plots(data: &PageData) -> String {
     if is_short(data) || data.lacks_times {
         return String::new();
     }
-    let panels = function_rows(data).len().saturating_sub(1).min(super::plots::FUNCTIONS_MAX);
+    let panels = function_rows(data)
+        .len()
+        .saturating_sub(1)
+        .min(super::plots::FUNCTIONS_MAX);
     format!(
         "<section aria-labelledby='latency-title'><h2 id='latency-title'>Latency</h2>\
          <p class='lead'>Time from invocation to completion, on a logarithmic scale, by time of invocation. Larger marks stand for several operations.</p>\
@@ -356,7 +419,10 @@ pub(super) fn plots(data: &PageData) -> String {
 /// Counts and latencies by function.
 pub(super) fn functions(data: &PageData) -> String {
     let mut rows = String::new();
-    for (name, row) in function_rows(data).into_iter().filter(|(name, _)| !name.is_empty()) {
+    for (name, row) in function_rows(data)
+        .into_iter()
+        .filter(|(name, _)| !name.is_empty())
+    {
         let quantile = |share| row.latency(share).map_or_else(|| "–".to_owned(), span);
         write!(
             rows,
@@ -397,7 +463,11 @@ pub(super) fn messages(data: &PageData, embedded: &Embedded) -> String {
         } else {
             " <span class='key bad'>➜ decisive for the failure</span>"
         },
-        view("messages", "Message diagram between clients, nodes and services", height)
+        view(
+            "messages",
+            "Message diagram between clients, nodes and services",
+            height
+        )
     )
 }
 

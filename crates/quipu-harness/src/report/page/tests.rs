@@ -2,7 +2,10 @@ use super::sample::{long_run, shrunk_run};
 use super::*;
 
 fn pages() -> Vec<String> {
-    [long_run(2000, true), long_run(2000, false), shrunk_run()].iter().map(render).collect()
+    [long_run(2000, true), long_run(2000, false), shrunk_run()]
+        .iter()
+        .map(render)
+        .collect()
 }
 
 /// The tags of a page's markup, without the content of scripts and styles.
@@ -15,7 +18,10 @@ fn tags(page: &str) -> Vec<String> {
         tags.push(tag.to_owned());
         for raw in ["script", "style"] {
             if tag.starts_with(raw) {
-                rest = after.split_once(&format!("</{raw}>")).expect("script and style are closed").1;
+                rest = after
+                    .split_once(&format!("</{raw}>"))
+                    .expect("script and style are closed")
+                    .1;
                 tags.push(format!("/{raw}"));
             }
         }
@@ -28,7 +34,11 @@ fn assert_nested(tags: &[String]) {
     let void = ["meta", "br", "!DOCTYPE"];
     let mut open: Vec<&str> = Vec::new();
     for tag in tags {
-        let name = tag.trim_start_matches('/').split([' ', '/', '\n']).next().unwrap();
+        let name = tag
+            .trim_start_matches('/')
+            .split([' ', '/', '\n'])
+            .next()
+            .unwrap();
         if tag.starts_with('/') {
             assert_eq!(open.pop(), Some(name), "</{name}> closes another element");
         } else if !tag.ends_with('/') && !void.contains(&name) {
@@ -40,7 +50,8 @@ fn assert_nested(tags: &[String]) {
 
 fn embedded(page: &str) -> serde_json::Value {
     let (_, after) = page.split_once("id=\"data\">").unwrap();
-    serde_json::from_str(after.split_once("</script>").unwrap().0).expect("the embedded data is JSON")
+    serde_json::from_str(after.split_once("</script>").unwrap().0)
+        .expect("the embedded data is JSON")
 }
 
 #[test]
@@ -50,12 +61,18 @@ fn a_page_needs_no_other_file() {
             for attribute in [" src=", " href=", " srcset=", " data=", " action="] {
                 assert!(!tag.contains(attribute), "{tag}");
             }
-            assert!(!tag.starts_with("link") && !tag.starts_with("iframe"), "{tag}");
+            assert!(
+                !tag.starts_with("link") && !tag.starts_with("iframe"),
+                "{tag}"
+            );
         }
         assert!(!page.contains("@import") && !page.contains("fetch(") && !page.contains("import("));
         let addresses = page.matches("://").count();
         let namespaces = page.matches("http://www.w3.org/2000/svg").count();
-        assert_eq!(addresses, namespaces, "only the name of SVG looks like an address");
+        assert_eq!(
+            addresses, namespaces,
+            "only the name of SVG looks like an address"
+        );
     }
 }
 
@@ -76,13 +93,17 @@ fn text_from_nodes_cannot_end_the_script_or_become_markup() {
     let hostile = "<script>alert(3)</script>";
     data.reads[1].examples = vec![hostile.into()];
     data.findings[0].sentence = Some(hostile.into());
-    (data.finals[0].value, data.acceptable, data.command) = (hostile.into(), hostile.into(), hostile.into());
+    (data.finals[0].value, data.acceptable, data.command) =
+        (hostile.into(), hostile.into(), hostile.into());
     (data.faults[0].text, data.mistakes[0].words, data.files[0]) =
         (hostile.into(), hostile.into(), hostile.into());
     let page = render(&data);
     assert_eq!(page.matches("<script").count(), 2);
     assert_eq!(page.matches("</script").count(), 2);
-    assert_eq!(embedded(&page)["operations"][0]["result"], "{{script}}</script>");
+    assert_eq!(
+        embedded(&page)["operations"][0]["result"],
+        "{{script}}</script>"
+    );
     assert_nested(&tags(&page));
 }
 
@@ -108,7 +129,11 @@ fn a_run_of_100_000_operations_still_gives_a_small_page_that_says_what_it_left_o
         .flat_map(|cells| cells.as_array().unwrap())
         .map(|cell| cell["count"].as_u64().unwrap())
         .sum();
-    assert_eq!(counted, data.operations.len() as u64, "the plots are of all operations");
+    assert_eq!(
+        counted,
+        data.operations.len() as u64,
+        "the plots are of all operations"
+    );
 }
 
 #[test]
@@ -129,8 +154,17 @@ fn the_rate_plot_counts_every_operation_once() {
 fn wrong_reads_late_in_a_long_run_are_on_the_timeline_and_their_messages_in_the_diagram() {
     let data = long_run(6000, false);
     let page = embedded(&render(&data));
-    let wrong = data.operations.iter().filter(|op| op.wrong.is_some()).count();
-    let shown = page["operations"].as_array().unwrap().iter().filter(|op| op.get("wrong").is_some()).count();
+    let wrong = data
+        .operations
+        .iter()
+        .filter(|op| op.wrong.is_some())
+        .count();
+    let shown = page["operations"]
+        .as_array()
+        .unwrap()
+        .iter()
+        .filter(|op| op.get("wrong").is_some())
+        .count();
     assert_eq!(shown, wrong);
     assert_eq!(page["excerpts"].as_array().unwrap().len(), 4);
 }
@@ -150,9 +184,13 @@ fn the_picture_of_a_small_run_is_well_formed_and_has_everybody_and_every_message
     data.messages[1].label = "a < b & 'c' > \"d\"\u{1}".into();
     let svg = diagram_svg(&data).unwrap();
     assert_nested(&tags(&svg));
-    assert_eq!(svg.matches("<g class='message").count(), data.messages.len());
-    let places: Vec<_> =
-        ["c4", "n0", "seq-kv", "n1", "c5"].map(|name| svg.find(&format!(">{name}</text>")).unwrap()).into();
+    assert_eq!(
+        svg.matches("<g class='message").count(),
+        data.messages.len()
+    );
+    let places: Vec<_> = ["c4", "n0", "seq-kv", "n1", "c5"]
+        .map(|name| svg.find(&format!(">{name}</text>")).unwrap())
+        .into();
     assert!(places.is_sorted(), "columns stand in the order of the way");
     assert!(!svg.contains('\u{1}') && svg.contains("a &lt; b &amp; &#39;c&#39;"));
 }
@@ -164,9 +202,18 @@ fn quiet_seconds_become_a_marked_break_and_time_never_runs_up() {
     assert!(svg.contains("10 s later"), "the quiet time is told");
     let flights = rows::flights(&data.messages);
     let rows = rows::Rows::place(&data, &flights, 0.0);
-    assert!(rows.bottom < 900.0, "12 messages and a pause stay on one screen: {}", rows.bottom);
+    assert!(
+        rows.bottom < 900.0,
+        "12 messages and a pause stay on one screen: {}",
+        rows.bottom
+    );
     for flight in &flights {
-        assert!(flight.received.iter().all(|moment| rows.y(*moment) > rows.y(flight.sent)));
+        assert!(
+            flight
+                .received
+                .iter()
+                .all(|moment| rows.y(*moment) > rows.y(flight.sent))
+        );
     }
 }
 
@@ -187,17 +234,29 @@ fn a_message_that_takes_no_time_still_points_downwards() {
 fn the_labels_of_simultaneous_messages_do_not_overlap() {
     let mut data = shrunk_run();
     let first = data.messages[0].clone();
-    data.messages = (0..4).map(|id| PageMessage { id, label: "merge".into(), ..first.clone() }).collect();
+    data.messages = (0..4)
+        .map(|id| PageMessage {
+            id,
+            label: "merge".into(),
+            ..first.clone()
+        })
+        .collect();
     let svg = diagram_svg(&data).unwrap();
     let place = |text: &str| {
         let (x, y) = text.split_once(')')?.0.split_once(' ')?;
         Some((x.parse::<f64>().ok()?, y.parse::<f64>().ok()?))
     };
-    let places: Vec<_> = svg.split("message' transform='translate(").skip(1).filter_map(place).collect();
+    let places: Vec<_> = svg
+        .split("message' transform='translate(")
+        .skip(1)
+        .filter_map(place)
+        .collect();
     assert!(places.len() >= 2, "{svg}");
     for (index, one) in places.iter().enumerate() {
         assert!(
-            places[..index].iter().all(|other| (one.0 - other.0).hypot(one.1 - other.1) >= 12.0),
+            places[..index]
+                .iter()
+                .all(|other| (one.0 - other.0).hypot(one.1 - other.1) >= 12.0),
             "{places:?}"
         );
     }
@@ -211,11 +270,20 @@ fn long_runs_have_no_still_picture() {
 /// Writes the sample pages for inspection: `QUIPU_PAGES=folder cargo test -p quipu-harness sample_pages`.
 #[test]
 fn sample_pages_are_written_where_one_asks_for_them() {
-    let Some(folder) = std::env::var_os("QUIPU_PAGES").map(std::path::PathBuf::from) else { return };
-    let runs =
-        [("valid", long_run(2000, true)), ("invalid", long_run(2000, false)), ("shrunk", shrunk_run())];
+    let Some(folder) = std::env::var_os("QUIPU_PAGES").map(std::path::PathBuf::from) else {
+        return;
+    };
+    let runs = [
+        ("valid", long_run(2000, true)),
+        ("invalid", long_run(2000, false)),
+        ("shrunk", shrunk_run()),
+    ];
     for (name, data) in runs {
         std::fs::write(folder.join(format!("{name}.html")), render(&data)).unwrap();
     }
-    std::fs::write(folder.join("shrunk.svg"), diagram_svg(&shrunk_run()).unwrap()).unwrap();
+    std::fs::write(
+        folder.join("shrunk.svg"),
+        diagram_svg(&shrunk_run()).unwrap(),
+    )
+    .unwrap();
 }

@@ -41,10 +41,17 @@ pub(super) fn span(nanos: u64) -> String {
         1_000_000..1_000_000_000 => (value / 1e6, "ms"),
         _ => (value / 1e9, "s"),
     };
-    let digits = if scaled < 9.995 { 2 } else { usize::from(scaled < 99.95) };
+    let digits = if scaled < 9.995 {
+        2
+    } else {
+        usize::from(scaled < 99.95)
+    };
     let number = format!("{scaled:.digits$}");
-    let number =
-        if number.contains('.') { number.trim_end_matches('0').trim_end_matches('.') } else { &number };
+    let number = if number.contains('.') {
+        number.trim_end_matches('0').trim_end_matches('.')
+    } else {
+        &number
+    };
     format!("{number} {unit}")
 }
 
@@ -72,8 +79,13 @@ mod tests {
 
     #[test]
     fn spans_take_the_unit_that_suits_them() {
-        let told: Vec<_> = [0, 999, 1_500, 12_340_000, 999_700_000, 31_000_000_000].map(span).into();
-        assert_eq!(told, ["0 s", "999 ns", "1.5 µs", "12.3 ms", "1000 ms", "31 s"]);
+        let told: Vec<_> = [0, 999, 1_500, 12_340_000, 999_700_000, 31_000_000_000]
+            .map(span)
+            .into();
+        assert_eq!(
+            told,
+            ["0 s", "999 ns", "1.5 µs", "12.3 ms", "1000 ms", "31 s"]
+        );
     }
 
     #[test]
@@ -84,6 +96,9 @@ mod tests {
 
     #[test]
     fn escaped_text_has_no_markup_and_no_forbidden_character() {
-        assert_eq!(escape("<a href='x'>&\"\u{0}"), "&lt;a href=&#39;x&#39;&gt;&amp;&quot;\u{fffd}");
+        assert_eq!(
+            escape("<a href='x'>&\"\u{0}"),
+            "&lt;a href=&#39;x&#39;&gt;&amp;&quot;\u{fffd}"
+        );
     }
 }

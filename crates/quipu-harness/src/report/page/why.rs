@@ -13,15 +13,24 @@ use crate::history::Run;
 
 /// The causes in the form used by the page. `operations` are those of the whole run.
 pub(super) fn causes(run: &Run, checked: &Checked, operations: &[PageOperation]) -> Vec<PageCause> {
-    checked.causes.iter().map(|cause| page_cause(run, cause, operations)).collect()
+    checked
+        .causes
+        .iter()
+        .map(|cause| page_cause(run, cause, operations))
+        .collect()
 }
 
 fn page_cause(run: &Run, cause: &Cause, operations: &[PageOperation]) -> PageCause {
     let story = cause.story(run);
-    let told = run.trace.iter().filter(|event| cause.told_by.contains(&event.id));
+    let told = run
+        .trace
+        .iter()
+        .filter(|event| cause.told_by.contains(&event.id));
     let (messages, events) = from_trace(told, &story);
     let began = messages.first().map_or(0, |message| message.sent);
-    let times = messages.iter().flat_map(|message| message.received.iter().chain([&message.sent]));
+    let times = messages
+        .iter()
+        .flat_map(|message| message.received.iter().chain([&message.sent]));
     let ended = times.max().copied().unwrap_or(began);
     let shown = PageCause {
         sentence: cause.sentence.clone(),
@@ -35,9 +44,14 @@ fn page_cause(run: &Run, cause: &Cause, operations: &[PageOperation]) -> PageCau
     // times are made equal.
     let asked = |(operation, request): &(usize, u64)| {
         let invoked = messages.iter().find(|message| message.id == *request)?.sent;
-        Some(PageOperation { invoked, ..operations.get(*operation)?.clone() })
+        Some(PageOperation {
+            invoked,
+            ..operations.get(*operation)?.clone()
+        })
     };
-    let overlapping = faults(run).into_iter().filter(|fault| fault.from <= ended && fault.to >= began);
+    let overlapping = faults(run)
+        .into_iter()
+        .filter(|fault| fault.from <= ended && fault.to >= began);
     let data = PageData {
         title: "the cause".into(),
         began,
@@ -49,7 +63,10 @@ fn page_cause(run: &Run, cause: &Cause, operations: &[PageOperation]) -> PageCau
         causes: vec![shown.clone()],
         ..PageData::default()
     };
-    PageCause { picture: diagram_svg(&data), ..shown }
+    PageCause {
+        picture: diagram_svg(&data),
+        ..shown
+    }
 }
 
 /// The section about the causes and the log of the node at fault; empty if there is neither.
@@ -61,7 +78,10 @@ pub(super) fn section(data: &PageData) -> String {
         String::from("<section aria-labelledby='why-title'><h2 id='why-title'>Why it failed</h2>");
     for cause in &data.causes {
         let word = if cause.sure { "" } else { "Possible cause: " };
-        put(&mut section, format_args!("<p class='why'>{word}{}.</p>", escape(&cause.sentence)));
+        put(
+            &mut section,
+            format_args!("<p class='why'>{word}{}.</p>", escape(&cause.sentence)),
+        );
     }
     section.extend(data.causes.first().map(evidence));
     section.extend(data.log.as_ref().map(log));
@@ -78,7 +98,10 @@ fn evidence(first: &PageCause) -> String {
             format_args!("<p class='lead'>Related lesson: <code>quipu learn {lesson}</code></p>"),
         );
     }
-    put(&mut section, format_args!("<div class='story'><ol>{}</ol>", items(&first.story)));
+    put(
+        &mut section,
+        format_args!("<div class='story'><ol>{}</ol>", items(&first.story)),
+    );
     if let Some(picture) = &first.picture {
         put(
             &mut section,
@@ -98,9 +121,13 @@ fn log(log: &PageLog) -> String {
         return format!("<p class='lead'>{node} wrote nothing on stderr.</p>");
     }
     let lines = escape(&log.lines.join("\n"));
-    format!("<h3 class='log-title'>The last lines of {node}’s log</h3><pre class='log'>{lines}</pre>")
+    format!(
+        "<h3 class='log-title'>The last lines of {node}’s log</h3><pre class='log'>{lines}</pre>"
+    )
 }
 
 fn put(section: &mut String, text: std::fmt::Arguments<'_>) {
-    section.write_fmt(text).expect("writing to a string cannot fail");
+    section
+        .write_fmt(text)
+        .expect("writing to a string cannot fail");
 }

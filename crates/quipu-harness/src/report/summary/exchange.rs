@@ -13,16 +13,26 @@ const BODY_CHARS: usize = 300;
 
 /// Shows the request and the reply of one operation that makes the run fail. Empty if no single reply is to blame.
 pub(super) fn lines(options: &Options, run: &Run, checked: &Checked) -> Vec<String> {
-    let Some(index) = culprit::wrong_reply(options, run, checked) else { return Vec::new() };
+    let Some(index) = culprit::wrong_reply(options, run, checked) else {
+        return Vec::new();
+    };
     let op = &run.history[index];
     let (request, reply) = bodies(options, run, index).unzip();
     let request = request.map_or_else(|| op.action.to_string(), str::to_owned);
     let reply = reply.flatten().filter(|_| op.answer != Answer::Missing);
     let reply = reply.map_or_else(|| op.outcome.to_string(), str::to_owned);
     let time = op.invoked.since(run.began).as_secs_f64();
-    let when = if run.lacks_times { String::new() } else { format!(" at {time:.3} s") };
+    let when = if run.lacks_times {
+        String::new()
+    } else {
+        format!(" at {time:.3} s")
+    };
     vec![
-        format!("request      to n{}{when}: {}", op.node, printable(&request, BODY_CHARS)),
+        format!(
+            "request      to n{}{when}: {}",
+            op.node,
+            printable(&request, BODY_CHARS)
+        ),
         format!("reply        {}", printable(&reply, BODY_CHARS)),
     ]
 }
@@ -30,14 +40,17 @@ pub(super) fn lines(options: &Options, run: &Run, checked: &Checked) -> Vec<Stri
 /// The bodies of an operation's request and of the reply to it, as far as they were recorded.
 fn bodies<'a>(options: &Options, run: &'a Run, index: usize) -> Option<(&'a str, Option<&'a str>)> {
     let first_worker = first_client(options.node_count);
-    let is_request =
-        |event: &&TraceEvent| matches!(event.from, Endpoint::Client(client) if client >= first_worker);
-    let mut sent = run.trace.iter().filter(|event| event.kind == TraceKind::Sent);
+    let is_request = |event: &&TraceEvent| matches!(event.from, Endpoint::Client(client) if client >= first_worker);
+    let mut sent = run
+        .trace
+        .iter()
+        .filter(|event| event.kind == TraceKind::Sent);
     // Each operation sends one request, in the order of the history.
     let request = sent.by_ref().filter(is_request).nth(index)?;
     let body = run.bodies.get(request.id)?;
     let msg_id = decode_request(body).msg_id;
-    let mut replies =
-        sent.filter(|event| event.to == request.from).filter_map(|event| run.bodies.get(event.id));
+    let mut replies = sent
+        .filter(|event| event.to == request.from)
+        .filter_map(|event| run.bodies.get(event.id));
     Some((body, replies.find(|reply| in_reply_to(reply) == msg_id)))
 }

@@ -9,7 +9,10 @@ use crate::words::counted;
 /// Lists the faults that had an effect, and points out a requested partition that cut no link.
 pub(super) fn line(options: &Options, run: &Run) -> String {
     let occurred = fault_window::occurred(run);
-    let mut parts: Vec<_> = occurred.iter().map(|faults| describe(faults, run)).collect();
+    let mut parts: Vec<_> = occurred
+        .iter()
+        .map(|faults| describe(faults, run))
+        .collect();
     let was_cut = occurred.iter().any(|faults| faults.kind == "partition");
     if options.nemesis.contains(&NemesisKind::Partition) && !was_cut {
         let remark = match options.node_count {
@@ -21,8 +24,14 @@ pub(super) fn line(options: &Options, run: &Run) -> String {
         parts.push(format!("no link was cut{remark}"));
     }
     for (kind, words) in [
-        (TraceKind::Lost(LossCause::Partition), "dropped by partitions"),
-        (TraceKind::Lost(LossCause::Down), "sent to a node that was down"),
+        (
+            TraceKind::Lost(LossCause::Partition),
+            "dropped by partitions",
+        ),
+        (
+            TraceKind::Lost(LossCause::Down),
+            "sent to a node that was down",
+        ),
         (TraceKind::Lost(LossCause::Loss), "lost at random"),
         (TraceKind::Duplicated, "duplicated"),
     ] {
@@ -34,7 +43,14 @@ pub(super) fn line(options: &Options, run: &Run) -> String {
         }
     }
     if parts.is_empty() {
-        parts.push(if run.known_options.is_some() { "none in the history" } else { "none" }.into());
+        parts.push(
+            if run.known_options.is_some() {
+                "none in the history"
+            } else {
+                "none"
+            }
+            .into(),
+        );
     }
     format!("faults       {}", parts.join("; "))
 }
@@ -50,5 +66,8 @@ fn describe(faults: &Occurred, run: &Run) -> String {
         return count;
     }
     let load = run.healed.since(run.began).as_secs_f64();
-    format!("{count}, for {:.1} of {load:.1} s", faults.duration.as_secs_f64())
+    format!(
+        "{count}, for {:.1} of {load:.1} s",
+        faults.duration.as_secs_f64()
+    )
 }

@@ -22,18 +22,29 @@ const MESSAGES_PER_REQUEST_MIN: usize = 100;
 
 /// Reports heavy traffic at the end of a run that the clients' requests do not explain.
 pub(super) fn line(run: &Run) -> Option<String> {
-    let end = run.history.iter().find(|op| op.is_final).map_or(run.ended, |op| op.invoked);
-    let is_recent =
-        |event: &&TraceEvent| event.kind == TraceKind::Sent && event.at < end && end <= event.at + WINDOW;
+    let end = run
+        .history
+        .iter()
+        .find(|op| op.is_final)
+        .map_or(run.ended, |op| op.invoked);
+    let is_recent = |event: &&TraceEvent| {
+        event.kind == TraceKind::Sent && event.at < end && end <= event.at + WINDOW
+    };
     let recent = || run.trace.iter().filter(is_recent);
     let requests = recent().filter(|event| event.from.is_client()).count();
-    let sent: Vec<_> =
-        recent().filter(|it| matches!(it.from, Endpoint::Node(_)) && !it.to.is_client()).collect();
+    let sent: Vec<_> = recent()
+        .filter(|it| matches!(it.from, Endpoint::Node(_)) && !it.to.is_client())
+        .collect();
     let links: BTreeSet<_> = sent.iter().map(|event| (event.from, event.to)).collect();
-    let threshold =
-        MESSAGES_MIN.max(MESSAGES_PER_LINK_MIN * links.len()).max(MESSAGES_PER_REQUEST_MIN * requests);
+    let threshold = MESSAGES_MIN
+        .max(MESSAGES_PER_LINK_MIN * links.len())
+        .max(MESSAGES_PER_REQUEST_MIN * requests);
     let last = sent.last().filter(|_| sent.len() >= threshold)?;
-    let last_request = run.history.iter().rfind(|op| !op.is_final).map_or(run.began, |op| op.invoked);
+    let last_request = run
+        .history
+        .iter()
+        .rfind(|op| !op.is_final)
+        .map_or(run.began, |op| op.invoked);
     Some(format!(
         "endless      nodes send messages without end: still {} per second, {:.1} s after the last request, e.g. {} to {}: \
          {}; {ADVICE}",

@@ -16,7 +16,8 @@ impl Scratch {
         static COUNT: AtomicU64 = AtomicU64::new(0);
         loop {
             let number = COUNT.fetch_add(1, Ordering::Relaxed);
-            let path = std::env::temp_dir().join(format!("quipu-run-{}-{number}", std::process::id()));
+            let path =
+                std::env::temp_dir().join(format!("quipu-run-{}-{number}", std::process::id()));
             match DirBuilder::new().mode(0o700).create(&path) {
                 // An earlier process with the same id has left it behind.
                 Err(error) if error.kind() == ErrorKind::AlreadyExists => {}

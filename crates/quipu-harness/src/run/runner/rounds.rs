@@ -51,7 +51,9 @@ impl Runner<'_> {
             Some(ExtraRun::DirtyReads) | None => return false,
         };
         if !self.interrupted {
-            self.history[last].iter_mut().for_each(|read| read.is_final = true);
+            self.history[last]
+                .iter_mut()
+                .for_each(|read| read.is_final = true);
         }
         true
     }
@@ -93,7 +95,11 @@ impl Runner<'_> {
                 }
             }
             // The last reading may lack an answer.
-            return if self.is_right(&reading) { reading } else { self.read_until_right() };
+            return if self.is_right(&reading) {
+                reading
+            } else {
+                self.read_until_right()
+            };
         }
         reading
     }
@@ -159,18 +165,25 @@ impl Runner<'_> {
     /// One worker of each node.
     fn readers(&self) -> Vec<u32> {
         let mut nodes = BTreeSet::new();
-        (0..self.options.workers()).filter(|worker| nodes.insert(self.options.node_of(*worker))).collect()
+        (0..self.options.workers())
+            .filter(|worker| nodes.insert(self.options.node_of(*worker)))
+            .collect()
     }
 
     /// True if every node answered with an acceptable sum.
     fn is_right(&self, reading: &Reading) -> bool {
-        self.history[reading.clone()].iter().all(|read| read.counter().is_some()) && !self.is_wrong(reading)
+        self.history[reading.clone()]
+            .iter()
+            .all(|read| read.counter().is_some())
+            && !self.is_wrong(reading)
     }
 
     /// True if a node answered with a sum that is not acceptable.
     fn is_wrong(&self, reading: &Reading) -> bool {
         let acceptable = acceptable_sums(&self.history);
-        let mut sums = self.history[reading.clone()].iter().filter_map(Operation::counter);
+        let mut sums = self.history[reading.clone()]
+            .iter()
+            .filter_map(Operation::counter);
         sums.any(|sum| !acceptable.contains(sum))
     }
 }

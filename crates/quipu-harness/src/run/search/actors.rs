@@ -11,8 +11,8 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use quipu_node::{
-    Effect, Event, Identity, KvError, KvRequest, Node, NodeId, PeerMessage, QuestionId, REPLY_WITHIN, Reply,
-    ReplyTo, Request, Rng, Seat, Service, Time, Timer,
+    Effect, Event, Identity, KvError, KvRequest, Node, NodeId, PeerMessage, QuestionId,
+    REPLY_WITHIN, Reply, ReplyTo, Request, Rng, Seat, Service, Time, Timer,
 };
 
 use super::Unsearchable;
@@ -104,7 +104,9 @@ pub(super) struct Actors<'a> {
 
 impl<'a> Actors<'a> {
     pub(super) fn new(make: &'a dyn Fn() -> Box<dyn Node>, nodes: usize, seed: u64) -> Self {
-        let names = (0..nodes).map(|node| NodeId::new(format!("n{node}"))).collect();
+        let names = (0..nodes)
+            .map(|node| NodeId::new(format!("n{node}")))
+            .collect();
         Self {
             make,
             names,
@@ -126,7 +128,9 @@ impl<'a> Actors<'a> {
 
     /// The history of a node that has just started.
     pub(super) fn start(&mut self, node: usize) -> Result<LocalId, Unsearchable> {
-        let known = (0..).zip(&self.locals).find(|(_, local)| local.node == node && local.from.is_none());
+        let known = (0..)
+            .zip(&self.locals)
+            .find(|(_, local)| local.node == node && local.from.is_none());
         if let Some((id, _)) = known {
             return Ok(id);
         }
@@ -146,7 +150,10 @@ impl<'a> Actors<'a> {
         };
         let mut seat = self.seat(node);
         let local = self.handed(local, Input::Start, &mut seat)?;
-        self.insert(Local { seat: Some(seat), ..local })
+        self.insert(Local {
+            seat: Some(seat),
+            ..local
+        })
     }
 
     /// The history that extends `id` by `input`.
@@ -170,13 +177,17 @@ impl<'a> Actors<'a> {
             ..*before
         };
         let local = self.handed(local, input, &mut seat)?;
-        let next = self.insert(Local { seat: Some(seat), ..local })?;
+        let next = self.insert(Local {
+            seat: Some(seat),
+            ..local
+        })?;
         self.next.insert((id, input), next);
         Ok(next)
     }
 
     fn insert(&mut self, local: Local) -> Result<LocalId, Unsearchable> {
-        let id = LocalId::try_from(self.locals.len()).map_err(|_| Unsearchable::TooManyHistories)?;
+        let id =
+            LocalId::try_from(self.locals.len()).map_err(|_| Unsearchable::TooManyHistories)?;
         self.locals.push(local);
         Ok(id)
     }
@@ -191,7 +202,11 @@ impl<'a> Actors<'a> {
         }
         let mut seat = self.seat(self.local(id).node);
         let mut effects = Vec::new();
-        seat.step(Time::ZERO, self.event(self.local(at), Input::Start), &mut effects);
+        seat.step(
+            Time::ZERO,
+            self.event(self.local(at), Input::Start),
+            &mut effects,
+        );
         for (before, input, now) in path.into_iter().rev() {
             seat.step(now, self.event(self.local(before), input), &mut effects);
         }
@@ -200,14 +215,20 @@ impl<'a> Actors<'a> {
 
     fn seat(&self, node: usize) -> Seat {
         let boot = node as u64 + 1;
-        let identity = Identity { me: self.names[node].clone(), nodes: Arc::clone(&self.names), boot };
+        let identity = Identity {
+            me: self.names[node].clone(),
+            nodes: Arc::clone(&self.names),
+            boot,
+        };
         Seat::new((self.make)(), identity, Rng::new(self.seed))
     }
 
     /// Converts an input to an event for a node with the history `before`.
     fn event(&self, before: &Local, input: Input) -> Event {
         match input {
-            Input::Start => Event::Start { recovered: Vec::new() },
+            Input::Start => Event::Start {
+                recovered: Vec::new(),
+            },
             Input::Request(operation) => Event::Request {
                 from: ReplyTo {
                     client: format!("c{}", before.node).into(),
@@ -218,11 +239,17 @@ impl<'a> Actors<'a> {
             },
             Input::Answer(index, said) => {
                 let question = before.asks[usize::from(index)].question;
-                Event::Answer { question, result: self.words.answer(said) }
+                Event::Answer {
+                    question,
+                    result: self.words.answer(said),
+                }
             }
             Input::GiveUp(index) => {
                 let question = before.asks[usize::from(index)].question;
-                Event::Answer { question, result: Err(KvError::Unknown("timeout".into())) }
+                Event::Answer {
+                    question,
+                    result: Err(KvError::Unknown("timeout".into())),
+                }
             }
             Input::Timer => Event::Timer(before.timers[0].1),
             Input::Hear(from, message) => Event::Peer {
@@ -233,7 +260,12 @@ impl<'a> Actors<'a> {
     }
 
     /// Passes an input to the node in `seat`, and records its effects.
-    fn handed(&mut self, mut local: Local, input: Input, seat: &mut Seat) -> Result<Local, Unsearchable> {
+    fn handed(
+        &mut self,
+        mut local: Local,
+        input: Input,
+        seat: &mut Seat,
+    ) -> Result<Local, Unsearchable> {
         let event = self.event(&local, input);
         match input {
             Input::Start => {}
@@ -241,7 +273,9 @@ impl<'a> Actors<'a> {
                 local.invoked += 1;
                 local.replies.push(None);
             }
-            Input::Answer(index, said) => local.asks[usize::from(index)].fate = Fate::Answered(said),
+            Input::Answer(index, said) => {
+                local.asks[usize::from(index)].fate = Fate::Answered(said)
+            }
             Input::GiveUp(index) => {
                 let ask = &mut local.asks[usize::from(index)];
                 ask.fate = Fate::Lost;
@@ -264,11 +298,19 @@ impl<'a> Actors<'a> {
 
     fn note(&mut self, local: &mut Local, effect: Effect) -> Result<(), Unsearchable> {
         match effect {
-            Effect::Ask { question, service, request, timeout } => {
+            Effect::Ask {
+                question,
+                service,
+                request,
+                timeout,
+            } => {
                 if local.asks.len() == 64 {
                     return Err(Unsearchable::TooManyQuestions);
                 }
-                let after = (0..).zip(&local.asks).filter(|(_, ask)| ask.is_known()).map(|(bit, _)| 1 << bit);
+                let after = (0..)
+                    .zip(&local.asks)
+                    .filter(|(_, ask)| ask.is_known())
+                    .map(|(bit, _)| 1 << bit);
                 let after = after.sum();
                 let asked = match (service, &request) {
                     (Service::LinTso, KvRequest::Timestamp) => None,
@@ -276,7 +318,13 @@ impl<'a> Actors<'a> {
                     _ => return Err(Unsearchable::OtherService),
                 };
                 let deadline = local.now + timeout;
-                local.asks.push(Ask { question, deadline, asked, after, fate: Fate::Open });
+                local.asks.push(Ask {
+                    question,
+                    deadline,
+                    asked,
+                    after,
+                    fate: Fate::Open,
+                });
             }
             Effect::Reply { to, reply } => {
                 let index = usize::try_from(to.msg_id).ok();
@@ -292,14 +340,19 @@ impl<'a> Actors<'a> {
             }
             Effect::Send {
                 to,
-                message: message @ (PeerMessage::ChainProposal { .. } | PeerMessage::ChainLink { .. }),
+                message:
+                    message @ (PeerMessage::ChainProposal { .. } | PeerMessage::ChainLink { .. }),
             } => {
                 let known = self.messages.iter().position(|known| *known == message);
                 let id = known.unwrap_or(self.messages.len());
                 if known.is_none() {
                     self.messages.push(message);
                 }
-                let to = self.names.iter().position(|name| *name == to).and_then(|to| u8::try_from(to).ok());
+                let to = self
+                    .names
+                    .iter()
+                    .position(|name| *name == to)
+                    .and_then(|to| u8::try_from(to).ok());
                 let id = MessageId::try_from(id).map_err(|_| Unsearchable::TooManyValues)?;
                 local.said.extend(to.map(|to| (to, id)));
             }
@@ -315,7 +368,11 @@ impl Local {
     /// Then the time that the answer takes makes no difference to the node. If its client learns earlier that an
     /// operation has ended, the property only becomes stricter for later operations.
     pub(super) fn awaits_one_answer(&self, requests: usize) -> bool {
-        let open = self.asks.iter().filter(|ask| ask.fate == Fate::Open).count();
+        let open = self
+            .asks
+            .iter()
+            .filter(|ask| ask.fate == Fate::Open)
+            .count();
         open == 1 && self.timers.is_empty() && (self.is_busy() || self.invoked == requests)
     }
 
@@ -323,9 +380,13 @@ impl Local {
     /// was sent.
     pub(super) fn on_its_way(&self, from: u8, said: &[(u8, MessageId)]) -> Vec<MessageId> {
         let me = u8::try_from(self.node).unwrap_or(u8::MAX);
-        let count = |list: &[(u8, MessageId)], entry| list.iter().filter(|other| **other == entry).count();
-        let mut coming: Vec<_> =
-            said.iter().filter(|(to, _)| *to == me).map(|(_, message)| *message).collect();
+        let count =
+            |list: &[(u8, MessageId)], entry| list.iter().filter(|other| **other == entry).count();
+        let mut coming: Vec<_> = said
+            .iter()
+            .filter(|(to, _)| *to == me)
+            .map(|(_, message)| *message)
+            .collect();
         coming.sort_unstable();
         coming.dedup();
         coming.retain(|message| count(said, (me, *message)) > count(&self.heard, (from, *message)));
@@ -347,7 +408,13 @@ impl Ask {
     /// Creates a question without a node.
     #[cfg(test)]
     pub(super) fn made_up(asked: Asked, after: u64, fate: Fate) -> Self {
-        Self { question: QuestionId(0), deadline: Time::ZERO, asked: Some(asked), after, fate }
+        Self {
+            question: QuestionId(0),
+            deadline: Time::ZERO,
+            asked: Some(asked),
+            after,
+            fate,
+        }
     }
 
     /// Returns true while the node waits for the answer.

@@ -23,9 +23,19 @@ pub(super) type Operation = (usize, usize);
 
 /// Finds an order that explains every answer, for a store with the initial state `first`.
 pub(super) fn explanation(sessions: &Sessions<'_>, first: &Map) -> Option<Vec<Operation>> {
-    let observed = sessions.iter().flat_map(|asks| asks.iter().filter_map(|ask| ask.asked));
-    let observed = observed.filter(|asked| !asked.is_write()).map(|asked| asked.key).collect();
-    let mut search = Search { sessions, observed, order: Vec::new(), tried: BTreeSet::new() };
+    let observed = sessions
+        .iter()
+        .flat_map(|asks| asks.iter().filter_map(|ask| ask.asked));
+    let observed = observed
+        .filter(|asked| !asked.is_write())
+        .map(|asked| asked.key)
+        .collect();
+    let mut search = Search {
+        sessions,
+        observed,
+        order: Vec::new(),
+        tried: BTreeSet::new(),
+    };
     search.go([0; NODES_MAX], *first).then_some(search.order)
 }
 
@@ -49,10 +59,15 @@ impl Search<'_> {
         if self.tried.insert((placed, map)) {
             for (session, asks) in self.sessions.iter().enumerate() {
                 for (index, ask) in asks.iter().enumerate() {
-                    if ask.asked.is_none_or(|asked| !self.observed.contains(&asked.key)) {
+                    if ask
+                        .asked
+                        .is_none_or(|asked| !self.observed.contains(&asked.key))
+                    {
                         continue;
                     }
-                    let Some(next) = change(ask, index, placed[session], &map) else { continue };
+                    let Some(next) = change(ask, index, placed[session], &map) else {
+                        continue;
+                    };
                     let mut placed = placed;
                     placed[session] |= 1 << index;
                     self.order.push((session, index));
@@ -74,15 +89,17 @@ impl Search<'_> {
             let (mut moved, mut open) = (false, false);
             for (session, asks) in self.sessions.iter().enumerate() {
                 for (index, ask) in asks.iter().enumerate() {
-                    let (Fate::Answered(said), Some(asked)) = (ask.fate, ask.asked) else { continue };
+                    let (Fate::Answered(said), Some(asked)) = (ask.fate, ask.asked) else {
+                        continue;
+                    };
                     if placed[session] >> index & 1 == 1 {
                         continue;
                     }
                     let held = map[usize::from(asked.key)];
                     let (expected, put) = asked.judge(held);
                     let changes_nothing = put == held && !asked.is_write();
-                    let settles =
-                        said == expected && (changes_nothing || !self.observed.contains(&asked.key));
+                    let settles = said == expected
+                        && (changes_nothing || !self.observed.contains(&asked.key));
                     if settles && ask.after & !placed[session] == 0 {
                         placed[session] |= 1 << index;
                         self.order.push((session, index));

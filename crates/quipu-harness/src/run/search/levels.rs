@@ -52,7 +52,13 @@ impl Levels<'_, '_, '_> {
     pub(super) fn run(mut self) -> Result<Verdict, Unsearchable> {
         let mut ways = Ways(Vec::new());
         let mut level = Level::new();
-        level.insert(self.world.first()?, Met { ways: 1, ..Met::default() });
+        level.insert(
+            self.world.first()?,
+            Met {
+                ways: 1,
+                ..Met::default()
+            },
+        );
         let mut steps = 1;
         while !level.is_empty() && steps < self.below {
             let mut next = Level::new();
@@ -86,12 +92,19 @@ impl Levels<'_, '_, '_> {
         let steps = self.world.next(global)?;
         if steps.is_empty() {
             let locals = self.world.locals(global);
-            let is_cut = locals.iter().any(|local| local.has_timer() && local.is_busy());
+            let is_cut = locals
+                .iter()
+                .any(|local| local.has_timer() && local.is_busy());
             let is_unanswered = !is_cut && locals.iter().any(|local| local.is_busy());
             self.census.unanswered =
-                self.census.unanswered.saturating_add(if is_unanswered { met.ways } else { 0 });
+                self.census
+                    .unanswered
+                    .saturating_add(if is_unanswered { met.ways } else { 0 });
             self.census.executions = self.census.executions.saturating_add(met.ways);
-            self.census.cut = self.census.cut.saturating_add(if is_cut { met.ways } else { 0 });
+            self.census.cut = self
+                .census
+                .cut
+                .saturating_add(if is_cut { met.ways } else { 0 });
             self.census.reads += sums_read(&locals);
         }
         for (step, after) in steps {
@@ -106,11 +119,19 @@ impl Levels<'_, '_, '_> {
 
     /// The tidiest way to a state that violates the property, with the violation.
     fn tidiest_wrong(&self, level: &Level, ways: &Ways) -> Option<(u32, String)> {
-        let wrong = level.iter().filter(|(_, met)| met.is_new).filter_map(|(global, met)| {
-            let world = &self.world;
-            let text = complaint(world.program, &world.locals(global), global.before, world.property)?;
-            Some((ways.tidiest(&met.tidiest)?, text))
-        });
+        let wrong = level
+            .iter()
+            .filter(|(_, met)| met.is_new)
+            .filter_map(|(global, met)| {
+                let world = &self.world;
+                let text = complaint(
+                    world.program,
+                    &world.locals(global),
+                    global.before,
+                    world.property,
+                )?;
+                Some((ways.tidiest(&met.tidiest)?, text))
+            });
         wrong.min_by_key(|(way, _)| ways.jumps(*way))
     }
 }
@@ -127,14 +148,19 @@ impl Ways {
             let way = &self.0[from as usize];
             way.jumps + u32::from(way.step.node() != step.node())
         };
-        let best = from.iter().flatten().map(|from| (jumps(*from), Some(*from))).min();
+        let best = from
+            .iter()
+            .flatten()
+            .map(|from| (jumps(*from), Some(*from)))
+            .min();
         let (jumps, from) = best.unwrap_or_default();
         let way = Way { from, step, jumps };
         match *known {
             Some(known) if self.jumps(known) <= jumps => {}
             Some(known) => self.0[known as usize] = way,
             None => {
-                *known = Some(u32::try_from(self.0.len()).map_err(|_| Unsearchable::TooManyHistories)?);
+                *known =
+                    Some(u32::try_from(self.0.len()).map_err(|_| Unsearchable::TooManyHistories)?);
                 self.0.push(way);
             }
         }
@@ -142,7 +168,10 @@ impl Ways {
     }
 
     fn tidiest(&self, ways: &[Option<u32>; NODES_MAX]) -> Option<u32> {
-        ways.iter().flatten().copied().min_by_key(|way| self.jumps(*way))
+        ways.iter()
+            .flatten()
+            .copied()
+            .min_by_key(|way| self.jumps(*way))
     }
 
     fn jumps(&self, way: u32) -> u32 {

@@ -180,12 +180,17 @@ impl fmt::Display for Counterexample {
     /// Writes the story in numbered lines, the violation, and the order that explains the answers.
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let numbered = |f: &mut fmt::Formatter<'_>, lines: &[String]| {
-            (1..).zip(lines).try_for_each(|(number, line)| writeln!(f, "{number:>3}. {line}"))
+            (1..)
+                .zip(lines)
+                .try_for_each(|(number, line)| writeln!(f, "{number:>3}. {line}"))
         };
         numbered(f, &self.story)?;
         writeln!(f, "Result: {}.", self.complaint)?;
         if !self.order.is_empty() {
-            writeln!(f, "\nOne order of the store's operations explains every answer:")?;
+            writeln!(
+                f,
+                "\nOne order of the store's operations explains every answer:"
+            )?;
             numbered(f, &self.order)?;
         }
         Ok(())
@@ -199,7 +204,9 @@ pub fn search(
     bounds: &Bounds,
     watch: &mut dyn FnMut(&Census) -> ControlFlow<()>,
 ) -> Result<(Verdict, Census), Unsearchable> {
-    if !(1..=NODES_MAX).contains(&bounds.nodes) || !(2..=OPERATIONS_MAX).contains(&bounds.operations) {
+    if !(1..=NODES_MAX).contains(&bounds.nodes)
+        || !(2..=OPERATIONS_MAX).contains(&bounds.operations)
+    {
         return Err(Unsearchable::Bounds);
     }
     let mut census = Census::default();
@@ -213,7 +220,15 @@ pub fn search(
                 census.programs += 1;
                 let world = World::new(&mut actors, &program, bounds, searched)?;
                 let below = shortest.as_ref().map_or(usize::MAX, |found| found.steps);
-                match (Levels { world, census: &mut census, below, watch, stopped: false }).run()? {
+                match (Levels {
+                    world,
+                    census: &mut census,
+                    below,
+                    watch,
+                    stopped: false,
+                })
+                .run()?
+                {
                     Verdict::Right => {}
                     Verdict::Wrong(found) => shortest = Some(found),
                     Verdict::GivenUp => return Ok((Verdict::GivenUp, census)),
@@ -240,14 +255,22 @@ impl FromStr for Rule {
     type Err = String;
 
     fn from_str(name: &str) -> Result<Self, String> {
-        let found = [Self::Definition, Self::Maelstrom].into_iter().find(|rule| rule.to_string() == name);
+        let found = [Self::Definition, Self::Maelstrom]
+            .into_iter()
+            .find(|rule| rule.to_string() == name);
         found.ok_or_else(|| format!("`{name}` is not a rule of seq-kv: definition or maelstrom"))
     }
 }
 
 impl fmt::Display for Bounds {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let Self { nodes, operations, lose, timers, .. } = self;
+        let Self {
+            nodes,
+            operations,
+            lose,
+            timers,
+            ..
+        } = self;
         write!(
             f,
             "{}, up to {operations} client operations; in each execution at most {} lost and {} fired",

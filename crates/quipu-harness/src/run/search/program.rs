@@ -27,19 +27,32 @@ impl Program {
 
     fn new(shares: &[usize], reads: u32) -> Option<Self> {
         let mut kinds = (0..).map(|bit| reads >> bit & 1 == 1);
-        let kinds: Vec<Vec<bool>> =
-            shares.iter().map(|share| kinds.by_ref().take(*share).collect()).collect();
+        let kinds: Vec<Vec<bool>> = shares
+            .iter()
+            .map(|share| kinds.by_ref().take(*share).collect())
+            .collect();
         let is_first = kinds.is_sorted_by(|one, next| one.len() > next.len() || one >= next);
         let all = || kinds.iter().flatten();
         if !is_first || !all().any(|read| *read) || all().all(|read| *read) {
             return None;
         }
         let mut deltas = DELTAS.into_iter();
-        let mut operation =
-            |read: bool| if read { Some(Operation::Read) } else { deltas.next().map(Operation::Add) };
-        let clients =
-            kinds.iter().map(|kinds| kinds.iter().map(|read| operation(*read)).collect::<Option<_>>());
-        Some(Self { clients: clients.collect::<Option<_>>()? })
+        let mut operation = |read: bool| {
+            if read {
+                Some(Operation::Read)
+            } else {
+                deltas.next().map(Operation::Add)
+            }
+        };
+        let clients = kinds.iter().map(|kinds| {
+            kinds
+                .iter()
+                .map(|read| operation(*read))
+                .collect::<Option<_>>()
+        });
+        Some(Self {
+            clients: clients.collect::<Option<_>>()?,
+        })
     }
 
     /// The number of a node's operation in the whole program.
@@ -51,7 +64,10 @@ impl Program {
     pub(super) fn operations(&self) -> impl Iterator<Item = (usize, usize, Operation)> {
         let of_node = |(node, operations): (usize, &Vec<Operation>)| {
             let operations = operations.clone();
-            operations.into_iter().enumerate().map(move |(index, operation)| (node, index, operation))
+            operations
+                .into_iter()
+                .enumerate()
+                .map(move |(index, operation)| (node, index, operation))
         };
         self.clients.iter().enumerate().flat_map(of_node)
     }
@@ -60,7 +76,11 @@ impl Program {
 /// The ways to share so many operations among the nodes, larger shares first.
 fn shares(operations: usize, nodes: usize, most: usize) -> Vec<Vec<usize>> {
     if nodes == 0 {
-        return if operations == 0 { vec![Vec::new()] } else { Vec::new() };
+        return if operations == 0 {
+            vec![Vec::new()]
+        } else {
+            Vec::new()
+        };
     }
     let mut all = Vec::new();
     for first in (0..=operations.min(most)).rev() {

@@ -38,14 +38,22 @@ enum Outcome {
 }
 
 /// The operations that count as finished before `next` begins, as a bit set.
-pub(super) fn acknowledged(program: &Program, locals: &[&Local], property: Property, next: Operation) -> u8 {
+pub(super) fn acknowledged(
+    program: &Program,
+    locals: &[&Local],
+    property: Property,
+    next: Operation,
+) -> u8 {
     let counts = |operation: Operation| match property {
         Property::CompleteReads => next == Operation::Read && operation != Operation::Read,
         Property::Linearizable => true,
     };
     let mut bits = 0;
     for (number, (node, index, operation)) in program.operations().enumerate() {
-        let acknowledged = matches!(outcome(locals[node], index), Outcome::Added | Outcome::Read(_));
+        let acknowledged = matches!(
+            outcome(locals[node], index),
+            Outcome::Added | Outcome::Read(_)
+        );
         bits |= u8::from(acknowledged && counts(operation)) << number;
     }
     bits
@@ -66,11 +74,13 @@ pub(super) fn complaint(
         })
         .collect();
     match property {
-        Property::CompleteReads => (0..made.len()).find_map(|number| incomplete(program, &made, number)),
-        Property::Linearizable if linearizable(&made) => None,
-        Property::Linearizable => {
-            Some("no order of these operations that keeps real time makes a counter show this".into())
+        Property::CompleteReads => {
+            (0..made.len()).find_map(|number| incomplete(program, &made, number))
         }
+        Property::Linearizable if linearizable(&made) => None,
+        Property::Linearizable => Some(
+            "no order of these operations that keeps real time makes a counter show this".into(),
+        ),
     }
 }
 
@@ -87,15 +97,21 @@ fn outcome(local: &Local, index: usize) -> Outcome {
 /// The number of reads that were answered with a sum.
 pub(super) fn sums_read(locals: &[&Local]) -> u64 {
     let replies = locals.iter().flat_map(|local| &local.replies);
-    replies.filter(|reply| matches!(reply, Some(Reply::Counter(_)))).count() as u64
+    replies
+        .filter(|reply| matches!(reply, Some(Reply::Counter(_))))
+        .count() as u64
 }
 
 /// Describes a read that lacks an acknowledged add, or that no set of adds explains.
 fn incomplete(program: &Program, made: &[Made], number: usize) -> Option<String> {
-    let Outcome::Read(sum) = made[number].outcome else { return None };
+    let Outcome::Read(sum) = made[number].outcome else {
+        return None;
+    };
     let (mut must, mut may) = (0, vec![0]);
     for (bit, other) in made.iter().enumerate() {
-        let Operation::Add(delta) = other.operation else { continue };
+        let Operation::Add(delta) = other.operation else {
+            continue;
+        };
         let delta = i128::from(delta);
         if made[number].before >> bit & 1 == 1 {
             must += delta;
@@ -109,13 +125,21 @@ fn incomplete(program: &Program, made: &[Made], number: usize) -> Option<String>
     may.sort_unstable();
     let acceptable: Vec<String> = may.iter().map(|part| (must + part).to_string()).collect();
     let (node, ..) = program.operations().nth(number)?;
-    let all = if may.len() == 1 { ", begun after every add was acknowledged," } else { "" };
-    Some(format!("the read{all} is wrong: n{node} read {sum}; acceptable: {}", acceptable.join(", ")))
+    let all = if may.len() == 1 {
+        ", begun after every add was acknowledged,"
+    } else {
+        ""
+    };
+    Some(format!(
+        "the read{all} is wrong: n{node} read {sum}; acceptable: {}",
+        acceptable.join(", ")
+    ))
 }
 
 /// Returns true if one order of the operations explains all answers and respects real time.
 fn linearizable(made: &[Made]) -> bool {
-    let must = (0..made.len()).filter(|bit| matches!(made[*bit].outcome, Outcome::Added | Outcome::Read(_)));
+    let must = (0..made.len())
+        .filter(|bit| matches!(made[*bit].outcome, Outcome::Added | Outcome::Read(_)));
     let must = must.fold(0, |bits, bit| bits | 1_u8 << bit);
     go(made, must, 0, 0)
 }

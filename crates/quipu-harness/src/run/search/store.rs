@@ -55,7 +55,9 @@ impl Store {
 
     /// The answers under way.
     pub(super) fn answers(&self) -> impl Iterator<Item = (Question, Said)> {
-        self.answers.iter().map(|(question, said)| (*question, *said))
+        self.answers
+            .iter()
+            .map(|(question, said)| (*question, *said))
     }
 
     /// The store after an answer has arrived, or after the node has given up waiting for it.
@@ -70,12 +72,22 @@ impl Store {
         let said = Said::Timestamp(self.next_timestamp);
         let mut after = self.done(question, said, awaited);
         after.next_timestamp += 1;
-        Way { state: self.newest(), said, after }
+        Way {
+            state: self.newest(),
+            said,
+            after,
+        }
     }
 
     /// All ways to execute a request that differ in the answer or in the number of changes. The answer is sent only if
     /// it is `awaited`. `first` is the initial state of the store.
-    pub(super) fn ways(&self, question: Question, asked: Asked, awaited: bool, first: &Map) -> Vec<Way> {
+    pub(super) fn ways(
+        &self,
+        question: Question,
+        asked: Asked,
+        awaited: bool,
+        first: &Map,
+    ) -> Vec<Way> {
         let node = usize::from(question.0);
         let (key, newest) = (usize::from(asked.key), self.newest());
         let mut ways: Vec<Way> = Vec::new();
@@ -90,10 +102,15 @@ impl Store {
                 (newest, said, put.filter(|_| put != held))
             };
             let mut after = self.done(question, said, awaited);
-            after.changes.extend(put.map(|to| Change { by: question.0, key: asked.key, to }));
+            after.changes.extend(put.map(|to| Change {
+                by: question.0,
+                key: asked.key,
+                to,
+            }));
             after.seen[node] = if put.is_some() { newest + 1 } else { state };
             let state = after.seen[node];
-            let alike = |way: &&mut Way| way.said == said && way.after.changes.len() == after.changes.len();
+            let alike =
+                |way: &&mut Way| way.said == said && way.after.changes.len() == after.changes.len();
             match ways.iter_mut().find(alike) {
                 Some(way) if way.state <= state => {}
                 Some(way) => *way = Way { state, said, after },

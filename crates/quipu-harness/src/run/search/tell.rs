@@ -23,11 +23,18 @@ pub(super) fn tell(
     for step in path {
         let before = states[states.len() - 1];
         let next = world.next(&before)?;
-        let after = next.into_iter().find(|(possible, _)| possible == step).map(|(_, after)| after);
+        let after = next
+            .into_iter()
+            .find(|(possible, _)| possible == step)
+            .map(|(_, after)| after);
         states.push(after.expect("the path was made of possible steps"));
     }
     let end = states[states.len() - 1];
-    let teller = Teller { world, end, order: order(world, &end) };
+    let teller = Teller {
+        world,
+        end,
+        order: order(world, &end),
+    };
     let mut story = Vec::new();
     let mut told = Vec::new();
     for (step, pair) in path.iter().zip(states.windows(2)) {
@@ -38,8 +45,18 @@ pub(super) fn tell(
         }
     }
     let operations = world.locals(&end).iter().map(|local| local.invoked).sum();
-    let order = teller.order.iter().map(|operation| teller.line(*operation)).collect();
-    Ok(Counterexample { operations, steps: path.len(), story, order, complaint })
+    let order = teller
+        .order
+        .iter()
+        .map(|operation| teller.line(*operation))
+        .collect();
+    Ok(Counterexample {
+        operations,
+        steps: path.len(),
+        story,
+        order,
+        complaint,
+    })
 }
 
 /// The order that explains the answers at the end. It is needed only with [`Rule::Definition`].
@@ -70,8 +87,11 @@ impl Teller<'_, '_, '_> {
             }
             Step::CarryOut(question, said, state) | Step::Serve(question, said, state) => {
                 let (service, _) = self.question(question);
-                let from =
-                    if service == Service::SeqKv { self.state_of(before, state) } else { String::new() };
+                let from = if service == Service::SeqKv {
+                    self.state_of(before, state)
+                } else {
+                    String::new()
+                };
                 let heard = self.is_awaited(before, question);
                 self.exchange(question, said, &from, heard)
             }
@@ -88,7 +108,10 @@ impl Teller<'_, '_, '_> {
             }
             Step::Timer(_) => format!("a timer fires on n{node}"),
             Step::Hear(_, from, message) => {
-                format!("n{from} sends n{node}: {}", self.world.actors.message(message))
+                format!(
+                    "n{from} sends n{node}: {}",
+                    self.world.actors.message(message)
+                )
             }
         })
     }
@@ -114,12 +137,20 @@ impl Teller<'_, '_, '_> {
         let (before, after) = (self.world.locals(before), self.world.locals(after));
         let (before, after) = (before[usize::from(node)], after[usize::from(node)]);
         let known = |index: usize| before.replies.get(index).is_some_and(Option::is_some);
-        let new = after.replies.iter().enumerate().filter(|(index, _)| !known(*index));
-        new.filter_map(|(_, reply)| Some(format!("n{node} answers c{node}: {}", reply.as_ref()?))).collect()
+        let new = after
+            .replies
+            .iter()
+            .enumerate()
+            .filter(|(index, _)| !known(*index));
+        new.filter_map(|(_, reply)| Some(format!("n{node} answers c{node}: {}", reply.as_ref()?)))
+            .collect()
     }
 
     fn ask(&self, question: Question) -> &Ask {
-        let local = self.world.actors.local(self.end.locals[usize::from(question.0)]);
+        let local = self
+            .world
+            .actors
+            .local(self.end.locals[usize::from(question.0)]);
         &local.asks[usize::from(question.1)]
     }
 
@@ -139,24 +170,35 @@ impl Teller<'_, '_, '_> {
     fn state_of(&self, before: &Global, state: u8) -> String {
         let store = self.world.store(before);
         let newest = store.newest();
-        let changes = store.changes.iter().map(|change| (usize::from(change.by), change.key, change.to));
-        let missed = self.changes(changes).split_off(usize::from(state.min(newest)));
+        let changes = store
+            .changes
+            .iter()
+            .map(|change| (usize::from(change.by), change.key, change.to));
+        let missed = self
+            .changes(changes)
+            .split_off(usize::from(state.min(newest)));
         place(state.into(), newest.max(state).into(), &missed)
     }
 
     /// Describes the position of an answer in the explaining order, by the changes told so far that it lacks.
     fn place_in_order(&self, question: Question, told: &[Question]) -> String {
         let is_this = |operation: &Operation| same(*operation, question);
-        let Some(here) = self.order.iter().position(is_this) else { return String::new() };
+        let Some(here) = self.order.iter().position(is_this) else {
+            return String::new();
+        };
         let mut map = self.world.held;
         let (mut changes, mut behind) = (Vec::new(), Vec::new());
         let mut picked = 0;
         for (index, operation) in self.order.iter().enumerate() {
             let local = self.world.actors.local(self.end.locals[operation.0]);
-            let Some(asked) = local.asks[operation.1].asked else { continue };
+            let Some(asked) = local.asks[operation.1].asked else {
+                continue;
+            };
             let held = &mut map[usize::from(asked.key)];
             let (_, put) = asked.judge(*held);
-            let Some(to) = put.filter(|_| put != *held) else { continue };
+            let Some(to) = put.filter(|_| put != *held) else {
+                continue;
+            };
             *held = put;
             let is_told = index == here || told.iter().any(|told| same(*operation, *told));
             picked += u64::from(is_told && index <= here);
@@ -164,7 +206,10 @@ impl Teller<'_, '_, '_> {
             changes.push((operation.0, asked.key, to));
         }
         let all = self.changes(changes.into_iter()).into_iter().zip(behind);
-        let missed: Vec<StoreChange> = all.filter(|(_, behind)| *behind).map(|(change, _)| change).collect();
+        let missed: Vec<StoreChange> = all
+            .filter(|(_, behind)| *behind)
+            .map(|(change, _)| change)
+            .collect();
         let newest = picked + missed.len() as u64;
         place(picked, newest, &missed)
     }
@@ -172,19 +217,31 @@ impl Teller<'_, '_, '_> {
     /// Converts changes and adds the previous value of each.
     fn changes(&self, changes: impl Iterator<Item = (usize, u8, ValueId)>) -> Vec<StoreChange> {
         let words = &self.world.actors.words;
-        let mut held = self.world.held.map(|held| held.map(|held| words.spelt(held).clone()));
+        let mut held = self
+            .world
+            .held
+            .map(|held| held.map(|held| words.spelt(held).clone()));
         let change = |(state, (by, key, to)): (u64, (usize, u8, ValueId))| {
             let to = words.spelt(to).clone();
             let by = Endpoint::Node(u16::try_from(by).unwrap_or_default());
             let from = held[usize::from(key)].replace(to.clone());
-            StoreChange { state, by, key: words.key_spelt(key).clone(), from, to }
+            StoreChange {
+                state,
+                by,
+                key: words.key_spelt(key).clone(),
+                from,
+                to,
+            }
         };
         (1..).zip(changes).map(change).collect()
     }
 
     /// Describes an operation of the order in one line.
     fn line(&self, (node, index): Operation) -> String {
-        let question = (u8::try_from(node).unwrap_or_default(), u8::try_from(index).unwrap_or_default());
+        let question = (
+            u8::try_from(node).unwrap_or_default(),
+            u8::try_from(index).unwrap_or_default(),
+        );
         let (_, request) = self.question(question);
         let answer: Box<dyn Display> = match self.ask(question).said() {
             None => Box::new("not answered (yet)"),

@@ -23,7 +23,12 @@ fn request(rng: &mut Rng) -> KvRequest {
     match rng.below(3) {
         0 => KvRequest::Read { key },
         1 => KvRequest::Write { key, value: to },
-        _ => KvRequest::CompareAndSwap { key, from, to, create_if_not_exists: rng.chance(0.5) },
+        _ => KvRequest::CompareAndSwap {
+            key,
+            from,
+            to,
+            create_if_not_exists: rng.chance(0.5),
+        },
     }
 }
 
@@ -34,12 +39,19 @@ fn ask(
     request: &KvRequest,
 ) -> Result<Answer, KvError> {
     let caller = Endpoint::Node(u16::try_from(node).expect("few nodes"));
-    services.handle(service, caller, request, Intent::Unknown).answer.expect("it knows such requests")
+    services
+        .handle(service, caller, request, Intent::Unknown)
+        .answer
+        .expect("it knows such requests")
 }
 
 /// Converts an answer to numbers, by comparing it with all possible answers.
 fn said(words: &Words, asked: Asked, answer: &Result<Answer, KvError>, values: &[Asked]) -> Said {
-    let held = values.iter().filter_map(|other| other.puts()).map(Some).chain([None]);
+    let held = values
+        .iter()
+        .filter_map(|other| other.puts())
+        .map(Some)
+        .chain([None]);
     let mut possible = held.map(|held| asked.judge(held).0);
     possible
         .find(|said| words.answer(*said) == *answer)
@@ -57,7 +69,11 @@ fn a_request_comes_to_what_the_simulated_services_make_of_it() {
             let asked = words.asked(&request).expect("few words");
             assert_eq!(words.request(asked), request);
             let (said, put) = asked.judge(held.get(&asked.key).copied());
-            assert_eq!(words.answer(said), ask(&mut services, Service::LinKv, 0, &request), "{request}");
+            assert_eq!(
+                words.answer(said),
+                ask(&mut services, Service::LinKv, 0, &request),
+                "{request}"
+            );
             if let Some(put) = put {
                 held.insert(asked.key, put);
             }
@@ -83,8 +99,13 @@ fn every_answer_of_the_simulated_store_is_among_those_of_maelstroms_rule() {
             let said = said(&words, asked, &answer, &all);
             let question = (u8::try_from(node).expect("few nodes"), asked_by[node]);
             asked_by[node] += 1;
-            let ways = stores.iter().flat_map(|store| store.ways(question, asked, false, &EMPTY));
-            stores = ways.filter(|way| way.said == said).map(|way| way.after).collect();
+            let ways = stores
+                .iter()
+                .flat_map(|store| store.ways(question, asked, false, &EMPTY));
+            stores = ways
+                .filter(|way| way.said == said)
+                .map(|way| way.after)
+                .collect();
             assert!(!stores.is_empty(), "run {run}: {request}: {answer:?}");
         }
     }
@@ -118,7 +139,10 @@ fn the_definition_explains_all_that_the_simulated_stores_say() {
     for model in [SeqKvModel::Strict, SeqKvModel::Adversary] {
         for run in 0..300 {
             let sessions = sessions(model, 3, 18, &mut rng);
-            assert!(explanation(&slices(&sessions), &EMPTY).is_some(), "run {run} of {model}: {sessions:?}");
+            assert!(
+                explanation(&slices(&sessions), &EMPTY).is_some(),
+                "run {run} of {model}: {sessions:?}"
+            );
         }
     }
 }
@@ -127,11 +151,15 @@ fn the_definition_explains_all_that_the_simulated_stores_say() {
 fn explained_by_some_order(sessions: &[&[Ask]], placed: &mut Vec<(usize, usize)>) -> bool {
     let is_placed = |placed: &[_], session, index| placed.contains(&(session, index));
     let all = || {
-        let of = |(session, asks): (usize, &&[Ask])| (0..asks.len()).map(move |index| (session, index));
+        let of =
+            |(session, asks): (usize, &&[Ask])| (0..asks.len()).map(move |index| (session, index));
         sessions.iter().enumerate().flat_map(of).collect::<Vec<_>>()
     };
     let ask = |(session, index): (usize, usize)| &sessions[session][index];
-    if all().iter().all(|at| ask(*at).said().is_none() || is_placed(placed, at.0, at.1)) {
+    if all()
+        .iter()
+        .all(|at| ask(*at).said().is_none() || is_placed(placed, at.0, at.1))
+    {
         let mut held = BTreeMap::new();
         return placed.iter().all(|at| {
             let asked = ask(*at).asked.expect("a question to the store");
@@ -143,7 +171,9 @@ fn explained_by_some_order(sessions: &[&[Ask]], placed: &mut Vec<(usize, usize)>
     all().into_iter().any(|(session, index)| {
         let known = (0..64).filter(|bit| sessions[session][index].after >> bit & 1 == 1);
         if is_placed(placed, session, index)
-            || !known.clone().all(|before| is_placed(placed, session, before))
+            || !known
+                .clone()
+                .all(|before| is_placed(placed, session, before))
         {
             return false;
         }
@@ -173,15 +203,28 @@ fn the_definition_agrees_with_trying_every_order() {
         }
         let sessions = [one.as_slice(), other.as_slice()];
         let expected = explained_by_some_order(&sessions, &mut Vec::new());
-        assert_eq!(explanation(&sessions, &EMPTY).is_some(), expected, "run {run}: {sessions:?}");
-        *(if expected { &mut explained } else { &mut refuted }) += 1;
+        assert_eq!(
+            explanation(&sessions, &EMPTY).is_some(),
+            expected,
+            "run {run}: {sessions:?}"
+        );
+        *(if expected {
+            &mut explained
+        } else {
+            &mut refuted
+        }) += 1;
     }
-    assert!(explained > 50 && refuted > 50, "{explained} explained, {refuted} refuted");
+    assert!(
+        explained > 50 && refuted > 50,
+        "{explained} explained, {refuted} refuted"
+    );
 }
 
 #[test]
 fn programs_are_all_different_and_read_and_add() {
-    let counts: Vec<_> = (2..6).map(|operations| Program::all(2, operations).len()).collect();
+    let counts: Vec<_> = (2..6)
+        .map(|operations| Program::all(2, operations).len())
+        .collect();
     // With two operations: both at one node in either order, or one at each node.
     assert_eq!(counts, [3, 12, 36, 90]);
     let programs = Program::all(3, 4);

@@ -28,7 +28,11 @@ pub(super) struct Asked {
 pub(super) enum What {
     Read,
     Write(ValueId),
-    Swap { from: ValueId, to: ValueId, create: bool },
+    Swap {
+        from: ValueId,
+        to: ValueId,
+        create: bool,
+    },
 }
 
 /// A service's answer.
@@ -48,9 +52,16 @@ impl Asked {
         match (self.what, held) {
             (What::Read, Some(value)) => (Said::Value(value), held),
             (What::Write(value), _) => (Said::Written, Some(value)),
-            (What::Swap { from, to, .. }, Some(value)) if value == from => (Said::Swapped, Some(to)),
+            (What::Swap { from, to, .. }, Some(value)) if value == from => {
+                (Said::Swapped, Some(to))
+            }
             (What::Swap { .. }, Some(_)) => (Said::Refused, held),
-            (What::Swap { to, create: true, .. }, None) => (Said::Swapped, Some(to)),
+            (
+                What::Swap {
+                    to, create: true, ..
+                },
+                None,
+            ) => (Said::Swapped, Some(to)),
             (What::Read | What::Swap { .. }, None) => (Said::NoSuchKey, None),
         }
     }
@@ -83,26 +94,49 @@ impl Words {
         let (key, what) = match request {
             KvRequest::Read { key } => (key, What::Read),
             KvRequest::Write { key, value } => (key, What::Write(self.value(value)?)),
-            KvRequest::CompareAndSwap { key, from, to, create_if_not_exists } => {
+            KvRequest::CompareAndSwap {
+                key,
+                from,
+                to,
+                create_if_not_exists,
+            } => {
                 let (from, to) = (self.value(from)?, self.value(to)?);
-                (key, What::Swap { from, to, create: *create_if_not_exists })
+                (
+                    key,
+                    What::Swap {
+                        from,
+                        to,
+                        create: *create_if_not_exists,
+                    },
+                )
             }
             KvRequest::Timestamp => return Err(Unsearchable::OtherService),
         };
-        Ok(Asked { key: self.key(key)?, what })
+        Ok(Asked {
+            key: self.key(key)?,
+            what,
+        })
     }
 
     /// A store in which every key has the same value.
     pub(super) fn map_of(&mut self, value: Option<i64>) -> Result<Map, Unsearchable> {
-        Ok([value.map(|value| self.value(&Value::from(value))).transpose()?; KEYS_MAX])
+        Ok([value
+            .map(|value| self.value(&Value::from(value)))
+            .transpose()?; KEYS_MAX])
     }
 
     fn key(&mut self, key: &Value) -> Result<u8, Unsearchable> {
-        let index = self.keys.iter().position(|known| known == key).unwrap_or(self.keys.len());
+        let index = self
+            .keys
+            .iter()
+            .position(|known| known == key)
+            .unwrap_or(self.keys.len());
         if index == self.keys.len() {
             self.keys.push(key.clone());
         }
-        let number = u8::try_from(index).ok().filter(|number| usize::from(*number) < KEYS_MAX);
+        let number = u8::try_from(index)
+            .ok()
+            .filter(|number| usize::from(*number) < KEYS_MAX);
         number.ok_or(Unsearchable::TooManyKeys)
     }
 
@@ -110,7 +144,8 @@ impl Words {
         if let Some(known) = self.numbers.get(value) {
             return Ok(*known);
         }
-        let id = ValueId(u16::try_from(self.values.len()).map_err(|_| Unsearchable::TooManyValues)?);
+        let id =
+            ValueId(u16::try_from(self.values.len()).map_err(|_| Unsearchable::TooManyValues)?);
         self.values.push(value.clone());
         self.numbers.insert(value.clone(), id);
         Ok(id)
@@ -133,7 +168,10 @@ impl Words {
         let key = self.key_spelt(asked.key).clone();
         match asked.what {
             What::Read => KvRequest::Read { key },
-            What::Write(value) => KvRequest::Write { key, value: self.spelt(value).clone() },
+            What::Write(value) => KvRequest::Write {
+                key,
+                value: self.spelt(value).clone(),
+            },
             What::Swap { from, to, create } => KvRequest::CompareAndSwap {
                 key,
                 from: self.spelt(from).clone(),

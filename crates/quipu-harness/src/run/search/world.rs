@@ -75,7 +75,17 @@ impl<'w, 'a> World<'w, 'a> {
         let held = actors.words.map_of(searched.held)?;
         let Searched { rule, property, .. } = *searched;
         let (stores, store_numbers, explained) = (Vec::new(), BTreeMap::new(), BTreeMap::new());
-        Ok(Self { actors, program, bounds, rule, property, held, stores, store_numbers, explained })
+        Ok(Self {
+            actors,
+            program,
+            bounds,
+            rule,
+            property,
+            held,
+            stores,
+            store_numbers,
+            explained,
+        })
     }
 
     /// The state after all nodes have started.
@@ -85,7 +95,11 @@ impl<'w, 'a> World<'w, 'a> {
             *local = self.actors.start(node)?;
         }
         let store = self.number(Store::default());
-        Ok(Global { locals, store, before: [0; OPERATIONS_MAX] })
+        Ok(Global {
+            locals,
+            store,
+            before: [0; OPERATIONS_MAX],
+        })
     }
 
     pub(super) fn nodes(&self) -> usize {
@@ -97,21 +111,34 @@ impl<'w, 'a> World<'w, 'a> {
     }
 
     pub(super) fn locals(&self, global: &Global) -> Vec<&Local> {
-        global.locals[..self.nodes()].iter().map(|local| self.actors.local(*local)).collect()
+        global.locals[..self.nodes()]
+            .iter()
+            .map(|local| self.actors.local(*local))
+            .collect()
     }
 
     /// Returns true if the node has answered its client between the two states.
     pub(super) fn has_replied(&self, before: &Global, after: &Global, node: usize) -> bool {
-        let replies =
-            |global: &Global| self.actors.local(global.locals[node]).replies.iter().flatten().count();
+        let replies = |global: &Global| {
+            self.actors
+                .local(global.locals[node])
+                .replies
+                .iter()
+                .flatten()
+                .count()
+        };
         replies(before) < replies(after)
     }
 
     /// All possible next steps, with the states that they lead to.
     pub(super) fn next(&mut self, global: &Global) -> Result<Vec<(Step, Global)>, Unsearchable> {
         let mut next = Vec::new();
-        let spent =
-            |count: fn(&Local) -> u8| self.locals(global).iter().map(|local| u32::from(count(local))).sum();
+        let spent = |count: fn(&Local) -> u8| {
+            self.locals(global)
+                .iter()
+                .map(|local| u32::from(count(local)))
+                .sum()
+        };
         let (lost, fired): (u32, u32) = (spent(|local| local.lost), spent(|local| local.fired));
         for node in 0..self.nodes() {
             next.extend(self.request(global, node)?);
@@ -129,18 +156,31 @@ impl<'w, 'a> World<'w, 'a> {
                     let question = (byte(node), index);
                     let after = self.handed(global, node, Input::GiveUp(index))?;
                     let store = self.store(global).without_answer(question);
-                    next.push((Step::GiveUp(question), Global { store: self.number(store), ..after }));
+                    next.push((
+                        Step::GiveUp(question),
+                        Global {
+                            store: self.number(store),
+                            ..after
+                        },
+                    ));
                 }
             }
             for from in 0..self.nodes() {
                 let said = &self.actors.local(global.locals[from]).said;
-                for message in self.actors.local(global.locals[node]).on_its_way(byte(from), said) {
+                for message in self
+                    .actors
+                    .local(global.locals[node])
+                    .on_its_way(byte(from), said)
+                {
                     let after = self.handed(global, node, Input::Hear(byte(from), message))?;
                     next.push((Step::Hear(byte(node), byte(from), message), after));
                 }
             }
             if timer {
-                next.push((Step::Timer(byte(node)), self.handed(global, node, Input::Timer)?));
+                next.push((
+                    Step::Timer(byte(node)),
+                    self.handed(global, node, Input::Timer)?,
+                ));
             }
         }
         Ok(next)
@@ -148,19 +188,29 @@ impl<'w, 'a> World<'w, 'a> {
 
     /// Returns true if no node has sent a message to another one so far.
     fn nodes_are_silent(&self, global: &Global) -> bool {
-        self.locals(global).iter().all(|local| local.said.is_empty())
+        self.locals(global)
+            .iter()
+            .all(|local| local.said.is_empty())
     }
 
-    fn request(&mut self, global: &Global, node: usize) -> Result<Option<(Step, Global)>, Unsearchable> {
+    fn request(
+        &mut self,
+        global: &Global,
+        node: usize,
+    ) -> Result<Option<(Step, Global)>, Unsearchable> {
         let local = self.actors.local(global.locals[node]);
         let index = local.invoked;
-        let Some(operation) = self.program.clients[node].get(index).copied().filter(|_| !local.is_busy())
+        let Some(operation) = self.program.clients[node]
+            .get(index)
+            .copied()
+            .filter(|_| !local.is_busy())
         else {
             return Ok(None);
         };
         let mut after = self.handed(global, node, Input::Request(operation))?;
         let number = self.program.number(node, index);
-        after.before[number] = acknowledged(self.program, &self.locals(global), self.property, operation);
+        after.before[number] =
+            acknowledged(self.program, &self.locals(global), self.property, operation);
         Ok(Some((Step::Request(byte(node)), after)))
     }
 
@@ -196,10 +246,16 @@ impl<'w, 'a> World<'w, 'a> {
                 if awaited && at_once {
                     let handed = self.handed(global, node, Input::Answer(index, said))?;
                     let store = self.number(after.without_answer(question));
-                    next.push((Step::Serve(question, said, state), Global { store, ..handed }));
+                    next.push((
+                        Step::Serve(question, said, state),
+                        Global { store, ..handed },
+                    ));
                 } else {
                     let store = self.number(after);
-                    next.push((Step::CarryOut(question, said, state), Global { store, ..*global }));
+                    next.push((
+                        Step::CarryOut(question, said, state),
+                        Global { store, ..*global },
+                    ));
                 }
             }
         }
@@ -213,7 +269,10 @@ impl<'w, 'a> World<'w, 'a> {
         next: &mut Vec<(Step, Global)>,
     ) -> Result<(), Unsearchable> {
         let (node, index) = question;
-        let on_its_way = self.store(global).answers().find(|(other, _)| *other == question);
+        let on_its_way = self
+            .store(global)
+            .answers()
+            .find(|(other, _)| *other == question);
         if let Some((_, said)) = on_its_way {
             let after = self.handed(global, usize::from(node), Input::Answer(index, said))?;
             let store = self.store(global).without_answer(question);
@@ -236,13 +295,19 @@ impl<'w, 'a> World<'w, 'a> {
     /// The answers that are possible with the initial value and the values that some node has asked to write.
     fn conceivable(&self, global: &Global, (node, index): Question) -> Vec<Said> {
         let ask = &self.actors.local(global.locals[usize::from(node)]).asks[usize::from(index)];
-        let Some(asked) = ask.asked else { return Vec::new() };
+        let Some(asked) = ask.asked else {
+            return Vec::new();
+        };
         if asked.is_write() {
             return vec![Said::Written];
         }
         let locals = self.locals(global);
-        let all = locals.iter().flat_map(|local| local.asks.iter().filter_map(|ask| ask.asked));
-        let held = all.filter(|other| other.key == asked.key).filter_map(Asked::puts);
+        let all = locals
+            .iter()
+            .flat_map(|local| local.asks.iter().filter_map(|ask| ask.asked));
+        let held = all
+            .filter(|other| other.key == asked.key)
+            .filter_map(Asked::puts);
         let mut said = vec![asked.judge(self.held[usize::from(asked.key)]).0];
         said.extend(held.map(|held| asked.judge(Some(held)).0));
         said.sort_unstable();
@@ -263,7 +328,12 @@ impl<'w, 'a> World<'w, 'a> {
         explained
     }
 
-    fn handed(&mut self, global: &Global, node: usize, input: Input) -> Result<Global, Unsearchable> {
+    fn handed(
+        &mut self,
+        global: &Global,
+        node: usize,
+        input: Input,
+    ) -> Result<Global, Unsearchable> {
         let mut after = *global;
         after.locals[node] = self.actors.step(global.locals[node], input)?;
         Ok(after)

@@ -22,7 +22,10 @@ impl RunningSums {
         let mut running = Self::default();
         let mut sum = (0, 0);
         for (at, delta) in entries {
-            sum = (sum.0 + i128::from(delta.max(0)), sum.1 + i128::from(delta.min(0)));
+            sum = (
+                sum.0 + i128::from(delta.max(0)),
+                sum.1 + i128::from(delta.min(0)),
+            );
             running.at.push(at);
             running.sums.push(sum);
         }
@@ -31,8 +34,14 @@ impl RunningSums {
 
     /// The sums of the adds before `at`, or until `at` if `inclusive`.
     fn before(&self, at: Time, inclusive: bool) -> (i128, i128) {
-        let count = self.at.partition_point(|entry| if inclusive { *entry <= at } else { *entry < at });
-        if count == 0 { (0, 0) } else { self.sums[count - 1] }
+        let count = self
+            .at
+            .partition_point(|entry| if inclusive { *entry <= at } else { *entry < at });
+        if count == 0 {
+            (0, 0)
+        } else {
+            self.sums[count - 1]
+        }
     }
 }
 
@@ -44,7 +53,16 @@ pub(in crate::workload) fn check(history: &[Operation]) -> Vec<ReadCheck> {
             .filter(|op| node.is_none_or(|node| op.node == node) && !op.is_refused())
             .filter(|op| !acknowledged || op.is_ok())
             .filter_map(|op| {
-                op.delta().map(|delta| (if acknowledged { op.completed } else { op.invoked }, delta))
+                op.delta().map(|delta| {
+                    (
+                        if acknowledged {
+                            op.completed
+                        } else {
+                            op.invoked
+                        },
+                        delta,
+                    )
+                })
             });
         RunningSums::of(entries.collect())
     };
@@ -66,7 +84,8 @@ pub(in crate::workload) fn check(history: &[Operation]) -> Vec<ReadCheck> {
                 )
             }),
         );
-        let (own_plus, own_minus) = acknowledged[usize::from(read.node)].before(read.invoked, false);
+        let (own_plus, own_minus) =
+            acknowledged[usize::from(read.node)].before(read.invoked, false);
         // Adds of other nodes may be missing; the node's own acknowledged ones may not.
         let (low, high) = (own_plus + least, own_minus + most);
         let missing = value < low || value > high;
@@ -88,7 +107,11 @@ pub(in crate::workload) fn check(history: &[Operation]) -> Vec<ReadCheck> {
 
 /// `3`, or `between 3 and 5`.
 fn range(low: i128, high: i128) -> String {
-    if low == high { low.to_string() } else { format!("between {low} and {high}") }
+    if low == high {
+        low.to_string()
+    } else {
+        format!("between {low} and {high}")
+    }
 }
 
 /// Checks that no acceptable final read counts a refused add, and that all acceptable final reads agree.
@@ -100,17 +123,26 @@ fn finals(history: &[Operation]) -> impl Iterator<Item = ReadCheck> {
     let finals = || all_finals().filter(|(_, _, value)| acceptable.contains(*value));
     for (index, read, value) in finals() {
         let text = || {
-            format!("n{} read {value}, which counts refused adds; without them: {without_refused}", read.node)
+            format!(
+                "n{} read {value}, which counts refused adds; without them: {without_refused}",
+                read.node
+            )
         };
         refusals.note(index, (!without_refused.contains(value)).then(text));
     }
     let all_values: Vec<_> = all_finals().map(|(_, _, value)| value).collect();
-    let agreement = agreement(finals().map(|(index, op, value)| (index, op.node, value)), &all_values);
+    let agreement = agreement(
+        finals().map(|(index, op, value)| (index, op.node, value)),
+        &all_values,
+    );
     [refusals].into_iter().chain(agreement)
 }
 
 fn counter_reads(history: &[Operation]) -> impl Iterator<Item = (usize, &Operation, i128)> {
-    history.iter().enumerate().filter_map(|(index, op)| op.counter().map(|value| (index, op, value)))
+    history
+        .iter()
+        .enumerate()
+        .filter_map(|(index, op)| op.counter().map(|value| (index, op, value)))
 }
 
 /// Checks that a read shows at least as much as every read of its node that ended before it.
@@ -123,7 +155,9 @@ pub(super) fn monotonic(history: &[Operation]) -> ReadCheck {
     let mut highest: BTreeMap<u16, i128> = BTreeMap::new();
     let mut next_ended = ended.iter().peekable();
     for (index, read, value) in &reads {
-        while let Some((_, earlier, seen)) = next_ended.next_if(|(_, op, _)| op.completed < read.invoked) {
+        while let Some((_, earlier, seen)) =
+            next_ended.next_if(|(_, op, _)| op.completed < read.invoked)
+        {
             let high = highest.entry(earlier.node).or_insert(*seen);
             *high = (*high).max(*seen);
         }

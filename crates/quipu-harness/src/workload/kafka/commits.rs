@@ -42,23 +42,40 @@ pub(super) fn by_log(history: &[Operation]) -> BTreeMap<u64, Vec<Commit<'_>>> {
 /// Checks every offset that was listed or left out. Returns the checks that had something to examine.
 pub(super) fn check(lives: &Lives, history: &[Operation]) -> impl Iterator<Item = ReadCheck> {
     let commits = by_log(history);
-    let load_ended =
-        history.iter().filter(|op| !op.is_final).map(|op| op.completed).max().unwrap_or_default();
+    let load_ended = history
+        .iter()
+        .filter(|op| !op.is_final)
+        .map(|op| op.completed)
+        .max()
+        .unwrap_or_default();
     let (mut kept, mut shared) = (ReadCheck::new(COMMITS_KEPT), ReadCheck::new(COMMITS_SHARED));
     for (index, list) in history.iter().enumerate() {
-        let (Action::Assign { keys, .. }, Outcome::Ok(reply)) = (&list.action, &list.outcome) else {
+        let (Action::Assign { keys, .. }, Outcome::Ok(reply)) = (&list.action, &list.outcome)
+        else {
             continue;
         };
         let listed = offsets::committed(reply);
         for key in keys {
-            let Some(commits) = commits.get(key) else { continue };
-            let listing = Listing { lives, list, key: *key, offset: listed.get(key).copied(), commits };
+            let Some(commits) = commits.get(key) else {
+                continue;
+            };
+            let listing = Listing {
+                lives,
+                list,
+                key: *key,
+                offset: listed.get(key).copied(),
+                commits,
+            };
             let own = listing.due(list.invoked, true);
             if !own.is_empty() {
                 kept.note(index, listing.problem(&own));
             }
             // `seq-kv` may hide the last writes of the load from other nodes for good, so these are not due.
-            let foreign = if list.is_final { listing.due(load_ended, false) } else { Vec::new() };
+            let foreign = if list.is_final {
+                listing.due(load_ended, false)
+            } else {
+                Vec::new()
+            };
             if !foreign.is_empty() {
                 shared.note(index, listing.problem(&foreign));
             }
@@ -83,7 +100,10 @@ impl Listing<'_> {
         let mut latest: Vec<&Commit<'_>> = Vec::new();
         for commit in self.commits.iter().rev() {
             let op = commit.op;
-            let is_one_life = |node| self.lives.is_one_life(node, op.invoked, self.list.completed);
+            let is_one_life = |node| {
+                self.lives
+                    .is_one_life(node, op.invoked, self.list.completed)
+            };
             if (op.node == self.list.node) == is_own
                 && op.is_ok()
                 && op.completed + REPLICATION_LAG < until
@@ -100,13 +120,23 @@ impl Listing<'_> {
     /// Describes the listing if it is below all commits that those in `due` have not replaced.
     fn problem(&self, due: &[&Commit<'_>]) -> Option<String> {
         // Commits at another node may overtake each other on their way here.
-        let lag = |op: &Operation| if op.node == self.list.node { Duration::ZERO } else { REPLICATION_LAG };
+        let lag = |op: &Operation| {
+            if op.node == self.list.node {
+                Duration::ZERO
+            } else {
+                REPLICATION_LAG
+            }
+        };
         let is_replaced = |op: &Operation| {
             op.is_ok()
-                && due.iter().any(|due| due.op.node == op.node && op.completed + lag(op) < due.op.invoked)
+                && due
+                    .iter()
+                    .any(|due| due.op.node == op.node && op.completed + lag(op) < due.op.invoked)
         };
-        let in_effect =
-            self.commits.iter().filter(|it| it.op.invoked <= self.list.completed && !is_replaced(it.op));
+        let in_effect = self
+            .commits
+            .iter()
+            .filter(|it| it.op.invoked <= self.list.completed && !is_replaced(it.op));
         let lowest = in_effect.map(|commit| commit.offset).min()?;
         let Commit { op, offset } = due.first()?;
         // Clients treat a missing offset as 0.

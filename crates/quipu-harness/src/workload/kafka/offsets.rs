@@ -22,14 +22,22 @@ pub(super) fn number(name: &str) -> u64 {
 }
 
 /// A request with offsets: [`LogRequest::Poll`] or [`LogRequest::CommitOffsets`].
-pub(super) fn request(make: fn(LogOffsets) -> LogRequest, offsets: &BTreeMap<u64, Offset>) -> Request {
+pub(super) fn request(
+    make: fn(LogOffsets) -> LogRequest,
+    offsets: &BTreeMap<u64, Offset>,
+) -> Request {
     let small = |(key, offset): (&u64, &Offset)| Some((name(*key), u64::try_from(*offset).ok()?));
     if let Some(offsets) = offsets.iter().map(small).collect() {
         return Request::Log(make(offsets));
     }
-    let offsets = offsets.iter().map(|(key, offset)| (name(*key), Value::Int(*offset)));
+    let offsets = offsets
+        .iter()
+        .map(|(key, offset)| (name(*key), Value::Int(*offset)));
     let fields = Value::map([("offsets", Value::map(offsets))]);
-    Request::Custom { kind: make(LogOffsets::new()).kind().into(), fields }
+    Request::Custom {
+        kind: make(LogOffsets::new()).kind().into(),
+        fields,
+    }
 }
 
 /// The offset that a successful send got.
@@ -44,13 +52,23 @@ pub(super) fn sent(reply: &Reply) -> Option<Offset> {
 /// The messages of each log that a poll returned.
 pub(super) fn polled(reply: &Reply) -> Vec<(u64, Vec<(Offset, &Value)>)> {
     match reply {
-        Reply::Log(LogReply::Polled(logs)) => {
-            logs.iter().map(|(key, log)| (number(key), log.iter().map(small).collect())).collect()
-        }
+        Reply::Log(LogReply::Polled(logs)) => logs
+            .iter()
+            .map(|(key, log)| (number(key), log.iter().map(small).collect()))
+            .collect(),
         Reply::Custom { fields, .. } => {
-            let Some(Value::Map(logs)) = fields.get("msgs") else { return Vec::new() };
-            let pairs = |log| Value::as_list(log).unwrap_or_default().iter().filter_map(pair);
-            logs.iter().map(|(key, log)| (number(key), pairs(log).collect())).collect()
+            let Some(Value::Map(logs)) = fields.get("msgs") else {
+                return Vec::new();
+            };
+            let pairs = |log| {
+                Value::as_list(log)
+                    .unwrap_or_default()
+                    .iter()
+                    .filter_map(pair)
+            };
+            logs.iter()
+                .map(|(key, log)| (number(key), pairs(log).collect()))
+                .collect()
         }
         _ => Vec::new(),
     }
@@ -70,12 +88,18 @@ fn pair(pair: &Value) -> Option<(Offset, &Value)> {
 /// The committed offsets in a reply.
 pub(super) fn committed(reply: &Reply) -> BTreeMap<u64, Offset> {
     match reply {
-        Reply::Log(LogReply::CommittedOffsets(offsets)) => {
-            offsets.iter().map(|(key, offset)| (number(key), (*offset).into())).collect()
-        }
+        Reply::Log(LogReply::CommittedOffsets(offsets)) => offsets
+            .iter()
+            .map(|(key, offset)| (number(key), (*offset).into()))
+            .collect(),
         Reply::Custom { fields, .. } => {
-            let Some(Value::Map(offsets)) = fields.get("offsets") else { return BTreeMap::new() };
-            offsets.iter().filter_map(|(key, offset)| Some((number(key), offset.as_int()?))).collect()
+            let Some(Value::Map(offsets)) = fields.get("offsets") else {
+                return BTreeMap::new();
+            };
+            offsets
+                .iter()
+                .filter_map(|(key, offset)| Some((number(key), offset.as_int()?)))
+                .collect()
         }
         _ => BTreeMap::new(),
     }
@@ -108,7 +132,10 @@ impl Numbers {
 
     /// The offset with this number.
     pub(super) fn offset(&self, number: u64) -> Offset {
-        let known = self.0.as_ref().and_then(|known| known.get(usize::try_from(number).ok()?));
+        let known = self
+            .0
+            .as_ref()
+            .and_then(|known| known.get(usize::try_from(number).ok()?));
         known.copied().unwrap_or_else(|| number.into())
     }
 }
@@ -122,7 +149,10 @@ mod tests {
         let offsets = [3, -1000, i128::from(u64::MAX) + 1, -1000];
         let numbers = Numbers::of(offsets.to_vec());
         assert_eq!(offsets.map(|offset| numbers.number(offset)), [2, 0, 3, 0]);
-        assert_eq!([0, 2, 3].map(|number| numbers.offset(number)), [-1000, 3, 1 << 64]);
+        assert_eq!(
+            [0, 2, 3].map(|number| numbers.offset(number)),
+            [-1000, 3, 1 << 64]
+        );
         let as_they_are = Numbers::of(vec![7, 5]);
         assert_eq!((as_they_are.number(7), as_they_are.offset(7)), (7, 7));
     }

@@ -36,18 +36,36 @@ pub(in crate::workload) fn check(history: &[Operation]) -> Vec<ReadCheck> {
         refusals.note(
             index,
             denied.map(|(place, by)| {
-                format!("n{} shows {}, which n{by} had refused", op.node, elements.ids[*place])
+                format!(
+                    "n{} shows {}, which n{by} had refused",
+                    op.node, elements.ids[*place]
+                )
             }),
         );
-        let own = elements.acknowledged.get(&op.node).map_or(&[][..], Vec::as_slice);
+        let own = elements
+            .acknowledged
+            .get(&op.node)
+            .map_or(&[][..], Vec::as_slice);
         let mut own = own.iter().take_while(|(at, _)| *at < op.invoked);
-        let missing = own.find(|(_, place)| !is_shown[*place]).map(|(_, place)| elements.ids[*place]);
+        let missing = own
+            .find(|(_, place)| !is_shown[*place])
+            .map(|(_, place)| elements.ids[*place]);
         own_writes.note(
             index,
-            missing.map(|id| format!("a read at n{} lacks element {id}, which it had acknowledged", op.node)),
+            missing.map(|id| {
+                format!(
+                    "a read at n{} lacks element {id}, which it had acknowledged",
+                    op.node
+                )
+            }),
         );
-        let seen = seen.entry(op.node).or_insert_with(|| vec![NEVER; elements.ids.len()]);
-        let gone = seen.iter().zip(&is_shown).position(|(at, is_shown)| *at < op.invoked && !is_shown);
+        let seen = seen
+            .entry(op.node)
+            .or_insert_with(|| vec![NEVER; elements.ids.len()]);
+        let gone = seen
+            .iter()
+            .zip(&is_shown)
+            .position(|(at, is_shown)| *at < op.invoked && !is_shown);
         monotonic.note(
             index,
             gone.map(|place| {
@@ -57,18 +75,35 @@ pub(in crate::workload) fn check(history: &[Operation]) -> Vec<ReadCheck> {
                 )
             }),
         );
-        for (at, _) in seen.iter_mut().zip(&is_shown).filter(|(_, is_shown)| **is_shown) {
+        for (at, _) in seen
+            .iter_mut()
+            .zip(&is_shown)
+            .filter(|(_, is_shown)| **is_shown)
+        {
             *at = op.completed.min(*at);
         }
-        let is_whole =
-            || elements.in_doubt.iter().zip(&is_shown).all(|(in_doubt, shown)| *in_doubt || *shown);
+        let is_whole = || {
+            elements
+                .in_doubt
+                .iter()
+                .zip(&is_shown)
+                .all(|(in_doubt, shown)| *in_doubt || *shown)
+        };
         if op.is_final && is_whole() {
-            let in_doubt = (0..is_shown.len()).filter(|place| is_shown[*place] && elements.in_doubt[*place]);
+            let in_doubt =
+                (0..is_shown.len()).filter(|place| is_shown[*place] && elements.in_doubt[*place]);
             finals.push((index, op.node, in_doubt.collect::<Vec<_>>()));
         }
     }
-    let all_finals: Vec<_> = reads.iter().filter(|read| read.op.is_final).map(|read| &read.ids).collect();
-    [bounds, own_writes, refusals, monotonic].into_iter().chain(agreement(finals, &all_finals)).collect()
+    let all_finals: Vec<_> = reads
+        .iter()
+        .filter(|read| read.op.is_final)
+        .map(|read| &read.ids)
+        .collect();
+    [bounds, own_writes, refusals, monotonic]
+        .into_iter()
+        .chain(agreement(finals, &all_finals))
+        .collect()
 }
 
 /// A successful read.
@@ -85,7 +120,12 @@ impl<'a> Read<'a> {
     fn all(history: &'a [Operation]) -> Vec<Self> {
         let read = |(index, op): (usize, &'a Operation)| {
             let shown = op.elements()?;
-            Some(Self { index, op, shown, ids: ids(shown) })
+            Some(Self {
+                index,
+                op,
+                shown,
+                ids: ids(shown),
+            })
         };
         let mut reads: Vec<_> = history.iter().enumerate().filter_map(read).collect();
         reads.sort_by_key(|read| read.op.invoked);
@@ -117,12 +157,18 @@ struct Elements {
 
 impl Elements {
     fn new(history: &[Operation], reads: &[Read<'_>]) -> Self {
-        let mut adds: Vec<_> = history.iter().filter_map(|op| op.element().map(|id| (op, id))).collect();
+        let mut adds: Vec<_> = history
+            .iter()
+            .filter_map(|op| op.element().map(|id| (op, id)))
+            .collect();
         adds.sort_by_key(|(op, _)| op.completed);
         let added: BTreeSet<u64> = adds.iter().map(|(_, id)| *id).collect();
         let mut ids: Vec<u64> = added.into_iter().collect();
         let strangers = reads.iter().flat_map(|read| {
-            places(&ids, &read.ids).zip(&read.ids).filter(|(place, _)| place.is_none()).map(|(_, id)| *id)
+            places(&ids, &read.ids)
+                .zip(&read.ids)
+                .filter(|(place, _)| place.is_none())
+                .map(|(_, id)| *id)
         });
         let strangers: BTreeSet<u64> = strangers.collect();
         ids.extend(strangers);
@@ -135,14 +181,20 @@ impl Elements {
             ids,
         };
         for (op, id) in adds {
-            let Ok(place) = elements.ids.binary_search(&id) else { continue };
+            let Ok(place) = elements.ids.binary_search(&id) else {
+                continue;
+            };
             elements.invoked[place] = op.invoked;
             if op.is_refused() {
                 elements.refused.insert(place, op.node);
             }
             if op.is_ok() {
                 elements.in_doubt[place] = false;
-                elements.acknowledged.entry(op.node).or_default().push((op.completed, place));
+                elements
+                    .acknowledged
+                    .entry(op.node)
+                    .or_default()
+                    .push((op.completed, place));
             }
         }
         elements
@@ -151,7 +203,9 @@ impl Elements {
     /// For each element, true if it is among `ids`.
     fn flags(&self, ids: &[u64]) -> Vec<bool> {
         let mut flags = vec![false; self.ids.len()];
-        places(&self.ids, ids).flatten().for_each(|place| flags[place] = true);
+        places(&self.ids, ids)
+            .flatten()
+            .for_each(|place| flags[place] = true);
         flags
     }
 
@@ -173,7 +227,11 @@ impl Elements {
             !place.is_some_and(is_known)
         };
         let stranger = read.shown.iter().find(is_stranger)?;
-        Some(format!("n{} shows {}, which had not been added by then", read.op.node, to_json(stranger)))
+        Some(format!(
+            "n{} shows {}, which had not been added by then",
+            read.op.node,
+            to_json(stranger)
+        ))
     }
 }
 

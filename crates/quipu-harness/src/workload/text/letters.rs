@@ -44,21 +44,36 @@ struct Doubt {
 
 impl<'a> Letters<'a> {
     pub(super) fn new(lives: &Lives, history: &'a [Operation]) -> Self {
-        let mut letters =
-            Self { history, all: Vec::new(), places: vec![0; 1 + char::MAX as usize], doubts: Vec::new() };
+        let mut letters = Self {
+            history,
+            all: Vec::new(),
+            places: vec![0; 1 + char::MAX as usize],
+            doubts: Vec::new(),
+        };
         for (index, (op, last_read)) in with_last_reads(history).enumerate() {
-            let Some(last) = lives.last_effect(op) else { continue };
+            let Some(last) = lives.last_effect(op) else {
+                continue;
+            };
             match (&op.action, &op.outcome) {
                 (Action::Insert { text, .. }, _) => {
                     for char in text.chars() {
-                        letters.all.push(Letter { char, op: index, deleted_by: Vec::new() });
-                        letters.places[char as usize] = u32::try_from(letters.all.len()).unwrap_or(0);
+                        letters.all.push(Letter {
+                            char,
+                            op: index,
+                            deleted_by: Vec::new(),
+                        });
+                        letters.places[char as usize] =
+                            u32::try_from(letters.all.len()).unwrap_or(0);
                     }
                 }
                 (Action::Delete { at, length }, Outcome::Info(_)) => {
                     let length = last_read.at_most(last_read.position(*at), *length);
                     let length = usize::try_from(length).unwrap_or(usize::MAX);
-                    letters.doubts.push(Doubt { invoked: op.invoked, last, length });
+                    letters.doubts.push(Doubt {
+                        invoked: op.invoked,
+                        last,
+                        length,
+                    });
                 }
                 _ => {}
             }
@@ -66,7 +81,11 @@ impl<'a> Letters<'a> {
         letters.doubts.sort_by_key(|doubt| Reverse(doubt.last));
         for (index, op) in history.iter().enumerate() {
             if let Outcome::Ok(Reply::Deleted(text)) = &op.outcome {
-                for id in text.chars().filter_map(|char| letters.find(char)).collect::<Vec<_>>() {
+                for id in text
+                    .chars()
+                    .filter_map(|char| letters.find(char))
+                    .collect::<Vec<_>>()
+                {
                     letters.all[id].deleted_by.push(index);
                 }
             }
@@ -76,7 +95,9 @@ impl<'a> Letters<'a> {
 
     /// The index of a character in `all`, if it can have been inserted.
     pub(super) fn find(&self, char: char) -> Option<usize> {
-        self.places[char as usize].checked_sub(1).map(|place| place as usize)
+        self.places[char as usize]
+            .checked_sub(1)
+            .map(|place| place as usize)
     }
 
     /// The indices in `all` of a text's characters, without those that cannot have been inserted.
@@ -86,11 +107,22 @@ impl<'a> Letters<'a> {
 
     /// The smallest length at `by` of a text that a node has shown before.
     pub(super) fn least_length(&self, shown: &str, by: Time) -> usize {
-        let is_there =
-            |id: &usize| self.all[*id].deleted_by.iter().all(|deletion| self.history[*deletion].invoked > by);
-        let doubtful: usize =
-            self.doubts.iter().filter(|doubt| doubt.invoked <= by).map(|doubt| doubt.length).sum();
-        self.ids(shown).filter(is_there).count().saturating_sub(doubtful)
+        let is_there = |id: &usize| {
+            self.all[*id]
+                .deleted_by
+                .iter()
+                .all(|deletion| self.history[*deletion].invoked > by)
+        };
+        let doubtful: usize = self
+            .doubts
+            .iter()
+            .filter(|doubt| doubt.invoked <= by)
+            .map(|doubt| doubt.length)
+            .sum();
+        self.ids(shown)
+            .filter(is_there)
+            .count()
+            .saturating_sub(doubtful)
     }
 
     /// The time at which a character's insertion was invoked.
@@ -112,8 +144,14 @@ impl<'a> Letters<'a> {
         let mut is_shown = vec![false; self.all.len()];
         let mut back = Vec::new();
         for char in text.chars() {
-            match self.find(char).filter(|id| self.inserted(&self.all[*id]) <= by) {
-                None => problem(STRANGE, format!("shows {char:?}, which had not been inserted")),
+            match self
+                .find(char)
+                .filter(|id| self.inserted(&self.all[*id]) <= by)
+            {
+                None => problem(
+                    STRANGE,
+                    format!("shows {char:?}, which had not been inserted"),
+                ),
                 Some(id) if is_shown[id] => problem(STRANGE, format!("shows {char:?} twice")),
                 Some(id) => {
                     is_shown[id] = true;
@@ -121,11 +159,17 @@ impl<'a> Letters<'a> {
                 }
             }
         }
-        let missing: Vec<&Letter> = expected.filter(|id| !is_shown[**id]).map(|id| &self.all[*id]).collect();
+        let missing: Vec<&Letter> = expected
+            .filter(|id| !is_shown[**id])
+            .map(|id| &self.all[*id])
+            .collect();
         if let Some(first) = missing.first() {
             match self.unexplained(missing.clone(), by) {
                 0 => {}
-                1 => problem(LOST, format!("lacks {:?}, which was inserted and not deleted", first.char)),
+                1 => problem(
+                    LOST,
+                    format!("lacks {:?}, which was inserted and not deleted", first.char),
+                ),
                 count => {
                     let example = first.char;
                     problem(
@@ -141,7 +185,13 @@ impl<'a> Letters<'a> {
             [] => {}
             [one] => problem(BACK, format!("shows {one:?}, which was deleted")),
             [one, ..] => {
-                problem(BACK, format!("shows {} characters that were deleted, e.g. {one:?}", back.len()));
+                problem(
+                    BACK,
+                    format!(
+                        "shows {} characters that were deleted, e.g. {one:?}",
+                        back.len()
+                    ),
+                );
             }
         }
         problems
@@ -151,7 +201,11 @@ impl<'a> Letters<'a> {
     /// many characters as requested, and none that was inserted after it.
     fn unexplained(&self, mut missing: Vec<&Letter>, by: Time) -> usize {
         missing.sort_by_key(|letter| Reverse(self.inserted(letter)));
-        let mut doubts = self.doubts.iter().filter(|doubt| doubt.invoked <= by).peekable();
+        let mut doubts = self
+            .doubts
+            .iter()
+            .filter(|doubt| doubt.invoked <= by)
+            .peekable();
         let (mut room, mut most) = (0_usize, 0);
         for (count, letter) in missing.into_iter().enumerate() {
             while let Some(doubt) = doubts.next_if(|doubt| self.inserted(letter) <= doubt.last) {

@@ -40,7 +40,9 @@ pub(super) fn problem(history: &[Operation]) -> Option<Problem> {
     pairs.sort_unstable();
     pairs.dedup();
     let (one, other) = in_a_circle(&pairs)?;
-    let text = format!("{one:?} comes both before and after {other:?}, directly or through other characters");
+    let text = format!(
+        "{one:?} comes both before and after {other:?}, directly or through other characters"
+    );
     Some(Problem { kind: ORDER, text })
 }
 
@@ -56,8 +58,11 @@ fn in_a_circle(pairs: &[(char, char)]) -> Option<(char, char)> {
         pairs[from..].iter().take_while(move |pair| pair.0 == one)
     };
     // Repeatedly removes the characters that nothing precedes. The rest are on a cycle or behind one.
-    let mut free: Vec<char> =
-        before.iter().filter(|(_, count)| **count == 0).map(|(char, _)| *char).collect();
+    let mut free: Vec<char> = before
+        .iter()
+        .filter(|(_, count)| **count == 0)
+        .map(|(char, _)| *char)
+        .collect();
     while let Some(first) = free.pop() {
         before.remove(&first);
         for (_, next) in behind(first) {
@@ -69,7 +74,9 @@ fn in_a_circle(pairs: &[(char, char)]) -> Option<(char, char)> {
         }
     }
     // Every remaining character has a predecessor, so going back reaches a cycle.
-    let left = pairs.iter().filter(|(one, other)| before.contains_key(one) && before.contains_key(other));
+    let left = pairs
+        .iter()
+        .filter(|(one, other)| before.contains_key(one) && before.contains_key(other));
     let previous: BTreeMap<char, char> = left.map(|(one, other)| (*other, *one)).collect();
     let mut seen = BTreeSet::new();
     let mut here = *before.keys().next()?;

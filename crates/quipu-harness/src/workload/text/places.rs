@@ -40,9 +40,13 @@ fn asked(history: &[Operation]) -> Vec<(usize, usize)> {
 pub(super) fn beyond_end(lives: &Lives, letters: &Letters<'_>) -> Vec<bool> {
     let history = letters.history;
     let least = |op: &Operation, read: Option<usize>| {
-        read.and_then(|read| shown(&history[read])).map_or(0, |text| letters.least_length(text, op.completed))
+        read.and_then(|read| shown(&history[read]))
+            .map_or(0, |text| letters.least_length(text, op.completed))
     };
-    let known = history.iter().zip(lives.last_reads(history)).map(|(op, read)| least(op, read));
+    let known = history
+        .iter()
+        .zip(lives.last_reads(history))
+        .map(|(op, read)| least(op, read));
     asked(history)
         .into_iter()
         .zip(known)
@@ -57,7 +61,9 @@ pub(super) fn problems(lives: &Lives, letters: &Letters<'_>) -> Vec<Problem> {
     let mut nodes: BTreeMap<u16, Node<'_>> = BTreeMap::new();
     for event in events(letters.history) {
         let number = letters.history[event.operation].node;
-        let node = nodes.entry(number).or_insert_with(|| Node::new(letters, &asked, &reads));
+        let node = nodes
+            .entry(number)
+            .or_insert_with(|| Node::new(letters, &asked, &reads));
         if !lives.is_one_life(number, node.latest, event.at) {
             node.forget(number);
         }
@@ -88,7 +94,11 @@ struct Node<'a> {
 }
 
 impl<'a> Node<'a> {
-    fn new(letters: &'a Letters<'a>, asked: &'a [(usize, usize)], reads: &'a [Option<usize>]) -> Self {
+    fn new(
+        letters: &'a Letters<'a>,
+        asked: &'a [(usize, usize)],
+        reads: &'a [Option<usize>],
+    ) -> Self {
         Self {
             letters,
             asked,
@@ -109,7 +119,8 @@ impl<'a> Node<'a> {
         let history = self.letters.history;
         for (gone, letter) in self.gone.iter_mut().zip(&self.letters.all) {
             let mut deletions = letter.deleted_by.iter().map(|deletion| &history[*deletion]);
-            *gone = gone.filter(|_| deletions.any(|op| op.node == node && op.completed <= self.latest));
+            *gone =
+                gone.filter(|_| deletions.any(|op| op.node == node && op.completed <= self.latest));
         }
         self.gone_count = self.gone.iter().flatten().count();
     }
@@ -125,11 +136,14 @@ impl<'a> Node<'a> {
         }
         // The greatest possible length: all characters inserted by now, without those that this node knows to be
         // deleted.
-        let inserted = letters.all.partition_point(|letter| letters.inserted(letter) <= op.completed);
+        let inserted = letters
+            .all
+            .partition_point(|letter| letters.inserted(letter) <= op.completed);
         let most = inserted.saturating_sub(self.begun.remove(&index).unwrap_or(0));
         match (&op.action, &op.outcome) {
             (Action::Insert { text, .. }, Outcome::Ok(Reply::Inserted { .. })) => {
-                self.edits.push((index, most.saturating_sub(text.chars().count())));
+                self.edits
+                    .push((index, most.saturating_sub(text.chars().count())));
                 for id in letters.ids(text) {
                     self.here[id].get_or_insert(op.completed);
                 }
@@ -157,8 +171,9 @@ impl<'a> Node<'a> {
             is_shown[*id] = true;
         }
         let edits = std::mem::take(&mut self.edits);
-        let (before, after): (Vec<_>, Vec<_>) =
-            edits.into_iter().partition(|(edit, _)| self.letters.history[*edit].completed < read.invoked);
+        let (before, after): (Vec<_>, Vec<_>) = edits
+            .into_iter()
+            .partition(|(edit, _)| self.letters.history[*edit].completed < read.invoked);
         self.edits = after;
         for (edit, most) in before {
             match &self.letters.history[edit].outcome {
@@ -196,13 +211,16 @@ impl<'a> Node<'a> {
     /// Compares the place of a deletion with the read before it.
     fn judge_deletion(&mut self, edit: usize, most: usize, is_shown: &[bool]) {
         let history = self.letters.history;
-        let (Some(read), Outcome::Ok(Reply::Deleted(text))) = (self.reads[edit], &history[edit].outcome)
+        let (Some(read), Outcome::Ok(Reply::Deleted(text))) =
+            (self.reads[edit], &history[edit].outcome)
         else {
             return;
         };
         let deleted: Vec<usize> = self.letters.ids(text).collect();
-        let before: Vec<usize> =
-            shown(&history[read]).into_iter().flat_map(|text| self.letters.ids(text)).collect();
+        let before: Vec<usize> = shown(&history[read])
+            .into_iter()
+            .flat_map(|text| self.letters.ids(text))
+            .collect();
         if let Some(place) = Place::of(&before, |id| deleted.contains(&id), |id| is_shown[id]) {
             self.judge_place(edit, most, place);
         }
@@ -223,13 +241,19 @@ impl<'a> Node<'a> {
     fn judge_neighbours(&mut self, edit: usize, named: [Option<char>; 2], shown: &[usize]) {
         let is_own = |id: &usize| self.letters.all[*id].op == edit;
         let (position, _) = self.asked[edit];
-        let Some(first) = shown.iter().position(is_own) else { return };
+        let Some(first) = shown.iter().position(is_own) else {
+            return;
+        };
         let behind = shown.iter().rposition(is_own).unwrap_or(first) + 1;
         let stood = |id: &&usize| self.was_here(**id, edit);
         // A side without a named character must be the edge of the text.
-        let before =
-            shown[..first].iter().rev().take_while(|id| Some(self.letters.all[**id].char) != named[0]);
-        let after = shown[behind..].iter().take_while(|id| Some(self.letters.all[**id].char) != named[1]);
+        let before = shown[..first]
+            .iter()
+            .rev()
+            .take_while(|id| Some(self.letters.all[**id].char) != named[0]);
+        let after = shown[behind..]
+            .iter()
+            .take_while(|id| Some(self.letters.all[**id].char) != named[1]);
         let between = [before.filter(stood).count(), after.filter(stood).count()];
         let is_there = |side: usize, rest: &[usize]| {
             named[side].is_none_or(|char| rest.iter().any(|id| self.letters.all[*id].char == char))
@@ -238,13 +262,21 @@ impl<'a> Node<'a> {
             between[0] > 0 && is_there(0, &shown[..first]),
             between[1] > 0 && is_there(1, &shown[behind..]),
             named[0].is_none() != (position == 0),
-            named.iter().flatten().any(|char| !self.may_be_here(*char, edit)),
+            named
+                .iter()
+                .flatten()
+                .any(|char| !self.may_be_here(*char, edit)),
         ];
         if wrong.contains(&true) {
-            let name =
-                |side: Option<char>| side.map_or_else(|| "the edge".into(), |char| format!("{char:?}"));
+            let name = |side: Option<char>| {
+                side.map_or_else(|| "the edge".into(), |char| format!("{char:?}"))
+            };
             let [before, after] = named.map(name);
-            self.note(NEIGHBOUR, edit, &format!("named the wrong neighbours: {before} and {after}"));
+            self.note(
+                NEIGHBOUR,
+                edit,
+                &format!("named the wrong neighbours: {before} and {after}"),
+            );
         }
     }
 
@@ -253,10 +285,18 @@ impl<'a> Node<'a> {
         let (_, length) = self.asked[edit];
         let count = text.chars().count();
         if count != length {
-            return self.note(AMOUNT, edit, &format!("removed {count} characters instead of {length}"));
+            return self.note(
+                AMOUNT,
+                edit,
+                &format!("removed {count} characters instead of {length}"),
+            );
         }
         if let Some(stranger) = text.chars().find(|char| !self.may_be_here(*char, edit)) {
-            self.note(AMOUNT, edit, &format!("removed {stranger:?}, which was not there"));
+            self.note(
+                AMOUNT,
+                edit,
+                &format!("removed {stranger:?}, which was not there"),
+            );
         }
     }
 
@@ -276,7 +316,10 @@ impl<'a> Node<'a> {
             Action::Insert { text, .. } => format!("insert {text}"),
             _ => format!("delete {length}"),
         };
-        let text = format!("n{} acknowledged \"{asked} at {position}\" but {what}", op.node);
+        let text = format!(
+            "n{} acknowledged \"{asked} at {position}\" but {what}",
+            op.node
+        );
         self.problems.push(Problem { kind, text });
     }
 }
@@ -290,13 +333,20 @@ struct Place {
 
 impl Place {
     /// The maximum on each side over all edited characters of a text.
-    fn of(text: &[usize], is_edited: impl Fn(usize) -> bool, stood: impl Fn(usize) -> bool) -> Option<Self> {
+    fn of(
+        text: &[usize],
+        is_edited: impl Fn(usize) -> bool,
+        stood: impl Fn(usize) -> bool,
+    ) -> Option<Self> {
         let all = text.iter().filter(|id| stood(**id)).count();
         let mut passed = 0;
         let mut place: Option<Self> = None;
         for id in text {
             if is_edited(*id) {
-                let place = place.get_or_insert(Self { before: 0, behind: 0 });
+                let place = place.get_or_insert(Self {
+                    before: 0,
+                    behind: 0,
+                });
                 place.before = place.before.max(passed);
                 place.behind = place.behind.max(all - passed);
             } else if stood(*id) {

@@ -17,9 +17,18 @@ impl History {
     }
 
     /// Inserts at a position in thousandths of the text that was read.
-    fn inserts(self, node: u16, at: u16, text: &str, between: (Option<char>, Option<char>)) -> Self {
+    fn inserts(
+        self,
+        node: u16,
+        at: u16,
+        text: &str,
+        between: (Option<char>, Option<char>),
+    ) -> Self {
         let (after, before) = between;
-        let action = Action::Insert { at, text: text.into() };
+        let action = Action::Insert {
+            at,
+            text: text.into(),
+        };
         self.then(node, action, Outcome::Ok(Reply::Inserted { after, before }))
     }
 
@@ -38,20 +47,32 @@ fn deleted(text: &str) -> Outcome {
 
 /// A history in which n0 inserted `abcd`, and n1 read it.
 fn typed() -> History {
-    History::default().inserts(0, 0, "abcd", (None, None)).reads(1, "abcd")
+    History::default()
+        .inserts(0, 0, "abcd", (None, None))
+        .reads(1, "abcd")
 }
 
 #[test]
 fn a_text_has_every_character_once_and_in_one_order() {
     let typed = || typed().inserts(1, 250, "x", (Some('a'), Some('b')));
     typed().ends(0, shown("axbcd")).assert_valid(TEXT);
-    typed().ends(0, shown("abcd")).assert_wrong(TEXT, "character is lost");
-    typed().ends(0, shown("abcdx")).assert_wrong(TEXT, "different orders");
-    typed().ends(0, shown("axbcdx")).assert_wrong(TEXT, "shown twice");
-    typed().ends(0, shown("axbcdy")).assert_wrong(TEXT, "never inserted");
+    typed()
+        .ends(0, shown("abcd"))
+        .assert_wrong(TEXT, "character is lost");
+    typed()
+        .ends(0, shown("abcdx"))
+        .assert_wrong(TEXT, "different orders");
+    typed()
+        .ends(0, shown("axbcdx"))
+        .assert_wrong(TEXT, "shown twice");
+    typed()
+        .ends(0, shown("axbcdy"))
+        .assert_wrong(TEXT, "never inserted");
     // No two reads disagree about a pair, but the three together do, through a character that is deleted in the end.
     let circle = typed().reads(0, "dx").reads(1, "xa");
-    circle.ends(0, shown("axbcd")).assert_wrong(TEXT, "different orders");
+    circle
+        .ends(0, shown("axbcd"))
+        .assert_wrong(TEXT, "different orders");
 }
 
 #[test]
@@ -63,10 +84,17 @@ fn what_was_deleted_is_gone_and_what_may_have_been_is_no_more_than_asked() {
     for text in ["abcd", "ad", "cd"] {
         perhaps().ends(0, shown(text)).assert_valid(TEXT);
     }
-    perhaps().ends(0, shown("a")).assert_wrong(TEXT, "character is lost");
+    perhaps()
+        .ends(0, shown("a"))
+        .assert_wrong(TEXT, "character is lost");
     // The deletion cannot affect what was inserted after its node died.
-    let later = perhaps().dies(1).reads(0, "abcd").inserts(0, 0, "x", (None, Some('a')));
-    later.ends(0, shown("abcd")).assert_wrong(TEXT, "character is lost");
+    let later = perhaps()
+        .dies(1)
+        .reads(0, "abcd")
+        .inserts(0, 0, "x", (None, Some('a')));
+    later
+        .ends(0, shown("abcd"))
+        .assert_wrong(TEXT, "character is lost");
 }
 
 #[test]
@@ -89,15 +117,24 @@ fn an_insertion_stands_where_it_was_asked_for_and_names_what_is_beside_it() {
 
 #[test]
 fn a_deletion_takes_as_many_characters_as_asked_from_where_it_was_asked_to() {
-    let takes = |text, rest| typed().deletes(1, 250, 2, deleted(text)).ends(1, shown(rest));
+    let takes = |text, rest| {
+        typed()
+            .deletes(1, 250, 2, deleted(text))
+            .ends(1, shown(rest))
+    };
     takes("bc", "ad").assert_valid(TEXT);
     takes("", "abcd").assert_wrong(TEXT, "wrong characters");
     takes("b", "acd").assert_wrong(TEXT, "wrong characters");
     takes("ab", "cd").assert_wrong(TEXT, "wrong position");
     takes("cd", "ab").assert_wrong(TEXT, "wrong position");
     takes("cb", "ad").assert_wrong(TEXT, "different orders");
-    let again = typed().deletes(1, 250, 2, deleted("bc")).reads(1, "ad").deletes(1, 500, 1, deleted("b"));
-    again.ends(1, shown("ad")).assert_wrong(TEXT, "wrong characters");
+    let again = typed()
+        .deletes(1, 250, 2, deleted("bc"))
+        .reads(1, "ad")
+        .deletes(1, 500, 1, deleted("b"));
+    again
+        .ends(1, shown("ad"))
+        .assert_wrong(TEXT, "wrong characters");
 }
 
 #[test]

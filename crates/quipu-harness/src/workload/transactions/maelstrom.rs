@@ -25,11 +25,23 @@ pub(super) fn verdict(
 ) -> Validity {
     let is_judged = |model: &ConsistencyModel| !UNJUDGED.contains(&model.name());
     let is_known = |anomaly| change == MicroKind::Append || anomaly != Anomaly::UnwrittenRead;
-    let mut judged = models.iter().zip(reports).filter(|(model, _)| is_judged(model));
-    if judged.any(|(_, report)| report.findings.iter().any(|found| is_known(found.anomaly()))) {
+    let mut judged = models
+        .iter()
+        .zip(reports)
+        .filter(|(model, _)| is_judged(model));
+    if judged.any(|(_, report)| {
+        report
+            .findings
+            .iter()
+            .any(|found| is_known(found.anomaly()))
+    }) {
         return Validity::Invalid;
     }
-    let order = models.iter().filter(|model| is_judged(model)).map(ConsistencyModel::order).max();
+    let order = models
+        .iter()
+        .filter(|model| is_judged(model))
+        .map(ConsistencyModel::order)
+        .max();
     let is_ordered = match order {
         Some(Order::RealTime) => has_order(history, |_| 0),
         Some(Order::Session) => has_order(history, |op| op.process),
@@ -38,7 +50,11 @@ pub(super) fn verdict(
     match change {
         _ if is_ordered || has_dependency(history, change) => {
             let is_complete = reports.iter().all(|report| report.is_complete);
-            if is_complete { Validity::Valid } else { Validity::Unknown }
+            if is_complete {
+                Validity::Valid
+            } else {
+                Validity::Unknown
+            }
         }
         MicroKind::Append => Validity::Unknown,
         _ => Validity::Invalid,
@@ -52,8 +68,14 @@ fn has_order(history: &[Operation], group: impl Fn(&Operation) -> u32) -> bool {
         let first = ended.entry(group(op)).or_insert(op.completed);
         *first = op.completed.min(*first);
     }
-    let begins_later = |op: &Operation| ended.get(&group(op)).is_some_and(|ended| *ended < op.invoked);
-    history.iter().any(|op| (op.is_ok() || op.is_unknown()) && begins_later(op))
+    let begins_later = |op: &Operation| {
+        ended
+            .get(&group(op))
+            .is_some_and(|ended| *ended < op.invoked)
+    };
+    history
+        .iter()
+        .any(|op| (op.is_ok() || op.is_unknown()) && begins_later(op))
 }
 
 /// True if a transaction shows something about the place of another one: its write, or the state before it.
@@ -66,7 +88,11 @@ fn has_dependency(history: &[Operation], change: MicroKind) -> bool {
         is_shown: bool,
     }
     let mut keys: BTreeMap<&Value, Key> = BTreeMap::new();
-    for (index, op) in history.iter().enumerate().filter(|(_, op)| op.is_ok() || op.is_unknown()) {
+    for (index, op) in history
+        .iter()
+        .enumerate()
+        .filter(|(_, op)| op.is_ok() || op.is_unknown())
+    {
         for one in results(op).unwrap_or_default() {
             let key = keys.entry(&one.key).or_default();
             if one.kind != MicroKind::Read {
@@ -78,9 +104,13 @@ fn has_dependency(history: &[Operation], change: MicroKind) -> bool {
         }
     }
     // The order of a list is known only from what reads show. A register has nothing before its first write.
-    keys.values().filter(|key| change == MicroKind::Write || key.is_shown).any(|key| {
-        let mut others =
-            key.readers.iter().flat_map(|reader| key.writers.iter().map(move |writer| (reader, writer)));
-        others.any(|(reader, writer)| reader != writer) || key.is_shown && key.writers.len() > 1
-    })
+    keys.values()
+        .filter(|key| change == MicroKind::Write || key.is_shown)
+        .any(|key| {
+            let mut others = key
+                .readers
+                .iter()
+                .flat_map(|reader| key.writers.iter().map(move |writer| (reader, writer)));
+            others.any(|(reader, writer)| reader != writer) || key.is_shown && key.writers.len() > 1
+        })
 }

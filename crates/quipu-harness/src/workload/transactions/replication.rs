@@ -17,27 +17,67 @@ use crate::workload::probe_keys;
 pub(crate) const REPLICATION: &str = "replication";
 
 /// The transactions that read a sample of the written keys. `change` is the workload's kind of write.
-pub(super) fn probes(history: &[Operation], change: MicroKind, length_max: usize, node: u16) -> Vec<Action> {
+pub(super) fn probes(
+    history: &[Operation],
+    change: MicroKind,
+    length_max: usize,
+    node: u16,
+) -> Vec<Action> {
     let writes = Writes::of(history);
-    let Some(last_key) = writes.0.keys().next_back() else { return Vec::new() };
+    let Some(last_key) = writes.0.keys().next_back() else {
+        return Vec::new();
+    };
     // On a sequentially consistent store, a node that only reads may stay behind for good. A write brings it up to date.
     let unused_key = last_key.saturating_add(1 + u64::from(node));
-    let write = MicroOperation { kind: change, key: unused_key.into(), value: 1_u64.into() };
-    let read = |key: &u64| MicroOperation { kind: MicroKind::Read, key: (*key).into(), value: Value::Null };
+    let write = MicroOperation {
+        kind: change,
+        key: unused_key.into(),
+        value: 1_u64.into(),
+    };
+    let read = |key: &u64| MicroOperation {
+        kind: MicroKind::Read,
+        key: (*key).into(),
+        value: Value::Null,
+    };
     let keys = probe_keys(writes.0.keys().copied().collect());
-    let reads = keys.chunks(length_max).map(|keys| keys.iter().map(read).collect());
-    [vec![write]].into_iter().chain(reads).map(Action::Transact).collect()
+    let reads = keys
+        .chunks(length_max)
+        .map(|keys| keys.iter().map(read).collect());
+    [vec![write]]
+        .into_iter()
+        .chain(reads)
+        .map(Action::Transact)
+        .collect()
 }
 
 /// Checks a history. `None` if it gives no evidence, as with a single node.
 pub(super) fn check(lives: &Lives, history: &[Operation]) -> Option<ReadCheck> {
     let writes = Writes::of(history);
-    let reads: Vec<_> = history.iter().enumerate().flat_map(|(index, op)| Read::all(index, op)).collect();
+    let reads: Vec<_> = history
+        .iter()
+        .enumerate()
+        .flat_map(|(index, op)| Read::all(index, op))
+        .collect();
     let mut check = ReadCheck::new(REPLICATION);
-    let chances: Vec<_> = reads.iter().filter(|read| writes.could_be_foreign(lives, read)).collect();
-    if let Some(first) = chances.first().filter(|_| chances.len() >= ANSWERS_MIN as usize) {
-        let is_foreign = |read: &Read<'_>| writes.shown(read).any(|write| write.op.node != read.op.node);
-        let text = || format!("no node saw another's write, although {} reads followed one", chances.len());
+    let chances: Vec<_> = reads
+        .iter()
+        .filter(|read| writes.could_be_foreign(lives, read))
+        .collect();
+    if let Some(first) = chances
+        .first()
+        .filter(|_| chances.len() >= ANSWERS_MIN as usize)
+    {
+        let is_foreign = |read: &Read<'_>| {
+            writes
+                .shown(read)
+                .any(|write| write.op.node != read.op.node)
+        };
+        let text = || {
+            format!(
+                "no node saw another's write, although {} reads followed one",
+                chances.len()
+            )
+        };
         check.note(first.index, (!reads.iter().any(is_foreign)).then(text));
     }
     let mut finals: BTreeMap<u64, Vec<&Read<'_>>> = BTreeMap::new();
@@ -64,13 +104,24 @@ struct Read<'a> {
 impl<'a> Read<'a> {
     fn all(index: usize, op: &'a Operation) -> impl Iterator<Item = Self> {
         let answered = results(op).filter(|_| op.is_ok()).unwrap_or_default();
-        let reads = answered.iter().filter(|operation| operation.kind == MicroKind::Read);
-        reads.filter_map(move |read| Some(Self { index, op, key: number(&read.key)?, value: &read.value }))
+        let reads = answered
+            .iter()
+            .filter(|operation| operation.kind == MicroKind::Read);
+        reads.filter_map(move |read| {
+            Some(Self {
+                index,
+                op,
+                key: number(&read.key)?,
+                value: &read.value,
+            })
+        })
     }
 
     /// The elements of a list, or the value of a register.
     fn values(&self) -> &'a [Value] {
-        self.value.as_list().unwrap_or(std::slice::from_ref(self.value))
+        self.value
+            .as_list()
+            .unwrap_or(std::slice::from_ref(self.value))
     }
 }
 
@@ -90,10 +141,19 @@ impl<'a> Writes<'a> {
     fn of(history: &'a [Operation]) -> Self {
         let mut writes: BTreeMap<u64, Vec<_>> = BTreeMap::new();
         for (index, op) in history.iter().enumerate().filter(|(_, op)| !op.is_final) {
-            let Action::Transact(asked) = &op.action else { continue };
-            for write in asked.iter().filter(|operation| operation.kind != MicroKind::Read) {
+            let Action::Transact(asked) = &op.action else {
+                continue;
+            };
+            for write in asked
+                .iter()
+                .filter(|operation| operation.kind != MicroKind::Read)
+            {
                 if let Some(key) = number(&write.key) {
-                    writes.entry(key).or_default().push(Write { index, op, value: &write.value });
+                    writes.entry(key).or_default().push(Write {
+                        index,
+                        op,
+                        value: &write.value,
+                    });
                 }
             }
         }
@@ -106,13 +166,17 @@ impl<'a> Writes<'a> {
 
     /// The writes that a read shows.
     fn shown(&self, read: &Read<'_>) -> impl Iterator<Item = Write<'a>> {
-        self.to(read.key).filter(|write| read.values().contains(write.value))
+        self.to(read.key)
+            .filter(|write| read.values().contains(write.value))
     }
 
     /// True if the last write before a read was at another node, and the network has been intact for a while.
     fn could_be_foreign(&self, lives: &Lives, read: &Read<'_>) -> bool {
         let at = read.op.invoked;
-        let last = self.to(read.key).filter(|write| write.op.is_ok() && write.op.completed < at).last();
+        let last = self
+            .to(read.key)
+            .filter(|write| write.op.is_ok() && write.op.completed < at)
+            .last();
         last.is_some_and(|write| write.op.node != read.op.node)
             && lives.connected_since(at) + REPLICATION_LAG < at
     }
@@ -123,7 +187,9 @@ impl<'a> Writes<'a> {
         // A register hides earlier writes. Only a value that the node itself wrote earlier proves that a write is missing.
         let may_hide = |writer: &Operation| {
             read.value.as_list().is_none()
-                && self.shown(read).any(|shown| shown.op.node != node || shown.op.completed >= writer.invoked)
+                && self
+                    .shown(read)
+                    .any(|shown| shown.op.node != node || shown.op.completed >= writer.invoked)
         };
         let write = self.shown(other).find(|Write { op, value, .. }| {
             op.is_ok() && op.node != node && !read.values().contains(value) && !may_hide(op)
@@ -132,6 +198,10 @@ impl<'a> Writes<'a> {
             "after the quiet time, n{node} still reads {} from key {}: n{}'s write of {} has not reached it",
             read.value, read.key, write.op.node, write.value
         );
-        Some(Violation { operation: read.index, missed: Some(write.index), text })
+        Some(Violation {
+            operation: read.index,
+            missed: Some(write.index),
+            text,
+        })
     }
 }

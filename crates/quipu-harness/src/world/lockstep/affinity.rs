@@ -23,9 +23,12 @@ impl Pinned {
     pub(super) fn to_free_core() -> Option<Self> {
         let allowed = sched_getaffinity(None).ok()?;
         let mut taken = TAKEN.lock().unwrap_or_else(PoisonError::into_inner);
-        let is_free =
-            |core: &usize| *core < CpuSet::MAX_CPU && allowed.is_set(*core) && !taken.contains(core);
-        let core = std::iter::once(sched_getcpu()).chain(0..CpuSet::MAX_CPU).find(is_free)?;
+        let is_free = |core: &usize| {
+            *core < CpuSet::MAX_CPU && allowed.is_set(*core) && !taken.contains(core)
+        };
+        let core = std::iter::once(sched_getcpu())
+            .chain(0..CpuSet::MAX_CPU)
+            .find(is_free)?;
         let mut only = CpuSet::new();
         only.set(core);
         sched_setaffinity(None, &only).ok()?;
@@ -37,13 +40,19 @@ impl Pinned {
 impl Drop for Pinned {
     fn drop(&mut self) {
         let _ = sched_setaffinity(None, &self.allowed);
-        TAKEN.lock().unwrap_or_else(PoisonError::into_inner).retain(|core| *core != self.core);
+        TAKEN
+            .lock()
+            .unwrap_or_else(PoisonError::into_inner)
+            .retain(|core| *core != self.core);
     }
 }
 
 /// Moves the main thread of a process to the cores of the calling thread.
 pub(super) fn bring_here(process: u32) {
-    if let (Some(process), Ok(cores)) = (Pid::from_raw(process.cast_signed()), sched_getaffinity(None)) {
+    if let (Some(process), Ok(cores)) = (
+        Pid::from_raw(process.cast_signed()),
+        sched_getaffinity(None),
+    ) {
         let _ = sched_setaffinity(Some(process), &cores);
     }
 }

@@ -28,11 +28,21 @@ pub type EscapeSlot = Rc<OnceCell<Escape>>;
 
 impl fmt::Display for Escape {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        writeln!(f, "n{} cannot run in virtual time: {}", self.node, self.cause)?;
-        write!(f, "this happened at {:.3} ms of virtual time", self.at.as_secs_f64() * 1000.0)?;
+        writeln!(
+            f,
+            "n{} cannot run in virtual time: {}",
+            self.node, self.cause
+        )?;
+        write!(
+            f,
+            "this happened at {:.3} ms of virtual time",
+            self.at.as_secs_f64() * 1000.0
+        )?;
         if let Some(input) = &self.input {
             write!(f, ", after it received {input}")?;
         }
-        self.last_words.iter().try_for_each(|last_words| write!(f, "\n{last_words}"))
+        self.last_words
+            .iter()
+            .try_for_each(|last_words| write!(f, "\n{last_words}"))
     }
 }

@@ -48,9 +48,22 @@ impl Host {
         stdin.set_write_timeout(Some(write_timeout))?;
         stdout.set_read_timeout(Some(READ_TIMEOUT))?;
         stderr.set_nonblocking(true)?;
-        let child = command.stdin(input).stdout(output).stderr(errors).process_group(0).spawn()?;
-        let [stdout, stderr] = [stdout, stderr].map(|stream| BufReader::with_capacity(BLOCK_BYTES, stream));
-        Ok(Self { group: Group::of(&child), child, stdin, stdout, stderr, is_reaped: false })
+        let child = command
+            .stdin(input)
+            .stdout(output)
+            .stderr(errors)
+            .process_group(0)
+            .spawn()?;
+        let [stdout, stderr] =
+            [stdout, stderr].map(|stream| BufReader::with_capacity(BLOCK_BYTES, stream));
+        Ok(Self {
+            group: Group::of(&child),
+            child,
+            stdin,
+            stdout,
+            stderr,
+            is_reaped: false,
+        })
     }
 
     /// Sends a command.
@@ -66,12 +79,17 @@ impl Host {
             Ok(available) => available,
             Err(error) => {
                 return match error.kind() {
-                    ErrorKind::WouldBlock | ErrorKind::TimedOut | ErrorKind::Interrupted => Received::Nothing,
+                    ErrorKind::WouldBlock | ErrorKind::TimedOut | ErrorKind::Interrupted => {
+                        Received::Nothing
+                    }
                     _ => Received::End,
                 };
             }
         };
-        let count = available.iter().position(|byte| *byte == b'\n').map_or(available.len(), |end| end + 1);
+        let count = available
+            .iter()
+            .position(|byte| *byte == b'\n')
+            .map_or(available.len(), |end| end + 1);
         line.extend_from_slice(&available[..count]);
         self.stdout.consume(count);
         Received::Bytes(count)

@@ -25,7 +25,10 @@ pub(super) struct Inspector {
 
 impl Inspector {
     pub(super) fn new(process: u32) -> Self {
-        Self { process, since_check: Clock::start() }
+        Self {
+            process,
+            since_check: Clock::start(),
+        }
     }
 
     /// Describes the memory limit if the process has ever exceeded it. Most calls only read the clock.
@@ -43,18 +46,25 @@ impl Inspector {
     /// The probable reason why a step does not end.
     pub(super) fn reason_for_hang(&self) -> Option<&'static str> {
         let threads = fs::read_dir(format!("/proc/{}/task", self.process)).ok()?;
-        let mut statuses =
-            threads.flatten().filter_map(|thread| fs::read_to_string(thread.path().join("status")).ok());
-        Some(if statuses.any(|status| field(&status, "State:") == Some("R")) {
-            "an endless loop, a spin loop on `try_recv` or an atomic that needs a sleep or a blocking call, or an \
+        let mut statuses = threads
+            .flatten()
+            .filter_map(|thread| fs::read_to_string(thread.path().join("status")).ok());
+        Some(
+            if statuses.any(|status| field(&status, "State:") == Some("R")) {
+                "an endless loop, a spin loop on `try_recv` or an atomic that needs a sleep or a blocking call, or an \
              overloaded machine"
-        } else {
-            "it is blocked in a system call that Quipu does not simulate, such as the raw ones of rustix and smol"
-        })
+            } else {
+                "it is blocked in a system call that Quipu does not simulate, such as the raw ones of rustix and smol"
+            },
+        )
     }
 }
 
 /// Returns the first word of a field in a `status` file.
 fn field<'a>(status: &'a str, name: &str) -> Option<&'a str> {
-    status.lines().find_map(|line| line.strip_prefix(name))?.split_whitespace().next()
+    status
+        .lines()
+        .find_map(|line| line.strip_prefix(name))?
+        .split_whitespace()
+        .next()
 }

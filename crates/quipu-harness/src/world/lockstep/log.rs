@@ -23,7 +23,12 @@ pub(super) struct Log {
 
 impl Log {
     pub(super) fn new(file: File, echo: Option<String>) -> Self {
-        Self { file: BufWriter::new(file), bytes: 0, echo, tail: Arc::default() }
+        Self {
+            file: BufWriter::new(file),
+            bytes: 0,
+            echo,
+            tail: Arc::default(),
+        }
     }
 
     /// Appends a line, given without its line feed. As in real time, a failure to write does not stop the node.
@@ -38,7 +43,11 @@ impl Log {
         }
         self.bytes += line.len() + 1;
         let _ = if self.bytes > BYTES_MAX {
-            writeln!(self.file, "quipu: the log exceeds {} MiB; the rest is dropped", BYTES_MAX >> 20)
+            writeln!(
+                self.file,
+                "quipu: the log exceeds {} MiB; the rest is dropped",
+                BYTES_MAX >> 20
+            )
         } else {
             writeln!(self.file, "{text}")
         };

@@ -63,7 +63,13 @@ impl Node {
         seed: u64,
         now: Time,
     ) -> Result<Self, LaunchError> {
-        let NodeStart { node, life, directory, log, echo } = start;
+        let NodeStart {
+            node,
+            life,
+            directory,
+            log,
+            echo,
+        } = start;
         let directory = std::path::absolute(&directory).unwrap_or(directory);
         let mut host = program.acquire(seed)?;
         host.send(&protocol::start(seed, now, &directory));
@@ -72,7 +78,10 @@ impl Node {
             life,
             program: program.clone(),
             process_id: host.id(),
-            inspector: program.runtime().is_native().then(|| Inspector::new(host.id())),
+            inspector: program
+                .runtime()
+                .is_native()
+                .then(|| Inspector::new(host.id())),
             host: Some(host),
             is_starting: true,
             is_paused: false,
@@ -85,8 +94,14 @@ impl Node {
     }
 
     /// Runs the program until it waits, and appends its events to `events`.
-    pub(super) fn step(&mut self, now: Time, events: &mut VecDeque<ChildEvent>) -> Result<(), Box<Escape>> {
-        let Some(mut host) = self.host.take() else { return Ok(()) };
+    pub(super) fn step(
+        &mut self,
+        now: Time,
+        events: &mut VecDeque<ChildEvent>,
+    ) -> Result<(), Box<Escape>> {
+        let Some(mut host) = self.host.take() else {
+            return Ok(());
+        };
         let mut timeout = self.program.step_timeout();
         let mut input = None;
         if std::mem::take(&mut self.is_starting) {
@@ -105,13 +120,18 @@ impl Node {
         if !output.lines.is_empty() {
             emit(ChildEventKind::Lines(output.lines));
         }
-        output.partial.into_iter().for_each(|text| emit(ChildEventKind::Beginning(text)));
+        output
+            .partial
+            .into_iter()
+            .for_each(|text| emit(ChildEventKind::Beginning(text)));
         match outcome {
             Some(Outcome::Wait(deadline)) => {
                 (self.host, self.deadline) = (Some(host), deadline);
                 return Ok(());
             }
-            Some(Outcome::Escape(cause)) => return Err(self.escape(now, &cause, input.as_deref()).into()),
+            Some(Outcome::Escape(cause)) => {
+                return Err(self.escape(now, &cause, input.as_deref()).into());
+            }
             Some(Outcome::Exit(code)) => {
                 // A wait status has the exit code in its second byte.
                 self.status = Some(ExitStatus::from_raw((code & 0xff) << 8));
@@ -151,7 +171,11 @@ impl Node {
                 Received::Nothing => self.copy_stderr(host, now),
                 Received::End => return None,
             }
-            if let Some(excess) = self.quota.excess().or_else(|| self.inspector.as_mut()?.excess()) {
+            if let Some(excess) = self
+                .quota
+                .excess()
+                .or_else(|| self.inspector.as_mut()?.excess())
+            {
                 return Some(Outcome::Escape(excess));
             }
             if let Some(text) = line.strip_suffix(b"\n") {
@@ -185,19 +209,29 @@ impl Node {
         let bytes = host.take_stderr();
         self.quota.bytes += bytes.len();
         for line in bytes.split_inclusive(|byte| *byte == b'\n') {
-            self.log.write(line.strip_suffix(b"\n").unwrap_or(line), now);
+            self.log
+                .write(line.strip_suffix(b"\n").unwrap_or(line), now);
         }
     }
 
     fn escape(&mut self, at: Time, cause: &str, input: Option<&[u8]>) -> Escape {
         self.log.close();
-        let lines: Vec<_> = self.log.tail().lines().iter().map(|line| quoted(line)).collect();
+        let lines: Vec<_> = self
+            .log
+            .tail()
+            .lines()
+            .iter()
+            .map(|line| quoted(line))
+            .collect();
         Escape {
             node: self.number,
             at,
             cause: printable(cause, 1000),
             input: input.map(|line| quoted(&String::from_utf8_lossy(line))),
-            last_words: (!lines.is_empty()).then(|| LastWords { node: format!("n{}", self.number), lines }),
+            last_words: (!lines.is_empty()).then(|| LastWords {
+                node: format!("n{}", self.number),
+                lines,
+            }),
         }
     }
 

@@ -21,7 +21,11 @@ pub struct Program {
 impl Program {
     /// Creates a program whose steps may each take `step_timeout` of real time.
     pub fn new(runtime: Runtime, step_timeout: Duration) -> Self {
-        Self { runtime, step_timeout, idle: Arc::default() }
+        Self {
+            runtime,
+            step_timeout,
+            idle: Arc::default(),
+        }
     }
 
     /// The program's runtime.
@@ -42,8 +46,10 @@ impl Program {
         }
         let command = self.runtime.command(seed);
         let program = command.get_program().into();
-        Host::spawn(command, self.step_timeout)
-            .map_err(|error| LaunchError { program, problem: Problem::Unreachable(error.to_string()) })
+        Host::spawn(command, self.step_timeout).map_err(|error| LaunchError {
+            program,
+            problem: Problem::Unreachable(error.to_string()),
+        })
     }
 
     /// Keeps a host that waits for a command, if it can start another node. Otherwise kills it.

@@ -7,7 +7,12 @@ use quipu_node::Time;
 /// The command that starts the program in `directory`.
 pub(super) fn start(seed: u64, now: Time, directory: &Path) -> Vec<u8> {
     let head = format!("start {seed} {} ", now.as_nanos());
-    [head.as_bytes(), directory.as_os_str().as_encoded_bytes(), b"\n"].concat()
+    [
+        head.as_bytes(),
+        directory.as_os_str().as_encoded_bytes(),
+        b"\n",
+    ]
+    .concat()
 }
 
 /// The command that runs the program at `now`. `input` is a line for its stdin, including the line feed.
@@ -80,8 +85,14 @@ mod tests {
             ("out", Line::Out(b"")),
             ("log  indented", Line::Log(b" indented")),
             ("wait", Line::Last(Outcome::Wait(None))),
-            ("wait 5", Line::Last(Outcome::Wait(Some(Time::from_nanos(5))))),
-            ("wait 99999999999999999999999", Line::Last(Outcome::Wait(None))),
+            (
+                "wait 5",
+                Line::Last(Outcome::Wait(Some(Time::from_nanos(5)))),
+            ),
+            (
+                "wait 99999999999999999999999",
+                Line::Last(Outcome::Wait(None)),
+            ),
             ("exit 2", Line::Last(Outcome::Exit(2))),
             ("wait for it", Line::Out(b"wait for it")),
             ("exit now", Line::Out(b"exit now")),
@@ -94,12 +105,21 @@ mod tests {
 
     #[test]
     fn arbitrary_output_survives_its_prefix() {
-        let pieces: [&[u8]; 9] = [b"out", b"log", b"wait", b"exit", b"escape", b" ", b"7", b"-", b"\xff"];
+        let pieces: [&[u8]; 9] = [
+            b"out", b"log", b"wait", b"exit", b"escape", b" ", b"7", b"-", b"\xff",
+        ];
         for seed in 0..2000 {
             let mut rng = Rng::new(seed);
-            let text: Vec<_> = (0..rng.below(6)).flat_map(|_| pieces[rng.index(9)]).copied().collect();
+            let text: Vec<_> = (0..rng.below(6))
+                .flat_map(|_| pieces[rng.index(9)])
+                .copied()
+                .collect();
             parse(&text);
-            assert_eq!(parse(&[b"out ", &text[..]].concat()), Line::Out(&text), "seed {seed}");
+            assert_eq!(
+                parse(&[b"out ", &text[..]].concat()),
+                Line::Out(&text),
+                "seed {seed}"
+            );
         }
     }
 }

@@ -28,7 +28,10 @@ impl Quota {
     pub(super) fn count_step(&mut self, now: Time) {
         let second = now.as_nanos() / 1_000_000_000;
         if second != self.second {
-            *self = Self { second, ..Self::default() };
+            *self = Self {
+                second,
+                ..Self::default()
+            };
         }
         self.steps += 1;
     }
@@ -41,9 +44,15 @@ impl Quota {
                 "does it send messages in an endless loop?",
             )
         } else if self.bytes > BYTES_MAX {
-            (format!("printed more than {} MiB", BYTES_MAX >> 20), "does it print in an endless loop?")
+            (
+                format!("printed more than {} MiB", BYTES_MAX >> 20),
+                "does it print in an endless loop?",
+            )
         } else if self.steps > STEPS_MAX {
-            (format!("woke up more than {STEPS_MAX} times"), "is it flooded with messages, or does it poll?")
+            (
+                format!("woke up more than {STEPS_MAX} times"),
+                "is it flooded with messages, or does it poll?",
+            )
         } else {
             return None;
         };

@@ -38,8 +38,7 @@ use detect::Kind;
 use crate::world::process::language::Language;
 use crate::world::process::{Launch, LaunchError};
 
-const JAVASCRIPT_FILES: &[(&str, &str)] =
-    embed!("js": "link.cjs", "wasi.cjs", "wasi-files.cjs", "shim.cjs", "shim-globals.cjs", "shim-timers.cjs");
+const JAVASCRIPT_FILES: &[(&str, &str)] = embed!("js": "link.cjs", "wasi.cjs", "wasi-files.cjs", "shim.cjs", "shim-globals.cjs", "shim-timers.cjs");
 
 const PYTHON_FILES: &[(&str, &str)] = embed!("python":
     "sitecustomize.py", "quipu_link.py", "quipu_scheduler.py", "quipu_threads.py", "quipu_streams.py",
@@ -84,10 +83,19 @@ impl Runtime {
         match detect::detect(program, arguments, note)? {
             Kind::Go { source, arguments } => {
                 let (module, version) = go::build(cache, &source, note)?;
-                Self::wasi(cache, &module, arguments, &format!("Go {version}, built for WASI"))
+                Self::wasi(
+                    cache,
+                    &module,
+                    arguments,
+                    &format!("Go {version}, built for WASI"),
+                )
             }
             Kind::Wasi(module) => Self::wasi(cache, &module, arguments.to_vec(), "WASI"),
-            Kind::Script { language, launch, main } => {
+            Kind::Script {
+                language,
+                launch,
+                main,
+            } => {
                 let fingerprint = main.map_or(Ok(0), |main| fingerprint_of(&main))?;
                 match language {
                     Language::JavaScript => Self::javascript(cache, launch, fingerprint),
@@ -96,7 +104,9 @@ impl Runtime {
             }
             Kind::Host(launch) => {
                 let mut runtime = Self::native(launch, "Rust")?;
-                runtime.variables.push((detect::LOCK_STEP_VARIABLE, "1".into()));
+                runtime
+                    .variables
+                    .push((detect::LOCK_STEP_VARIABLE, "1".into()));
                 Ok(runtime)
             }
             Kind::Native(launch) => {
@@ -124,23 +134,43 @@ impl Runtime {
 
     fn native(launch: Launch, description: &str) -> Result<Self, RuntimeError> {
         let runtime = Self::new(launch, description, 0);
-        Ok(Self { fingerprint: fingerprint_of(&runtime.executable)?, is_native: true, ..runtime })
+        Ok(Self {
+            fingerprint: fingerprint_of(&runtime.executable)?,
+            is_native: true,
+            ..runtime
+        })
     }
 
-    fn wasi(cache: &Cache, module: &Path, arguments: Vec<String>, name: &str) -> Result<Self, RuntimeError> {
-        let node = tool("node", "Node.js 18 or later, which runs the WebAssembly module", &[])?;
+    fn wasi(
+        cache: &Cache,
+        module: &Path,
+        arguments: Vec<String>,
+        name: &str,
+    ) -> Result<Self, RuntimeError> {
+        let node = tool(
+            "node",
+            "Node.js 18 or later, which runs the WebAssembly module",
+            &[],
+        )?;
         let mut runtime = Self::new(node, name, fingerprint_of(module)?);
         runtime.arguments.extend(WASI_OPTIONS.map(OsString::from));
-        runtime.arguments.push(cache.unpack(JAVASCRIPT_FILES)?.join("wasi.cjs").into());
+        runtime
+            .arguments
+            .push(cache.unpack(JAVASCRIPT_FILES)?.join("wasi.cjs").into());
         runtime.arguments.push(module.into());
-        runtime.arguments.extend(arguments.into_iter().map(OsString::from));
+        runtime
+            .arguments
+            .extend(arguments.into_iter().map(OsString::from));
         runtime.is_reusable = true;
         Ok(runtime)
     }
 
     fn javascript(cache: &Cache, launch: Launch, fingerprint: u64) -> Result<Self, RuntimeError> {
         let shim = cache.unpack(JAVASCRIPT_FILES)?.join("shim.cjs");
-        let quoted = shim.to_string_lossy().replace('\\', "\\\\").replace('"', "\\\"");
+        let quoted = shim
+            .to_string_lossy()
+            .replace('\\', "\\\\")
+            .replace('"', "\\\"");
         let options = format!("--max-old-space-size=512 --require \"{quoted}\"");
         let mut runtime = Self::new(launch, "JavaScript", fingerprint);
         runtime.prepend("NODE_OPTIONS", options.into(), " ");
@@ -203,17 +233,23 @@ impl Runtime {
 fn tool(name: &str, what: &str, arguments: &[String]) -> Result<Launch, RuntimeError> {
     // Only the PATH counts: a file named `node` in the current directory is probably the user's program.
     let path = env::var_os("PATH").unwrap_or_default();
-    let found = env::split_paths(&path).find_map(|dir| Launch::new(&dir.join(name), arguments.to_vec()).ok());
+    let found = env::split_paths(&path)
+        .find_map(|dir| Launch::new(&dir.join(name), arguments.to_vec()).ok());
     found.ok_or_else(|| RuntimeError(format!("`{name}` is not on the PATH; install {what}")))
 }
 
 /// Runs a command. Returns its stdout, or its stderr if it fails.
 fn run(command: &mut Command) -> Result<String, String> {
-    let output = command.stdin(Stdio::null()).output().map_err(|error| error.to_string())?;
+    let output = command
+        .stdin(Stdio::null())
+        .output()
+        .map_err(|error| error.to_string())?;
     if output.status.success() {
         Ok(String::from_utf8_lossy(&output.stdout).into_owned())
     } else {
-        Err(String::from_utf8_lossy(&output.stderr).trim_end().to_owned())
+        Err(String::from_utf8_lossy(&output.stderr)
+            .trim_end()
+            .to_owned())
     }
 }
 

@@ -18,12 +18,19 @@ use crate::world::process::{LaunchError, ProcessConfig, ProcessWorld, StartError
 ///
 /// If a node cannot be simulated, now or later, `escape` is set. All nodes then stand still, and the caller should end the
 /// run.
-pub fn start(config: ProcessConfig<Program>, escape: &EscapeSlot) -> Result<ProcessWorld, StartError> {
+pub fn start(
+    config: ProcessConfig<Program>,
+    escape: &EscapeSlot,
+) -> Result<ProcessWorld, StartError> {
     let (program, config) = config.split();
     let scheduler = LockStep {
         // Only WASI hides the number of cores from the program. Any other run could depend on the pinning.
         #[cfg(target_os = "linux")]
-        _pinned: program.runtime().is_reusable().then(super::affinity::Pinned::to_free_core).flatten(),
+        _pinned: program
+            .runtime()
+            .is_reusable()
+            .then(super::affinity::Pinned::to_free_core)
+            .flatten(),
         program,
         now: Time::ZERO,
         // The complement keeps these draws apart from those of the network and the services.
@@ -57,7 +64,12 @@ impl Scheduler for LockStep {
 
     fn start(&mut self, start: NodeStart, place: &mut Place) -> Result<(), LaunchError> {
         let index = usize::from(start.node);
-        let node = SharedNode::new(Node::start(&self.program, start, self.seeds.next_u64(), self.now)?);
+        let node = SharedNode::new(Node::start(
+            &self.program,
+            start,
+            self.seeds.next_u64(),
+            self.now,
+        )?);
         place.begin(node.clone(), self.now);
         self.nodes[index] = Some(node);
         Ok(())
@@ -66,9 +78,15 @@ impl Scheduler for LockStep {
     fn next_event(&mut self, until: Time) -> Option<ChildEvent> {
         while self.events.is_empty() {
             // Of nodes that are due at the same time, the one with the lowest number runs first.
-            let due = self.nodes.iter().flatten().filter_map(|node| Some((node.lock().due(self.now)?, node)));
+            let due = self
+                .nodes
+                .iter()
+                .flatten()
+                .filter_map(|node| Some((node.lock().due(self.now)?, node)));
             let next = due.min_by_key(|(at, _)| *at);
-            let Some((at, node)) = next.filter(|(at, _)| *at <= until && self.escape.get().is_none()) else {
+            let Some((at, node)) =
+                next.filter(|(at, _)| *at <= until && self.escape.get().is_none())
+            else {
                 self.now = self.now.max(until);
                 break;
             };

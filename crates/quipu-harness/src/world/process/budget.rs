@@ -27,7 +27,10 @@ pub(super) struct Budget {
 
 impl Budget {
     pub(super) fn new(node_count: u16) -> Self {
-        Self { spent: vec![Some(0); usize::from(node_count)], requests: 0 }
+        Self {
+            spent: vec![Some(0); usize::from(node_count)],
+            requests: 0,
+        }
     }
 
     /// Raises the budgets for a client's request.
@@ -43,7 +46,9 @@ impl Budget {
             + MESSAGES_PER_REQUEST_MIN.max(2 * nodes) * self.requests;
         let cost = 1 + (bytes / BYTES_PER_MESSAGE) as u64;
         let spent = &mut self.spent[usize::from(node)];
-        *spent = spent.map(|spent| spent + cost).filter(|spent| *spent <= limit);
+        *spent = spent
+            .map(|spent| spent + cost)
+            .filter(|spent| *spent <= limit);
         spent.is_some()
     }
 }
@@ -55,7 +60,12 @@ mod tests {
     #[test]
     fn only_the_node_that_exceeds_its_budget_is_cut_off_and_stays_so() {
         let mut budget = Budget::new(4);
-        assert_eq!((0..300_000).filter(|_| budget.spend(1, 40, Duration::ZERO)).count(), 250_000);
+        assert_eq!(
+            (0..300_000)
+                .filter(|_| budget.spend(1, 40, Duration::ZERO))
+                .count(),
+            250_000
+        );
         assert!(!budget.spend(1, 40, Duration::from_secs(1000)));
         assert!(budget.spend(0, 40, Duration::ZERO));
     }
@@ -63,7 +73,12 @@ mod tests {
     #[test]
     fn long_messages_cost_more() {
         let mut budget = Budget::new(1);
-        assert_eq!((0..2000).filter(|_| budget.spend(0, 1 << 20, Duration::ZERO)).count(), 975);
+        assert_eq!(
+            (0..2000)
+                .filter(|_| budget.spend(0, 1 << 20, Duration::ZERO))
+                .count(),
+            975
+        );
     }
 
     #[test]

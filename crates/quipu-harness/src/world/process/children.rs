@@ -77,17 +77,31 @@ impl ChildProcess {
             thread::spawn(move || write_stdin(pipe, &lines));
         }
         if let Some(pipe) = child.stdout.take() {
-            let outlet = Outlet { node, life, events: events.clone() };
+            let outlet = Outlet {
+                node,
+                life,
+                events: events.clone(),
+            };
             thread::spawn(move || read_stdout(pipe, &outlet));
         }
         if let Some(pipe) = child.stderr.take() {
             let tail = Arc::clone(&tail);
             thread::spawn(move || read_stderr(pipe, log, echo.as_deref(), &tail));
         }
-        let outlet = Outlet { node, life, events: events.clone() };
+        let outlet = Outlet {
+            node,
+            life,
+            events: events.clone(),
+        };
         let process = Pid::from_child(&child);
         thread::spawn(move || wait_for_end(process, &outlet));
-        Self { child, group, stdin, tail, ended: None }
+        Self {
+            child,
+            group,
+            stdin,
+            tail,
+            ended: None,
+        }
     }
 }
 
@@ -107,14 +121,18 @@ impl Process for ChildProcess {
 
     fn set_paused(&self, paused: bool) {
         if self.ended.is_none() {
-            self.group.signal(if paused { Signal::STOP } else { Signal::CONT });
+            self.group
+                .signal(if paused { Signal::STOP } else { Signal::CONT });
         }
     }
 
     fn has_ended(&self) -> bool {
         let options = WaitIdOptions::EXITED | WaitIdOptions::NOWAIT | WaitIdOptions::NOHANG;
         self.ended.is_some()
-            || matches!(waitid(WaitId::Pid(Pid::from_child(&self.child)), options), Ok(Some(_)))
+            || matches!(
+                waitid(WaitId::Pid(Pid::from_child(&self.child)), options),
+                Ok(Some(_))
+            )
     }
 
     fn id(&self) -> u32 {
@@ -142,7 +160,13 @@ struct Outlet {
 impl Outlet {
     /// Returns false if nobody receives events any more.
     fn tell(&self, kind: ChildEventKind) -> bool {
-        self.events.send(ChildEvent { node: self.node, life: self.life, kind }).is_ok()
+        self.events
+            .send(ChildEvent {
+                node: self.node,
+                life: self.life,
+                kind,
+            })
+            .is_ok()
     }
 }
 
@@ -215,7 +239,10 @@ fn read_stderr(pipe: ChildStderr, mut log: File, echo: Option<&str>, tail: &Tail
 
 fn wait_for_end(process: Pid, outlet: &Outlet) {
     // Wait without reaping, so that the process id stays valid until the loop reaps the process.
-    while let Err(error) = waitid(WaitId::Pid(process), WaitIdOptions::EXITED | WaitIdOptions::NOWAIT) {
+    while let Err(error) = waitid(
+        WaitId::Pid(process),
+        WaitIdOptions::EXITED | WaitIdOptions::NOWAIT,
+    ) {
         if error != rustix::io::Errno::INTR {
             return;
         }
@@ -233,7 +260,14 @@ mod tests {
     fn a_line_without_end_takes_a_limited_amount_of_memory() {
         let (events, received) = sync_channel(2);
         let endless = io::repeat(b'x').take(2 * LINE_BYTES_MAX as u64);
-        read_stdout(endless, &Outlet { node: 0, life: 0, events });
+        read_stdout(
+            endless,
+            &Outlet {
+                node: 0,
+                life: 0,
+                events,
+            },
+        );
         let kinds: Vec<_> = received.iter().map(|event| event.kind).collect();
         let [ChildEventKind::Beginning(_), ChildEventKind::LastLine(line)] = &*kinds else {
             panic!("{} events", kinds.len());

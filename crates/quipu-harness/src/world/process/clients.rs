@@ -69,7 +69,9 @@ impl Clients {
 
     /// The request of a client that has left, if this is the answer to it.
     pub(super) fn gave_up_on(&self, client: u32, in_reply_to: Option<i64>) -> Option<&Gone> {
-        self.gone.get(&client).filter(|gone| Some(gone.open.msg_id) == in_reply_to)
+        self.gone
+            .get(&client)
+            .filter(|gone| Some(gone.open.msg_id) == in_reply_to)
     }
 
     /// The request that a client is waiting for.

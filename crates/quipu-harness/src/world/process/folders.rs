@@ -20,7 +20,12 @@ pub(crate) fn make(all: &Path, node: &str) -> io::Result<PathBuf> {
 
 /// Opens a node's log. The first life of the node truncates it, later lives append.
 pub(crate) fn open_log(path: &Path, life: usize) -> io::Result<File> {
-    OpenOptions::new().create(true).append(life > 0).write(true).truncate(life == 0).open(path)
+    OpenOptions::new()
+        .create(true)
+        .append(life > 0)
+        .write(true)
+        .truncate(life == 0)
+        .open(path)
 }
 
 /// Removes the folders that the nodes left empty.

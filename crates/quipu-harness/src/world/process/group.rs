@@ -18,7 +18,10 @@ pub(crate) struct Group {
 impl Group {
     pub(crate) fn of(leader: &Child) -> Self {
         let leader = Pid::from_child(leader);
-        Self { leader, guard: start_guard(leader) }
+        Self {
+            leader,
+            guard: start_guard(leader),
+        }
     }
 
     /// Signals every process of the group. Must be called before the leader is reaped, because its id may then belong
@@ -42,7 +45,14 @@ impl Group {
 /// no guard.
 fn start_guard(leader: Pid) -> Option<Child> {
     let mut command = Command::new("/bin/sh");
-    command.args(["-c", r#"read -r _; kill -s KILL -- "-$0""#]).arg(leader.as_raw_nonzero().to_string());
-    command.stdin(Stdio::piped()).stdout(Stdio::null()).stderr(Stdio::null());
-    std::os::unix::process::CommandExt::process_group(&mut command, 0).spawn().ok()
+    command
+        .args(["-c", r#"read -r _; kill -s KILL -- "-$0""#])
+        .arg(leader.as_raw_nonzero().to_string());
+    command
+        .stdin(Stdio::piped())
+        .stdout(Stdio::null())
+        .stderr(Stdio::null());
+    std::os::unix::process::CommandExt::process_group(&mut command, 0)
+        .spawn()
+        .ok()
 }

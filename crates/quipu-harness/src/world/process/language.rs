@@ -12,7 +12,9 @@ pub(crate) enum Language {
 impl Language {
     /// Recognizes an interpreter, such as `node` or `/usr/bin/python3.12`.
     pub(crate) fn of_interpreter(command: &str) -> Option<Self> {
-        match file_name(command).trim_end_matches(|letter: char| letter.is_ascii_digit() || letter == '.') {
+        match file_name(command)
+            .trim_end_matches(|letter: char| letter.is_ascii_digit() || letter == '.')
+        {
             "node" | "nodejs" => Some(Self::JavaScript),
             "python" | "uv" => Some(Self::Python),
             _ => None,
@@ -48,7 +50,9 @@ pub(crate) fn shebang(text: &str) -> Option<&str> {
 
 /// Splits a command line into words, starting at the program. Skips `exec`, `env` and assignments.
 pub(crate) fn command_words(line: &str) -> impl Iterator<Item = &str> {
-    let words = line.split_whitespace().map(|word| word.trim_matches(['"', '\'']));
+    let words = line
+        .split_whitespace()
+        .map(|word| word.trim_matches(['"', '\'']));
     words.skip_while(|word| matches!(file_name(word), "exec" | "env" | "-S") || word.contains('='))
 }
 

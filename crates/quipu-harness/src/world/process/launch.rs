@@ -32,37 +32,67 @@ impl Launch {
     pub fn new(program: &Path, arguments: Vec<String>) -> Result<Self, LaunchError> {
         if let Some((language, script)) = plain_script(program) {
             let name = language.interpreter();
-            let missing =
-                || LaunchError { program: program.to_path_buf(), problem: Problem::NotInstalled(name) };
+            let missing = || LaunchError {
+                program: program.to_path_buf(),
+                problem: Problem::NotInstalled(name),
+            };
             let interpreter = on_path(Path::new(name)).ok_or_else(missing)?;
-            let arguments = std::iter::once(script).chain(arguments.into_iter().map(located)).collect();
-            return Ok(Self { program: interpreter, arguments });
+            let arguments = std::iter::once(script)
+                .chain(arguments.into_iter().map(located))
+                .collect();
+            return Ok(Self {
+                program: interpreter,
+                arguments,
+            });
         }
         let found = match executable(program) {
-            Err(problem @ (Problem::Missing | Problem::Directory)) => on_path(program).ok_or(problem),
+            Err(problem @ (Problem::Missing | Problem::Directory)) => {
+                on_path(program).ok_or(problem)
+            }
             other => other,
         };
         match found {
-            Ok(found) => Ok(Self { program: found, arguments: arguments.into_iter().map(located).collect() }),
-            Err(problem) => Err(LaunchError { program: program.to_path_buf(), problem }),
+            Ok(found) => Ok(Self {
+                program: found,
+                arguments: arguments.into_iter().map(located).collect(),
+            }),
+            Err(problem) => Err(LaunchError {
+                program: program.to_path_buf(),
+                problem,
+            }),
         }
     }
 
     /// Starts the program in `directory`, with pipes for all three streams, as the leader of a new process group.
     /// `variables` are added to its environment.
-    pub(crate) fn start(&self, directory: &Path, variables: &[(&str, String)]) -> Result<Child, LaunchError> {
+    pub(crate) fn start(
+        &self,
+        directory: &Path,
+        variables: &[(&str, String)],
+    ) -> Result<Child, LaunchError> {
         let mut command = Command::new(&self.program);
         command.envs(variables.iter().map(|(name, value)| (name, value)));
-        command.args(&self.arguments).current_dir(directory).process_group(0);
-        command.stdin(Stdio::piped()).stdout(Stdio::piped()).stderr(Stdio::piped());
+        command
+            .args(&self.arguments)
+            .current_dir(directory)
+            .process_group(0);
+        command
+            .stdin(Stdio::piped())
+            .stdout(Stdio::piped())
+            .stderr(Stdio::piped());
         spawn(&mut command).map_err(|error| {
             let problem = match error.raw_os_error() {
                 Some(EXEC_FORMAT) => Problem::NotAProgram,
                 // The file exists, so the missing file is the interpreter that its first line names.
-                _ if error.kind() == io::ErrorKind::NotFound && directory.is_dir() => Problem::NoInterpreter,
+                _ if error.kind() == io::ErrorKind::NotFound && directory.is_dir() => {
+                    Problem::NoInterpreter
+                }
                 _ => Problem::Unreachable(error.to_string()),
             };
-            LaunchError { program: self.program.clone(), problem }
+            LaunchError {
+                program: self.program.clone(),
+                problem,
+            }
         })
     }
 
@@ -94,14 +124,21 @@ fn plain_script(program: &Path) -> Option<(Language, String)> {
         return None;
     }
     let mut beginning = Vec::new();
-    fs::File::open(program).ok()?.take(512).read_to_end(&mut beginning).ok()?;
+    fs::File::open(program)
+        .ok()?
+        .take(512)
+        .read_to_end(&mut beginning)
+        .ok()?;
     let language = match shebang(&String::from_utf8_lossy(&beginning)) {
         _ if !is_text(&beginning) => return None,
         Some(_) if executable(program).is_ok() => return None,
         Some(line) => Language::of_interpreter(command_words(line).next()?)?,
         None => Language::of_extension(program)?,
     };
-    Some((language, absolute(program).ok()?.to_string_lossy().into_owned()))
+    Some((
+        language,
+        absolute(program).ok()?.to_string_lossy().into_owned(),
+    ))
 }
 
 /// The first program of that name on the PATH. A name with a slash is a path and is not looked up.
@@ -120,7 +157,12 @@ fn is_plain_name(program: &Path) -> bool {
 /// Returns true for a Go file, and for a directory that contains one.
 fn is_go_source(path: &Path) -> bool {
     let is_go = |path: &Path| path.extension().is_some_and(|extension| extension == "go");
-    is_go(path) || fs::read_dir(path).into_iter().flatten().flatten().any(|entry| is_go(&entry.path()))
+    is_go(path)
+        || fs::read_dir(path)
+            .into_iter()
+            .flatten()
+            .flatten()
+            .any(|entry| is_go(&entry.path()))
 }
 
 /// Converts an argument for a node that runs in another folder. An argument that looks like a path, with a dot or a
@@ -141,7 +183,10 @@ fn located(argument: String) -> String {
 
 /// Starts a program. A program that was just written may still be open for writing, for example in another child that
 /// is starting. In that case, retries for up to a second.
-#[expect(clippy::disallowed_methods, reason = "a world in real time, before the run begins")]
+#[expect(
+    clippy::disallowed_methods,
+    reason = "a world in real time, before the run begins"
+)]
 fn spawn(command: &mut Command) -> io::Result<Child> {
     for _ in 0..50 {
         match command.spawn() {
@@ -199,13 +244,19 @@ impl fmt::Display for LaunchError {
         }
         match &self.problem {
             Problem::Missing if is_plain_name(&self.program) => {
-                write!(f, "program `{program}` was not found in this directory or on the PATH")
+                write!(
+                    f,
+                    "program `{program}` was not found in this directory or on the PATH"
+                )
             }
             Problem::Missing => write!(f, "there is no file `{program}`"),
             Problem::Directory | Problem::NotExecutable | Problem::NotAProgram
                 if is_go_source(&self.program) =>
             {
-                write!(f, "`{program}` is Go source: name the result of `go build`, or add --virtual")
+                write!(
+                    f,
+                    "`{program}` is Go source: name the result of `go build`, or add --virtual"
+                )
             }
             Problem::Directory => write!(f, "`{program}` is a directory, not a program"),
             Problem::NotExecutable => {
@@ -216,9 +267,14 @@ impl fmt::Display for LaunchError {
                 "`{program}` is not a program (a script needs a first line such as #!/usr/bin/env python3)"
             ),
             Problem::NoInterpreter => {
-                write!(f, "`{program}` cannot be started: the interpreter in its first line does not exist")
+                write!(
+                    f,
+                    "`{program}` cannot be started: the interpreter in its first line does not exist"
+                )
             }
-            Problem::NotInstalled(name) => write!(f, "`{program}` needs `{name}`, which is not on the PATH"),
+            Problem::NotInstalled(name) => {
+                write!(f, "`{program}` needs `{name}`, which is not on the PATH")
+            }
             Problem::Unreachable(error) => write!(f, "`{program}` cannot be started: {error}"),
         }
     }
@@ -252,9 +308,16 @@ mod tests {
 
     #[test]
     fn a_command_line_in_place_of_a_program_is_told_the_right_form() {
-        let message = |program| Launch::new(Path::new(program), Vec::new()).unwrap_err().to_string();
+        let message = |program| {
+            Launch::new(Path::new(program), Vec::new())
+                .unwrap_err()
+                .to_string()
+        };
         assert!(message("sh ./node.sh").ends_with("write --bin sh -- ./node.sh"));
-        assert_eq!(message("./my nodes/echo"), "there is no file `./my nodes/echo`");
+        assert_eq!(
+            message("./my nodes/echo"),
+            "there is no file `./my nodes/echo`"
+        );
     }
 
     #[test]
@@ -275,29 +338,57 @@ mod tests {
             fs::set_permissions(&path, fs::Permissions::from_mode(mode)).unwrap();
             let interpreter = match Launch::new(&path, Vec::new()) {
                 Ok(launch) if launch.arguments == [path.to_string_lossy()] => launch.program,
-                Err(LaunchError { problem: Problem::NotInstalled(name), .. }) => name.into(),
+                Err(LaunchError {
+                    problem: Problem::NotInstalled(name),
+                    ..
+                }) => name.into(),
                 _ => PathBuf::new(),
             };
-            assert_eq!(interpreter.file_name().and_then(|name| name.to_str()), expected, "{name}");
+            assert_eq!(
+                interpreter.file_name().and_then(|name| name.to_str()),
+                expected,
+                "{name}"
+            );
         }
         fs::remove_dir_all(folder).unwrap();
     }
 
     #[test]
     fn go_source_is_told_how_to_run() {
-        for program in ["src/world/lockstep/runtime/tests", "src/world/lockstep/runtime/tests/clocks.go"] {
-            let message = Launch::new(Path::new(program), Vec::new()).unwrap_err().to_string();
+        for program in [
+            "src/world/lockstep/runtime/tests",
+            "src/world/lockstep/runtime/tests/clocks.go",
+        ] {
+            let message = Launch::new(Path::new(program), Vec::new())
+                .unwrap_err()
+                .to_string();
             assert!(message.ends_with("or add --virtual"), "{message}");
         }
     }
 
     #[test]
     fn a_plain_name_is_looked_for_here_first_and_then_on_the_path() {
-        assert_eq!(executable(Path::new("Cargo.toml")), Err(Problem::NotExecutable));
+        assert_eq!(
+            executable(Path::new("Cargo.toml")),
+            Err(Problem::NotExecutable)
+        );
         let shell = Launch::new(Path::new("sh"), Vec::new()).unwrap();
-        assert!(shell.program.is_absolute() && shell.program.ends_with("sh"), "{shell:?}");
-        assert_eq!(Launch::new(Path::new("./sh"), Vec::new()).unwrap_err().problem, Problem::Missing);
+        assert!(
+            shell.program.is_absolute() && shell.program.ends_with("sh"),
+            "{shell:?}"
+        );
+        assert_eq!(
+            Launch::new(Path::new("./sh"), Vec::new())
+                .unwrap_err()
+                .problem,
+            Problem::Missing
+        );
         // A folder of that name is not a program, and does not hide one on the PATH.
-        assert_eq!(Launch::new(Path::new("src"), Vec::new()).unwrap_err().problem, Problem::Directory);
+        assert_eq!(
+            Launch::new(Path::new("src"), Vec::new())
+                .unwrap_err()
+                .problem,
+            Problem::Directory
+        );
     }
 }

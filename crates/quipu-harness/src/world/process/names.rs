@@ -34,7 +34,9 @@ impl NodeNames {
                 return Err(BadName("a node has an empty name".into()));
             }
             if matches!(name.parse(), Ok(Endpoint::Client(_) | Endpoint::Service(_))) {
-                return Err(BadName(format!("`{name}` is the name of a client or a service")));
+                return Err(BadName(format!(
+                    "`{name}` is the name of a client or a service"
+                )));
             }
             if !seen.insert(name.as_str()) {
                 return Err(BadName(format!("two nodes are called `{name}`")));
@@ -63,18 +65,23 @@ impl NodeNames {
         if let Some(node) = position.and_then(|node| u16::try_from(node).ok()) {
             return Some(Endpoint::Node(node));
         }
-        let is_free = |endpoint: &Endpoint| self.0.is_empty() || !matches!(endpoint, Endpoint::Node(_));
+        let is_free =
+            |endpoint: &Endpoint| self.0.is_empty() || !matches!(endpoint, Endpoint::Node(_));
         name.parse().ok().filter(is_free)
     }
 
     /// A request with these names. Only the topology contains names.
     pub(super) fn translated<'a>(&self, request: &'a Request) -> Cow<'a, Request> {
-        let Request::Topology(topology) = request else { return Cow::Borrowed(request) };
+        let Request::Topology(topology) = request else {
+            return Cow::Borrowed(request);
+        };
         let name = |node: &NodeId| match node.as_str().parse() {
             Ok(endpoint) => NodeId::new(self.of(endpoint)),
             Err(_) => node.clone(),
         };
-        let neighbours = topology.iter().map(|(node, list)| (name(node), list.iter().map(name).collect()));
+        let neighbours = topology
+            .iter()
+            .map(|(node, list)| (name(node), list.iter().map(name).collect()));
         Cow::Owned(Request::Topology(neighbours.collect()))
     }
 }
@@ -84,23 +91,42 @@ mod tests {
     use super::*;
 
     fn names(names: &[&str]) -> Result<NodeNames, String> {
-        NodeNames::new(names.iter().map(ToString::to_string).collect()).map_err(|error| error.to_string())
+        NodeNames::new(names.iter().map(ToString::to_string).collect())
+            .map_err(|error| error.to_string())
     }
 
     #[test]
     fn given_names_replace_the_numbers() {
         let (plain, given) = (NodeNames::default(), names(&["n1", "beta"]).unwrap());
-        assert_eq!((plain.of(Endpoint::Node(1)), plain.find("n1")), ("n1".into(), Some(Endpoint::Node(1))));
-        assert_eq!((given.of(Endpoint::Node(0)), given.find("n1")), ("n1".into(), Some(Endpoint::Node(0))));
-        assert_eq!((given.find("beta"), given.find("n0")), (Some(Endpoint::Node(1)), None));
+        assert_eq!(
+            (plain.of(Endpoint::Node(1)), plain.find("n1")),
+            ("n1".into(), Some(Endpoint::Node(1)))
+        );
+        assert_eq!(
+            (given.of(Endpoint::Node(0)), given.find("n1")),
+            ("n1".into(), Some(Endpoint::Node(0)))
+        );
+        assert_eq!(
+            (given.find("beta"), given.find("n0")),
+            (Some(Endpoint::Node(1)), None)
+        );
         assert_eq!(given.find("c3"), Some(Endpoint::Client(3)));
     }
 
     #[test]
     fn ambiguous_names_are_refused() {
         assert_eq!(names(&["a", ""]).unwrap_err(), "a node has an empty name");
-        assert_eq!(names(&["a", "b", "a"]).unwrap_err(), "two nodes are called `a`");
-        assert_eq!(names(&["c0"]).unwrap_err(), "`c0` is the name of a client or a service");
-        assert_eq!(names(&["seq-kv"]).unwrap_err(), "`seq-kv` is the name of a client or a service");
+        assert_eq!(
+            names(&["a", "b", "a"]).unwrap_err(),
+            "two nodes are called `a`"
+        );
+        assert_eq!(
+            names(&["c0"]).unwrap_err(),
+            "`c0` is the name of a client or a service"
+        );
+        assert_eq!(
+            names(&["seq-kv"]).unwrap_err(),
+            "`seq-kv` is the name of a client or a service"
+        );
     }
 }

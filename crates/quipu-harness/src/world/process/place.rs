@@ -27,12 +27,17 @@ impl Place {
     pub(crate) fn begin(&mut self, process: impl Process + 'static, now: Time) {
         self.process = Some(Box::new(process));
         self.paused = false;
-        self.lives.push(Life { began: now, ..Life::default() });
+        self.lives.push(Life {
+            began: now,
+            ..Life::default()
+        });
     }
 
     /// Pauses or resumes the process. Returns false if there is none, or if nothing changes.
     pub(crate) fn set_paused(&mut self, paused: bool, now: Time) -> bool {
-        let Some(process) = self.process.as_ref().filter(|_| self.paused != paused) else { return false };
+        let Some(process) = self.process.as_ref().filter(|_| self.paused != paused) else {
+            return false;
+        };
         self.paused = paused;
         process.set_paused(paused);
         if !paused {
@@ -55,7 +60,12 @@ impl Place {
     pub(crate) fn take_exit(&mut self, node: u16, now: Time) -> Option<Exit> {
         let lived = now.since(self.lives.last()?.began);
         let mut process = self.process.take()?;
-        Some(Exit { node, status: process.end(), lived, tail: process.tail() })
+        Some(Exit {
+            node,
+            status: process.end(),
+            lived,
+            tail: process.tail(),
+        })
     }
 
     /// True if the node was paused at any time since `moment`.
@@ -93,7 +103,9 @@ impl Life {
                 let text = quoted(&String::from_utf8_lossy(text));
                 format!("it printed an incomplete line within {within} s (no line feed): {text}")
             }
-            None => format!("it printed nothing on stdout within {within} s; does it flush its output?"),
+            None => {
+                format!("it printed nothing on stdout within {within} s; does it flush its output?")
+            }
         }
     }
 

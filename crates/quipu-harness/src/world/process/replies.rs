@@ -28,40 +28,63 @@ impl ProcessWorld {
                 self.initialising.remove(&open.node);
             } else {
                 let example = || format!("answered init with {}", quoted(text));
-                self.mistakes.note(open.node, MistakeKind::NoInitOk, example);
+                self.mistakes
+                    .note(open.node, MistakeKind::NoInitOk, example);
                 self.give_up_init(open.node);
             }
             return;
         }
         if let Err(problem) = &reply {
-            let example = || format!("the answer to {open} of {}: {}", envelope.to, quoted(problem));
-            self.mistakes.note(open.node, MistakeKind::MalformedReply, example);
+            let example = || {
+                format!(
+                    "the answer to {open} of {}: {}",
+                    envelope.to,
+                    quoted(problem)
+                )
+            };
+            self.mistakes
+                .note(open.node, MistakeKind::MalformedReply, example);
         }
-        self.arrivals.push_back(Arrival { client, node: open.node, msg_id: open.msg_id, reply });
+        self.arrivals.push_back(Arrival {
+            client,
+            node: open.node,
+            msg_id: open.msg_id,
+            reply,
+        });
     }
 
     /// Ignores a reply that its client is not waiting for, as Maelstrom does. If it cannot answer any request so far,
     /// it is a mistake, and the client waits in vain.
     fn take_unmatched(&mut self, client: u32, envelope: &Envelope<Letter>, body: &Body) {
         let in_reply_to = body.get("in_reply_to");
-        let earlier = in_reply_to.and_then(Value::as_int).and_then(|id| i64::try_from(id).ok());
+        let earlier = in_reply_to
+            .and_then(Value::as_int)
+            .and_then(|id| i64::try_from(id).ok());
         let is_late = earlier.is_some_and(|id| self.clients.lacks_answer(client, id));
-        let (Endpoint::Node(node), Some(open)) = (envelope.from, self.clients.waiting(client)) else {
+        let (Endpoint::Node(node), Some(open)) = (envelope.from, self.clients.waiting(client))
+        else {
             return;
         };
         if is_late {
             return;
         }
         let problem = mismatch(open, in_reply_to);
-        let kind = body.get("type").map_or_else(|| "a reply".into(), Value::to_string);
+        let kind = body
+            .get("type")
+            .map_or_else(|| "a reply".into(), Value::to_string);
         let is_init = open.shape == ReplyShape::Init;
-        let example = format!("sent {} {problem} (asked by {}: {open})", quoted(&kind), envelope.to);
+        let example = format!(
+            "sent {} {problem} (asked by {}: {open})",
+            quoted(&kind),
+            envelope.to
+        );
         if !is_init && earlier.is_some_and(|id| id < open.msg_id) {
             // It may be a second answer to an earlier request.
             open.instead = Some(example);
             return;
         }
-        self.mistakes.note(node, MistakeKind::UnmatchedReply, || example);
+        self.mistakes
+            .note(node, MistakeKind::UnmatchedReply, || example);
         if is_init {
             self.give_up_init(node);
         }
@@ -72,7 +95,8 @@ impl ProcessWorld {
         if let Some(open) = self.clients.waiting(client)
             && let Some(example) = open.instead.take()
         {
-            self.mistakes.note(open.node, MistakeKind::UnmatchedReply, || example);
+            self.mistakes
+                .note(open.node, MistakeKind::UnmatchedReply, || example);
         }
     }
 }
@@ -83,7 +107,11 @@ fn mismatch(open: &Open, in_reply_to: Option<&Value>) -> String {
         || "without in_reply_to".into(),
         |other| {
             let other = quipu_maelstrom::to_json(other);
-            format!("with in_reply_to {} instead of {}", quoted(&other), open.msg_id)
+            format!(
+                "with in_reply_to {} instead of {}",
+                quoted(&other),
+                open.msg_id
+            )
         },
     )
 }

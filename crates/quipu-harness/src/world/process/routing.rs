@@ -5,7 +5,8 @@
 use std::sync::Arc;
 
 use quipu_maelstrom::{
-    Body, LineError, body_text, decode_kv_request, encode_answer, parse_body, parse_raw_line, write_raw_line,
+    Body, LineError, body_text, decode_kv_request, encode_answer, parse_body, parse_raw_line,
+    write_raw_line,
 };
 use quipu_node::{Service, Time, Value};
 use quipu_sim::{Endpoint, Envelope, Intent, Passage, TraceEvent, TraceKind};
@@ -45,12 +46,20 @@ impl ProcessWorld {
         let example = |problem: &str| {
             let shown = quoted(text);
             // An empty line cannot be shown.
-            let shown = if shown.is_empty() { shown } else { format!(": {shown}") };
+            let shown = if shown.is_empty() {
+                shown
+            } else {
+                format!(": {shown}")
+            };
             format!("line {number} of its stdout: {problem}{shown}")
         };
         if !text.trim_start().starts_with('{') {
             // The problem is determined only if it will be reported, because there may be millions of these lines.
-            let problem = || parse_raw_line(text).err().map_or_else(String::new, |error| error.to_string());
+            let problem = || {
+                parse_raw_line(text)
+                    .err()
+                    .map_or_else(String::new, |error| error.to_string())
+            };
             let told = || example(&format!("{}{}", problem(), hint(text)));
             return self.refuse(node, life, MistakeKind::Garbage, told);
         }
@@ -58,27 +67,46 @@ impl ProcessWorld {
             Ok((to, letter)) => {
                 let me = Endpoint::Node(node);
                 if letter.src != me {
-                    let swapped = if to == me { "; are src and dest swapped?" } else { "" };
+                    let swapped = if to == me {
+                        "; are src and dest swapped?"
+                    } else {
+                        ""
+                    };
                     let names = &self.config.names;
                     let (src, me) = (names.of(letter.src), names.of(me));
                     let problem = format!("its `src` is {src} instead of {me}{swapped}");
-                    self.mistakes.note(node, MistakeKind::WrongSource, || example(&problem));
+                    self.mistakes
+                        .note(node, MistakeKind::WrongSource, || example(&problem));
                 }
                 let now = self.now();
-                if to.is_client() || self.budget.spend(node, letter.body.len(), now.since(Time::ZERO)) {
+                if to.is_client()
+                    || self
+                        .budget
+                        .spend(node, letter.body.len(), now.since(Time::ZERO))
+                {
                     self.post(now, me, to, letter);
                 } else {
-                    let problem = || format!("the limit was reached after {:.1} s", now.as_secs_f64());
-                    self.mistakes.note(node, MistakeKind::Flood, || example(&problem()));
+                    let problem =
+                        || format!("the limit was reached after {:.1} s", now.as_secs_f64());
+                    self.mistakes
+                        .note(node, MistakeKind::Flood, || example(&problem()));
                 }
             }
-            Err(Refusal::Mistake(kind, problem)) => self.refuse(node, life, kind, || example(&problem)),
+            Err(Refusal::Mistake(kind, problem)) => {
+                self.refuse(node, life, kind, || example(&problem))
+            }
             Err(Refusal::Excused) => {}
         }
     }
 
     /// Records a line that is not delivered.
-    fn refuse(&mut self, node: u16, life: usize, kind: MistakeKind, example: impl FnOnce() -> String) {
+    fn refuse(
+        &mut self,
+        node: u16,
+        life: usize,
+        kind: MistakeKind,
+        example: impl FnOnce() -> String,
+    ) {
         self.mistakes.note(node, kind, example);
         self.nodes[usize::from(node)].lives[life].deaf = self.config.like_maelstrom;
         self.give_up_init(node);
@@ -90,7 +118,9 @@ impl ProcessWorld {
             LineError::Empty | LineError::NotJson { .. } | LineError::NotAnObject { .. } => {
                 Refusal::Mistake(MistakeKind::Garbage, format!("{error}{}", hint(line)))
             }
-            LineError::Missing { .. } | LineError::ExtraKey { .. } | LineError::WrongType { .. } => {
+            LineError::Missing { .. }
+            | LineError::ExtraKey { .. }
+            | LineError::WrongType { .. } => {
                 Refusal::Mistake(MistakeKind::MalformedMessage, error.to_string())
             }
         })?;
@@ -99,7 +129,13 @@ impl ProcessWorld {
             Refusal::Mistake(MistakeKind::MalformedMessage, problem)
         })?;
         match self.find(&message.dest) {
-            Some(to) => Ok((to, Letter { src, body: message.body.into() })),
+            Some(to) => Ok((
+                to,
+                Letter {
+                    src,
+                    body: message.body.into(),
+                },
+            )),
             None => Err(self.nowhere(node, &message.dest, &message.body)),
         }
     }
@@ -122,9 +158,11 @@ impl ProcessWorld {
             _ => None,
         };
         let in_reply_to = quipu_maelstrom::in_reply_to(body);
-        let Some(gone) = client.and_then(|client| self.clients.gave_up_on(client, in_reply_to)) else {
+        let Some(gone) = client.and_then(|client| self.clients.gave_up_on(client, in_reply_to))
+        else {
             let has_left = client.is_some_and(|client| self.clients.has_left(client));
-            let is_init_ok = |body: Body| body.get("type").and_then(Value::as_text) == Some("init_ok");
+            let is_init_ok =
+                |body: Body| body.get("type").and_then(Value::as_text) == Some("init_ok");
             if has_left && parse_body(body).is_ok_and(is_init_ok) {
                 let problem = format!(
                     "{dest} already had its init_ok; if a library answers init, your handler must not reply too"
@@ -155,23 +193,46 @@ impl ProcessWorld {
     }
 
     pub(super) fn send_text(&mut self, now: Time, from: Endpoint, to: Endpoint, body: &str) {
-        self.post(now, from, to, Letter { src: from, body: body.into() });
+        self.post(
+            now,
+            from,
+            to,
+            Letter {
+                src: from,
+                body: body.into(),
+            },
+        );
     }
 
     fn post(&mut self, now: Time, from: Endpoint, to: Endpoint, letter: Letter) {
         let copy = self.config.trace.then(|| Arc::clone(&letter.body));
         let id = self.network.send(now, from, to, letter);
         if let Some(body) = copy {
-            self.bodies.keep(id, &body, matches!((from, to), (Endpoint::Node(_), Endpoint::Node(_))));
+            self.bodies.keep(
+                id,
+                &body,
+                matches!((from, to), (Endpoint::Node(_), Endpoint::Node(_))),
+            );
             let (kind, label) = (TraceKind::Sent, label(from, to, &body));
-            self.trace.push(TraceEvent { at: now, id, from, to, kind, label });
+            self.trace.push(TraceEvent {
+                at: now,
+                id,
+                from,
+                to,
+                kind,
+                label,
+            });
         }
     }
 
     pub(super) fn take_passage(&mut self, now: Time, passage: Passage<Letter>) {
         match passage {
             Passage::Delivered(envelope) => {
-                let kind = if envelope.copy { TraceKind::Duplicated } else { TraceKind::Received };
+                let kind = if envelope.copy {
+                    TraceKind::Duplicated
+                } else {
+                    TraceKind::Received
+                };
                 self.passed(now, &envelope, kind);
                 match envelope.to {
                     Endpoint::Node(node) => self.hand_to_node(now, node, &envelope),
@@ -179,47 +240,88 @@ impl ProcessWorld {
                     Endpoint::Client(client) => self.hand_to_client(now, client, &envelope),
                 }
             }
-            Passage::Lost { envelope, cause } => self.passed(now, &envelope, TraceKind::Lost(cause)),
+            Passage::Lost { envelope, cause } => {
+                self.passed(now, &envelope, TraceKind::Lost(cause))
+            }
         }
     }
 
     fn hand_to_node(&mut self, now: Time, node: u16, envelope: &Envelope<Letter>) {
         let initialising = self.initialising.contains_key(&node);
-        let Some(place) = self.nodes.get_mut(usize::from(node)) else { return };
-        let (Some(process), Some(current)) = (&place.process, place.lives.last_mut()) else { return };
+        let Some(place) = self.nodes.get_mut(usize::from(node)) else {
+            return;
+        };
+        let (Some(process), Some(current)) = (&place.process, place.lives.last_mut()) else {
+            return;
+        };
         if envelope.from.is_client() && !initialising {
-            current.first_asked = if current.asked == 0 { now } else { current.first_asked };
+            current.first_asked = if current.asked == 0 {
+                now
+            } else {
+                current.first_asked
+            };
             current.asked += 1;
         }
         let Letter { src, body } = &envelope.payload;
         let mut line = Vec::with_capacity(body.len() + 64);
         let names = &self.config.names;
-        write_raw_line(&mut line, envelope.id, &names.of(*src), &names.of(envelope.to), body);
+        write_raw_line(
+            &mut line,
+            envelope.id,
+            &names.of(*src),
+            &names.of(envelope.to),
+            body,
+        );
         process.write(line);
     }
 
     fn hand_to_service(&mut self, now: Time, service: Service, envelope: &Envelope<Letter>) {
         let text = &envelope.payload.body;
         let body = parse_body(text);
-        let request = body.as_ref().ok().and_then(|body| decode_kv_request(service, body));
+        let request = body
+            .as_ref()
+            .ok()
+            .and_then(|body| decode_kv_request(service, body));
         let (Ok(body), Some(request)) = (&body, request) else {
             if let Endpoint::Node(node) = envelope.from {
-                let why = body.err().map_or_else(String::new, |why| format!(" ({why})"));
-                let example = || format!("{service} never answers such a request{why}: {}", quoted(text));
-                self.mistakes.note(node, MistakeKind::UnknownServiceRequest, example);
+                let why = body
+                    .err()
+                    .map_or_else(String::new, |why| format!(" ({why})"));
+                let example = || {
+                    format!(
+                        "{service} never answers such a request{why}: {}",
+                        quoted(text)
+                    )
+                };
+                self.mistakes
+                    .note(node, MistakeKind::UnknownServiceRequest, example);
             }
             return;
         };
-        let served = self.services.handle(service, envelope.from, &request, Intent::Unknown);
+        let served = self
+            .services
+            .handle(service, envelope.from, &request, Intent::Unknown);
         let from = Endpoint::Service(service);
         if let Some(observation) = served.observation {
             let label = observation.to_string();
             let (at, id, to) = (now, envelope.id, envelope.from);
-            self.trace.push(TraceEvent { at, id, from, to, kind: TraceKind::Observed(observation), label });
+            self.trace.push(TraceEvent {
+                at,
+                id,
+                from,
+                to,
+                kind: TraceKind::Observed(observation),
+                label,
+            });
         }
         if let Some(answer) = served.answer {
             let in_reply_to = body.get("msg_id").unwrap_or(&Value::Null);
-            self.send(now, from, envelope.from, encode_answer(&answer, in_reply_to));
+            self.send(
+                now,
+                from,
+                envelope.from,
+                encode_answer(&answer, in_reply_to),
+            );
         }
     }
 
@@ -227,7 +329,14 @@ impl ProcessWorld {
         if self.config.trace {
             let &Envelope { id, from, to, .. } = envelope;
             let label = label(from, to, &envelope.payload.body);
-            self.trace.push(TraceEvent { at, id, from, to, kind, label });
+            self.trace.push(TraceEvent {
+                at,
+                id,
+                from,
+                to,
+                kind,
+                label,
+            });
         }
     }
 }

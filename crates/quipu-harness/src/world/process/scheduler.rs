@@ -81,7 +81,12 @@ pub(super) struct RealTime {
 impl RealTime {
     pub(super) fn new(launch: Launch) -> Self {
         let (sender, events) = sync_channel(EVENTS_WAITING_MAX);
-        Self { launch, clock: Clock::start(), events, sender }
+        Self {
+            launch,
+            clock: Clock::start(),
+            events,
+            sender,
+        }
     }
 }
 
@@ -91,9 +96,18 @@ impl Scheduler for RealTime {
     }
 
     fn start(&mut self, start: NodeStart, place: &mut Place) -> Result<(), LaunchError> {
-        let NodeStart { node, life, directory, log, echo } = start;
+        let NodeStart {
+            node,
+            life,
+            directory,
+            log,
+            echo,
+        } = start;
         let child = self.launch.start(&directory, &[])?;
-        place.begin(ChildProcess::new(child, node, life, log, echo, &self.sender), self.now());
+        place.begin(
+            ChildProcess::new(child, node, life, log, echo, &self.sender),
+            self.now(),
+        );
         Ok(())
     }
 

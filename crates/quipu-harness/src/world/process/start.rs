@@ -95,11 +95,19 @@ impl fmt::Display for StartError {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
             Self::Launch(error) => error.fmt(f),
-            Self::Unwritable { path, error } => write!(f, "cannot write {}: {error}", path.display()),
-            Self::NoInitOk { mistakes, last_words } => {
+            Self::Unwritable { path, error } => {
+                write!(f, "cannot write {}: {error}", path.display())
+            }
+            Self::NoInitOk {
+                mistakes,
+                last_words,
+            } => {
                 let mut lines: Vec<String> = mistakes.iter().map(ToString::to_string).collect();
                 if mistakes.iter().any(|mistake| mistake.kind.deafens()) {
-                    lines.push("Maelstrom ignores the node after such a line, including its init_ok".into());
+                    lines.push(
+                        "Maelstrom ignores the node after such a line, including its init_ok"
+                            .into(),
+                    );
                 }
                 lines.extend(last_words.iter().map(ToString::to_string));
                 f.write_str(&lines.join("\n"))

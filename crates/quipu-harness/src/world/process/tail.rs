@@ -64,7 +64,9 @@ impl Tail {
     /// end of the process.
     pub(crate) fn lines(&self) -> Vec<String> {
         let wait = Duration::from_millis(300);
-        let state = self.closed.wait_timeout_while(self.lock(), wait, |state| !state.closed);
+        let state = self
+            .closed
+            .wait_timeout_while(self.lock(), wait, |state| !state.closed);
         let (state, _) = state.unwrap_or_else(PoisonError::into_inner);
         telling(&state.lines)
     }
@@ -74,9 +76,14 @@ impl Tail {
         if state.lines.len() == KEPT_MAX {
             state.lines.pop_front();
         }
-        let is_after_pause = state.written.is_none_or(|written| now.since(written) >= PAUSE);
+        let is_after_pause = state
+            .written
+            .is_none_or(|written| now.since(written) >= PAUSE);
         state.written = Some(now);
-        state.lines.push_back(Line { text: line.chars().take(LINE_CHARS).collect(), is_after_pause });
+        state.lines.push_back(Line {
+            text: line.chars().take(LINE_CHARS).collect(),
+            is_after_pause,
+        });
     }
 
     pub(crate) fn close(&self) {
@@ -98,7 +105,8 @@ fn telling(lines: &VecDeque<Line>) -> Vec<String> {
     }
     // The lines of a stack trace are indented.
     let is_report = |line: &Line| {
-        !line.text.starts_with(char::is_whitespace) && REPORTS.iter().any(|mark| line.text.contains(mark))
+        !line.text.starts_with(char::is_whitespace)
+            && REPORTS.iter().any(|mark| line.text.contains(mark))
     };
     let begin = lines.iter().rposition(is_report);
     let begin = begin.or_else(|| lines.iter().rposition(|line| line.is_after_pause));
@@ -108,7 +116,10 @@ fn telling(lines: &VecDeque<Line>) -> Vec<String> {
             let left_out = last - begin - BEGINNING;
             let first = lines.range(begin..begin + BEGINNING).map(text);
             let gap = format!("... {left_out} more lines ...");
-            first.chain([gap]).chain(lines.range(last..).map(text)).collect()
+            first
+                .chain([gap])
+                .chain(lines.range(last..).map(text))
+                .collect()
         }
         None => lines.range(end..).map(text).collect(),
     }
@@ -145,17 +156,37 @@ mod tests {
     fn the_reason_is_shown_wherever_it_is() {
         let reason = |text: &str| std::iter::once(text.to_owned());
         let panic = "thread 'main' panicked at src/main.rs:3:5:";
-        let lines = shown(log(500).chain(reason(panic)).chain(reason("no such key")).chain(frames(200)));
+        let lines = shown(
+            log(500)
+                .chain(reason(panic))
+                .chain(reason("no such key"))
+                .chain(frames(200)),
+        );
         assert_eq!((&*lines[0], &*lines[1]), (panic, "no such key"));
-        assert_eq!((&*lines[8], lines.len()), ("... 183 more lines ...", SHOWN_MAX));
+        assert_eq!(
+            (&*lines[8], lines.len()),
+            ("... 183 more lines ...", SHOWN_MAX)
+        );
         assert_eq!(lines[19], "  199: frame");
 
         // Without a known first line, a pause tells where the report begins.
-        let lines = shown(log(30).chain(reason("")).chain(reason("out of coffee")).chain(frames(40)));
+        let lines = shown(
+            log(30)
+                .chain(reason(""))
+                .chain(reason("out of coffee"))
+                .chain(frames(40)),
+        );
         assert_eq!(lines[0], "out of coffee");
 
-        let lines = shown(log(30).chain(reason("Traceback (most recent call last):")).chain(frames(4)));
-        assert_eq!((&*lines[0], &*lines[19]), ("served request 15", "  3: frame"));
+        let lines = shown(
+            log(30)
+                .chain(reason("Traceback (most recent call last):"))
+                .chain(frames(4)),
+        );
+        assert_eq!(
+            (&*lines[0], &*lines[19]),
+            ("served request 15", "  3: frame")
+        );
         assert_eq!(shown(frames(20)).len(), 20);
     }
 }

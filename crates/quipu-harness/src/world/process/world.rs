@@ -92,13 +92,21 @@ impl ProcessWorld {
 
     /// The ids of the running processes, by node.
     pub fn process_ids(&self) -> Vec<Option<u32>> {
-        self.nodes.iter().map(|node| node.process.as_ref().map(|process| process.id())).collect()
+        self.nodes
+            .iter()
+            .map(|node| node.process.as_ref().map(|process| process.id()))
+            .collect()
     }
 
     fn await_inits(&mut self) -> Result<(), StartError> {
         let failed = |world: &Self| world.init_failed || !world.exits.is_empty();
         while !self.initialising.is_empty() && !failed(self) {
-            let until = self.initialising.values().min().copied().unwrap_or_default();
+            let until = self
+                .initialising
+                .values()
+                .min()
+                .copied()
+                .unwrap_or_default();
             self.turn(until);
         }
         if !failed(self) {
@@ -109,7 +117,10 @@ impl ProcessWorld {
             self.turn(until);
         }
         self.stop_all();
-        Err(StartError::NoInitOk { mistakes: self.mistakes.list(), last_words: self.take_last_words() })
+        Err(StartError::NoInitOk {
+            mistakes: self.mistakes.list(),
+            last_words: self.take_last_words(),
+        })
     }
 
     fn start_node(&mut self, node: u16) -> Result<(), StartError> {
@@ -123,8 +134,15 @@ impl ProcessWorld {
         let path = self.config.logs.join(format!("{name}.log"));
         let log = folders::open_log(&path, life).map_err(unwritable(path))?;
         let echo = self.config.echo_stderr.then_some(name);
-        let start = NodeStart { node, life, directory: folder, log, echo };
-        self.scheduler.start(start, &mut self.nodes[usize::from(node)])?;
+        let start = NodeStart {
+            node,
+            life,
+            directory: folder,
+            log,
+            echo,
+        };
+        self.scheduler
+            .start(start, &mut self.nodes[usize::from(node)])?;
         self.send_init(node, self.scheduler.now(), life);
         Ok(())
     }
@@ -134,11 +152,27 @@ impl ProcessWorld {
         let client = u32::from(node);
         let msg_id = i64::try_from(life + 1).unwrap_or(i64::MAX);
         let name = |node| NodeId::new(self.config.names.of(Endpoint::Node(node)));
-        let init = Init { node: name(node), nodes: (0..self.config.node_count).map(name).collect() };
-        let open = Open { node, msg_id, shape: ReplyShape::Init, request: None, asked: now, instead: None };
+        let init = Init {
+            node: name(node),
+            nodes: (0..self.config.node_count).map(name).collect(),
+        };
+        let open = Open {
+            node,
+            msg_id,
+            shape: ReplyShape::Init,
+            request: None,
+            asked: now,
+            instead: None,
+        };
         self.clients.ask(client, open);
-        self.initialising.insert(node, now + self.config.init_within);
-        self.send(now, Endpoint::Client(client), Endpoint::Node(node), encode_init(&init, msg_id));
+        self.initialising
+            .insert(node, now + self.config.init_within);
+        self.send(
+            now,
+            Endpoint::Client(client),
+            Endpoint::Node(node),
+            encode_init(&init, msg_id),
+        );
     }
 
     /// Handles everything that is due. If nothing is, waits for one event, but not longer than `until`.
@@ -154,16 +188,26 @@ impl ProcessWorld {
             return;
         }
         let inits = self.initialising.values().min().copied();
-        let due = [Some(until), self.network.next_due(), inits].into_iter().flatten().min().unwrap_or(until);
+        let due = [Some(until), self.network.next_due(), inits]
+            .into_iter()
+            .flatten()
+            .min()
+            .unwrap_or(until);
         if let Some(event) = self.scheduler.next_event(due) {
             self.take_event(event);
         }
     }
 
     fn expire_inits(&mut self, now: Time) {
-        while let Some((&node, _)) = self.initialising.iter().find(|(_, deadline)| **deadline <= now) {
+        while let Some((&node, _)) = self
+            .initialising
+            .iter()
+            .find(|(_, deadline)| **deadline <= now)
+        {
             let why = self.nodes[usize::from(node)].lives.last();
-            let why = why.map_or_else(String::new, |life| life.why_no_init_ok(self.config.init_within));
+            let why = why.map_or_else(String::new, |life| {
+                life.why_no_init_ok(self.config.init_within)
+            });
             self.mistakes.note(node, MistakeKind::NoInitOk, || why);
             self.give_up_init(node);
         }
@@ -187,7 +231,8 @@ impl ProcessWorld {
                 }
             }
             ChildEventKind::Beginning(text) => {
-                self.nodes[usize::from(node)].lives[life].beginning = Some((text, self.scheduler.now()));
+                self.nodes[usize::from(node)].lives[life].beginning =
+                    Some((text, self.scheduler.now()));
             }
             // An incomplete line from a killed node is not a mistake.
             ChildEventKind::LastLine(line) => {
@@ -206,7 +251,9 @@ impl ProcessWorld {
         if place.lives[life].killed || place.lives.len() != life + 1 {
             return;
         }
-        let Some(exit) = place.take_exit(node, now) else { return };
+        let Some(exit) = place.take_exit(node, now) else {
+            return;
+        };
         self.exits.push(exit);
         self.initialising.remove(&node);
         self.network.set_down(node, true);
@@ -226,7 +273,9 @@ impl ProcessWorld {
     /// Kills a node's process. Returns false if there was none, or if it had just ended by itself.
     fn stop_node(&mut self, node: u16) -> bool {
         let place = &mut self.nodes[usize::from(node)];
-        let Some(process) = &place.process else { return false };
+        let Some(process) = &place.process else {
+            return false;
+        };
         if process.has_ended() {
             let life = place.lives.len() - 1;
             self.take_end(node, life);
@@ -241,19 +290,29 @@ impl ProcessWorld {
             return;
         }
         self.network.set_down(node, false);
-        self.happened(self.scheduler.now(), node, TraceKind::Restarted, "restarted");
+        self.happened(
+            self.scheduler.now(),
+            node,
+            TraceKind::Restarted,
+            "restarted",
+        );
         if let Err(error) = self.start_node(node) {
             // The program was started before. If it has disappeared meanwhile, the node stays down.
             self.network.set_down(node, true);
-            self.mistakes.note(node, MistakeKind::NoInitOk, || format!("the restart failed: {error}"));
+            self.mistakes.note(node, MistakeKind::NoInitOk, || {
+                format!("the restart failed: {error}")
+            });
         }
     }
 
     fn set_paused(&mut self, node: u16, paused: bool) {
         let now = self.scheduler.now();
         if self.nodes[usize::from(node)].set_paused(paused, now) {
-            let (kind, word) =
-                if paused { (TraceKind::Paused, "paused") } else { (TraceKind::Resumed, "resumed") };
+            let (kind, word) = if paused {
+                (TraceKind::Paused, "paused")
+            } else {
+                (TraceKind::Resumed, "resumed")
+            };
             self.happened(now, node, kind, word);
         }
     }
@@ -262,7 +321,9 @@ impl ProcessWorld {
     fn stop_all(&mut self) {
         // The number of events is limited, because a node that floods its stdout always has another one.
         for _ in 0..EVENTS_WAITING_MAX {
-            let Some(event) = self.scheduler.next_event(self.scheduler.now()) else { break };
+            let Some(event) = self.scheduler.next_event(self.scheduler.now()) else {
+                break;
+            };
             self.take_event(event);
         }
         let now = self.scheduler.now();
@@ -279,11 +340,15 @@ impl ProcessWorld {
             let lines = tail.map(|tail| tail.lines()).unwrap_or_default();
             let lines: Vec<String> = lines.iter().map(|line| quoted(line)).collect();
             if !lines.is_empty() {
-                self.last_words.push(LastWords { node: Endpoint::Node(node).to_string(), lines });
+                self.last_words.push(LastWords {
+                    node: Endpoint::Node(node).to_string(),
+                    lines,
+                });
             }
         }
         for exit in std::mem::take(&mut self.exits) {
-            self.mistakes.note(exit.node, MistakeKind::Exited, || exit.to_string());
+            self.mistakes
+                .note(exit.node, MistakeKind::Exited, || exit.to_string());
         }
         let names = (0..self.config.node_count).map(|node| Endpoint::Node(node).to_string());
         folders::remove_empty(&self.config.folders, names);
@@ -292,7 +357,14 @@ impl ProcessWorld {
     fn happened(&mut self, at: Time, node: u16, kind: TraceKind, word: &str) {
         if self.config.trace {
             let place = Endpoint::Node(node);
-            self.trace.push(TraceEvent { at, id: 0, from: place, to: place, kind, label: word.to_owned() });
+            self.trace.push(TraceEvent {
+                at,
+                id: 0,
+                from: place,
+                to: place,
+                kind,
+                label: word.to_owned(),
+            });
         }
     }
 }
@@ -302,9 +374,23 @@ impl World for ProcessWorld {
         self.scheduler.now()
     }
 
-    fn request(&mut self, client: u32, node: u16, msg_id: i64, request: &Request, shape: ReplyShape) {
+    fn request(
+        &mut self,
+        client: u32,
+        node: u16,
+        msg_id: i64,
+        request: &Request,
+        shape: ReplyShape,
+    ) {
         let now = self.scheduler.now();
-        let open = Open { node, msg_id, shape, request: Some(request.clone()), asked: now, instead: None };
+        let open = Open {
+            node,
+            msg_id,
+            shape,
+            request: Some(request.clone()),
+            asked: now,
+            instead: None,
+        };
         self.note_vain_wait(client);
         self.budget.add_request();
         self.clients.ask(client, open);
@@ -382,7 +468,10 @@ impl World for ProcessWorld {
     }
 
     fn has_unheard_node(&self) -> bool {
-        self.mistakes.list().iter().any(|mistake| mistake.kind.deafens())
+        self.mistakes
+            .list()
+            .iter()
+            .any(|mistake| mistake.kind.deafens())
     }
 
     fn network_stats(&self) -> NetworkStats {

@@ -23,13 +23,22 @@ impl FromStr for Address {
     type Err = String;
 
     fn from_str(text: &str) -> Result<Self, String> {
-        let url = if text.contains("://") { text.to_owned() } else { format!("redis://{text}") };
-        let has_port = url.rsplit(['@', '/']).next().is_some_and(|host| host.contains(':'));
+        let url = if text.contains("://") {
+            text.to_owned()
+        } else {
+            format!("redis://{text}")
+        };
+        let has_port = url
+            .rsplit(['@', '/'])
+            .next()
+            .is_some_and(|host| host.contains(':'));
         let wanted = "give HOST:PORT, or redis://:PASSWORD@HOST:PORT";
         if !has_port || !url.starts_with("redis://") {
             return Err(wanted.into());
         }
-        Client::open(url).map(|client| Self { client }).map_err(|error| format!("{error}; {wanted}"))
+        Client::open(url)
+            .map(|client| Self { client })
+            .map_err(|error| format!("{error}; {wanted}"))
     }
 }
 
@@ -56,9 +65,14 @@ mod tests {
         for (text, shown) in cases {
             assert_eq!(text.parse::<Address>().unwrap().to_string(), shown);
         }
-        for wrong in
-            ["", "localhost", "7001", "http://localhost:7001", "localhost:port", "redis://:sesame@localhost"]
-        {
+        for wrong in [
+            "",
+            "localhost",
+            "7001",
+            "http://localhost:7001",
+            "localhost:port",
+            "redis://:sesame@localhost",
+        ] {
             let error = wrong.parse::<Address>().unwrap_err();
             assert!(error.contains("HOST:PORT"), "{wrong}: {error}");
         }

@@ -23,7 +23,11 @@ pub(super) fn reply(shape: ReplyShape, answer: Answer) -> Result<Reply, String> 
         // A product with quantity 0 is not in the cart.
         ReplyShape::ReadLines => from(answer).map(|lines: BTreeMap<String, u64>| {
             let lines = lines.into_iter().filter(|(_, quantity)| *quantity > 0);
-            Reply::Lines(Arc::new(lines.map(|(product, quantity)| (product.into(), quantity)).collect()))
+            Reply::Lines(Arc::new(
+                lines
+                    .map(|(product, quantity)| (product.into(), quantity))
+                    .collect(),
+            ))
         }),
         ReplyShape::ReadKey => value(answer).map(|value| Reply::Kv(Found::Value(value))),
         other => Err(format!("no command is answered with {other:?}")),
@@ -82,5 +86,6 @@ pub(super) fn elements(all: Vec<String>) -> Arc<[Value]> {
 }
 
 fn element(text: String) -> Value {
-    text.parse::<i64>().map_or_else(|_| Value::text(text), Value::from)
+    text.parse::<i64>()
+        .map_or_else(|_| Value::text(text), Value::from)
 }

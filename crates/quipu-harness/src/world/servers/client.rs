@@ -36,7 +36,9 @@ impl Client {
     ) -> std::io::Result<Self> {
         let (questions, asked) = channel();
         let name = format!("c{client} at n{node}");
-        thread::Builder::new().name(name).spawn(move || serve(client, node, &address, &asked, &answers))?;
+        thread::Builder::new()
+            .name(name)
+            .spawn(move || serve(client, node, &address, &asked, &answers))?;
         Ok(Self { questions })
     }
 
@@ -47,11 +49,29 @@ impl Client {
     }
 }
 
-fn serve(client: u32, node: u16, address: &Address, asked: &Receiver<Question>, answers: &Sender<Arrival>) {
+fn serve(
+    client: u32,
+    node: u16,
+    address: &Address,
+    asked: &Receiver<Question>,
+    answers: &Sender<Arrival>,
+) {
     let mut connection = None;
-    while let Ok(Question { msg_id, translation }) = asked.recv() {
+    while let Ok(Question {
+        msg_id,
+        translation,
+    }) = asked.recv()
+    {
         let reply = ask(address, &mut connection, &translation);
-        if answers.send(Arrival { client, node, msg_id, reply }).is_err() {
+        if answers
+            .send(Arrival {
+                client,
+                node,
+                msg_id,
+                reply,
+            })
+            .is_err()
+        {
             return;
         }
     }
@@ -67,12 +87,20 @@ fn ask(
         None => match connect(address) {
             Ok(new) => connection.insert(new),
             // The command was never sent.
-            Err(error) => return Ok(Reply::error(ErrorKind::TemporarilyUnavailable, error.to_string())),
+            Err(error) => {
+                return Ok(Reply::error(
+                    ErrorKind::TemporarilyUnavailable,
+                    error.to_string(),
+                ));
+            }
         },
     };
     match translation {
         Translation::Commands(commands, shape) => {
-            match commands.iter().try_fold(Value::Nil, |_, command| command.query(open)) {
+            match commands
+                .iter()
+                .try_fold(Value::Nil, |_, command| command.query(open))
+            {
                 Ok(answer) => reply(*shape, answer),
                 Err(error) => {
                     if error.code().is_none() || commands.len() > 1 {
@@ -87,7 +115,9 @@ fn ask(
             *connection = None;
             match interruption {
                 Interruption::Failed(error) => Ok(error),
-                Interruption::Malformed(problem) => Err(format!("an answer of the wrong form: {problem}")),
+                Interruption::Malformed(problem) => {
+                    Err(format!("an answer of the wrong form: {problem}"))
+                }
             }
         }),
     }

@@ -21,14 +21,22 @@ pub struct Cluster {
 impl Cluster {
     /// Starts a server for each name. They listen on the ports from `first_port` on, where these are free. Does not wait until they
     /// are ready.
-    pub fn start(start: Start, names: Vec<String>, first_port: Option<u16>) -> Result<Self, ServerError> {
+    pub fn start(
+        start: Start,
+        names: Vec<String>,
+        first_port: Option<u16>,
+    ) -> Result<Self, ServerError> {
         let mut rng = Rng::new(RandomState::new().hash_one("cluster"));
         // Nobody receives the events: `is_running` looks at the processes themselves.
         let (events, _) = sync_channel(1);
         let places = names.iter().map(|_| Place::default()).collect();
         let sites = Sites::new(start, names, first_port, &mut rng, events)?;
         let clock = Clock::start();
-        let mut cluster = Self { clock, sites, places };
+        let mut cluster = Self {
+            clock,
+            sites,
+            places,
+        };
         for (site, place) in (0..).zip(&mut cluster.places) {
             cluster.sites.start(site, place, clock.now())?;
         }
@@ -42,7 +50,10 @@ impl Cluster {
 
     /// Returns true if the process of a server runs.
     pub fn is_running(&self, site: u16) -> bool {
-        self.places[usize::from(site)].process.as_ref().is_some_and(|process| !process.has_ended())
+        self.places[usize::from(site)]
+            .process
+            .as_ref()
+            .is_some_and(|process| !process.has_ended())
     }
 
     /// Starts a server that has ended, with its port and its data.

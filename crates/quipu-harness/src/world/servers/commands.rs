@@ -28,12 +28,18 @@ impl Translation {
         fence: &Cmd,
     ) -> Option<Self> {
         match request {
-            Request::Kv(request) => KeyOperation::on_register(request, key, number).map(Self::OnKeys),
+            Request::Kv(request) => {
+                KeyOperation::on_register(request, key, number).map(Self::OnKeys)
+            }
             Request::Transact(operations) => {
                 let has_lists = matches!(shape, ReplyShape::TransactLists);
-                Some(Self::OnKeys(KeyOperation::transaction(operations, key, has_lists)))
+                Some(Self::OnKeys(KeyOperation::transaction(
+                    operations, key, has_lists,
+                )))
             }
-            _ => command(request, shape, key, fence).map(|commands| Self::Commands(commands, shape)),
+            _ => {
+                command(request, shape, key, fence).map(|commands| Self::Commands(commands, shape))
+            }
         }
     }
 }
@@ -61,9 +67,12 @@ const fn commands(workload: Workload) -> &'static [&'static [&'static str]] {
         Workload::Broadcast | Workload::GSet => &[&["SADD", KEY, "1"], &["SMEMBERS", KEY]],
         Workload::GCounter | Workload::PnCounter => &[&["INCRBY", KEY, "1"], &["GET", KEY]],
         Workload::OrSet => &[&["SADD", KEY, "1"], &["SREM", KEY, "1"], &["SMEMBERS", KEY]],
-        Workload::Cart => {
-            &[&["HINCRBY", KEY, "1", "1"], &["HSET", KEY, "1", "1"], &["HDEL", KEY, "1"], &["HGETALL", KEY]]
-        }
+        Workload::Cart => &[
+            &["HINCRBY", KEY, "1", "1"],
+            &["HSET", KEY, "1", "1"],
+            &["HDEL", KEY, "1"],
+            &["HGETALL", KEY],
+        ],
         Workload::Queue => &[
             &["LPUSH", KEY, "1"],
             &["BLMOVE", KEY, KEY, "RIGHT", "LEFT", WAIT],
@@ -71,7 +80,10 @@ const fn commands(workload: Workload) -> &'static [&'static [&'static str]] {
             &["BRPOP", KEY, WAIT],
             &["LREM", KEY, "1", "1"],
         ],
-        Workload::Lock => &[&["SET", KEY, "1", "NX", "PX", "1000"], &["EVAL", RELEASE, "1", KEY, "1"]],
+        Workload::Lock => &[
+            &["SET", KEY, "1", "NX", "PX", "1000"],
+            &["EVAL", RELEASE, "1", KEY, "1"],
+        ],
         Workload::LinKv => &[
             &["SET", KEY, "1"],
             &["EVAL", SWAP, "1", KEY, "1", "2"],
@@ -81,9 +93,12 @@ const fn commands(workload: Workload) -> &'static [&'static [&'static str]] {
             &["MULTI"],
             &["EXEC"],
         ],
-        Workload::TxnListAppend => {
-            &[&["RPUSH", KEY, "1"], &["LRANGE", KEY, "0", "-1"], &["MULTI"], &["EXEC"]]
-        }
+        Workload::TxnListAppend => &[
+            &["RPUSH", KEY, "1"],
+            &["LRANGE", KEY, "0", "-1"],
+            &["MULTI"],
+            &["EXEC"],
+        ],
         Workload::TxnRwRegister => &[&["SET", KEY, "1"], &["GET", KEY], &["MULTI"], &["EXEC"]],
         _ => &[],
     }
@@ -102,8 +117,12 @@ fn command(request: &Request, shape: ReplyShape, key: &str, fence: &Cmd) -> Opti
             on_key("SADD").arg(element.to_string()).take()
         }
         Request::RemoveElement(element) => on_key("SREM").arg(element.to_string()).take(),
-        Request::AddItem { product, quantity } => on_key("HINCRBY").arg(&**product).arg(*quantity).take(),
-        Request::SetQuantity { product, quantity } => on_key("HSET").arg(&**product).arg(*quantity).take(),
+        Request::AddItem { product, quantity } => {
+            on_key("HINCRBY").arg(&**product).arg(*quantity).take()
+        }
+        Request::SetQuantity { product, quantity } => {
+            on_key("HSET").arg(&**product).arg(*quantity).take()
+        }
         Request::RemoveItem(product) => on_key("HDEL").arg(&**product).take(),
         Request::Checkout => on_key("DEL"),
         Request::Read => match shape {
@@ -120,7 +139,12 @@ fn command(request: &Request, shape: ReplyShape, key: &str, fence: &Cmd) -> Opti
 
 /// The commands with which common packages take and finish jobs, and take and release locks.
 fn recipe(kind: &str, fields: &Value, key: &str, fence: &Cmd) -> Option<Vec<Cmd>> {
-    let field = |name: &str| fields.get(name).map(ToString::to_string).unwrap_or_default();
+    let field = |name: &str| {
+        fields
+            .get(name)
+            .map(ToString::to_string)
+            .unwrap_or_default()
+    };
     let own = format!("{key}:{}", field("worker"));
     let command = |words: &[&str]| cmd(words[0]).arg(&words[1..]).take();
     Some(match kind {
@@ -130,7 +154,14 @@ fn recipe(kind: &str, fields: &Value, key: &str, fence: &Cmd) -> Option<Vec<Cmd>
         "recover" => vec![command(&["LRANGE", &own, "0", "-1"])],
         "acknowledge" => vec![command(&["LREM", &own, "1", &field("job")])],
         "lock" => {
-            let take = command(&["SET", key, &field("token"), "NX", "PX", &field("milliseconds")]);
+            let take = command(&[
+                "SET",
+                key,
+                &field("token"),
+                "NX",
+                "PX",
+                &field("milliseconds"),
+            ]);
             vec![cmd("MULTI"), take, fence.clone(), cmd("EXEC")]
         }
         "unlock" => vec![command(&["EVAL", RELEASE, "1", key, &field("token")])],
@@ -140,14 +171,24 @@ fn recipe(kind: &str, fields: &Value, key: &str, fence: &Cmd) -> Option<Vec<Cmd>
 
 /// The commands that may number the holders of a lock, the best one first: Quipu's own one, and a counter.
 pub(super) fn fences(key: &str) -> [Cmd; 2] {
-    [cmd("QUIPU.FENCE").arg(key).take(), cmd("INCR").arg(format!("{key}:holders")).take()]
+    [
+        cmd("QUIPU.FENCE").arg(key).take(),
+        cmd("INCR").arg(format!("{key}:holders")).take(),
+    ]
 }
 
 /// All commands of a workload, for a trial on an unused key. The last one removes the key.
 pub(super) fn trial(workload: Workload, key: &str) -> Vec<Cmd> {
     let command = |words: &&[&str]| {
-        let words: Vec<_> = words.iter().map(|word| if *word == KEY { key } else { word }).collect();
+        let words: Vec<_> = words
+            .iter()
+            .map(|word| if *word == KEY { key } else { word })
+            .collect();
         cmd(words[0]).arg(&words[1..]).take()
     };
-    commands(workload).iter().map(command).chain([cmd("DEL").arg(key).take()]).collect()
+    commands(workload)
+        .iter()
+        .map(command)
+        .chain([cmd("DEL").arg(key).take()])
+        .collect()
 }

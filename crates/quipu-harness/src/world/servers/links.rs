@@ -39,7 +39,11 @@ struct Cuts {
 
 impl Default for Cuts {
     fn default() -> Self {
-        Self { state: Mutex::default(), changed: Condvar::new(), clock: Clock::start() }
+        Self {
+            state: Mutex::default(),
+            changed: Condvar::new(),
+            clock: Clock::start(),
+        }
     }
 }
 
@@ -89,9 +93,16 @@ impl Links {
                 if cuts.lock().is_over {
                     return;
                 }
-                let (Ok(connection), cuts) = (connection, Arc::clone(&cuts)) else { continue };
-                let sender = client.or_else(|| source_site(&connection)).unwrap_or(server);
-                let out = Way { sender, receiver: server };
+                let (Ok(connection), cuts) = (connection, Arc::clone(&cuts)) else {
+                    continue;
+                };
+                let sender = client
+                    .or_else(|| source_site(&connection))
+                    .unwrap_or(server);
+                let out = Way {
+                    sender,
+                    receiver: server,
+                };
                 thread::spawn(move || carry(&connection, port, out, &cuts));
             }
         });
@@ -132,15 +143,18 @@ impl Drop for Links {
         self.cuts.lock().is_over = true;
         self.cuts.changed.notify_all();
         // Wakes the listeners. If the connection fails, the listener has ended.
-        self.ports.iter().for_each(|port| _ = TcpStream::connect((Ipv4Addr::LOCALHOST, *port)));
+        self.ports
+            .iter()
+            .for_each(|port| _ = TcpStream::connect((Ipv4Addr::LOCALHOST, *port)));
     }
 }
 
 impl Cuts {
     /// Waits while this direction is blocked. Returns false if the link is closed.
     fn pass(&self, way: Way) -> bool {
-        let is_cut =
-            |state: &mut State| !state.is_over && state.blocked.contains(&(way.receiver, way.sender));
+        let is_cut = |state: &mut State| {
+            !state.is_over && state.blocked.contains(&(way.receiver, way.sender))
+        };
         let state = self.changed.wait_while(self.lock(), is_cut);
         let state = state.unwrap_or_else(PoisonError::into_inner);
         !state.is_over && !state.closed.contains(&(way.receiver, way.sender))
@@ -150,7 +164,10 @@ impl Cuts {
         if way.sender == way.receiver {
             return Duration::ZERO;
         }
-        self.lock().latency.as_mut().map_or(Duration::ZERO, |(latency, rng)| latency.draw(1, rng))
+        self.lock()
+            .latency
+            .as_mut()
+            .map_or(Duration::ZERO, |(latency, rng)| latency.draw(1, rng))
     }
 
     fn lock(&self) -> MutexGuard<'_, State> {
@@ -166,8 +183,12 @@ pub(super) fn source_address(site: u16) -> Ipv4Addr {
 
 /// The site from whose [`source_address`] a connection comes.
 fn source_site(connection: &TcpStream) -> Option<u16> {
-    let IpAddr::V4(address) = connection.peer_addr().ok()?.ip() else { return None };
-    let [127, 1, high, low] = address.octets() else { return None };
+    let IpAddr::V4(address) = connection.peer_addr().ok()?.ip() else {
+        return None;
+    };
+    let [127, 1, high, low] = address.octets() else {
+        return None;
+    };
     u16::from_be_bytes([high, low]).checked_sub(1)
 }
 
@@ -177,9 +198,14 @@ fn carry(client: &TcpStream, port: u16, out: Way, cuts: &Cuts) {
         return;
     }
     // If the server does not accept, the client's connection is closed.
-    let Ok(server) = TcpStream::connect((Ipv4Addr::LOCALHOST, port)) else { return };
+    let Ok(server) = TcpStream::connect((Ipv4Addr::LOCALHOST, port)) else {
+        return;
+    };
     let _ = (client.set_nodelay(true), server.set_nodelay(true));
-    let back = Way { sender: out.receiver, receiver: out.sender };
+    let back = Way {
+        sender: out.receiver,
+        receiver: out.sender,
+    };
     thread::scope(|scope| {
         scope.spawn(|| copy(&server, client, back, cuts));
         copy(client, &server, out, cuts);
@@ -212,7 +238,10 @@ fn receive(mut from: &TcpStream, in_transit: &SyncSender<Chunk>, way: Way, cuts:
             Ok(count) => count,
             Err(_) => 0,
         };
-        let chunk = Chunk { due: cuts.clock.now() + cuts.draw_latency(way), bytes: buffer[..count].to_vec() };
+        let chunk = Chunk {
+            due: cuts.clock.now() + cuts.draw_latency(way),
+            bytes: buffer[..count].to_vec(),
+        };
         if in_transit.send(chunk).is_err() || count == 0 {
             return;
         }
@@ -230,9 +259,17 @@ mod tests {
     fn latency_delays_both_directions_and_keeps_the_order() {
         let listener = TcpListener::bind((Ipv4Addr::LOCALHOST, 0)).unwrap();
         let mut links = Links::default();
-        let port = links.add(1, 0, listener.local_addr().unwrap().port()).unwrap();
+        let port = links
+            .add(1, 0, listener.local_addr().unwrap().port())
+            .unwrap();
         let mean = Duration::from_millis(30);
-        links.set_latency(Latency { mean, distribution: Distribution::Constant }, 1);
+        links.set_latency(
+            Latency {
+                mean,
+                distribution: Distribution::Constant,
+            },
+            1,
+        );
         let mut client = TcpStream::connect((Ipv4Addr::LOCALHOST, port)).unwrap();
         let (mut server, _) = listener.accept().unwrap();
 
@@ -244,7 +281,13 @@ mod tests {
         client.read_exact(&mut byte).unwrap();
         assert!(clock.now().since(begin) >= 2 * mean);
 
-        links.set_latency(Latency { mean, distribution: Distribution::Uniform }, 1);
+        links.set_latency(
+            Latency {
+                mean,
+                distribution: Distribution::Uniform,
+            },
+            1,
+        );
         client.set_nodelay(true).unwrap();
         for byte in 0..20 {
             client.write_all(&[byte]).unwrap();
@@ -260,7 +303,9 @@ mod tests {
     fn a_cut_holds_one_direction_until_it_is_healed() {
         let listener = TcpListener::bind((Ipv4Addr::LOCALHOST, 0)).unwrap();
         let mut links = Links::default();
-        let port = links.add(1, 0, listener.local_addr().unwrap().port()).unwrap();
+        let port = links
+            .add(1, 0, listener.local_addr().unwrap().port())
+            .unwrap();
         let mut client = TcpStream::connect((Ipv4Addr::LOCALHOST, port)).unwrap();
         let (mut server, _) = listener.accept().unwrap();
         let mut byte = [0];
@@ -270,7 +315,9 @@ mod tests {
         server.write_all(b"b").unwrap();
         client.read_exact(&mut byte).unwrap();
         assert_eq!(&byte, b"b", "the other direction is open");
-        server.set_read_timeout(Some(Duration::from_millis(50))).unwrap();
+        server
+            .set_read_timeout(Some(Duration::from_millis(50)))
+            .unwrap();
         assert!(server.read_exact(&mut byte).is_err(), "held");
 
         links.heal();
@@ -285,7 +332,9 @@ mod tests {
     fn a_closed_link_ends_its_connections_and_a_later_one_works() {
         let listener = TcpListener::bind((Ipv4Addr::LOCALHOST, 0)).unwrap();
         let mut links = Links::default();
-        let port = links.add(1, 0, listener.local_addr().unwrap().port()).unwrap();
+        let port = links
+            .add(1, 0, listener.local_addr().unwrap().port())
+            .unwrap();
         let connect = || TcpStream::connect((Ipv4Addr::LOCALHOST, port)).unwrap();
         let mut byte = [0];
 
@@ -294,7 +343,10 @@ mod tests {
         links.set_closed(0, 1, true);
         client.write_all(b"a").unwrap();
         assert_eq!(server.read(&mut byte).unwrap(), 0, "closed");
-        assert!(matches!(connect().read(&mut byte), Ok(0) | Err(_)), "a new connection is refused");
+        assert!(
+            matches!(connect().read(&mut byte), Ok(0) | Err(_)),
+            "a new connection is refused"
+        );
 
         links.set_closed(1, 0, false);
         connect().write_all(b"b").unwrap();

@@ -38,15 +38,24 @@ impl fmt::Display for ProbeError {
         let address = &self.address;
         match &self.problem {
             Problem::Unreachable(why) => {
-                write!(f, "{address} cannot be reached ({why}): does a server listen there?")
+                write!(
+                    f,
+                    "{address} cannot be reached ({why}): does a server listen there?"
+                )
             }
             Problem::Loading => write!(f, "{address} is still loading its data: try again later"),
             Problem::NoPassword => {
-                write!(f, "{address} requires a password: give it as redis://:PASSWORD@{address}")
+                write!(
+                    f,
+                    "{address} requires a password: give it as redis://:PASSWORD@{address}"
+                )
             }
             Problem::WrongPassword => write!(f, "{address} refuses the password"),
             Problem::UnknownCommand { name, workload } => {
-                write!(f, "{address} does not know the command {name}, which {workload} needs")
+                write!(
+                    f,
+                    "{address} does not know the command {name}, which {workload} needs"
+                )
             }
             Problem::Other(why) => write!(f, "{address} cannot be tested: {why}"),
         }
@@ -55,10 +64,17 @@ impl fmt::Display for ProbeError {
 
 /// Tries all commands of a workload on `key`, which must be unused. Read-only replicas are accepted.
 pub(super) fn probe(address: &Address, workload: Workload, key: &str) -> Result<(), ProbeError> {
-    let fail = |problem| ProbeError { address: address.to_string(), problem };
+    let fail = |problem| ProbeError {
+        address: address.to_string(),
+        problem,
+    };
     let mut connection = connect(address).map_err(|error| {
         let is_refused = error.kind() == redis::ErrorKind::AuthenticationFailed;
-        fail(if is_refused { Problem::WrongPassword } else { problem(&error) })
+        fail(if is_refused {
+            Problem::WrongPassword
+        } else {
+            problem(&error)
+        })
     })?;
     for command in trial(workload, key) {
         match command.query::<Value>(&mut connection) {
@@ -67,7 +83,10 @@ pub(super) fn probe(address: &Address, workload: Workload, key: &str) -> Result<
                     redis::Arg::Simple(name) => String::from_utf8_lossy(name).into_owned(),
                     _ => String::new(),
                 });
-                return Err(fail(Problem::UnknownCommand { name: name.unwrap_or_default(), workload }));
+                return Err(fail(Problem::UnknownCommand {
+                    name: name.unwrap_or_default(),
+                    workload,
+                }));
             }
             Err(error) if error.kind() != redis::ErrorKind::Server(ServerErrorKind::ReadOnly) => {
                 return Err(fail(problem(&error)));
@@ -81,13 +100,22 @@ pub(super) fn probe(address: &Address, workload: Workload, key: &str) -> Result<
 /// Returns the command that numbers the holders of the lock `key`, as far as the server knows it.
 pub(super) fn fence(address: &Address, key: &str) -> Cmd {
     let [own, counter] = fences(key);
-    let Ok(mut connection) = connect(address) else { return counter };
+    let Ok(mut connection) = connect(address) else {
+        return counter;
+    };
     let answer = own.query::<Value>(&mut connection);
-    if answer.is_err_and(|error| is_unknown_command(&error)) { counter } else { own }
+    if answer.is_err_and(|error| is_unknown_command(&error)) {
+        counter
+    } else {
+        own
+    }
 }
 
 fn is_unknown_command(error: &RedisError) -> bool {
-    error.code() == Some("ERR") && error.detail().is_some_and(|detail| detail.contains("unknown command"))
+    error.code() == Some("ERR")
+        && error
+            .detail()
+            .is_some_and(|detail| detail.contains("unknown command"))
 }
 
 fn problem(error: &RedisError) -> Problem {

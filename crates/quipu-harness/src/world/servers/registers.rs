@@ -67,24 +67,47 @@ impl KeyOperation {
         let named = |key: &Value| format!("{prefix}:{key}");
         Some(match request {
             KvRequest::Read { key } => Self::Read { key: named(key) },
-            KvRequest::Write { key, value } => Self::Write { key: named(key), value: value.clone() },
-            KvRequest::CompareAndSwap { key, from, to, create_if_not_exists: false } => {
-                let swap = Swap { key: named(key), from: from.clone(), to: to.clone() };
-                if number % 2 == 0 { Self::ScriptedSwap(swap) } else { Self::WatchedSwap(swap) }
+            KvRequest::Write { key, value } => Self::Write {
+                key: named(key),
+                value: value.clone(),
+            },
+            KvRequest::CompareAndSwap {
+                key,
+                from,
+                to,
+                create_if_not_exists: false,
+            } => {
+                let swap = Swap {
+                    key: named(key),
+                    from: from.clone(),
+                    to: to.clone(),
+                };
+                if number % 2 == 0 {
+                    Self::ScriptedSwap(swap)
+                } else {
+                    Self::WatchedSwap(swap)
+                }
             }
             _ => return None,
         })
     }
 
     /// Translates a transaction over lists or over registers.
-    pub(super) fn transaction(operations: &Arc<[MicroOperation]>, prefix: &str, has_lists: bool) -> Self {
+    pub(super) fn transaction(
+        operations: &Arc<[MicroOperation]>,
+        prefix: &str,
+        has_lists: bool,
+    ) -> Self {
         let command = |operation: &MicroOperation| {
             let key = format!("{prefix}:{}", operation.key);
             match operation.kind {
                 MicroKind::Read if has_lists => cmd("LRANGE").arg(key).arg(0).arg(-1).take(),
                 MicroKind::Read => cmd("GET").arg(key).take(),
                 MicroKind::Write => cmd("SET").arg(key).arg(operation.value.to_string()).take(),
-                MicroKind::Append => cmd("RPUSH").arg(key).arg(operation.value.to_string()).take(),
+                MicroKind::Append => cmd("RPUSH")
+                    .arg(key)
+                    .arg(operation.value.to_string())
+                    .take(),
             }
         };
         Self::Transaction {
@@ -96,14 +119,22 @@ impl KeyOperation {
     /// Runs the operation on a connection.
     pub(super) fn run(&self, connection: &mut Connection) -> Result<Reply, Interruption> {
         match self {
-            Self::Read { key } => Ok(Reply::Kv(Found::Value(value(cmd("GET").arg(key).query(connection)?)?))),
+            Self::Read { key } => Ok(Reply::Kv(Found::Value(value(
+                cmd("GET").arg(key).query(connection)?,
+            )?))),
             Self::Write { key, value } => {
-                cmd("SET").arg(key).arg(value.to_string()).exec(connection)?;
+                cmd("SET")
+                    .arg(key)
+                    .arg(value.to_string())
+                    .exec(connection)?;
                 Ok(Reply::Kv(Found::Written))
             }
             Self::ScriptedSwap(swap) => swap.run_script(connection),
             Self::WatchedSwap(swap) => swap.run_watched(connection),
-            Self::Transaction { operations, commands } => match transact(connection, commands)? {
+            Self::Transaction {
+                operations,
+                commands,
+            } => match transact(connection, commands)? {
                 Some(answers) => Ok(Reply::Transacted(with_results(operations, answers)?)),
                 None => Ok(conflict()),
             },
@@ -114,7 +145,14 @@ impl KeyOperation {
 impl Swap {
     fn run_script(&self, connection: &mut Connection) -> Result<Reply, Interruption> {
         let values = [self.from.to_string(), self.to.to_string()];
-        let old = value(cmd("EVAL").arg(SWAP).arg(1).arg(&self.key).arg(&values).query(connection)?)?;
+        let old = value(
+            cmd("EVAL")
+                .arg(SWAP)
+                .arg(1)
+                .arg(&self.key)
+                .arg(&values)
+                .query(connection)?,
+        )?;
         Ok(self.refusal(&old).unwrap_or(Reply::Kv(Found::Swapped)))
     }
 
@@ -133,8 +171,14 @@ impl Swap {
     fn refusal(&self, old: &Value) -> Option<Reply> {
         match old {
             _ if *old == self.from => None,
-            Value::Null => Some(Reply::error(ErrorKind::KeyDoesNotExist, "the key does not exist")),
-            _ => Some(Reply::error(ErrorKind::PreconditionFailed, format!("the value is {old}"))),
+            Value::Null => Some(Reply::error(
+                ErrorKind::KeyDoesNotExist,
+                "the key does not exist",
+            )),
+            _ => Some(Reply::error(
+                ErrorKind::PreconditionFailed,
+                format!("the value is {old}"),
+            )),
         }
     }
 }
@@ -145,20 +189,26 @@ fn conflict() -> Reply {
 
 /// Sends a command that precedes `EXEC`. Every failure is definite, even a timeout, because `EXEC` is then never sent.
 fn prepare(connection: &mut Connection, command: &Cmd) -> Result<Answer, Interruption> {
-    let refusal = |error: RedisError| Reply::error(ErrorKind::TemporarilyUnavailable, error.to_string());
-    command.query(connection).map_err(|error| Interruption::Failed(refusal(error)))
+    let refusal =
+        |error: RedisError| Reply::error(ErrorKind::TemporarilyUnavailable, error.to_string());
+    command
+        .query(connection)
+        .map_err(|error| Interruption::Failed(refusal(error)))
 }
 
 /// Runs commands between `MULTI` and `EXEC`, and returns their answers. Returns `None` if a watched key has changed.
-fn transact(connection: &mut Connection, commands: &[Cmd]) -> Result<Option<Vec<Answer>>, Interruption> {
+fn transact(
+    connection: &mut Connection,
+    commands: &[Cmd],
+) -> Result<Option<Vec<Answer>>, Interruption> {
     for command in [&cmd("MULTI")].into_iter().chain(commands) {
         prepare(connection, command)?;
     }
     let answer = match connection.req_command(&cmd("EXEC"))? {
         // Redis has no rollback, so the error of one command does not mean that the others did not run.
-        answers @ Answer::Array(_) => answers
-            .extract_error()
-            .map_err(|error| Interruption::Failed(Reply::error(ErrorKind::Crash, error.to_string())))?,
+        answers @ Answer::Array(_) => answers.extract_error().map_err(|error| {
+            Interruption::Failed(Reply::error(ErrorKind::Crash, error.to_string()))
+        })?,
         answer => answer.extract_error()?,
     };
     Ok(from(answer)?)
@@ -170,7 +220,11 @@ fn with_results(
     answers: Vec<Answer>,
 ) -> Result<Arc<[MicroOperation]>, String> {
     if answers.len() != operations.len() {
-        return Err(format!("EXEC returned {} answers for {} commands", answers.len(), operations.len()));
+        return Err(format!(
+            "EXEC returned {} answers for {} commands",
+            answers.len(),
+            operations.len()
+        ));
     }
     let complete = |(operation, answer): (&MicroOperation, Answer)| {
         let value = match (operation.kind, answer) {
@@ -178,7 +232,10 @@ fn with_results(
             (MicroKind::Read, register) => value(register)?,
             _ => operation.value.clone(),
         };
-        Ok(MicroOperation { value, ..operation.clone() })
+        Ok(MicroOperation {
+            value,
+            ..operation.clone()
+        })
     };
     operations.iter().zip(answers).map(complete).collect()
 }

@@ -80,7 +80,10 @@ impl Sites {
             let folder = start.folders.join(&name);
             let folder = folders::make(&start.folders, &name)
                 .and_then(fs::canonicalize)
-                .map_err(|error| ServerError::Unwritable { path: folder, error })?;
+                .map_err(|error| ServerError::Unwritable {
+                    path: folder,
+                    error,
+                })?;
             variables.push(vec![
                 ("QUIPU_SITE", name),
                 ("QUIPU_PORT", port.to_string()),
@@ -90,17 +93,31 @@ impl Sites {
                 ("PATH", path()),
             ]);
         }
-        add_sentinel_variables(&mut variables, &ports, &mut links, rng).map_err(ServerError::NoPort)?;
-        Ok(Self { start, launch, variables, ports, links, events })
+        add_sentinel_variables(&mut variables, &ports, &mut links, rng)
+            .map_err(ServerError::NoPort)?;
+        Ok(Self {
+            start,
+            launch,
+            variables,
+            ports,
+            links,
+            events,
+        })
     }
 
     /// Starts the server of a site, for the first time or again.
     pub(super) fn start(&self, site: u16, place: &mut Place, now: Time) -> Result<(), ServerError> {
         let path = self.start.logs.join(format!("n{site}.log"));
         let life = place.lives.len();
-        let log = folders::open_log(&path, life).map_err(|error| ServerError::Unwritable { path, error })?;
-        let child = self.launch.start(Path::new("."), &self.variables[usize::from(site)])?;
-        place.begin(ChildProcess::new(child, site, life, log, None, &self.events), now);
+        let log = folders::open_log(&path, life)
+            .map_err(|error| ServerError::Unwritable { path, error })?;
+        let child = self
+            .launch
+            .start(Path::new("."), &self.variables[usize::from(site)])?;
+        place.begin(
+            ChildProcess::new(child, site, life, log, None, &self.events),
+            now,
+        );
         Ok(())
     }
 }
@@ -122,14 +139,19 @@ fn add_sentinel_variables(
         variables.push(("SOURCE_ADDRESS", source_address(site).to_string()));
     }
     for variables in variables {
-        variables.extend([("SERVER_PROXIES", servers.join(" ")), ("SENTINEL_PROXIES", sentinels.join(" "))]);
+        variables.extend([
+            ("SERVER_PROXIES", servers.join(" ")),
+            ("SENTINEL_PROXIES", sentinels.join(" ")),
+        ]);
     }
     Ok(())
 }
 
 /// The search path, with the folder of this program first, so that `quipu` in a command is this program.
 fn path() -> String {
-    let own = std::env::current_exe().ok().and_then(|program| Some(program.parent()?.display().to_string()));
+    let own = std::env::current_exe()
+        .ok()
+        .and_then(|program| Some(program.parent()?.display().to_string()));
     let path = std::env::var("PATH").unwrap_or_default();
     own.map_or_else(|| path.clone(), |own| format!("{own}:{path}"))
 }

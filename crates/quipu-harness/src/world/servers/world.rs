@@ -71,12 +71,19 @@ impl fmt::Display for ServerError {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
             Self::Launch(error) => error.fmt(f),
-            Self::Unwritable { path, error } => write!(f, "cannot write {}: {error}", path.display()),
+            Self::Unwritable { path, error } => {
+                write!(f, "cannot write {}: {error}", path.display())
+            }
             Self::NoPort(error) => write!(f, "there is no free port on 127.0.0.1: {error}"),
             Self::Probe(error) => error.fmt(f),
-            Self::NotReady { problem, last_words } => {
+            Self::NotReady {
+                problem,
+                last_words,
+            } => {
                 f.write_str(problem)?;
-                last_words.as_ref().map_or(Ok(()), |words| write!(f, "\n{words}"))
+                last_words
+                    .as_ref()
+                    .map_or(Ok(()), |words| write!(f, "\n{words}"))
             }
         }
     }
@@ -125,8 +132,18 @@ impl ServerWorld {
             ServerConfig::Start(start, count) => {
                 let names = (0..count).map(|node| format!("n{node}")).collect();
                 let sites = Sites::new(start, names, None, &mut rng, tell_end)?;
-                sites.links.set_latency(network_config(options, Duration::ZERO).latency, options.seed);
-                (sites.ports.iter().map(|port| Address::local(*port)).collect(), Some(sites))
+                sites.links.set_latency(
+                    network_config(options, Duration::ZERO).latency,
+                    options.seed,
+                );
+                (
+                    sites
+                        .ports
+                        .iter()
+                        .map(|port| Address::local(*port))
+                        .collect(),
+                    Some(sites),
+                )
             }
         };
         let mut world = Self {
@@ -156,18 +173,34 @@ impl ServerWorld {
 
     fn make_ready(&mut self, node: u16, workload: Workload) -> Result<(), ServerError> {
         let index = usize::from(node);
-        let look = |world: &Self| probe(&world.addresses[index], workload, &format!("{}:trial", world.key));
-        let Some(sites) = &self.sites else { return look(self).map_err(ServerError::Probe) };
+        let look = |world: &Self| {
+            probe(
+                &world.addresses[index],
+                workload,
+                &format!("{}:trial", world.key),
+            )
+        };
+        let Some(sites) = &self.sites else {
+            return look(self).map_err(ServerError::Probe);
+        };
         let begin = self.clock.now();
         sites.start(node, &mut self.places[index], begin)?;
         loop {
-            let Err(error) = look(self) else { return Ok(()) };
+            let Err(error) = look(self) else {
+                return Ok(());
+            };
             let ended = matches!(self.ends.recv_timeout(LOOK_EVERY), Ok(event) if is_end(&event));
             if ended || !error.may_pass() || self.clock.now().since(begin) > START_WITHIN {
-                let problem =
-                    if ended { format!("n{node} ended while it was starting") } else { error.to_string() };
+                let problem = if ended {
+                    format!("n{node} ended while it was starting")
+                } else {
+                    error.to_string()
+                };
                 let last_words = end(node, &mut self.places[index]);
-                return Err(ServerError::NotReady { problem, last_words });
+                return Err(ServerError::NotReady {
+                    problem,
+                    last_words,
+                });
             }
         }
     }
@@ -181,7 +214,8 @@ impl ServerWorld {
             }
             let now = self.clock.now();
             if let Some(exit) = place.take_exit(event.node, now) {
-                self.mistakes.note(event.node, MistakeKind::Exited, || exit.to_string());
+                self.mistakes
+                    .note(event.node, MistakeKind::Exited, || exit.to_string());
                 self.happened(event.node, TraceKind::Crashed, "exited by itself");
             }
         }
@@ -198,26 +232,40 @@ impl ServerWorld {
 
     fn restart(&mut self, node: u16) {
         let place = &mut self.places[usize::from(node)];
-        let Some(sites) = self.sites.as_ref().filter(|_| place.process.is_none()) else { return };
+        let Some(sites) = self.sites.as_ref().filter(|_| place.process.is_none()) else {
+            return;
+        };
         match sites.start(node, place, self.clock.now()) {
             Ok(()) => self.happened(node, TraceKind::Restarted, "started again"),
             Err(error) => {
-                self.mistakes.note(node, MistakeKind::Exited, || format!("not started again: {error}"));
+                self.mistakes.note(node, MistakeKind::Exited, || {
+                    format!("not started again: {error}")
+                });
             }
         }
     }
 
     fn set_paused(&mut self, node: u16, paused: bool) {
         if self.places[usize::from(node)].set_paused(paused, self.clock.now()) {
-            let (kind, word) =
-                if paused { (TraceKind::Paused, "paused") } else { (TraceKind::Resumed, "resumed") };
+            let (kind, word) = if paused {
+                (TraceKind::Paused, "paused")
+            } else {
+                (TraceKind::Resumed, "resumed")
+            };
             self.happened(node, kind, word);
         }
     }
 
     fn happened(&mut self, node: u16, kind: TraceKind, word: &str) {
         let (at, place) = (self.clock.now(), Endpoint::Node(node));
-        self.trace.push(TraceEvent { at, id: 0, from: place, to: place, kind, label: word.to_owned() });
+        self.trace.push(TraceEvent {
+            at,
+            id: 0,
+            from: place,
+            to: place,
+            kind,
+            label: word.to_owned(),
+        });
     }
 
     /// Records a message of a client. Its latency is unknown.
@@ -225,7 +273,14 @@ impl ServerWorld {
         let (at, id) = (self.clock.now(), self.messages);
         self.messages += 1;
         for kind in [TraceKind::Sent, TraceKind::Received] {
-            self.trace.push(TraceEvent { at, id, from, to, kind, label: label.to_owned() });
+            self.trace.push(TraceEvent {
+                at,
+                id,
+                from,
+                to,
+                kind,
+                label: label.to_owned(),
+            });
         }
     }
 }
@@ -240,15 +295,35 @@ impl World for ServerWorld {
         true
     }
 
-    fn request(&mut self, client: u32, node: u16, msg_id: i64, request: &Request, shape: ReplyShape) {
-        self.passed(Endpoint::Client(client), Endpoint::Node(node), &request.to_string());
+    fn request(
+        &mut self,
+        client: u32,
+        node: u16,
+        msg_id: i64,
+        request: &Request,
+        shape: ReplyShape,
+    ) {
+        self.passed(
+            Endpoint::Client(client),
+            Endpoint::Node(node),
+            &request.to_string(),
+        );
         let refuse = |kind, problem: String| {
             let reply = Ok(Reply::error(kind, problem));
             // This cannot fail, because this world keeps the receiver.
-            let _ = self.tell.send(Arrival { client, node, msg_id, reply });
+            let _ = self.tell.send(Arrival {
+                client,
+                node,
+                msg_id,
+                reply,
+            });
         };
-        let Some(translation) = Translation::new(request, msg_id, shape, &self.key, &self.fence) else {
-            return refuse(ErrorKind::NotSupported, format!("no command does `{request}`"));
+        let Some(translation) = Translation::new(request, msg_id, shape, &self.key, &self.fence)
+        else {
+            return refuse(
+                ErrorKind::NotSupported,
+                format!("no command does `{request}`"),
+            );
         };
         if !self.clients.contains_key(&client) {
             let address = self.addresses[usize::from(node)].clone();
@@ -257,7 +332,10 @@ impl World for ServerWorld {
                 Err(error) => return refuse(ErrorKind::TemporarilyUnavailable, error.to_string()),
             }
         }
-        self.clients[&client].ask(Question { msg_id, translation });
+        self.clients[&client].ask(Question {
+            msg_id,
+            translation,
+        });
     }
 
     fn close_client(&mut self, client: u32) {
@@ -267,9 +345,19 @@ impl World for ServerWorld {
     fn run_until(&mut self, until: Time) -> Option<Arrival> {
         self.take_ends();
         // This world keeps a sender, so an error means that the time is up.
-        let arrival = self.answers.recv_timeout(until.since(self.clock.now())).ok()?;
-        let label = arrival.reply.as_ref().map_or_else(Clone::clone, ToString::to_string);
-        self.passed(Endpoint::Node(arrival.node), Endpoint::Client(arrival.client), &label);
+        let arrival = self
+            .answers
+            .recv_timeout(until.since(self.clock.now()))
+            .ok()?;
+        let label = arrival
+            .reply
+            .as_ref()
+            .map_or_else(Clone::clone, ToString::to_string);
+        self.passed(
+            Endpoint::Node(arrival.node),
+            Endpoint::Client(arrival.client),
+            &label,
+        );
         Some(arrival)
     }
 
@@ -277,7 +365,9 @@ impl World for ServerWorld {
         match fault {
             Fault::Partition(partition) => {
                 if let Some(sites) = &self.sites {
-                    partition.cuts().for_each(|(receiver, sender)| sites.links.block(receiver, sender));
+                    partition
+                        .cuts()
+                        .for_each(|(receiver, sender)| sites.links.block(receiver, sender));
                 }
             }
             Fault::Heal => {
@@ -297,8 +387,16 @@ impl World for ServerWorld {
     /// Counts the messages of clients. Those between servers are unknown.
     fn network_stats(&self) -> NetworkStats {
         let count = self.messages;
-        let clients = MessageCounts { send_count: count, recv_count: count, msg_count: count };
-        NetworkStats { all: clients, clients, ..NetworkStats::default() }
+        let clients = MessageCounts {
+            send_count: count,
+            recv_count: count,
+            msg_count: count,
+        };
+        NetworkStats {
+            all: clients,
+            clients,
+            ..NetworkStats::default()
+        }
     }
 
     fn take_trace(&mut self) -> Vec<TraceEvent> {
@@ -327,5 +425,8 @@ fn end(node: u16, place: &mut Place) -> Option<LastWords> {
     let tail = place.process.as_ref()?.tail();
     place.kill();
     let lines: Vec<String> = tail.lines().iter().map(|line| quoted(line)).collect();
-    (!lines.is_empty()).then(|| LastWords { node: format!("n{node}"), lines })
+    (!lines.is_empty()).then(|| LastWords {
+        node: format!("n{node}"),
+        lines,
+    })
 }

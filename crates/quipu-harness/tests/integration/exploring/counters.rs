@@ -9,23 +9,48 @@ use crate::exploring::{
     assert_caught, assert_right, explored, explored_until, lossy_links, node, shortest, stock, with,
 };
 
-const OVER_A_STORE: [NodeKind; 6] =
-    [NodeKind::Lossy, NodeKind::Cas, NodeKind::Keys, NodeKind::Locked, NodeKind::Slots, NodeKind::Chain];
+const OVER_A_STORE: [NodeKind; 6] = [
+    NodeKind::Lossy,
+    NodeKind::Cas,
+    NodeKind::Keys,
+    NodeKind::Locked,
+    NodeKind::Slots,
+    NodeKind::Chain,
+];
 
 fn fenced(kind: NodeKind, fence: Fence) -> MakeNode {
-    with(kind, Settings { fence, ..Settings::default() })
+    with(
+        kind,
+        Settings {
+            fence,
+            ..Settings::default()
+        },
+    )
 }
 
 fn adversary() -> Options {
-    Options { seq_kv: SeqKv::Adversary, ..stock() }
+    Options {
+        seq_kv: SeqKv::Adversary,
+        ..stock()
+    }
 }
 
 #[test]
 fn the_right_counters_survive_partitions() {
-    let options = Options { nemesis: vec![NemesisKind::Partition], ..stock() };
+    let options = Options {
+        nemesis: vec![NemesisKind::Partition],
+        ..stock()
+    };
     for kind in [NodeKind::Chain, NodeKind::Slots, NodeKind::Gossip] {
         assert_right(&options, kind, 15);
-        assert_right(&Options { workload: Workload::PnCounter, ..options.clone() }, kind, 8);
+        assert_right(
+            &Options {
+                workload: Workload::PnCounter,
+                ..options.clone()
+            },
+            kind,
+            8,
+        );
     }
 }
 
@@ -38,7 +63,10 @@ fn the_right_counters_survive_loss_and_duplication_on_links_to_peers_and_store()
 
 #[test]
 fn counters_whose_state_is_in_the_store_survive_kills() {
-    let options = Options { nemesis: vec![NemesisKind::Partition, NemesisKind::Kill], ..stock() };
+    let options = Options {
+        nemesis: vec![NemesisKind::Partition, NemesisKind::Kill],
+        ..stock()
+    };
     for kind in [NodeKind::Chain, NodeKind::Slots] {
         assert_right(&options, kind, 15);
     }
@@ -46,32 +74,70 @@ fn counters_whose_state_is_in_the_store_survive_kills() {
 
 #[test]
 fn a_killed_gossip_node_loses_adds_unless_they_were_durable() {
-    let options = Options { nemesis: vec![NemesisKind::Partition, NemesisKind::Kill], ..stock() };
+    let options = Options {
+        nemesis: vec![NemesisKind::Partition, NemesisKind::Kill],
+        ..stock()
+    };
     assert_caught(&options, &node(NodeKind::Gossip), 60, "lost updates");
-    let durable = with(NodeKind::Gossip, Settings { durable: true, ..Settings::default() });
+    let durable = with(
+        NodeKind::Gossip,
+        Settings {
+            durable: true,
+            ..Settings::default()
+        },
+    );
     let found = explored(&options, &durable, 20);
-    assert_eq!(found.failures, 0, "{:?}, first seed {:?}", found.kinds, found.first_failure);
+    assert_eq!(
+        found.failures, 0,
+        "{:?}, first seed {:?}",
+        found.kinds, found.first_failure
+    );
 }
 
 /// Adds without an answer may hide lost ones, so a seed without a verdict is no failure.
 #[test]
 fn counters_at_a_leader_lose_nothing_under_any_fault_unless_they_only_read_and_write() {
-    let kills = Options { nemesis: vec![NemesisKind::Partition, NemesisKind::Kill], ..stock() };
-    let pauses = Options { nemesis: vec![NemesisKind::Pause], ..stock() };
+    let kills = Options {
+        nemesis: vec![NemesisKind::Partition, NemesisKind::Kill],
+        ..stock()
+    };
+    let pauses = Options {
+        nemesis: vec![NemesisKind::Pause],
+        ..stock()
+    };
     // A leader is never asked twice, so a final read may stay without an answer.
-    let links = Options { strict: false, ..lossy_links() };
+    let links = Options {
+        strict: false,
+        ..lossy_links()
+    };
     let right = [BuiltIn::Leader, BuiltIn::LeaderLock, BuiltIn::Quorum];
-    let spread = [BuiltIn::FullState, NodeKind::Gossip.into(), NodeKind::BoundedCounter.into()];
+    let spread = [
+        BuiltIn::FullState,
+        NodeKind::Gossip.into(),
+        NodeKind::BoundedCounter.into(),
+    ];
     for workload in [Workload::GCounter, Workload::Counters] {
-        let by_key = spread.into_iter().filter(|_| workload == Workload::Counters);
+        let by_key = spread
+            .into_iter()
+            .filter(|_| workload == Workload::Counters);
         for kind in right.into_iter().chain(by_key) {
             for options in [&kills, &pauses, &links] {
-                let options = Options { workload, ..options.clone() };
+                let options = Options {
+                    workload,
+                    ..options.clone()
+                };
                 let found = explored(&options, &node(kind), 8);
-                assert_eq!(found.failures, 0, "{kind}: {:?}, seed {:?}", found.kinds, found.first_failure);
+                assert_eq!(
+                    found.failures, 0,
+                    "{kind}: {:?}, seed {:?}",
+                    found.kinds, found.first_failure
+                );
             }
         }
-        let options = Options { workload, ..stock() };
+        let options = Options {
+            workload,
+            ..stock()
+        };
         assert_caught(&options, &node(BuiltIn::LeaderLossy), 10, "lost updates");
         assert_eq!(explored(&options, &node(BuiltIn::LeaderCas), 8).failures, 0);
     }
@@ -90,7 +156,12 @@ fn chain_and_gossip_are_right_on_every_sequentially_consistent_store() {
 fn the_adversary_catches_what_is_right_on_maelstroms_store_by_luck() {
     assert_caught(&adversary(), &node(NodeKind::Slots), 60, "stale");
     assert_caught(&adversary(), &node(NodeKind::Locked), 120, "stale");
-    for fence in [Fence::Fresh, Fence::Identity, Fence::Constant, Fence::Random] {
+    for fence in [
+        Fence::Fresh,
+        Fence::Identity,
+        Fence::Constant,
+        Fence::Random,
+    ] {
         assert_caught(&adversary(), &fenced(NodeKind::Cas, fence), 10, "stale");
         assert_caught(&adversary(), &fenced(NodeKind::Keys, fence), 10, "stale");
     }
@@ -98,16 +169,35 @@ fn the_adversary_catches_what_is_right_on_maelstroms_store_by_luck() {
 
 #[test]
 fn retrying_blindly_counts_twice_and_reporting_does_not() {
-    let options = Options { loss: 0.01, ..stock() };
-    let fresh = Settings { fence: Fence::Fresh, ..Settings::default() };
+    let options = Options {
+        loss: 0.01,
+        ..stock()
+    };
+    let fresh = Settings {
+        fence: Fence::Fresh,
+        ..Settings::default()
+    };
     assert_caught(
         &options,
-        &with(NodeKind::Cas, Settings { blind_retry: true, ..fresh.clone() }),
+        &with(
+            NodeKind::Cas,
+            Settings {
+                blind_retry: true,
+                ..fresh.clone()
+            },
+        ),
         10,
         "counted twice",
     );
     let found = explored(&options, &with(NodeKind::Cas, fresh), 20);
-    assert!(found.kinds.keys().all(|kind| !kind.contains("counted twice")), "{:?}", found.kinds);
+    assert!(
+        found
+            .kinds
+            .keys()
+            .all(|kind| !kind.contains("counted twice")),
+        "{:?}",
+        found.kinds
+    );
 }
 
 #[test]
@@ -120,24 +210,52 @@ fn a_lock_without_fencing_corrupts_when_its_holder_pauses_and_with_it_does_not()
         strict: false,
         ..stock()
     };
-    let unfenced = with(NodeKind::Locked, Settings { fencing: false, ..Settings::default() });
+    let unfenced = with(
+        NodeKind::Locked,
+        Settings {
+            fencing: false,
+            ..Settings::default()
+        },
+    );
     assert_caught(&options, &unfenced, 60, "lost updates");
     let found = explored(&options, &node(NodeKind::Locked), 20);
-    assert!(found.kinds.keys().all(|kind| !kind.contains("lost updates")), "{:?}", found.kinds);
+    assert!(
+        found
+            .kinds
+            .keys()
+            .all(|kind| !kind.contains("lost updates")),
+        "{:?}",
+        found.kinds
+    );
 }
 
 #[test]
 fn the_result_does_not_depend_on_the_number_of_threads() {
     let make = node(NodeKind::Cas);
-    let explored = |jobs| explored_until(&stock(), &make, (20, jobs), |_, _, checked| checked, &|_| false);
+    let explored = |jobs| {
+        explored_until(
+            &stock(),
+            &make,
+            (20, jobs),
+            |_, _, checked| checked,
+            &|_| false,
+        )
+    };
     assert_eq!(explored(1), explored(3));
 }
 
 #[test]
 fn a_seed_gives_the_same_run_twice() {
-    let options = Options { nemesis: vec![NemesisKind::Partition, NemesisKind::Kill], ..lossy_links() };
+    let options = Options {
+        nemesis: vec![NemesisKind::Partition, NemesisKind::Kill],
+        ..lossy_links()
+    };
     for kind in OVER_A_STORE.into_iter().chain([NodeKind::Gossip]) {
-        let run = || simulate(&options, &Plan::Random, 7, &node(kind), true).expect("it runs").0;
+        let run = || {
+            simulate(&options, &Plan::Random, 7, &node(kind), true)
+                .expect("it runs")
+                .0
+        };
         let (first, second) = (run(), run());
         assert_eq!(first.history, second.history);
         assert_eq!(first.trace, second.trace);
@@ -146,23 +264,46 @@ fn a_seed_gives_the_same_run_twice() {
 
 #[test]
 fn a_run_written_down_does_the_same_as_the_run_it_was_drawn_as() {
-    for (workload, kind) in [(Workload::GCounter, NodeKind::Cas), (Workload::Kafka, NodeKind::LossyKafka)] {
-        let options = Options { workload, nemesis: vec![NemesisKind::Partition], ..stock() };
+    for (workload, kind) in [
+        (Workload::GCounter, NodeKind::Cas),
+        (Workload::Kafka, NodeKind::LossyKafka),
+    ] {
+        let options = Options {
+            workload,
+            nemesis: vec![NemesisKind::Partition],
+            ..stock()
+        };
         let make = node(kind);
         let (drawn, _) = simulate(&options, &Plan::Random, 11, &make, false).expect("it runs");
         let plan = Plan::Script(drawn.script());
         let (scripted, _) = simulate(&options, &plan, 11, &make, false).expect("it runs");
-        let without_finals =
-            |run: &Run| -> Vec<_> { run.history.iter().filter(|op| !op.is_final).cloned().collect() };
+        let without_finals = |run: &Run| -> Vec<_> {
+            run.history
+                .iter()
+                .filter(|op| !op.is_final)
+                .cloned()
+                .collect()
+        };
         assert_eq!(without_finals(&drawn), without_finals(&scripted));
     }
 }
 
 #[test]
 fn the_shortest_failing_cas_run_is_one_add_on_one_node_and_one_read_on_another() {
-    let shortest = shortest(&Options { strict: false, ..stock() }, &node(NodeKind::Cas), "");
+    let shortest = shortest(
+        &Options {
+            strict: false,
+            ..stock()
+        },
+        &node(NodeKind::Cas),
+        "",
+    );
     let operations = &shortest.script.operations;
-    assert_eq!((operations.len(), shortest.script.final_reads.len()), (1, 1), "{shortest:?}");
+    assert_eq!(
+        (operations.len(), shortest.script.final_reads.len()),
+        (1, 1),
+        "{shortest:?}"
+    );
     assert_ne!(
         shortest.options.node_of(operations[0].worker),
         shortest.options.node_of(shortest.script.final_reads[0])
@@ -173,19 +314,45 @@ fn the_shortest_failing_cas_run_is_one_add_on_one_node_and_one_read_on_another()
 #[test]
 fn every_request_is_answered_in_time_whatever_the_network_does() {
     for (loss, latency) in [(0.02, 0), (0.3, 5), (1.0, 0), (0.02, 100)] {
-        let options = Options { loss, latency, duplicate: 0.05, concurrency: 30, time_limit: 5, ..stock() };
-        for (kind, seed) in OVER_A_STORE.into_iter().flat_map(|kind| [(kind, 0), (kind, 1)]) {
-            let (run, _) = simulate(&options, &Plan::Random, seed, &node(kind), false).expect("it runs");
-            let unanswered = run.history.iter().filter(|op| op.answer == Answer::Missing).count();
-            assert_eq!((unanswered, &run.mistakes[..]), (0, &[][..]), "{kind}, seed {seed}: {options:?}");
+        let options = Options {
+            loss,
+            latency,
+            duplicate: 0.05,
+            concurrency: 30,
+            time_limit: 5,
+            ..stock()
+        };
+        for (kind, seed) in OVER_A_STORE
+            .into_iter()
+            .flat_map(|kind| [(kind, 0), (kind, 1)])
+        {
+            let (run, _) =
+                simulate(&options, &Plan::Random, seed, &node(kind), false).expect("it runs");
+            let unanswered = run
+                .history
+                .iter()
+                .filter(|op| op.answer == Answer::Missing)
+                .count();
+            assert_eq!(
+                (unanswered, &run.mistakes[..]),
+                (0, &[][..]),
+                "{kind}, seed {seed}: {options:?}"
+            );
         }
     }
 }
 
 #[test]
 fn chain_answers_with_results_also_where_the_store_is_far_away() {
-    for (node_count, latency, availability) in [(1, 0, 1.0), (3, 0, 1.0), (10, 0, 1.0), (3, 50, 0.95)] {
-        let options = Options { node_count, latency, availability: Some(availability), ..stock() };
+    for (node_count, latency, availability) in
+        [(1, 0, 1.0), (3, 0, 1.0), (10, 0, 1.0), (3, 50, 0.95)]
+    {
+        let options = Options {
+            node_count,
+            latency,
+            availability: Some(availability),
+            ..stock()
+        };
         assert_right(&options, NodeKind::Chain, 5);
     }
 }
@@ -207,6 +374,11 @@ fn messages_per_operation_stay_what_they_are() {
 
 #[test]
 fn the_lock_of_a_killed_holder_is_taken_over() {
-    let options = Options { nemesis: vec![NemesisKind::Kill], nemesis_interval: 4.0, latency: 5, ..stock() };
+    let options = Options {
+        nemesis: vec![NemesisKind::Kill],
+        nemesis_interval: 4.0,
+        latency: 5,
+        ..stock()
+    };
     assert_right(&options, NodeKind::Locked, 10);
 }

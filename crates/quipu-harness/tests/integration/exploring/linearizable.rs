@@ -2,7 +2,9 @@
 //! read shows less than an earlier one of any node.
 
 use quipu_harness::check::Checked;
-use quipu_harness::history::{LatencyDistribution, NemesisKind, Operation, Options, Run, SeqKv, Workload};
+use quipu_harness::history::{
+    LatencyDistribution, NemesisKind, Operation, Options, Run, SeqKv, Workload,
+};
 use quipu_harness::run::explore::Exploration;
 use quipu_harness::workload::check;
 use quipu_harness::world::MakeNode;
@@ -12,14 +14,32 @@ use crate::exploring::{explored_until, lossy_links, node, stock, times, with, wi
 
 /// Judges a run as if one node had served all its operations.
 fn as_one_node(options: &Options, run: &Run, _: Checked) -> Checked {
-    let history: Vec<_> = run.history.iter().map(|op| Operation { node: 0, ..op.clone() }).collect();
-    check(&Options { node_count: 1, ..options.clone() }, &history, &[])
+    let history: Vec<_> = run
+        .history
+        .iter()
+        .map(|op| Operation {
+            node: 0,
+            ..op.clone()
+        })
+        .collect();
+    check(
+        &Options {
+            node_count: 1,
+            ..options.clone()
+        },
+        &history,
+        &[],
+    )
 }
 
 #[track_caller]
 pub(super) fn assert_linearizable(options: &Options, make: &MakeNode, seeds: u64) {
     let found = explored_until(options, make, (seeds * times(), 2), as_one_node, &|_| false);
-    let Exploration { kinds, first_failure, .. } = &found;
+    let Exploration {
+        kinds,
+        first_failure,
+        ..
+    } = &found;
     assert_eq!(
         (found.failures, found.unknown),
         (0, 0),
@@ -30,14 +50,23 @@ pub(super) fn assert_linearizable(options: &Options, make: &MakeNode, seeds: u64
 #[test]
 fn chain_is_linearizable_on_every_store_and_through_every_fault() {
     // On Maelstrom's store, nodes that are 32 changes behind go back in time.
-    let busy = Options { node_count: 10, concurrency: 30, rate: 1000.0, time_limit: 2, ..stock() };
+    let busy = Options {
+        node_count: 10,
+        concurrency: 30,
+        rate: 1000.0,
+        time_limit: 2,
+        ..stock()
+    };
     let rough = Options {
         latency: 10,
         latency_dist: LatencyDistribution::Exponential,
         nemesis: vec![NemesisKind::Partition, NemesisKind::Kill],
         ..lossy_links()
     };
-    let with_signs = Options { workload: Workload::PnCounter, ..rough.clone() };
+    let with_signs = Options {
+        workload: Workload::PnCounter,
+        ..rough.clone()
+    };
     let stores = [SeqKv::Strict, SeqKv::Adversary].map(|seq_kv| Options { seq_kv, ..stock() });
     for options in [stock(), busy, rough, with_signs].into_iter().chain(stores) {
         assert_linearizable(&options, &node(NodeKind::Chain), 6);
@@ -47,9 +76,19 @@ fn chain_is_linearizable_on_every_store_and_through_every_fault() {
 #[test]
 fn slots_and_fresh_fences_are_linearizable_on_maelstroms_store() {
     for node_count in [1, 3, 10] {
-        assert_linearizable(&Options { node_count, ..stock() }, &node(NodeKind::Slots), 4);
+        assert_linearizable(
+            &Options {
+                node_count,
+                ..stock()
+            },
+            &node(NodeKind::Slots),
+            4,
+        );
     }
-    let fresh = Settings { fence: Fence::Fresh, ..Settings::default() };
+    let fresh = Settings {
+        fence: Fence::Fresh,
+        ..Settings::default()
+    };
     for kind in [NodeKind::Cas, NodeKind::Keys] {
         assert_linearizable(&stock(), &with(kind, fresh.clone()), 6);
     }
@@ -59,7 +98,9 @@ fn slots_and_fresh_fences_are_linearizable_on_maelstroms_store() {
 fn without_the_barrier_reads_are_stale() {
     for kind in [NodeKind::Chain, NodeKind::Slots] {
         let make = without(kind, Remedy::Barrier);
-        let found = explored_until(&stock(), &make, (5, 2), as_one_node, &|found| found.failures > 0);
+        let found = explored_until(&stock(), &make, (5, 2), as_one_node, &|found| {
+            found.failures > 0
+        });
         assert!(found.failures > 0, "{kind}");
     }
 }

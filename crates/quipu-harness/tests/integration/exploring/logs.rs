@@ -22,10 +22,23 @@ fn logs_survive_partitions_crashes_and_lost_messages() {
 
 #[test]
 fn the_shortest_run_that_loses_a_message_is_two_sends_and_a_final_poll() {
-    let options = Options { workload: Workload::Kafka, time_limit: 5, ..stock() };
+    let options = Options {
+        workload: Workload::Kafka,
+        time_limit: 5,
+        ..stock()
+    };
     let shortest = shortest(&options, &node(NodeKind::LossyKafka), "lost");
-    let keys: Vec<_> = shortest.script.operations.iter().map(|op| &op.action).collect();
-    let [Action::Send { key: first, .. }, Action::Send { key: second, .. }] = keys[..] else {
+    let keys: Vec<_> = shortest
+        .script
+        .operations
+        .iter()
+        .map(|op| &op.action)
+        .collect();
+    let [
+        Action::Send { key: first, .. },
+        Action::Send { key: second, .. },
+    ] = keys[..]
+    else {
         panic!("{:?}", shortest.script);
     };
     assert_eq!(first, second);

@@ -30,16 +30,34 @@ fn node(kind: impl Into<BuiltIn>) -> MakeNode {
 }
 
 fn without(kind: NodeKind, remedy: Remedy) -> MakeNode {
-    with(kind, Settings { without: Some(remedy), ..Settings::default() })
+    with(
+        kind,
+        Settings {
+            without: Some(remedy),
+            ..Settings::default()
+        },
+    )
 }
 
 /// The options of the challenge's test, with `strict`.
 fn stock() -> Options {
-    Options { node_count: 3, concurrency: 3, rate: 100.0, time_limit: 20, strict: true, ..Options::default() }
+    Options {
+        node_count: 3,
+        concurrency: 3,
+        rate: 100.0,
+        time_limit: 20,
+        strict: true,
+        ..Options::default()
+    }
 }
 
 fn lossy_links() -> Options {
-    Options { loss: 0.02, duplicate: 0.02, nemesis: vec![NemesisKind::Partition], ..stock() }
+    Options {
+        loss: 0.02,
+        duplicate: 0.02,
+        nemesis: vec![NemesisKind::Partition],
+        ..stock()
+    }
 }
 
 /// Runs seeds on `jobs` threads until the results are `enough`.
@@ -51,18 +69,28 @@ fn explored_until(
     enough: &(dyn Fn(&Exploration) -> bool + Sync),
 ) -> Exploration {
     let judge = |seed| -> Result<Judged, SetupError> {
-        let options = Options { seed, ..options.clone() };
+        let options = Options {
+            seed,
+            ..options.clone()
+        };
         let (run, checked) = simulate(&options, &Plan::Random, world_seed(seed), make, false)?;
         let checked = judge(&options, &run, checked);
         Ok(Judged::of(&run, checked))
     };
-    let watch =
-        |found: &Exploration| if enough(found) { ControlFlow::Break(()) } else { ControlFlow::Continue(()) };
+    let watch = |found: &Exploration| {
+        if enough(found) {
+            ControlFlow::Break(())
+        } else {
+            ControlFlow::Continue(())
+        }
+    };
     explore(0, seeds, jobs, &judge, &watch).expect("built-in nodes answer the set-up")
 }
 
 fn explored(options: &Options, make: &MakeNode, seeds: u64) -> Exploration {
-    explored_until(options, make, (seeds, 2), |_, _, checked| checked, &|_| false)
+    explored_until(options, make, (seeds, 2), |_, _, checked| checked, &|_| {
+        false
+    })
 }
 
 /// The factor for the numbers of seeds of right nodes.
@@ -89,23 +117,40 @@ fn assert_right(options: &Options, kind: NodeKind, seeds: u64) {
 fn assert_caught(options: &Options, make: &MakeNode, seeds: u64, kind: &str) {
     let caught = |found: &Exploration| found.kinds.keys().any(|name| name.contains(kind));
     let found = explored_until(options, make, (seeds, 2), |_, _, checked| checked, &caught);
-    assert!(caught(&found), "no `{kind}` in {seeds} seeds: {:?}", found.kinds);
+    assert!(
+        caught(&found),
+        "no `{kind}` in {seeds} seeds: {:?}",
+        found.kinds
+    );
 }
 
 /// Shrinks the first failing run with a kind of failure that contains `kind`.
 fn shortest(options: &Options, make: &MakeNode, kind: &str) -> Failing {
     let failing = (0..20).find_map(|seed| {
-        let options = Options { seed, ..options.clone() };
+        let options = Options {
+            seed,
+            ..options.clone()
+        };
         let world_seed = world_seed(seed);
-        let (run, checked) = simulate(&options, &Plan::Random, world_seed, make, false).expect("it runs");
+        let (run, checked) =
+            simulate(&options, &Plan::Random, world_seed, make, false).expect("it runs");
         let kind = *checked.kinds.iter().find(|found| found.contains(kind))?;
-        Some(Failing { options, script: run.script(), world_seed, kind })
+        Some(Failing {
+            options,
+            script: run.script(),
+            world_seed,
+            kind,
+        })
     });
     let failing = failing.expect("one of 20 seeds fails");
     let (shortest, effort) = shrink(failing, make, 30_000, &mut |_, _| ControlFlow::Continue(()));
     assert!(!effort.exhausted);
     let plan = Plan::Script(shortest.script.clone());
-    let (_, again) = simulate(&shortest.options, &plan, shortest.world_seed, make, false).expect("it runs");
-    assert!(again.kinds.contains(&shortest.kind), "what was shrunk still fails when it is run again");
+    let (_, again) =
+        simulate(&shortest.options, &plan, shortest.world_seed, make, false).expect("it runs");
+    assert!(
+        again.kinds.contains(&shortest.kind),
+        "what was shrunk still fails when it is run again"
+    );
     shortest
 }

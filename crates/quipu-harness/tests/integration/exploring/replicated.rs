@@ -8,15 +8,45 @@ use quipu_node::nodes::{NodeKind, Remedy};
 use crate::exploring::{assert_caught, assert_right, node, shortest, stock, without};
 
 const TYPES: [(Workload, NodeKind, Remedy, &str); 5] = [
-    (Workload::OrSet, NodeKind::OrSet, Remedy::Context, "a removed element came back"),
-    (Workload::MvRegister, NodeKind::MvRegister, Remedy::Siblings, "an acknowledged write is lost"),
-    (Workload::Cart, NodeKind::Cart, Remedy::Additions, "an acknowledged addition is lost"),
-    (Workload::BoundedCounter, NodeKind::BoundedCounter, Remedy::Escrow, "more was sold than was in stock"),
-    (Workload::Text, NodeKind::Text, Remedy::Origins, "two characters appear in different orders"),
+    (
+        Workload::OrSet,
+        NodeKind::OrSet,
+        Remedy::Context,
+        "a removed element came back",
+    ),
+    (
+        Workload::MvRegister,
+        NodeKind::MvRegister,
+        Remedy::Siblings,
+        "an acknowledged write is lost",
+    ),
+    (
+        Workload::Cart,
+        NodeKind::Cart,
+        Remedy::Additions,
+        "an acknowledged addition is lost",
+    ),
+    (
+        Workload::BoundedCounter,
+        NodeKind::BoundedCounter,
+        Remedy::Escrow,
+        "more was sold than was in stock",
+    ),
+    (
+        Workload::Text,
+        NodeKind::Text,
+        Remedy::Origins,
+        "two characters appear in different orders",
+    ),
 ];
 
 fn options(workload: Workload) -> Options {
-    Options { workload, loss: 0.05, nemesis: vec![NemesisKind::Partition, NemesisKind::Kill], ..stock() }
+    Options {
+        workload,
+        loss: 0.05,
+        nemesis: vec![NemesisKind::Partition, NemesisKind::Kill],
+        ..stock()
+    }
 }
 
 #[test]
@@ -53,7 +83,12 @@ fn what_each_part_is_there_for_is_found_by_leaving_it_out() {
 #[test]
 fn a_node_that_comes_back_as_who_it_was_without_what_it_knew_is_found_with_every_type() {
     for (workload, kind, _, _) in TYPES {
-        assert_caught(&options(workload), &without(kind, Remedy::Incarnation), 30, "");
+        assert_caught(
+            &options(workload),
+            &without(kind, Remedy::Incarnation),
+            30,
+            "",
+        );
     }
 }
 
@@ -61,16 +96,32 @@ fn a_node_that_comes_back_as_who_it_was_without_what_it_knew_is_found_with_every
 fn the_shortest_run_in_which_a_removed_element_stays_is_an_add_a_remove_and_a_read() {
     let make = without(NodeKind::OrSet, Remedy::Context);
     let shortest = shortest(&options(Workload::OrSet), &make, "came back");
-    assert_eq!((shortest.script.operations.len(), shortest.script.final_reads.len()), (2, 1), "{shortest:?}");
-    assert_eq!((shortest.options.node_count, shortest.script.faults.len()), (2, 0));
+    assert_eq!(
+        (
+            shortest.script.operations.len(),
+            shortest.script.final_reads.len()
+        ),
+        (2, 1),
+        "{shortest:?}"
+    );
+    assert_eq!(
+        (shortest.options.node_count, shortest.script.faults.len()),
+        (2, 0)
+    );
 }
 
 /// The first failing run fails only under rare world seeds.
 #[test]
 fn what_fails_by_a_rare_coincidence_shrinks_to_a_handful_as_well() {
-    let options = Options { strict: false, ..options(Workload::OrSet) };
+    let options = Options {
+        strict: false,
+        ..options(Workload::OrSet)
+    };
     let shortest = shortest(&options, &without(NodeKind::OrSet, Remedy::Incarnation), "");
-    assert!(shortest.script.operations.len() + shortest.script.final_reads.len() <= 10, "{shortest:?}");
+    assert!(
+        shortest.script.operations.len() + shortest.script.final_reads.len() <= 10,
+        "{shortest:?}"
+    );
 }
 
 /// An ordinary read may come before the message. It proves no loss.
@@ -86,14 +137,28 @@ fn the_shortest_run_that_loses_a_broadcast_has_a_crash_and_a_final_read() {
         ..stock()
     };
     let shortest = shortest(&options, &node(NodeKind::Broadcast), "");
-    assert_eq!((shortest.script.faults.len(), shortest.script.final_reads.len()), (1, 1), "{shortest:?}");
+    assert_eq!(
+        (
+            shortest.script.faults.len(),
+            shortest.script.final_reads.len()
+        ),
+        (1, 1),
+        "{shortest:?}"
+    );
 }
 
 #[test]
 fn a_seed_gives_the_same_run_twice() {
     for (workload, kind, _, _) in TYPES {
-        let options = Options { time_limit: 5, ..options(workload) };
-        let run = || simulate(&options, &Plan::Random, 7, &node(kind), true).expect("it runs").0;
+        let options = Options {
+            time_limit: 5,
+            ..options(workload)
+        };
+        let run = || {
+            simulate(&options, &Plan::Random, 7, &node(kind), true)
+                .expect("it runs")
+                .0
+        };
         let (first, second) = (run(), run());
         assert_eq!(first.history, second.history, "{workload}");
         assert_eq!(first.trace, second.trace, "{workload}");

@@ -9,7 +9,11 @@ use crate::exploring::{explored, lossy_links, node, stock};
 #[track_caller]
 fn assert_right_on_every_store(options: &Options, seeds: u64) {
     for seq_kv in [SeqKv::Maelstrom, SeqKv::Strict, SeqKv::Adversary] {
-        let options = Options { seq_kv, concurrency: 6, ..options.clone() };
+        let options = Options {
+            seq_kv,
+            concurrency: 6,
+            ..options.clone()
+        };
         assert_linearizable(&options, &node(BuiltIn::Versioned), seeds);
     }
 }
@@ -18,26 +22,48 @@ fn assert_right_on_every_store(options: &Options, seeds: u64) {
 fn reads_are_fresh_and_every_request_succeeds_in_partitions() {
     let availability = Some(1.0);
     assert_right_on_every_store(
-        &Options { nemesis: vec![NemesisKind::Partition], availability, ..stock() },
+        &Options {
+            nemesis: vec![NemesisKind::Partition],
+            availability,
+            ..stock()
+        },
         2,
     );
 }
 
 #[test]
 fn lost_late_and_duplicated_swaps_count_once() {
-    assert_right_on_every_store(&Options { duplicate: 0.1, ..lossy_links() }, 4);
+    assert_right_on_every_store(
+        &Options {
+            duplicate: 0.1,
+            ..lossy_links()
+        },
+        4,
+    );
 }
 
 #[test]
 fn a_restart_loses_no_add() {
     let nemesis = vec![NemesisKind::Partition, NemesisKind::Kill];
-    assert_right_on_every_store(&Options { nemesis, ..lossy_links() }, 4);
+    assert_right_on_every_store(
+        &Options {
+            nemesis,
+            ..lossy_links()
+        },
+        4,
+    );
 }
 
 #[test]
 fn no_final_read_publishes_an_add_that_timed_out() {
     let nemesis = vec![NemesisKind::StorePartition];
-    let options = Options { nemesis, nemesis_interval: 6.0, concurrency: 6, rate: 20.0, ..stock() };
+    let options = Options {
+        nemesis,
+        nemesis_interval: 6.0,
+        concurrency: 6,
+        rate: 20.0,
+        ..stock()
+    };
     assert_linearizable(&options, &node(BuiltIn::Versioned), 20);
 }
 
@@ -45,7 +71,18 @@ fn no_final_read_publishes_an_add_that_timed_out() {
 /// out too, but no read may be wrong.
 #[test]
 fn an_add_that_times_out_gets_an_indefinite_error() {
-    let options = Options { latency: 200, concurrency: 30, ..stock() };
+    let options = Options {
+        latency: 200,
+        concurrency: 30,
+        ..stock()
+    };
     let found = explored(&options, &node(BuiltIn::Versioned), 20);
-    assert!(found.kinds.keys().all(|kind| *kind == "a final read is missing"), "{:?}", found.kinds);
+    assert!(
+        found
+            .kinds
+            .keys()
+            .all(|kind| *kind == "a final read is missing"),
+        "{:?}",
+        found.kinds
+    );
 }

@@ -12,12 +12,18 @@ use crate::judged::node::{answering, asked, node};
 fn nodes_get_their_verdicts() {
     judge(
         Workload::BoundedCounter,
-        &[wrong_sales(), wrong_stocks(), right()].into_iter().flatten().collect::<Vec<_>>(),
+        &[wrong_sales(), wrong_stocks(), right()]
+            .into_iter()
+            .flatten()
+            .collect::<Vec<_>>(),
     );
 }
 
 fn wrong_sales() -> Vec<Case> {
-    let unguarded = Settings { without: Some(Remedy::Escrow), ..Settings::default() };
+    let unguarded = Settings {
+        without: Some(Remedy::Escrow),
+        ..Settings::default()
+    };
     vec![
         Case::wrong(
             "sells what others sell at the same time",
@@ -43,13 +49,20 @@ fn wrong_sales() -> Vec<Case> {
         Case::wrong(
             "sells the first five pieces only",
             "buyers were refused",
-            asked(NodeKind::BoundedCounter, |sales: &mut u64, _, request| match request {
-                Request::Add(delta) if delta < 0 => {
-                    *sales += 1;
-                    if *sales > 5 { Request::Checkout } else { request }
-                }
-                other => other,
-            }),
+            asked(
+                NodeKind::BoundedCounter,
+                |sales: &mut u64, _, request| match request {
+                    Request::Add(delta) if delta < 0 => {
+                        *sales += 1;
+                        if *sales > 5 {
+                            Request::Checkout
+                        } else {
+                            request
+                        }
+                    }
+                    other => other,
+                },
+            ),
         ),
         Case::wrong(
             "sells single pieces only",
@@ -75,21 +88,31 @@ fn wrong_stocks() -> Vec<Case> {
         Case::wrong(
             "shows what there was before the last sale",
             "not the sum",
-            answering(NodeKind::BoundedCounter, |before: &mut Option<Reply>, _, reply| match reply {
-                Reply::Counter(_) => Some(before.replace(reply.clone()).unwrap_or(reply)),
-                other => Some(other),
-            }),
+            answering(
+                NodeKind::BoundedCounter,
+                |before: &mut Option<Reply>, _, reply| match reply {
+                    Reply::Counter(_) => Some(before.replace(reply.clone()).unwrap_or(reply)),
+                    other => Some(other),
+                },
+            ),
         ),
         Case::wrong_if_strict(
             "takes in one delivery and refuses the others",
             "refuses nearly all requests",
-            asked(NodeKind::BoundedCounter, |count: &mut u64, _, request| match request {
-                Request::Add(delta) if delta > 0 => {
-                    *count += 1;
-                    if *count > 1 { Request::Checkout } else { request }
-                }
-                other => other,
-            }),
+            asked(
+                NodeKind::BoundedCounter,
+                |count: &mut u64, _, request| match request {
+                    Request::Add(delta) if delta > 0 => {
+                        *count += 1;
+                        if *count > 1 {
+                            Request::Checkout
+                        } else {
+                            request
+                        }
+                    }
+                    other => other,
+                },
+            ),
         ),
         Case::wrong(
             "sells and leaves the pieces in stock",
@@ -113,7 +136,11 @@ fn wrong_stocks() -> Vec<Case> {
             answering(NodeKind::BoundedCounter, |count: &mut u64, _, reply| {
                 *count += u64::from(reply == Reply::AddOk);
                 let refused = reply == Reply::AddOk && count.is_multiple_of(10);
-                Some(if refused { Reply::error(ErrorKind::Abort, "sold out") } else { reply })
+                Some(if refused {
+                    Reply::error(ErrorKind::Abort, "sold out")
+                } else {
+                    reply
+                })
             }),
         ),
     ]
@@ -123,13 +150,20 @@ fn right() -> Vec<Case> {
     vec![
         Case::right(
             "refuses every other sale",
-            asked(NodeKind::BoundedCounter, |sales: &mut u64, _, request| match request {
-                Request::Add(delta) if delta < 0 => {
-                    *sales += 1;
-                    if sales.is_multiple_of(2) { Request::Checkout } else { request }
-                }
-                other => other,
-            }),
+            asked(
+                NodeKind::BoundedCounter,
+                |sales: &mut u64, _, request| match request {
+                    Request::Add(delta) if delta < 0 => {
+                        *sales += 1;
+                        if sales.is_multiple_of(2) {
+                            Request::Checkout
+                        } else {
+                            request
+                        }
+                    }
+                    other => other,
+                },
+            ),
         ),
         Case::right(
             "gives no answer to one change in fifty, but makes it",

@@ -15,7 +15,10 @@ const STRANGE: &str = "a read shows an element that was never added";
 fn nodes_get_their_verdicts() {
     judge(
         Workload::Broadcast,
-        &[losing_messages(), wrong_answers(), right()].into_iter().flatten().collect::<Vec<_>>(),
+        &[losing_messages(), wrong_answers(), right()]
+            .into_iter()
+            .flatten()
+            .collect::<Vec<_>>(),
     );
 }
 
@@ -34,21 +37,27 @@ fn losing_messages() -> Vec<Case> {
         Case::wrong(
             "replaces every tenth message by the one before",
             LOST,
-            asked(NodeKind::Broadcast, |sent: &mut Vec<Value>, _, request| match request {
-                Request::Broadcast(message) => {
-                    sent.push(message);
-                    Request::Broadcast(
-                        sent[sent.len() - 1 - usize::from(sent.len().is_multiple_of(10))].clone(),
-                    )
-                }
-                other => other,
-            }),
+            asked(
+                NodeKind::Broadcast,
+                |sent: &mut Vec<Value>, _, request| match request {
+                    Request::Broadcast(message) => {
+                        sent.push(message);
+                        Request::Broadcast(
+                            sent[sent.len() - 1 - usize::from(sent.len().is_multiple_of(10))]
+                                .clone(),
+                        )
+                    }
+                    other => other,
+                },
+            ),
         ),
         Case::wrong(
             "shows the newest hundred messages only",
             LOST,
             node(|log, cx, event| {
-                tell(log, cx, event, every_peer, |log| list(&log[log.len().saturating_sub(100)..]));
+                tell(log, cx, event, every_peer, |log| {
+                    list(&log[log.len().saturating_sub(100)..])
+                });
             }),
         ),
         Case::wrong(
@@ -70,12 +79,25 @@ fn losing_messages() -> Vec<Case> {
             LOST,
             node(|state: &mut (Vec<NodeId>, Vec<Value>), cx, event| {
                 let (neighbours, log) = state;
-                if let Event::Request { request: Request::Topology(topology), .. } = &event {
+                if let Event::Request {
+                    request: Request::Topology(topology),
+                    ..
+                } = &event
+                {
                     *neighbours = topology.get(cx.me()).cloned().unwrap_or_default();
                 }
-                if let Event::Request { request: Request::Broadcast(message), .. } = &event {
+                if let Event::Request {
+                    request: Request::Broadcast(message),
+                    ..
+                } = &event
+                {
                     for neighbour in &*neighbours {
-                        cx.send(neighbour, PeerMessage::Custom { content: message.clone() });
+                        cx.send(
+                            neighbour,
+                            PeerMessage::Custom {
+                                content: message.clone(),
+                            },
+                        );
                     }
                 }
                 tell(log, cx, event, nobody, list);
@@ -91,7 +113,9 @@ fn wrong_answers() -> Vec<Case> {
             "shows a message that nobody has sent",
             STRANGE,
             node(|log, cx, event| {
-                tell(log, cx, event, every_peer, |log| list(&[log, &[Value::from(1_000_000_i64)]].concat()));
+                tell(log, cx, event, every_peer, |log| {
+                    list(&[log, &[Value::from(1_000_000_i64)]].concat())
+                });
             }),
         ),
         Case::wrong_if_strict(
@@ -109,7 +133,9 @@ fn wrong_answers() -> Vec<Case> {
         Case::wrong_if_strict(
             "shows every message twice",
             "something that was never added",
-            node(|log, cx, event| tell(log, cx, event, every_peer, |log| list(&[log, log].concat()))),
+            node(|log, cx, event| {
+                tell(log, cx, event, every_peer, |log| list(&[log, log].concat()))
+            }),
         ),
         Case::wrong_if_strict(
             "answers nothing but the topology at n1",
@@ -130,7 +156,9 @@ fn right() -> Vec<Case> {
         Case::right(
             "shows the newest messages first",
             node(|log, cx, event| {
-                tell(log, cx, event, every_peer, |log| list(&log.iter().rev().cloned().collect::<Vec<_>>()));
+                tell(log, cx, event, every_peer, |log| {
+                    list(&log.iter().rev().cloned().collect::<Vec<_>>())
+                });
             }),
         ),
         Case::right(

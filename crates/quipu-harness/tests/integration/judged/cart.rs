@@ -10,7 +10,9 @@ use quipu_node::{ChangeKind, Cx, Reply, Request, Value};
 use crate::judged::case::{Case, judge};
 use crate::judged::central::central;
 use crate::judged::node::altered;
-use crate::judged::store::{Store, alone, changed, far_apart, killed, lazy, served, silent, under_faults};
+use crate::judged::store::{
+    Store, alone, changed, far_apart, killed, lazy, served, silent, under_faults,
+};
 
 const LEFT: &str = "a removal or replacement was incomplete";
 const BACK: &str = "a removed line came back, or counts twice";
@@ -18,23 +20,40 @@ const UNLIKE: &str = "a read does not match its own node's acknowledged changes"
 
 #[test]
 fn nodes_get_their_verdicts() {
-    let cases = [wrong_additions(), losing_lines(), wrong_removals(), unknown(), right()];
-    judge(Workload::Cart, &cases.into_iter().flatten().collect::<Vec<_>>());
+    let cases = [
+        wrong_additions(),
+        losing_lines(),
+        wrong_removals(),
+        unknown(),
+        right(),
+    ];
+    judge(
+        Workload::Cart,
+        &cases.into_iter().flatten().collect::<Vec<_>>(),
+    );
 }
 
 /// A correct cart. Each addition and each setting is an entry. Of concurrent settings, the largest counts.
 fn cart(store: &mut Store, request: &Request) -> Reply {
     match request {
-        Request::AddItem { product, quantity } => {
-            changed(ChangeKind::AddItem, &[add(store, "added", product, *quantity)], &[])
-        }
+        Request::AddItem { product, quantity } => changed(
+            ChangeKind::AddItem,
+            &[add(store, "added", product, *quantity)],
+            &[],
+        ),
         Request::SetQuantity { product, quantity } => {
             let replaced = store.remove(|entry| is_of(entry, product));
-            changed(ChangeKind::SetQuantity, &[add(store, "set", product, *quantity)], &replaced)
+            changed(
+                ChangeKind::SetQuantity,
+                &[add(store, "set", product, *quantity)],
+                &replaced,
+            )
         }
-        Request::RemoveItem(product) => {
-            changed(ChangeKind::RemoveItem, &[], &store.remove(|entry| is_of(entry, product)))
-        }
+        Request::RemoveItem(product) => changed(
+            ChangeKind::RemoveItem,
+            &[],
+            &store.remove(|entry| is_of(entry, product)),
+        ),
         Request::Checkout => changed(ChangeKind::Checkout, &[], &store.remove(|_| true)),
         Request::Read => lines(store, u64::max),
         other => Reply::not_served(other),
@@ -43,7 +62,11 @@ fn cart(store: &mut Store, request: &Request) -> Reply {
 
 fn add(store: &mut Store, how: &str, product: &Arc<str>, quantity: u64) -> Arc<str> {
     let product = ("product", Value::Text(Arc::clone(product)));
-    store.make(Value::map([("how", Value::from(how)), product, ("quantity", Value::from(quantity))]))
+    store.make(Value::map([
+        ("how", Value::from(how)),
+        product,
+        ("quantity", Value::from(quantity)),
+    ]))
 }
 
 fn is_of(entry: &Value, product: &Arc<str>) -> bool {
@@ -51,11 +74,18 @@ fn is_of(entry: &Value, product: &Arc<str>) -> bool {
 }
 
 fn product(entry: &Value) -> &str {
-    entry.get("product").and_then(Value::as_text).unwrap_or_default()
+    entry
+        .get("product")
+        .and_then(Value::as_text)
+        .unwrap_or_default()
 }
 
 fn quantity(entry: &Value) -> u64 {
-    entry.get("quantity").and_then(Value::as_int).and_then(|int| u64::try_from(int).ok()).unwrap_or(0)
+    entry
+        .get("quantity")
+        .and_then(Value::as_int)
+        .and_then(|int| u64::try_from(int).ok())
+        .unwrap_or(0)
 }
 
 /// The lines of the cart, including those of quantity 0. `both` combines two settings.
@@ -68,7 +98,12 @@ fn lines(store: &Store, both: fn(u64, u64) -> u64) -> Reply {
             _ => *added += quantity(entry),
         }
     }
-    Reply::Lines(Arc::new(lines.into_iter().map(|(product, (added, set))| (product, added + set)).collect()))
+    Reply::Lines(Arc::new(
+        lines
+            .into_iter()
+            .map(|(product, (added, set))| (product, added + set))
+            .collect(),
+    ))
 }
 
 fn wrong_additions() -> Vec<Case> {
@@ -77,11 +112,20 @@ fn wrong_additions() -> Vec<Case> {
             "adds by reading and setting",
             BACK,
             served(|store, request| match request {
-                Request::AddItem { product, quantity: more } => {
-                    let Reply::Lines(seen) = lines(store, u64::max) else { unreachable!("it gives lines") };
+                Request::AddItem {
+                    product,
+                    quantity: more,
+                } => {
+                    let Reply::Lines(seen) = lines(store, u64::max) else {
+                        unreachable!("it gives lines")
+                    };
                     let sum = seen.get(product).unwrap_or(&0) + more;
                     let replaced = store.remove(|entry| is_of(entry, product));
-                    changed(ChangeKind::AddItem, &[add(store, "set", product, sum)], &replaced)
+                    changed(
+                        ChangeKind::AddItem,
+                        &[add(store, "set", product, sum)],
+                        &replaced,
+                    )
                 }
                 _ => cart(store, request),
             }),
@@ -117,13 +161,19 @@ fn wrong_additions() -> Vec<Case> {
             UNLIKE,
             served(|store, request| match request {
                 Request::SetQuantity { product, quantity } => {
-                    let Reply::Lines(seen) = lines(store, u64::max) else { unreachable!("it gives lines") };
+                    let Reply::Lines(seen) = lines(store, u64::max) else {
+                        unreachable!("it gives lines")
+                    };
                     let more = quantity.saturating_sub(*seen.get(product).unwrap_or(&0));
                     if more == 0 {
                         return cart(store, request);
                     }
                     let replaced = store.named(|entry| is_of(entry, product));
-                    changed(ChangeKind::SetQuantity, &[add(store, "added", product, more)], &replaced)
+                    changed(
+                        ChangeKind::SetQuantity,
+                        &[add(store, "added", product, more)],
+                        &replaced,
+                    )
                 }
                 _ => cart(store, request),
             }),
@@ -145,13 +195,20 @@ fn losing_lines() -> Vec<Case> {
                 _ => cart(store, request),
             }),
         ),
-        Case::wrong("keeps everything to itself", "final reads differ", silent(cart)),
-        Case::wrong("forgets what it has acknowledged when it is killed", UNLIKE, lazy(cart)).with(
-            |options| {
-                killed(options);
-                options.strict = true;
-            },
+        Case::wrong(
+            "keeps everything to itself",
+            "final reads differ",
+            silent(cart),
         ),
+        Case::wrong(
+            "forgets what it has acknowledged when it is killed",
+            UNLIKE,
+            lazy(cart),
+        )
+        .with(|options| {
+            killed(options);
+            options.strict = true;
+        }),
     ]
 }
 
@@ -169,9 +226,11 @@ fn wrong_removals() -> Vec<Case> {
             "removes nothing, and says otherwise",
             BACK,
             served(|store, request| match request {
-                Request::RemoveItem(product) => {
-                    changed(ChangeKind::RemoveItem, &[], &store.named(|entry| is_of(entry, product)))
-                }
+                Request::RemoveItem(product) => changed(
+                    ChangeKind::RemoveItem,
+                    &[],
+                    &store.named(|entry| is_of(entry, product)),
+                ),
                 _ => cart(store, request),
             }),
         ),
@@ -193,9 +252,11 @@ fn wrong_removals() -> Vec<Case> {
             "keeps single pieces at a checkout",
             LEFT,
             served(|store, request| match request {
-                Request::Checkout => {
-                    changed(ChangeKind::Checkout, &[], &store.remove(|entry| quantity(entry) > 1))
-                }
+                Request::Checkout => changed(
+                    ChangeKind::Checkout,
+                    &[],
+                    &store.remove(|entry| quantity(entry) > 1),
+                ),
                 _ => cart(store, request),
             }),
         ),
@@ -203,7 +264,9 @@ fn wrong_removals() -> Vec<Case> {
             "removes all products instead of one",
             "cannot have been present",
             served(|store, request| match request {
-                Request::RemoveItem(_) => changed(ChangeKind::RemoveItem, &[], &store.remove(|_| true)),
+                Request::RemoveItem(_) => {
+                    changed(ChangeKind::RemoveItem, &[], &store.remove(|_| true))
+                }
                 _ => cart(store, request),
             }),
         ),
@@ -223,7 +286,11 @@ fn unknown() -> Vec<Case> {
 
 /// After the second checkout, replaces checkouts by a request that no cart serves.
 fn refuse_later_checkouts(checkouts: &mut u32, _: &Cx<'_>, request: Request) -> Request {
-    if *checkouts == 2 && request == Request::Checkout { Request::Generate } else { request }
+    if *checkouts == 2 && request == Request::Checkout {
+        Request::Generate
+    } else {
+        request
+    }
 }
 
 fn show_empty(checkouts: &mut u32, _: &Cx<'_>, reply: Reply) -> Option<Reply> {
@@ -244,7 +311,10 @@ fn right() -> Vec<Case> {
         Case::right(
             "puts its additions to a product together",
             served(|store, request| match request {
-                Request::AddItem { product, quantity: more } => {
+                Request::AddItem {
+                    product,
+                    quantity: more,
+                } => {
                     let own = format!("{}.", store.me);
                     let mut earlier = store.live.clone();
                     earlier.retain(|name, entry| {
@@ -254,7 +324,11 @@ fn right() -> Vec<Case> {
                     let names: Vec<_> = earlier.keys().cloned().collect();
                     store.take(&names);
                     let sum = more + earlier.values().map(quantity).sum::<u64>();
-                    changed(ChangeKind::AddItem, &[add(store, "added", product, sum)], &names)
+                    changed(
+                        ChangeKind::AddItem,
+                        &[add(store, "added", product, sum)],
+                        &names,
+                    )
                 }
                 _ => cart(store, request),
             }),

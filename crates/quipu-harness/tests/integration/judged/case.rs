@@ -66,11 +66,20 @@ impl Case {
 
     /// The same case, whose first cause must contain this text.
     pub(crate) fn because(self, cause: &'static str) -> Self {
-        Self { because: Some(cause), ..self }
+        Self {
+            because: Some(cause),
+            ..self
+        }
     }
 
     fn new(does: &'static str, make: MakeNode, verdict: Verdict) -> Self {
-        Self { does, make, verdict, because: None, with: |_| {} }
+        Self {
+            does,
+            make,
+            verdict,
+            because: None,
+            with: |_| {},
+        }
     }
 
     /// Runs one seed. The error describes the actual verdict.
@@ -87,18 +96,38 @@ impl Case {
         };
         (self.with)(&mut options);
         let has_trace = self.because.is_some();
-        let (run, by_default) = simulate(&options, &Plan::Random, world_seed(seed), &self.make, has_trace)
-            .map_err(|error| format!("no run: {error}"))?;
+        let (run, by_default) = simulate(
+            &options,
+            &Plan::Random,
+            world_seed(seed),
+            &self.make,
+            has_trace,
+        )
+        .map_err(|error| format!("no run: {error}"))?;
         let cause = by_default.causes.first().map(|cause| &*cause.sentence);
-        if self.because.is_some_and(|because| !cause.is_some_and(|cause| cause.contains(because))) {
+        if self
+            .because
+            .is_some_and(|because| !cause.is_some_and(|cause| cause.contains(because)))
+        {
             return Err(format!("explained by {cause:?}"));
         }
-        let strictly = check(&Options { strict: true, ..options }, &run.history, &run.faults);
+        let strictly = check(
+            &Options {
+                strict: true,
+                ..options
+            },
+            &run.history,
+            &run.faults,
+        );
         if self.verdict.fits(&by_default, &strictly) {
             return Ok(());
         }
         let told = |checked: &Checked| format!("{:?} {:?}", checked.verdict, checked.kinds);
-        let reads = strictly.reads.iter().flat_map(|check| &check.examples).map(|example| &example.text);
+        let reads = strictly
+            .reads
+            .iter()
+            .flat_map(|check| &check.examples)
+            .map(|example| &example.text);
         Err(format!(
             "{}; with --strict {}; {:?}; {:?}",
             told(&by_default),
@@ -112,41 +141,65 @@ impl Case {
 impl Verdict {
     fn fits(self, by_default: &Checked, strictly: &Checked) -> bool {
         let invalid = |checked: &Checked, kind: &str| {
-            checked.verdict == Validity::Invalid && checked.kinds.iter().any(|found| found.contains(kind))
+            checked.verdict == Validity::Invalid
+                && checked.kinds.iter().any(|found| found.contains(kind))
         };
         match self {
             Self::Wrong(kind) => invalid(by_default, kind),
-            Self::WrongIfStrict(kind) => by_default.verdict == Validity::Valid && invalid(strictly, kind),
+            Self::WrongIfStrict(kind) => {
+                by_default.verdict == Validity::Valid && invalid(strictly, kind)
+            }
             Self::Unknown(why) => {
-                let told = || sentences(by_default).iter().any(|sentence| sentence.contains(why));
+                let told = || {
+                    sentences(by_default)
+                        .iter()
+                        .any(|sentence| sentence.contains(why))
+                };
                 by_default.verdict == Validity::Unknown && told()
             }
-            Self::Right => by_default.verdict == Validity::Valid && strictly.verdict == Validity::Valid,
+            Self::Right => {
+                by_default.verdict == Validity::Valid && strictly.verdict == Validity::Valid
+            }
         }
     }
 }
 
 fn sentences(checked: &Checked) -> Vec<&str> {
-    checked.findings.iter().filter_map(|finding| finding.sentence.as_deref()).collect()
+    checked
+        .findings
+        .iter()
+        .filter_map(|finding| finding.sentence.as_deref())
+        .collect()
 }
 
 /// Runs all cases of a workload. Fails with a list of those that did not get their expected verdict.
 pub(crate) fn judge(workload: Workload, cases: &[Case]) {
-    let wrong =
-        cases.iter().filter(|case| matches!(case.verdict, Verdict::Wrong(_) | Verdict::WrongIfStrict(_)));
-    let right = cases.iter().filter(|case| matches!(case.verdict, Verdict::Right));
+    let wrong = cases
+        .iter()
+        .filter(|case| matches!(case.verdict, Verdict::Wrong(_) | Verdict::WrongIfStrict(_)));
+    let right = cases
+        .iter()
+        .filter(|case| matches!(case.verdict, Verdict::Right));
     let (wrong, right) = (wrong.count(), right.count());
-    assert!(wrong >= WRONG_MIN && right >= RIGHT_MIN, "{workload} has {wrong} wrong and {right} right nodes");
+    assert!(
+        wrong >= WRONG_MIN && right >= RIGHT_MIN,
+        "{workload} has {wrong} wrong and {right} right nodes"
+    );
     let mut misjudged = Vec::new();
     for case in cases {
         for seed in 0..SEEDS {
             if let Err(instead) = case.judge(workload, seed) {
                 let Case { does, verdict, .. } = case;
-                misjudged
-                    .push(format!("a node that {does}: seed {seed} must be {verdict:?}, but is {instead}"));
+                misjudged.push(format!(
+                    "a node that {does}: seed {seed} must be {verdict:?}, but is {instead}"
+                ));
                 break;
             }
         }
     }
-    assert!(misjudged.is_empty(), "{workload}:\n{}", misjudged.join("\n"));
+    assert!(
+        misjudged.is_empty(),
+        "{workload}:\n{}",
+        misjudged.join("\n")
+    );
 }

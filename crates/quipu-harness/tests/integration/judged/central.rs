@@ -6,16 +6,26 @@ use std::sync::Arc;
 
 use quipu_harness::world::MakeNode;
 use quipu_maelstrom::{
-    Body, Incoming, ReplyShape, check_reply, decode_request, encode_reply, encode_request, in_reply_to,
+    Body, Incoming, ReplyShape, check_reply, decode_request, encode_reply, encode_request,
+    in_reply_to,
 };
-use quipu_node::{ChangeKind, Cx, Event, Node, NodeId, PeerMessage, Record, Reply, ReplyTo, Request, Value};
+use quipu_node::{
+    ChangeKind, Cx, Event, Node, NodeId, PeerMessage, Record, Reply, ReplyTo, Request, Value,
+};
 
 use crate::judged::store::{Serve, Store};
 
 /// A node that forwards requests to the first node and returns its answers. The first node serves them with `serve`,
 /// and persists them across kills.
 pub(crate) fn central(serve: Serve) -> MakeNode {
-    Arc::new(move || Box::new(Central { store: Store::default(), serve, asked: BTreeMap::new(), count: 0 }))
+    Arc::new(move || {
+        Box::new(Central {
+            store: Store::default(),
+            serve,
+            asked: BTreeMap::new(),
+            count: 0,
+        })
+    })
 }
 
 struct Central {
@@ -57,11 +67,17 @@ impl Central {
     fn hear(&mut self, cx: &mut Cx<'_>, from: &NodeId, text: &str) {
         let body: Body = serde_json::from_str(text).expect("a peer sends what it has encoded");
         if let Some(number) = in_reply_to(text) {
-            let reply = SHAPES.iter().find_map(|shape| check_reply(*shape, &body).ok());
+            let reply = SHAPES
+                .iter()
+                .find_map(|shape| check_reply(*shape, &body).ok());
             if let (Some(to), Some(reply)) = (self.asked.remove(&number), reply) {
                 cx.reply(to, reply);
             }
-        } else if let Incoming { msg_id: Some(number), request: Ok(request) } = decode_request(text) {
+        } else if let Incoming {
+            msg_id: Some(number),
+            request: Ok(request),
+        } = decode_request(text)
+        {
             let mut answer = Vec::new();
             let reply = self.serve(cx, &request);
             encode_reply(&reply, number, &mut answer).expect("it is plain data");
@@ -75,7 +91,12 @@ fn encoded(request: &Request, number: i64) -> String {
 }
 
 fn say(cx: &mut Cx<'_>, to: &NodeId, text: &str) {
-    cx.send(to, PeerMessage::Custom { content: Value::text(text) });
+    cx.send(
+        to,
+        PeerMessage::Custom {
+            content: Value::text(text),
+        },
+    );
 }
 
 impl Node for Central {
@@ -100,7 +121,13 @@ impl Node for Central {
                 self.asked.insert(self.count, from);
                 say(cx, &first, &encoded(&request, self.count));
             }
-            Event::Peer { from, message: PeerMessage::Custom { content: Value::Text(text) } } => {
+            Event::Peer {
+                from,
+                message:
+                    PeerMessage::Custom {
+                        content: Value::Text(text),
+                    },
+            } => {
                 self.hear(cx, &from, &text);
             }
             _ => {}

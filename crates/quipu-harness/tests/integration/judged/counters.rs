@@ -5,7 +5,9 @@ use std::time::Duration;
 
 use quipu_harness::history::{NemesisKind, Options, Workload};
 use quipu_node::nodes::NodeKind;
-use quipu_node::{Cx, ErrorKind, Event, NodeId, PeerMessage, Reply, Request, Service, Time, Timer, Value};
+use quipu_node::{
+    Cx, ErrorKind, Event, NodeId, PeerMessage, Reply, Request, Service, Time, Timer, Value,
+};
 
 use crate::judged::case::{Case, judge};
 use crate::judged::log::{every_peer, last_peer, nobody, sum, tell};
@@ -16,14 +18,27 @@ const EITHER: &str = "or counted twice";
 
 #[test]
 fn nodes_that_only_add_get_their_verdicts() {
-    let cases = [wrong(), unavailable(), wrong_if_strict(), unknown(), right_without_signs(), right()];
-    judge(Workload::GCounter, &cases.into_iter().flatten().collect::<Vec<_>>());
+    let cases = [
+        wrong(),
+        unavailable(),
+        wrong_if_strict(),
+        unknown(),
+        right_without_signs(),
+        right(),
+    ];
+    judge(
+        Workload::GCounter,
+        &cases.into_iter().flatten().collect::<Vec<_>>(),
+    );
 }
 
 #[test]
 fn nodes_that_add_and_subtract_get_their_verdicts() {
     let cases = [wrong_with_signs(), unknown(), right()];
-    judge(Workload::PnCounter, &cases.into_iter().flatten().collect::<Vec<_>>());
+    judge(
+        Workload::PnCounter,
+        &cases.into_iter().flatten().collect::<Vec<_>>(),
+    );
 }
 
 /// The request, with another delta if it is an add.
@@ -57,7 +72,9 @@ fn wrong() -> Vec<Case> {
         Case::wrong(
             "loses every add of 4",
             "lost updates",
-            asked(NodeKind::Gossip, |(), _, request| with_delta(request, |delta| delta % 4)),
+            asked(NodeKind::Gossip, |(), _, request| {
+                with_delta(request, |delta| delta % 4)
+            }),
         ),
         Case::wrong(
             "adds 4 twice",
@@ -69,7 +86,9 @@ fn wrong() -> Vec<Case> {
         Case::wrong(
             "cannot count beyond 100",
             "lost updates",
-            answering(NodeKind::Gossip, |(), _, reply| Some(with_value(reply, |value| value.min(100)))),
+            answering(NodeKind::Gossip, |(), _, reply| {
+                Some(with_value(reply, |value| value.min(100)))
+            }),
         ),
         Case::wrong(
             "forgets its adds when it is killed, and is not told them again",
@@ -89,7 +108,9 @@ fn wrong() -> Vec<Case> {
         Case::wrong(
             "adds what others say that their total is",
             "neither lost nor repeated",
-            node(|state, cx, event| total(state, cx, event, |own, heard| (own + heard).min(1 << 40))),
+            node(|state, cx, event| {
+                total(state, cx, event, |own, heard| (own + heard).min(1 << 40))
+            }),
         ),
     ]
 }
@@ -112,7 +133,9 @@ fn unavailable() -> Vec<Case> {
         Case::wrong(
             "never answers at n1",
             few,
-            answering(NodeKind::Gossip, |(), cx, reply| (cx.me().as_str() != "n1").then_some(reply)),
+            answering(NodeKind::Gossip, |(), cx, reply| {
+                (cx.me().as_str() != "n1").then_some(reply)
+            }),
         )
         .with(every),
         Case::wrong(
@@ -133,7 +156,12 @@ fn unavailable() -> Vec<Case> {
             options.nemesis = vec![NemesisKind::StorePartition];
             options.nemesis_interval = 100.0;
         }),
-        Case::wrong("waits for a distant store", few, over(Service::LinKv, NodeKind::Cas)).with(|options| {
+        Case::wrong(
+            "waits for a distant store",
+            few,
+            over(Service::LinKv, NodeKind::Cas),
+        )
+        .with(|options| {
             options.node_availability = Some(0.95);
             options.latency = 400;
         }),
@@ -159,13 +187,19 @@ fn wrong_if_strict() -> Vec<Case> {
             asked(NodeKind::Gossip, |count: &mut u64, _, request| {
                 let is_add = matches!(request, Request::Add(_));
                 *count += u64::from(is_add);
-                if *count > 5 && is_add { Request::Checkout } else { request }
+                if *count > 5 && is_add {
+                    Request::Checkout
+                } else {
+                    request
+                }
             }),
         ),
         Case::wrong_if_strict(
             "never answers at n1",
             "a final read is missing",
-            answering(NodeKind::Gossip, |(), cx, reply| (cx.me().as_str() != "n1").then_some(reply)),
+            answering(NodeKind::Gossip, |(), cx, reply| {
+                (cx.me().as_str() != "n1").then_some(reply)
+            }),
         ),
         Case::wrong_if_strict(
             "refuses every fiftieth add and counts it",
@@ -173,7 +207,11 @@ fn wrong_if_strict() -> Vec<Case> {
             answering(NodeKind::Gossip, |count: &mut u64, _, reply| {
                 *count += u64::from(reply == Reply::AddOk);
                 let refused = reply == Reply::AddOk && count.is_multiple_of(50);
-                Some(if refused { Reply::error(ErrorKind::Abort, "no") } else { reply })
+                Some(if refused {
+                    Reply::error(ErrorKind::Abort, "no")
+                } else {
+                    reply
+                })
             }),
         ),
         Case::wrong_if_strict(
@@ -189,7 +227,10 @@ fn wrong_if_strict() -> Vec<Case> {
             "something that was never added",
             answering(NodeKind::Gossip, |(), cx, reply| {
                 let early = cx.now() < Time::from_millis(11_000);
-                Some(with_value(reply, |value| if early { value * 2 } else { value }))
+                Some(with_value(
+                    reply,
+                    |value| if early { value * 2 } else { value },
+                ))
             }),
         ),
     ]
@@ -198,15 +239,26 @@ fn wrong_if_strict() -> Vec<Case> {
 /// Keeps one total, and sends it to all peers after each add. `heard` combines it with a peer's total.
 fn total(total: &mut i128, cx: &mut Cx<'_>, event: Event, heard: fn(i128, i128) -> i128) {
     match event {
-        Event::Request { from, request: Request::Add(delta) } => {
+        Event::Request {
+            from,
+            request: Request::Add(delta),
+        } => {
             *total += i128::from(delta);
             for peer in every_peer(cx) {
-                cx.send(&peer, PeerMessage::Custom { content: Value::Int(*total) });
+                cx.send(
+                    &peer,
+                    PeerMessage::Custom {
+                        content: Value::Int(*total),
+                    },
+                );
             }
             cx.reply(from, Reply::AddOk);
         }
         Event::Request { from, .. } => cx.reply(from, Reply::Counter(*total)),
-        Event::Peer { message: PeerMessage::Custom { content }, .. } => {
+        Event::Peer {
+            message: PeerMessage::Custom { content },
+            ..
+        } => {
             *total = heard(*total, content.as_int().unwrap_or_default());
         }
         _ => {}
@@ -219,17 +271,28 @@ type Totals = BTreeMap<NodeId, i128>;
 /// Keeps a total for each node, and takes the higher of two. This is correct as long as nobody subtracts.
 fn highest_of_each(totals: &mut Totals, cx: &mut Cx<'_>, event: Event) {
     match event {
-        Event::Request { from, request: Request::Add(delta) } => {
+        Event::Request {
+            from,
+            request: Request::Add(delta),
+        } => {
             let own = totals.entry(cx.me().clone()).or_default();
             *own += i128::from(delta);
             let content = Value::Int(*own);
             for peer in every_peer(cx) {
-                cx.send(&peer, PeerMessage::Custom { content: content.clone() });
+                cx.send(
+                    &peer,
+                    PeerMessage::Custom {
+                        content: content.clone(),
+                    },
+                );
             }
             cx.reply(from, Reply::AddOk);
         }
         Event::Request { from, .. } => cx.reply(from, Reply::Counter(totals.values().sum())),
-        Event::Peer { from, message: PeerMessage::Custom { content } } => {
+        Event::Peer {
+            from,
+            message: PeerMessage::Custom { content },
+        } => {
             let known = totals.entry(from).or_default();
             *known = content.as_int().unwrap_or_default().max(*known);
         }
@@ -251,8 +314,9 @@ fn wrong_with_signs() -> Vec<Case> {
                 let before = *last;
                 with_delta(request, |delta| {
                     *last = (cx.now(), delta);
-                    let is_again =
-                        delta < 0 && before.1 < 0 && cx.now().since(before.0) < Duration::from_millis(20);
+                    let is_again = delta < 0
+                        && before.1 < 0
+                        && cx.now().since(before.0) < Duration::from_millis(20);
                     if is_again { 0 } else { delta }
                 })
             }),
@@ -270,17 +334,23 @@ fn wrong_with_signs() -> Vec<Case> {
         Case::wrong(
             "loses every subtraction of 5",
             EITHER,
-            asked(NodeKind::Gossip, |(), _, request| with_delta(request, |delta| delta % 5)),
+            asked(NodeKind::Gossip, |(), _, request| {
+                with_delta(request, |delta| delta % 5)
+            }),
         ),
         Case::wrong(
             "never shows less than nothing",
             EITHER,
-            answering(NodeKind::Gossip, |(), _, reply| Some(with_value(reply, |value| value.max(0)))),
+            answering(NodeKind::Gossip, |(), _, reply| {
+                Some(with_value(reply, |value| value.max(0)))
+            }),
         ),
         Case::wrong(
             "adds what it is to subtract",
             "neither lost nor repeated",
-            asked(NodeKind::Gossip, |(), _, request| with_delta(request, i64::abs)),
+            asked(NodeKind::Gossip, |(), _, request| {
+                with_delta(request, i64::abs)
+            }),
         ),
         Case::wrong(
             "forgets its adds when it is killed, and is not told them again",
@@ -302,7 +372,11 @@ fn unknown() -> Vec<Case> {
             answering(NodeKind::Gossip, |count: &mut u64, _, reply| {
                 *count += u64::from(reply == Reply::AddOk);
                 let lost = reply == Reply::AddOk && count.is_multiple_of(2);
-                Some(if lost { Reply::error(ErrorKind::Crash, "who knows") } else { reply })
+                Some(if lost {
+                    Reply::error(ErrorKind::Crash, "who knows")
+                } else {
+                    reply
+                })
             }),
         ),
         Case::unknown(
@@ -317,7 +391,10 @@ fn unknown() -> Vec<Case> {
 
 /// The counter with a total per node, which is correct here because nobody subtracts.
 fn right_without_signs() -> Vec<Case> {
-    vec![Case::right("keeps a total for each node, and takes the higher of two", node(highest_of_each))]
+    vec![Case::right(
+        "keeps a total for each node, and takes the higher of two",
+        node(highest_of_each),
+    )]
 }
 
 fn right() -> Vec<Case> {
@@ -339,8 +416,14 @@ fn right() -> Vec<Case> {
             }),
         ),
         Case::right("takes a second for everything", node(slowly)),
-        Case::right("swaps one sum in a linearizable store", over(Service::LinKv, NodeKind::Cas)),
-        Case::right("adds up the keys of a linearizable store", over(Service::LinKv, NodeKind::Keys)),
+        Case::right(
+            "swaps one sum in a linearizable store",
+            over(Service::LinKv, NodeKind::Cas),
+        ),
+        Case::right(
+            "adds up the keys of a linearizable store",
+            over(Service::LinKv, NodeKind::Keys),
+        ),
     ]
 }
 

@@ -13,21 +13,37 @@ const WRONG: &str = "wrong echo";
 
 #[test]
 fn nodes_get_their_verdicts() {
-    judge(Workload::Echo, &[wrong(), wrong_if_strict(), right()].into_iter().flatten().collect::<Vec<_>>());
+    judge(
+        Workload::Echo,
+        &[wrong(), wrong_if_strict(), right()]
+            .into_iter()
+            .flatten()
+            .collect::<Vec<_>>(),
+    );
 }
 
 /// The reply with another text.
-#[expect(clippy::unnecessary_wraps, reason = "`answering` takes functions that may give no reply")]
+#[expect(
+    clippy::unnecessary_wraps,
+    reason = "`answering` takes functions that may give no reply"
+)]
 fn with_text(reply: &Reply, text: impl FnOnce(&str) -> String) -> Option<Reply> {
-    let Reply::Echo(echo) = reply else { return Some(reply.clone()) };
-    Some(Reply::Echo(Value::text(text(echo.as_text().unwrap_or_default()))))
+    let Reply::Echo(echo) = reply else {
+        return Some(reply.clone());
+    };
+    Some(Reply::Echo(Value::text(text(
+        echo.as_text().unwrap_or_default(),
+    ))))
 }
 
 /// Answers after 20 ms, but remembers only the text of the last request.
 fn one_at_a_time(state: &mut (Option<Value>, Vec<ReplyTo>), cx: &mut Cx<'_>, event: Event) {
     let (current, waiting) = state;
     match event {
-        Event::Request { from, request: Request::Echo(text) } => {
+        Event::Request {
+            from,
+            request: Request::Echo(text),
+        } => {
             *current = Some(text);
             waiting.push(from);
             cx.set_timer(Duration::from_millis(20), Timer::Flush(0));
@@ -45,7 +61,10 @@ fn one_at_a_time(state: &mut (Option<Value>, Vec<ReplyTo>), cx: &mut Cx<'_>, eve
 fn in_batches(waiting: &mut Vec<(ReplyTo, Value)>, cx: &mut Cx<'_>, event: Event) {
     match event {
         Event::Start { .. } => cx.set_timer(Duration::from_millis(500), Timer::Round(0)),
-        Event::Request { from, request: Request::Echo(text) } => waiting.push((from, text)),
+        Event::Request {
+            from,
+            request: Request::Echo(text),
+        } => waiting.push((from, text)),
         Event::Timer(_) => {
             cx.set_timer(Duration::from_millis(500), Timer::Round(0));
             for (from, text) in waiting.drain(..).rev() {
@@ -58,7 +77,11 @@ fn in_batches(waiting: &mut Vec<(ReplyTo, Value)>, cx: &mut Cx<'_>, event: Event
 
 fn wrong() -> Vec<Case> {
     vec![
-        Case::wrong("mixes up two clients that ask at the same time", WRONG, node(one_at_a_time)),
+        Case::wrong(
+            "mixes up two clients that ask at the same time",
+            WRONG,
+            node(one_at_a_time),
+        ),
         Case::wrong(
             "cuts texts after 14 characters",
             WRONG,
@@ -69,12 +92,16 @@ fn wrong() -> Vec<Case> {
         Case::wrong(
             "answers in capitals",
             WRONG,
-            answering(NodeKind::Echo, |(), _, reply| with_text(&reply, str::to_uppercase)),
+            answering(NodeKind::Echo, |(), _, reply| {
+                with_text(&reply, str::to_uppercase)
+            }),
         ),
         Case::wrong(
             "adds a line's end",
             WRONG,
-            answering(NodeKind::Echo, |(), _, reply| with_text(&reply, |text| format!("{text}\n"))),
+            answering(NodeKind::Echo, |(), _, reply| {
+                with_text(&reply, |text| format!("{text}\n"))
+            }),
         ),
         Case::wrong(
             "sends back what it was sent before",
@@ -118,28 +145,46 @@ fn wrong_if_strict() -> Vec<Case> {
             "ends a text at its first quotation mark",
             WRONG,
             answering(NodeKind::Echo, |(), _, reply| {
-                with_text(&reply, |text| text.split('"').next().unwrap_or_default().into())
+                with_text(&reply, |text| {
+                    text.split('"').next().unwrap_or_default().into()
+                })
             }),
         ),
         Case::wrong(
             "cuts white space off the end",
             WRONG,
-            answering(NodeKind::Echo, |(), _, reply| with_text(&reply, |text| text.trim_end().into())),
+            answering(NodeKind::Echo, |(), _, reply| {
+                with_text(&reply, |text| text.trim_end().into())
+            }),
         ),
     ];
-    cases.map(|case| case.with(|options| options.strict = true)).into()
+    cases
+        .map(|case| case.with(|options| options.strict = true))
+        .into()
 }
 
 fn right() -> Vec<Case> {
     vec![
-        Case::right("answers twice a second, last in first out", node(in_batches)),
+        Case::right(
+            "answers twice a second, last in first out",
+            node(in_batches),
+        ),
         Case::right(
             "tells the other nodes as well",
             node(|(), cx, event| {
-                if let Event::Request { from, request: Request::Echo(text) } = event {
+                if let Event::Request {
+                    from,
+                    request: Request::Echo(text),
+                } = event
+                {
                     let peers: Vec<_> = cx.peers().cloned().collect();
                     for peer in &peers {
-                        cx.send(peer, quipu_node::PeerMessage::Custom { content: text.clone() });
+                        cx.send(
+                            peer,
+                            quipu_node::PeerMessage::Custom {
+                                content: text.clone(),
+                            },
+                        );
                     }
                     cx.reply(from, Reply::Echo(text));
                 }

@@ -16,21 +16,35 @@ const STRANGE: &str = "a read shows an element that was never added";
 
 #[test]
 fn nodes_get_their_verdicts() {
-    judge(Workload::GSet, &[wrong(), wrong_if_strict(), right()].into_iter().flatten().collect::<Vec<_>>());
+    judge(
+        Workload::GSet,
+        &[wrong(), wrong_if_strict(), right()]
+            .into_iter()
+            .flatten()
+            .collect::<Vec<_>>(),
+    );
 }
 
 /// Adds an element 20 ms after the request, but remembers only the element of the last request.
-fn one_at_a_time(state: &mut (Option<Value>, Vec<ReplyTo>, Vec<Value>), cx: &mut Cx<'_>, event: Event) {
+fn one_at_a_time(
+    state: &mut (Option<Value>, Vec<ReplyTo>, Vec<Value>),
+    cx: &mut Cx<'_>,
+    event: Event,
+) {
     let (current, waiting, log) = state;
     match event {
-        Event::Request { from, request: Request::AddElement(element) } => {
+        Event::Request {
+            from,
+            request: Request::AddElement(element),
+        } => {
             *current = Some(element);
             waiting.push(from);
             cx.set_timer(Duration::from_millis(20), Timer::Flush(0));
         }
         Event::Timer(_) => {
             for from in waiting.drain(..) {
-                let request = Request::AddElement(current.clone().expect("an element is being added"));
+                let request =
+                    Request::AddElement(current.clone().expect("an element is being added"));
                 tell(log, cx, Event::Request { from, request }, every_peer, list);
             }
         }
@@ -40,13 +54,22 @@ fn one_at_a_time(state: &mut (Option<Value>, Vec<ReplyTo>, Vec<Value>), cx: &mut
 
 /// Sends elements to the others ten at a time, so the last ones may never be sent.
 fn tell_by_tens((untold, log): &mut (Vec<Value>, Vec<Value>), cx: &mut Cx<'_>, event: Event) {
-    if let Event::Request { request: Request::AddElement(element), .. } = &event {
+    if let Event::Request {
+        request: Request::AddElement(element),
+        ..
+    } = &event
+    {
         untold.push(element.clone());
     }
     if untold.len() == 10 {
         for content in untold.drain(..) {
             for peer in every_peer(cx) {
-                cx.send(&peer, PeerMessage::Custom { content: content.clone() });
+                cx.send(
+                    &peer,
+                    PeerMessage::Custom {
+                        content: content.clone(),
+                    },
+                );
             }
         }
     }
@@ -73,7 +96,11 @@ fn wrong() -> Vec<Case> {
             LOST,
             node(|log, cx, event| tell(log, cx, event, last_peer, list)),
         ),
-        Case::wrong("mixes up two clients that add at the same time", LOST, node(one_at_a_time)),
+        Case::wrong(
+            "mixes up two clients that add at the same time",
+            LOST,
+            node(one_at_a_time),
+        ),
         Case::wrong(
             "keeps the last two digits of an element",
             LOST,
@@ -89,7 +116,11 @@ fn wrong() -> Vec<Case> {
             LOST,
             node(|log, cx, event| {
                 tell(log, cx, event, every_peer, |log| {
-                    list(&log.iter().map(|element| Value::text(element.to_string())).collect::<Vec<_>>())
+                    list(
+                        &log.iter()
+                            .map(|element| Value::text(element.to_string()))
+                            .collect::<Vec<_>>(),
+                    )
                 });
             }),
         ),
@@ -98,7 +129,11 @@ fn wrong() -> Vec<Case> {
             LOST,
             answering(NodeKind::GSet, |(), cx, reply| {
                 let empty = cx.me().as_str() == "n2" && matches!(reply, Reply::Elements(_));
-                Some(if empty { Reply::Elements([].into()) } else { reply })
+                Some(if empty {
+                    Reply::Elements([].into())
+                } else {
+                    reply
+                })
             }),
         ),
         Case::wrong(
@@ -110,14 +145,26 @@ fn wrong() -> Vec<Case> {
             "keeps one bit for each ten elements",
             STRANGE,
             answering(NodeKind::GSet, |(), _, reply| {
-                let Reply::Elements(elements) = &reply else { return Some(reply) };
-                let tens = elements.iter().filter_map(Value::as_int).map(|element| element / 10 * 10);
+                let Reply::Elements(elements) = &reply else {
+                    return Some(reply);
+                };
+                let tens = elements
+                    .iter()
+                    .filter_map(Value::as_int)
+                    .map(|element| element / 10 * 10);
                 let tens: BTreeSet<i128> = tens.collect();
-                let all = tens.into_iter().flat_map(|from| from..from + 10).map(Value::Int);
+                let all = tens
+                    .into_iter()
+                    .flat_map(|from| from..from + 10)
+                    .map(Value::Int);
                 Some(Reply::Elements(all.collect()))
             }),
         ),
-        Case::wrong("tells the others ten elements at a time", LOST, node(tell_by_tens)),
+        Case::wrong(
+            "tells the others ten elements at a time",
+            LOST,
+            node(tell_by_tens),
+        ),
     ]
 }
 
@@ -129,7 +176,11 @@ fn wrong_if_strict() -> Vec<Case> {
             asked(NodeKind::GSet, |count: &mut u64, _, request| {
                 let is_add = matches!(request, Request::AddElement(_));
                 *count += u64::from(is_add);
-                if *count > 5 && is_add { Request::Checkout } else { request }
+                if *count > 5 && is_add {
+                    Request::Checkout
+                } else {
+                    request
+                }
             }),
         ),
         Case::wrong_if_strict(
@@ -138,20 +189,31 @@ fn wrong_if_strict() -> Vec<Case> {
             answering(NodeKind::GSet, |count: &mut u64, _, reply| {
                 *count += 1;
                 let refused = reply == Reply::AddOk && count.is_multiple_of(10);
-                Some(if refused { Reply::error(ErrorKind::Abort, "no") } else { reply })
+                Some(if refused {
+                    Reply::error(ErrorKind::Abort, "no")
+                } else {
+                    reply
+                })
             }),
         ),
         Case::wrong_if_strict(
             "shows an old state every tenth time",
             "an older state",
-            answering(NodeKind::GSet, |old: &mut Vec<Reply>, _, reply| match reply {
-                Reply::Elements(_) => {
-                    old.push(reply.clone());
-                    let last = old.len() - 1;
-                    Some(if last % 10 == 9 && last < 60 { old[last - 5].clone() } else { reply })
-                }
-                other => Some(other),
-            }),
+            answering(
+                NodeKind::GSet,
+                |old: &mut Vec<Reply>, _, reply| match reply {
+                    Reply::Elements(_) => {
+                        old.push(reply.clone());
+                        let last = old.len() - 1;
+                        Some(if last % 10 == 9 && last < 60 {
+                            old[last - 5].clone()
+                        } else {
+                            reply
+                        })
+                    }
+                    other => Some(other),
+                },
+            ),
         ),
     ]
 }

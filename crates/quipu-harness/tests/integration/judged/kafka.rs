@@ -15,10 +15,16 @@ use crate::judged::node::{altered, answering, asked, node};
 fn nodes_get_their_verdicts() {
     judge(
         Workload::Kafka,
-        &[wrong(), wrong_polls(), wrong_commits(), right(), right_commits()]
-            .into_iter()
-            .flatten()
-            .collect::<Vec<_>>(),
+        &[
+            wrong(),
+            wrong_polls(),
+            wrong_commits(),
+            right(),
+            right_commits(),
+        ]
+        .into_iter()
+        .flatten()
+        .collect::<Vec<_>>(),
     );
 }
 
@@ -28,7 +34,13 @@ struct Logs(BTreeMap<Arc<str>, Vec<Value>>, LogOffsets);
 
 /// Keeps logs in the node's own memory.
 fn by_itself(logs: &mut Logs, cx: &mut Cx<'_>, event: Event) {
-    let Event::Request { from, request: Request::Log(request) } = event else { return };
+    let Event::Request {
+        from,
+        request: Request::Log(request),
+    } = event
+    else {
+        return;
+    };
     let reply = match request {
         LogRequest::Send { key, message } => {
             let log = logs.0.entry(key).or_default();
@@ -38,7 +50,13 @@ fn by_itself(logs: &mut Logs, cx: &mut Cx<'_>, event: Event) {
         LogRequest::Poll(offsets) => {
             let since = |(key, from): (Arc<str>, u64)| {
                 let log = logs.0.get(&key)?.iter().cloned();
-                Some((key, (0..).zip(log).filter(|(offset, _)| *offset >= from).collect()))
+                Some((
+                    key,
+                    (0..)
+                        .zip(log)
+                        .filter(|(offset, _)| *offset >= from)
+                        .collect(),
+                ))
             };
             LogReply::Polled(offsets.into_iter().filter_map(since).collect())
         }
@@ -53,10 +71,16 @@ fn by_itself(logs: &mut Logs, cx: &mut Cx<'_>, event: Event) {
 
 /// Stores every fifth message twice.
 fn repeating(logs: &mut Logs, cx: &mut Cx<'_>, event: Event) {
-    if let Event::Request { request: Request::Log(LogRequest::Send { key, message }), .. } = &event
+    if let Event::Request {
+        request: Request::Log(LogRequest::Send { key, message }),
+        ..
+    } = &event
         && message.as_int().is_some_and(|message| message % 5 == 0)
     {
-        logs.0.entry(Arc::clone(key)).or_default().push(message.clone());
+        logs.0
+            .entry(Arc::clone(key))
+            .or_default()
+            .push(message.clone());
     }
     by_itself(logs, cx, event);
 }
@@ -64,12 +88,19 @@ fn repeating(logs: &mut Logs, cx: &mut Cx<'_>, event: Event) {
 /// Gives every other message a negative offset. Clients read logs from offset 0, so these messages are never polled.
 fn below_zero(logs: &mut Logs, cx: &mut Cx<'_>, event: Event) {
     match &event {
-        Event::Request { from, request: Request::Log(LogRequest::Send { message, .. }) }
-            if message.as_int().is_some_and(|message| message % 2 == 0) =>
-        {
+        Event::Request {
+            from,
+            request: Request::Log(LogRequest::Send { message, .. }),
+        } if message.as_int().is_some_and(|message| message % 2 == 0) => {
             let offset = message.as_int().unwrap_or_default() - 1_000_000;
             let fields = Value::map([("offset", Value::Int(offset))]);
-            cx.reply(from.clone(), Reply::Custom { kind: "send_ok".into(), fields });
+            cx.reply(
+                from.clone(),
+                Reply::Custom {
+                    kind: "send_ok".into(),
+                    fields,
+                },
+            );
         }
         _ => by_itself(logs, cx, event),
     }
@@ -77,21 +108,27 @@ fn below_zero(logs: &mut Logs, cx: &mut Cx<'_>, event: Event) {
 
 /// Changes the committed offsets in a reply.
 fn committed(reply: Reply, change: fn(&mut u64)) -> Reply {
-    let Reply::Log(LogReply::CommittedOffsets(mut offsets)) = reply else { return reply };
+    let Reply::Log(LogReply::CommittedOffsets(mut offsets)) = reply else {
+        return reply;
+    };
     offsets.values_mut().for_each(change);
     Reply::Log(LogReply::CommittedOffsets(offsets))
 }
 
 /// Changes the messages of each log in a poll.
 fn polled(reply: Reply, change: fn(&mut Vec<(u64, Value)>)) -> Reply {
-    let Reply::Log(LogReply::Polled(mut logs)) = reply else { return reply };
+    let Reply::Log(LogReply::Polled(mut logs)) = reply else {
+        return reply;
+    };
     logs.values_mut().for_each(change);
     Reply::Log(LogReply::Polled(logs))
 }
 
 /// Changes the offsets in a request.
 fn from(request: Request, change: fn(&mut u64)) -> Request {
-    let Request::Log(LogRequest::Poll(mut offsets)) = request else { return request };
+    let Request::Log(LogRequest::Poll(mut offsets)) = request else {
+        return request;
+    };
     offsets.values_mut().for_each(change);
     Request::Log(LogRequest::Poll(offsets))
 }
@@ -112,32 +149,52 @@ fn hard(options: &mut Options) {
 
 fn wrong() -> Vec<Case> {
     vec![
-        Case::wrong("keeps its logs to itself", "the same offset", node(by_itself))
-            .because("had kept its data to itself"),
+        Case::wrong(
+            "keeps its logs to itself",
+            "the same offset",
+            node(by_itself),
+        )
+        .because("had kept its data to itself"),
         Case::wrong(
             "overwrites the logs of others",
             "the same offset",
             answering(NodeKind::LossyKafka, |(), _, reply| Some(reply)),
         ),
-        Case::wrong("forgets its logs when it is killed", "the same offset", node(by_itself))
-            .with(|options| {
-                (options.node_count, options.nemesis) = (1, vec![NemesisKind::Kill]);
-                (options.nemesis_interval, options.time_limit) = (1.0, 30);
-            })
-            .because(" was killed "),
+        Case::wrong(
+            "forgets its logs when it is killed",
+            "the same offset",
+            node(by_itself),
+        )
+        .with(|options| {
+            (options.node_count, options.nemesis) = (1, vec![NemesisKind::Kill]);
+            (options.nemesis_interval, options.time_limit) = (1.0, 30);
+        })
+        .because(" was killed "),
         Case::wrong("stores some messages twice", "two offsets", node(repeating)).with(alone),
-        Case::wrong("begins its logs below 0, where no client looks", "lost", node(below_zero)).with(alone),
+        Case::wrong(
+            "begins its logs below 0, where no client looks",
+            "lost",
+            node(below_zero),
+        )
+        .with(alone),
         Case::wrong(
             "puts every tenth message into another log",
             "nobody sent",
-            asked(NodeKind::Kafka, |count: &mut u32, _, request| match request {
-                Request::Log(LogRequest::Send { key, message }) => {
-                    *count += 1;
-                    let key = if count.is_multiple_of(10) { "9".into() } else { key };
-                    Request::Log(LogRequest::Send { key, message })
-                }
-                other => other,
-            }),
+            asked(
+                NodeKind::Kafka,
+                |count: &mut u32, _, request| match request {
+                    Request::Log(LogRequest::Send { key, message }) => {
+                        *count += 1;
+                        let key = if count.is_multiple_of(10) {
+                            "9".into()
+                        } else {
+                            key
+                        };
+                        Request::Log(LogRequest::Send { key, message })
+                    }
+                    other => other,
+                },
+            ),
         ),
     ]
 }
@@ -148,20 +205,26 @@ fn wrong_polls() -> Vec<Case> {
             "never shows the third message of a log",
             "lost",
             answering(NodeKind::Kafka, |(), _, reply| {
-                Some(polled(reply, |messages| messages.retain(|(offset, _)| *offset != 2)))
+                Some(polled(reply, |messages| {
+                    messages.retain(|(offset, _)| *offset != 2)
+                }))
             }),
         ),
         Case::wrong(
             "never shows the tenth message of a log and those after it",
             "lost",
             answering(NodeKind::Kafka, |(), _, reply| {
-                Some(polled(reply, |messages| messages.retain(|(offset, _)| *offset < 9)))
+                Some(polled(reply, |messages| {
+                    messages.retain(|(offset, _)| *offset < 9)
+                }))
             }),
         ),
         Case::wrong(
             "polls the newest messages first",
             "out of order",
-            answering(NodeKind::Kafka, |(), _, reply| Some(polled(reply, |messages| messages.reverse()))),
+            answering(NodeKind::Kafka, |(), _, reply| {
+                Some(polled(reply, |messages| messages.reverse()))
+            }),
         ),
         Case::wrong(
             "begins each poll one message too early",
@@ -173,7 +236,9 @@ fn wrong_polls() -> Vec<Case> {
         Case::wrong(
             "skips a message in every other poll",
             "skip",
-            asked(NodeKind::Kafka, |(), _, request| from(request, |offset| *offset += *offset % 2)),
+            asked(NodeKind::Kafka, |(), _, request| {
+                from(request, |offset| *offset += *offset % 2)
+            }),
         ),
         Case::wrong(
             "reports every fifth send as failed",
@@ -182,13 +247,19 @@ fn wrong_polls() -> Vec<Case> {
                 let is_sent = matches!(reply, Reply::Log(LogReply::Sent(_)));
                 *count += u32::from(is_sent);
                 let is_denied = is_sent && count.is_multiple_of(5);
-                Some(if is_denied { Reply::error(ErrorKind::Abort, "no") } else { reply })
+                Some(if is_denied {
+                    Reply::error(ErrorKind::Abort, "no")
+                } else {
+                    reply
+                })
             }),
         ),
         Case::wrong_if_strict(
             "invents committed offsets",
             "never committed",
-            answering(NodeKind::Kafka, |(), _, reply| Some(committed(reply, |offset| *offset += 3))),
+            answering(NodeKind::Kafka, |(), _, reply| {
+                Some(committed(reply, |offset| *offset += 3))
+            }),
         ),
         Case::wrong("never answers", "never succeeded", node(|(), _, _| {})),
     ]
@@ -211,23 +282,36 @@ fn right() -> Vec<Case> {
                     other => from(other, |offset| *offset = offset.div_ceil(3)),
                 },
                 |(), _, reply| match reply {
-                    Reply::Log(LogReply::Sent(offset)) => Some(Reply::Log(LogReply::Sent(3 * offset))),
-                    other => Some(polled(committed(other, |offset| *offset *= 3), |messages| {
-                        for (offset, _) in messages {
-                            *offset *= 3;
-                        }
-                    })),
+                    Reply::Log(LogReply::Sent(offset)) => {
+                        Some(Reply::Log(LogReply::Sent(3 * offset)))
+                    }
+                    other => Some(polled(
+                        committed(other, |offset| *offset *= 3),
+                        |messages| {
+                            for (offset, _) in messages {
+                                *offset *= 3;
+                            }
+                        },
+                    )),
                 },
             ),
         ),
         Case::right(
             "returns one message at a time",
-            answering(NodeKind::Kafka, |(), _, reply| Some(polled(reply, |messages| messages.truncate(1)))),
+            answering(NodeKind::Kafka, |(), _, reply| {
+                Some(polled(reply, |messages| messages.truncate(1)))
+            }),
         ),
-        Case::right("swaps logs in a store", answering(NodeKind::Kafka, |(), _, reply| Some(reply)))
-            .with(hard),
-        Case::right("owns some of the logs", answering(NodeKind::OwnedKafka, |(), _, reply| Some(reply)))
-            .with(hard),
+        Case::right(
+            "swaps logs in a store",
+            answering(NodeKind::Kafka, |(), _, reply| Some(reply)),
+        )
+        .with(hard),
+        Case::right(
+            "owns some of the logs",
+            answering(NodeKind::OwnedKafka, |(), _, reply| Some(reply)),
+        )
+        .with(hard),
     ]
 }
 
@@ -274,9 +358,15 @@ fn right_commits() -> Vec<Case> {
     vec![
         Case::right(
             "commits the next offset instead of the last one",
-            answering(NodeKind::Kafka, |(), _, reply| Some(committed(reply, |offset| *offset += 1))),
+            answering(NodeKind::Kafka, |(), _, reply| {
+                Some(committed(reply, |offset| *offset += 1))
+            }),
         ),
-        Case::right("keeps the latest commit instead of the highest", node(by_itself)).with(|options| {
+        Case::right(
+            "keeps the latest commit instead of the highest",
+            node(by_itself),
+        )
+        .with(|options| {
             alone(options);
             thorough(options);
         }),
@@ -298,8 +388,13 @@ fn right_commits() -> Vec<Case> {
             "does not always know whether it has committed offsets",
             answering(NodeKind::Kafka, |count: &mut u32, _, reply| {
                 *count += u32::from(reply == Reply::Log(LogReply::OffsetsCommitted));
-                let doubts = reply == Reply::Log(LogReply::OffsetsCommitted) && count.is_multiple_of(3);
-                Some(if doubts { Reply::error(ErrorKind::Crash, "who knows") } else { reply })
+                let doubts =
+                    reply == Reply::Log(LogReply::OffsetsCommitted) && count.is_multiple_of(3);
+                Some(if doubts {
+                    Reply::error(ErrorKind::Crash, "who knows")
+                } else {
+                    reply
+                })
             }),
         ),
     ]

@@ -13,16 +13,28 @@ const WRONG: &str = "not linearizable";
 
 #[test]
 fn nodes_get_their_verdicts() {
-    judge(Workload::LinKv, &[wrong(), right()].into_iter().flatten().collect::<Vec<_>>());
+    judge(
+        Workload::LinKv,
+        &[wrong(), right()].into_iter().flatten().collect::<Vec<_>>(),
+    );
 }
 
 type Registers = BTreeMap<Value, Value>;
 
 /// Keeps registers in the node's own memory.
 fn by_itself(registers: &mut Registers, cx: &mut Cx<'_>, event: Event) {
-    let Event::Request { from, request: Request::Kv(request) } = event else { return };
+    let Event::Request {
+        from,
+        request: Request::Kv(request),
+    } = event
+    else {
+        return;
+    };
     let reply = match request {
-        KvRequest::Read { key } => registers.get(&key).cloned().map(|value| Reply::Kv(Answer::Value(value))),
+        KvRequest::Read { key } => registers
+            .get(&key)
+            .cloned()
+            .map(|value| Reply::Kv(Answer::Value(value))),
         KvRequest::Write { key, value } => {
             registers.insert(key, value);
             Some(Reply::Kv(Answer::Written))
@@ -36,12 +48,24 @@ fn by_itself(registers: &mut Registers, cx: &mut Cx<'_>, event: Event) {
         }),
         KvRequest::Timestamp => None,
     };
-    cx.reply(from, reply.unwrap_or_else(|| Reply::error(ErrorKind::KeyDoesNotExist, "absent")));
+    cx.reply(
+        from,
+        reply.unwrap_or_else(|| Reply::error(ErrorKind::KeyDoesNotExist, "absent")),
+    );
 }
 
 /// Refuses every third compare-and-swap with `error`, and does not execute it.
-fn refusing((registers, swaps): &mut (Registers, u32), cx: &mut Cx<'_>, event: Event, error: ErrorKind) {
-    if let Event::Request { from, request: Request::Kv(KvRequest::CompareAndSwap { .. }) } = &event {
+fn refusing(
+    (registers, swaps): &mut (Registers, u32),
+    cx: &mut Cx<'_>,
+    event: Event,
+    error: ErrorKind,
+) {
+    if let Event::Request {
+        from,
+        request: Request::Kv(KvRequest::CompareAndSwap { .. }),
+    } = &event
+    {
         *swaps += 1;
         if swaps.is_multiple_of(3) {
             return cx.reply(from.clone(), Reply::error(error, "refused"));
@@ -71,7 +95,12 @@ fn wrong() -> Vec<Case> {
             WRONG,
             answering(NodeKind::StaleKv, |(), _, reply| Some(reply)),
         ),
-        Case::wrong("forgets its registers when it is killed", WRONG, node(by_itself)).with(|options| {
+        Case::wrong(
+            "forgets its registers when it is killed",
+            WRONG,
+            node(by_itself),
+        )
+        .with(|options| {
             (options.node_count, options.nemesis) = (1, vec![NemesisKind::Kill]);
             (options.nemesis_interval, options.time_limit) = (1.0, 30);
         }),
@@ -80,7 +109,9 @@ fn wrong() -> Vec<Case> {
             WRONG,
             asked(NodeKind::LinKv, |(), _, request| {
                 kv(request, |request| match request {
-                    KvRequest::CompareAndSwap { key, to, .. } => KvRequest::Write { key, value: to },
+                    KvRequest::CompareAndSwap { key, to, .. } => {
+                        KvRequest::Write { key, value: to }
+                    }
                     other => other,
                 })
             }),
@@ -90,7 +121,11 @@ fn wrong() -> Vec<Case> {
             WRONG,
             answering(NodeKind::LinKv, |(), _, reply| {
                 let failed = is_error(&reply, ErrorKind::PreconditionFailed);
-                Some(if failed { Reply::Kv(Answer::Swapped) } else { reply })
+                Some(if failed {
+                    Reply::Kv(Answer::Swapped)
+                } else {
+                    reply
+                })
             }),
         ),
         Case::wrong(
@@ -106,17 +141,24 @@ fn wrong() -> Vec<Case> {
         Case::wrong(
             "repeats the value that it read before",
             WRONG,
-            answering(NodeKind::LinKv, |last: &mut Option<Reply>, _, reply| match &reply {
-                Reply::Kv(Answer::Value(_)) => last.replace(reply.clone()).or(Some(reply)),
-                _ => Some(reply),
-            }),
+            answering(
+                NodeKind::LinKv,
+                |last: &mut Option<Reply>, _, reply| match &reply {
+                    Reply::Kv(Answer::Value(_)) => last.replace(reply.clone()).or(Some(reply)),
+                    _ => Some(reply),
+                },
+            ),
         ),
         Case::wrong(
             "takes 0 for an absent value",
             WRONG,
             answering(NodeKind::LinKv, |(), _, reply| {
                 let is_zero = reply == Reply::Kv(Answer::Value(0_i64.into()));
-                Some(if is_zero { Reply::error(ErrorKind::KeyDoesNotExist, "absent") } else { reply })
+                Some(if is_zero {
+                    Reply::error(ErrorKind::KeyDoesNotExist, "absent")
+                } else {
+                    reply
+                })
             }),
         ),
         Case::wrong_if_strict(
@@ -131,8 +173,11 @@ fn wrong() -> Vec<Case> {
 
 fn right() -> Vec<Case> {
     vec![
-        Case::right("keeps its registers to itself, but is alone", node(by_itself))
-            .with(|options| options.node_count = 1),
+        Case::right(
+            "keeps its registers to itself, but is alone",
+            node(by_itself),
+        )
+        .with(|options| options.node_count = 1),
         Case::right(
             "is too busy for every third swap, and says so",
             node(|state, cx, event| refusing(state, cx, event, ErrorKind::Abort)),
@@ -150,20 +195,37 @@ fn right() -> Vec<Case> {
             "stores its registers under other names",
             asked(NodeKind::LinKv, |(), _, request| {
                 kv(request, |request| match request {
-                    KvRequest::Read { key } => KvRequest::Read { key: Value::text(key.to_string()) },
-                    KvRequest::Write { key, value } => {
-                        KvRequest::Write { key: Value::text(key.to_string()), value }
-                    }
-                    KvRequest::CompareAndSwap { key, from, to, create_if_not_exists } => {
+                    KvRequest::Read { key } => KvRequest::Read {
+                        key: Value::text(key.to_string()),
+                    },
+                    KvRequest::Write { key, value } => KvRequest::Write {
+                        key: Value::text(key.to_string()),
+                        value,
+                    },
+                    KvRequest::CompareAndSwap {
+                        key,
+                        from,
+                        to,
+                        create_if_not_exists,
+                    } => {
                         let key = Value::text(key.to_string());
-                        KvRequest::CompareAndSwap { key, from, to, create_if_not_exists }
+                        KvRequest::CompareAndSwap {
+                            key,
+                            from,
+                            to,
+                            create_if_not_exists,
+                        }
                     }
                     KvRequest::Timestamp => request,
                 })
             }),
         )
         .with(|options| {
-            options.nemesis = vec![NemesisKind::Partition, NemesisKind::Kill, NemesisKind::Pause];
+            options.nemesis = vec![
+                NemesisKind::Partition,
+                NemesisKind::Kill,
+                NemesisKind::Pause,
+            ];
             (options.nemesis_interval, options.loss) = (1.0, 0.05);
         }),
     ]

@@ -31,17 +31,27 @@ struct Lock {
 
 impl Lock {
     fn serve(&mut self, now: Time, request: &Request) -> Value {
-        let Request::Custom { kind, fields } = request else { return Value::Null };
+        let Request::Custom { kind, fields } = request else {
+            return Value::Null;
+        };
         let token = fields.get("token").cloned().unwrap_or(Value::Null);
         self.count += 1;
         self.holder.take_if(|(_, expires)| *expires <= now);
         if &**kind == "unlock" {
-            return u64::from(self.holder.take_if(|(holder, _)| *holder == token).is_some()).into();
+            return u64::from(
+                self.holder
+                    .take_if(|(holder, _)| *holder == token)
+                    .is_some(),
+            )
+            .into();
         }
         if self.holder.is_some() {
             return Value::Null;
         }
-        let span = fields.get("milliseconds").and_then(Value::as_int).unwrap_or(0);
+        let span = fields
+            .get("milliseconds")
+            .and_then(Value::as_int)
+            .unwrap_or(0);
         self.expires = now + Duration::from_millis(u64::try_from(span).unwrap_or(0));
         self.holder = Some((token, self.expires));
         self.number += 1;
@@ -67,11 +77,18 @@ fn server(change: fn(&mut Lock), answer: fn(&mut Lock, Value) -> Value) -> MakeN
 fn cases() -> Vec<Case> {
     let same = |_: &mut Lock, value| value;
     let single = vec![
-        Case::wrong("gives the lock to everybody", TWO_HOLDERS, server(|lock| lock.holder = None, same)),
+        Case::wrong(
+            "gives the lock to everybody",
+            TWO_HOLDERS,
+            server(|lock| lock.holder = None, same),
+        ),
         Case::wrong(
             "forgets the lock after a failover",
             ENDS_EARLY,
-            server(|lock| drop(lock.holder.take_if(|_| lock.count.is_multiple_of(20))), same),
+            server(
+                |lock| drop(lock.holder.take_if(|_| lock.count.is_multiple_of(20))),
+                same,
+            ),
         ),
         Case::wrong(
             "lets the lock expire too soon",
@@ -90,7 +107,11 @@ fn cases() -> Vec<Case> {
             "never lets the lock expire",
             "a free lock is refused",
             server(
-                |lock| lock.holder.iter_mut().for_each(|(_, expires)| *expires = Time::from_nanos(u64::MAX)),
+                |lock| {
+                    lock.holder
+                        .iter_mut()
+                        .for_each(|(_, expires)| *expires = Time::from_nanos(u64::MAX))
+                },
                 same,
             ),
         ),
@@ -102,10 +123,17 @@ fn cases() -> Vec<Case> {
         Case::wrong(
             "counts from an older number after a failover",
             "a fencing number goes back",
-            server(|lock| lock.number /= if lock.count == 300 { 2 } else { 1 }, same),
+            server(
+                |lock| lock.number /= if lock.count == 300 { 2 } else { 1 },
+                same,
+            ),
         ),
         Case::wrong("never answers", "never succeeded", node(|(), _, _| {})),
-        Case::wrong("refuses the lock", "a free lock is refused", server(|_| {}, |_, _| Value::Null)),
+        Case::wrong(
+            "refuses the lock",
+            "a free lock is refused",
+            server(|_| {}, |_, _| Value::Null),
+        ),
         Case::wrong_if_strict(
             "keeps a released lock until it expires",
             "a released lock stays taken",
@@ -120,10 +148,27 @@ fn cases() -> Vec<Case> {
         Case::right("works", server(|_| {}, same)),
         Case::right(
             "has no numbers",
-            server(|_| {}, |_, value| if value == Value::Null { value } else { Value::text("OK") }),
+            server(
+                |_| {},
+                |_, value| {
+                    if value == Value::Null {
+                        value
+                    } else {
+                        Value::text("OK")
+                    }
+                },
+            ),
         ),
     ];
     let on_one_node = |case: Case| case.with(|options| options.node_count = 1);
-    let separate = Case::wrong("has a lock of its own on each node", TWO_HOLDERS, server(|_| {}, same));
-    single.into_iter().map(on_one_node).chain([separate]).collect()
+    let separate = Case::wrong(
+        "has a lock of its own on each node",
+        TWO_HOLDERS,
+        server(|_| {}, same),
+    );
+    single
+        .into_iter()
+        .map(on_one_node)
+        .chain([separate])
+        .collect()
 }

@@ -25,13 +25,21 @@ pub(crate) fn tell(
             };
             if let Some(entry) = entry {
                 for node in to(cx) {
-                    cx.send(&node, PeerMessage::Custom { content: entry.clone() });
+                    cx.send(
+                        &node,
+                        PeerMessage::Custom {
+                            content: entry.clone(),
+                        },
+                    );
                 }
                 log.push(entry);
             }
             cx.reply(from, reply);
         }
-        Event::Peer { message: PeerMessage::Custom { content }, .. } => log.push(content),
+        Event::Peer {
+            message: PeerMessage::Custom { content },
+            ..
+        } => log.push(content),
         _ => {}
     }
 }

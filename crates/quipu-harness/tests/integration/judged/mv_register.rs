@@ -16,7 +16,10 @@ const LEFT: &str = "a removal or replacement was incomplete";
 fn nodes_get_their_verdicts() {
     judge(
         Workload::MvRegister,
-        &[wrong_replacements(), wrong_values(), right()].into_iter().flatten().collect::<Vec<_>>(),
+        &[wrong_replacements(), wrong_values(), right()]
+            .into_iter()
+            .flatten()
+            .collect::<Vec<_>>(),
     );
 }
 
@@ -33,22 +36,41 @@ fn register(store: &mut Store, request: &Request) -> Reply {
             changed(ChangeKind::Write, &[store.make(value.clone())], &replaced)
         }
         Request::Read => {
-            let context = store.live.keys().map(|name| Value::Text(Arc::clone(name))).collect();
-            Reply::Siblings { values: store.live.values().cloned().collect(), context: Value::List(context) }
+            let context = store
+                .live
+                .keys()
+                .map(|name| Value::Text(Arc::clone(name)))
+                .collect();
+            Reply::Siblings {
+                values: store.live.values().cloned().collect(),
+                context: Value::List(context),
+            }
         }
         other => Reply::not_served(other),
     }
 }
 
 fn names(context: &Value) -> Vec<Arc<str>> {
-    let Value::List(names) = context else { return Vec::new() };
-    names.iter().filter_map(Value::as_text).map(Arc::from).collect()
+    let Value::List(names) = context else {
+        return Vec::new();
+    };
+    names
+        .iter()
+        .filter_map(Value::as_text)
+        .map(Arc::from)
+        .collect()
 }
 
 /// Serves a request as if a write had another context.
 fn write_over(store: &mut Store, request: &Request, context: Option<Value>) -> Reply {
     match request {
-        Request::Write { value, .. } => register(store, &Request::Write { value: value.clone(), context }),
+        Request::Write { value, .. } => register(
+            store,
+            &Request::Write {
+                value: value.clone(),
+                context,
+            },
+        ),
         _ => register(store, request),
     }
 }
@@ -59,7 +81,9 @@ fn wrong_replacements() -> Vec<Case> {
             "replaces nothing if there is no context",
             LEFT,
             served(|store, request| match request {
-                Request::Write { context: None, .. } => write_over(store, request, Some(Value::Null)),
+                Request::Write { context: None, .. } => {
+                    write_over(store, request, Some(Value::Null))
+                }
                 _ => register(store, request),
             }),
         ),
@@ -84,7 +108,9 @@ fn wrong_replacements() -> Vec<Case> {
             "keeps what the client has read",
             LEFT,
             served(|store, request| match request {
-                Request::Write { context: Some(_), .. } => write_over(store, request, Some(Value::Null)),
+                Request::Write {
+                    context: Some(_), ..
+                } => write_over(store, request, Some(Value::Null)),
                 _ => register(store, request),
             }),
         ),
@@ -92,9 +118,10 @@ fn wrong_replacements() -> Vec<Case> {
             "shows one of several values",
             LOST,
             served(|store, request| match register(store, request) {
-                Reply::Siblings { values, context } => {
-                    Reply::Siblings { values: values.iter().max().cloned().into_iter().collect(), context }
-                }
+                Reply::Siblings { values, context } => Reply::Siblings {
+                    values: values.iter().max().cloned().into_iter().collect(),
+                    context,
+                },
                 reply => reply,
             }),
         ),
@@ -115,7 +142,10 @@ fn wrong_values() -> Vec<Case> {
             "numbers the writes of a node, so that each replaces those before it at the same node",
             LOST,
             served(|store, request| match request {
-                Request::Write { value, context: Some(context) } => {
+                Request::Write {
+                    value,
+                    context: Some(context),
+                } => {
                     let (read, own) = (names(context), format!("{}.", store.me));
                     let mut replaced = store.named(|_| true);
                     replaced.retain(|name| read.contains(name) || name.starts_with(&own));
@@ -141,15 +171,25 @@ fn wrong_values() -> Vec<Case> {
             "gives an empty context with several values",
             LEFT,
             served(|store, request| match register(store, request) {
-                Reply::Siblings { values, .. } if values.len() > 1 => {
-                    Reply::Siblings { values, context: Value::List([].into()) }
-                }
+                Reply::Siblings { values, .. } if values.len() > 1 => Reply::Siblings {
+                    values,
+                    context: Value::List([].into()),
+                },
                 reply => reply,
             }),
         )
         .with(far_apart),
-        Case::wrong("keeps everything to itself", "final reads differ", silent(register)),
-        Case::wrong("forgets what it has acknowledged when it is killed", LOST, lazy(register)).with(killed),
+        Case::wrong(
+            "keeps everything to itself",
+            "final reads differ",
+            silent(register),
+        ),
+        Case::wrong(
+            "forgets what it has acknowledged when it is killed",
+            LOST,
+            lazy(register),
+        )
+        .with(killed),
     ]
 }
 

@@ -8,7 +8,12 @@ use quipu_node::{Cx, Effect, Event, Identity, Node, Reply, Request, Rng, Seat, S
 
 /// A node that consists of one function and a state. The state is lost when the node is killed.
 pub(crate) fn node<S: Default + Send + 'static>(step: fn(&mut S, &mut Cx<'_>, Event)) -> MakeNode {
-    Arc::new(move || Box::new(Function { state: S::default(), step }))
+    Arc::new(move || {
+        Box::new(Function {
+            state: S::default(),
+            step,
+        })
+    })
 }
 
 struct Function<S> {
@@ -45,7 +50,14 @@ pub(crate) fn altered<S: Default + Send + 'static>(
     reply: fn(&mut S, &Cx<'_>, Reply) -> Option<Reply>,
 ) -> MakeNode {
     Arc::new(move || {
-        Box::new(Altered { kind, seat: None, state: S::default(), request, reply, service: None })
+        Box::new(Altered {
+            kind,
+            seat: None,
+            state: S::default(),
+            request,
+            reply,
+            service: None,
+        })
     })
 }
 
@@ -77,14 +89,23 @@ struct Altered<S> {
 impl<S: Send> Node for Altered<S> {
     fn step(&mut self, cx: &mut Cx<'_>, event: Event) {
         let event = match event {
-            Event::Request { from, request } => {
-                Event::Request { from, request: (self.request)(&mut self.state, cx, request) }
-            }
+            Event::Request { from, request } => Event::Request {
+                from,
+                request: (self.request)(&mut self.state, cx, request),
+            },
             other => other,
         };
         let seat = self.seat.get_or_insert_with(|| {
-            let identity = Identity { me: cx.me().clone(), nodes: Arc::clone(cx.nodes()), boot: cx.boot() };
-            Seat::new(self.kind.build(&Settings::default()), identity, Rng::new(cx.boot()))
+            let identity = Identity {
+                me: cx.me().clone(),
+                nodes: Arc::clone(cx.nodes()),
+                boot: cx.boot(),
+            };
+            Seat::new(
+                self.kind.build(&Settings::default()),
+                identity,
+                Rng::new(cx.boot()),
+            )
         });
         let mut effects = Vec::new();
         seat.step(cx.now(), event, &mut effects);
@@ -97,7 +118,12 @@ impl<S: Send> Node for Altered<S> {
                         cx.reply(to, reply);
                     }
                 }
-                Effect::Ask { question, service, request, timeout } => {
+                Effect::Ask {
+                    question,
+                    service,
+                    request,
+                    timeout,
+                } => {
                     let asked = cx.ask(self.service.unwrap_or(service), request, timeout);
                     assert_eq!(asked, question, "both count questions alike");
                 }

@@ -9,7 +9,9 @@ use quipu_node::{ChangeKind, Cx, ErrorKind, Reply, Request, Value};
 use crate::judged::case::{Case, judge};
 use crate::judged::central::central;
 use crate::judged::node::altered;
-use crate::judged::store::{Store, alone, changed, far_apart, killed, lazy, served, silent, under_faults};
+use crate::judged::store::{
+    Store, alone, changed, far_apart, killed, lazy, served, silent, under_faults,
+};
 
 const UNNAMED: &str = "does not name the new change";
 const LOST: &str = "an acknowledged add is lost";
@@ -17,8 +19,17 @@ const LEFT: &str = "a removal or replacement was incomplete";
 
 #[test]
 fn nodes_get_their_verdicts() {
-    let cases = [wrong_adds(), wrong_removes(), wrong_merges(), wrong_reads(), right()];
-    judge(Workload::OrSet, &cases.into_iter().flatten().collect::<Vec<_>>());
+    let cases = [
+        wrong_adds(),
+        wrong_removes(),
+        wrong_merges(),
+        wrong_reads(),
+        right(),
+    ];
+    judge(
+        Workload::OrSet,
+        &cases.into_iter().flatten().collect::<Vec<_>>(),
+    );
 }
 
 /// A correct set. An add replaces the known adds of the element, and a remove removes them.
@@ -28,9 +39,11 @@ fn set(store: &mut Store, request: &Request) -> Reply {
             let replaced = store.remove(|entry| entry == element);
             changed(ChangeKind::Add, &[store.make(element.clone())], &replaced)
         }
-        Request::RemoveElement(element) => {
-            changed(ChangeKind::Remove, &[], &store.remove(|entry| entry == element))
-        }
+        Request::RemoveElement(element) => changed(
+            ChangeKind::Remove,
+            &[],
+            &store.remove(|entry| entry == element),
+        ),
         Request::Read => Reply::Elements(elements(store).into()),
         other => Reply::not_served(other),
     }
@@ -53,7 +66,9 @@ fn wrong_adds() -> Vec<Case> {
             "makes nothing new for an element that is there",
             UNNAMED,
             served(|store, request| match request {
-                Request::AddElement(element) if has(store, element) => changed(ChangeKind::Add, &[], &[]),
+                Request::AddElement(element) if has(store, element) => {
+                    changed(ChangeKind::Add, &[], &[])
+                }
                 _ => set(store, request),
             }),
         ),
@@ -61,9 +76,11 @@ fn wrong_adds() -> Vec<Case> {
             "names an old add instead of a new one",
             "two changes have the same name",
             served(|store, request| match request {
-                Request::AddElement(element) if has(store, element) => {
-                    changed(ChangeKind::Add, &store.named(|entry| entry == element)[..1], &[])
-                }
+                Request::AddElement(element) if has(store, element) => changed(
+                    ChangeKind::Add,
+                    &store.named(|entry| entry == element)[..1],
+                    &[],
+                ),
                 _ => set(store, request),
             }),
         ),
@@ -102,9 +119,11 @@ fn wrong_removes() -> Vec<Case> {
             "removes nothing, and says otherwise",
             "a removed element came back",
             served(|store, request| match request {
-                Request::RemoveElement(element) => {
-                    changed(ChangeKind::Remove, &[], &store.named(|entry| entry == element))
-                }
+                Request::RemoveElement(element) => changed(
+                    ChangeKind::Remove,
+                    &[],
+                    &store.named(|entry| entry == element),
+                ),
                 _ => set(store, request),
             }),
         ),
@@ -154,7 +173,11 @@ fn last_change_wins(store: &mut Store, request: &Request) -> Reply {
         }
         Request::RemoveElement(element) => {
             store.gone.insert(format!("{element} {now}").into());
-            changed(ChangeKind::Remove, &[], &store.remove(|entry| is_of(entry, element)))
+            changed(
+                ChangeKind::Remove,
+                &[],
+                &store.remove(|entry| is_of(entry, element)),
+            )
         }
         Request::Read => {
             let removals = store.gone.iter().filter_map(|mark| {
@@ -168,10 +191,18 @@ fn last_change_wins(store: &mut Store, request: &Request) -> Reply {
             }
             let stays = |entry: &&Value| {
                 let at = entry.get("at").and_then(Value::as_int);
-                at >= entry.get("element").and_then(|element| removed.get(&element.to_string())).copied()
+                at >= entry
+                    .get("element")
+                    .and_then(|element| removed.get(&element.to_string()))
+                    .copied()
             };
-            let shown: BTreeSet<Value> =
-                store.live.values().filter(stays).filter_map(|entry| entry.get("element")).cloned().collect();
+            let shown: BTreeSet<Value> = store
+                .live
+                .values()
+                .filter(stays)
+                .filter_map(|entry| entry.get("element"))
+                .cloned()
+                .collect();
             Reply::Elements(shown.into_iter().collect())
         }
         other => Reply::not_served(other),
@@ -180,7 +211,12 @@ fn last_change_wins(store: &mut Store, request: &Request) -> Reply {
 
 fn wrong_merges() -> Vec<Case> {
     vec![
-        Case::wrong("lets the last change of an element win", LOST, served(last_change_wins)).with(far_apart),
+        Case::wrong(
+            "lets the last change of an element win",
+            LOST,
+            served(last_change_wins),
+        )
+        .with(far_apart),
         Case::wrong(
             "removes an element at its own node only",
             "a removed element came back",
@@ -217,11 +253,17 @@ fn note_removed((asked, _): &mut Removed, _: &Cx<'_>, request: Request) -> Reque
 fn hide_removed((asked, hidden): &mut Removed, _: &Cx<'_>, reply: Reply) -> Option<Reply> {
     match &reply {
         Reply::Changed(change) if change.kind == ChangeKind::Remove => {
-            let is_first = asked.pop_front().is_some_and(|element| hidden.insert(element));
+            let is_first = asked
+                .pop_front()
+                .is_some_and(|element| hidden.insert(element));
             (!is_first).then_some(reply)
         }
         Reply::Elements(elements) => Some(Reply::Elements(
-            elements.iter().filter(|element| !hidden.contains(element)).cloned().collect(),
+            elements
+                .iter()
+                .filter(|element| !hidden.contains(element))
+                .cloned()
+                .collect(),
         )),
         _ => Some(reply),
     }
@@ -229,7 +271,11 @@ fn hide_removed((asked, hidden): &mut Removed, _: &Cx<'_>, reply: Reply) -> Opti
 
 fn wrong_reads() -> Vec<Case> {
     vec![
-        Case::wrong("keeps everything to itself", "final reads differ", silent(set)),
+        Case::wrong(
+            "keeps everything to itself",
+            "final reads differ",
+            silent(set),
+        ),
         Case::wrong(
             "forgets what it has acknowledged when it is killed",
             "a read does not match its own node's acknowledged changes",
@@ -243,7 +289,9 @@ fn wrong_reads() -> Vec<Case> {
             "shows every element twice",
             "an element is shown twice, or was never added",
             served(|store, request| match request {
-                Request::Read => Reply::Elements([elements(store), elements(store)].concat().into()),
+                Request::Read => {
+                    Reply::Elements([elements(store), elements(store)].concat().into())
+                }
                 _ => set(store, request),
             }),
         ),
@@ -257,7 +305,9 @@ fn right() -> Vec<Case> {
         Case::right(
             "keeps the adds of an element side by side, and refuses to remove what is not there",
             served(|store, request| match request {
-                Request::AddElement(element) => changed(ChangeKind::Add, &[store.make(element.clone())], &[]),
+                Request::AddElement(element) => {
+                    changed(ChangeKind::Add, &[store.make(element.clone())], &[])
+                }
                 Request::RemoveElement(element) if !has(store, element) => {
                     Reply::error(ErrorKind::PreconditionFailed, "there is no such element")
                 }

@@ -17,7 +17,10 @@ const NOWHERE: &str = "a job is done that was never accepted";
 fn servers_get_their_verdicts() {
     let on_one_node = |case: Case| case.with(|options| options.node_count = 1);
     let cases = wrong().into_iter().chain(right()).map(on_one_node);
-    judge(Workload::Queue, &cases.chain(with_promises()).collect::<Vec<_>>());
+    judge(
+        Workload::Queue,
+        &cases.chain(with_promises()).collect::<Vec<_>>(),
+    );
 }
 
 #[derive(Clone, Default)]
@@ -33,7 +36,9 @@ struct Queue {
 
 impl Queue {
     fn serve(&mut self, request: &Request) -> Reply {
-        let Request::Custom { kind, fields } = request else { return Reply::not_served(request) };
+        let Request::Custom { kind, fields } = request else {
+            return Reply::not_served(request);
+        };
         let field = |name: &str| fields.get(name).cloned().unwrap_or(Value::Null);
         let own = self.own.entry(field("worker")).or_default();
         match &**kind {
@@ -93,7 +98,12 @@ fn lose(queue: &mut Queue, request: &Request, reply: Reply) -> Reply {
 fn fail_over(queue: &mut Queue, _: &Request, reply: Reply) -> Reply {
     match queue.count {
         200 => queue.replica = Some(Box::new(queue.clone())),
-        220 => *queue = Queue { count: queue.count, ..*queue.replica.take().unwrap_or_default() },
+        220 => {
+            *queue = Queue {
+                count: queue.count,
+                ..*queue.replica.take().unwrap_or_default()
+            }
+        }
         _ => {}
     }
     reply
@@ -130,7 +140,9 @@ fn wrong() -> Vec<Case> {
             "invents a job",
             NOWHERE,
             server(|queue, _, reply| {
-                queue.jobs.extend((queue.count == 100).then_some(1_000_000_u64.into()));
+                queue
+                    .jobs
+                    .extend((queue.count == 100).then_some(1_000_000_u64.into()));
                 reply
             }),
         ),
@@ -139,7 +151,11 @@ fn wrong() -> Vec<Case> {
             NOWHERE,
             server(|queue, request, reply| {
                 let refuses = request.kind() == "enqueue" && queue.count.is_multiple_of(10);
-                if refuses { Reply::error(ErrorKind::Abort, "full") } else { reply }
+                if refuses {
+                    Reply::error(ErrorKind::Abort, "full")
+                } else {
+                    reply
+                }
             }),
         ),
         Case::wrong("never answers", "never succeeded", node(|(), _, _| {})),
@@ -159,9 +175,13 @@ fn right() -> Vec<Case> {
         Case::right(
             "loses some answers",
             server(|queue, request, reply| {
-                let is_silent =
-                    queue.count.is_multiple_of(20) && !matches!(request.kind(), "recover" | "dequeue");
-                if is_silent { Reply::error(ErrorKind::Timeout, "lost") } else { reply }
+                let is_silent = queue.count.is_multiple_of(20)
+                    && !matches!(request.kind(), "recover" | "dequeue");
+                if is_silent {
+                    Reply::error(ErrorKind::Timeout, "lost")
+                } else {
+                    reply
+                }
             }),
         ),
     ]

@@ -75,24 +75,35 @@ impl Store {
 
     /// The names of the entries that `which` selects.
     pub(crate) fn named(&self, which: impl Fn(&Value) -> bool) -> Vec<Arc<str>> {
-        self.live.iter().filter(|(_, entry)| which(entry)).map(|(name, _)| Arc::clone(name)).collect()
+        self.live
+            .iter()
+            .filter(|(_, entry)| which(entry))
+            .map(|(name, _)| Arc::clone(name))
+            .collect()
     }
 
     fn join(&mut self, state: &Value) {
         let Value::List(parts) = state else { return };
-        let [Value::Map(live), Value::List(gone)] = &**parts else { return };
+        let [Value::Map(live), Value::List(gone)] = &**parts else {
+            return;
+        };
         for name in gone.iter().filter_map(Value::as_text) {
             self.live.remove(name);
             self.gone.insert(name.into());
         }
         let news = live.iter().filter(|(name, _)| !self.gone.contains(*name));
-        self.live.extend(news.map(|(name, entry)| (Arc::clone(name), entry.clone())));
+        self.live
+            .extend(news.map(|(name, entry)| (Arc::clone(name), entry.clone())));
     }
 
     /// The part of the state whose names `which` selects.
     fn state(&self, which: impl Fn(&Arc<str>) -> bool) -> Value {
         let live = self.live.iter().filter(|(name, _)| which(name));
-        let gone = self.gone.iter().filter(|name| which(name)).map(|name| Value::Text(Arc::clone(name)));
+        let gone = self
+            .gone
+            .iter()
+            .filter(|name| which(name))
+            .map(|name| Value::Text(Arc::clone(name)));
         let live = Value::map(live.map(|(name, entry)| (Arc::clone(name), entry.clone())));
         Value::List([live, Value::List(gone.collect())].into())
     }
@@ -100,7 +111,11 @@ impl Store {
 
 /// The reply to a change.
 pub(crate) fn changed(kind: ChangeKind, added: &[Arc<str>], removed: &[Arc<str>]) -> Reply {
-    Reply::Changed(Change { kind, added: added.into(), removed: removed.into() })
+    Reply::Changed(Change {
+        kind,
+        added: added.into(),
+        removed: removed.into(),
+    })
 }
 
 /// A function that serves a request.
@@ -137,14 +152,29 @@ pub(crate) fn silent(serve: Serve) -> MakeNode {
 }
 
 fn made(serve: Serve, tells: Tells) -> MakeNode {
-    Arc::new(move || Box::new(Served { store: Store::default(), serve, tells }))
+    Arc::new(move || {
+        Box::new(Served {
+            store: Store::default(),
+            serve,
+            tells,
+        })
+    })
 }
 
 impl Served {
     fn tell(&self, cx: &mut Cx<'_>, content: &Value) {
-        let peers: Vec<_> = cx.peers().filter(|_| self.tells != Tells::Never).cloned().collect();
+        let peers: Vec<_> = cx
+            .peers()
+            .filter(|_| self.tells != Tells::Never)
+            .cloned()
+            .collect();
         for peer in &peers {
-            cx.send(peer, PeerMessage::Custom { content: content.clone() });
+            cx.send(
+                peer,
+                PeerMessage::Custom {
+                    content: content.clone(),
+                },
+            );
         }
     }
 }
@@ -164,7 +194,10 @@ impl Node for Served {
                     self.tell(cx, &self.store.state(|name| news.contains(name)));
                 }
             }
-            Event::Peer { message: PeerMessage::Custom { content }, .. } => self.store.join(&content),
+            Event::Peer {
+                message: PeerMessage::Custom { content },
+                ..
+            } => self.store.join(&content),
             Event::Timer(timer) => {
                 self.tell(cx, &self.store.state(|_| true));
                 cx.set_timer(ROUND, timer);
@@ -200,7 +233,11 @@ pub(crate) fn killed(options: &mut Options) {
 /// Options with all faults except message loss.
 pub(crate) fn under_faults(options: &mut Options) {
     killed(options);
-    options.nemesis = vec![NemesisKind::Kill, NemesisKind::Partition, NemesisKind::Pause];
+    options.nemesis = vec![
+        NemesisKind::Kill,
+        NemesisKind::Partition,
+        NemesisKind::Pause,
+    ];
     options.latency_dist = LatencyDistribution::Exponential;
     options.latency = 50;
 }

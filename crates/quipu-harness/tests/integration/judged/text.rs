@@ -14,21 +14,37 @@ const AMOUNT: &str = "a deletion removed the wrong characters";
 
 #[test]
 fn nodes_get_their_verdicts() {
-    let cases = [wrong_positions(), wrong_insertions(), wrong_deletions(), refusals(), right()];
-    judge(Workload::Text, &cases.into_iter().flatten().collect::<Vec<_>>());
+    let cases = [
+        wrong_positions(),
+        wrong_insertions(),
+        wrong_deletions(),
+        refusals(),
+        right(),
+    ];
+    judge(
+        Workload::Text,
+        &cases.into_iter().flatten().collect::<Vec<_>>(),
+    );
 }
 
 /// A correct text. The name of each character is a position between its neighbours, so the store keeps them in order.
 fn text(store: &mut Store, request: &Request) -> Reply {
     let names: Vec<Arc<str>> = store.live.keys().cloned().collect();
-    let char = |name: &Arc<str>| store.live[name].as_text().and_then(|text| text.chars().next());
+    let char = |name: &Arc<str>| {
+        store.live[name]
+            .as_text()
+            .and_then(|text| text.chars().next())
+    };
     match request {
         Request::Insert { position, text } => {
             let Some((before, after)) = names.split_at_checked(index(*position)) else {
                 return beyond_the_end();
             };
             let (before, after) = (before.last(), after.first());
-            let reply = Reply::Inserted { after: before.and_then(char), before: after.and_then(char) };
+            let reply = Reply::Inserted {
+                after: before.and_then(char),
+                before: after.and_then(char),
+            };
             insert(store, before, text, after);
             reply
         }
@@ -55,19 +71,30 @@ fn index(position: u64) -> usize {
 }
 
 fn beyond_the_end() -> Reply {
-    Reply::error(ErrorKind::PreconditionFailed, "the text ends before that place")
+    Reply::error(
+        ErrorKind::PreconditionFailed,
+        "the text ends before that place",
+    )
 }
 
 fn insert(store: &mut Store, before: Option<&Arc<str>>, text: &str, after: Option<&Arc<str>>) {
     let numbers = |name: &Arc<str>| -> Vec<u64> {
-        let digits = name.as_bytes().chunks(16).filter_map(|digits| std::str::from_utf8(digits).ok());
-        digits.filter_map(|digits| u64::from_str_radix(digits, 16).ok()).collect()
+        let digits = name
+            .as_bytes()
+            .chunks(16)
+            .filter_map(|digits| std::str::from_utf8(digits).ok());
+        digits
+            .filter_map(|digits| u64::from_str_radix(digits, 16).ok())
+            .collect()
     };
     let mut before = before.map(numbers).unwrap_or_default();
     let after = after.map(numbers);
     for char in text.chars() {
         before = between(&before, after.as_deref(), store.number());
-        let digits: Vec<String> = before.iter().map(|number| format!("{number:016x}")).collect();
+        let digits: Vec<String> = before
+            .iter()
+            .map(|number| format!("{number:016x}"))
+            .collect();
         store.put(digits.concat().into(), Value::text(char.to_string()));
     }
 }
@@ -90,10 +117,14 @@ fn between(before: &[u64], mut after: Option<&[u64]>, own: u64) -> Vec<u64> {
 /// The request with another position.
 fn moved(request: &Request, to: impl Fn(u64) -> u64) -> Request {
     match request {
-        Request::Insert { position, text } => {
-            Request::Insert { position: to(*position), text: Arc::clone(text) }
-        }
-        Request::Delete { position, length } => Request::Delete { position: to(*position), length: *length },
+        Request::Insert { position, text } => Request::Insert {
+            position: to(*position),
+            text: Arc::clone(text),
+        },
+        Request::Delete { position, length } => Request::Delete {
+            position: to(*position),
+            length: *length,
+        },
         other => other.clone(),
     }
 }
@@ -114,7 +145,12 @@ fn wrong_positions() -> Vec<Case> {
         Case::wrong(
             "counts positions from 1",
             PLACE,
-            served(|store, request| text(store, &moved(request, |position| position.saturating_sub(1)))),
+            served(|store, request| {
+                text(
+                    store,
+                    &moved(request, |position| position.saturating_sub(1)),
+                )
+            }),
         ),
         // Most characters in this workload take three bytes.
         Case::wrong(
@@ -146,7 +182,9 @@ fn refusals() -> Vec<Case> {
             "refuses some insertions as beyond the end",
             "serves too few requests",
             served(|store, request| match request {
-                Request::Insert { text, .. } if text.chars().all(|char| (char as u32).is_multiple_of(4)) => {
+                Request::Insert { text, .. }
+                    if text.chars().all(|char| (char as u32).is_multiple_of(4)) =>
+                {
                     beyond_the_end()
                 }
                 _ => text(store, request),
@@ -162,9 +200,18 @@ fn wrong_insertions() -> Vec<Case> {
             "keeps the first character of an insertion",
             "an acknowledged character is lost",
             served(|store, request| match request {
-                Request::Insert { position, text: inserted } => {
+                Request::Insert {
+                    position,
+                    text: inserted,
+                } => {
                     let first: String = inserted.chars().take(1).collect();
-                    text(store, &Request::Insert { position: *position, text: first.into() })
+                    text(
+                        store,
+                        &Request::Insert {
+                            position: *position,
+                            text: first.into(),
+                        },
+                    )
                 }
                 _ => text(store, request),
             }),
@@ -173,7 +220,10 @@ fn wrong_insertions() -> Vec<Case> {
             "says that everything stands at the end",
             "names the wrong neighbours",
             served(|store, request| match text(store, request) {
-                Reply::Inserted { after, .. } => Reply::Inserted { after, before: None },
+                Reply::Inserted { after, .. } => Reply::Inserted {
+                    after,
+                    before: None,
+                },
                 reply => reply,
             }),
         ),
@@ -181,14 +231,27 @@ fn wrong_insertions() -> Vec<Case> {
             "inserts backwards",
             "two characters appear in different orders",
             served(|store, request| match request {
-                Request::Insert { position, text: inserted } => {
+                Request::Insert {
+                    position,
+                    text: inserted,
+                } => {
                     let backwards: String = inserted.chars().rev().collect();
-                    text(store, &Request::Insert { position: *position, text: backwards.into() })
+                    text(
+                        store,
+                        &Request::Insert {
+                            position: *position,
+                            text: backwards.into(),
+                        },
+                    )
                 }
                 _ => text(store, request),
             }),
         ),
-        Case::wrong("keeps everything to itself", "final reads differ", silent(text)),
+        Case::wrong(
+            "keeps everything to itself",
+            "final reads differ",
+            silent(text),
+        ),
         Case::wrong(
             "forgets what it has acknowledged when it is killed",
             "an acknowledged character is lost",
@@ -220,9 +283,13 @@ fn wrong_deletions() -> Vec<Case> {
             "deletes one character at a time",
             AMOUNT,
             served(|store, request| match request {
-                Request::Delete { position, length } => {
-                    text(store, &Request::Delete { position: *position, length: 1.min(*length) })
-                }
+                Request::Delete { position, length } => text(
+                    store,
+                    &Request::Delete {
+                        position: *position,
+                        length: 1.min(*length),
+                    },
+                ),
                 _ => text(store, request),
             }),
         ),
@@ -233,8 +300,12 @@ fn wrong_deletions() -> Vec<Case> {
                 if let Request::Delete { position, length } = request
                     && *length > 1
                 {
-                    let range: Vec<_> =
-                        store.live.keys().skip(index(*position)).take(index(*length)).collect();
+                    let range: Vec<_> = store
+                        .live
+                        .keys()
+                        .skip(index(*position))
+                        .take(index(*length))
+                        .collect();
                     if let [first, .., last] = &range[..] {
                         let mark = format!("{first} {last}");
                         store.gone.insert(mark.into());
@@ -242,10 +313,13 @@ fn wrong_deletions() -> Vec<Case> {
                 }
                 let reply = text(store, request);
                 let ranges = store.gone.iter().filter_map(|mark| mark.split_once(' '));
-                let ranges: Vec<(String, String)> =
-                    ranges.map(|(first, last)| (first.into(), last.into())).collect();
+                let ranges: Vec<(String, String)> = ranges
+                    .map(|(first, last)| (first.into(), last.into()))
+                    .collect();
                 store.live.retain(|name, _| {
-                    !ranges.iter().any(|(first, last)| **first <= **name && **name <= **last)
+                    !ranges
+                        .iter()
+                        .any(|(first, last)| **first <= **name && **name <= **last)
                 });
                 reply
             }),
@@ -255,8 +329,11 @@ fn wrong_deletions() -> Vec<Case> {
             "a deleted character came back",
             served(|store, request| match request {
                 Request::Delete { position, length } if position >= length => {
-                    let asked: String =
-                        shown(store).chars().skip(index(*position)).take(index(*length)).collect();
+                    let asked: String = shown(store)
+                        .chars()
+                        .skip(index(*position))
+                        .take(index(*length))
+                        .collect();
                     match text(store, &moved(request, |position| position - length)) {
                         Reply::Deleted(_) => Reply::Deleted(asked.into()),
                         reply => reply,
@@ -275,7 +352,11 @@ fn available(options: &mut Options) {
 
 fn right() -> Vec<Case> {
     vec![
-        Case::right("gives each character a place between two others", served(text)).with(available),
+        Case::right(
+            "gives each character a place between two others",
+            served(text),
+        )
+        .with(available),
         Case::right("lets the first node do all the work", central(text)).with(under_faults),
     ]
 }

@@ -7,7 +7,9 @@ use quipu_harness::history::{Challenge, NemesisKind, Options, Plan, Workload};
 use quipu_harness::run::{simulate, world_seed};
 use quipu_harness::world::MakeNode;
 use quipu_node::nodes::NodeKind;
-use quipu_node::{Cx, ErrorKind, Event, MicroKind, MicroOperation, PeerMessage, Reply, Request, Value};
+use quipu_node::{
+    Cx, ErrorKind, Event, MicroKind, MicroOperation, PeerMessage, Reply, Request, Value,
+};
 
 use crate::judged::case::{Case, judge};
 use crate::judged::log::every_peer;
@@ -26,32 +28,62 @@ fn nodes_with_lists_get_their_verdicts() {
 
 #[test]
 fn nodes_with_registers_get_their_verdicts() {
-    judge(Workload::TxnRwRegister, &registers().into_iter().chain(replication()).collect::<Vec<_>>());
+    judge(
+        Workload::TxnRwRegister,
+        &registers()
+            .into_iter()
+            .chain(replication())
+            .collect::<Vec<_>>(),
+    );
 }
 
 #[test]
 fn sending_each_write_by_itself_fails_challenge_6c_with_every_seed() {
     for seed in 0..50 {
-        let options = Challenge::ReadCommitted.runs(seed).pop().expect("the extra run");
-        let judged =
-            |make| simulate(&options, &Plan::Random, world_seed(seed), &make, true).expect("a run").1;
-        let causes = judged(node(|registers, cx, event| versioned(registers, cx, event, 1))).causes;
-        assert_eq!(causes.first().map(|cause| cause.kind), Some(CauseKind::DirtyRead), "seed {seed}");
+        let options = Challenge::ReadCommitted
+            .runs(seed)
+            .pop()
+            .expect("the extra run");
+        let judged = |make| {
+            simulate(&options, &Plan::Random, world_seed(seed), &make, true)
+                .expect("a run")
+                .1
+        };
+        let causes = judged(node(|registers, cx, event| {
+            versioned(registers, cx, event, 1)
+        }))
+        .causes;
+        assert_eq!(
+            causes.first().map(|cause| cause.kind),
+            Some(CauseKind::DirtyRead),
+            "seed {seed}"
+        );
 
-        let whole = judged(node(|registers, cx, event| versioned(registers, cx, event, usize::MAX)));
+        let whole = judged(node(|registers, cx, event| {
+            versioned(registers, cx, event, usize::MAX)
+        }));
         assert_eq!(whole.verdict, Validity::Valid, "seed {seed}");
     }
 }
 
 #[test]
 fn a_write_that_is_not_replicated_is_followed_to_its_message() {
-    let options = Options { time_limit: 2, ..Challenge::ReadCommitted.runs(1).swap_remove(0) };
+    let options = Options {
+        time_limit: 2,
+        ..Challenge::ReadCommitted.runs(1).swap_remove(0)
+    };
     let cause = |make| {
-        let (_, checked) = simulate(&options, &Plan::Random, world_seed(1), &make, true).expect("a run");
+        let (_, checked) =
+            simulate(&options, &Plan::Random, world_seed(1), &make, true).expect("a run");
         checked.causes[0].sentence.clone()
     };
-    let lost = cause(node(|registers, cx, event| versioned(registers, cx, event, usize::MAX)));
-    assert!(lost.starts_with("Write not replicated: ") && lost.contains("cut off by a partition"), "{lost}");
+    let lost = cause(node(|registers, cx, event| {
+        versioned(registers, cx, event, usize::MAX)
+    }));
+    assert!(
+        lost.starts_with("Write not replicated: ") && lost.contains("cut off by a partition"),
+        "{lost}"
+    );
     let silent = cause(node(by_itself));
     assert!(silent.ends_with("no message afterwards"), "{silent}");
 }
@@ -66,22 +98,41 @@ struct Registers {
 
 /// Sends the writes of each transaction to the other of two nodes, in messages of at most `batch` writes.
 fn versioned(registers: &mut Registers, cx: &mut Cx<'_>, event: Event, batch: usize) {
-    let Registers { database, versions, clock } = registers;
+    let Registers {
+        database,
+        versions,
+        clock,
+    } = registers;
     match &event {
-        Event::Request { request: Request::Transact(operations), .. } => {
+        Event::Request {
+            request: Request::Transact(operations),
+            ..
+        } => {
             *clock = (*clock / 2 + 1) * 2 + i128::from(cx.me().as_str() == "n1");
-            let writes: Vec<_> =
-                operations.iter().filter(|it| it.kind == MicroKind::Write).cloned().collect();
+            let writes: Vec<_> = operations
+                .iter()
+                .filter(|it| it.kind == MicroKind::Write)
+                .cloned()
+                .collect();
             versions.extend(writes.iter().map(|write| (write.key.clone(), *clock)));
             for writes in writes.chunks(batch) {
-                let content = Value::List([Value::Int(*clock), MicroOperation::to_value(writes)].into());
+                let content =
+                    Value::List([Value::Int(*clock), MicroOperation::to_value(writes)].into());
                 cx.send(&every_peer(cx)[0], PeerMessage::Custom { content });
             }
         }
-        Event::Peer { message: PeerMessage::Custom { content }, .. } => {
-            let Some([Value::Int(version), writes]) = content.as_list() else { return };
+        Event::Peer {
+            message: PeerMessage::Custom { content },
+            ..
+        } => {
+            let Some([Value::Int(version), writes]) = content.as_list() else {
+                return;
+            };
             *clock = (*clock).max(*version);
-            for write in MicroOperation::from_value(writes).iter().flat_map(|writes| &**writes) {
+            for write in MicroOperation::from_value(writes)
+                .iter()
+                .flat_map(|writes| &**writes)
+            {
                 let known = versions.entry(write.key.clone()).or_default();
                 // The values of a key grow, so the highest one of a transaction is its last.
                 if (*version, Some(&write.value)) > (*known, database.get(&write.key)) {
@@ -99,7 +150,12 @@ fn versioned(registers: &mut Registers, cx: &mut Cx<'_>, event: Event, batch: us
 fn execute(database: &mut Database, operation: &MicroOperation) -> MicroOperation {
     let known = database.get(&operation.key).cloned().unwrap_or(Value::Null);
     let value = match operation.kind {
-        MicroKind::Read => return MicroOperation { value: known, ..operation.clone() },
+        MicroKind::Read => {
+            return MicroOperation {
+                value: known,
+                ..operation.clone()
+            };
+        }
         MicroKind::Write => operation.value.clone(),
         MicroKind::Append => {
             let elements = known.as_list().into_iter().flatten().cloned();
@@ -111,25 +167,54 @@ fn execute(database: &mut Database, operation: &MicroOperation) -> MicroOperatio
 }
 
 /// Answers transactions with `execute_all`.
-fn answer(cx: &mut Cx<'_>, event: Event, execute_all: impl FnOnce(&[MicroOperation]) -> Vec<MicroOperation>) {
-    let Event::Request { from, request: Request::Transact(operations) } = event else { return };
+fn answer(
+    cx: &mut Cx<'_>,
+    event: Event,
+    execute_all: impl FnOnce(&[MicroOperation]) -> Vec<MicroOperation>,
+) {
+    let Event::Request {
+        from,
+        request: Request::Transact(operations),
+    } = event
+    else {
+        return;
+    };
     cx.reply(from, Reply::Transacted(execute_all(&operations).into()));
 }
 
 fn by_itself(database: &mut Database, cx: &mut Cx<'_>, event: Event) {
-    answer(cx, event, |operations| operations.iter().map(|operation| execute(database, operation)).collect());
+    answer(cx, event, |operations| {
+        operations
+            .iter()
+            .map(|operation| execute(database, operation))
+            .collect()
+    });
 }
 
 /// Sends each transaction once to every peer, which applies it on arrival. Replicas may end with different values.
 fn sending_once(database: &mut Database, cx: &mut Cx<'_>, event: Event) {
     match &event {
-        Event::Request { request: Request::Transact(operations), .. } => {
+        Event::Request {
+            request: Request::Transact(operations),
+            ..
+        } => {
             for peer in every_peer(cx) {
-                cx.send(&peer, PeerMessage::Custom { content: MicroOperation::to_value(operations) });
+                cx.send(
+                    &peer,
+                    PeerMessage::Custom {
+                        content: MicroOperation::to_value(operations),
+                    },
+                );
             }
         }
-        Event::Peer { message: PeerMessage::Custom { content }, .. } => {
-            for operation in MicroOperation::from_value(content).iter().flat_map(|operations| &**operations) {
+        Event::Peer {
+            message: PeerMessage::Custom { content },
+            ..
+        } => {
+            for operation in MicroOperation::from_value(content)
+                .iter()
+                .flat_map(|operations| &**operations)
+            {
                 execute(database, operation);
             }
         }
@@ -165,7 +250,11 @@ fn first_write(database: &mut Database, cx: &mut Cx<'_>, event: Event) {
             operations[index].kind == MicroKind::Read || !operations[..index].iter().any(written)
         };
         let run = |(index, operation): (usize, &MicroOperation)| {
-            if is_kept(index) { execute(database, operation) } else { operation.clone() }
+            if is_kept(index) {
+                execute(database, operation)
+            } else {
+                operation.clone()
+            }
         };
         operations.iter().enumerate().map(run).collect()
     });
@@ -175,14 +264,25 @@ fn first_write(database: &mut Database, cx: &mut Cx<'_>, event: Event) {
 #[expect(clippy::unnecessary_wraps, reason = "the form that `answering` takes")]
 fn denied(count: &mut u32, _: &Cx<'_>, reply: Reply) -> Option<Reply> {
     *count += 1;
-    let conflict = || Reply::error(ErrorKind::TransactionConflict, "another transaction was faster");
-    Some(if count.is_multiple_of(3) { conflict() } else { reply })
+    let conflict = || {
+        Reply::error(
+            ErrorKind::TransactionConflict,
+            "another transaction was faster",
+        )
+    };
+    Some(if count.is_multiple_of(3) {
+        conflict()
+    } else {
+        reply
+    })
 }
 
 /// Changes the elements of all lists that are read.
 #[expect(clippy::unnecessary_wraps, reason = "the form that `answering` takes")]
 fn with_lists(reply: Reply, change: fn(&mut Vec<Value>)) -> Option<Reply> {
-    let Reply::Transacted(results) = reply else { return Some(reply) };
+    let Reply::Transacted(results) = reply else {
+        return Some(reply);
+    };
     let changed = |result: &MicroOperation| {
         let mut result = result.clone();
         if let (MicroKind::Read, Some(elements)) = (result.kind, result.value.as_list()) {
@@ -200,7 +300,11 @@ fn alone(options: &mut Options) {
 }
 
 fn with_faults(options: &mut Options) {
-    options.nemesis = vec![NemesisKind::Partition, NemesisKind::Kill, NemesisKind::Pause];
+    options.nemesis = vec![
+        NemesisKind::Partition,
+        NemesisKind::Kill,
+        NemesisKind::Pause,
+    ];
     (options.nemesis_interval, options.loss) = (1.0, 0.05);
 }
 
@@ -230,21 +334,35 @@ fn built_in(kind: NodeKind) -> MakeNode {
 
 fn lists() -> Vec<Case> {
     vec![
-        Case::wrong("keeps its lists to itself", "in different orders", node(by_itself))
-            .because("had kept its data to itself"),
-        Case::wrong("reads old states of a store", OUTDATED, built_in(NodeKind::StaleTxn))
-            .with(|options| (options.latency, options.rate) = (0, 100.0)),
+        Case::wrong(
+            "keeps its lists to itself",
+            "in different orders",
+            node(by_itself),
+        )
+        .because("had kept its data to itself"),
+        Case::wrong(
+            "reads old states of a store",
+            OUTDATED,
+            built_in(NodeKind::StaleTxn),
+        )
+        .with(|options| (options.latency, options.rate) = (0, 100.0)),
         Case::wrong(
             "appends the elements of refused transactions",
             ABORTED,
             answering(NodeKind::LinTxn, denied),
         ),
-        Case::wrong("does not show a transaction its own appends", "its own operations", node(reads_first))
-            .with(alone),
+        Case::wrong(
+            "does not show a transaction its own appends",
+            "its own operations",
+            node(reads_first),
+        )
+        .with(alone),
         Case::wrong(
             "shows lists backwards",
             "in different orders",
-            answering(NodeKind::LinTxn, |(), _, reply| with_lists(reply, |elements| elements.reverse())),
+            answering(NodeKind::LinTxn, |(), _, reply| {
+                with_lists(reply, |elements| elements.reverse())
+            }),
         ),
         Case::wrong(
             "repeats the last element of a list",
@@ -269,53 +387,106 @@ fn lists() -> Vec<Case> {
             }),
         ),
         Case::wrong("never answers", "never succeeded", node(|(), _, _| {})),
-        Case::wrong_if_strict("loses appends in a partition", UNREPLICATED, node(sending_once)).with(
-            |options| {
-                probed_with_partitions(options);
-                options.consistency_models = "linearizable".parse().expect("a model that forbids no anomaly");
-            },
-        ),
-        Case::unknown("ignores all appends", "no read returned anything", node(blind)).with(read_committed),
+        Case::wrong_if_strict(
+            "loses appends in a partition",
+            UNREPLICATED,
+            node(sending_once),
+        )
+        .with(|options| {
+            probed_with_partitions(options);
+            options.consistency_models = "linearizable"
+                .parse()
+                .expect("a model that forbids no anomaly");
+        }),
+        Case::unknown(
+            "ignores all appends",
+            "no read returned anything",
+            node(blind),
+        )
+        .with(read_committed),
         Case::right("keeps its lists to itself, but is alone", node(by_itself)).with(alone),
-        Case::right("keeps all lists in one value of a linearizable store", built_in(NodeKind::LinTxn))
-            .with(with_faults),
-        Case::right("reads old states, which serializable allows", built_in(NodeKind::StaleTxn))
-            .with(|options| options.consistency_models = "serializable".parse().expect("a known model")),
+        Case::right(
+            "keeps all lists in one value of a linearizable store",
+            built_in(NodeKind::LinTxn),
+        )
+        .with(with_faults),
+        Case::right(
+            "reads old states, which serializable allows",
+            built_in(NodeKind::StaleTxn),
+        )
+        .with(|options| {
+            options.consistency_models = "serializable".parse().expect("a known model")
+        }),
     ]
 }
 
 fn registers() -> Vec<Case> {
     let gossiped = || built_in(NodeKind::Txn);
     vec![
-        Case::wrong("keeps its registers to itself", "contradict the order of", node(by_itself))
-            .with(|options| options.max_txn_length = 1),
-        Case::wrong("gossips, where the order of time is wanted", OUTDATED, gossiped()),
-        Case::wrong("gossips, where no update may be lost", "an update was lost", gossiped())
-            .with(without_lost_updates),
-        Case::wrong("gossips the writes of refused transactions", ABORTED, built_in(NodeKind::DirtyTxn))
-            .with(read_committed),
-        Case::wrong("keeps the first of several writes", "(G1b)", node(first_write)).with(|options| {
+        Case::wrong(
+            "keeps its registers to itself",
+            "contradict the order of",
+            node(by_itself),
+        )
+        .with(|options| options.max_txn_length = 1),
+        Case::wrong(
+            "gossips, where the order of time is wanted",
+            OUTDATED,
+            gossiped(),
+        ),
+        Case::wrong(
+            "gossips, where no update may be lost",
+            "an update was lost",
+            gossiped(),
+        )
+        .with(without_lost_updates),
+        Case::wrong(
+            "gossips the writes of refused transactions",
+            ABORTED,
+            built_in(NodeKind::DirtyTxn),
+        )
+        .with(read_committed),
+        Case::wrong(
+            "keeps the first of several writes",
+            "(G1b)",
+            node(first_write),
+        )
+        .with(|options| {
             alone(options);
             read_committed(options);
         }),
-        Case::wrong("does not show a transaction its own writes", "its own operations", node(reads_first))
-            .with(alone),
+        Case::wrong(
+            "does not show a transaction its own writes",
+            "its own operations",
+            node(reads_first),
+        )
+        .with(alone),
         Case::wrong(
             "writes the registers of refused transactions",
             ABORTED,
             answering(NodeKind::LinTxn, denied),
         ),
-        Case::unknown("ignores all writes", "no read returned anything", node(blind)).with(read_committed),
+        Case::unknown(
+            "ignores all writes",
+            "no read returned anything",
+            node(blind),
+        )
+        .with(read_committed),
         Case::right("gossips its registers", gossiped()).with(|options| {
             with_faults(options);
             read_committed(options);
         }),
         Case::right("gossips whole transactions", gossiped()).with(|options| {
             with_faults(options);
-            options.consistency_models = "monotonic-atomic-view, read-atomic".parse().expect("known models");
+            options.consistency_models = "monotonic-atomic-view, read-atomic"
+                .parse()
+                .expect("known models");
         }),
-        Case::right("keeps all registers in one value of a linearizable store", built_in(NodeKind::LinTxn))
-            .with(with_faults),
+        Case::right(
+            "keeps all registers in one value of a linearizable store",
+            built_in(NodeKind::LinTxn),
+        )
+        .with(with_faults),
     ]
 }
 
@@ -323,10 +494,18 @@ fn registers() -> Vec<Case> {
 fn replication() -> Vec<Case> {
     vec![
         Case::wrong_if_strict("never replicates", UNREPLICATED, node(by_itself)).with(probed),
-        Case::wrong_if_strict("never replicates, without final reads", UNREPLICATED, node(by_itself))
-            .with(read_committed),
-        Case::wrong_if_strict("loses writes in a partition", UNREPLICATED, node(sending_once))
-            .with(probed_with_partitions),
+        Case::wrong_if_strict(
+            "never replicates, without final reads",
+            UNREPLICATED,
+            node(by_itself),
+        )
+        .with(read_committed),
+        Case::wrong_if_strict(
+            "loses writes in a partition",
+            UNREPLICATED,
+            node(sending_once),
+        )
+        .with(probed_with_partitions),
         Case::right("applies writes in order of arrival", node(sending_once)).with(|options| {
             probed(options);
             options.latency = 100;
@@ -339,6 +518,10 @@ fn replication() -> Vec<Case> {
             probed_with_partitions(options);
             (options.node_count, options.nemesis_interval) = (2, 1000.0);
         }),
-        Case::right("reads old states of a store until it writes", built_in(NodeKind::StaleTxn)).with(probed),
+        Case::right(
+            "reads old states of a store until it writes",
+            built_in(NodeKind::StaleTxn),
+        )
+        .with(probed),
     ]
 }

@@ -16,7 +16,10 @@ const TWICE: &str = "duplicate id";
 fn nodes_get_their_verdicts() {
     judge(
         Workload::UniqueIds,
-        &[wrong(), wrong_if_strict(), right()].into_iter().flatten().collect::<Vec<_>>(),
+        &[wrong(), wrong_if_strict(), right()]
+            .into_iter()
+            .flatten()
+            .collect::<Vec<_>>(),
     );
 }
 
@@ -61,13 +64,20 @@ fn one_at_a_time(state: &mut (u64, Vec<ReplyTo>), cx: &mut Cx<'_>, event: Event)
 
 fn wrong() -> Vec<Case> {
     vec![
-        Case::wrong("numbers its ids, as every node does", TWICE, numbering(|_, made| Value::from(made)))
-            .because("does not contain the node's name"),
+        Case::wrong(
+            "numbers its ids, as every node does",
+            TWICE,
+            numbering(|_, made| Value::from(made)),
+        )
+        .because("does not contain the node's name"),
         Case::wrong(
             "takes the milliseconds since 1970",
             TWICE,
             numbering(|cx, _| {
-                Value::text(format!("id-{}", 1_700_000_000_000 + cx.now().as_nanos() / 1_000_000))
+                Value::text(format!(
+                    "id-{}",
+                    1_700_000_000_000 + cx.now().as_nanos() / 1_000_000
+                ))
             }),
         )
         .because("the ids are the time of a clock in milliseconds"),
@@ -96,11 +106,17 @@ fn wrong() -> Vec<Case> {
                 }
             }),
         ),
-        Case::wrong("mixes up two clients that ask at the same time", TWICE, node(one_at_a_time)),
+        Case::wrong(
+            "mixes up two clients that ask at the same time",
+            TWICE,
+            node(one_at_a_time),
+        ),
         Case::wrong(
             "reserves a hundred ids at a time by its name, and forgets how many when it is killed",
             TWICE,
-            numbering(|cx, made| Value::text(format!("{}-{}", cx.me(), 100 * (cx.boot() % 2) + made))),
+            numbering(|cx, made| {
+                Value::text(format!("{}-{}", cx.me(), 100 * (cx.boot() % 2) + made))
+            }),
         )
         .with(|options| {
             options.nemesis = vec![NemesisKind::Kill];
@@ -117,7 +133,9 @@ fn wrong() -> Vec<Case> {
         Case::wrong(
             "gives a client the same id when it asks again within 20 ms",
             TWICE,
-            numbering(|cx, _| Value::text(format!("{}-{}", cx.me(), cx.now().as_nanos() / 20_000_000))),
+            numbering(|cx, _| {
+                Value::text(format!("{}-{}", cx.me(), cx.now().as_nanos() / 20_000_000))
+            }),
         ),
         Case::wrong("has only one id", TWICE, numbering(|_, _| Value::Null)),
         Case::wrong("never answers", "never succeeded", node(|(), _, _| {})),
@@ -129,12 +147,16 @@ fn wrong_if_strict() -> Vec<Case> {
         Case::wrong_if_strict(
             "never answers at n1",
             "a node never answers",
-            answering(NodeKind::UniqueIds, |(), cx, reply| (cx.me().as_str() != "n1").then_some(reply)),
+            answering(NodeKind::UniqueIds, |(), cx, reply| {
+                (cx.me().as_str() != "n1").then_some(reply)
+            }),
         ),
         Case::wrong_if_strict(
             "never answers at n1, where others are killed",
             "a node never answers",
-            answering(NodeKind::UniqueIds, |(), cx, reply| (cx.me().as_str() != "n1").then_some(reply)),
+            answering(NodeKind::UniqueIds, |(), cx, reply| {
+                (cx.me().as_str() != "n1").then_some(reply)
+            }),
         )
         .with(|options| {
             options.nemesis = vec![NemesisKind::Kill];
@@ -145,7 +167,11 @@ fn wrong_if_strict() -> Vec<Case> {
             "refuses nearly all requests",
             answering(NodeKind::UniqueIds, |count: &mut u64, _, reply| {
                 *count += 1;
-                Some(if *count > 10 { Reply::error(ErrorKind::Abort, "no more") } else { reply })
+                Some(if *count > 10 {
+                    Reply::error(ErrorKind::Abort, "no more")
+                } else {
+                    reply
+                })
             }),
         )
         .with(|options| options.rate = 100.0),

@@ -15,7 +15,11 @@ fn told(script: &str, patience: Duration) -> String {
     let folder = Folder::new();
     let program = folder.file("beginner", script, 0o755);
     let launch = Launch::new(&program, Vec::new()).unwrap();
-    let config = ProcessConfig { launch, init_within: patience, ..folder.config("", 1) };
+    let config = ProcessConfig {
+        launch,
+        init_within: patience,
+        ..folder.config("", 1)
+    };
     let mut world = match ProcessWorld::start(config) {
         Ok(world) => world,
         Err(error) => return error.to_string().lines().next().unwrap().to_owned(),
@@ -23,11 +27,17 @@ fn told(script: &str, patience: Duration) -> String {
     world.request(9, 0, 1, &Request::Add(3), ReplyShape::Add);
     let end = world.now() + patience;
     // Four messages arrive: `init`, its answer, `add`, and the node's answer.
-    while world.network_stats().all.recv_count < 4 && world.process_ids()[0].is_some() && world.now() < end {
+    while world.network_stats().all.recv_count < 4
+        && world.process_ids()[0].is_some()
+        && world.now() < end
+    {
         let until = world.now() + Duration::from_millis(20);
         world.run_until(until);
     }
-    world.finish().first().map_or_else(String::new, ToString::to_string)
+    world
+        .finish()
+        .first()
+        .map_or_else(String::new, ToString::to_string)
 }
 
 /// Uses shell scripts, because they start quickly even on a busy machine.
@@ -56,7 +66,8 @@ fn a_node_whose_output_does_not_arrive_is_asked_whether_it_flushes() {
     ];
     std::thread::scope(|scope| {
         for (answer, expected) in &cases {
-            let script = format!("#!/bin/sh\nread -r init\n{answer}\nwhile read -r line; do :; done\n");
+            let script =
+                format!("#!/bin/sh\nread -r init\n{answer}\nwhile read -r line; do :; done\n");
             scope.spawn(move || assert_eq!(told(&script, Duration::from_millis(1500)), *expected));
         }
     });
@@ -117,11 +128,16 @@ fn mistakes_in_python_are_named() {
             "its `src` is c0 instead of n0; are src and dest swapped?",
         ),
         (
-            format!("    print(json.dumps({}), flush=True)", reply.replace("body}", "json.dumps(body)}")),
+            format!(
+                "    print(json.dumps({}), flush=True)",
+                reply.replace("body}", "json.dumps(body)}")
+            ),
             "`body` must be an object, but it is a string",
         ),
         (
-            format!("    print('got', message, flush=True); print(json.dumps({reply}), flush=True)"),
+            format!(
+                "    print('got', message, flush=True); print(json.dumps({reply}), flush=True)"
+            ),
             "not JSON at column 1",
         ),
         (

@@ -41,12 +41,22 @@ main(handle)"#,
         world.run_until(until);
     }
     let mistakes = world.finish();
-    assert_eq!((only(&mistakes).kind, &*only(&mistakes).node), (MistakeKind::Exited, "n0"));
+    assert_eq!(
+        (only(&mistakes).kind, &*only(&mistakes).node),
+        (MistakeKind::Exited, "n0")
+    );
     let example = &only(&mistakes).examples[0];
     assert!(example.contains("signal: 6 (SIGABRT)"), "{example}");
     let middle = "\n    line 7\n    ... 11 more lines ...\n    line 19\n";
-    assert!(example.contains(middle) && example.ends_with("line 29"), "{example}");
-    assert!(fs::read_to_string(folder.0.join("n0.log")).unwrap().starts_with("line 0\nline 1\n"));
+    assert!(
+        example.contains(middle) && example.ends_with("line 29"),
+        "{example}"
+    );
+    assert!(
+        fs::read_to_string(folder.0.join("n0.log"))
+            .unwrap()
+            .starts_with("line 0\nline 1\n")
+    );
 }
 
 /// Sends each add to all other nodes, which do not reply.
@@ -78,7 +88,10 @@ fn add_and_settle(world: &mut ProcessWorld, client: u32) {
 #[ignore = "needs python3"]
 fn a_partition_cuts_nodes_off_from_each_other_but_not_from_clients_until_it_is_healed() {
     let folder = Folder::new();
-    let config = ProcessConfig { trace: true, ..folder.config(TELLER, 3) };
+    let config = ProcessConfig {
+        trace: true,
+        ..folder.config(TELLER, 3)
+    };
     let mut world = ProcessWorld::start(config).unwrap();
     world.inject(&Fault::Partition(Partition::isolating(&[2], 3)));
     add_and_settle(&mut world, 10);
@@ -95,8 +108,11 @@ fn a_partition_cuts_nodes_off_from_each_other_but_not_from_clients_until_it_is_h
         .map(|event| format!("{} {} {}", event.from, event.to, event.label))
         .collect();
     assert_eq!(lost, ["n0 n2 told 1"]);
-    let faults: Vec<&str> =
-        trace.iter().filter(|event| event.kind == TraceKind::Fault).map(|event| &*event.label).collect();
+    let faults: Vec<&str> = trace
+        .iter()
+        .filter(|event| event.kind == TraceKind::Fault)
+        .map(|event| &*event.label)
+        .collect();
     assert_eq!(faults, ["n2 cut off from n0, n1", "all partitions healed"]);
 }
 
@@ -112,7 +128,11 @@ fn a_killed_node_forgets_loses_what_is_sent_to_it_and_is_initialised_again() {
     world.inject(&Fault::Kill(vec![0]));
     assert!(!lives(before));
     world.request(11, 0, 1, &Request::Add(7), ReplyShape::Add);
-    assert_eq!(read(&mut world, 12, 1).reply, Ok(Reply::Counter(0)), "the other node answers");
+    assert_eq!(
+        read(&mut world, 12, 1).reply,
+        Ok(Reply::Counter(0)),
+        "the other node answers"
+    );
     world.close_client(11);
     world.inject(&Fault::Restart(vec![0, 1]));
     assert_ne!(world.process_ids()[0], Some(before));
@@ -140,7 +160,10 @@ fn a_paused_node_answers_once_it_goes_on() {
     world.inject(&Fault::Pause(vec![1]));
     let pids = world.process_ids();
     assert_eq!(world.finish(), []);
-    assert!(pids.into_iter().flatten().all(|pid| !lives(pid)), "paused nodes are ended too");
+    assert!(
+        pids.into_iter().flatten().all(|pid| !lives(pid)),
+        "paused nodes are ended too"
+    );
 }
 
 #[test]
@@ -165,8 +188,18 @@ main(handle)"#;
     world.inject(&Fault::Kill(vec![0]));
     let until = world.now() + Duration::from_millis(100);
     world.run_until(until);
-    let kinds: Vec<_> = world.finish().iter().map(|mistake| (mistake.node.clone(), mistake.kind)).collect();
-    assert_eq!(kinds, [("n1".to_owned(), MistakeKind::Garbage), ("n1".to_owned(), MistakeKind::Exited)]);
+    let kinds: Vec<_> = world
+        .finish()
+        .iter()
+        .map(|mistake| (mistake.node.clone(), mistake.kind))
+        .collect();
+    assert_eq!(
+        kinds,
+        [
+            ("n1".to_owned(), MistakeKind::Garbage),
+            ("n1".to_owned(), MistakeKind::Exited)
+        ]
+    );
 }
 
 #[cfg(target_os = "linux")]
@@ -182,7 +215,10 @@ fn settle(done: impl Fn() -> bool) {
 #[ignore = "needs python3"]
 fn faults_reach_a_program_behind_a_shell_wrapper() {
     let folder = Folder::new();
-    let mut config = folder.config("print(os.getpid(), file=sys.stderr, flush=True)\nmain(serve)", 1);
+    let mut config = folder.config(
+        "print(os.getpid(), file=sys.stderr, flush=True)\nmain(serve)",
+        1,
+    );
     let wrapper = format!("#!/bin/sh\n{}/node\necho never\n", folder.0.display());
     config.launch = Launch::new(&folder.file("wrapper", &wrapper, 0o755), Vec::new()).unwrap();
     let mut world = ProcessWorld::start(config).unwrap();
@@ -193,7 +229,11 @@ fn faults_reach_a_program_behind_a_shell_wrapper() {
     };
     let node = node_of_start(1);
     assert_ne!(world.process_ids(), [Some(node)]);
-    let is_stopped = || fs::read_to_string(format!("/proc/{node}/stat")).unwrap().contains(") T ");
+    let is_stopped = || {
+        fs::read_to_string(format!("/proc/{node}/stat"))
+            .unwrap()
+            .contains(") T ")
+    };
     world.inject(&Fault::Pause(vec![0]));
     settle(is_stopped);
     world.inject(&Fault::Resume(vec![0]));

@@ -29,12 +29,26 @@ fn each_node_has_a_folder_of_its_own_which_outlives_the_process_but_not_the_run(
         let mut world = folder.start(APPENDER, 2);
         world.request(9, 0, 1, &Request::Add(5), ReplyShape::Add);
         next(&mut world);
-        assert_eq!(read(&mut world, 10, 1).reply, Ok(Reply::Counter(0)), "n1 has a folder of its own");
+        assert_eq!(
+            read(&mut world, 10, 1).reply,
+            Ok(Reply::Counter(0)),
+            "n1 has a folder of its own"
+        );
         world.inject(&Fault::Kill(vec![0]));
         world.inject(&Fault::Restart(vec![0]));
-        assert_eq!(read(&mut world, 11, 0).reply, Ok(Reply::Counter(5)), "n0 finds its file again");
+        assert_eq!(
+            read(&mut world, 11, 0).reply,
+            Ok(Reply::Counter(5)),
+            "n0 finds its file again"
+        );
         assert_eq!(world.finish(), []);
     }
-    assert_eq!(fs::read_to_string(folder.0.join("files/n0/deltas")).unwrap(), "5\n");
-    assert!(!folder.0.join("files/n1").exists(), "a folder in which nothing was left is removed");
+    assert_eq!(
+        fs::read_to_string(folder.0.join("files/n0/deltas")).unwrap(),
+        "5\n"
+    );
+    assert!(
+        !folder.0.join("files/n1").exists(),
+        "a folder in which nothing was left is removed"
+    );
 }

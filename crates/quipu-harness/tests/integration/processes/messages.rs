@@ -18,13 +18,31 @@ fn a_node_in_another_language_answers_and_makes_no_mistakes() {
     let folder = Folder::new();
     let mut world = folder.start("main(serve)", 3);
     for node in 0..3 {
-        world.request(10 + u32::from(node), node, 1, &Request::Add(5), ReplyShape::Add);
-        let expected = Arrival { client: 10 + u32::from(node), node, msg_id: 1, reply: Ok(Reply::AddOk) };
+        world.request(
+            10 + u32::from(node),
+            node,
+            1,
+            &Request::Add(5),
+            ReplyShape::Add,
+        );
+        let expected = Arrival {
+            client: 10 + u32::from(node),
+            node,
+            msg_id: 1,
+            reply: Ok(Reply::AddOk),
+        };
         assert_eq!(next(&mut world), expected);
     }
     assert_eq!(read(&mut world, 20, 1).reply, Ok(Reply::Counter(5)));
     let stats = world.network_stats();
-    assert_eq!((stats.clients.send_count, stats.clients.recv_count, stats.servers.send_count), (14, 14, 0));
+    assert_eq!(
+        (
+            stats.clients.send_count,
+            stats.clients.recv_count,
+            stats.servers.send_count
+        ),
+        (14, 14, 0)
+    );
     assert_eq!(world.finish(), []);
 }
 
@@ -62,7 +80,11 @@ def handle(message):
 main(handle)"#;
     let mut world = folder.start(script, 2);
     assert_eq!(read(&mut world, 10, 0).reply, Ok(Reply::Counter(0)));
-    assert_eq!(world.network_stats().servers.send_count, 1, "it counts as a message between nodes");
+    assert_eq!(
+        world.network_stats().servers.send_count,
+        1,
+        "it counts as a message between nodes"
+    );
     world.inject(&Fault::Partition(Partition::isolating(&[1], 2)));
     world.request(11, 0, 1, &Request::Read, ReplyShape::ReadCounter);
     while world.network_stats().servers.send_count < 2 {
@@ -70,11 +92,19 @@ main(handle)"#;
         assert_eq!(world.run_until(until), None);
     }
     let until = world.now() + Duration::from_millis(50);
-    assert_eq!(world.run_until(until), None, "the partition stands between n0 and n1");
+    assert_eq!(
+        world.run_until(until),
+        None,
+        "the partition stands between n0 and n1"
+    );
     let mistakes = world.finish();
-    assert_eq!((only(&mistakes).kind, only(&mistakes).count), (MistakeKind::WrongSource, 2));
+    assert_eq!(
+        (only(&mistakes).kind, only(&mistakes).count),
+        (MistakeKind::WrongSource, 2)
+    );
     assert!(
-        only(&mistakes).examples[0].starts_with("line 2 of its stdout: its `src` is c10 instead of n0: {"),
+        only(&mistakes).examples[0]
+            .starts_with("line 2 of its stdout: its `src` is c10 instead of n0: {"),
         "{mistakes:?}"
     );
 }
@@ -101,7 +131,10 @@ main(handle)"#,
     let began = world.now();
     let clients: Vec<u32> = (0..5).map(|_| next(&mut world).client).collect();
     assert_eq!(clients, [10, 11, 12, 13, 14]);
-    assert!(world.now().since(began) < Duration::from_secs(10), "waited for the deadline");
+    assert!(
+        world.now().since(began) < Duration::from_secs(10),
+        "waited for the deadline"
+    );
 }
 
 /// Forwards the body of an echo request to a service, and returns the service's answer.
@@ -133,15 +166,26 @@ fn services_answer_through_the_network_and_what_they_do_not_know_is_named() {
             r#"["lin-kv",{"type":"cas","key":[1],"from":0,"to":1,"create_if_not_exists":true}]"#,
             r#""type":"cas_ok""#,
         ),
-        (r#"["lin-kv",{"type":"cas","key":[1],"from":1.0,"to":2}]"#, r#""code":22"#),
+        (
+            r#"["lin-kv",{"type":"cas","key":[1],"from":1.0,"to":2}]"#,
+            r#""code":22"#,
+        ),
         (r#"["lin-kv",{"type":"read","key":[1]}]"#, r#""value":1}"#),
         (r#"["lin-tso",{"type":"ts"}]"#, r#""ts":0"#),
-        (r#"["seq-kv",{"type":"write","key":"k","value":0.30000000000000004}]"#, r#""type":"write_ok""#),
-        (r#"["seq-kv",{"type":"read","key":"k"}]"#, r#""value":0.30000000000000004}"#),
+        (
+            r#"["seq-kv",{"type":"write","key":"k","value":0.30000000000000004}]"#,
+            r#""type":"write_ok""#,
+        ),
+        (
+            r#"["seq-kv",{"type":"read","key":"k"}]"#,
+            r#""value":0.30000000000000004}"#,
+        ),
     ];
     for (msg_id, (question, expected)) in (1..).zip(cases) {
         exchange(&mut world, msg_id, question);
-        let Ok(Reply::Echo(answer)) = next(&mut world).reply else { panic!("no answer to {question}") };
+        let Ok(Reply::Echo(answer)) = next(&mut world).reply else {
+            panic!("no answer to {question}")
+        };
         let answer = serde_json::to_string(&answer).unwrap();
         assert!(answer.contains(expected), "{question}: {answer}");
     }
@@ -197,7 +241,10 @@ main(handle)"#,
         2,
     );
     world.request(10, 0, 1, &Request::Read, ReplyShape::ReadCounter);
-    while !fs::read_to_string(folder.0.join("n0.log")).unwrap().contains("flooding") {
+    while !fs::read_to_string(folder.0.join("n0.log"))
+        .unwrap()
+        .contains("flooding")
+    {
         let until = world.now() + Duration::from_millis(10);
         assert_eq!(world.run_until(until), None);
     }

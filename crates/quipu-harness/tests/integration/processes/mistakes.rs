@@ -36,20 +36,41 @@ fn what_is_no_message_is_named_with_its_line_and_the_node_is_heard_all_the_same(
         assert_eq!(next(&mut world).reply, Ok(Reply::AddOk));
     }
     let mistakes = world.finish();
-    let counts: Vec<_> = mistakes.iter().map(|mistake| (mistake.kind, mistake.count)).collect();
-    let expected =
-        [(MistakeKind::Garbage, 6), (MistakeKind::MalformedMessage, 6), (MistakeKind::UnknownDestination, 2)];
+    let counts: Vec<_> = mistakes
+        .iter()
+        .map(|mistake| (mistake.kind, mistake.count))
+        .collect();
+    let expected = [
+        (MistakeKind::Garbage, 6),
+        (MistakeKind::MalformedMessage, 6),
+        (MistakeKind::UnknownDestination, 2),
+    ];
     assert_eq!(counts, expected);
     assert_eq!(
         mistakes[0].examples[0],
         "line 2 of its stdout: not JSON at column 1: expected value: Hello, world"
     );
-    assert_eq!(mistakes[0].examples[1], "line 3 of its stdout: an empty line");
+    assert_eq!(
+        mistakes[0].examples[1],
+        "line 3 of its stdout: an empty line"
+    );
     let malformed: Vec<&str> = mistakes[1].examples.iter().map(String::as_str).collect();
-    assert!(malformed[0].starts_with("line 5 of its stdout: extra top-level key `time`"), "{malformed:?}");
-    assert!(malformed[1].starts_with("line 6 of its stdout: `dest` is missing"), "{malformed:?}");
-    assert!(malformed[2].starts_with("line 8 of its stdout: its `src`, n9, is unknown"), "{malformed:?}");
-    assert!(malformed[3].starts_with("line 13 of its stdout: extra"), "{malformed:?}");
+    assert!(
+        malformed[0].starts_with("line 5 of its stdout: extra top-level key `time`"),
+        "{malformed:?}"
+    );
+    assert!(
+        malformed[1].starts_with("line 6 of its stdout: `dest` is missing"),
+        "{malformed:?}"
+    );
+    assert!(
+        malformed[2].starts_with("line 8 of its stdout: its `src`, n9, is unknown"),
+        "{malformed:?}"
+    );
+    assert!(
+        malformed[3].starts_with("line 13 of its stdout: extra"),
+        "{malformed:?}"
+    );
     assert!(mistakes[2].examples[0].starts_with("line 7 of its stdout: n7 is unknown: {"));
 }
 
@@ -57,7 +78,10 @@ fn what_is_no_message_is_named_with_its_line_and_the_node_is_heard_all_the_same(
 #[ignore = "needs python3"]
 fn like_maelstrom_a_node_is_not_heard_after_its_first_line_that_is_no_message() {
     let folder = Folder::new();
-    let config = ProcessConfig { like_maelstrom: true, ..folder.config(BABBLER, 1) };
+    let config = ProcessConfig {
+        like_maelstrom: true,
+        ..folder.config(BABBLER, 1)
+    };
     let mut world = ProcessWorld::start(config).unwrap();
     world.request(9, 0, 1, &Request::Add(1), ReplyShape::Add);
     let pause = |world: &mut ProcessWorld, millis: u64| {
@@ -65,12 +89,18 @@ fn like_maelstrom_a_node_is_not_heard_after_its_first_line_that_is_no_message() 
         assert_eq!(world.run_until(until), None);
     };
     // The line on stderr shows that the answer has been sent.
-    while !fs::read_to_string(folder.0.join("n0.log")).unwrap().contains("answered") {
+    while !fs::read_to_string(folder.0.join("n0.log"))
+        .unwrap()
+        .contains("answered")
+    {
         pause(&mut world, 10);
     }
     pause(&mut world, 100);
     let mistakes = world.finish();
-    assert_eq!((only(&mistakes).kind, only(&mistakes).count), (MistakeKind::Garbage, 1));
+    assert_eq!(
+        (only(&mistakes).kind, only(&mistakes).count),
+        (MistakeKind::Garbage, 1)
+    );
 }
 
 #[test]
@@ -96,8 +126,14 @@ main(handle)"#,
     let mistakes = world.finish();
     assert_eq!(only(&mistakes).kind, MistakeKind::LateReply);
     let example = &only(&mistakes).examples[0];
-    assert!(example.starts_with("line 2 of its stdout: answers `add 3` of c9 0."), "{example}");
-    assert!(example.contains(" s after it was asked; the client had given up after 0.000 s: {"), "{example}");
+    assert!(
+        example.starts_with("line 2 of its stdout: answers `add 3` of c9 0."),
+        "{example}"
+    );
+    assert!(
+        example.contains(" s after it was asked; the client had given up after 0.000 s: {"),
+        "{example}"
+    );
 }
 
 #[test]
@@ -124,17 +160,22 @@ main(handle)"#,
     world.close_client(9);
     let mistakes = world.finish();
     let told = only(&mistakes).to_string();
-    assert_eq!(told, "n0 sent again with in_reply_to 1 instead of 3 (asked by c9: `read`)");
+    assert_eq!(
+        told,
+        "n0 sent again with in_reply_to 1 instead of 3 (asked by c9: `read`)"
+    );
 }
 
 #[test]
 #[ignore = "needs python3"]
 fn a_reply_of_the_wrong_form_reaches_the_client_as_such() {
     let folder = Folder::new();
-    let mut world = folder.start("main(lambda m: reply(m, {'type': 'read_ok', 'value': 1.0}))", 1);
+    let mut world = folder.start(
+        "main(lambda m: reply(m, {'type': 'read_ok', 'value': 1.0}))",
+        1,
+    );
     let text = read(&mut world, 9, 0).reply.unwrap_err();
-    let expected =
-        "`value` is not of the right type (integer): expected {type: \"read_ok\", value: integer}, got ";
+    let expected = "`value` is not of the right type (integer): expected {type: \"read_ok\", value: integer}, got ";
     assert!(text.starts_with(expected), "{text}");
     let mistakes = world.finish();
     assert_eq!(only(&mistakes).kind, MistakeKind::MalformedReply);
@@ -161,11 +202,20 @@ fn an_answer_that_is_late_because_its_node_was_paused_is_no_mistake() {
 #[ignore = "needs python3"]
 fn a_reply_with_half_a_character_reaches_the_client_as_one_that_cannot_be_read() {
     let folder = Folder::new();
-    let mut world = folder.start(r"main(lambda m: reply(m, {'type': 'echo_ok', 'echo': '\ud800'}))", 1);
+    let mut world = folder.start(
+        r"main(lambda m: reply(m, {'type': 'echo_ok', 'echo': '\ud800'}))",
+        1,
+    );
     world.request(9, 0, 1, &Request::Echo("hi".into()), ReplyShape::Echo);
     let problem = next(&mut world).reply.unwrap_err();
-    assert!(problem.contains("(half a character: a surrogate without its pair): {"), "{problem}");
+    assert!(
+        problem.contains("(half a character: a surrogate without its pair): {"),
+        "{problem}"
+    );
     let mistakes = world.finish();
     assert_eq!(only(&mistakes).kind, MistakeKind::MalformedReply);
-    assert!(only(&mistakes).examples[0].contains(r"\ud800"), "{mistakes:?}");
+    assert!(
+        only(&mistakes).examples[0].contains(r"\ud800"),
+        "{mistakes:?}"
+    );
 }

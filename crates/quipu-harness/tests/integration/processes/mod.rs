@@ -62,7 +62,8 @@ impl Folder {
     fn new() -> Self {
         static COUNT: AtomicU32 = AtomicU32::new(0);
         let number = COUNT.fetch_add(1, Ordering::Relaxed);
-        let path = std::env::temp_dir().join(format!("quipu-processes-{}-{number}", std::process::id()));
+        let path =
+            std::env::temp_dir().join(format!("quipu-processes-{}-{number}", std::process::id()));
         fs::create_dir_all(&path).unwrap();
         Self(path)
     }
@@ -80,7 +81,10 @@ impl Folder {
             launch: Launch::new(&program, Vec::new()).unwrap(),
             node_count,
             names: NodeNames::default(),
-            network: NetworkConfig { hop: Duration::ZERO, ..NetworkConfig::default() },
+            network: NetworkConfig {
+                hop: Duration::ZERO,
+                ..NetworkConfig::default()
+            },
             seq_kv: SeqKvModel::Maelstrom,
             seed: 1,
             logs: self.0.clone(),

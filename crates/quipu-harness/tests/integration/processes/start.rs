@@ -27,21 +27,32 @@ fn a_program_that_cannot_be_started_is_told_in_one_line_before_anything_runs() {
     for (program, expected) in cases {
         let error: LaunchError = Launch::new(&program, Vec::new()).unwrap_err();
         let text = error.to_string();
-        assert!(text.contains(expected) && text.lines().count() == 1, "{text}");
+        assert!(
+            text.contains(expected) && text.lines().count() == 1,
+            "{text}"
+        );
     }
     let orphan = folder.file("orphan", "#!/no/such/interpreter\n", 0o755);
     let mut config = folder.config("", 1);
     config.launch = Launch::new(&orphan, Vec::new()).unwrap();
     let error = ProcessWorld::start(config).unwrap_err();
     assert!(error.is_usage());
-    assert!(error.to_string().contains("the interpreter in its first line does not exist"), "{error}");
+    assert!(
+        error
+            .to_string()
+            .contains("the interpreter in its first line does not exist"),
+        "{error}"
+    );
 }
 
 #[test]
 #[ignore = "needs python3"]
 fn an_interpreter_is_found_on_the_path_and_arguments_are_passed_on() {
     let folder = Folder::new();
-    let mut config = folder.config("main(lambda m: reply(m, {'type': 'echo_ok', 'echo': sys.argv[1:]}))", 1);
+    let mut config = folder.config(
+        "main(lambda m: reply(m, {'type': 'echo_ok', 'echo': sys.argv[1:]}))",
+        1,
+    );
     let program = folder.0.join("node").to_string_lossy().into_owned();
     let arguments = vec![program, "--a".into(), "b c".into()];
     config.launch = Launch::new(Path::new("python3"), arguments).unwrap();
@@ -63,10 +74,12 @@ fn text_on_stdout_before_init_ok_ends_the_set_up_at_once() {
     let error = ProcessWorld::start(config).unwrap_err();
     assert!(!error.is_usage());
     let text = error.to_string();
-    let first =
-        "printed a line on stdout that is not a JSON object: line 1 of its stdout: not JSON at column 1";
+    let first = "printed a line on stdout that is not a JSON object: line 1 of its stdout: not JSON at column 1";
     assert!(text.lines().next().unwrap().contains(first), "{text}");
-    assert!(text.ends_with("Maelstrom ignores the node after such a line, including its init_ok"), "{text}");
+    assert!(
+        text.ends_with("Maelstrom ignores the node after such a line, including its init_ok"),
+        "{text}"
+    );
 }
 
 #[test]
@@ -77,7 +90,9 @@ fn a_node_that_answers_init_otherwise_ends_the_set_up() {
     let error = ProcessWorld::start(config).unwrap_err();
     let text = error.to_string();
     assert!(
-        text.starts_with("n0 did not answer init with init_ok: answered init with {\"type\": \"ok\""),
+        text.starts_with(
+            "n0 did not answer init with init_ok: answered init with {\"type\": \"ok\""
+        ),
         "{text}"
     );
 }
@@ -86,12 +101,20 @@ fn a_node_that_answers_init_otherwise_ends_the_set_up() {
 #[ignore = "needs python3"]
 fn a_node_that_ends_before_init_ok_is_told_with_status_and_last_words() {
     let folder = Folder::new();
-    let config = folder.config("sys.stderr.write('cannot find my config\\n'); sys.exit(3)", 1);
+    let config = folder.config(
+        "sys.stderr.write('cannot find my config\\n'); sys.exit(3)",
+        1,
+    );
     let error = ProcessWorld::start(config).unwrap_err();
-    let StartError::NoInitOk { mistakes, .. } = &error else { panic!("{error}") };
+    let StartError::NoInitOk { mistakes, .. } = &error else {
+        panic!("{error}")
+    };
     let example = &only(mistakes).examples[0];
     assert!(example.starts_with("exit status: 3 after "), "{example}");
-    assert!(example.ends_with("last lines on stderr:\n    cannot find my config"), "{example}");
+    assert!(
+        example.ends_with("last lines on stderr:\n    cannot find my config"),
+        "{example}"
+    );
 }
 
 #[cfg(target_os = "linux")]

@@ -23,7 +23,8 @@ struct Folder(PathBuf);
 
 impl Folder {
     fn new(name: &str) -> Self {
-        let path = std::env::temp_dir().join(format!("quipu-attached-{name}-{}", std::process::id()));
+        let path =
+            std::env::temp_dir().join(format!("quipu-attached-{name}-{}", std::process::id()));
         fs::create_dir_all(&path).unwrap();
         Self(path)
     }
@@ -54,15 +55,20 @@ impl Drop for Folder {
 }
 
 fn judged(path: &Path) -> (Recorded, Validity) {
-    let recorded = Recorded::load(path, &Given::default()).unwrap_or_else(|error| panic!("{error}"));
+    let recorded =
+        Recorded::load(path, &Given::default()).unwrap_or_else(|error| panic!("{error}"));
     let verdict = recorded.judge().verdict;
     (recorded, verdict)
 }
 
 /// The error of reading a history, without the name of its file.
 fn problem(path: &Path) -> String {
-    let error = Recorded::load(path, &Given::default()).unwrap_err().to_string();
-    error.split_once(&format!("{}: ", path.display())).map_or(error.clone(), |(_, problem)| problem.into())
+    let error = Recorded::load(path, &Given::default())
+        .unwrap_err()
+        .to_string();
+    error
+        .split_once(&format!("{}: ", path.display()))
+        .map_or(error.clone(), |(_, problem)| problem.into())
 }
 
 fn gzip(bytes: &[u8]) -> Vec<u8> {
@@ -85,7 +91,10 @@ fn tar(files: &[(&str, &str)]) -> Vec<u8> {
 fn samples() -> impl Iterator<Item = (String, String)> {
     fs::read_dir(place("samples")).unwrap().map(|entry| {
         let path = entry.unwrap().path();
-        (path.file_stem().unwrap().to_str().unwrap().to_owned(), fs::read_to_string(path).unwrap())
+        (
+            path.file_stem().unwrap().to_str().unwrap().to_owned(),
+            fs::read_to_string(path).unwrap(),
+        )
     })
 }
 
@@ -93,16 +102,38 @@ fn samples() -> impl Iterator<Item = (String, String)> {
 fn printed(events: &str) -> String {
     let after = |line: &str, key: &str| line.split_once(key).map(|(_, rest)| rest.to_owned());
     let mut text = String::new();
-    for line in
-        events.trim().trim_matches(['[', ']']).lines().map(str::trim).filter(|line| line.starts_with('{'))
+    for line in events
+        .trim()
+        .trim_matches(['[', ']'])
+        .lines()
+        .map(str::trim)
+        .filter(|line| line.starts_with('{'))
     {
-        let word = |key| after(line, key).unwrap().split([',', '}']).next().unwrap().to_owned();
+        let word = |key| {
+            after(line, key)
+                .unwrap()
+                .split([',', '}'])
+                .next()
+                .unwrap()
+                .to_owned()
+        };
         let rest = after(line, ":value ").unwrap_or_else(|| "nil}".into());
-        let value = [", :error", ", :exception", ", :final?", ", :unseen", ", :seek"]
-            .iter()
-            .fold(rest.as_str(), |value, key| value.split(key).next().unwrap());
-        let value = if value.len() == rest.len() { value.strip_suffix('}').unwrap() } else { value };
-        let error = after(line, ":error ").map(|error| format!("\t{}", error.trim_end_matches('}')));
+        let value = [
+            ", :error",
+            ", :exception",
+            ", :final?",
+            ", :unseen",
+            ", :seek",
+        ]
+        .iter()
+        .fold(rest.as_str(), |value, key| value.split(key).next().unwrap());
+        let value = if value.len() == rest.len() {
+            value.strip_suffix('}').unwrap()
+        } else {
+            value
+        };
+        let error =
+            after(line, ":error ").map(|error| format!("\t{}", error.trim_end_matches('}')));
         let error = error.unwrap_or_default();
         let parts = [":process ", ":type ", ":f "].map(word);
         writeln!(text, "{}\t{value}{error}", parts.join("\t")).unwrap();
@@ -114,7 +145,11 @@ fn printed(events: &str) -> String {
 fn the_verdict_does_not_depend_on_the_form() {
     let folder = Folder::new("forms");
     for (name, text) in samples() {
-        let expected = if name.ends_with("-valid") { Validity::Valid } else { Validity::Invalid };
+        let expected = if name.ends_with("-valid") {
+            Validity::Valid
+        } else {
+            Validity::Invalid
+        };
         let units: Vec<u8> = text.encode_utf16().flat_map(u16::to_le_bytes).collect();
         let lines = text.replace('\n', "\r\n");
         let forms: [(&str, Vec<u8>); 11] = [
@@ -122,8 +157,14 @@ fn the_verdict_does_not_depend_on_the_form() {
             ("mark.edn", [b"\xef\xbb\xbf", text.as_bytes()].concat()),
             ("utf-16.edn", [b"\xff\xfe", units.as_slice()].concat()),
             ("windows.edn", lines.into()),
-            ("list.txt", format!("[{}]\n", text.trim().trim_matches(['[', ']'])).into()),
-            ("fence.md", format!("My history:\n\n```edn\n{text}```\n").into()),
+            (
+                "list.txt",
+                format!("[{}]\n", text.trim().trim_matches(['[', ']'])).into(),
+            ),
+            (
+                "fence.md",
+                format!("My history:\n\n```edn\n{text}```\n").into(),
+            ),
             ("packed.gz", gzip(text.as_bytes())),
             ("whole.tar", tar(&[("a/history.edn", &text)])),
             ("whole.tgz", gzip(&tar(&[("a/history.edn", &text)]))),
@@ -134,7 +175,10 @@ fn the_verdict_does_not_depend_on_the_form() {
             let file = folder.write(&format!("{name}/{form}"), bytes);
             assert_eq!(judged(&file).1, expected, "{name}: {form}");
         }
-        let file = folder.zip("whole.zip", &[("run/history.edn", &text), ("run/results.edn", "{}")]);
+        let file = folder.zip(
+            "whole.zip",
+            &[("run/history.edn", &text), ("run/results.edn", "{}")],
+        );
         assert_eq!(judged(&file).1, expected, "{name} in a zip");
     }
 }
@@ -151,27 +195,50 @@ fn a_log_shows_its_operations() {
              2026-01-02 03:04:05,100{{GMT}}\tINFO\t[jepsen worker 0] jepsen.util: 0\t:ok\t:read\t0\n{end}"
         )
     };
-    let whole =
-        folder.write("whole.log", log("... [jepsen test runner] jepsen.core: Run complete, writing\n"));
+    let whole = folder.write(
+        "whole.log",
+        log("... [jepsen test runner] jepsen.core: Run complete, writing\n"),
+    );
     assert_eq!(judged(&whole).1, Validity::Invalid);
     // Without the end of the run, nobody knows whether this was the last read.
-    assert_eq!(judged(&folder.write("begun.log", log(""))).1, Validity::Unknown);
+    assert_eq!(
+        judged(&folder.write("begun.log", log(""))).1,
+        Validity::Unknown
+    );
 }
 
 #[test]
 fn a_history_without_times_has_no_latencies() {
     let folder = Folder::new("untimed");
-    let file = folder.write("history.txt", "0\t:invoke\t:echo\t\"a\"\n0\t:ok\t:echo\t\"a\"\n");
+    let file = folder.write(
+        "history.txt",
+        "0\t:invoke\t:echo\t\"a\"\n0\t:ok\t:echo\t\"a\"\n",
+    );
     let Recorded { options, run, .. } = &judged(&file).0;
     let checked = judge(options, run);
     let summary = summary::lines(options, run, &checked);
-    let latencies: Vec<_> = summary.iter().filter(|line| line.starts_with("latency")).collect();
-    assert_eq!(latencies, ["latency      unknown, because the history has no times"]);
+    let latencies: Vec<_> = summary
+        .iter()
+        .filter(|line| line.starts_with("latency"))
+        .collect();
+    assert_eq!(
+        latencies,
+        ["latency      unknown, because the history has no times"]
+    );
     assert!(results::to_json(options, "", run, &checked)["latency-ms"].is_null());
-    let labels = RunLabels { node: "", command: "", is_virtual: false, files: &[] };
+    let labels = RunLabels {
+        node: "",
+        command: "",
+        is_virtual: false,
+        files: &[],
+    };
     let page = page::render(&PageData::from_run(options, labels, run, &checked, &[]));
     assert!(page.contains("in their order, because the history has no times"));
-    assert!(!page.contains("Median latency") && !page.contains("Whole run") && !page.contains("id='rate'"));
+    assert!(
+        !page.contains("Median latency")
+            && !page.contains("Whole run")
+            && !page.contains("id='rate'")
+    );
 }
 
 #[test]
@@ -181,21 +248,40 @@ fn a_last_event_without_its_end_is_left_out() {
                   {:type :ok, :process 0, :f :generate, :value \"é7\", :time 2}\n";
     let more = "{:type :invoke, :process 0, :f :generate, :value \"é\", :time 3}";
     for end in 1..more.len() {
-        let file = folder.write("history.edn", [events.as_bytes(), &more.as_bytes()[..end]].concat());
+        let file = folder.write(
+            "history.edn",
+            [events.as_bytes(), &more.as_bytes()[..end]].concat(),
+        );
         let (recorded, verdict) = judged(&file);
-        assert_eq!((recorded.cut_off, verdict), (Some(3), Validity::Valid), "after {end} bytes");
+        assert_eq!(
+            (recorded.cut_off, verdict),
+            (Some(3), Validity::Valid),
+            "after {end} bytes"
+        );
     }
-    let units: Vec<u8> = format!("{events}{{:note \"😀").encode_utf16().flat_map(u16::to_le_bytes).collect();
+    let units: Vec<u8> = format!("{events}{{:note \"😀")
+        .encode_utf16()
+        .flat_map(u16::to_le_bytes)
+        .collect();
     for missing in 0..6 {
-        let file = folder.write("utf-16.edn", [b"\xff\xfe", &units[..units.len() - missing]].concat());
+        let file = folder.write(
+            "utf-16.edn",
+            [b"\xff\xfe", &units[..units.len() - missing]].concat(),
+        );
         assert_eq!(judged(&file).0.cut_off, Some(3), "without {missing} bytes");
     }
     let listed = folder.write("list.edn", format!("[{events}{{:type"));
     assert_eq!(judged(&listed).0.cut_off, Some(3));
     let json = "{\"type\":\"invoke\",\"process\":0,\"f\":\"generate\"}\n{\"type\":\"o";
-    assert_eq!(judged(&folder.write("history.jsonl", json)).0.cut_off, Some(2));
+    assert_eq!(
+        judged(&folder.write("history.jsonl", json)).0.cut_off,
+        Some(2)
+    );
     let text = "0\t:invoke\t:generate\tnil\n0\t:ok\t:gen";
-    assert_eq!(judged(&folder.write("history.txt", text)).0.cut_off, Some(2));
+    assert_eq!(
+        judged(&folder.write("history.txt", text)).0.cut_off,
+        Some(2)
+    );
     // An operation whose answer was cut off shows nothing about the node.
     let text = "0\t:invoke\t:echo\t\"a\"\n0\t:ok\t:echo\t\"a";
     assert_eq!(judged(&folder.write("echo.txt", text)).1, Validity::Unknown);
@@ -212,15 +298,21 @@ fn a_last_event_without_its_end_is_left_out() {
 fn json_may_have_any_layout() {
     let folder = Folder::new("layout");
     let event = |kind: &str| {
-        format!("{{\n  \"type\": \"{kind}\",\n  \"process\": 0,\n  \"f\": \"generate\",\n  \"value\": 7\n}}")
+        format!(
+            "{{\n  \"type\": \"{kind}\",\n  \"process\": 0,\n  \"f\": \"generate\",\n  \"value\": 7\n}}"
+        )
     };
     let [invoke, ok] = ["invoke", "ok"].map(event);
     let invoke = invoke.replace('7', "null");
     for text in [format!("{invoke}\n{ok}\n"), format!("[{invoke},\n{ok}]")] {
-        assert_eq!(judged(&folder.write("history.json", text)).1, Validity::Valid);
+        assert_eq!(
+            judged(&folder.write("history.json", text)).1,
+            Validity::Valid
+        );
     }
     assert!(
-        problem(&folder.write("history.json", format!("{invoke}\n{{7}}"))).starts_with("line 7, column 2: ")
+        problem(&folder.write("history.json", format!("{invoke}\n{{7}}")))
+            .starts_with("line 7, column 2: ")
     );
 }
 
@@ -241,9 +333,20 @@ fn jepsens_history_of_one_key_is_one_of_registers() {
     let wrong = folder.write(file, text.concat() + &event("ok", "read", "3"));
     let (recorded, verdict) = judged(&wrong);
     assert_eq!(verdict, Validity::Invalid);
-    assert!(recorded.judge().workload().sentence.as_ref().unwrap().starts_with("key 12: "));
+    assert!(
+        recorded
+            .judge()
+            .workload()
+            .sentence
+            .as_ref()
+            .unwrap()
+            .starts_with("key 12: ")
+    );
     // Without its folder, the content tells the workload.
-    let alone = folder.write("alone.edn", text[0].clone() + &text[2] + &event("ok", "read", "7"));
+    let alone = folder.write(
+        "alone.edn",
+        text[0].clone() + &text[2] + &event("ok", "read", "7"),
+    );
     assert_eq!(judged(&alone).1, Validity::Invalid);
 }
 
@@ -263,9 +366,18 @@ fn symbolic_numbers_are_read() {
 #[test]
 fn several_histories_are_listed_and_one_can_be_named() {
     let folder = Folder::new("several");
-    let samples: Vec<_> = samples().filter(|(name, _)| name.starts_with("g-set")).collect();
-    let files = [("good/history.edn", "valid"), ("bad/history.edn", "invalid")].map(|(file, verdict)| {
-        let text = samples.iter().find(|(name, _)| name.ends_with(&format!("-{verdict}"))).unwrap();
+    let samples: Vec<_> = samples()
+        .filter(|(name, _)| name.starts_with("g-set"))
+        .collect();
+    let files = [
+        ("good/history.edn", "valid"),
+        ("bad/history.edn", "invalid"),
+    ]
+    .map(|(file, verdict)| {
+        let text = samples
+            .iter()
+            .find(|(name, _)| name.ends_with(&format!("-{verdict}")))
+            .unwrap();
         (file, text.1.as_str())
     });
     let zip = folder.zip("runs.zip", &files);
@@ -278,7 +390,10 @@ fn several_histories_are_listed_and_one_can_be_named() {
         assert_eq!(problem(archive), expected);
         assert_eq!(judged(&archive.join("good/history.edn")).1, Validity::Valid);
         assert_eq!(judged(&archive.join("bad")).1, Validity::Invalid);
-        assert_eq!(problem(&archive.join("none.edn")), "the archive has no such file");
+        assert_eq!(
+            problem(&archive.join("none.edn")),
+            "the archive has no such file"
+        );
     }
     let other = folder.zip("other.zip", &[("a.png", ""), ("b.png", "")]);
     assert_eq!(problem(&other), "it contains no history");
@@ -296,7 +411,10 @@ fn a_store_means_its_latest_run() {
         folder.write(&format!("{run}/history.edn"), text);
     }
     let store = folder.0.join("store");
-    assert!(problem(&store).starts_with("it contains 2 histories: echo/1/history.edn, echo/2/history.edn;"));
+    assert!(
+        problem(&store)
+            .starts_with("it contains 2 histories: echo/1/history.edn, echo/2/history.edn;")
+    );
     #[cfg(unix)]
     {
         std::os::unix::fs::symlink("echo/2", store.join("latest")).unwrap();
@@ -314,12 +432,24 @@ fn a_store_means_its_latest_run() {
 fn other_files_get_a_reason() {
     let folder = Folder::new("other");
     for (bytes, expected) in [
-        (&b"JEPSEN\0\0"[..], "this is Jepsen's binary form of a test: give the `history.edn` beside it"),
-        (b"\xfd7zXZ\0..", "it is packed with xz: unpack it first, or use gzip or zip"),
+        (
+            &b"JEPSEN\0\0"[..],
+            "this is Jepsen's binary form of a test: give the `history.edn` beside it",
+        ),
+        (
+            b"\xfd7zXZ\0..",
+            "it is packed with xz: unpack it first, or use gzip or zip",
+        ),
         (b"PK\x03\x04...", "the zip archive is damaged or truncated"),
-        (&tar(&[("history.edn", "{:a 1}")])[..515], "the archive is truncated: "),
+        (
+            &tar(&[("history.edn", "{:a 1}")])[..515],
+            "the archive is truncated: ",
+        ),
         (b"\x1f\x8b...", "the packed file is damaged: "),
-        (b"{:a 1}\n\xff\xff", "line 2 is not text: save the file as UTF-8"),
+        (
+            b"{:a 1}\n\xff\xff",
+            "line 2 is not text: save the file as UTF-8",
+        ),
     ] {
         let problem = problem(&folder.write("file", bytes));
         assert!(problem.starts_with(expected), "{problem}");
@@ -332,10 +462,16 @@ fn other_texts_take_the_same_forms() {
     let folder = Folder::new("texts");
     let text = "\u{feff}alpha\r\nbeta\n";
     for bytes in [text.into(), gzip(text.as_bytes()), tar(&[("nodes", text)])] {
-        assert_eq!(text_file::read(&folder.write("nodes", bytes)).as_deref(), Ok("alpha\r\nbeta\n"));
+        assert_eq!(
+            text_file::read(&folder.write("nodes", bytes)).as_deref(),
+            Ok("alpha\r\nbeta\n")
+        );
     }
     let fenced = folder.write("nodes.md", "The nodes:\n```\nalpha\n```\n");
     assert_eq!(text_file::read(&fenced).as_deref(), Ok("\n\nalpha\n\n"));
     let several = text_file::read(&folder.zip("nodes.zip", &[("a", ""), ("b", "")]));
-    assert_eq!(several.unwrap_err(), "it holds 2 files: unpack it, and name one");
+    assert_eq!(
+        several.unwrap_err(),
+        "it holds 2 files: unpack it, and name one"
+    );
 }

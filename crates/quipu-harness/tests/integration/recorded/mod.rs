@@ -15,7 +15,9 @@ use quipu_harness::report::summary::lines;
 use quipu_harness::text_file::FileError;
 
 fn place(name: &str) -> PathBuf {
-    Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/recorded").join(name)
+    Path::new(env!("CARGO_MANIFEST_DIR"))
+        .join("tests/recorded")
+        .join(name)
 }
 
 fn judged(name: &str, given: &Given) -> (Recorded, Checked) {
@@ -27,8 +29,10 @@ fn judged(name: &str, given: &Given) -> (Recorded, Checked) {
 /// The name of a sample is its workload and its verdict. The workload is guessed from the content.
 #[test]
 fn samples_of_every_workload_get_their_verdict() {
-    let mut samples: Vec<_> =
-        fs::read_dir(place("samples")).unwrap().map(|entry| entry.unwrap().path()).collect();
+    let mut samples: Vec<_> = fs::read_dir(place("samples"))
+        .unwrap()
+        .map(|entry| entry.unwrap().path())
+        .collect();
     samples.sort();
     assert_eq!(samples.len(), 17);
     for sample in samples {
@@ -37,7 +41,11 @@ fn samples_of_every_workload_get_their_verdict() {
         let recorded = Recorded::load(&sample, &Given::default()).unwrap();
         let checked = recorded.judge();
         assert_eq!(recorded.options.workload.to_string(), workload, "{name}");
-        let expected = if verdict == "valid" { Validity::Valid } else { Validity::Invalid };
+        let expected = if verdict == "valid" {
+            Validity::Valid
+        } else {
+            Validity::Invalid
+        };
         assert_eq!(checked.verdict, expected, "{name}: {:?}", checked.findings);
         assert_eq!(checked.workload().validity, expected, "{name}");
     }
@@ -48,14 +56,26 @@ fn the_folder_and_its_log_tell_the_options() {
     let run = "store/txn-rw-register/20260102T030405.000Z";
     let (recorded, checked) = judged(run, &Given::default());
     let options = &recorded.options;
-    assert_eq!((options.workload, options.node_count, options.concurrency), (Workload::TxnRwRegister, 2, 8));
+    assert_eq!(
+        (options.workload, options.node_count, options.concurrency),
+        (Workload::TxnRwRegister, 2, 8)
+    );
     assert_eq!(options.consistency_models.to_string(), "read-committed");
-    assert_eq!((options.availability, recorded.node.as_deref()), (Some(1.0), Some("my-node")));
+    assert_eq!(
+        (options.availability, recorded.node.as_deref()),
+        (Some(1.0), Some("my-node"))
+    );
     assert_eq!(checked.verdict, Validity::Valid);
 
     // An old read breaks only the stronger model.
     let models = Some("strict-serializable".parse().unwrap());
-    let (_, checked) = judged(run, &Given { consistency_models: models, ..Given::default() });
+    let (_, checked) = judged(
+        run,
+        &Given {
+            consistency_models: models,
+            ..Given::default()
+        },
+    );
     assert_eq!(checked.verdict, Validity::Invalid);
 }
 
@@ -71,28 +91,53 @@ fn results_leave_out_what_the_files_do_not_tell() {
     assert_eq!((bare.get("net"), bare.get("seed")), (None, None));
 
     let logged = &results("store/txn-rw-register/20260102T030405.000Z")["options"];
-    assert_eq!((&logged["time_limit"], &logged["latency"]), (&10.into(), &100.into()));
-    assert_eq!((&logged["rate"], &logged["latency_dist"]), (&1000.0.into(), &"uniform".into()));
+    assert_eq!(
+        (&logged["time_limit"], &logged["latency"]),
+        (&10.into(), &100.into())
+    );
+    assert_eq!(
+        (&logged["rate"], &logged["latency_dist"]),
+        (&1000.0.into(), &"uniform".into())
+    );
     assert_eq!((logged.get("topology"), logged.get("loss")), (None, None));
 }
 
 #[test]
 fn a_check_of_what_maelstrom_does_not_record_has_not_passed() {
     let (recorded, checked) = judged("samples/kafka-valid.edn", &Given::default());
-    let offsets = checked.reads.iter().find(|check| check.name == "committed-offsets").unwrap();
+    let offsets = checked
+        .reads
+        .iter()
+        .find(|check| check.name == "committed-offsets")
+        .unwrap();
     assert_eq!((offsets.is_recorded, offsets.checked), (false, 0));
     let told = lines(&recorded.options, &recorded.run, &checked);
-    assert!(told.contains(&"not recorded committed-offsets".into()), "{told:?}");
-    assert!(!told.iter().any(|line| line.contains("passed") && line.contains("offsets")), "{told:?}");
+    assert!(
+        told.contains(&"not recorded committed-offsets".into()),
+        "{told:?}"
+    );
+    assert!(
+        !told
+            .iter()
+            .any(|line| line.contains("passed") && line.contains("offsets")),
+        "{told:?}"
+    );
 }
 
 #[test]
 fn partitions_are_those_of_the_nemesis() {
     let (recorded, _) = judged("samples/broadcast-valid.edn", &Given::default());
-    let faults: Vec<_> =
-        recorded.run.faults.iter().map(|(at, fault)| (at.as_nanos(), fault.to_string())).collect();
+    let faults: Vec<_> = recorded
+        .run
+        .faults
+        .iter()
+        .map(|(at, fault)| (at.as_nanos(), fault.to_string()))
+        .collect();
     assert_eq!(faults.len(), 2, "{faults:?}");
-    assert_eq!(faults[0], (21_000_000, "n0 and n1 cut off from each other".into()));
+    assert_eq!(
+        faults[0],
+        (21_000_000, "n0 and n1 cut off from each other".into())
+    );
     assert_eq!(faults[1].0, 40_000_000);
 }
 
@@ -112,7 +157,10 @@ fn anomalies_of_logs_are_found() {
         (&[("{\"0\" [[1 2]]}", "{}")], &["poll-skip"]),
         (&[("[1 2] [4 3]]", "[4 3]]")], &["int-poll-skip"]),
         // Only an assignment that begins at offset 0 may go back.
-        (&[("{}", "{\"0\" [[0 1] [1 2] [4 3]]}")], &["nonmonotonic-poll"]),
+        (
+            &[("{}", "{\"0\" [[0 1] [1 2] [4 3]]}")],
+            &["nonmonotonic-poll"],
+        ),
     ];
     for (changes, expected) in cases {
         let text = changes.iter().fold(valid.clone(), |text, (from, to)| {
@@ -121,7 +169,10 @@ fn anomalies_of_logs_are_found() {
         });
         let checked = read("kafka.edn", &text).unwrap().judge();
         let problems = checked.workload().details["problems"].as_array().unwrap();
-        let found: Vec<_> = problems.iter().map(|problem| problem["type"].as_str().unwrap()).collect();
+        let found: Vec<_> = problems
+            .iter()
+            .map(|problem| problem["type"].as_str().unwrap())
+            .collect();
         assert_eq!(found, expected, "{changes:?}");
         assert_eq!(checked.verdict, Validity::Invalid);
     }
@@ -138,7 +189,10 @@ fn what_the_file_shows_first_happened_first() {
              {{:process 1, :type :ok, :f :read, :value [0 nil], :time 11}}"
         );
         assert_eq!(read_text(&text), Validity::Invalid);
-        assert_eq!(read_text(&text.replace("[0 nil], :time 11", "[0 1], :time 11")), Validity::Valid);
+        assert_eq!(
+            read_text(&text.replace("[0 nil], :time 11", "[0 1], :time 11")),
+            Validity::Valid
+        );
     }
 }
 
@@ -190,7 +244,13 @@ fn strange_histories_get_some_verdict() {
     ];
     for text in histories {
         fs::write(&file, &text).unwrap();
-        match Recorded::load(&file, &Given { strict: true, ..Given::default() }) {
+        match Recorded::load(
+            &file,
+            &Given {
+                strict: true,
+                ..Given::default()
+            },
+        ) {
             Ok(recorded) => assert_ne!(recorded.judge().verdict, Validity::Valid, "{text}"),
             Err(error) => assert!(error.to_string().contains(": "), "{text}"),
         }
@@ -202,20 +262,47 @@ fn strange_histories_get_some_verdict() {
 fn broken_histories_are_explained() {
     let begun = "{:type :invoke, :process 0, :f :echo, :value \"a\"}\n";
     let cases = [
-        ("{:type :invoke, :process 0", "line 1, column 27: the file ends within a value"),
-        ("7", "line 1: this is not an event of a history in EDN, JSON or the form of `history.txt`"),
-        ("{:valid? true}", "line 1: an event needs a type: invoke, ok, fail or info"),
-        ("{:type :ok}", "line 1: an event needs a process: a number, or `nemesis`"),
-        ("{:type :ok, :process -1}", "line 1: an event needs a process: a number, or `nemesis`"),
-        ("{:type :ok, :process 0}", "line 1: an event needs a function `f`"),
+        (
+            "{:type :invoke, :process 0",
+            "line 1, column 27: the file ends within a value",
+        ),
+        (
+            "7",
+            "line 1: this is not an event of a history in EDN, JSON or the form of `history.txt`",
+        ),
+        (
+            "{:valid? true}",
+            "line 1: an event needs a type: invoke, ok, fail or info",
+        ),
+        (
+            "{:type :ok}",
+            "line 1: an event needs a process: a number, or `nemesis`",
+        ),
+        (
+            "{:type :ok, :process -1}",
+            "line 1: an event needs a process: a number, or `nemesis`",
+        ),
+        (
+            "{:type :ok, :process 0}",
+            "line 1: an event needs a function `f`",
+        ),
         ("", "the history has no events"),
-        ("{:type :ok, :process 0, :f :echo}", "line 1: process 0 ends an operation that never began"),
-        (&format!("{begun}{begun}"), "line 2: process 0 begins an operation before its last one ended"),
+        (
+            "{:type :ok, :process 0, :f :echo}",
+            "line 1: process 0 ends an operation that never began",
+        ),
+        (
+            &format!("{begun}{begun}"),
+            "line 2: process 0 begins an operation before its last one ended",
+        ),
         (
             &format!("{begun}{{:type :ok, :process 0, :f :read}}"),
             "line 2: process 0 began `echo`, not `read`",
         ),
-        ("{:type :invoke, :process 0, :f :echo, :value 5}", "line 1: echo has no operation `echo` with 5"),
+        (
+            "{:type :invoke, :process 0, :f :echo, :value 5}",
+            "line 1: echo has no operation `echo` with 5",
+        ),
         (
             "{:type :invoke, :process 0, :f :send, :value [[:send \"0\"]]}",
             "line 1: kafka has no operation `send` with [[\"send\",\"0\"]]",
@@ -233,6 +320,12 @@ fn broken_histories_are_explained() {
     for (index, (text, expected)) in cases.iter().enumerate() {
         assert_eq!(error_of(&format!("{index}.edn"), text), *expected);
     }
-    assert_eq!(error_of("a.jsonl", "{}\n"), "line 1: an event needs a type: invoke, ok, fail or info");
-    assert_eq!(error_of("b.jsonl", "\n{\"type\":"), "line 2, column 8: the file ends within a value");
+    assert_eq!(
+        error_of("a.jsonl", "{}\n"),
+        "line 1: an event needs a type: invoke, ok, fail or info"
+    );
+    assert_eq!(
+        error_of("b.jsonl", "\n{\"type\":"),
+        "line 2, column 8: the file ends within a value"
+    );
 }

@@ -12,7 +12,10 @@ use quipu_histories::register::{Access, Action, Verdict, Violation, check};
 fn verdict(history: &[Operation<Access>]) -> Verdict {
     let verdicts = check(history);
     assert!(verdicts.len() <= 1, "these histories have one key");
-    verdicts.into_values().next().unwrap_or(Verdict::Linearizable)
+    verdicts
+        .into_values()
+        .next()
+        .unwrap_or(Verdict::Linearizable)
 }
 
 fn violation(history: &[Operation<Access>]) -> Violation {

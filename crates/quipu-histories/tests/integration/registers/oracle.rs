@@ -14,7 +14,12 @@ pub(crate) fn has_order(history: &[Operation<Access>], required: &[usize]) -> bo
     search(history, required, &is_left.collect::<Vec<_>>(), None)
 }
 
-fn search(history: &[Operation<Access>], required: &[usize], is_left: &[bool], value: Option<i64>) -> bool {
+fn search(
+    history: &[Operation<Access>],
+    required: &[usize],
+    is_left: &[bool],
+    value: Option<i64>,
+) -> bool {
     if !required.iter().any(|index| is_left[*index]) {
         return true;
     }
@@ -22,11 +27,14 @@ fn search(history: &[Operation<Access>], required: &[usize], is_left: &[bool], v
         if !is_left[next] {
             continue;
         }
-        let Some(after) = apply(history[next].action.action, value) else { continue };
+        let Some(after) = apply(history[next].action.action, value) else {
+            continue;
+        };
         let mut rest = is_left.to_vec();
         rest[next] = false;
-        let earlier: Vec<usize> =
-            (0..history.len()).filter(|other| rest[*other] && precedes(history, *other, next)).collect();
+        let earlier: Vec<usize> = (0..history.len())
+            .filter(|other| rest[*other] && precedes(history, *other, next))
+            .collect();
         if earlier.iter().any(|other| required.contains(other)) {
             continue;
         }
@@ -41,7 +49,10 @@ fn search(history: &[Operation<Access>], required: &[usize], is_left: &[bool], v
 }
 
 /// The register's value after an action; nothing if the action is impossible.
-#[expect(clippy::option_option, reason = "the inner one is the content of the register")]
+#[expect(
+    clippy::option_option,
+    reason = "the inner one is the content of the register"
+)]
 pub(crate) fn apply(action: Action, value: Option<i64>) -> Option<Option<i64>> {
     match action {
         Action::Read(seen) => (seen == value).then_some(value),
@@ -52,5 +63,7 @@ pub(crate) fn apply(action: Action, value: Option<i64>) -> Option<Option<i64>> {
 
 /// True if one operation ended before another one began.
 pub(crate) fn precedes(history: &[Operation<Access>], first: usize, second: usize) -> bool {
-    history[first].completed().is_some_and(|completed| completed < history[second].invoked)
+    history[first]
+        .completed()
+        .is_some_and(|completed| completed < history[second].invoked)
 }

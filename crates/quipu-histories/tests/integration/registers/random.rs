@@ -9,7 +9,9 @@ use super::{access, verdict};
 
 /// The operations that succeeded.
 fn successful(history: &[Operation<Access>]) -> Vec<usize> {
-    (0..history.len()).filter(|index| history[*index].is_ok()).collect()
+    (0..history.len())
+        .filter(|index| history[*index].is_ok())
+        .collect()
 }
 
 fn action(rng: &mut Rng, values: i64) -> Action {
@@ -34,7 +36,12 @@ fn arbitrary(rng: &mut Rng) -> Vec<Operation<Access>> {
                 1 | 2 => Completion::Indeterminate,
                 _ => Completion::Ok(invoked + rng.u64(0..12)),
             };
-            Operation { process, invoked, completion, action: access(action(rng, values)) }
+            Operation {
+                process,
+                invoked,
+                completion,
+                action: access(action(rng, values)),
+            }
         })
         .collect()
 }
@@ -58,7 +65,12 @@ fn nearly_right(rng: &mut Rng) -> Vec<Operation<Access>> {
         };
         value = after.unwrap_or(value);
         let invoked = at - rng.u64(0..width);
-        history.push(Operation { process: 0, invoked, completion, action: access(wanted) });
+        history.push(Operation {
+            process: 0,
+            invoked,
+            completion,
+            action: access(wanted),
+        });
     }
     if rng.bool() {
         let changed = rng.usize(0..history.len());
@@ -84,10 +96,20 @@ fn agrees(history: &[Operation<Access>]) -> bool {
 fn is_proof(history: &[Operation<Access>], violation: &Violation) {
     let blamed = &violation.operations;
     assert!(violation.is_minimal);
-    assert!(!has_order(history, blamed), "{violation:?} is no contradiction in {history:#?}");
+    assert!(
+        !has_order(history, blamed),
+        "{violation:?} is no contradiction in {history:#?}"
+    );
     for index in blamed {
-        let others: Vec<usize> = blamed.iter().copied().filter(|other| other != index).collect();
-        assert!(has_order(history, &others), "{violation:?} does not need {index} in {history:#?}");
+        let others: Vec<usize> = blamed
+            .iter()
+            .copied()
+            .filter(|other| other != index)
+            .collect();
+        assert!(
+            has_order(history, &others),
+            "{violation:?} does not need {index} in {history:#?}"
+        );
     }
     is_order(history, violation);
 }
@@ -101,8 +123,13 @@ fn is_order(history: &[Operation<Access>], violation: &Violation) {
             panic!("step {place} of {violation:#?} is impossible in {history:#?}");
         });
         assert_eq!(value, step.value);
-        let is_late = order[place + 1..].iter().any(|later| precedes(history, *later, step.operation));
-        assert!(!is_late, "step {place} of {violation:#?} is too early in {history:#?}");
+        let is_late = order[place + 1..]
+            .iter()
+            .any(|later| precedes(history, *later, step.operation));
+        assert!(
+            !is_late,
+            "step {place} of {violation:#?} is too early in {history:#?}"
+        );
     }
     let end = history[violation.failed_at].completed();
     for index in successful(history) {
@@ -117,12 +144,20 @@ fn is_order(history: &[Operation<Access>], violation: &Violation) {
 fn random_histories_are_judged_as_by_trying_all_orders() {
     let mut rng = Rng::with_seed(1);
     let possible = (0..20_000).filter(|_| agrees(&arbitrary(&mut rng))).count();
-    assert!((2_000..18_000).contains(&possible), "{possible} of 20000 have an order");
+    assert!(
+        (2_000..18_000).contains(&possible),
+        "{possible} of 20000 have an order"
+    );
 }
 
 #[test]
 fn histories_of_a_real_register_with_one_wrong_result_are_judged_as_by_trying_all_orders() {
     let mut rng = Rng::with_seed(2);
-    let possible = (0..20_000).filter(|_| agrees(&nearly_right(&mut rng))).count();
-    assert!((8_000..18_000).contains(&possible), "{possible} of 20000 have an order");
+    let possible = (0..20_000)
+        .filter(|_| agrees(&nearly_right(&mut rng)))
+        .count();
+    assert!(
+        (8_000..18_000).contains(&possible),
+        "{possible} of 20000 have an order"
+    );
 }

@@ -10,15 +10,29 @@ use registers::{Load, history};
 /// The number of steps for a history, which must be linearizable.
 fn steps(load: &Load) -> u64 {
     let (verdicts, steps) = check_within(&history(load), 10_000_000);
-    assert!(verdicts.into_values().all(|verdict| verdict == Verdict::Linearizable));
+    assert!(
+        verdicts
+            .into_values()
+            .all(|verdict| verdict == Verdict::Linearizable)
+    );
     steps
 }
 
 #[test]
 fn steps_grow_linearly_with_the_operations() {
     for (clients, lost) in [(2, 0.0), (10, 0.0), (10, 0.1), (20, 0.0)] {
-        let load = |operations| Load { operations, keys: 1, clients, values: 5, lost, seed: 3 };
+        let load = |operations| Load {
+            operations,
+            keys: 1,
+            clients,
+            values: 5,
+            lost,
+            seed: 3,
+        };
         let (small, large) = (steps(&load(2_000)), steps(&load(4_000)));
-        assert!(large < 3 * small, "{clients} clients, {lost} lost: {small} steps, then {large}");
+        assert!(
+            large < 3 * small,
+            "{clients} clients, {lost} lost: {small} steps, then {large}"
+        );
     }
 }

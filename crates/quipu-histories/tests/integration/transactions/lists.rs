@@ -38,7 +38,12 @@ fn g0() {
 
 #[test]
 fn g1c() {
-    let history = |x: &[i64]| vec![ok(1, ALL, vec![w(1, 1), r(2, &[1])]), ok(2, ALL, vec![w(2, 1), r(1, x)])];
+    let history = |x: &[i64]| {
+        vec![
+            ok(1, ALL, vec![w(1, 1), r(2, &[1])]),
+            ok(2, ALL, vec![w(2, 1), r(1, x)]),
+        ]
+    };
     let words = "T1 wrote the 1 that T2 read from key 1, T2 wrote the 1 that T1 read from key 2, so neither can come first";
     has_exactly("G1c", words, &history(&[1]));
     is_fine(&history(&[]));
@@ -46,9 +51,13 @@ fn g1c() {
 
 #[test]
 fn g_single() {
-    let history = |y: &[i64]| vec![ok(1, ALL, vec![w(1, 1), w(2, 1)]), ok(2, ALL, vec![r(1, &[1]), r(2, y)])];
-    let words =
-        "T1 read key 2 before T2 wrote 1, T2 wrote the 1 that T1 read from key 1, so neither can come first";
+    let history = |y: &[i64]| {
+        vec![
+            ok(1, ALL, vec![w(1, 1), w(2, 1)]),
+            ok(2, ALL, vec![r(1, &[1]), r(2, y)]),
+        ]
+    };
+    let words = "T1 read key 2 before T2 wrote 1, T2 wrote the 1 that T1 read from key 1, so neither can come first";
     has_exactly("G-single", words, &history(&[]));
     is_fine(&history(&[1]));
 }
@@ -72,7 +81,12 @@ fn g_nonadjacent() {
 
 #[test]
 fn g2_item() {
-    let history = |y: &[i64]| vec![ok(1, ALL, vec![r(1, &[]), w(2, 1)]), ok(2, ALL, vec![r(2, y), w(1, 1)])];
+    let history = |y: &[i64]| {
+        vec![
+            ok(1, ALL, vec![r(1, &[]), w(2, 1)]),
+            ok(2, ALL, vec![r(2, y), w(1, 1)]),
+        ]
+    };
     let words = "T1 read key 1 before T2 wrote 1, T2 read key 2 before T1 wrote 1, so neither can come first";
     has_exactly("G2-item", words, &history(&[]));
     is_fine(&history(&[1]));
@@ -86,7 +100,12 @@ fn depends_on_order(name: &str, history: &History) {
     for (suffix, process) in [("process", 1), ("realtime", 9)] {
         history[1].process = process;
         let report = check_lists(&history, &model).unwrap();
-        assert_eq!(names(&report), [format!("{name}-{suffix}")], "{:#?}", report.findings);
+        assert_eq!(
+            names(&report),
+            [format!("{name}-{suffix}")],
+            "{:#?}",
+            report.findings
+        );
     }
     let report = check_lists(&history, &"serializable".parse().unwrap()).unwrap();
     assert_eq!(report.findings, []);
@@ -98,9 +117,22 @@ fn depends_on_order(name: &str, history: &History) {
 fn cycles_with_the_order_of_a_process_or_of_time() {
     let (early, late) = ((0, 1), (3, 9));
     let reader = ok(5, late, vec![r(1, &[1, 2])]);
-    depends_on_order("G0", &vec![ok(1, early, vec![w(1, 2)]), ok(1, late, vec![w(1, 1)]), reader]);
-    depends_on_order("G1c", &vec![ok(1, early, vec![r(1, &[1])]), ok(1, late, vec![w(1, 1)])]);
-    depends_on_order("G-single", &vec![ok(1, early, vec![w(1, 1)]), ok(1, late, vec![r(1, &[])])]);
+    depends_on_order(
+        "G0",
+        &vec![
+            ok(1, early, vec![w(1, 2)]),
+            ok(1, late, vec![w(1, 1)]),
+            reader,
+        ],
+    );
+    depends_on_order(
+        "G1c",
+        &vec![ok(1, early, vec![r(1, &[1])]), ok(1, late, vec![w(1, 1)])],
+    );
+    depends_on_order(
+        "G-single",
+        &vec![ok(1, early, vec![w(1, 1)]), ok(1, late, vec![r(1, &[])])],
+    );
     let fork = vec![
         ok(1, early, vec![w(2, 1)]),
         ok(1, late, vec![r(1, &[])]),
@@ -108,8 +140,11 @@ fn cycles_with_the_order_of_a_process_or_of_time() {
         ok(3, ALL, vec![r(1, &[1]), r(2, &[])]),
     ];
     depends_on_order("G-nonadjacent", &fork);
-    let skew =
-        vec![ok(1, early, vec![w(2, 1)]), ok(1, late, vec![r(1, &[])]), ok(2, ALL, vec![w(1, 1), r(2, &[])])];
+    let skew = vec![
+        ok(1, early, vec![w(2, 1)]),
+        ok(1, late, vec![r(1, &[])]),
+        ok(2, ALL, vec![w(1, 1), r(2, &[])]),
+    ];
     depends_on_order("G2-item", &skew);
 }
 
@@ -117,13 +152,25 @@ fn cycles_with_the_order_of_a_process_or_of_time() {
 fn g1a() {
     let reader = ok(2, ALL, vec![r(1, &[1])]);
     let words = "T1 read 1 from key 1, but T2, which wrote it, had failed";
-    has_exactly("G1a", words, &vec![Transaction::failed(1, 0, vec![w(1, 1)]), reader.clone()]);
-    is_fine(&vec![Transaction::indeterminate(1, 0, vec![w(1, 1)]), reader]);
+    has_exactly(
+        "G1a",
+        words,
+        &vec![Transaction::failed(1, 0, vec![w(1, 1)]), reader.clone()],
+    );
+    is_fine(&vec![
+        Transaction::indeterminate(1, 0, vec![w(1, 1)]),
+        reader,
+    ]);
 }
 
 #[test]
 fn g1b() {
-    let history = |x: &[i64]| vec![ok(1, ALL, vec![w(1, 1), w(1, 2)]), ok(2, ALL, vec![r(1, x)])];
+    let history = |x: &[i64]| {
+        vec![
+            ok(1, ALL, vec![w(1, 1), w(1, 2)]),
+            ok(2, ALL, vec![r(1, x)]),
+        ]
+    };
     let words = "T1 read 1 from key 1, but T2 wrote to that key again after 1";
     has_exactly("G1b", words, &history(&[1]));
     is_fine(&history(&[1, 2]));
@@ -132,28 +179,44 @@ fn g1b() {
 #[test]
 fn future_read() {
     let words = "T1 read 1 from key 1 before it wrote 1 itself";
-    has_exactly("future-read", words, &vec![ok(1, ALL, vec![r(1, &[1]), w(1, 1)])]);
+    has_exactly(
+        "future-read",
+        words,
+        &vec![ok(1, ALL, vec![r(1, &[1]), w(1, 1)])],
+    );
     is_fine(&vec![ok(1, ALL, vec![r(1, &[]), w(1, 1), r(1, &[1])])]);
 }
 
 #[test]
 fn unwritten_read() {
     let history = |x: &[i64]| vec![ok(1, ALL, vec![w(1, 1)]), ok(2, ALL, vec![r(1, x)])];
-    has_exactly("unwritten-read", "T1 read 2 from key 1, but nobody wrote it", &history(&[1, 2]));
+    has_exactly(
+        "unwritten-read",
+        "T1 read 2 from key 1, but nobody wrote it",
+        &history(&[1, 2]),
+    );
     is_fine(&history(&[1]));
 }
 
 #[test]
 fn internal() {
     let words = "T1 read key 1 in its action 2, and the result contradicts its earlier actions";
-    has_exactly("internal", words, &vec![ok(1, ALL, vec![w(1, 1), r(1, &[])])]);
+    has_exactly(
+        "internal",
+        words,
+        &vec![ok(1, ALL, vec![w(1, 1), r(1, &[])])],
+    );
     is_fine(&vec![ok(1, ALL, vec![w(1, 1), r(1, &[1])])]);
 }
 
 #[test]
 fn dirty_update() {
     let history = |x: &[i64]| {
-        vec![Transaction::failed(1, 0, vec![w(1, 1)]), ok(2, ALL, vec![w(1, 2)]), ok(3, ALL, vec![r(1, x)])]
+        vec![
+            Transaction::failed(1, 0, vec![w(1, 1)]),
+            ok(2, ALL, vec![w(1, 2)]),
+            ok(3, ALL, vec![r(1, x)]),
+        ]
     };
     let words = "T1 failed, but the 1 that it wrote to key 1 stayed, and T2 wrote 2 after it";
     has_exactly("dirty-update", words, &history(&[1, 2]));
@@ -162,7 +225,12 @@ fn dirty_update() {
 
 #[test]
 fn lost_update() {
-    let history = |x: &[i64]| vec![ok(1, ALL, vec![r(1, &[]), w(1, 1)]), ok(2, ALL, vec![r(1, x), w(1, 2)])];
+    let history = |x: &[i64]| {
+        vec![
+            ok(1, ALL, vec![r(1, &[]), w(1, 1)]),
+            ok(2, ALL, vec![r(1, x), w(1, 2)]),
+        ]
+    };
     let words = "T1, T2 read the same version of key 1, and each of them replaced it";
     has_exactly("lost-update", words, &history(&[]));
     is_fine(&history(&[1]));
@@ -195,6 +263,9 @@ fn duplicate_elements() {
 fn a_value_written_twice_cannot_be_judged() {
     let history = vec![ok(1, ALL, vec![w(1, 1)]), ok(2, ALL, vec![w(1, 1)])];
     let error = check_lists(&history, &ConsistencyModel::STRICT_SERIALIZABLE).unwrap_err();
-    assert_eq!(error.to_string(), "1 was written to key 1 twice, so the history cannot be judged");
+    assert_eq!(
+        error.to_string(),
+        "1 was written to key 1 twice, so the history cannot be judged"
+    );
     assert_eq!(error.transactions, [0, 1]);
 }

@@ -14,7 +14,11 @@ use quipu_histories::transaction::{Action, Report, Transaction};
 /// The names of the findings, sorted.
 fn names(report: &Report) -> Vec<String> {
     assert!(report.is_complete);
-    let mut names: Vec<_> = report.findings.iter().map(|finding| finding.anomaly().to_string()).collect();
+    let mut names: Vec<_> = report
+        .findings
+        .iter()
+        .map(|finding| finding.anomaly().to_string())
+        .collect();
     names.sort();
     names
 }
@@ -31,7 +35,10 @@ const fn w<R>(key: u64, value: i64) -> Action<R> {
 
 /// Reads a list.
 fn r(key: u64, elements: &[i64]) -> Action<Vec<i64>> {
-    Action::Read { key, result: elements.to_vec() }
+    Action::Read {
+        key,
+        result: elements.to_vec(),
+    }
 }
 
 /// Reads a register.

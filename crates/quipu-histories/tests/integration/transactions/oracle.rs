@@ -8,9 +8,15 @@ use quipu_histories::transaction::{Action, Order, Transaction};
 type Lists = BTreeMap<u64, Vec<i64>>;
 
 /// True if the transactions have a serial order that keeps `order`. `shows` tells if a read shows the values so far.
-pub(crate) fn has_order<R>(history: &[Transaction<R>], order: Order, shows: fn(&R, &[i64]) -> bool) -> bool {
-    let open: Vec<bool> =
-        history.iter().map(|transaction| transaction.completion != Completion::Failed).collect();
+pub(crate) fn has_order<R>(
+    history: &[Transaction<R>],
+    order: Order,
+    shows: fn(&R, &[i64]) -> bool,
+) -> bool {
+    let open: Vec<bool> = history
+        .iter()
+        .map(|transaction| transaction.completion != Completion::Failed)
+        .collect();
     search(history, order, shows, &open, &Lists::new())
 }
 
@@ -22,13 +28,21 @@ fn search<R>(
     lists: &Lists,
 ) -> bool {
     let is_open = |number: &usize| open[*number];
-    if !(0..history.len()).filter(is_open).any(|number| history[number].is_ok()) {
+    if !(0..history.len())
+        .filter(is_open)
+        .any(|number| history[number].is_ok())
+    {
         return true;
     }
     (0..history.len()).filter(is_open).any(|next| {
-        let is_late =
-            (0..history.len()).filter(is_open).any(|other| precedes(&history[other], &history[next], order));
-        let after = if is_late { None } else { run(&history[next], shows, lists.clone()) };
+        let is_late = (0..history.len())
+            .filter(is_open)
+            .any(|other| precedes(&history[other], &history[next], order));
+        let after = if is_late {
+            None
+        } else {
+            run(&history[next], shows, lists.clone())
+        };
         after.is_some_and(|lists| {
             let mut open = open.to_vec();
             open[next] = false;
@@ -38,18 +52,26 @@ fn search<R>(
 }
 
 fn precedes<R>(first: &Transaction<R>, second: &Transaction<R>, order: Order) -> bool {
-    let Some(end) = first.completed() else { return false };
+    let Some(end) = first.completed() else {
+        return false;
+    };
     let in_session = first.process == second.process && first.invoked < second.invoked;
     order >= Order::Session && in_session || order == Order::RealTime && end < second.invoked
 }
 
 /// The lists after a transaction; nothing if its reads do not show what was there.
-fn run<R>(transaction: &Transaction<R>, shows: fn(&R, &[i64]) -> bool, mut lists: Lists) -> Option<Lists> {
+fn run<R>(
+    transaction: &Transaction<R>,
+    shows: fn(&R, &[i64]) -> bool,
+    mut lists: Lists,
+) -> Option<Lists> {
     for action in &transaction.action {
         let list = lists.entry(action.key()).or_default();
         match action {
             Action::Write { value, .. } => list.push(*value),
-            Action::Read { result, .. } if transaction.is_ok() && !shows(result, list) => return None,
+            Action::Read { result, .. } if transaction.is_ok() && !shows(result, list) => {
+                return None;
+            }
             Action::Read { .. } => {}
         }
     }

@@ -30,14 +30,21 @@ fn history<R>(rng: &mut Rng, show: fn(&[i64]) -> R) -> Vec<Transaction<R>> {
                 _ => Completion::Ok(end + rng.u64(0..width)),
             };
             let is_old = rng.u8(0..4) < errors;
-            let snapshot = if is_old { rng.usize(0..versions.len()) } else { versions.len() - 1 };
+            let snapshot = if is_old {
+                rng.usize(0..versions.len())
+            } else {
+                versions.len() - 1
+            };
             let mut view = versions[snapshot].clone();
             let mut written = versions.last().unwrap().clone();
             let action = (0..rng.usize(1..5)).map(|_| {
                 let key = rng.u64(0..keys);
                 let place = usize::try_from(key).unwrap();
                 if rng.bool() {
-                    return Action::Read { key, result: show(&view[place]) };
+                    return Action::Read {
+                        key,
+                        result: show(&view[place]),
+                    };
                 }
                 next += 1;
                 view[place].push(next);
@@ -53,7 +60,12 @@ fn history<R>(rng: &mut Rng, show: fn(&[i64]) -> R) -> Vec<Transaction<R>> {
             if is_applied {
                 versions.push(written);
             }
-            Transaction { process: rng.u32(0..3), invoked, completion, action }
+            Transaction {
+                process: rng.u32(0..3),
+                invoked,
+                completion,
+                action,
+            }
         })
         .collect()
 }
@@ -87,10 +99,17 @@ fn compare<R: Clone + std::fmt::Debug>(
 #[test]
 fn lists_are_judged_as_by_trying_all_orders() {
     let check = |history: &[_], model: &_| check_lists(history, model).unwrap();
-    let [possible, impossible, missed] =
-        compare(1, <[i64]>::to_vec, |result, list| result.as_slice() == list, check);
+    let [possible, impossible, missed] = compare(
+        1,
+        <[i64]>::to_vec,
+        |result, list| result.as_slice() == list,
+        check,
+    );
     assert_eq!(missed, 0);
-    assert!(possible > 2_000 && impossible > 2_000, "{possible} and {impossible}");
+    assert!(
+        possible > 2_000 && impossible > 2_000,
+        "{possible} and {impossible}"
+    );
 }
 
 #[test]
@@ -98,6 +117,12 @@ fn registers_have_no_false_findings_and_few_missing_ones() {
     let check = |history: &[_], model: &_| check_registers(history, model).unwrap();
     let shows = |result: &Option<i64>, list: &[i64]| *result == list.last().copied();
     let [possible, impossible, missed] = compare(2, |list| list.last().copied(), shows, check);
-    assert!(10 * missed < impossible, "{missed} of {impossible} are missed");
-    assert!(possible > 2_000 && impossible > 2_000, "{possible} and {impossible}");
+    assert!(
+        10 * missed < impossible,
+        "{missed} of {impossible} are missed"
+    );
+    assert!(
+        possible > 2_000 && impossible > 2_000,
+        "{possible} and {impossible}"
+    );
 }

@@ -23,19 +23,37 @@ fn cycles() {
     let mixed = |last| {
         vec![
             ok(1, ALL, vec![get(1, None), w(1, 1), get(2, last), w(2, 1)]),
-            ok(2, ALL, vec![get(1, Some(1)), w(1, 2), get(2, None), w(2, 2)]),
+            ok(
+                2,
+                ALL,
+                vec![get(1, Some(1)), w(1, 2), get(2, None), w(2, 2)],
+            ),
         ]
     };
     let fixed = vec![
         ok(1, ALL, vec![get(1, None), w(1, 1), get(2, None), w(2, 1)]),
-        ok(2, ALL, vec![get(1, Some(1)), w(1, 2), get(2, Some(1)), w(2, 2)]),
+        ok(
+            2,
+            ALL,
+            vec![get(1, Some(1)), w(1, 2), get(2, Some(1)), w(2, 2)],
+        ),
     ];
     differ("G0", &mixed(Some(2)), &fixed);
 
-    let circle = |x| vec![ok(1, ALL, vec![w(1, 1), get(2, Some(1))]), ok(2, ALL, vec![w(2, 1), get(1, x)])];
+    let circle = |x| {
+        vec![
+            ok(1, ALL, vec![w(1, 1), get(2, Some(1))]),
+            ok(2, ALL, vec![w(2, 1), get(1, x)]),
+        ]
+    };
     differ("G1c", &circle(Some(1)), &circle(None));
 
-    let part = |y| vec![ok(1, ALL, vec![w(1, 1), w(2, 1)]), ok(2, ALL, vec![get(1, Some(1)), get(2, y)])];
+    let part = |y| {
+        vec![
+            ok(1, ALL, vec![w(1, 1), w(2, 1)]),
+            ok(2, ALL, vec![get(1, Some(1)), get(2, y)]),
+        ]
+    };
     differ("G-single", &part(None), &part(Some(1)));
 
     let fork = |y| {
@@ -48,7 +66,12 @@ fn cycles() {
     };
     differ("G-nonadjacent", &fork(None), &fork(Some(1)));
 
-    let skew = |y| vec![ok(1, ALL, vec![get(1, None), w(2, 1)]), ok(2, ALL, vec![get(2, y), w(1, 1)])];
+    let skew = |y| {
+        vec![
+            ok(1, ALL, vec![get(1, None), w(2, 1)]),
+            ok(2, ALL, vec![get(2, y), w(1, 1)]),
+        ]
+    };
     differ("G2-item", &skew(None), &skew(Some(1)));
 }
 
@@ -88,6 +111,11 @@ fn single_reads() {
 
 #[test]
 fn lost_update() {
-    let history = |x| vec![ok(1, ALL, vec![get(1, None), w(1, 1)]), ok(2, ALL, vec![get(1, x), w(1, 2)])];
+    let history = |x| {
+        vec![
+            ok(1, ALL, vec![get(1, None), w(1, 1)]),
+            ok(2, ALL, vec![get(1, x), w(1, 2)]),
+        ]
+    };
     differ("lost-update", &history(None), &history(Some(1)));
 }

@@ -9,7 +9,11 @@ mod transactions;
 fn dependencies_grow_linearly_with_the_transactions() {
     let model = ConsistencyModel::STRICT_SERIALIZABLE;
     let lists = |count| {
-        let report = check_lists(&transactions::history(count, 10, 1, <[i64]>::to_vec), &model).unwrap();
+        let report = check_lists(
+            &transactions::history(count, 10, 1, <[i64]>::to_vec),
+            &model,
+        )
+        .unwrap();
         assert_eq!((report.findings, report.is_complete), (vec![], true));
         report.dependencies
     };

@@ -23,7 +23,10 @@ const WRITERS: [u16; 2] = [0, 1];
 
 /// The deltas of a writer's increments, and of its decrements.
 const fn deltas(node: u16) -> ([i64; 2], [i64; 2]) {
-    ([amount(4 * node), amount(4 * node + 1)], [amount(4 * node + 2), amount(4 * node + 3)])
+    (
+        [amount(4 * node), amount(4 * node + 1)],
+        [amount(4 * node + 2), amount(4 * node + 3)],
+    )
 }
 
 /// The totals of a writer's increments, and of its decrements.
@@ -34,41 +37,67 @@ const fn totals(node: u16) -> (i64, i64) {
 
 /// Adds on two nodes, far enough apart that no batch combines them, followed by an idle period.
 fn replicate(stage: &Stage<'_>, seed: u64) -> Result<Recording, Broken> {
-    let scene = stage.play(Cluster { seed, ..stage.cluster(LATENCY) }, |player| {
-        for node in stage.nodes().take(WRITERS.len()) {
-            let (up, down) = deltas(node);
-            let has_decrements = stage.options.workload == Workload::PnCounter;
-            let deltas = if has_decrements { vec![up[0], -down[0], up[1], -down[1]] } else { up.to_vec() };
-            for (turn, delta) in (0_u8..).zip(deltas) {
-                // Odd times, which coincide with no tick.
-                player.request(100.3 + 310.1 * f64::from(node) + 1010.7 * f64::from(turn), node, add(delta));
+    let scene = stage.play(
+        Cluster {
+            seed,
+            ..stage.cluster(LATENCY)
+        },
+        |player| {
+            for node in stage.nodes().take(WRITERS.len()) {
+                let (up, down) = deltas(node);
+                let has_decrements = stage.options.workload == Workload::PnCounter;
+                let deltas = if has_decrements {
+                    vec![up[0], -down[0], up[1], -down[1]]
+                } else {
+                    up.to_vec()
+                };
+                for (turn, delta) in (0_u8..).zip(deltas) {
+                    // Odd times, which coincide with no tick.
+                    player.request(
+                        100.3 + 310.1 * f64::from(node) + 1010.7 * f64::from(turn),
+                        node,
+                        add(delta),
+                    );
+                }
             }
-        }
-        player.run_until(TWO_TICKS);
-    });
+            player.run_until(TWO_TICKS);
+        },
+    );
     Ok(scene?.1)
 }
 
 fn replication<'a>(stage: &'a Stage<'_>) -> Result<&'a Recording, Broken> {
-    stage.replication.get_or_init(|| replicate(stage, 1)).as_ref().map_err(Clone::clone)
+    stage
+        .replication
+        .get_or_init(|| replicate(stage, 1))
+        .as_ref()
+        .map_err(Clone::clone)
 }
 
 fn sent_by(recording: &Recording, node: u16) -> impl Iterator<Item = &Message> {
-    recording.between_nodes().filter(move |message| message.from == Endpoint::Node(node))
+    recording
+        .between_nodes()
+        .filter(move |message| message.from == Endpoint::Node(node))
 }
 
 fn amounts_sent_by(recording: &Recording, node: u16) -> BTreeSet<i64> {
-    sent_by(recording, node).flat_map(|message| amounts_in(&message.body)).collect()
+    sent_by(recording, node)
+        .flat_map(|message| amounts_in(&message.body))
+        .collect()
 }
 
 pub(super) fn sends_integers(stage: &Stage<'_>) -> Result<bool, Broken> {
-    Ok(replication(stage)?.between_nodes().any(|message| !amounts_in(&message.body).is_empty()))
+    Ok(replication(stage)?
+        .between_nodes()
+        .any(|message| !amounts_in(&message.body).is_empty()))
 }
 
 /// True if each node sends the total of its own adds.
 pub(in crate::grade) fn sends_totals(stage: &Stage<'_>) -> Result<bool, Broken> {
     let recording = replication(stage)?;
-    Ok(WRITERS.into_iter().all(|node| amounts_sent_by(recording, node).contains(&totals(node).0)))
+    Ok(WRITERS
+        .into_iter()
+        .all(|node| amounts_sent_by(recording, node).contains(&totals(node).0)))
 }
 
 /// True if each node sends two growing totals. Any two of these will do: its increments, its decrements, and both.
@@ -76,12 +105,18 @@ pub(in crate::grade) fn sends_halves(stage: &Stage<'_>) -> Result<bool, Broken> 
     let recording = replication(stage)?;
     Ok(WRITERS.into_iter().all(|node| {
         let (sent, (up, down)) = (amounts_sent_by(recording, node), totals(node));
-        [up, down, up + down].iter().filter(|total| sent.contains(total)).count() >= 2
+        [up, down, up + down]
+            .iter()
+            .filter(|total| sent.contains(total))
+            .count()
+            >= 2
     }))
 }
 
 pub(super) fn is_g_counter(stage: &Stage<'_>) -> Result<bool, Broken> {
-    Ok(stage.options.workload == Workload::GCounter && sends_totals(stage)? && merges_by_maximum(stage, 1)?)
+    Ok(stage.options.workload == Workload::GCounter
+        && sends_totals(stage)?
+        && merges_by_maximum(stage, 1)?)
 }
 
 pub(super) fn is_pn_counter(stage: &Stage<'_>) -> Result<bool, Broken> {
@@ -95,16 +130,37 @@ fn merges_by_maximum(stage: &Stage<'_>, sign: i64) -> Result<bool, Broken> {
     let (keeps_forged, _) = stage.play(stage.cluster(LATENCY), |player| {
         player.request(100.0, 0, add(sign * real));
         let recording = player.run_until(at);
-        let message =
-            sent_by(recording, 0).find(|message| amounts_in(&message.body).contains(&real))?.clone();
-        let Endpoint::Node(to) = message.to else { return None };
+        let message = sent_by(recording, 0)
+            .find(|message| amounts_in(&message.body).contains(&real))?
+            .clone();
+        let Endpoint::Node(to) = message.to else {
+            return None;
+        };
 
         let copy = message.text.replace(&real.to_string(), &forged.to_string());
-        player.schedule(at, Action::Send { from: 0, to, body: copy });
-        player.schedule(at + ROUND, Action::Send { from: 0, to, body: message.text });
+        player.schedule(
+            at,
+            Action::Send {
+                from: 0,
+                to,
+                body: copy,
+            },
+        );
+        player.schedule(
+            at + ROUND,
+            Action::Send {
+                from: 0,
+                to,
+                body: message.text,
+            },
+        );
         let reads = stage.read_all(player, at + 3.0 * ROUND);
         let recording = player.run_until(at + 200.0);
-        Some(reads.into_iter().any(|client| recording.answer(client)["value"] == sign * forged))
+        Some(
+            reads
+                .into_iter()
+                .any(|client| recording.answer(client)["value"] == sign * forged),
+        )
     })?;
     Ok(keeps_forged == Some(true))
 }
@@ -117,7 +173,10 @@ fn last_relay(stage: &Stage<'_>) -> Result<Option<f64>, Broken> {
             .into_iter()
             .any(|node| message.from != Endpoint::Node(node) && amounts.contains(&totals(node).0))
     };
-    Ok(replication(stage)?.between_nodes().rfind(relays).map(|message| message.sent))
+    Ok(replication(stage)?
+        .between_nodes()
+        .rfind(relays)
+        .map(|message| message.sent))
 }
 
 pub(super) fn relays_when_idle(stage: &Stage<'_>) -> Result<bool, Broken> {
@@ -133,12 +192,25 @@ pub(super) fn pushes_eagerly(stage: &Stage<'_>) -> Result<bool, Broken> {
     let (recording, peers) = (replication(stage)?, stage.nodes().len() - 1);
     let is_pushed = |request: &Message| {
         let is_caused = |message: &&Message| {
-            message.from == request.to && request.arrived.is_some_and(|at| (message.sent - at).abs() < MOMENT)
+            message.from == request.to
+                && request
+                    .arrived
+                    .is_some_and(|at| (message.sent - at).abs() < MOMENT)
         };
-        recording.between_nodes().filter(is_caused).map(|message| message.to).collect::<BTreeSet<_>>().len()
+        recording
+            .between_nodes()
+            .filter(is_caused)
+            .map(|message| message.to)
+            .collect::<BTreeSet<_>>()
+            .len()
             == peers
     };
-    Ok(peers > 0 && recording.messages.iter().filter(|message| message.from.is_client()).all(is_pushed))
+    Ok(peers > 0
+        && recording
+            .messages
+            .iter()
+            .filter(|message| message.from.is_client())
+            .all(is_pushed))
 }
 
 /// The largest number of peers that a node contacts at once, on its own initiative or for one message. Answers to the
@@ -147,21 +219,33 @@ pub(in crate::grade) fn fan_out(stage: &Stage<'_>) -> Result<usize, Broken> {
     let recording = replication(stage)?;
     let mut most = 0;
     for node in stage.nodes() {
-        let received = recording.between_nodes().filter(|message| message.to == Endpoint::Node(node));
-        let mut arrivals: Vec<_> =
-            received.filter_map(|message| Some((message.arrived?, message.from))).collect();
+        let received = recording
+            .between_nodes()
+            .filter(|message| message.to == Endpoint::Node(node));
+        let mut arrivals: Vec<_> = received
+            .filter_map(|message| Some((message.arrived?, message.from)))
+            .collect();
         arrivals.sort_by(|(one, _), (other, _)| one.total_cmp(other));
         let causes = |message: &Message| {
             let before = |time: f64| arrivals.partition_point(|(at, _)| *at < time);
             &arrivals[before(message.sent - MOMENT)..before(message.sent + MOMENT)]
         };
 
-        let is_answer = |message: &Message| causes(message).iter().any(|(_, from)| *from == message.to);
-        let own: Vec<_> = sent_by(recording, node).filter(|message| !is_answer(message)).collect();
+        let is_answer =
+            |message: &Message| causes(message).iter().any(|(_, from)| *from == message.to);
+        let own: Vec<_> = sent_by(recording, node)
+            .filter(|message| !is_answer(message))
+            .collect();
         for (index, first) in own.iter().enumerate() {
-            let span = if first.sent > TWO_TICKS / 2.0 { ROUND } else { MOMENT };
-            let round =
-                own[index..].iter().take(stage.nodes().len()).filter(|later| later.sent - first.sent < span);
+            let span = if first.sent > TWO_TICKS / 2.0 {
+                ROUND
+            } else {
+                MOMENT
+            };
+            let round = own[index..]
+                .iter()
+                .take(stage.nodes().len())
+                .filter(|later| later.sent - first.sent < span);
             let peers: BTreeSet<_> = round.map(|message| message.to).collect();
             most = most.max(peers.len().div_ceil(causes(first).len().max(1)));
         }
@@ -175,6 +259,8 @@ pub(in crate::grade) fn chooses_at_random(stage: &Stage<'_>) -> Result<bool, Bro
     Ok(stage.nodes().all(|node| {
         let peers: BTreeSet<_> = sent_by(one, node).map(|message| message.to).collect();
         peers.len() > 1
-            && sent_by(one, node).zip(sent_by(&other, node)).any(|(one, other)| one.to != other.to)
+            && sent_by(one, node)
+                .zip(sent_by(&other, node))
+                .any(|(one, other)| one.to != other.to)
     }))
 }

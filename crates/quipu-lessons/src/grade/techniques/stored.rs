@@ -5,7 +5,9 @@ use std::collections::{BTreeMap, BTreeSet};
 use quipu_node::Service;
 
 use crate::grade::scene::Recording;
-use crate::grade::stage::{Call, PRECONDITION_FAILED, Stage, add, amount, amounts_in, calls, contains, read};
+use crate::grade::stage::{
+    Call, PRECONDITION_FAILED, Stage, add, amount, amounts_in, calls, contains, read,
+};
 use crate::grade::subject::Broken;
 
 /// The time at which the reads of [`contention`] begin, and the time between them.
@@ -27,7 +29,11 @@ fn contention<'a>(stage: &'a Stage<'_>) -> Result<&'a (Vec<u32>, Recording), Bro
             reads
         })
     };
-    stage.contention.get_or_init(play).as_ref().map_err(Clone::clone)
+    stage
+        .contention
+        .get_or_init(play)
+        .as_ref()
+        .map_err(Clone::clone)
 }
 
 impl Call<'_> {
@@ -51,19 +57,30 @@ impl Call<'_> {
     }
 
     fn succeeded(&self) -> bool {
-        self.answer["type"].as_str().is_some_and(|kind| kind.ends_with("_ok"))
+        self.answer["type"]
+            .as_str()
+            .is_some_and(|kind| kind.ends_with("_ok"))
     }
 }
 
 fn writers(calls: &[Call<'_>]) -> usize {
-    calls.iter().map(|call| call.node).collect::<BTreeSet<_>>().len()
+    calls
+        .iter()
+        .map(|call| call.node)
+        .collect::<BTreeSet<_>>()
+        .len()
 }
 
 /// The calls that change a sum, grouped by key.
 fn changes_by_key<'a>(stage: &'a Stage<'_>) -> Result<Vec<Vec<Call<'a>>>, Broken> {
     let mut keys: BTreeMap<_, Vec<_>> = BTreeMap::new();
-    for call in calls(&contention(stage)?.1).into_iter().filter(Call::changes_sum) {
-        keys.entry((call.service, call.body["key"].to_string())).or_default().push(call);
+    for call in calls(&contention(stage)?.1)
+        .into_iter()
+        .filter(Call::changes_sum)
+    {
+        keys.entry((call.service, call.body["key"].to_string()))
+            .or_default()
+            .push(call);
     }
     Ok(keys.into_values().collect())
 }
@@ -75,7 +92,9 @@ pub(super) fn counts_in_memory(stage: &Stage<'_>) -> Result<bool, Broken> {
 /// True if a sum changes by compare-and-swap alone, and the store refuses outdated swaps.
 pub(in crate::grade) fn swaps_sum(stage: &Stage<'_>) -> Result<bool, Broken> {
     let keys = changes_by_key(stage)?;
-    Ok(keys.iter().any(|calls| calls.iter().any(Call::is_refused) && calls.iter().all(|call| call.is("cas"))))
+    Ok(keys
+        .iter()
+        .any(|calls| calls.iter().any(Call::is_refused) && calls.iter().all(|call| call.is("cas"))))
 }
 
 /// True if several nodes take turns to change one sum: each change builds on the previous one, none is refused, and the
@@ -83,9 +102,14 @@ pub(in crate::grade) fn swaps_sum(stage: &Stage<'_>) -> Result<bool, Broken> {
 pub(in crate::grade) fn locks_sum(stage: &Stage<'_>) -> Result<bool, Broken> {
     let (_, recording) = contention(stage)?;
     let coordinates = recording.between_nodes().next().is_some()
-        || calls(recording).iter().any(|call| !call.is("read") && !call.changes_sum());
+        || calls(recording)
+            .iter()
+            .any(|call| !call.is("read") && !call.changes_sum());
     let takes_turns = |changes: &Vec<Call<'_>>| {
-        let sums: Vec<_> = changes.iter().filter_map(|call| call.stored().into_iter().max()).collect();
+        let sums: Vec<_> = changes
+            .iter()
+            .filter_map(|call| call.stored().into_iter().max())
+            .collect();
         let is_serial = sums.is_sorted_by(|earlier, later| contains(*later, *earlier));
         writers(changes) > 1 && is_serial && !changes.iter().any(Call::is_refused)
     };
@@ -94,7 +118,9 @@ pub(in crate::grade) fn locks_sum(stage: &Stage<'_>) -> Result<bool, Broken> {
 
 pub(super) fn keeps_key_per_node(stage: &Stage<'_>) -> Result<bool, Broken> {
     let keys = changes_by_key(stage)?;
-    Ok(keys.len() > 1 && keys.len() == stage.nodes().len() && keys.iter().all(|calls| writers(calls) == 1))
+    Ok(keys.len() > 1
+        && keys.len() == stage.nodes().len()
+        && keys.iter().all(|calls| writers(calls) == 1))
 }
 
 /// True if `holds` for the successful calls to `seq-kv` that each read causes.
@@ -102,24 +128,37 @@ fn every_read(stage: &Stage<'_>, holds: fn(&[&Call<'_>]) -> bool) -> Result<bool
     let (reads, recording) = contention(stage)?;
     let calls = calls(recording);
     Ok(stage.nodes().zip(reads).all(|(node, client)| {
-        let Some((request, reply)) = recording.request(*client).zip(recording.reply(*client)) else {
+        let Some((request, reply)) = recording.request(*client).zip(recording.reply(*client))
+        else {
             return false;
         };
-        let during =
-            calls.iter().filter(|call| call.node == node && (request.sent..reply.sent).contains(&call.at));
-        holds(&during.filter(|call| call.service == Service::SeqKv && call.succeeded()).collect::<Vec<_>>())
+        let during = calls
+            .iter()
+            .filter(|call| call.node == node && (request.sent..reply.sent).contains(&call.at));
+        holds(
+            &during
+                .filter(|call| call.service == Service::SeqKv && call.succeeded())
+                .collect::<Vec<_>>(),
+        )
     }))
 }
 
 /// True if each read changes the store before it reads from it.
 pub(super) fn fences_reads(stage: &Stage<'_>) -> Result<bool, Broken> {
-    every_read(stage, |calls| calls.iter().skip_while(|call| call.is("read")).any(|call| call.is("read")))
+    every_read(stage, |calls| {
+        calls
+            .iter()
+            .skip_while(|call| call.is("read"))
+            .any(|call| call.is("read"))
+    })
 }
 
 /// True if adds are swaps, and each read ends with a swap that changes the value.
 pub(super) fn swaps_for_reads(stage: &Stage<'_>) -> Result<bool, Broken> {
     let ends_with_change = |calls: &[&Call<'_>]| {
-        calls.last().is_some_and(|call| call.is("cas") && call.body["from"] != call.body["to"])
+        calls
+            .last()
+            .is_some_and(|call| call.is("cas") && call.body["from"] != call.body["to"])
     };
     Ok(swaps_sum(stage)? && every_read(stage, ends_with_change)?)
 }

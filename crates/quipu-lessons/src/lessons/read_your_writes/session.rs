@@ -7,7 +7,9 @@ use quipu_harness::history::{Action, Answer, Operation, Options, Outcome, Run};
 use quipu_harness::workload::check;
 use quipu_node::nodes::{NodeKind, Settings};
 use quipu_node::{Node, Reply, Request, Rng, Time, Value};
-use quipu_sim::{ClientReply, Distribution, Fault, Latency, NetworkConfig, Partition, Sim, SimConfig};
+use quipu_sim::{
+    ClientReply, Distribution, Fault, Latency, NetworkConfig, Partition, Sim, SimConfig,
+};
 
 use crate::lab::story_of;
 use crate::report::Story;
@@ -30,8 +32,13 @@ pub(super) enum Way {
 }
 
 impl Way {
-    pub(super) const ALL: [Self; 5] =
-        [Self::AnyNode, Self::Sticky, Self::Token, Self::Synchronous, Self::Linearizable];
+    pub(super) const ALL: [Self; 5] = [
+        Self::AnyNode,
+        Self::Sticky,
+        Self::Token,
+        Self::Synchronous,
+        Self::Linearizable,
+    ];
 
     pub(super) const fn name(self) -> &'static str {
         match self {
@@ -66,9 +73,19 @@ pub(super) struct Session {
 impl Session {
     /// Adds and reads in turn, each at a random node or always at the same one.
     pub(super) fn run(way: Way, cut_off: bool, seed: u64) -> Self {
-        let latency = Latency { mean: LATENCY, distribution: Distribution::Uniform };
-        let network = NetworkConfig { latency, ..NetworkConfig::default() };
-        let config = SimConfig { nodes: NODES, network, ..SimConfig::default() };
+        let latency = Latency {
+            mean: LATENCY,
+            distribution: Distribution::Uniform,
+        };
+        let network = NetworkConfig {
+            latency,
+            ..NetworkConfig::default()
+        };
+        let config = SimConfig {
+            nodes: NODES,
+            network,
+            ..SimConfig::default()
+        };
         let mut sim = Sim::new(config, seed, Box::new(move || way.node()));
         let mut rng = Rng::new(seed ^ 0x5345_5353);
         if cut_off {
@@ -77,10 +94,17 @@ impl Session {
         let mut session = Self::default();
         let (home, mut own, mut token) = (rng.below(NODES.into()), 0, None);
         for number in 0..2 * OPERATIONS {
-            let node = if way == Way::Sticky { home } else { rng.below(NODES.into()) };
+            let node = if way == Way::Sticky {
+                home
+            } else {
+                rng.below(NODES.into())
+            };
             let request = match (number % 2, &token) {
                 (0, _) => Request::Add(1),
-                (_, Some(token)) => Request::Custom { kind: READ_AFTER.into(), fields: Value::clone(token) },
+                (_, Some(token)) => Request::Custom {
+                    kind: READ_AFTER.into(),
+                    fields: Value::clone(token),
+                },
                 _ => Request::Read,
             };
             session.asked += 1;
@@ -123,10 +147,26 @@ fn joined(one: Option<&Value>, other: &Value) -> Value {
 /// One add at n1 and, after its acknowledgement, a read at n2, as a story. Changes spread through n0, so n2
 /// receives them last.
 pub(super) fn told(way: Way, title: &str) -> (Story, Option<i128>) {
-    let options = Options { node_count: NODES, concurrency: NODES.into(), latency: 20, ..Options::default() };
-    let latency = Latency { mean: LATENCY, distribution: Distribution::Constant };
-    let network = NetworkConfig { latency, ..NetworkConfig::default() };
-    let config = SimConfig { nodes: NODES, network, trace: true, ..SimConfig::default() };
+    let options = Options {
+        node_count: NODES,
+        concurrency: NODES.into(),
+        latency: 20,
+        ..Options::default()
+    };
+    let latency = Latency {
+        mean: LATENCY,
+        distribution: Distribution::Constant,
+    };
+    let network = NetworkConfig {
+        latency,
+        ..NetworkConfig::default()
+    };
+    let config = SimConfig {
+        nodes: NODES,
+        network,
+        trace: true,
+        ..SimConfig::default()
+    };
     let mut sim = Sim::new(config, 1, Box::new(move || way.node()));
     // The initial messages between nodes are over by then.
     let began = Time::from_millis(1000);
@@ -137,7 +177,10 @@ pub(super) fn told(way: Way, title: &str) -> (Story, Option<i128>) {
     for (worker, action) in [(1, Action::Add(1)), (2, Action::Read)] {
         let request = match (&action, &token) {
             (Action::Add(delta), _) => Request::Add(*delta),
-            (_, Some(token)) => Request::Custom { kind: READ_AFTER.into(), fields: Value::clone(token) },
+            (_, Some(token)) => Request::Custom {
+                kind: READ_AFTER.into(),
+                fields: Value::clone(token),
+            },
             _ => Request::Read,
         };
         let invoked = sim.now();
@@ -167,7 +210,11 @@ pub(super) fn told(way: Way, title: &str) -> (Story, Option<i128>) {
     }
     let shown = history.last().and_then(Operation::counter);
     let ended = sim.now();
-    let trace = sim.take_trace().into_iter().filter(|event| event.at >= began).collect();
+    let trace = sim
+        .take_trace()
+        .into_iter()
+        .filter(|event| event.at >= began)
+        .collect();
     let run = Run {
         history,
         faults: Vec::new(),
@@ -179,10 +226,16 @@ pub(super) fn told(way: Way, title: &str) -> (Story, Option<i128>) {
         ..Run::default()
     };
     let checked = check(&options, &run.history, &run.faults);
-    let wrong = shown
-        .filter(|shown| *shown < 1)
-        .map(|shown| (1, format!("the client has added 1, but the read returns {shown}")));
-    (story_of(way.name(), &options, &run, &checked, title, wrong), shown)
+    let wrong = shown.filter(|shown| *shown < 1).map(|shown| {
+        (
+            1,
+            format!("the client has added 1, but the read returns {shown}"),
+        )
+    });
+    (
+        story_of(way.name(), &options, &run, &checked, title, wrong),
+        shown,
+    )
 }
 
 /// Sends a request and waits, at most as long as clients do. Returns the reply and its delay in milliseconds.
@@ -190,7 +243,13 @@ fn ask(sim: &mut Sim, node: u64, number: u64, request: Request) -> (Option<Reply
     ask_as(sim, 0, node, number, request)
 }
 
-fn ask_as(sim: &mut Sim, client: u32, node: u64, number: u64, request: Request) -> (Option<Reply>, f64) {
+fn ask_as(
+    sim: &mut Sim,
+    client: u32,
+    node: u64,
+    number: u64,
+    request: Request,
+) -> (Option<Reply>, f64) {
     let began = sim.now();
     let number = i64::try_from(number).unwrap_or(i64::MAX);
     sim.request(client, u16::try_from(node).unwrap_or(0), number, request);

@@ -57,7 +57,11 @@ pub(super) fn story(order: usize, typing: Typing) -> Story {
     let mixed = |seed: &u64| runs(&typed(order, typing, *seed)) > 2;
     let seed = (0..100).find(mixed).unwrap_or(0);
     let text = typed(order, typing, seed);
-    let way = if typing == Typing::Forward { "forwards" } else { "backwards" };
+    let way = if typing == Typing::Forward {
+        "forwards"
+    } else {
+        "backwards"
+    };
     let mut sketch = Sketch::new();
     let (one, other) = ("a".repeat(LETTERS), "b".repeat(LETTERS));
     sketch.asks(0, &format!("type {one}"), way);
@@ -69,7 +73,10 @@ pub(super) fn story(order: usize, typing: Typing) -> Story {
         sketch.asks(1, "read", &text);
         sketch.note("Result: both words stay together.");
     }
-    sketch.story(&format!("Two words typed {way} at the same place: {}", ORDERS[order]))
+    sketch.story(&format!(
+        "Two words typed {way} at the same place: {}",
+        ORDERS[order]
+    ))
 }
 
 /// Each letter gets a number between those of its neighbours; the numbers are the order.
@@ -80,7 +87,10 @@ fn fractions(typing: Typing, rng: &mut Rng) -> String {
         for place in typing.places() {
             let before = place.checked_sub(1).map_or(0.0, |before| own[before]);
             let after = own.get(place).copied().unwrap_or(1.0);
-            own.insert(place, before + (after - before) * (0.05 + 0.9 * rng.fraction()));
+            own.insert(
+                place,
+                before + (after - before) * (0.05 + 0.9 * rng.fraction()),
+            );
         }
         all.extend(own.into_iter().map(|number| (number, letter)));
     }
@@ -103,7 +113,10 @@ fn rga(typing: Typing, rng: &mut Rng) -> String {
             own.insert(place, name);
             let behind = |merged: &[(Name, char)]| {
                 origin.map_or(0, |origin| {
-                    merged.iter().position(|(known, _)| *known == origin).map_or(0, |at| at + 1)
+                    merged
+                        .iter()
+                        .position(|(known, _)| *known == origin)
+                        .map_or(0, |at| at + 1)
                 })
             };
             let mut at = behind(&merged);
@@ -125,7 +138,9 @@ fn fugue(typing: Typing, rng: &mut Rng) -> String {
         let mut own = Text::default();
         for place in typing.places() {
             // A position within the own word and a letter, which cannot be refused.
-            let Ok(_) = own.insert(author, Offset::Chars(place), letter) else { return String::new() };
+            let Ok(_) = own.insert(author, Offset::Chars(place), letter) else {
+                return String::new();
+            };
         }
         merged.join(&own);
     }
@@ -141,8 +156,16 @@ mod tests {
         for order in 0..ORDERS.len() {
             for typing in Typing::ALL {
                 let text = typed(order, typing, 7);
-                assert_eq!(text.matches('a').count(), LETTERS, "{order} {typing:?} {text}");
-                assert_eq!(text.matches('b').count(), LETTERS, "{order} {typing:?} {text}");
+                assert_eq!(
+                    text.matches('a').count(),
+                    LETTERS,
+                    "{order} {typing:?} {text}"
+                );
+                assert_eq!(
+                    text.matches('b').count(),
+                    LETTERS,
+                    "{order} {typing:?} {text}"
+                );
             }
         }
     }

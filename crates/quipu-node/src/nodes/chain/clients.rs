@@ -37,8 +37,22 @@ struct Waiting {
 
 impl Clients {
     pub(in crate::nodes) fn new(me: Arc<str>, boot: u64) -> Self {
-        let proposal = Proposal { tally: Tally { boot, count: 0, sum: 0 }, replaces: None };
-        Self { me, proposal, sent: 0, settled: 0, is_hopeless: false, waiting: VecDeque::new() }
+        let proposal = Proposal {
+            tally: Tally {
+                boot,
+                count: 0,
+                sum: 0,
+            },
+            replaces: None,
+        };
+        Self {
+            me,
+            proposal,
+            sent: 0,
+            settled: 0,
+            is_hopeless: false,
+            waiting: VecDeque::new(),
+        }
     }
 
     /// Adds a request, or answers it at once if counters do not serve it. If `is_counted` is false, a read gets no
@@ -58,7 +72,11 @@ impl Clients {
         self.proposal.tally.count += u64::from(delta.is_some() || is_counted);
         self.proposal.tally.sum += i128::from(delta.unwrap_or(0));
         self.is_hopeless = false;
-        self.waiting.push_back(Waiting { number: self.proposal.tally.count, from, delta });
+        self.waiting.push_back(Waiting {
+            number: self.proposal.tally.count,
+            from,
+            delta,
+        });
     }
 
     /// The tally to put into the chain, if there is anything to do.
@@ -77,12 +95,16 @@ impl Clients {
 
     /// The arrival time of the first waiting request.
     pub(in crate::nodes) fn waiting_since(&self) -> Option<Time> {
-        self.waiting.front().map(|first| first.from.deadline - REPLY_WITHIN)
+        self.waiting
+            .front()
+            .map(|first| first.from.deadline - REPLY_WITHIN)
     }
 
     /// The time at which the first waiting request must be answered.
     pub(in crate::nodes) fn give_up_at(&self) -> Option<Time> {
-        self.waiting.front().map(|first| first.from.deadline - MARGIN)
+        self.waiting
+            .front()
+            .map(|first| first.from.deadline - MARGIN)
     }
 
     /// Answers the adds that are in the chain, and returns the reads that are.
@@ -97,7 +119,11 @@ impl Clients {
         };
         self.settled = count;
         let mut reads = Vec::new();
-        while self.waiting.front().is_some_and(|first| first.number <= count) {
+        while self
+            .waiting
+            .front()
+            .is_some_and(|first| first.number <= count)
+        {
             if let Some(Waiting { from, delta, .. }) = self.waiting.pop_front() {
                 match delta {
                     Some(_) => cx.reply(from, Reply::AddOk),
@@ -117,7 +143,14 @@ impl Clients {
     /// Answers the requests that cannot wait beyond `until` with an error. `why` is for people.
     pub(in crate::nodes) fn give_up(&mut self, cx: &mut Cx<'_>, until: Time, why: &Arc<str>) {
         while self.give_up_at().is_some_and(|at| at <= until) {
-            let Some(Waiting { number, from, delta }) = self.waiting.pop_front() else { return };
+            let Some(Waiting {
+                number,
+                from,
+                delta,
+            }) = self.waiting.pop_front()
+            else {
+                return;
+            };
             let failure = match delta {
                 Some(_) if number <= self.sent => Failure::Unknown(Arc::clone(why)),
                 delta => {

@@ -65,8 +65,15 @@ impl Link {
     /// Parses a stored value. Only nodes write the key, but an unexpected value must not crash a node.
     pub(in crate::nodes) fn parse(value: Value) -> Result<Self, KvError> {
         match totals(&value).zip(tallies(&value)) {
-            Some(((count, sum), last)) => Ok(Self { value, count, sum, last }),
-            None => Err(KvError::Malformed(format!("`{value}` is not a link of the chain").into())),
+            Some(((count, sum), last)) => Ok(Self {
+                value,
+                count,
+                sum,
+                last,
+            }),
+            None => Err(KvError::Malformed(
+                format!("`{value}` is not a link of the chain").into(),
+            )),
         }
     }
 
@@ -92,7 +99,12 @@ impl Link {
             last.insert(Arc::clone(node), proposal.tally);
             is_new = true;
         }
-        is_new.then(|| Self { value: value_of(count, sum, &last), count, sum, last })
+        is_new.then(|| Self {
+            value: value_of(count, sum, &last),
+            count,
+            sum,
+            last,
+        })
     }
 
     /// The stored form of the link.
@@ -122,7 +134,9 @@ impl Link {
 }
 
 fn tallies(link: &Value) -> Option<BTreeMap<Arc<str>, Tally>> {
-    let Value::Map(last) = link.get("last")? else { return None };
+    let Value::Map(last) = link.get("last")? else {
+        return None;
+    };
     let mut tallies = BTreeMap::new();
     for (node, tally) in last.iter() {
         tallies.insert(Arc::clone(node), Tally::parse(tally)?);
@@ -131,13 +145,22 @@ fn tallies(link: &Value) -> Option<BTreeMap<Arc<str>, Tally>> {
 }
 
 fn value_of(count: u64, sum: i128, last: &BTreeMap<Arc<str>, Tally>) -> Value {
-    let tally = |(node, tally): (&Arc<str>, &Tally)| (Arc::clone(node), Value::map(fields_of(tally)));
+    let tally =
+        |(node, tally): (&Arc<str>, &Tally)| (Arc::clone(node), Value::map(fields_of(tally)));
     let last = Value::map(last.iter().map(tally));
-    Value::map([("count", count.into()), ("sum", stored(sum)), ("last", last)])
+    Value::map([
+        ("count", count.into()),
+        ("sum", stored(sum)),
+        ("last", last),
+    ])
 }
 
 fn fields_of(tally: &Tally) -> [(&'static str, Value); 3] {
-    [("boot", tally.boot.into()), ("count", tally.count.into()), ("sum", stored(tally.sum))]
+    [
+        ("boot", tally.boot.into()),
+        ("count", tally.count.into()),
+        ("sum", stored(tally.sum)),
+    ]
 }
 
 /// The stored form of an integer: text if it exceeds 64 bits, which JSON would turn into a floating-point number.
@@ -155,5 +178,7 @@ fn totals(map: &Value) -> Option<(u64, i128)> {
 }
 
 fn natural(map: &Value, key: &str) -> Option<u64> {
-    map.get(key)?.as_int().and_then(|int| u64::try_from(int).ok())
+    map.get(key)?
+        .as_int()
+        .and_then(|int| u64::try_from(int).ok())
 }

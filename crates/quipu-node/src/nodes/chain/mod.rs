@@ -97,20 +97,34 @@ impl Chain {
     }
 
     fn start(&mut self, cx: &Cx<'_>) {
-        let boot = if self.settings.has(Remedy::Incarnation) { cx.boot() } else { 0 };
+        let boot = if self.settings.has(Remedy::Incarnation) {
+            cx.boot()
+        } else {
+            0
+        };
         self.clients = Clients::new(cx.me().to_text(), boot);
         self.writer = Writer::new(KEY, cx.me().as_str(), &self.settings);
-        self.peers = if self.settings.has(Remedy::Helping) { Peers::new(cx) } else { Peers::default() };
+        self.peers = if self.settings.has(Remedy::Helping) {
+            Peers::new(cx)
+        } else {
+            Peers::default()
+        };
     }
 
     fn hear(&mut self, cx: &mut Cx<'_>, from: &NodeId, message: PeerMessage) {
         match message {
-            PeerMessage::ChainProposal { boot, count, sum, replaces } => {
+            PeerMessage::ChainProposal {
+                boot,
+                count,
+                sum,
+                replaces,
+            } => {
                 // The sender has read the tally that it replaces, so a chain exists.
                 if replaces.is_some() && self.writer.seen().is_none() {
                     self.writer.doubt();
                 }
-                let Some(tally) = Tally::stated(boot, count, sum).filter(|_| cx.nodes().contains(from))
+                let Some(tally) =
+                    Tally::stated(boot, count, sum).filter(|_| cx.nodes().contains(from))
                 else {
                     return;
                 };
@@ -122,13 +136,18 @@ impl Chain {
                 self.writer.learn(link);
                 self.settle(cx);
                 // A proposal that does not name this node's earlier incarnation cannot follow its tally.
-                if self.clients.proposal().is_some_and(|proposal| Some(proposal.replaces) != replaced) {
+                if self
+                    .clients
+                    .proposal()
+                    .is_some_and(|proposal| Some(proposal.replaces) != replaced)
+                {
                     self.ask_for_help(cx);
                 }
             }
             _ => return,
         }
-        self.peers.heard(cx.now(), from, self.clients.proposal().is_some());
+        self.peers
+            .heard(cx.now(), from, self.clients.proposal().is_some());
     }
 
     fn ask_for_help(&mut self, cx: &mut Cx<'_>) {
@@ -142,7 +161,9 @@ impl Chain {
 
     /// Answers all requests that are in the chain, of clients and of other nodes.
     fn settle(&mut self, cx: &mut Cx<'_>) {
-        let Some(link) = self.writer.seen() else { return };
+        let Some(link) = self.writer.seen() else {
+            return;
+        };
         for from in self.clients.settle(cx, link) {
             cx.reply(from, Reply::Counter(link.sum()));
         }
@@ -151,8 +172,13 @@ impl Chain {
 
     fn go_on(&mut self, cx: &mut Cx<'_>) {
         self.settle(cx);
-        self.clients.give_up(cx, cx.now(), &"no answer from the store in time".into());
-        let next = if self.peers.proposals().is_empty() { self.helped_until(cx.now()) } else { None };
+        self.clients
+            .give_up(cx, cx.now(), &"no answer from the store in time".into());
+        let next = if self.peers.proposals().is_empty() {
+            self.helped_until(cx.now())
+        } else {
+            None
+        };
         let next = next.or_else(|| self.write(cx));
         if let Some(due) = self.clients.give_up_at().into_iter().chain(next).min() {
             self.alarm.set(cx, due, Timer::Retry);
@@ -166,7 +192,11 @@ impl Chain {
             return None;
         }
         let me = cx.me().to_text();
-        let proposals = self.peers.proposals().iter().chain(own.as_ref().map(|own| (&me, own)));
+        let proposals = self
+            .peers
+            .proposals()
+            .iter()
+            .chain(own.as_ref().map(|own| (&me, own)));
         match self.writer.go_on(cx, proposals) {
             Progress::Sent => {
                 self.clients.sent();
@@ -205,7 +235,8 @@ impl Node for Chain {
         match event {
             Event::Start { .. } => self.start(cx),
             Event::Request { from, request } => {
-                self.clients.push(cx, from, &request, self.settings.has(Remedy::Barrier));
+                self.clients
+                    .push(cx, from, &request, self.settings.has(Remedy::Barrier));
                 self.ask_for_help(cx);
             }
             Event::Peer { from, message } => self.hear(cx, &from, message),

@@ -18,7 +18,11 @@ pub(in crate::nodes) struct Patience {
 
 impl Patience {
     pub(in crate::nodes) const fn new(most: Duration) -> Self {
-        Self { most, takes: None, is_in_doubt: false }
+        Self {
+            most,
+            takes: None,
+            is_in_doubt: false,
+        }
     }
 
     /// Records an answer and the time that it took.

@@ -21,7 +21,10 @@ pub(super) struct Peers {
 impl Peers {
     pub(super) fn new(cx: &Cx<'_>) -> Self {
         let before = cx.nodes().iter().take_while(|node| *node != cx.me());
-        Self { helpers: before.map(|node| (node.clone(), None)).collect(), ..Self::default() }
+        Self {
+            helpers: before.map(|node| (node.clone(), None)).collect(),
+            ..Self::default()
+        }
     }
 
     /// The tallies that other nodes ask this node to put into the chain.
@@ -36,16 +39,29 @@ impl Peers {
 
     /// Returns true if a helper is expected to answer: it has not owed an answer for `patience` or longer.
     pub(super) fn has_helper(&self, now: Time, patience: Duration) -> bool {
-        self.helpers.iter().any(|(_, owing)| owing.is_none_or(|since| since + patience > now))
+        self.helpers
+            .iter()
+            .any(|(_, owing)| owing.is_none_or(|since| since + patience > now))
     }
 
     /// Sends the proposal to the first helper that is expected to answer, and to those before it, which may have
     /// recovered. Returns false if there are no helpers.
     pub(super) fn ask(&mut self, cx: &mut Cx<'_>, proposal: &Proposal, patience: Duration) -> bool {
-        let Proposal { tally: Tally { boot, count, sum }, replaces } = *proposal;
+        let Proposal {
+            tally: Tally { boot, count, sum },
+            replaces,
+        } = *proposal;
         let now = cx.now();
         for (helper, owing) in &mut self.helpers {
-            cx.send(helper, PeerMessage::ChainProposal { boot, count, sum, replaces });
+            cx.send(
+                helper,
+                PeerMessage::ChainProposal {
+                    boot,
+                    count,
+                    sum,
+                    replaces,
+                },
+            );
             if *owing.get_or_insert(now) + patience > now {
                 break;
             }
@@ -67,7 +83,9 @@ impl Peers {
 
     /// Sends a link to the nodes that have new requests in it, and to those whose proposals are done with.
     pub(super) fn tell(&mut self, cx: &mut Cx<'_>, link: &Link) {
-        let Self { proposals, told, .. } = self;
+        let Self {
+            proposals, told, ..
+        } = self;
         proposals.retain(|node, proposal| {
             let (tally, ends) = (link.tally(node).copied(), link.ends(node, proposal));
             // A busy node has proposed more since. The requests in the link need not wait for the later ones.
@@ -75,7 +93,9 @@ impl Peers {
                 told.insert(Arc::clone(node), tally);
                 cx.send(
                     &NodeId::new(Arc::clone(node)),
-                    PeerMessage::ChainLink { link: link.value().clone() },
+                    PeerMessage::ChainLink {
+                        link: link.value().clone(),
+                    },
                 );
             }
             !ends

@@ -103,7 +103,11 @@ impl Writer {
 
     /// Records a link that is in the chain.
     pub(in crate::nodes) fn learn(&mut self, link: Link) {
-        if self.seen.as_ref().is_none_or(|seen| seen.count() < link.count()) {
+        if self
+            .seen
+            .as_ref()
+            .is_none_or(|seen| seen.count() < link.count())
+        {
             self.seen = Some(link);
             self.is_stale = false;
             // These swaps start from links that are no longer in the store.
@@ -129,8 +133,14 @@ impl Writer {
             self.look(cx);
             return Progress::Waits;
         }
-        let newest = self.swaps.last().map(|swap| &swap.to).or(self.seen.as_ref());
-        let Some(next) = Link::after(newest, proposals) else { return Progress::Waits };
+        let newest = self
+            .swaps
+            .last()
+            .map(|swap| &swap.to)
+            .or(self.seen.as_ref());
+        let Some(next) = Link::after(newest, proposals) else {
+            return Progress::Waits;
+        };
         let bases = self.bases();
         if bases.len() > LINKS_UNDER_WAY as usize {
             return Progress::Waits;
@@ -184,7 +194,9 @@ impl Writer {
     fn looked(&mut self, result: Result<Answer, KvError>) -> Outcome {
         let seen = match result {
             Ok(Answer::Value(value)) => Link::parse(value).map(Some),
-            Ok(other) => Err(KvError::Malformed(format!("expected a value, got {other}").into())),
+            Ok(other) => Err(KvError::Malformed(
+                format!("expected a value, got {other}").into(),
+            )),
             Err(KvError::KeyDoesNotExist) => Ok(None),
             Err(error) => Err(error),
         };
@@ -214,7 +226,11 @@ impl Writer {
             }
             self.is_stale = self.swaps.is_empty();
         }
-        let outcome = if error.is_definite() { Outcome::Open } else { Outcome::Lost };
+        let outcome = if error.is_definite() {
+            Outcome::Open
+        } else {
+            Outcome::Lost
+        };
         self.failed(&error, outcome)
     }
 
@@ -233,9 +249,20 @@ impl Writer {
     /// key. If that write fails, the read may be stale. Then the next swap is refused, which does no harm.
     fn look(&mut self, cx: &mut Cx<'_>) {
         let timeout = self.patience.timeout();
-        let value = format!("{:x}-{}", cx.boot(), cx.next_question().0).as_str().into();
-        cx.ask(Service::SeqKv, KvRequest::Write { key: self.barrier.clone(), value }, timeout);
-        let request = KvRequest::Read { key: self.key.clone() };
+        let value = format!("{:x}-{}", cx.boot(), cx.next_question().0)
+            .as_str()
+            .into();
+        cx.ask(
+            Service::SeqKv,
+            KvRequest::Write {
+                key: self.barrier.clone(),
+                value,
+            },
+            timeout,
+        );
+        let request = KvRequest::Read {
+            key: self.key.clone(),
+        };
         self.look = Some((cx.ask(Service::SeqKv, request, timeout), cx.now()));
     }
 
@@ -243,7 +270,10 @@ impl Writer {
     fn bases(&self) -> Vec<Option<Link>> {
         let mut bases = vec![self.seen.clone()];
         for Swap { to, .. } in &self.swaps {
-            if bases.last().is_some_and(|last| last.as_ref().is_none_or(|last| last.count() < to.count())) {
+            if bases
+                .last()
+                .is_some_and(|last| last.as_ref().is_none_or(|last| last.count() < to.count()))
+            {
                 bases.push(Some(to.clone()));
             }
         }
@@ -259,6 +289,10 @@ impl Writer {
             create_if_not_exists: from.is_none(),
         };
         let question = cx.ask(Service::SeqKv, request, self.patience.timeout());
-        self.swaps.push(Swap { question, sent: cx.now(), to });
+        self.swaps.push(Swap {
+            question,
+            sent: cx.now(),
+            to,
+        });
     }
 }

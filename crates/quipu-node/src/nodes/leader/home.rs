@@ -61,7 +61,10 @@ impl Home {
         let mut answers = Vec::new();
         let mut answer = |message| answers.push((from.clone(), message));
         match message {
-            Message::Read { op, key } => answer(Message::Value { op, value: self.value(key) }),
+            Message::Read { op, key } => answer(Message::Value {
+                op,
+                value: self.value(key),
+            }),
             Message::Swap { op, key, from, to } if self.value(key) == from => {
                 self.put(cx, key, to);
                 answer(Message::Done { op, value: to });
@@ -81,10 +84,18 @@ impl Home {
                 }
             }
             Message::Lock { op, key } => {
-                self.locks.entry(key).or_default().waiting.push_back(Claim { node: from.clone(), op });
+                self.locks.entry(key).or_default().waiting.push_back(Claim {
+                    node: from.clone(),
+                    op,
+                });
                 self.grant(cx, key, &mut answers);
             }
-            Message::Commit { op, key, token, value } => {
+            Message::Commit {
+                op,
+                key,
+                token,
+                value,
+            } => {
                 self.commit(cx, from, (op, key, token, value), &mut answers);
             }
             Message::Leave { op, key } => {
@@ -102,7 +113,10 @@ impl Home {
     /// Handles the end of a lease. The timer carries its token.
     pub(super) fn lease_ended(&mut self, cx: &mut Cx<'_>, token: u64) -> Vec<Answer> {
         let mut answers = Vec::new();
-        let held = self.locks.iter_mut().find(|(_, lock)| lock.token == token && lock.holder.is_some());
+        let held = self
+            .locks
+            .iter_mut()
+            .find(|(_, lock)| lock.token == token && lock.holder.is_some());
         if let Some((&key, lock)) = held {
             lock.holder = None;
             self.grant(cx, key, &mut answers);
@@ -135,11 +149,20 @@ impl Home {
         if lock.holder.is_some() {
             return;
         }
-        let Some(claim) = lock.waiting.pop_front() else { return };
+        let Some(claim) = lock.waiting.pop_front() else {
+            return;
+        };
         self.tokens += 1;
         lock.token = self.tokens;
         cx.set_timer(self.lease, Timer::Round(lock.token));
-        answers.push((claim.node.clone(), Message::Granted { op: claim.op, token: lock.token, value }));
+        answers.push((
+            claim.node.clone(),
+            Message::Granted {
+                op: claim.op,
+                token: lock.token,
+                value,
+            },
+        ));
         lock.holder = Some(claim);
     }
 
@@ -156,13 +179,21 @@ impl Home {
 
 /// The record of a counter and a number, 8 bytes each.
 pub(in crate::nodes) fn encode(key: u64, number: i64) -> Record {
-    Record(key.to_le_bytes().into_iter().chain(number.to_le_bytes()).collect())
+    Record(
+        key.to_le_bytes()
+            .into_iter()
+            .chain(number.to_le_bytes())
+            .collect(),
+    )
 }
 
 /// Decodes a record. `None` if [`encode`] did not create it.
 pub(in crate::nodes) fn decode(record: &Record) -> Option<(u64, i64)> {
     let (key, number) = record.0.split_first_chunk()?;
-    Some((u64::from_le_bytes(*key), i64::from_le_bytes(number.try_into().ok()?)))
+    Some((
+        u64::from_le_bytes(*key),
+        i64::from_le_bytes(number.try_into().ok()?),
+    ))
 }
 
 /// The numbers of the last operations of each node, to notice a message that arrives twice.
@@ -180,7 +211,9 @@ impl Seen {
             return false;
         }
         // The numbers are in ascending order.
-        let Err(at) = seen.binary_search(&op) else { return false };
+        let Err(at) = seen.binary_search(&op) else {
+            return false;
+        };
         seen.insert(at, op);
         if seen.len() > REMEMBERED {
             seen.pop_front();

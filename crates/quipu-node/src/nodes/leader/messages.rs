@@ -135,7 +135,12 @@ impl LeaderMessage {
             Self::Write { op, key, value } => (2, op, &[key.into(), value.into()]),
             Self::Apply { op, key, delta } => (3, op, &[key.into(), delta.into()]),
             Self::Lock { op, key } => (4, op, &[key.into()]),
-            Self::Commit { op, key, token, value } => (5, op, &[key.into(), token.into(), value.into()]),
+            Self::Commit {
+                op,
+                key,
+                token,
+                value,
+            } => (5, op, &[key.into(), token.into(), value.into()]),
             Self::Leave { op, key } => (6, op, &[key.into()]),
             Self::Value { op, value } => (7, op, &[value.into()]),
             Self::Done { op, value } => (8, op, &[value.into()]),
@@ -145,31 +150,83 @@ impl LeaderMessage {
             Self::Keep { op, key, delta } => (12, op, &[key.into(), delta.into()]),
             Self::Kept { op } => (13, op, &[]),
         };
-        let content = [Value::from(FIRST + kind), Value::from(op)].iter().chain(rest).cloned().collect();
-        PeerMessage::Custom { content: Value::List(content) }
+        let content = [Value::from(FIRST + kind), Value::from(op)]
+            .iter()
+            .chain(rest)
+            .cloned()
+            .collect();
+        PeerMessage::Custom {
+            content: Value::List(content),
+        }
     }
 
     /// The content of a message. `None` if it has another form.
     pub fn of_message(message: &PeerMessage) -> Option<Self> {
-        let PeerMessage::Custom { content: Value::List(content) } = message else { return None };
+        let PeerMessage::Custom {
+            content: Value::List(content),
+        } = message
+        else {
+            return None;
+        };
         let number = |at: usize| content.get(at)?.as_int();
         let unsigned = |at: usize| number(at).and_then(|number| u64::try_from(number).ok());
         let signed = |at: usize| number(at).and_then(|number| i64::try_from(number).ok());
         let op = unsigned(1)?;
         Some(match signed(0)?.checked_sub(FIRST)? {
-            0 => Self::Read { op, key: unsigned(2)? },
-            1 => Self::Swap { op, key: unsigned(2)?, from: signed(3)?, to: signed(4)? },
-            2 => Self::Write { op, key: unsigned(2)?, value: signed(3)? },
-            3 => Self::Apply { op, key: unsigned(2)?, delta: signed(3)? },
-            4 => Self::Lock { op, key: unsigned(2)? },
-            5 => Self::Commit { op, key: unsigned(2)?, token: unsigned(3)?, value: signed(4)? },
-            6 => Self::Leave { op, key: unsigned(2)? },
-            7 => Self::Value { op, value: signed(2)? },
-            8 => Self::Done { op, value: signed(2)? },
+            0 => Self::Read {
+                op,
+                key: unsigned(2)?,
+            },
+            1 => Self::Swap {
+                op,
+                key: unsigned(2)?,
+                from: signed(3)?,
+                to: signed(4)?,
+            },
+            2 => Self::Write {
+                op,
+                key: unsigned(2)?,
+                value: signed(3)?,
+            },
+            3 => Self::Apply {
+                op,
+                key: unsigned(2)?,
+                delta: signed(3)?,
+            },
+            4 => Self::Lock {
+                op,
+                key: unsigned(2)?,
+            },
+            5 => Self::Commit {
+                op,
+                key: unsigned(2)?,
+                token: unsigned(3)?,
+                value: signed(4)?,
+            },
+            6 => Self::Leave {
+                op,
+                key: unsigned(2)?,
+            },
+            7 => Self::Value {
+                op,
+                value: signed(2)?,
+            },
+            8 => Self::Done {
+                op,
+                value: signed(2)?,
+            },
             9 => Self::Refused { op },
             10 => Self::Empty { op },
-            11 => Self::Granted { op, token: unsigned(2)?, value: signed(3)? },
-            12 => Self::Keep { op, key: unsigned(2)?, delta: signed(3)? },
+            11 => Self::Granted {
+                op,
+                token: unsigned(2)?,
+                value: signed(3)?,
+            },
+            12 => Self::Keep {
+                op,
+                key: unsigned(2)?,
+                delta: signed(3)?,
+            },
             13 => Self::Kept { op },
             _ => return None,
         })

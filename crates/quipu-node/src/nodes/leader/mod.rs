@@ -117,7 +117,13 @@ impl Leader {
     /// Creates a node without operations.
     pub fn new(settings: LeaderSettings) -> Self {
         let home = Home::new(settings.lease, settings.fencing);
-        Self { settings, home, ops: BTreeMap::new(), started: 0, own: VecDeque::new() }
+        Self {
+            settings,
+            home,
+            ops: BTreeMap::new(),
+            started: 0,
+            own: VecDeque::new(),
+        }
     }
 
     fn start(&mut self, cx: &mut Cx<'_>, recovered: &[Record]) {
@@ -132,14 +138,25 @@ impl Leader {
         };
         self.started += 1;
         let adds = matches!(request, Request::Add(_));
-        self.ops.insert(self.started, Op { from, count, adds, refusals: 0, stage: Stage::Asked });
+        self.ops.insert(
+            self.started,
+            Op {
+                from,
+                count,
+                adds,
+                refusals: 0,
+                stage: Stage::Asked,
+            },
+        );
         cx.set_timer(self.settings.answer_within, Timer::Deadline(self.started));
         self.begin(cx, self.started);
     }
 
     /// Sends the first message of an operation, or the first message again after a refusal.
     fn begin(&mut self, cx: &mut Cx<'_>, op: u64) {
-        let Some(open) = self.ops.get_mut(&op) else { return };
+        let Some(open) = self.ops.get_mut(&op) else {
+            return;
+        };
         open.stage = Stage::Asked;
         let Count { key, delta } = open.count;
         let message = match self.settings.conversation {
@@ -186,7 +203,13 @@ impl Leader {
     }
 
     fn on_value(&mut self, cx: &mut Cx<'_>, op: u64, value: i64, token: u64) {
-        let Some(open) = self.ops.get_mut(&op).filter(|open| open.stage == Stage::Asked) else { return };
+        let Some(open) = self
+            .ops
+            .get_mut(&op)
+            .filter(|open| open.stage == Stage::Asked)
+        else {
+            return;
+        };
         if open.count.delta == 0 {
             return self.end(cx, op, Outcome::Done(value));
         }
@@ -196,7 +219,9 @@ impl Leader {
 
     /// Continues after the computation or the back-off.
     fn go_on(&mut self, cx: &mut Cx<'_>, op: u64) {
-        let Some(open) = self.ops.get_mut(&op) else { return };
+        let Some(open) = self.ops.get_mut(&op) else {
+            return;
+        };
         let Stage::Computing { value: from, token } = open.stage else {
             if open.stage == Stage::BackingOff {
                 self.begin(cx, op);
@@ -213,19 +238,35 @@ impl Leader {
         open.stage = Stage::Sent;
         let message = match self.settings.conversation {
             Conversation::Swap => LeaderMessage::Swap { op, key, from, to },
-            Conversation::Lock => LeaderMessage::Commit { op, key, token, value: to },
+            Conversation::Lock => LeaderMessage::Commit {
+                op,
+                key,
+                token,
+                value: to,
+            },
             Conversation::Write | Conversation::Add => LeaderMessage::Write { op, key, value: to },
         };
         self.tell_leader(cx, message);
     }
 
     fn on_refusal(&mut self, cx: &mut Cx<'_>, op: u64) {
-        let Some(open) = self.ops.get_mut(&op).filter(|open| open.stage == Stage::Sent) else { return };
+        let Some(open) = self
+            .ops
+            .get_mut(&op)
+            .filter(|open| open.stage == Stage::Sent)
+        else {
+            return;
+        };
         open.stage = Stage::BackingOff;
-        let span = self.settings.backoff.saturating_mul(1 << open.refusals.min(16));
+        let span = self
+            .settings
+            .backoff
+            .saturating_mul(1 << open.refusals.min(16));
         open.refusals += 1;
         // Drawn evenly between zero and the whole span: full jitter.
-        let pause = cx.rng().uniform(span.min(self.settings.backoff_at_most) / 2);
+        let pause = cx
+            .rng()
+            .uniform(span.min(self.settings.backoff_at_most) / 2);
         cx.set_timer(pause, Timer::Retry(op));
     }
 
@@ -238,12 +279,22 @@ impl Leader {
 
     /// Gives up an operation. A change without an answer may still be carried out.
     fn give_up(&mut self, cx: &mut Cx<'_>, op: u64) {
-        let Some(open) = self.ops.get(&op) else { return };
+        let Some(open) = self.ops.get(&op) else {
+            return;
+        };
         let (Count { key, delta }, stage) = (open.count, open.stage);
         if self.settings.conversation == Conversation::Lock && delta != 0 && stage != Stage::Sent {
             self.tell_leader(cx, LeaderMessage::Leave { op, key });
         }
-        self.end(cx, op, if stage == Stage::Sent { Outcome::Unknown } else { Outcome::Failed });
+        self.end(
+            cx,
+            op,
+            if stage == Stage::Sent {
+                Outcome::Unknown
+            } else {
+                Outcome::Failed
+            },
+        );
     }
 }
 
@@ -278,6 +329,9 @@ impl Node for Leader {
 /// The number after which a node numbers its operations. Each life has its own range, because each start is a record.
 pub(super) fn first_number(cx: &mut Cx<'_>, recovered: &[Record]) -> u64 {
     cx.persist(Record(Vec::new()));
-    let lives = recovered.iter().filter(|record| record.0.is_empty()).count();
+    let lives = recovered
+        .iter()
+        .filter(|record| record.0.is_empty())
+        .count();
     (lives as u64) << 32
 }

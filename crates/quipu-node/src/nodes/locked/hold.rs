@@ -22,8 +22,14 @@ pub(super) struct Record {
 impl Record {
     /// Creates a record of `holder`. The nonce must never have been used before.
     pub(super) fn new(holder: Arc<str>, nonce: &str) -> Self {
-        let fields = [("holder", Value::Text(Arc::clone(&holder))), ("nonce", nonce.into())];
-        Self { value: Value::map(fields), holder }
+        let fields = [
+            ("holder", Value::Text(Arc::clone(&holder))),
+            ("nonce", nonce.into()),
+        ];
+        Self {
+            value: Value::map(fields),
+            holder,
+        }
     }
 }
 
@@ -48,7 +54,11 @@ impl<K: Kv, C: Clock> Acquire<'_, K, C> {
                 self.back_off(&mut mean).await?;
             }
             let create = from == free;
-            match self.kv.compare_and_swap(KEY, from, record.value.clone(), create).await {
+            match self
+                .kv
+                .compare_and_swap(KEY, from, record.value.clone(), create)
+                .await
+            {
                 Ok(()) => return Ok(record),
                 Err(error @ KvError::Refused(_)) => return Err(Failure::before_change(error)),
                 // The swap was refused, or its answer was lost. The read below tells which.
@@ -70,7 +80,12 @@ impl<K: Kv, C: Clock> Acquire<'_, K, C> {
     }
 
     /// Returns true if the stored record is a leftover of this node, or has not changed for the duration of a lease.
-    fn may_break(&self, record: &Record, there: &Value, watched: &mut Option<(Value, Time)>) -> bool {
+    fn may_break(
+        &self,
+        record: &Record,
+        there: &Value,
+        watched: &mut Option<(Value, Time)>,
+    ) -> bool {
         if there.get("holder").and_then(Value::as_text) == Some(&record.holder) {
             return true;
         }
@@ -90,7 +105,9 @@ impl<K: Kv, C: Clock> Acquire<'_, K, C> {
         if self.clock.now() + span >= self.give_up_at {
             let left = self.give_up_at.since(self.clock.now());
             self.clock.pause(left).await;
-            return Err(Failure::NotDone("other nodes held the lock until the deadline".into()));
+            return Err(Failure::NotDone(
+                "other nodes held the lock until the deadline".into(),
+            ));
         }
         self.clock.pause(span).await;
         Ok(())
@@ -101,7 +118,9 @@ impl<K: Kv, C: Clock> Acquire<'_, K, C> {
 /// cleans up.
 pub(super) async fn release<K: Kv>(kv: &K, record: Record) {
     for _ in 0..2 {
-        let released = kv.compare_and_swap(KEY, record.value.clone(), FREE.into(), false).await;
+        let released = kv
+            .compare_and_swap(KEY, record.value.clone(), FREE.into(), false)
+            .await;
         if !matches!(released, Err(KvError::Unknown(_) | KvError::Malformed(_))) {
             return;
         }

@@ -59,7 +59,11 @@ pub struct Locked {
 
 enum Ended {
     Acquired(Result<Record, Failure>),
-    Worked { record: Record, batch: Batch, result: Result<i64, Failure> },
+    Worked {
+        record: Record,
+        batch: Batch,
+        result: Result<i64, Failure>,
+    },
     Released,
     Rested,
 }
@@ -84,17 +88,35 @@ impl Locked {
         }
         let give_up_at = self.waiting.give_up_at(&self.settings)?;
         self.nonces += 1;
-        let record = Record::new(cx.me().to_text(), &format!("{:x}-{}", cx.boot(), self.nonces));
-        let Settings { question_timeout, lease, .. } = self.settings;
+        let record = Record::new(
+            cx.me().to_text(),
+            &format!("{:x}-{}", cx.boot(), self.nonces),
+        );
+        let Settings {
+            question_timeout,
+            lease,
+            ..
+        } = self.settings;
         self.talks.start(cx, |line| async move {
             let kv = KvClient::seq_kv(line.clone(), question_timeout).until(give_up_at);
-            Ended::Acquired(Acquire { kv: &kv, clock: &line, lease, give_up_at }.run(record).await)
+            Ended::Acquired(
+                Acquire {
+                    kv: &kv,
+                    clock: &line,
+                    lease,
+                    give_up_at,
+                }
+                .run(record)
+                .await,
+            )
         })
     }
 
     /// Carries out all waiting requests under the lock.
     fn start_work(&mut self, cx: &mut Cx<'_>, record: Record) -> Option<Ended> {
-        let mut late = self.waiting.take_overdue(&self.settings, cx.now() + self.work_takes * 2);
+        let mut late = self
+            .waiting
+            .take_overdue(&self.settings, cx.now() + self.work_takes * 2);
         let no_time = Failure::NotDone("the lock was acquired too late".into());
         late.answer_adds::<()>(cx, &Err(no_time.clone()));
         late.answer_reads(cx, &Err(no_time));
@@ -106,25 +128,39 @@ impl Locked {
         self.talks.start(cx, |line| async move {
             let client = |service| client(&line, service, &settings, give_up_at);
             let (kv, oracle) = (client(Service::SeqKv), client(Service::LinTso));
-            let mut work = Work { kv: &kv, batch: &mut batch, attempts: settings.attempts };
+            let mut work = Work {
+                kv: &kv,
+                batch: &mut batch,
+                attempts: settings.attempts,
+            };
             let result = if settings.fencing {
                 work.run_fenced(&oracle).await
             } else {
                 // The process does not know that it was paused, and writes.
                 work.run_unfenced(&kv.clone().with_grace(GRACE)).await
             };
-            Ended::Worked { record, batch, result }
+            Ended::Worked {
+                record,
+                batch,
+                result,
+            }
         })
     }
 
     /// Releases the lock. The requests that arrive meanwhile must still be answered in time.
     fn start_release(&mut self, cx: &mut Cx<'_>, record: Record) -> Option<Ended> {
         let patience = cx.now() + self.settings.question_timeout * 2;
-        let give_up_at =
-            self.waiting.give_up_at(&self.settings).map_or(patience, |first| first.min(patience));
+        let give_up_at = self
+            .waiting
+            .give_up_at(&self.settings)
+            .map_or(patience, |first| first.min(patience));
         let settings = self.settings.clone();
         self.talks.start(cx, |line| async move {
-            release(&client(&line, Service::SeqKv, &settings, give_up_at).with_grace(GRACE), record).await;
+            release(
+                &client(&line, Service::SeqKv, &settings, give_up_at).with_grace(GRACE),
+                record,
+            )
+            .await;
             Ended::Released
         })
     }
@@ -156,7 +192,8 @@ impl Locked {
                     self.start_work(cx, record)
                 }
                 Ended::Acquired(Err(failure)) => {
-                    let refused = matches!(failure, Failure::NotDone(_)) && self.give_up_is_over(cx.now());
+                    let refused =
+                        matches!(failure, Failure::NotDone(_)) && self.give_up_is_over(cx.now());
                     let mut overdue = if refused {
                         // Requests with little time left would make the next attempt too short as well.
                         let too_late = cx.now() + (self.work_takes * 4).min(MAX_ALLOWANCE);
@@ -168,7 +205,11 @@ impl Locked {
                     overdue.answer_reads(cx, &Err(failure));
                     self.start_acquire(cx)
                 }
-                Ended::Worked { record, mut batch, result } => {
+                Ended::Worked {
+                    record,
+                    mut batch,
+                    result,
+                } => {
                     let took = cx.now().since(self.taken).min(MAX_REST);
                     self.work_takes = (self.work_takes + took) / 2;
                     batch.answer_adds(cx, &result);
@@ -182,7 +223,9 @@ impl Locked {
     }
 
     fn give_up_is_over(&self, now: Time) -> bool {
-        self.waiting.give_up_at(&self.settings).is_some_and(|give_up_at| give_up_at <= now)
+        self.waiting
+            .give_up_at(&self.settings)
+            .is_some_and(|give_up_at| give_up_at <= now)
     }
 }
 

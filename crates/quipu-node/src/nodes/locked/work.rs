@@ -16,12 +16,16 @@ pub(super) struct Work<'a, K> {
 impl<K: Kv> Work<'_, K> {
     /// Reads the sum and overwrites it. The write uses `late`, a client that may still ask after the deadline.
     pub(super) async fn run_unfenced(&mut self, late: &K) -> Result<i64, Failure> {
-        let sum = read_int_patiently(self.kv, KEY, self.attempts).await.map_err(Failure::before_change)?;
+        let sum = read_int_patiently(self.kv, KEY, self.attempts)
+            .await
+            .map_err(Failure::before_change)?;
         if self.batch.adds.is_empty() {
             return Ok(sum);
         }
         let increased = self.batch.apply(sum, false);
-        late.write(KEY, increased.into()).await.map_err(Failure::of_change)?;
+        late.write(KEY, increased.into())
+            .await
+            .map_err(Failure::of_change)?;
         Ok(increased)
     }
 
@@ -36,7 +40,9 @@ impl<K: Kv> Work<'_, K> {
         let mut last_error = KvError::Refused("no attempt was allowed".into());
         for _ in 0..self.attempts {
             let after = |error| Failure::after(error, unsettled || refused);
-            let there = read_patiently(self.kv, KEY, self.attempts).await.map_err(after)?;
+            let there = read_patiently(self.kv, KEY, self.attempts)
+                .await
+                .map_err(after)?;
             let (sum, newest) = parse(there.as_ref()).map_err(after)?;
             if newest == Some(token) || (newest <= Some(token) && self.batch.adds.is_empty()) {
                 return Ok(sum);
@@ -49,7 +55,10 @@ impl<K: Kv> Work<'_, K> {
             let increased = self.batch.apply(sum, unsettled);
             let next = Value::map([("value", Value::from(increased)), ("token", token.into())]);
             let create = there.is_none();
-            let swapped = self.kv.compare_and_swap(KEY, there.unwrap_or(Value::Null), next, create).await;
+            let swapped = self
+                .kv
+                .compare_and_swap(KEY, there.unwrap_or(Value::Null), next, create)
+                .await;
             match swapped {
                 Ok(()) => return Ok(increased),
                 Err(error @ KvError::Refused(_)) => return Err(Failure::after(error, unsettled)),
@@ -77,11 +86,21 @@ impl<K: Kv> Work<'_, K> {
 
 /// Parses a data record. A missing record has the sum 0 and no token, which is older than any token.
 fn parse(record: Option<&Value>) -> Result<(i64, Option<u64>), KvError> {
-    let Some(record) = record else { return Ok((0, None)) };
-    let sum = record.get("value").and_then(Value::as_int).and_then(|sum| i64::try_from(sum).ok());
-    let token = record.get("token").and_then(Value::as_int).and_then(|token| u64::try_from(token).ok());
+    let Some(record) = record else {
+        return Ok((0, None));
+    };
+    let sum = record
+        .get("value")
+        .and_then(Value::as_int)
+        .and_then(|sum| i64::try_from(sum).ok());
+    let token = record
+        .get("token")
+        .and_then(Value::as_int)
+        .and_then(|token| u64::try_from(token).ok());
     match (sum, token) {
         (Some(sum), Some(token)) => Ok((sum, Some(token))),
-        _ => Err(KvError::Malformed(format!("`{KEY}` holds {record}, not {{value, token}}").into())),
+        _ => Err(KvError::Malformed(
+            format!("`{KEY}` holds {record}, not {{value, token}}").into(),
+        )),
     }
 }

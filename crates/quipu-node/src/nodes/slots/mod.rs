@@ -22,7 +22,9 @@ use super::chain::{Clients, Link, MARGIN, Outcome, Progress, Writer};
 use super::failure::{Failure, read_patiently};
 use super::settings::{Remedy, Settings};
 use crate::alarm::Alarm;
-use crate::{Cx, Event, Kv, KvClient, KvError, Node, NodeId, Reply, ReplyTo, Request, Talks, Timer, all};
+use crate::{
+    Cx, Event, Kv, KvClient, KvError, Node, NodeId, Reply, ReplyTo, Request, Talks, Timer, all,
+};
 
 /// The counter with one slot per node. See the [module documentation](self).
 pub struct Slots {
@@ -57,7 +59,11 @@ impl Slots {
     }
 
     fn start(&mut self, cx: &Cx<'_>) {
-        let boot = if self.settings.has(Remedy::Incarnation) { cx.boot() } else { 0 };
+        let boot = if self.settings.has(Remedy::Incarnation) {
+            cx.boot()
+        } else {
+            0
+        };
         self.clients = Clients::new(cx.me().to_text(), boot);
         self.writer = Writer::new(&key_of(cx.me()), cx.me().as_str(), &self.settings);
         self.floors = vec![None; cx.nodes().len()];
@@ -70,7 +76,8 @@ impl Slots {
             self.look_around(cx, readers);
         }
         let now = cx.now();
-        self.clients.give_up(cx, now, &"no answer from the store in time".into());
+        self.clients
+            .give_up(cx, now, &"no answer from the store in time".into());
         let mut due = self.clients.give_up_at();
         if let Some(proposal) = self.clients.proposal().copied() {
             let me = cx.me().to_text();
@@ -93,14 +100,18 @@ impl Slots {
         let (timeout, attempts) = (self.writer.answer_timeout(), self.settings.attempts);
         let pass = self.passes.start(cx, |line| async move {
             let kv = KvClient::seq_kv(line, timeout).until(give_up_at);
-            let result = read_others(&kv, &nodes, &me, attempts).await.map_err(Failure::before_change);
+            let result = read_others(&kv, &nodes, &me, attempts)
+                .await
+                .map_err(Failure::before_change);
             Pass { readers, result }
         });
         self.finish(cx, pass);
     }
 
     fn finish(&mut self, cx: &mut Cx<'_>, pass: Option<Pass>) {
-        let Some(Pass { readers, result }) = pass else { return };
+        let Some(Pass { readers, result }) = pass else {
+            return;
+        };
         let reply = match result {
             Ok(seen) => Reply::Counter(self.sum(cx, seen)),
             Err(failure) => failure.into(),
@@ -112,7 +123,11 @@ impl Slots {
 
     /// Records the slots that were read, and returns the sum of the newest values.
     fn sum(&mut self, cx: &Cx<'_>, mut seen: Vec<Option<Link>>) -> i128 {
-        if let Some(own) = cx.nodes().iter().position(|node| node == cx.me()).and_then(|me| seen.get_mut(me))
+        if let Some(own) = cx
+            .nodes()
+            .iter()
+            .position(|node| node == cx.me())
+            .and_then(|me| seen.get_mut(me))
         {
             *own = self.writer.seen().cloned();
         }
@@ -130,7 +145,10 @@ impl Node for Slots {
     fn step(&mut self, cx: &mut Cx<'_>, event: Event) {
         match event {
             Event::Start { .. } => self.start(cx),
-            Event::Request { from, request: Request::Read } if !self.settings.has(Remedy::Barrier) => {
+            Event::Request {
+                from,
+                request: Request::Read,
+            } if !self.settings.has(Remedy::Barrier) => {
                 self.look_around(cx, vec![from]);
             }
             Event::Request { from, request } => self.clients.push(cx, from, &request, true),
@@ -184,7 +202,10 @@ async fn read_others<K: Kv>(
         if node == me {
             return Ok(None);
         }
-        read_patiently(kv, &key_of(node), attempts).await?.map(Link::parse).transpose()
+        read_patiently(kv, &key_of(node), attempts)
+            .await?
+            .map(Link::parse)
+            .transpose()
     }));
     slots.await.into_iter().collect()
 }

@@ -54,7 +54,11 @@ fn measure(settings: GossipSettings) -> Measured {
             note_stable(&mut world, &mut open, &mut latencies);
         }
     }
-    assert!(open.is_empty(), "{} messages did not arrive everywhere", open.len());
+    assert!(
+        open.is_empty(),
+        "{} messages did not arrive everywhere",
+        open.len()
+    );
     latencies.sort();
     Measured {
         messages_per_op: world.sent as f64 / 2000.0,
@@ -72,7 +76,9 @@ fn note_stable(world: &mut World, open: &mut BTreeMap<i64, Time>, latencies: &mu
         .collect();
     let now = world.now;
     open.retain(|message, since| {
-        let stable = lists.iter().all(|list| list.binary_search(&Value::from(*message)).is_ok());
+        let stable = lists
+            .iter()
+            .all(|list| list.binary_search(&Value::from(*message)).is_ok());
         if stable {
             latencies.push(now.since(*since));
         }
@@ -88,9 +94,15 @@ fn grid(side: usize) -> BTreeMap<NodeId, Vec<NodeId>> {
         let left = column.checked_sub(1).map(|column| (row, column));
         let down = (row + 1 < side).then_some((row + 1, column));
         let right = (column + 1 < side).then_some((row, column + 1));
-        [up, left, down, right].into_iter().flatten().map(|(row, column)| name(row, column)).collect()
+        [up, left, down, right]
+            .into_iter()
+            .flatten()
+            .map(|(row, column)| name(row, column))
+            .collect()
     };
-    places.map(|(row, column)| (name(row, column), around(row, column))).collect()
+    places
+        .map(|(row, column)| (name(row, column), around(row, column)))
+        .collect()
 }
 
 #[test]
@@ -103,7 +115,10 @@ fn the_defaults_meet_the_target_for_latency() {
 
 #[test]
 fn a_longer_flush_meets_the_target_for_messages() {
-    let measured = measure(GossipSettings { flush: 400 * MILLISECOND, ..GossipSettings::default() });
+    let measured = measure(GossipSettings {
+        flush: 400 * MILLISECOND,
+        ..GossipSettings::default()
+    });
     println!("flush 400 ms: {measured:?}");
     assert!(measured.messages_per_op < 20.0);
     assert!(measured.median < 1000 * MILLISECOND && measured.max < 2000 * MILLISECOND);
@@ -112,8 +127,14 @@ fn a_longer_flush_meets_the_target_for_messages() {
 #[test]
 fn other_overlays_work_and_show_why_they_are_not_the_default() {
     let star = measure(GossipSettings::default());
-    let tree = measure(GossipSettings { overlay: Overlay::Tree(4), ..GossipSettings::default() });
-    let given = measure(GossipSettings { overlay: Overlay::Given, ..GossipSettings::default() });
+    let tree = measure(GossipSettings {
+        overlay: Overlay::Tree(4),
+        ..GossipSettings::default()
+    });
+    let given = measure(GossipSettings {
+        overlay: Overlay::Given,
+        ..GossipSettings::default()
+    });
     println!("tree of 4: {tree:?}");
     println!("the grid as given: {given:?}");
     assert!(tree.max > star.max && tree.messages_per_op > star.messages_per_op);
@@ -122,8 +143,11 @@ fn other_overlays_work_and_show_why_they_are_not_the_default() {
 
 #[test]
 fn a_given_topology_is_followed_to_the_letter() {
-    let settings =
-        GossipSettings { overlay: Overlay::Given, interval: Duration::from_hours(1), ..Default::default() };
+    let settings = GossipSettings {
+        overlay: Overlay::Given,
+        interval: Duration::from_hours(1),
+        ..Default::default()
+    };
     let mut world = with_settings(9, 1, Network::constant(10), settings);
     let topology = grid(3);
     for node in 0..9 {
@@ -135,7 +159,10 @@ fn a_given_topology_is_followed_to_the_letter() {
     world.run(Duration::from_secs(1));
     for (_, from, to, _) in &world.trace {
         let neighbours = &topology[&NodeId::new(format!("n{from}"))];
-        assert!(neighbours.contains(&NodeId::new(format!("n{to}"))), "n{from} wrote to n{to}");
+        assert!(
+            neighbours.contains(&NodeId::new(format!("n{to}"))),
+            "n{from} wrote to n{to}"
+        );
     }
     assert!((0..9).all(|node| messages(&mut world, node) == 1));
 }
@@ -157,6 +184,9 @@ fn nothing_is_lost_under_loss_duplication_and_partitions() {
         }
         world.run(Duration::from_secs(10));
         let counts: Vec<usize> = (0..25).map(|node| messages(&mut world, node)).collect();
-        assert!(counts.iter().all(|count| *count == 200), "seed {seed}: {counts:?}");
+        assert!(
+            counts.iter().all(|count| *count == 200),
+            "seed {seed}: {counts:?}"
+        );
     }
 }

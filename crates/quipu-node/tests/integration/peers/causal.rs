@@ -15,7 +15,12 @@ fn or_set() -> OrSetNode {
 fn ask(world: &mut World, node: usize, request: Request) -> Reply {
     let number = world.request(node, request);
     world.run(Duration::from_millis(1));
-    world.replies.get(&number).expect("an answer within a millisecond").1.clone()
+    world
+        .replies
+        .get(&number)
+        .expect("an answer within a millisecond")
+        .1
+        .clone()
 }
 
 fn add(element: u64) -> Request {
@@ -30,7 +35,10 @@ fn elements(world: &mut World, node: usize) -> Vec<u64> {
     match ask(world, node, Request::Read) {
         Reply::Elements(elements) => {
             let number = |element: &Value| element.as_int().and_then(|int| u64::try_from(int).ok());
-            elements.iter().map(|element| number(element).expect("a number was added")).collect()
+            elements
+                .iter()
+                .map(|element| number(element).expect("a number was added"))
+                .collect()
         }
         other => panic!("{other}"),
     }
@@ -62,10 +70,14 @@ fn a_delta_that_one_peer_has_acknowledged_is_kept_for_the_other() {
     world.cut.clear();
     let before = world.trace.len();
     world.run(Duration::from_millis(2500));
-    let retry = world.trace[before..].iter().find_map(|(_, from, to, message)| match message {
-        PeerMessage::GossipDelta { base, upto, .. } if (*from, *to) == (0, 2) => Some((*base, *upto)),
-        _ => None,
-    });
+    let retry = world.trace[before..]
+        .iter()
+        .find_map(|(_, from, to, message)| match message {
+            PeerMessage::GossipDelta { base, upto, .. } if (*from, *to) == (0, 2) => {
+                Some((*base, *upto))
+            }
+            _ => None,
+        });
     assert!(
         retry.is_some_and(|(base, upto)| 0 < base && base < upto),
         "from the log, not the full state: {retry:?}"
@@ -75,9 +87,16 @@ fn a_delta_that_one_peer_has_acknowledged_is_kept_for_the_other() {
 
 #[test]
 fn a_log_too_short_for_one_peer_is_not_too_short_for_the_truth() {
-    let settings =
-        Settings { gossip: GossipSettings { buffer: 2, ..GossipSettings::default() }, ..Settings::default() };
-    let mut world = World::new(3, 5, Network::constant(10), move || OrSetNode::new(&settings));
+    let settings = Settings {
+        gossip: GossipSettings {
+            buffer: 2,
+            ..GossipSettings::default()
+        },
+        ..Settings::default()
+    };
+    let mut world = World::new(3, 5, Network::constant(10), move || {
+        OrSetNode::new(&settings)
+    });
     world.cut_at(2);
     for round in 0..20 {
         ask(&mut world, 0, add(round));
@@ -88,12 +107,18 @@ fn a_log_too_short_for_one_peer_is_not_too_short_for_the_truth() {
     world.cut.clear();
     world.run(Duration::from_secs(10));
     let shown = elements(&mut world, 0);
-    assert_eq!([elements(&mut world, 1), elements(&mut world, 2)], [shown.clone(), shown]);
+    assert_eq!(
+        [elements(&mut world, 1), elements(&mut world, 2)],
+        [shown.clone(), shown]
+    );
 }
 
 /// All deltas that `from` has sent to `to`, without receipts.
 fn deltas(world: &World, from: usize, to: usize) -> Vec<PeerMessage> {
-    let sent = world.trace.iter().filter(|(_, sender, receiver, _)| (*sender, *receiver) == (from, to));
+    let sent = world
+        .trace
+        .iter()
+        .filter(|(_, sender, receiver, _)| (*sender, *receiver) == (from, to));
     sent.map(|(_, _, _, message)| message.clone())
         .filter(|message| matches!(message, PeerMessage::GossipDelta { .. }))
         .collect()
@@ -101,7 +126,13 @@ fn deltas(world: &World, from: usize, to: usize) -> Vec<PeerMessage> {
 
 #[test]
 fn two_updates_of_one_replica_may_arrive_in_either_order_and_twice() {
-    for order in [vec![0, 1], vec![1, 0], vec![1, 0, 1], vec![0, 1, 0], vec![1, 1, 0, 0]] {
+    for order in [
+        vec![0, 1],
+        vec![1, 0],
+        vec![1, 0, 1],
+        vec![0, 1, 0],
+        vec![1, 1, 0, 0],
+    ] {
         let mut world = World::new(2, 5, Network::constant(1), or_set);
         world.run(Duration::from_secs(1));
         world.cut_at(1);
@@ -110,13 +141,20 @@ fn two_updates_of_one_replica_may_arrive_in_either_order_and_twice() {
         world.run(Duration::from_millis(60));
         let removed = changed(ask(&mut world, 0, remove(7)));
         world.run(Duration::from_millis(60));
-        assert_eq!(added.added, removed.removed, "the remove names the add that it has seen");
+        assert_eq!(
+            added.added, removed.removed,
+            "the remove names the add that it has seen"
+        );
         let sent = deltas(&world, 0, 1).split_off(before);
         assert_eq!(sent.len(), 2, "a push for each");
         for index in &order {
             world.deliver(0, 1, sent[*index].clone());
         }
-        assert_eq!(elements(&mut world, 1), [0_u64; 0], "removed, whichever came first: {order:?}");
+        assert_eq!(
+            elements(&mut world, 1),
+            [0_u64; 0],
+            "removed, whichever came first: {order:?}"
+        );
     }
 }
 
@@ -129,7 +167,14 @@ fn replicas_of_a_set_converge_through_loss_duplication_reordering_and_kills() {
         let mut rng = Rng::new(seed);
         for step in 0..300 {
             let element = rng.below(6);
-            world.request(rng.index(3), if rng.chance(0.6) { add(element) } else { remove(element) });
+            world.request(
+                rng.index(3),
+                if rng.chance(0.6) {
+                    add(element)
+                } else {
+                    remove(element)
+                },
+            );
             world.run(Duration::from_millis(rng.below(40)));
             match step % 50 {
                 10 => world.cut_at(1),
@@ -161,13 +206,21 @@ fn what_is_acknowledged_survives_and_a_new_life_gives_no_name_twice() {
     assert_eq!(elements(&mut world, 0), [1]);
     let second = changed(ask(&mut world, 0, add(2)));
     assert_ne!(first.added, second.added);
-    let careless = Settings { without: Some(Remedy::Incarnation), ..Settings::default() };
-    let mut world = World::new(1, 5, Network::constant(1), move || OrSetNode::new(&careless));
+    let careless = Settings {
+        without: Some(Remedy::Incarnation),
+        ..Settings::default()
+    };
+    let mut world = World::new(1, 5, Network::constant(1), move || {
+        OrSetNode::new(&careless)
+    });
     let first = changed(ask(&mut world, 0, add(1)));
     world.kill(0);
     world.start(0);
     let second = changed(ask(&mut world, 0, add(2)));
-    assert_eq!(first.added, second.added, "this is what the remedy is against");
+    assert_eq!(
+        first.added, second.added,
+        "this is what the remedy is against"
+    );
 }
 
 fn read(world: &mut World, node: usize) -> (Vec<Value>, Value) {
@@ -179,13 +232,32 @@ fn read(world: &mut World, node: usize) -> (Vec<Value>, Value) {
 
 #[test]
 fn a_write_replaces_what_was_read_and_nothing_else_at_any_node() {
-    let mut world = World::new(2, 5, Network::constant(10), || MvRegisterNode::new(&Settings::default()));
+    let mut world = World::new(2, 5, Network::constant(10), || {
+        MvRegisterNode::new(&Settings::default())
+    });
     world.run(Duration::from_secs(1));
-    ask(&mut world, 0, Request::Write { value: "draft".into(), context: None });
+    ask(
+        &mut world,
+        0,
+        Request::Write {
+            value: "draft".into(),
+            context: None,
+        },
+    );
     let (_, context) = read(&mut world, 0);
-    ask(&mut world, 0, Request::Write { value: "unseen".into(), context: Some(context.clone()) });
+    ask(
+        &mut world,
+        0,
+        Request::Write {
+            value: "unseen".into(),
+            context: Some(context.clone()),
+        },
+    );
     world.run(Duration::from_secs(1));
-    let write = Request::Write { value: "later".into(), context: Some(context) };
+    let write = Request::Write {
+        value: "later".into(),
+        context: Some(context),
+    };
     assert_eq!(
         changed(ask(&mut world, 1, write)).removed.len(),
         1,
@@ -193,13 +265,23 @@ fn a_write_replaces_what_was_read_and_nothing_else_at_any_node() {
     );
     world.run(Duration::from_secs(1));
     for node in 0..2 {
-        assert_eq!(read(&mut world, node).0, [Value::from("later"), Value::from("unseen")]);
+        assert_eq!(
+            read(&mut world, node).0,
+            [Value::from("later"), Value::from("unseen")]
+        );
     }
     let (_, context) = read(&mut world, 1);
     assert_eq!(
-        changed(ask(&mut world, 1, Request::Write { value: "both".into(), context: Some(context) }))
-            .removed
-            .len(),
+        changed(ask(
+            &mut world,
+            1,
+            Request::Write {
+                value: "both".into(),
+                context: Some(context)
+            }
+        ))
+        .removed
+        .len(),
         2
     );
     let odd = [
@@ -208,8 +290,24 @@ fn a_write_replaces_what_was_read_and_nothing_else_at_any_node() {
         Value::map([("n0@1", Value::List([Value::Null].into()))]),
     ];
     for context in odd {
-        let reply = ask(&mut world, 1, Request::Write { value: Value::Null, context: Some(context) });
-        assert!(matches!(reply, Reply::Error { kind: ErrorKind::Malformed, .. }), "{reply}");
+        let reply = ask(
+            &mut world,
+            1,
+            Request::Write {
+                value: Value::Null,
+                context: Some(context),
+            },
+        );
+        assert!(
+            matches!(
+                reply,
+                Reply::Error {
+                    kind: ErrorKind::Malformed,
+                    ..
+                }
+            ),
+            "{reply}"
+        );
     }
 }
 
@@ -222,7 +320,9 @@ fn stock(world: &mut World, node: usize) -> i128 {
 
 #[test]
 fn who_lacks_rights_is_told_who_has_them_and_is_given_some() {
-    let mut world = World::new(3, 5, Network::constant(10), || BoundedCounterNode::new(&Settings::default()));
+    let mut world = World::new(3, 5, Network::constant(10), || {
+        BoundedCounterNode::new(&Settings::default())
+    });
     world.run(Duration::from_secs(1));
     world.request(1, Request::Add(10));
     world.run(Duration::from_secs(1));
@@ -230,19 +330,26 @@ fn who_lacks_rights_is_told_who_has_them_and_is_given_some() {
         panic!("n2 has no rights")
     };
     assert_eq!(kind, ErrorKind::TemporarilyUnavailable);
-    assert!(text.starts_with("cannot decide here: 3 asked, rights for 0 here; ask n1@"), "{text}");
+    assert!(
+        text.starts_with("cannot decide here: 3 asked, rights for 0 here; ask n1@"),
+        "{text}"
+    );
     world.run(Duration::from_secs(1));
     let sold = world.request(2, Request::Add(-3));
     world.run(Duration::from_secs(1));
     assert_eq!(world.replies[&sold].1, Reply::AddOk);
     assert_eq!([0, 1, 2].map(|node| stock(&mut world, node)), [7; 3]);
-    let Reply::Error { kind, .. } = ask(&mut world, 0, Request::Add(-8)) else { panic!("there are only 7") };
+    let Reply::Error { kind, .. } = ask(&mut world, 0, Request::Add(-8)) else {
+        panic!("there are only 7")
+    };
     assert_eq!(kind, ErrorKind::PreconditionFailed);
 }
 
 #[test]
 fn a_node_that_comes_back_sells_what_its_earlier_lives_held() {
-    let mut world = World::new(2, 5, Network::constant(10), || BoundedCounterNode::new(&Settings::default()));
+    let mut world = World::new(2, 5, Network::constant(10), || {
+        BoundedCounterNode::new(&Settings::default())
+    });
     world.cut_at(1);
     world.request(0, Request::Add(5));
     world.run(Duration::from_millis(10));
@@ -255,5 +362,11 @@ fn a_node_that_comes_back_sells_what_its_earlier_lives_held() {
         assert_eq!(stock(&mut world, 0), left);
     }
     let sold = world.request(0, Request::Add(-1));
-    assert!(matches!(world.replies[&sold].1, Reply::Error { kind: ErrorKind::PreconditionFailed, .. }));
+    assert!(matches!(
+        world.replies[&sold].1,
+        Reply::Error {
+            kind: ErrorKind::PreconditionFailed,
+            ..
+        }
+    ));
 }

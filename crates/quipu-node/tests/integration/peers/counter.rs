@@ -12,7 +12,10 @@ fn counters(count: usize, seed: u64, network: Network, settings: GossipCounterSe
 }
 
 fn durable() -> GossipCounterSettings {
-    GossipCounterSettings { durable: true, ..GossipCounterSettings::default() }
+    GossipCounterSettings {
+        durable: true,
+        ..GossipCounterSettings::default()
+    }
 }
 
 fn value(world: &mut World, node: usize) -> i128 {
@@ -67,7 +70,9 @@ fn all_nodes_agree_on_the_sum_after_ten_quiet_seconds() {
                 "{count} nodes, seed {seed}: {values:?} not {sum}"
             );
             if seed == 0 {
-                println!("{count} nodes, {latency} ms, partitions: {per_op} messages per operation");
+                println!(
+                    "{count} nodes, {latency} ms, partitions: {per_op} messages per operation"
+                );
             }
         }
     }
@@ -91,7 +96,12 @@ fn loss_and_duplication_change_nothing_about_it() {
 
 #[test]
 fn a_thousand_adds_in_a_moment_share_their_messages() {
-    let mut world = counters(3, 1, Network::constant(10), GossipCounterSettings::default());
+    let mut world = counters(
+        3,
+        1,
+        Network::constant(10),
+        GossipCounterSettings::default(),
+    );
     world.run(Duration::from_secs(20));
     let before = world.sent;
     for _ in 0..1000 {
@@ -99,12 +109,21 @@ fn a_thousand_adds_in_a_moment_share_their_messages() {
     }
     world.run(Duration::from_secs(1));
     assert_eq!(values(&mut world), [1000, 1000, 1000]);
-    assert!(world.sent - before <= 12, "{} messages", world.sent - before);
+    assert!(
+        world.sent - before <= 12,
+        "{} messages",
+        world.sent - before
+    );
 }
 
 #[test]
 fn an_add_goes_out_at_once_when_the_line_is_free() {
-    let mut world = counters(3, 1, Network::constant(10), GossipCounterSettings::default());
+    let mut world = counters(
+        3,
+        1,
+        Network::constant(10),
+        GossipCounterSettings::default(),
+    );
     world.run(Duration::from_secs(1));
     world.ask(1, Request::Add(7));
     world.run(Duration::from_millis(21));
@@ -113,7 +132,12 @@ fn an_add_goes_out_at_once_when_the_line_is_free() {
 
 #[test]
 fn an_add_that_does_not_fit_is_refused_and_changes_nothing() {
-    let mut world = counters(2, 1, Network::constant(10), GossipCounterSettings::default());
+    let mut world = counters(
+        2,
+        1,
+        Network::constant(10),
+        GossipCounterSettings::default(),
+    );
     for _ in 0..2 {
         assert_eq!(world.ask(0, Request::Add(i64::MAX)), Reply::AddOk);
     }
@@ -131,14 +155,23 @@ fn an_add_that_does_not_fit_is_refused_and_changes_nothing() {
 
 #[test]
 fn what_was_pushed_survives_the_node_that_added_it() {
-    let mut world = counters(3, 1, Network::constant(10), GossipCounterSettings::default());
+    let mut world = counters(
+        3,
+        1,
+        Network::constant(10),
+        GossipCounterSettings::default(),
+    );
     world.ask(1, Request::Add(5));
     world.run(Duration::from_secs(1));
     world.kill(1);
     world.start(1);
     world.ask(1, Request::Add(2));
     world.run(Duration::from_secs(5));
-    assert_eq!(values(&mut world), [7, 7, 7], "the new life does not reuse the old one's count");
+    assert_eq!(
+        values(&mut world),
+        [7, 7, 7],
+        "the new life does not reuse the old one's count"
+    );
 }
 
 #[test]
@@ -153,8 +186,10 @@ fn a_durable_add_is_on_disk_before_it_is_acknowledged_or_told() {
     world.run(Duration::from_millis(200));
     let durable_at = asked + world.sync_takes;
     assert_eq!(world.replies[&number].0, durable_at);
-    let told =
-        world.trace.iter().filter(|(_, _, _, message)| matches!(message, PeerMessage::GossipDelta { .. }));
+    let told = world
+        .trace
+        .iter()
+        .filter(|(_, _, _, message)| matches!(message, PeerMessage::GossipDelta { .. }));
     assert!(told.clone().count() > 0 && told.clone().all(|(time, ..)| *time >= durable_at));
 
     // The node is killed before the disk write ends, so the add is neither acknowledged nor known to any peer.
@@ -177,7 +212,11 @@ fn acknowledged_adds_survive_kills_if_and_only_if_durable() {
             let node = rng.index(3);
             world.request(node, Request::Add(1));
             world.run(Duration::from_millis(1));
-            acknowledged = world.replies.values().filter(|(_, reply)| *reply == Reply::AddOk).count();
+            acknowledged = world
+                .replies
+                .values()
+                .filter(|(_, reply)| *reply == Reply::AddOk)
+                .count();
             if round % 5 == 0 {
                 world.kill(node);
                 world.run(Duration::from_millis(300));
@@ -186,7 +225,10 @@ fn acknowledged_adds_survive_kills_if_and_only_if_durable() {
             world.run(Duration::from_millis(50));
         }
         world.run(Duration::from_secs(10));
-        (i128::try_from(acknowledged).expect("small"), values(&mut world))
+        (
+            i128::try_from(acknowledged).expect("small"),
+            values(&mut world),
+        )
     };
     let (acknowledged, found) = survivors(durable());
     assert_eq!(found, [acknowledged; 3]);
@@ -208,7 +250,10 @@ fn records_that_are_not_its_own_are_passed_over() {
 
 #[test]
 fn a_partition_stops_no_one_and_an_unreachable_hub_costs_few_messages() {
-    let settings = GossipCounterSettings { gossip: GossipSettings::default(), durable: false };
+    let settings = GossipCounterSettings {
+        gossip: GossipSettings::default(),
+        durable: false,
+    };
     let mut world = counters(3, 1, Network::constant(10), settings);
     world.run(Duration::from_secs(1));
     world.cut_at(1);
@@ -216,7 +261,11 @@ fn a_partition_stops_no_one_and_an_unreachable_hub_costs_few_messages() {
     assert_eq!(value(&mut world, 1), 3);
     let before = world.sent;
     world.run(Duration::from_secs(100));
-    assert_eq!(value(&mut world, 2), 3, "the other side of the cut has heard");
+    assert_eq!(
+        value(&mut world, 2),
+        3,
+        "the other side of the cut has heard"
+    );
     let per_second = (world.sent - before) as f64 / 100.0;
     assert!(per_second < 20.0, "{per_second} messages a second");
 }

@@ -20,14 +20,20 @@ fn with_settings(count: usize, seed: u64, network: Network, settings: GossipSett
 
 /// Five nodes with links of 10 ms that only push.
 fn without_rounds() -> World {
-    let settings = GossipSettings { interval: NEVER, ..GossipSettings::default() };
+    let settings = GossipSettings {
+        interval: NEVER,
+        ..GossipSettings::default()
+    };
     let mut world = with_settings(5, 1, Network::constant(10), settings);
     world.run(Duration::from_secs(1));
     world
 }
 
 fn broadcast(world: &mut World, node: usize, message: i64) {
-    assert_eq!(world.ask(node, Request::Broadcast(message.into())), Reply::BroadcastOk);
+    assert_eq!(
+        world.ask(node, Request::Broadcast(message.into())),
+        Reply::BroadcastOk
+    );
 }
 
 fn messages(world: &mut World, node: usize) -> usize {
@@ -43,7 +49,10 @@ fn without_the_hub_the_others_still_hear_of_each_other() {
     world.run(Duration::from_secs(2));
     world.cut_at(1);
     for node in 1..25 {
-        world.ask(node, Request::Broadcast(Value::from(i64::try_from(node).expect("small"))));
+        world.ask(
+            node,
+            Request::Broadcast(Value::from(i64::try_from(node).expect("small"))),
+        );
     }
     world.run(Duration::from_secs(6));
     let counts: Vec<usize> = (1..25).map(|node| messages(&mut world, node)).collect();
@@ -54,7 +63,11 @@ fn without_the_hub_the_others_still_hear_of_each_other() {
 #[test]
 fn without_retries_a_lost_push_waits_for_anti_entropy() {
     let late = |retry_after: Duration| {
-        let settings = GossipSettings { retry_after, interval: NEVER, ..GossipSettings::default() };
+        let settings = GossipSettings {
+            retry_after,
+            interval: NEVER,
+            ..GossipSettings::default()
+        };
         let mut world = with_settings(5, 1, Network::constant(10), settings);
         world.run(Duration::from_secs(1));
         world.network.loss = 1.0;
@@ -71,7 +84,10 @@ fn without_retries_a_lost_push_waits_for_anti_entropy() {
 #[test]
 fn without_anti_entropy_a_hub_that_dies_takes_its_news_with_it() {
     let reached = |interval: Duration| {
-        let settings = GossipSettings { interval, ..GossipSettings::default() };
+        let settings = GossipSettings {
+            interval,
+            ..GossipSettings::default()
+        };
         let mut world = with_settings(5, 1, Network::constant(10), settings);
         world.run(Duration::from_secs(1));
         world.ask(1, Request::Broadcast(Value::from(1_i64)));
@@ -108,7 +124,11 @@ fn a_receipt_for_an_earlier_life_of_the_sender_does_not_count() {
     world.run(Duration::from_secs(1));
     world.network.loss = 1.0;
     broadcast(&mut world, 1, 1);
-    let receipt = Receipt { of: before, base: 0, upto: 1 };
+    let receipt = Receipt {
+        of: before,
+        base: 0,
+        upto: 1,
+    };
     let boot = world.boot(0);
     world.deliver(0, 1, PeerMessage::GossipReceipt { boot, receipt });
     world.network.loss = 0.0;
@@ -155,8 +175,14 @@ fn a_full_state_that_leaves_out_what_the_old_life_had_does_not_count_in_the_new_
     world.network.loss = 1.0;
     broadcast(&mut world, 0, 2);
     let (boot, known) = (world.boot(1), GSet::from_iter([Value::from(1_i64)]));
-    let asks =
-        PeerMessage::GossipDelta { boot, base: 0, upto: 1, state: known.into(), pull: true, receipt: None };
+    let asks = PeerMessage::GossipDelta {
+        boot,
+        base: 0,
+        upto: 1,
+        state: known.into(),
+        pull: true,
+        receipt: None,
+    };
     world.deliver(1, 0, asks);
     let (.., answer) = world.trace.last().expect("an answer").clone();
     world.kill(1);
@@ -165,7 +191,11 @@ fn a_full_state_that_leaves_out_what_the_old_life_had_does_not_count_in_the_new_
     world.network.loss = 0.0;
     world.cut.clear();
     world.deliver(0, 1, answer);
-    assert_eq!(messages(&mut world, 1), 1, "what the old life had is left out");
+    assert_eq!(
+        messages(&mut world, 1),
+        1,
+        "what the old life had is left out"
+    );
     world.run(Duration::from_mins(1));
     assert_eq!(messages(&mut world, 1), 2);
 }
@@ -194,6 +224,10 @@ fn retries_to_a_silent_neighbour_become_rarer_up_to_a_bound() {
     world.trace.clear();
     broadcast(&mut world, 1, 1);
     world.run(Duration::from_secs(100));
-    let tries = world.trace.iter().filter(|(_, from, ..)| *from == 1).count();
+    let tries = world
+        .trace
+        .iter()
+        .filter(|(_, from, ..)| *from == 1)
+        .count();
     assert!((45..=60).contains(&tries), "one each 2 s, not {tries}");
 }

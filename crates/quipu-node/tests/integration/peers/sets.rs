@@ -30,7 +30,10 @@ fn a_set_of_any_values_ends_up_the_same_everywhere() {
     let network = Network::exponential(50).with_faults(0.05, 0.05);
     let mut world = World::new(3, 5, network, || GSetNode::new(GossipSettings::default()));
     for (index, value) in values.iter().chain(&values).enumerate() {
-        assert_eq!(world.ask(index % 3, Request::AddElement(value.clone())), Reply::AddOk);
+        assert_eq!(
+            world.ask(index % 3, Request::AddElement(value.clone())),
+            Reply::AddOk
+        );
     }
     world.run(Duration::from_secs(10));
     let expected: Vec<Value> = BTreeSet::from(values).into_iter().collect();
@@ -41,7 +44,10 @@ fn a_set_of_any_values_ends_up_the_same_everywhere() {
 
 #[test]
 fn a_peer_further_behind_than_the_buffer_gets_everything() {
-    let settings = GossipSettings { buffer: 4, ..GossipSettings::default() };
+    let settings = GossipSettings {
+        buffer: 4,
+        ..GossipSettings::default()
+    };
     let mut world = World::new(2, 5, Network::constant(10), move || GSetNode::new(settings));
     world.cut_at(1);
     for value in 0..50_i64 {
@@ -56,7 +62,9 @@ fn a_peer_further_behind_than_the_buffer_gets_everything() {
 #[test]
 fn a_restarted_peer_is_told_everything_again() {
     for node in 0..3 {
-        let mut world = World::new(3, 5, Network::constant(100), || GSetNode::new(GossipSettings::default()));
+        let mut world = World::new(3, 5, Network::constant(100), || {
+            GSetNode::new(GossipSettings::default())
+        });
         for value in 0..30_i64 {
             world.ask(1, Request::AddElement(value.into()));
             world.run(Duration::from_millis(100));
@@ -72,13 +80,18 @@ fn a_restarted_peer_is_told_everything_again() {
 
 #[test]
 fn nothing_but_a_rare_digest_is_said_when_all_is_known() {
-    let mut world = World::new(3, 5, Network::constant(100), || GSetNode::new(GossipSettings::default()));
+    let mut world = World::new(3, 5, Network::constant(100), || {
+        GSetNode::new(GossipSettings::default())
+    });
     world.ask(1, Request::AddElement(Value::Null));
     world.run(Duration::from_mins(1));
     let before = world.sent;
     world.run(Duration::from_secs(800));
     let per_node = (world.sent - before) as f64 / 3.0;
-    assert!((80.0..=250.0).contains(&per_node), "a digest and its receipt each 8 s; not {per_node}");
+    assert!(
+        (80.0..=250.0).contains(&per_node),
+        "a digest and its receipt each 8 s; not {per_node}"
+    );
 }
 
 #[test]
@@ -87,7 +100,9 @@ fn identifiers_are_unique_across_nodes_and_restarts() {
     let mut seen = BTreeSet::new();
     for round in 0..300 {
         for node in 0..3 {
-            let Reply::Id(id) = world.ask(node, Request::Generate) else { panic!("no id") };
+            let Reply::Id(id) = world.ask(node, Request::Generate) else {
+                panic!("no id")
+            };
             assert!(id.as_text().is_some(), "one comparable type");
             assert!(seen.insert(id), "made before");
         }
@@ -109,15 +124,32 @@ fn nonsense(rng: &mut Rng, world: &World, states: &[GossipState]) -> PeerMessage
         _ => rng.next_u64(),
     };
     let (boot, base, upto) = (number(), number(), number());
-    let receipt = Receipt { of: number(), base: number(), upto: number() };
+    let receipt = Receipt {
+        of: number(),
+        base: number(),
+        upto: number(),
+    };
     let state = states[usize::try_from(number() % states.len() as u64).expect("small")].clone();
     match number() % 4 {
         0 => PeerMessage::GossipReceipt { boot, receipt },
-        1 => PeerMessage::GossipDigest { boot, upto, fingerprint: number() },
-        2 => PeerMessage::Custom { content: Value::Null },
+        1 => PeerMessage::GossipDigest {
+            boot,
+            upto,
+            fingerprint: number(),
+        },
+        2 => PeerMessage::Custom {
+            content: Value::Null,
+        },
         _ => {
             let receipt = (number() % 2 == 0).then_some(receipt);
-            PeerMessage::GossipDelta { boot, base, upto, state, pull: number() % 2 == 0, receipt }
+            PeerMessage::GossipDelta {
+                boot,
+                base,
+                upto,
+                state,
+                pull: number() % 2 == 0,
+                receipt,
+            }
         }
     }
 }
@@ -129,8 +161,9 @@ fn no_message_whatever_stops_a_node_or_keeps_it_from_converging() {
         GossipState::Elements(quipu_crdt::GSet::default()),
     ];
     for seed in 0..20 {
-        let mut world =
-            World::new(4, seed, Network::exponential(20), || GSetNode::new(GossipSettings::default()));
+        let mut world = World::new(4, seed, Network::exponential(20), || {
+            GSetNode::new(GossipSettings::default())
+        });
         let mut rng = Rng::new(seed);
         for value in 0..200_i64 {
             world.ask(rng.index(4), Request::AddElement(value.into()));
@@ -142,7 +175,11 @@ fn no_message_whatever_stops_a_node_or_keeps_it_from_converging() {
         }
         world.run(Duration::from_secs(20));
         for node in 0..4 {
-            assert_eq!(elements(&mut world, node).len(), 200, "seed {seed}, n{node}");
+            assert_eq!(
+                elements(&mut world, node).len(),
+                200,
+                "seed {seed}, n{node}"
+            );
         }
     }
 }
@@ -164,5 +201,8 @@ fn what_a_node_does_not_serve_is_refused() {
     assert_eq!(refusal(broadcast, echo()), ErrorKind::NotSupported);
     assert_eq!(refusal(UniqueIds::default, echo()), ErrorKind::NotSupported);
     assert_eq!(refusal(set, Request::Add(1)), ErrorKind::Malformed);
-    assert_eq!(refusal(counter, Request::AddElement(Value::Null)), ErrorKind::Malformed);
+    assert_eq!(
+        refusal(counter, Request::AddElement(Value::Null)),
+        ErrorKind::Malformed
+    );
 }

@@ -17,10 +17,18 @@ struct Storm {
 impl Storm {
     fn new(count: usize, seed: u64) -> Self {
         let network = Network::exponential(100).with_faults(0.05, 0.05);
-        let settings = GossipCounterSettings { durable: true, ..GossipCounterSettings::default() };
+        let settings = GossipCounterSettings {
+            durable: true,
+            ..GossipCounterSettings::default()
+        };
         let mut world = World::new(count, seed, network, move || GossipCounter::new(settings));
         world.sync_takes = Duration::from_millis(3);
-        Self { world, rng: Rng::new(seed), down: None, adds: Vec::new() }
+        Self {
+            world,
+            rng: Rng::new(seed),
+            down: None,
+            adds: Vec::new(),
+        }
     }
 
     fn rages(&mut self) {
@@ -30,7 +38,8 @@ impl Storm {
             }
             let node = self.rng.index(self.world.count());
             let change = i64::try_from(self.rng.below(10)).expect("small") - 5;
-            self.adds.push((self.world.request(node, Request::Add(change)), change));
+            self.adds
+                .push((self.world.request(node, Request::Add(change)), change));
             self.world.run(Duration::from_millis(10));
         }
     }
@@ -42,7 +51,9 @@ impl Storm {
             0 => self.world.cut_at(1 + self.rng.index(count - 1)),
             1 => {
                 let one = self.rng.index(count);
-                self.world.cut.extend((0..count).flat_map(|other| [(one, other), (other, one)]));
+                self.world
+                    .cut
+                    .extend((0..count).flat_map(|other| [(one, other), (other, one)]));
             }
             2 => {
                 let directions = (0..count).flat_map(|a| (0..count).map(move |b| (a, b)));
@@ -68,8 +79,17 @@ impl Storm {
     /// The sum of the acknowledged adds. In this world, an add that was not acknowledged was not carried out, because
     /// the disk write and the reply happen at the same time.
     fn acknowledged(&self) -> i128 {
-        let done = |number| self.world.replies.get(number).is_some_and(|(_, reply)| *reply == Reply::AddOk);
-        self.adds.iter().filter(|(number, _)| done(number)).map(|(_, change)| i128::from(*change)).sum()
+        let done = |number| {
+            self.world
+                .replies
+                .get(number)
+                .is_some_and(|(_, reply)| *reply == Reply::AddOk)
+        };
+        self.adds
+            .iter()
+            .filter(|(number, _)| done(number))
+            .map(|(_, change)| i128::from(*change))
+            .sum()
     }
 }
 
@@ -84,7 +104,11 @@ fn ten_seconds_after_any_storm_all_nodes_show_every_acknowledged_add() {
             let sum = storm.acknowledged();
             for node in 0..count {
                 let value = storm.world.ask(node, Request::Read);
-                assert_eq!(value, Reply::Counter(sum), "{count} nodes, seed {seed}, n{node}");
+                assert_eq!(
+                    value,
+                    Reply::Counter(sum),
+                    "{count} nodes, seed {seed}, n{node}"
+                );
             }
         }
     }

@@ -8,8 +8,8 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use quipu_node::{
-    Effect, Event, Identity, Node, NodeId, PeerMessage, REPLY_WITHIN, Record, Reply, ReplyTo, Request, Rng,
-    Seat, Time, Timer,
+    Effect, Event, Identity, Node, NodeId, PeerMessage, REPLY_WITHIN, Record, Reply, ReplyTo,
+    Request, Rng, Seat, Time, Timer,
 };
 
 /// The behaviour of the links.
@@ -23,22 +23,45 @@ pub(crate) struct Network {
 
 impl Network {
     pub(crate) fn constant(millis: u64) -> Self {
-        Self { mean: Duration::from_millis(millis), exponential: false, loss: 0.0, duplicate: 0.0 }
+        Self {
+            mean: Duration::from_millis(millis),
+            exponential: false,
+            loss: 0.0,
+            duplicate: 0.0,
+        }
     }
 
     pub(crate) fn exponential(millis: u64) -> Self {
-        Self { exponential: true, ..Self::constant(millis) }
+        Self {
+            exponential: true,
+            ..Self::constant(millis)
+        }
     }
 
     pub(crate) fn with_faults(self, loss: f64, duplicate: f64) -> Self {
-        Self { loss, duplicate, ..self }
+        Self {
+            loss,
+            duplicate,
+            ..self
+        }
     }
 }
 
 enum Happening {
-    Arrival { from: usize, to: usize, message: PeerMessage },
-    Timer { node: usize, boot: u64, timer: Timer },
-    Durable { node: usize, boot: u64 },
+    Arrival {
+        from: usize,
+        to: usize,
+        message: PeerMessage,
+    },
+    Timer {
+        node: usize,
+        boot: u64,
+        timer: Timer,
+    },
+    Durable {
+        node: usize,
+        boot: u64,
+    },
 }
 
 struct Place {
@@ -75,8 +98,15 @@ impl World {
         network: Network,
         make: impl Fn() -> N + 'static,
     ) -> Self {
-        let nodes: Arc<[NodeId]> = (0..count).map(|node| NodeId::new(format!("n{node}"))).collect();
-        let place = |_| Place { seat: None, boot: 0, disk: Vec::new(), held: Vec::new() };
+        let nodes: Arc<[NodeId]> = (0..count)
+            .map(|node| NodeId::new(format!("n{node}")))
+            .collect();
+        let place = |_| Place {
+            seat: None,
+            boot: 0,
+            disk: Vec::new(),
+            held: Vec::new(),
+        };
         let mut world = Self {
             now: Time::ZERO,
             network,
@@ -100,7 +130,11 @@ impl World {
     /// Starts a node with the records on its disk.
     pub(crate) fn start(&mut self, node: usize) {
         let boot = self.rng.next_u64() >> 1;
-        let identity = Identity { me: self.nodes[node].clone(), nodes: Arc::clone(&self.nodes), boot };
+        let identity = Identity {
+            me: self.nodes[node].clone(),
+            nodes: Arc::clone(&self.nodes),
+            boot,
+        };
         let seat = Seat::new((self.make)(), identity, self.rng.fork());
         let place = &mut self.places[node];
         (place.seat, place.boot) = (Some(seat), boot);
@@ -118,7 +152,11 @@ impl World {
     pub(crate) fn request(&mut self, node: usize, request: Request) -> i64 {
         self.requests += 1;
         let deadline = self.now + REPLY_WITHIN;
-        let from = ReplyTo { client: "c0".into(), msg_id: self.requests, deadline };
+        let from = ReplyTo {
+            client: "c0".into(),
+            msg_id: self.requests,
+            deadline,
+        };
         self.step(node, Event::Request { from, request });
         self.requests
     }
@@ -126,7 +164,11 @@ impl World {
     /// Sends a request to a node that answers at once, and returns the reply.
     pub(crate) fn ask(&mut self, node: usize, request: Request) -> Reply {
         let number = self.request(node, request);
-        self.replies.get(&number).expect("an answer at once").1.clone()
+        self.replies
+            .get(&number)
+            .expect("an answer at once")
+            .1
+            .clone()
     }
 
     /// Delivers a peer's message to a node.
@@ -137,7 +179,9 @@ impl World {
 
     /// Adds records to a node's disk.
     pub(crate) fn put_on_disk(&mut self, node: usize, records: Vec<Vec<u8>>) {
-        self.places[node].disk.extend(records.into_iter().map(Record));
+        self.places[node]
+            .disk
+            .extend(records.into_iter().map(Record));
     }
 
     pub(crate) fn boot(&self, node: usize) -> u64 {
@@ -160,7 +204,11 @@ impl World {
     /// Advances the time.
     pub(crate) fn run(&mut self, span: Duration) {
         let end = self.now + span;
-        while let Some(entry) = self.agenda.first_entry().filter(|entry| entry.key().0 <= end) {
+        while let Some(entry) = self
+            .agenda
+            .first_entry()
+            .filter(|entry| entry.key().0 <= end)
+        {
             let ((time, _), happening) = entry.remove_entry();
             self.now = time;
             self.happen(happening);
@@ -176,14 +224,18 @@ impl World {
             Happening::Timer { node, boot, timer } if self.places[node].boot == boot => {
                 self.step(node, Event::Timer(timer));
             }
-            Happening::Durable { node, boot } if self.places[node].boot == boot => self.became_durable(node),
+            Happening::Durable { node, boot } if self.places[node].boot == boot => {
+                self.became_durable(node)
+            }
             _ => {}
         }
     }
 
     fn step(&mut self, node: usize, event: Event) {
         let mut effects = Vec::new();
-        let Some(seat) = &mut self.places[node].seat else { return };
+        let Some(seat) = &mut self.places[node].seat else {
+            return;
+        };
         seat.step(self.now, event, &mut effects);
         self.carry_out(node, effects);
     }
@@ -191,7 +243,8 @@ impl World {
     fn carry_out(&mut self, node: usize, effects: Vec<Effect>) {
         for effect in effects {
             // Timers are invisible to others, so they need not wait for the disk.
-            let held = !self.places[node].held.is_empty() && !matches!(effect, Effect::SetTimer { .. });
+            let held =
+                !self.places[node].held.is_empty() && !matches!(effect, Effect::SetTimer { .. });
             if held {
                 self.places[node].held.push(effect);
             } else {
@@ -208,14 +261,20 @@ impl World {
                 self.plan(self.sync_takes, Happening::Durable { node, boot });
             }
             Effect::Send { to, message } => {
-                let to = self.nodes.iter().position(|name| *name == to).expect("a node");
+                let to = self
+                    .nodes
+                    .iter()
+                    .position(|name| *name == to)
+                    .expect("a node");
                 self.transmit(node, to, &message);
             }
             Effect::Reply { to, reply } => {
                 let twice = self.replies.insert(to.msg_id, (self.now, reply));
                 assert!(twice.is_none(), "a request was answered twice");
             }
-            Effect::SetTimer { after, timer } => self.plan(after, Happening::Timer { node, boot, timer }),
+            Effect::SetTimer { after, timer } => {
+                self.plan(after, Happening::Timer { node, boot, timer })
+            }
             Effect::Ask { .. } => panic!("these nodes ask no service"),
         }
     }
@@ -231,18 +290,34 @@ impl World {
     fn transmit(&mut self, from: usize, to: usize, message: &PeerMessage) {
         self.sent += 1;
         self.trace.push((self.now, from, to, message.clone()));
-        let copies = if self.rng.chance(self.network.duplicate) { 2 } else { 1 };
+        let copies = if self.rng.chance(self.network.duplicate) {
+            2
+        } else {
+            1
+        };
         for _ in 0..copies {
             if !self.rng.chance(self.network.loss) {
                 let mean = self.network.mean;
-                let latency = if self.network.exponential { self.rng.exponential(mean) } else { mean };
-                self.plan(latency, Happening::Arrival { from, to, message: message.clone() });
+                let latency = if self.network.exponential {
+                    self.rng.exponential(mean)
+                } else {
+                    mean
+                };
+                self.plan(
+                    latency,
+                    Happening::Arrival {
+                        from,
+                        to,
+                        message: message.clone(),
+                    },
+                );
             }
         }
     }
 
     fn plan(&mut self, after: Duration, happening: Happening) {
         self.happenings += 1;
-        self.agenda.insert((self.now + after, self.happenings), happening);
+        self.agenda
+            .insert((self.now + after, self.happenings), happening);
     }
 }

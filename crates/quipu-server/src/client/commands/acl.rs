@@ -25,7 +25,9 @@ pub(super) fn cat(_: &mut Server, _: &mut Session, args: &[&[u8]]) -> Result {
         [] => Ok(Response::array(category::NAMES)),
         [name] => {
             let unknown = || format!("ERR Unknown category '{}'", text(name));
-            Ok(Response::array(catalog().members(&text(name)).ok_or_else(unknown)?))
+            Ok(Response::array(
+                catalog().members(&text(name)).ok_or_else(unknown)?,
+            ))
         }
         _ => Err(wrong_subcommand("ACL", "CAT")),
     }
@@ -46,7 +48,9 @@ pub(super) fn genpass(_: &mut Server, _: &mut Session, args: &[&[u8]]) -> Result
 }
 
 pub(super) fn users(server: &mut Server, _: &mut Session, _: &[&[u8]]) -> Result {
-    Ok(Response::array(server.acl.users().iter().map(|(name, _)| &**name)))
+    Ok(Response::array(
+        server.acl.users().iter().map(|(name, _)| &**name),
+    ))
 }
 
 /// Lists the users as a file has them.
@@ -55,24 +59,42 @@ pub(super) fn list(server: &mut Server, _: &mut Session, _: &[&[u8]]) -> Result 
 }
 
 pub(super) fn getuser(server: &mut Server, _: &mut Session, args: &[&[u8]]) -> Result {
-    let Some(user) = server.acl.users().get(&text(args[0])) else { return Ok(Response::Null) };
+    let Some(user) = server.acl.users().get(&text(args[0])) else {
+        return Ok(Response::Null);
+    };
     let mut selectors = user.permissions();
     let passwords = Response::array(user.passwords().iter().cloned());
-    Ok(map!("flags" => Response::set(user.flags()), "passwords" => passwords)
-        .and(selectors.next().into_iter().flatten())
-        .and([("selectors", Response::array(selectors.map(Response::map)))]))
+    Ok(
+        map!("flags" => Response::set(user.flags()), "passwords" => passwords)
+            .and(selectors.next().into_iter().flatten())
+            .and([("selectors", Response::array(selectors.map(Response::map)))]),
+    )
 }
 
-pub(super) fn setuser(server: &mut Server, session: &mut Session, range: u16, args: &[&[u8]]) -> Result {
-    let args: Option<Vec<&str>> = args.iter().map(|arg| std::str::from_utf8(arg).ok()).collect();
+pub(super) fn setuser(
+    server: &mut Server,
+    session: &mut Session,
+    range: u16,
+    args: &[&[u8]],
+) -> Result {
+    let args: Option<Vec<&str>> = args
+        .iter()
+        .map(|arg| std::str::from_utf8(arg).ok())
+        .collect();
     let Some([name, rules @ ..]) = args.as_deref() else {
         return Err("ERR names and rules of users must be valid UTF-8".into());
     };
     if name.contains([' ', '\0', '\n', '\r', '\t']) {
         return Err("ERR Usernames can't contain spaces or null characters".into());
     }
-    let mut user = server.acl.users().get(name).cloned().unwrap_or_else(|| User::new(catalog()));
-    user.apply_all(rules).map_err(|error| format!("ERR {error}"))?;
+    let mut user = server
+        .acl
+        .users()
+        .get(name)
+        .cloned()
+        .unwrap_or_else(|| User::new(catalog()));
+    user.apply_all(rules)
+        .map_err(|error| format!("ERR {error}"))?;
     if *name == DEFAULT {
         user = without_site_password(&server.shard(range)?.site.store, rules).unwrap_or(user);
     }
@@ -90,20 +112,32 @@ fn without_site_password(store: &Store, rules: &[&str]) -> Option<User> {
     user.needs_no_password().then_some(user)
 }
 
-pub(super) fn deluser(server: &mut Server, session: &mut Session, range: u16, names: &[&[u8]]) -> Result {
+pub(super) fn deluser(
+    server: &mut Server,
+    session: &mut Session,
+    range: u16,
+    names: &[&[u8]],
+) -> Result {
     let names: Vec<String> = names.iter().map(|name| text(name)).collect();
     if names.iter().any(|name| name == DEFAULT) {
         return Err("ERR The 'default' user cannot be removed".into());
     }
     let before = Arc::clone(server.acl.users());
     // Another range can still have a user that is unknown here.
-    server.store_users(range, &names.iter().map(|name| (&**name, None)).collect::<Vec<_>>())?;
+    server.store_users(
+        range,
+        &names.iter().map(|name| (&**name, None)).collect::<Vec<_>>(),
+    )?;
     let (shard, global) = server.shard_mut(range)?;
     session.note_write(shard, global);
     if server.acl.users().get(&session.client().user()).is_none() {
         session.quit();
     }
-    Ok(names.iter().filter(|name| before.get(name).is_some()).count().into())
+    Ok(names
+        .iter()
+        .filter(|name| before.get(name).is_some())
+        .count()
+        .into())
 }
 
 pub(super) fn log(server: &mut Server, session: &mut Session, args: &[&[u8]]) -> Result {
@@ -123,7 +157,11 @@ pub(super) fn log(server: &mut Server, session: &mut Session, args: &[&[u8]]) ->
 pub(super) fn dryrun(server: &mut Server, _: &mut Session, args: &[&[u8]]) -> Result {
     let user = text(args[0]);
     let call = &args[1..];
-    server.acl.users().get(&user).ok_or_else(|| format!("ERR User '{user}' not found"))?;
+    server
+        .acl
+        .users()
+        .get(&user)
+        .ok_or_else(|| format!("ERR User '{user}' not found"))?;
     let command = find(call).ok_or_else(|| format!("ERR Command '{}' not found", text(call[0])))?;
     if !command.takes(call.len()) {
         return Err(command.misuse(&call[1..]).into());
@@ -151,7 +189,10 @@ pub(super) fn load(server: &mut Server, session: &mut Session, range: u16, _: &[
 pub(super) fn save(server: &mut Server, session: &mut Session, range: u16, _: &[&[u8]]) -> Result {
     let path = server.global.config.acl_file.clone().ok_or(NO_FILE)?;
     if let Err(error) = server.save_users(range, &path) {
-        server.global.logger.log(Level::Warning, format!("cannot write `{}`: {error}", path.display()));
+        server.global.logger.log(
+            Level::Warning,
+            format!("cannot write `{}`: {error}", path.display()),
+        );
         return Err("ERR There was an error trying to save the ACLs. Please check the server logs for more information".into());
     }
     let (shard, global) = server.shard_mut(range)?;

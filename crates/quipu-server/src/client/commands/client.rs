@@ -25,11 +25,19 @@ pub(super) fn id(_: &mut Server, session: &mut Session, _: &[&[u8]]) -> Result {
 
 pub(super) fn getname(_: &mut Server, session: &mut Session, _: &[&[u8]]) -> Result {
     let name = session.client().profile.name.borrow();
-    Ok(if name.is_empty() { Response::Null } else { name.clone().into() })
+    Ok(if name.is_empty() {
+        Response::Null
+    } else {
+        name.clone().into()
+    })
 }
 
 pub(super) fn setname(_: &mut Server, session: &mut Session, args: &[&[u8]]) -> Result {
-    session.client().profile.name.replace(checked_name("Client names", args[0])?);
+    session
+        .client()
+        .profile
+        .name
+        .replace(checked_name("Client names", args[0])?);
     OK
 }
 
@@ -55,7 +63,11 @@ pub(super) fn no_touch(_: &mut Server, session: &mut Session, args: &[&[u8]]) ->
 
 /// Parses `ON` or `OFF`.
 fn switch(arg: &[u8]) -> Result<bool> {
-    if is(arg, "on") || is(arg, "off") { Ok(is(arg, "on")) } else { Err(SYNTAX.into()) }
+    if is(arg, "on") || is(arg, "off") {
+        Ok(is(arg, "on"))
+    } else {
+        Err(SYNTAX.into())
+    }
 }
 
 pub(super) fn pause(server: &mut Server, _: &mut Session, args: &[&[u8]]) -> Result {
@@ -84,7 +96,9 @@ pub(super) fn unblock(server: &mut Server, _: &mut Session, args: &[&[u8]]) -> R
         [_, _] => return Err("ERR CLIENT UNBLOCK reason should be TIMEOUT or ERROR".into()),
         _ => return Err(wrong_subcommand("CLIENT", "UNBLOCK")),
     };
-    let client = u64::try_from(integer(args[0])?).ok().and_then(|id| server.global.clients.get(id));
+    let client = u64::try_from(integer(args[0])?)
+        .ok()
+        .and_then(|id| server.global.clients.get(id));
     let waiting = client.filter(|client| client.block() == Block::Waits);
     if let Some(client) = waiting {
         client.set_block(block);
@@ -101,11 +115,20 @@ pub(super) fn reply(_: &mut Server, session: &mut Session, args: &[&[u8]]) -> Re
         _ => return Err(SYNTAX.into()),
     };
     session.set_reply_mode(mode);
-    if mode == ReplyMode::On { OK } else { Ok(Response::Written) }
+    if mode == ReplyMode::On {
+        OK
+    } else {
+        Ok(Response::Written)
+    }
 }
 
 pub(super) fn info(server: &mut Server, session: &mut Session, _: &[&[u8]]) -> Result {
-    Ok(Response::Text(server.global.tracking.describe(session.client(), server.now())))
+    Ok(Response::Text(
+        server
+            .global
+            .tracking
+            .describe(session.client(), server.now()),
+    ))
 }
 
 pub(super) fn list(server: &mut Server, _: &mut Session, args: &[&[u8]]) -> Result {
@@ -114,27 +137,48 @@ pub(super) fn list(server: &mut Server, _: &mut Session, args: &[&[u8]]) -> Resu
         [] => {}
         [option, kind] if is(option, "type") => filter.kind = Some(ClientKind::parse(kind)?),
         [option, ids @ ..] if is(option, "id") && !ids.is_empty() => {
-            let ids: Option<_> = ids.iter().map(|id| u64::try_from(integer(id).ok()?).ok()).collect();
+            let ids: Option<_> = ids
+                .iter()
+                .map(|id| u64::try_from(integer(id).ok()?).ok())
+                .collect();
             filter.ids = Some(ids.ok_or("ERR Invalid client ID")?);
         }
         _ => return Err(SYNTAX.into()),
     }
-    let clients = server.global.clients.iter().filter(|client| filter.matches(client, server.now()));
-    Ok(Response::Text(clients.map(|client| server.global.tracking.describe(client, server.now())).collect()))
+    let clients = server
+        .global
+        .clients
+        .iter()
+        .filter(|client| filter.matches(client, server.now()));
+    Ok(Response::Text(
+        clients
+            .map(|client| server.global.tracking.describe(client, server.now()))
+            .collect(),
+    ))
 }
 
 /// Replies with the number of disconnected clients, or with `OK` if the only argument is an address.
 pub(super) fn kill(server: &mut Server, session: &mut Session, args: &[&[u8]]) -> Result {
     let filter = match args {
-        [address] => ClientFilter { address: Some(text(address)), ..ClientFilter::default() },
+        [address] => ClientFilter {
+            address: Some(text(address)),
+            ..ClientFilter::default()
+        },
         _ => ClientFilter::parse(server, args, session.client().id)?,
     };
     let now = server.now();
     let clients = &mut server.global.clients;
-    let ids: Vec<u64> =
-        clients.iter().filter(|client| filter.matches(client, now)).map(|client| client.id).collect();
+    let ids: Vec<u64> = clients
+        .iter()
+        .filter(|client| filter.matches(client, now))
+        .map(|client| client.id)
+        .collect();
     for id in &ids {
-        if *id == session.client().id { session.quit() } else { _ = clients.kill(*id) }
+        if *id == session.client().id {
+            session.quit()
+        } else {
+            _ = clients.kill(*id)
+        }
     }
     match (args, ids.len()) {
         ([_], 0) => Err("ERR No such client".into()),
@@ -157,7 +201,9 @@ impl ClientKind {
         match () {
             () if is(name, "normal") => Ok(Self::Normal),
             () if is(name, "pubsub") => Ok(Self::Subscriber),
-            () if is(name, "master") || is(name, "replica") || is(name, "slave") => Ok(Self::Replication),
+            () if is(name, "master") || is(name, "replica") || is(name, "slave") => {
+                Ok(Self::Replication)
+            }
             () => Err(format!("ERR Unknown client type '{}'", text(name)).into()),
         }
     }
@@ -179,17 +225,26 @@ struct ClientFilter {
 
 impl ClientFilter {
     fn parse(server: &Server, args: &[&[u8]], me: u64) -> Result<Self> {
-        let mut filter = Self { spared: Some(me), ..Self::default() };
-        let (options, []) = args.as_chunks::<2>() else { return Err(SYNTAX.into()) };
+        let mut filter = Self {
+            spared: Some(me),
+            ..Self::default()
+        };
+        let (options, []) = args.as_chunks::<2>() else {
+            return Err(SYNTAX.into());
+        };
         for [option, value] in options {
             let text = text(value);
             match () {
                 () if is(option, "id") => {
-                    let id = integer(value).ok().filter(|id| *id > 0).and_then(|id| id.try_into().ok());
+                    let id = integer(value)
+                        .ok()
+                        .filter(|id| *id > 0)
+                        .and_then(|id| id.try_into().ok());
                     filter.ids = Some(vec![id.ok_or("ERR client-id should be greater than 0")?]);
                 }
                 () if is(option, "maxage") => {
-                    let age = integer(value).map_err(|_| "ERR maxage is not an integer or out of range")?;
+                    let age = integer(value)
+                        .map_err(|_| "ERR maxage is not an integer or out of range")?;
                     let age = u64::try_from(age).ok().filter(|age| *age > 0);
                     filter.age = Some(age.ok_or("ERR maxage should be greater than 0")?);
                 }
@@ -209,12 +264,25 @@ impl ClientFilter {
     }
 
     fn matches(&self, client: &Client, now: u64) -> bool {
-        let kind = if client.is_subscriber() { ClientKind::Subscriber } else { ClientKind::Normal };
+        let kind = if client.is_subscriber() {
+            ClientKind::Subscriber
+        } else {
+            ClientKind::Normal
+        };
         self.ids.as_ref().is_none_or(|ids| ids.contains(&client.id))
             && self.kind.is_none_or(|wanted| wanted == kind)
-            && self.address.as_ref().is_none_or(|address| *address == client.address)
-            && self.local.as_ref().is_none_or(|address| *address == client.local)
-            && self.user.as_ref().is_none_or(|user| *user == *client.user())
+            && self
+                .address
+                .as_ref()
+                .is_none_or(|address| *address == client.address)
+            && self
+                .local
+                .as_ref()
+                .is_none_or(|address| *address == client.local)
+            && self
+                .user
+                .as_ref()
+                .is_none_or(|user| *user == *client.user())
             && self.age.is_none_or(|age| client.age(now) >= age)
             && self.spared != Some(client.id)
     }

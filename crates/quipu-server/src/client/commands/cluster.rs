@@ -23,7 +23,11 @@ pub(super) fn refused(server: &mut Server, _: &mut Session, _: &[&[u8]]) -> Resu
 }
 
 fn nodes(server: &Server, session: &Session) -> Result<Vec<(Range, Vec<Node>)>> {
-    Ok(server.ranges.as_ref().ok_or(NO_CLUSTER)?.nodes(session.client()))
+    Ok(server
+        .ranges
+        .as_ref()
+        .ok_or(NO_CLUSTER)?
+        .nodes(session.client()))
 }
 
 fn bounds(range: Range) -> [u16; 2] {
@@ -32,10 +36,14 @@ fn bounds(range: Range) -> [u16; 2] {
 
 /// Lists each range with its servers. Clients use the first one.
 pub(super) fn slots(server: &mut Server, session: &mut Session, _: &[&[u8]]) -> Result {
-    Ok(Response::array(nodes(server, session)?.into_iter().map(|(range, nodes)| {
-        let nodes = nodes.into_iter().map(|node| array![node.host, node.port, node.id, array![]]);
-        Response::array(bounds(range).map(Response::from).into_iter().chain(nodes))
-    })))
+    Ok(Response::array(nodes(server, session)?.into_iter().map(
+        |(range, nodes)| {
+            let nodes = nodes
+                .into_iter()
+                .map(|node| array![node.host, node.port, node.id, array![]]);
+            Response::array(bounds(range).map(Response::from).into_iter().chain(nodes))
+        },
+    )))
 }
 
 /// A server, with the ranges that it serves. A reserve has the id of another server instead.
@@ -49,12 +57,22 @@ struct NodeEntry {
 fn by_server(ranges: Vec<(Range, Vec<Node>)>) -> Vec<NodeEntry> {
     let mut entries: Vec<NodeEntry> = Vec::new();
     for (range, nodes) in ranges {
-        let first = nodes.first().map(|node| node.id.clone()).unwrap_or_default();
+        let first = nodes
+            .first()
+            .map(|node| node.id.clone())
+            .unwrap_or_default();
         for node in nodes {
-            let at = entries.iter().position(|entry| entry.node.id == node.id).unwrap_or_else(|| {
-                entries.push(NodeEntry { node, ranges: Vec::new(), instead_of: first.clone() });
-                entries.len() - 1
-            });
+            let at = entries
+                .iter()
+                .position(|entry| entry.node.id == node.id)
+                .unwrap_or_else(|| {
+                    entries.push(NodeEntry {
+                        node,
+                        ranges: Vec::new(),
+                        instead_of: first.clone(),
+                    });
+                    entries.len() - 1
+                });
             if entries[at].node.id == first {
                 entries[at].ranges.push(range);
             }
@@ -66,7 +84,8 @@ fn by_server(ranges: Vec<(Range, Vec<Node>)>) -> Vec<NodeEntry> {
 /// Lists each server that clients use, with its slots and its reserves.
 pub(super) fn shards(server: &mut Server, session: &mut Session, _: &[&[u8]]) -> Result {
     let entries = by_server(nodes(server, session)?);
-    let (used, reserves): (Vec<_>, Vec<_>) = entries.iter().partition(|entry| !entry.ranges.is_empty());
+    let (used, reserves): (Vec<_>, Vec<_>) =
+        entries.iter().partition(|entry| !entry.ranges.is_empty());
     Ok(Response::array(used.into_iter().map(|NodeEntry { node, ranges, .. }| {
         let others = reserves.iter().filter(|reserve| reserve.instead_of == node.id);
         let nodes = [describe(node, "master")].into_iter().chain(others.map(|other| describe(&other.node, "replica")));
@@ -84,18 +103,44 @@ fn describe(Node { id, host, port, .. }: &Node, role: &str) -> Response {
 impl NodeEntry {
     /// Returns the line of `CLUSTER NODES`. There are no ports between servers, so these are 0.
     fn line(&self) -> String {
-        let Self { node: Node { host, port, id, is_me }, ranges, instead_of } = self;
+        let Self {
+            node:
+                Node {
+                    host,
+                    port,
+                    id,
+                    is_me,
+                },
+            ranges,
+            instead_of,
+        } = self;
         let me = if *is_me { "myself," } else { "" };
-        let role = if ranges.is_empty() { format!("slave {instead_of}") } else { "master -".to_owned() };
-        let slots: Vec<_> =
-            ranges.iter().copied().map(bounds).map(|[first, last]| format!(" {first}-{last}")).collect();
-        format!("{id} {host}:{port}@0 {me}{role} 0 0 1 connected{}", slots.concat())
+        let role = if ranges.is_empty() {
+            format!("slave {instead_of}")
+        } else {
+            "master -".to_owned()
+        };
+        let slots: Vec<_> = ranges
+            .iter()
+            .copied()
+            .map(bounds)
+            .map(|[first, last]| format!(" {first}-{last}"))
+            .collect();
+        format!(
+            "{id} {host}:{port}@0 {me}{role} 0 0 1 connected{}",
+            slots.concat()
+        )
     }
 }
 
 /// `CLUSTER NODES`: a line for each server.
 pub(super) fn list(server: &mut Server, session: &mut Session, _: &[&[u8]]) -> Result {
-    Ok(Response::Text(by_server(nodes(server, session)?).iter().map(|entry| entry.line() + "\n").collect()))
+    Ok(Response::Text(
+        by_server(nodes(server, session)?)
+            .iter()
+            .map(|entry| entry.line() + "\n")
+            .collect(),
+    ))
 }
 
 /// `CLUSTER REPLICAS`: the lines of a server's reserves.
@@ -105,12 +150,17 @@ pub(super) fn replicas(server: &mut Server, session: &mut Session, args: &[&[u8]
     if master.ranges.is_empty() {
         return Err("ERR The specified node is not a master".into());
     }
-    let reserves =
-        entries.iter().filter(|entry| entry.ranges.is_empty() && entry.instead_of == master.node.id);
+    let reserves = entries
+        .iter()
+        .filter(|entry| entry.ranges.is_empty() && entry.instead_of == master.node.id);
     Ok(Response::array(reserves.map(NodeEntry::line)))
 }
 
-pub(super) fn failure_reports(server: &mut Server, session: &mut Session, args: &[&[u8]]) -> Result {
+pub(super) fn failure_reports(
+    server: &mut Server,
+    session: &mut Session,
+    args: &[&[u8]],
+) -> Result {
     entry_of(&by_server(nodes(server, session)?), args[0])?;
     Ok(0_i64.into())
 }
@@ -128,9 +178,16 @@ fn entry_of<'a>(entries: &'a [NodeEntry], id: &[u8]) -> Result<&'a NodeEntry> {
 pub(super) fn info(server: &mut Server, session: &mut Session, _: &[&[u8]]) -> Result {
     let ranges = nodes(server, session)?;
     let covered: usize = ranges.iter().map(|(range, _)| range.slots().len()).sum();
-    let state = if covered == usize::from(SLOTS) { "ok" } else { "fail" };
+    let state = if covered == usize::from(SLOTS) {
+        "ok"
+    } else {
+        "fail"
+    };
     let servers = by_server(ranges);
-    let size = servers.iter().filter(|entry| !entry.ranges.is_empty()).count();
+    let size = servers
+        .iter()
+        .filter(|entry| !entry.ranges.is_empty())
+        .count();
     Ok(Response::Text(format!(
         "cluster_enabled:1\r\ncluster_state:{state}\r\ncluster_slots_assigned:{covered}\r\ncluster_slots_ok:{covered}\r\n\
          cluster_slots_pfail:0\r\ncluster_slots_fail:0\r\ncluster_known_nodes:{}\r\ncluster_size:{size}\r\n\
@@ -145,7 +202,9 @@ pub(super) fn myid(server: &mut Server, _: &mut Session, _: &[&[u8]]) -> Result 
 
 /// `CLUSTER MYSHARDID`: a shard has the id of the server that clients use, also at that server's reserves.
 pub(super) fn myshardid(server: &mut Server, session: &mut Session, _: &[&[u8]]) -> Result {
-    let me = by_server(nodes(server, session)?).into_iter().find(|entry| entry.node.is_me);
+    let me = by_server(nodes(server, session)?)
+        .into_iter()
+        .find(|entry| entry.node.is_me);
     match me.filter(|me| me.ranges.is_empty()) {
         Some(reserve) => Ok(reserve.instead_of.into()),
         None => myid(server, session, &[]),
@@ -173,7 +232,9 @@ pub(super) fn getkeysinslot(server: &mut Server, _: &mut Session, args: &[&[u8]]
     require(server)?;
     let valid = valid_slot(integer(args[0])?).zip(usize::try_from(integer(args[1])?).ok());
     let (slot, count) = valid.ok_or("ERR Invalid slot or number of keys")?;
-    Ok(Response::array(keys_in_slot(server, slot).into_iter().take(count)))
+    Ok(Response::array(
+        keys_in_slot(server, slot).into_iter().take(count),
+    ))
 }
 
 fn integer(text: &[u8]) -> Result<i64> {
@@ -186,10 +247,19 @@ fn valid_slot(number: i64) -> Option<u16> {
 
 /// Returns this server's keys in a slot. There is no index by slot, so it reads all keys of the slot's range.
 fn keys_in_slot(server: &Server, wanted: u16) -> Vec<&[u8]> {
-    let range = server.global.config.range(0).map(|ranges| ranges.of_slot(wanted).number);
-    let Some(shard) = range.and_then(|range| server.shards.get(range)) else { return Vec::new() };
+    let range = server
+        .global
+        .config
+        .range(0)
+        .map(|ranges| ranges.of_slot(wanted).number);
+    let Some(shard) = range.and_then(|range| server.shards.get(range)) else {
+        return Vec::new();
+    };
     let store = &shard.site.store;
-    let mut keys = store.database(0).map(|database| matching_keys(store, database, b"*")).unwrap_or_default();
+    let mut keys = store
+        .database(0)
+        .map(|database| matching_keys(store, database, b"*"))
+        .unwrap_or_default();
     keys.retain(|key| slot(key) == wanted);
     keys
 }

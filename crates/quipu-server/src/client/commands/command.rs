@@ -14,7 +14,10 @@ use crate::server::Server;
 /// Returns the commands with these names, or all without their subcommands if there are no names.
 fn chosen(names: &[&[u8]]) -> Vec<Option<&'static CommandSpec>> {
     match names {
-        [] => specs().filter(|spec| !spec.has(flag::SUBCOMMAND)).map(Some).collect(),
+        [] => specs()
+            .filter(|spec| !spec.has(flag::SUBCOMMAND))
+            .map(Some)
+            .collect(),
         _ => names.iter().map(|name| named(name)).collect(),
     }
 }
@@ -32,7 +35,9 @@ pub(super) fn info(_: &mut Server, session: &mut Session, names: &[&[u8]]) -> Re
     let specs = chosen(names);
     session.out().array(specs.len());
     for spec in specs {
-        spec.filter(|_| !session.out().is_full()).map_or(Response::Null, describe).write(session.out());
+        spec.filter(|_| !session.out().is_full())
+            .map_or(Response::Null, describe)
+            .write(session.out());
     }
     Ok(Response::Written)
 }
@@ -62,19 +67,31 @@ pub(super) fn list(_: &mut Server, _: &mut Session, args: &[&[u8]]) -> Result {
     })
 }
 
-pub(super) fn getkeys<const WITH_FLAGS: bool>(_: &mut Server, _: &mut Session, call: &[&[u8]]) -> Result {
+pub(super) fn getkeys<const WITH_FLAGS: bool>(
+    _: &mut Server,
+    _: &mut Session,
+    call: &[&[u8]],
+) -> Result {
     let spec = find(call).filter(|spec| !spec.has(flag::CONTAINER) || call.len() == 1);
     let spec = spec.ok_or("ERR Invalid command specified")?;
-    spec.key_specs().next().ok_or("ERR The command has no key arguments")?;
+    spec.key_specs()
+        .next()
+        .ok_or("ERR The command has no key arguments")?;
     if !spec.takes(call.len()) {
         return Err("ERR Invalid number of arguments specified for command".into());
     }
     if spec.keys_in(&call[1..]).next().is_none() && !spec.has(flag::NO_MANDATORY_KEYS) {
         return Err("ERR Invalid arguments specified for command".into());
     }
-    Ok(Response::array(spec.accesses(&call[1..]).map(|(at, access)| {
-        if WITH_FLAGS { array![call[at + 1], bits(access, &key_spec::NAMES)] } else { call[at + 1].into() }
-    })))
+    Ok(Response::array(spec.accesses(&call[1..]).map(
+        |(at, access)| {
+            if WITH_FLAGS {
+                array![call[at + 1], bits(access, &key_spec::NAMES)]
+            } else {
+                call[at + 1].into()
+            }
+        },
+    )))
 }
 
 /// Returns the ten fields of a command. There are no tips.
@@ -88,10 +105,17 @@ fn describe(spec: &CommandSpec) -> Response {
         first,
         last,
         step,
-        bits(spec.categories, &category::NAMES.map(|name| format!("@{name}"))),
+        bits(
+            spec.categories,
+            &category::NAMES.map(|name| format!("@{name}"))
+        ),
         none(),
         Response::set(spec.key_specs().map(describe_keys)),
-        if spec.has(flag::CONTAINER) { Response::array(subcommands(spec).map(describe)) } else { none() },
+        if spec.has(flag::CONTAINER) {
+            Response::array(subcommands(spec).map(describe))
+        } else {
+            none()
+        },
     ]
 }
 
@@ -101,15 +125,31 @@ fn describe_keys(keys: KeySpec) -> Response {
     let index = |at: u8| kind("index", map!("index" => at));
     let keyword = |word: &str, at: u8| kind("keyword", map!("keyword" => word, "startfrom" => at));
     let range = |last: i8, step: u8, limit: u8| {
-        kind("range", map!("lastkey" => last, "keystep" => step, "limit" => limit))
+        kind(
+            "range",
+            map!("lastkey" => last, "keystep" => step, "limit" => limit),
+        )
     };
     let (begin, find) = match keys.search {
-        KeySearch::Range(KeyRange { first, last, step }) => {
-            (index(first), range(if last < 0 { last } else { last - first.cast_signed() }, step, 0))
-        }
-        KeySearch::Counted(at) => {
-            (index(at), kind("keynum", map!("keynumidx" => 0, "firstkey" => 1, "keystep" => 1)))
-        }
+        KeySearch::Range(KeyRange { first, last, step }) => (
+            index(first),
+            range(
+                if last < 0 {
+                    last
+                } else {
+                    last - first.cast_signed()
+                },
+                step,
+                0,
+            ),
+        ),
+        KeySearch::Counted(at) => (
+            index(at),
+            kind(
+                "keynum",
+                map!("keynumidx" => 0, "firstkey" => 1, "keystep" => 1),
+            ),
+        ),
         KeySearch::Streams(at) => (keyword("STREAMS", at), range(-1, 1, 2)),
         KeySearch::Keyword(word, at) => (keyword(word, at), range(0, 1, 0)),
         KeySearch::Unknown => (kind("unknown", map!()), kind("unknown", map!())),
@@ -119,6 +159,9 @@ fn describe_keys(keys: KeySpec) -> Response {
 
 /// Returns the names of the bits that are set. `names` begins with that of the lowest bit.
 fn bits(bits: impl Into<u64> + Copy, names: &[impl Into<Cow<'static, str>> + Clone]) -> Response {
-    let set = names.iter().enumerate().filter(|(at, _)| bits.into() >> at & 1 == 1);
+    let set = names
+        .iter()
+        .enumerate()
+        .filter(|(at, _)| bits.into() >> at & 1 == 1);
     Response::set(set.map(|(_, name)| Response::Status(name.clone().into())))
 }

@@ -9,11 +9,13 @@ use crate::server::Server;
 
 pub(super) fn get(server: &mut Server, _: &mut Session, patterns: &[&[u8]]) -> Result {
     let is_wanted = |name: &&str| {
-        patterns.iter().any(|pattern| quipu_store::fits(&pattern.to_ascii_lowercase(), name.as_bytes()))
+        patterns
+            .iter()
+            .any(|pattern| quipu_store::fits(&pattern.to_ascii_lowercase(), name.as_bytes()))
     };
-    Ok(Response::map(
-        setting_names().filter(is_wanted).map(|name| (name, read(server, name).unwrap_or_default())),
-    ))
+    Ok(Response::map(setting_names().filter(is_wanted).map(
+        |name| (name, read(server, name).unwrap_or_default()),
+    )))
 }
 
 /// Changes all settings or none.
@@ -28,7 +30,10 @@ pub(super) fn set(server: &mut Server, _: &mut Session, args: &[&[u8]]) -> Resul
     }
     for (name, old) in before {
         if is_ignored_setting(&name) && read(server, &name) != Some(old) {
-            server.global.logger.notice(format!("the setting `{name}` has no effect on this server"));
+            server
+                .global
+                .logger
+                .notice(format!("the setting `{name}` has no effect on this server"));
         }
         server.tunables.changed.insert(name);
     }
@@ -36,12 +41,19 @@ pub(super) fn set(server: &mut Server, _: &mut Session, args: &[&[u8]]) -> Resul
 }
 
 /// Changes settings until one fails, and adds their names and old values to `before`.
-fn change(server: &mut Server, args: &[&[u8]], before: &mut Vec<(String, String)>) -> Result<(), String> {
-    let unknown = |name: &str| format!("ERR Unknown option or number of arguments for CONFIG SET - '{name}'");
+fn change(
+    server: &mut Server,
+    args: &[&[u8]],
+    before: &mut Vec<(String, String)>,
+) -> Result<(), String> {
+    let unknown =
+        |name: &str| format!("ERR Unknown option or number of arguments for CONFIG SET - '{name}'");
     let failed = |name: &str, reason: &str| {
         format!("ERR CONFIG SET failed (possibly related to argument '{name}') - {reason}")
     };
-    let (pairs, []) = args.as_chunks::<2>() else { return Err(unknown(&text(args[args.len() - 1]))) };
+    let (pairs, []) = args.as_chunks::<2>() else {
+        return Err(unknown(&text(args[args.len() - 1])));
+    };
     for [name, value] in pairs {
         let name = text(name).to_ascii_lowercase();
         let old = read(server, &name).ok_or_else(|| unknown(&name))?;
@@ -54,17 +66,24 @@ fn change(server: &mut Server, args: &[&[u8]], before: &mut Vec<(String, String)
     // A certificate and its key can change only together.
     let of_tls = before.iter().find(|(name, _)| name.starts_with("tls-"));
     if let Some((name, _)) = of_tls {
-        server.reload_certificates().map_err(|reason| failed(name, reason))?;
+        server
+            .reload_certificates()
+            .map_err(|reason| failed(name, reason))?;
     }
     // This comes last, because it cannot be undone.
     if before.iter().any(|(name, _)| name == "requirepass") {
-        server.apply_password().map_err(|error| failed("requirepass", &error.to_string()))?;
+        server
+            .apply_password()
+            .map_err(|error| failed("requirepass", &error.to_string()))?;
     }
     Ok(())
 }
 
 /// Applies the settings of the configuration file that are not flags.
-pub(crate) fn set_all(server: &mut Server, settings: &[(String, String)]) -> Result<(), StartError> {
+pub(crate) fn set_all(
+    server: &mut Server,
+    settings: &[(String, String)],
+) -> Result<(), StartError> {
     for (name, value) in settings {
         write(server, name, value).map_err(|reason| StartError::Setting(name.clone(), reason))?;
     }
@@ -84,9 +103,12 @@ pub(super) fn resetstat(server: &mut Server, _: &mut Session, range: u16, _: &[&
 fn value_in_file(server: &Server, name: &str) -> Option<String> {
     let config = &server.global.config;
     match &config.ranges {
-        Some(holding) if name == "maxmemory" => {
-            Some(config.max_memory.saturating_mul(holding.processes.len() as u64).to_string())
-        }
+        Some(holding) if name == "maxmemory" => Some(
+            config
+                .max_memory
+                .saturating_mul(holding.processes.len() as u64)
+                .to_string(),
+        ),
         _ => read(server, name),
     }
 }
@@ -94,7 +116,12 @@ fn value_in_file(server: &Server, name: &str) -> Option<String> {
 /// Writes the settings that clients have changed into the file given by `--config`. Without an ACL file, it also
 /// writes the users.
 pub(super) fn rewrite(server: &mut Server, _: &mut Session, _: &[&[u8]]) -> Result {
-    let file = server.global.config.file.as_ref().ok_or("ERR The server is running without a config file")?;
+    let file = server
+        .global
+        .config
+        .file
+        .as_ref()
+        .ok_or("ERR The server is running without a config file")?;
     let current = |name: &String| Some((name.clone(), value_in_file(server, name)?));
     let settings: Vec<_> = server.tunables.changed.iter().filter_map(current).collect();
     let users = server.changed_user_lines();

@@ -13,7 +13,9 @@ pub(super) fn ping(server: &mut Server, session: &mut Session, args: &[&[u8]]) -
     match args {
         [_, _, ..] => Err("ERR wrong number of arguments for 'ping' command".into()),
         // Subscribers that use RESP2 expect everything in the form of a message.
-        _ if session.is_only_subscriber() => Ok(array!["pong", args.first().copied().unwrap_or_default()]),
+        _ if session.is_only_subscriber() => {
+            Ok(array!["pong", args.first().copied().unwrap_or_default()])
+        }
         [_] => echo(server, session, args),
         [] => Ok(Response::status("PONG")),
     }
@@ -25,7 +27,12 @@ pub(super) fn echo(_: &mut Server, session: &mut Session, args: &[&[u8]]) -> Res
     Ok(Response::Written)
 }
 
-pub(super) fn select(server: &mut Server, session: &mut Session, range: u16, args: &[&[u8]]) -> Result {
+pub(super) fn select(
+    server: &mut Server,
+    session: &mut Session,
+    range: u16,
+    args: &[&[u8]],
+) -> Result {
     let database = usize::try_from(integer(args[0])?).unwrap_or(usize::MAX);
     server.store_mut(range)?.database(database)?;
     session.select(database);
@@ -34,17 +41,29 @@ pub(super) fn select(server: &mut Server, session: &mut Session, range: u16, arg
 
 pub(super) fn time(server: &mut Server, _: &mut Session, range: u16, _: &[&[u8]]) -> Result {
     let now = server.store_mut(range)?.now();
-    Ok(array![(now / 1000).to_string(), (now % 1000 * 1000).to_string()])
+    Ok(array![
+        (now / 1000).to_string(),
+        (now % 1000 * 1000).to_string()
+    ])
 }
 
 pub(super) fn info(server: &mut Server, session: &mut Session, sections: &[&[u8]]) -> Result {
-    Ok(Response::Text(info::text(server, sections, session.is_for_discovery())))
+    Ok(Response::Text(info::text(
+        server,
+        sections,
+        session.is_for_discovery(),
+    )))
 }
 
 /// Takes a snapshot of each shard, which compacts its WAL.
 pub(super) fn bgrewriteaof(server: &mut Server, _: &mut Session, _: &[&[u8]]) -> Result {
-    server.shards.iter_mut().for_each(|shard| shard.site.request_snapshot());
-    Ok(Response::status("Background append only file rewriting started"))
+    server
+        .shards
+        .iter_mut()
+        .for_each(|shard| shard.site.request_snapshot());
+    Ok(Response::status(
+        "Background append only file rewriting started",
+    ))
 }
 
 /// Lets reading commands run at this site, even if their keys have a home.
@@ -65,7 +84,11 @@ pub(super) fn quit(_: &mut Server, session: &mut Session, _: &[&[u8]]) -> Result
 
 /// Stops the server as SIGTERM does. The options have no effect: everything acknowledged is in the WAL.
 pub(super) fn shutdown(server: &mut Server, session: &mut Session, options: &[&[u8]]) -> Result {
-    let is_known = |option: &&[u8]| ["nosave", "save", "now", "force"].iter().any(|known| is(option, known));
+    let is_known = |option: &&[u8]| {
+        ["nosave", "save", "now", "force"]
+            .iter()
+            .any(|known| is(option, known))
+    };
     match options {
         [option] if is(option, "abort") => Err("ERR No shutdown in progress.".into()),
         _ if options.iter().all(is_known) => {
@@ -92,13 +115,28 @@ pub(super) fn auth(server: &mut Server, session: &mut Session, args: &[&[u8]]) -
 }
 
 /// Makes the client act as a user. `command` is named in the ACL log if the password is wrong.
-fn log_in(server: &mut Server, session: &mut Session, user: &[u8], password: &[u8], command: &str) -> Result {
+fn log_in(
+    server: &mut Server,
+    session: &mut Session,
+    user: &[u8],
+    password: &[u8],
+    command: &str,
+) -> Result {
     if server.acl.users().accept(user, password) {
         session.log_in(text(user));
         return OK;
     }
-    let context = if session.transaction().is_open() { "multi" } else { "toplevel" };
-    server.acl_check().note_denial(session.client(), &text(user), ["auth", context], command.as_bytes());
+    let context = if session.transaction().is_open() {
+        "multi"
+    } else {
+        "toplevel"
+    };
+    server.acl_check().note_denial(
+        session.client(),
+        &text(user),
+        ["auth", context],
+        command.as_bytes(),
+    );
     Err("WRONGPASS invalid username-password pair or user is disabled.".into())
 }
 

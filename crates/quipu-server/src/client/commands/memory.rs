@@ -67,8 +67,11 @@ pub(super) fn doctor(server: &mut Server, _: &mut Session, range: u16, _: &[&[u8
         (memory.clients / clients > 200 << 10, "Clients have large buffers: they send long pipelines, or do not read what they have subscribed to. CLIENT LIST shows them.".to_owned()),
         (gone > store.len() / 4 + 1000, format!("{gone} tombstones of deleted or expired keys are kept until all sites have seen them; {away} known sites are not linked.")),
     ];
-    let lines: Vec<_> =
-        findings.iter().filter(|(is_true, _)| *is_true).map(|(_, text)| format!("- {text}\n")).collect();
+    let lines: Vec<_> = findings
+        .iter()
+        .filter(|(is_true, _)| *is_true)
+        .map(|(_, text)| format!("- {text}\n"))
+        .collect();
     Ok(Response::Text(match &lines[..] {
         _ if memory.used < SMALL => "The server uses very little memory.\n".to_owned(),
         [] => "No problem was found.\n".to_owned(),
@@ -78,7 +81,10 @@ pub(super) fn doctor(server: &mut Server, _: &mut Session, range: u16, _: &[&[u8
 
 /// Frees the changes that are kept for other sites, which can read them from the disk.
 pub(super) fn purge(server: &mut Server, _: &mut Session, _: &[&[u8]]) -> Result {
-    server.shards.iter_mut().for_each(|shard| shard.wal.free_frames(WalOffset::MAX));
+    server
+        .shards
+        .iter_mut()
+        .for_each(|shard| shard.wal.free_frames(WalOffset::MAX));
     OK
 }
 

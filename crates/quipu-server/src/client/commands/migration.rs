@@ -23,7 +23,12 @@ pub(super) fn save(server: &mut Server, session: &mut Session, _: &[&[u8]]) -> R
     Ok(Response::Written)
 }
 
-pub(super) fn bgsave(server: &mut Server, _: &mut Session, range: u16, options: &[&[u8]]) -> Result {
+pub(super) fn bgsave(
+    server: &mut Server,
+    _: &mut Session,
+    range: u16,
+    options: &[&[u8]],
+) -> Result {
     let status = match options {
         [] if server.shard(range)?.saves.is_running() => {
             return Err("ERR Background save already in progress".into());
@@ -45,7 +50,9 @@ pub(super) fn lastsave(server: &mut Server, _: &mut Session, range: u16, _: &[&[
 pub(super) fn sync(server: &mut Server, session: &mut Session, _: &[&[u8]]) -> Result {
     if session.is_replica() {
         // It would copy the content again and again, because no changes follow.
-        return Err("ERR this server has no replicas; redis-cli --rdb and BGSAVE take a snapshot".into());
+        return Err(
+            "ERR this server has no replicas; redis-cli --rdb and BGSAVE take a snapshot".into(),
+        );
     }
     let functions = match session.export_filter {
         ExportFilter::All => {
@@ -55,8 +62,12 @@ pub(super) fn sync(server: &mut Server, session: &mut Session, _: &[&[u8]]) -> R
         ExportFilter::Functions => Some(&server.shards.first().site.store),
         ExportFilter::Nothing => None,
     };
-    let file = export::without_keys(functions).map_err(|error| format!("ERR cannot save: {error}"))?;
-    session.out().bytes.extend([format!("${}\r\n", file.len()).into_bytes(), file].concat());
+    let file =
+        export::without_keys(functions).map_err(|error| format!("ERR cannot save: {error}"))?;
+    session
+        .out()
+        .bytes
+        .extend([format!("${}\r\n", file.len()).into_bytes(), file].concat());
     session.quit();
     Ok(Response::Written)
 }
@@ -69,7 +80,9 @@ pub(super) fn psync(_: &mut Server, session: &mut Session, _: &[&[u8]]) -> Resul
 
 /// Accepts the options that `redis-cli --rdb` and replicas send before they ask for an RDB file.
 pub(super) fn replconf(_: &mut Server, session: &mut Session, args: &[&[u8]]) -> Result {
-    let (options, []) = args.as_chunks::<2>() else { return Err(SYNTAX.into()) };
+    let (options, []) = args.as_chunks::<2>() else {
+        return Err(SYNTAX.into());
+    };
     for [name, value] in options {
         let others = ["ack", "capa", "getack", "ip-address", "rdb-only"];
         if is(name, "listening-port") {
@@ -79,7 +92,11 @@ pub(super) fn replconf(_: &mut Server, session: &mut Session, args: &[&[u8]]) ->
                 [] => ExportFilter::Nothing,
                 filter if is(filter, "functions") => ExportFilter::Functions,
                 filter => {
-                    return Err(format!("ERR Unsupported rdb-filter-only option: {}", text(filter)).into());
+                    return Err(format!(
+                        "ERR Unsupported rdb-filter-only option: {}",
+                        text(filter)
+                    )
+                    .into());
                 }
             };
         } else if !others.iter().any(|known| is(name, known)) {
@@ -89,15 +106,30 @@ pub(super) fn replconf(_: &mut Server, session: &mut Session, args: &[&[u8]]) ->
     OK
 }
 
-pub(super) fn replicaof(server: &mut Server, session: &mut Session, range: u16, args: &[&[u8]]) -> Result {
+pub(super) fn replicaof(
+    server: &mut Server,
+    session: &mut Session,
+    range: u16,
+    args: &[&[u8]],
+) -> Result {
     let shard = server.shards.first();
     let following = server.global.migration.following();
     if is(args[0], "no") && is(args[1], "one") {
-        if let Some(Following { progress, source, .. }) = following {
+        if let Some(Following {
+            progress, source, ..
+        }) = following
+        {
             Arc::clone(progress).leave(source.clone());
-            session.wait(server.shard(range)?, &server.global, WaitFor::Independent(Arc::clone(progress)), 0);
+            session.wait(
+                server.shard(range)?,
+                &server.global,
+                WaitFor::Independent(Arc::clone(progress)),
+                0,
+            );
         } else {
-            session.out().status(&take_interruption(shard.directory(), &shard.logger));
+            session
+                .out()
+                .status(&take_interruption(shard.directory(), &shard.logger));
         }
         return Ok(Response::Written);
     }
@@ -108,8 +140,10 @@ pub(super) fn replicaof(server: &mut Server, session: &mut Session, range: u16, 
                 .into(),
         );
     }
-    let port =
-        integer(args[1]).ok().and_then(|port| u16::try_from(port).ok()).ok_or("ERR Invalid master port")?;
+    let port = integer(args[1])
+        .ok()
+        .and_then(|port| u16::try_from(port).ok())
+        .ok_or("ERR Invalid master port")?;
     if let Some(Following { source, .. }) =
         following.filter(|following| following.progress.stage() != SyncStage::Ended)
     {
@@ -119,23 +153,42 @@ pub(super) fn replicaof(server: &mut Server, session: &mut Session, range: u16, 
             Err("ERR this site follows another server: call REPLICAOF NO ONE first".into())
         };
     }
-    shard.refusal(&server.global.config, true, true).map_or(Ok(()), Err)?;
-    if server.shards.iter().any(|shard| !shard.site.store.is_empty()) {
-        return Err("ERR this site has keys already: REPLICAOF needs an empty one, see FLUSHALL".into());
+    shard
+        .refusal(&server.global.config, true, true)
+        .map_or(Ok(()), Err)?;
+    if server
+        .shards
+        .iter()
+        .any(|shard| !shard.site.store.is_empty())
+    {
+        return Err(
+            "ERR this site has keys already: REPLICAOF needs an empty one, see FLUSHALL".into(),
+        );
     }
     let source = source(server, host, port)?;
     let held = server.shards.ranges();
     let loopback = Loopback::new(&server.global.config, server.startup.port, &held);
-    let (target, socket) = loopback.map_err(|error| format!("ERR cannot open a connection: {error}"))?;
+    let (target, socket) =
+        loopback.map_err(|error| format!("ERR cannot open a connection: {error}"))?;
     // The data is written as the default user, unless ACLs have disabled it or changed its password.
     let password = server.global.config.password.as_deref().unwrap_or_default();
-    let has_default = server.acl.users().accept(DEFAULT.as_bytes(), password.as_bytes());
-    let user = if has_default { DEFAULT.to_owned() } else { session.client().user().clone() };
+    let has_default = server
+        .acl
+        .users()
+        .accept(DEFAULT.as_bytes(), password.as_bytes());
+    let user = if has_default {
+        DEFAULT.to_owned()
+    } else {
+        session.client().user().clone()
+    };
     server
         .own_connections
         .try_send((socket, user))
         .map_err(|_| "ERR the previous replication is still starting")?;
-    let started = server.global.migration.follow(source, target, held, shard.directory());
+    let started = server
+        .global
+        .migration
+        .follow(source, target, held, shard.directory());
     started.map_err(|error| format!("ERR cannot write to the data directory: {error}"))?;
     OK
 }
@@ -147,7 +200,9 @@ fn source(server: &Server, host: String, port: u16) -> Result<Source, String> {
         .with_login(setting("masteruser"), setting("masterauth"));
     let tls = &server.global.config.tls;
     if tls.replication {
-        remote = remote.with_tls(tls).map_err(|problem| format!("ERR {problem}"))?;
+        remote = remote
+            .with_tls(tls)
+            .map_err(|problem| format!("ERR {problem}"))?;
     }
     Ok(Source { host, port, remote })
 }
@@ -158,10 +213,16 @@ pub(super) fn role(server: &mut Server, session: &mut Session, range: u16, _: &[
     let shard = server.shard(range)?;
     let ((host, port), state, offset) = match server.global.migration.following() {
         _ if shard.site.only_reads() => {
-            let state = if shard.site.known_to_shared_log().is_some() { "connected" } else { "connect" };
+            let state = if shard.site.known_to_shared_log().is_some() {
+                "connected"
+            } else {
+                "connect"
+            };
             (shard.upstream(), state, shard.wal.end().0)
         }
-        Some(Following { source, progress, .. }) => {
+        Some(Following {
+            source, progress, ..
+        }) => {
             let state = match progress.stage() {
                 SyncStage::Connecting | SyncStage::Ended => "connect",
                 SyncStage::Syncing => "sync",

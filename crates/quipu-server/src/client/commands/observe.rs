@@ -6,22 +6,33 @@ use crate::server::Server;
 
 /// Shows the latest sample of each event, and its longest duration.
 pub(super) fn latest(server: &mut Server, _: &mut Session, _: &[&[u8]]) -> Result {
-    Ok(Response::array(server.global.latency.events().map(|(name, event)| {
-        let (second, millis) = event.samples().back().copied().unwrap_or_default();
-        array![name, second, millis, event.max()]
-    })))
+    Ok(Response::array(server.global.latency.events().map(
+        |(name, event)| {
+            let (second, millis) = event.samples().back().copied().unwrap_or_default();
+            array![name, second, millis, event.max()]
+        },
+    )))
 }
 
 pub(super) fn history(server: &mut Server, _: &mut Session, names: &[&[u8]]) -> Result {
-    let samples = server.global.latency.find(names[0]).into_iter().flat_map(|(_, event)| event.samples());
-    Ok(Response::array(samples.map(|(second, millis)| array![*second, *millis])))
+    let samples = server
+        .global
+        .latency
+        .find(names[0])
+        .into_iter()
+        .flat_map(|(_, event)| event.samples());
+    Ok(Response::array(
+        samples.map(|(second, millis)| array![*second, *millis]),
+    ))
 }
 
 pub(super) fn graph(server: &mut Server, _: &mut Session, names: &[&[u8]]) -> Result {
     let event = server.global.latency.find(names[0]);
     let graph = event.and_then(|(name, event)| event.graph(name, server.now() / 1000).ok());
     let name = text(names[0]).replace(['\r', '\n'], " ");
-    Ok(Response::Text(graph.ok_or_else(|| format!("ERR No samples available for event '{name}'"))?))
+    Ok(Response::Text(graph.ok_or_else(|| {
+        format!("ERR No samples available for event '{name}'")
+    })?))
 }
 
 pub(super) fn doctor(server: &mut Server, _: &mut Session, _: &[&[u8]]) -> Result {
@@ -36,12 +47,21 @@ pub(super) fn reset(server: &mut Server, _: &mut Session, names: &[&[u8]]) -> Re
 pub(super) fn histogram(server: &mut Server, _: &mut Session, names: &[&[u8]]) -> Result {
     let is_wanted = |name: &str| {
         let container = name.split('|').next().unwrap_or(name);
-        names.is_empty() || names.iter().any(|wanted| is(wanted, name) || is(wanted, container))
+        names.is_empty()
+            || names
+                .iter()
+                .any(|wanted| is(wanted, name) || is(wanted, container))
     };
-    let commands = server.command_stats.commands().filter(|calls| is_wanted(calls.name()));
+    let commands = server
+        .command_stats
+        .commands()
+        .filter(|calls| is_wanted(calls.name()));
     Ok(Response::map(commands.filter_map(|calls| {
         let ranges = Some(calls.doublings()).filter(|ranges| !ranges.is_empty())?;
-        Some((calls.name(), map!("calls" => calls.count(), "histogram_usec" => Response::map(ranges))))
+        Some((
+            calls.name(),
+            map!("calls" => calls.count(), "histogram_usec" => Response::map(ranges)),
+        ))
     })))
 }
 
@@ -52,7 +72,9 @@ pub(super) fn slowlog_get(server: &mut Server, session: &mut Session, args: &[&[
     let Ok(wanted @ -1..) = args.first().map_or(Ok(10), |wanted| integer(wanted)) else {
         return Err("ERR count should be greater than or equal to -1".into());
     };
-    server.slow.show(usize::try_from(wanted).unwrap_or(usize::MAX), session.out());
+    server
+        .slow
+        .show(usize::try_from(wanted).unwrap_or(usize::MAX), session.out());
     Ok(Response::Written)
 }
 

@@ -17,7 +17,14 @@ pub(super) fn subscribe(
     kind: TopicKind,
     names: &[&[u8]],
 ) -> Result {
-    session.change_subscriptions(server, SubscriptionCall { kind, joins: true, names })?;
+    session.change_subscriptions(
+        server,
+        SubscriptionCall {
+            kind,
+            joins: true,
+            names,
+        },
+    )?;
     Ok(Response::Written)
 }
 
@@ -27,7 +34,14 @@ pub(super) fn unsubscribe(
     kind: TopicKind,
     names: &[&[u8]],
 ) -> Result {
-    session.change_subscriptions(server, SubscriptionCall { kind, joins: false, names })?;
+    session.change_subscriptions(
+        server,
+        SubscriptionCall {
+            kind,
+            joins: false,
+            names,
+        },
+    )?;
     Ok(Response::Written)
 }
 
@@ -39,8 +53,21 @@ pub(super) fn publish<const IS_SHARDED: bool>(
     args: &[&[u8]],
 ) -> Result {
     let (shard, global) = server.shard_mut(range)?;
-    let kind = if IS_SHARDED { TopicKind::ShardChannel } else { TopicKind::Channel };
-    Ok(shard.publish(global, Publication { kind, channel: args[0], payload: args[1] }).into())
+    let kind = if IS_SHARDED {
+        TopicKind::ShardChannel
+    } else {
+        TopicKind::Channel
+    };
+    Ok(shard
+        .publish(
+            global,
+            Publication {
+                kind,
+                channel: args[0],
+                payload: args[1],
+            },
+        )
+        .into())
 }
 
 /// `QUIPU.RELAY channel message`: delivers a message that another server has published.
@@ -49,9 +76,18 @@ pub(super) fn publish<const IS_SHARDED: bool>(
 /// `AFTER` it is a stamp, and the connection waits until this server has those writes.
 pub(super) fn relay(server: &mut Server, session: &mut Session, args: &[&[u8]]) -> Result {
     match args {
-        [channel, payload] => Ok(server.global.broker.channels().publish(channel, payload).into()),
+        [channel, payload] => Ok(server
+            .global
+            .broker
+            .channels()
+            .publish(channel, payload)
+            .into()),
         [b"", dropped, b"DROPPED"] => {
-            server.global.broker.channels().disconnect_dropped(Signal::decode(dropped));
+            server
+                .global
+                .broker
+                .channels()
+                .disconnect_dropped(Signal::decode(dropped));
             Ok(0.into())
         }
         [b"", stamp, b"AFTER"] => {
@@ -60,9 +96,19 @@ pub(super) fn relay(server: &mut Server, session: &mut Session, args: &[&[u8]]) 
             };
             let version = wire::decode(version).map_err(|_| SYNTAX)?;
             // No client reads a range here that this server lacks, or is still loading.
-            let shard = server.shards.get(range).filter(|shard| !shard.site.is_loading());
-            let Some(shard) = shard else { return Ok(0.into()) };
-            session.wait(shard, &server.global, WaitFor::Version(version), HOLD_TIMEOUT);
+            let shard = server
+                .shards
+                .get(range)
+                .filter(|shard| !shard.site.is_loading());
+            let Some(shard) = shard else {
+                return Ok(0.into());
+            };
+            session.wait(
+                shard,
+                &server.global,
+                WaitFor::Version(version),
+                HOLD_TIMEOUT,
+            );
             Ok(Response::Written)
         }
         _ => Err(SYNTAX.into()),
@@ -70,11 +116,20 @@ pub(super) fn relay(server: &mut Server, session: &mut Session, args: &[&[u8]]) 
 }
 
 /// Answers a subcommand of `PUBSUB`, whose name is given in capitals.
-pub(super) fn inquire(server: &mut Server, session: &mut Session, name: &str, args: &[&[u8]]) -> Result {
+pub(super) fn inquire(
+    server: &mut Server,
+    session: &mut Session,
+    name: &str,
+    args: &[&[u8]],
+) -> Result {
     if name.ends_with("CHANNELS") && args.len() > 1 {
         return Err(wrong_subcommand("PUBSUB", name));
     }
     let call = [&[b"PUBSUB", name.as_bytes()], args].concat();
-    server.shards.first().site.describe_subscribers(&call, session.out());
+    server
+        .shards
+        .first()
+        .site
+        .describe_subscribers(&call, session.out());
     Ok(Response::Written)
 }

@@ -28,5 +28,8 @@ pub(super) fn races(server: &mut Server, _: &mut Session, args: &[&[u8]]) -> Res
 }
 
 pub(super) fn reset(server: &mut Server) {
-    server.shards.stores_mut().for_each(|store| store.races.found.reset());
+    server
+        .shards
+        .stores_mut()
+        .for_each(|store| store.races.found.reset());
 }

@@ -21,19 +21,31 @@ const CROSS_SHARD: &str = "ERR the command reads a key of another shard";
 /// `QUIPU.REPLAY BEGIN`, `QUIPU.REPLAY database command [argument ...]` and `QUIPU.REPLAY END`.
 ///
 /// An error means that the result differs from that in Redis. `END` replies 1 if it must be called again.
-pub(super) fn replay(server: &mut Server, session: &mut Session, range: u16, args: &[&[u8]]) -> Result {
+pub(super) fn replay(
+    server: &mut Server,
+    session: &mut Session,
+    range: u16,
+    args: &[&[u8]],
+) -> Result {
     let database = text(args[0]).parse().ok();
-    returning_to(server, session, range, |server, session| match (args, database) {
-        ([arg], _) if is(arg, "begin") => {
-            add_replayer(server, session);
-            OK
+    returning_to(server, session, range, |server, session| {
+        match (args, database) {
+            ([arg], _) if is(arg, "begin") => {
+                add_replayer(server, session);
+                OK
+            }
+            ([arg], _) if is(arg, "end") => end(server, session).map(Response::from),
+            ([_, call @ ..], Some(database)) if !call.is_empty() => {
+                add_replayer(server, session);
+                first_error(
+                    split_by_key(call)
+                        .iter()
+                        .map(|call| route(server, session, database, call)),
+                )
+                .and(OK)
+            }
+            _ => Err(SYNTAX.into()),
         }
-        ([arg], _) if is(arg, "end") => end(server, session).map(Response::from),
-        ([_, call @ ..], Some(database)) if !call.is_empty() => {
-            add_replayer(server, session);
-            first_error(split_by_key(call).iter().map(|call| route(server, session, database, call))).and(OK)
-        }
-        _ => Err(SYNTAX.into()),
     })
 }
 
@@ -44,14 +56,18 @@ fn first_error(results: impl Iterator<Item = Result<()>>) -> Result<()> {
 
 /// Releases some TTLs, unless another client still replays. Returns true if there may be more.
 fn end(server: &mut Server, session: &mut Session) -> Result<bool> {
-    let Global { migration, clients, .. } = &mut server.global;
+    let Global {
+        migration, clients, ..
+    } = &mut server.global;
     if migration.retain_replayers(&|id| id != session.client().id && clients.get(id).is_some()) {
         return Ok(false);
     }
     let mut has_more = false;
     for range in server.shards.ranges() {
         let (shard, global) = session.use_shard(server, range)?;
-        shard.refusal(&global.config, true, false).map_or(Ok(()), Err)?;
+        shard
+            .refusal(&global.config, true, false)
+            .map_or(Ok(()), Err)?;
         has_more |= shard.site.store.release_expiries(MAX_RELEASED);
         session.note_write(shard, global);
     }
@@ -59,22 +75,48 @@ fn end(server: &mut Server, session: &mut Session) -> Result<bool> {
 }
 
 /// Runs a command in the shard of its keys. Other servers' keys are skipped: each server replays its own.
-fn route(server: &mut Server, session: &mut Session, database: usize, args: &[&[u8]]) -> Result<()> {
+fn route(
+    server: &mut Server,
+    session: &mut Session,
+    database: usize,
+    args: &[&[u8]],
+) -> Result<()> {
     let Some(all) = server.global.config.range(0) else {
-        return run(server, session, server.shards.first().range(), database, args);
+        return run(
+            server,
+            session,
+            server.shards.first().range(),
+            database,
+            args,
+        );
     };
     let command = find(args);
     // The commands of newer servers begin with their key.
-    let keys =
-        command.map_or_else(|| args.get(1).copied().into_iter().collect(), |known| known.keys_of(args));
-    let ranges: Vec<u16> = keys.iter().map(|key| all.of_slot(slot(key)).number).collect();
+    let keys = command.map_or_else(
+        || args.get(1).copied().into_iter().collect(),
+        |known| known.keys_of(args),
+    );
+    let ranges: Vec<u16> = keys
+        .iter()
+        .map(|key| all.of_slot(slot(key)).number)
+        .collect();
     let has_patterns = command.is_some_and(CommandSpec::reads_by_pattern)
         && args.iter().skip(2).any(|arg| arg.contains(&b'*'));
     let mut run_in = |server: &mut Server, range, args: &[&[u8]]| {
-        if server.shards.holds(range) { run(server, session, range, database, args) } else { Ok(()) }
+        if server.shards.holds(range) {
+            run(server, session, range, database, args)
+        } else {
+            Ok(())
+        }
     };
     let Some(&first) = ranges.first() else {
-        return first_error(server.shards.ranges().into_iter().map(|range| run_in(server, range, args)));
+        return first_error(
+            server
+                .shards
+                .ranges()
+                .into_iter()
+                .map(|range| run_in(server, range, args)),
+        );
     };
     if !has_patterns && ranges.iter().all(|range| *range == first) {
         return run_in(server, first, args);
@@ -83,7 +125,11 @@ fn route(server: &mut Server, session: &mut Session, database: usize, args: &[&[
         run_in(server, first, &[removal.as_bytes(), args[1]])?;
     }
     let written = ranges[destination(command, ranges.len())];
-    if server.shards.holds(written) { Err(CROSS_SHARD.into()) } else { Ok(()) }
+    if server.shards.holds(written) {
+        Err(CROSS_SHARD.into())
+    } else {
+        Ok(())
+    }
 }
 
 /// Runs a command in a range. It is not forwarded to a home, because Redis has made the decision.
@@ -96,7 +142,11 @@ fn run(
 ) -> Result<()> {
     let store = &mut session.use_shard(server, range)?.0.site.store;
     let Translation { calls, lacks, .. } = translate(store, store.database(database)?, args);
-    let result = first_error(calls.iter().map(|call| run_call(server, session, range, database, call)));
+    let result = first_error(
+        calls
+            .iter()
+            .map(|call| run_call(server, session, range, database, call)),
+    );
     let (shard, global) = server.shard_mut(range)?;
     session.finish_write(shard, global);
     result.and(lacks.map_or(Ok(()), |reason| Err(reason.into())))
@@ -111,7 +161,9 @@ fn run_call(
 ) -> Result<()> {
     let database = server.store_mut(range)?.database(database)?;
     let args = call.args();
-    let Some(command) = find(&args).filter(|command| command.is_store() && command.takes(args.len())) else {
+    let Some(command) =
+        find(&args).filter(|command| command.is_store() && command.takes(args.len()))
+    else {
         return Ok(call.run(server.store_mut(range)?, database)?);
     };
     if command.is_script() || command.has_reserved_key(&args) {
@@ -120,11 +172,15 @@ fn run_call(
     if server.acl.renames.hides(args[0]) && !session.client().is_own() {
         return Err("ERR `rename-command` hides this command, so it cannot be replayed".into());
     }
-    server.deny(session.client(), command, &args, Occasion::Sent).map_or(Ok(()), Err)?;
+    server
+        .deny(session.client(), command, &args, Occasion::Sent)
+        .map_or(Ok(()), Err)?;
     has_new_room(server, range);
     let (shard, global) = server.shard_mut(range)?;
     if shard.refusal(&global.config, true, command.grows).is_some() {
-        shard.refusal_of_call(&global.config, command, &args).map_or(Ok(()), Err)?;
+        shard
+            .refusal_of_call(&global.config, command, &args)
+            .map_or(Ok(()), Err)?;
     }
     let result = call.run(&mut shard.site.store, database);
     shard.publish_events(global);
@@ -133,6 +189,9 @@ fn run_call(
 
 fn add_replayer(server: &mut Server, session: &Session) {
     if server.global.migration.add_replayer(session.client().id) {
-        server.shards.stores_mut().for_each(|store| store.replay.begin());
+        server
+            .shards
+            .stores_mut()
+            .for_each(|store| store.replay.begin());
     }
 }

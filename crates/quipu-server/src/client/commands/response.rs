@@ -56,9 +56,15 @@ impl Response {
         Self::Map(Vec::new()).and(pairs)
     }
 
-    pub(super) fn and(mut self, more: impl IntoIterator<Item = (impl Into<Self>, impl Into<Self>)>) -> Self {
+    pub(super) fn and(
+        mut self,
+        more: impl IntoIterator<Item = (impl Into<Self>, impl Into<Self>)>,
+    ) -> Self {
         if let Self::Map(pairs) = &mut self {
-            pairs.extend(more.into_iter().map(|(name, value)| [name.into(), value.into()]));
+            pairs.extend(
+                more.into_iter()
+                    .map(|(name, value)| [name.into(), value.into()]),
+            );
         }
         self
     }

@@ -16,11 +16,19 @@ pub(super) fn cache(
     range: u16,
     args: &[&[u8]],
 ) -> Result {
-    run_script_command(server.store_mut(range)?, &[&[name.as_bytes()], args].concat(), session.out());
+    run_script_command(
+        server.store_mut(range)?,
+        &[&[name.as_bytes()], args].concat(),
+        session.out(),
+    );
     Ok(Response::Written)
 }
 
-pub(super) fn kill<const IS_FUNCTION: bool>(server: &mut Server, _: &mut Session, _: &[&[u8]]) -> Result {
+pub(super) fn kill<const IS_FUNCTION: bool>(
+    server: &mut Server,
+    _: &mut Session,
+    _: &[&[u8]],
+) -> Result {
     server.global.script.kill(IS_FUNCTION)?;
     OK
 }
@@ -29,7 +37,9 @@ pub(super) fn kill<const IS_FUNCTION: bool>(server: &mut Server, _: &mut Session
 pub(super) fn debug(_: &mut Server, _: &mut Session, args: &[&[u8]]) -> Result {
     match args[0] {
         mode if is(mode, "no") => OK,
-        mode if is(mode, "yes") || is(mode, "sync") => Err("ERR this server has no Lua debugger".into()),
+        mode if is(mode, "yes") || is(mode, "sync") => {
+            Err("ERR this server has no Lua debugger".into())
+        }
         _ => Err("ERR Use SCRIPT DEBUG YES/SYNC/NO".into()),
     }
 }
@@ -45,8 +55,18 @@ pub(super) fn function(
     let call = [&[b"function", name.as_bytes()], args].concat();
     let change = super::find(&call).filter(|command| command.writes);
     if let Some(command) = change {
-        server.shard(range)?.refusal(&server.global.config, true, command.grows).map_or(Ok(()), Err)?;
-        if session.forward_without_keys(server, Routed { range, command, args: &call })? {
+        server
+            .shard(range)?
+            .refusal(&server.global.config, true, command.grows)
+            .map_or(Ok(()), Err)?;
+        if session.forward_without_keys(
+            server,
+            Routed {
+                range,
+                command,
+                args: &call,
+            },
+        )? {
             return Ok(Response::Written);
         }
     }
@@ -58,7 +78,12 @@ pub(super) fn function(
     Ok(Response::Written)
 }
 
-pub(super) fn function_stats(server: &mut Server, session: &mut Session, range: u16, _: &[&[u8]]) -> Result {
+pub(super) fn function_stats(
+    server: &mut Server,
+    session: &mut Session,
+    range: u16,
+    _: &[&[u8]],
+) -> Result {
     let (libraries, functions) = server.store_mut(range)?.libraries().counts();
     session.out().map(2);
     session.out().bulk(b"running_script");

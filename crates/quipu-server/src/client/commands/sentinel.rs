@@ -12,8 +12,10 @@ use crate::server::Server;
 use crate::server::sentinel::{self, Member, locate, other_sites, this_site};
 use crate::shard::election::reachable_voters;
 
-const SHARDED: &str = "ERR this server is sharded with --ranges or --cores: use a client for Redis Cluster";
-const NO_MASTER: &str = "ERR No such master with that name: this server names none now, so ask another site";
+const SHARDED: &str =
+    "ERR this server is sharded with --ranges or --cores: use a client for Redis Cluster";
+const NO_MASTER: &str =
+    "ERR No such master with that name: this server names none now, so ask another site";
 
 pub(super) fn address(server: &mut Server, session: &mut Session, args: &[&[u8]]) -> Result {
     let is_known = args[0] == master_name(server)?.as_bytes();
@@ -31,7 +33,9 @@ pub(super) fn master(server: &mut Server, session: &mut Session, args: &[&[u8]])
 
 pub(super) fn masters(server: &mut Server, session: &mut Session, _: &[&[u8]]) -> Result {
     master_name(server)?;
-    Ok(Response::Array(describe_master(server, session).into_iter().collect()))
+    Ok(Response::Array(
+        describe_master(server, session).into_iter().collect(),
+    ))
 }
 
 /// Lists the sites other than the master. No site knows the read replicas, so each of these lists itself.
@@ -39,14 +43,24 @@ pub(super) fn replicas(server: &mut Server, session: &mut Session, args: &[&[u8]
     check_name(server, args[0])?;
     let site = &server.shards.first().site;
     let master = sentinel::master(server, session.client());
-    let mut members = if site.only_reads() || site.is_witness() { Vec::new() } else { other_sites(server) };
+    let mut members = if site.only_reads() || site.is_witness() {
+        Vec::new()
+    } else {
+        other_sites(server)
+    };
     members.extend((!site.is_witness()).then(|| this_site(server)));
     let mut replicas = Vec::new();
     for member in members {
-        let is_master = master.as_ref().is_some_and(|master| master.name == member.name);
-        let Some(replica) = locate(server, session.client(), member).filter(|_| !is_master) else { continue };
+        let is_master = master
+            .as_ref()
+            .is_some_and(|master| master.name == member.name);
+        let Some(replica) = locate(server, session.client(), member).filter(|_| !is_master) else {
+            continue;
+        };
         let is_up = is_up(server, &replica);
-        let (host, port) = master.as_ref().map_or(("?", 0), |master| (&master.host, master.port));
+        let (host, port) = master
+            .as_ref()
+            .map_or(("?", 0), |master| (&master.host, master.port));
         let fields = [
             ("role-reported", "slave"),
             ("master-link-status", if is_up { "ok" } else { "err" }),
@@ -66,8 +80,16 @@ pub(super) fn sentinels(server: &mut Server, session: &mut Session, args: &[&[u8
     check_name(server, args[0])?;
     let mut sentinels = Vec::new();
     for member in other_sites(server) {
-        let Some(other) = locate(server, session.client(), member) else { continue };
-        sentinels.push(describe(&id(&other), &other, "sentinel", is_up(server, &other), &[]));
+        let Some(other) = locate(server, session.client(), member) else {
+            continue;
+        };
+        sentinels.push(describe(
+            &id(&other),
+            &other,
+            "sentinel",
+            is_up(server, &other),
+            &[],
+        ));
     }
     Ok(Response::Array(sentinels))
 }
@@ -77,15 +99,24 @@ pub(super) fn ckquorum(server: &mut Server, _: &mut Session, args: &[&[u8]]) -> 
     check_name(server, args[0])?;
     let site = &server.shards.first().site;
     let (usable, all, failover) = if let Some(status) = site.election() {
-        (reachable_voters(site, &status), status.voters.len(), "The home fails over automatically")
+        (
+            reachable_voters(site, &status),
+            status.voters.len(),
+            "The home fails over automatically",
+        )
     } else {
         let members = site.members();
-        let usable = members.keys().filter(|name| site.is_reachable(name)).count();
+        let usable = members
+            .keys()
+            .filter(|name| site.is_reachable(name))
+            .count();
         (usable, members.len(), "The home moves only by command")
     };
     let count = format!("{usable} usable Sentinels of {all}");
     if usable < majority(all) {
-        return Err(format!("NOQUORUM {count}. `quipu members` shows the links of this site").into());
+        return Err(
+            format!("NOQUORUM {count}. `quipu members` shows the links of this site").into(),
+        );
     }
     Ok(Response::Status(format!("OK {count}. {failover}").into()))
 }
@@ -96,7 +127,10 @@ pub(super) fn myid(server: &mut Server, _: &mut Session, _: &[&[u8]]) -> Result 
 }
 
 pub(super) fn failover(_: &mut Server, _: &mut Session, _: &[&[u8]]) -> Result {
-    Err("ERR the master is the home: move it with `quipu home SITE`, and add --force if it is lost".into())
+    Err(
+        "ERR the master is the home: move it with `quipu home SITE`, and add --force if it is lost"
+            .into(),
+    )
 }
 
 /// Refuses the commands that configure or debug a Sentinel.
@@ -108,7 +142,11 @@ pub(super) fn refused(_: &mut Server, _: &mut Session, _: &[&[u8]]) -> Result {
 
 /// Returns the name under which clients ask for the master. Fails if no single server has all keys.
 fn master_name(server: &Server) -> Result<&str> {
-    if server.ranges.is_some() { Err(SHARDED.into()) } else { Ok(&server.tunables.master_name) }
+    if server.ranges.is_some() {
+        Err(SHARDED.into())
+    } else {
+        Ok(&server.tunables.master_name)
+    }
 }
 
 fn check_name(server: &Server, name: &[u8]) -> Result<()> {
@@ -116,7 +154,10 @@ fn check_name(server: &Server, name: &[u8]) -> Result<()> {
     if name == known.as_bytes() {
         return Ok(());
     }
-    Err(format!("ERR No such master with that name: use {known}, or set sentinel-master-name").into())
+    Err(
+        format!("ERR No such master with that name: use {known}, or set sentinel-master-name")
+            .into(),
+    )
 }
 
 /// Describes the master. An unreachable one is flagged as down, or node-redis would try to connect for ever.
@@ -131,12 +172,28 @@ fn describe_master(server: &Server, session: &Session) -> Option<Response> {
         ("num-other-sentinels", &others.to_string()),
         ("quorum", &majority(others + 1).to_string()),
     ];
-    Some(describe(&server.tunables.master_name, &master, "master", is_up, &fields))
+    Some(describe(
+        &server.tunables.master_name,
+        &master,
+        "master",
+        is_up,
+        &fields,
+    ))
 }
 
 /// Returns the fields that all roles have, followed by `more`. As with a Sentinel, all values are strings.
-fn describe(name: &str, member: &Member, role: &str, is_up: bool, more: &[(&str, &str)]) -> Response {
-    let flags = if is_up { role.to_owned() } else { format!("s_down,{role},disconnected") };
+fn describe(
+    name: &str,
+    member: &Member,
+    role: &str,
+    is_up: bool,
+    more: &[(&str, &str)],
+) -> Response {
+    let flags = if is_up {
+        role.to_owned()
+    } else {
+        format!("s_down,{role},disconnected")
+    };
     let common = [
         ("name", name),
         ("ip", &member.host),
@@ -145,7 +202,13 @@ fn describe(name: &str, member: &Member, role: &str, is_up: bool, more: &[(&str,
         ("flags", &flags),
         ("site", &member.name),
     ];
-    Response::Map(common.iter().chain(more).map(|&(name, value)| [name.into(), value.into()]).collect())
+    Response::Map(
+        common
+            .iter()
+            .chain(more)
+            .map(|&(name, value)| [name.into(), value.into()])
+            .collect(),
+    )
 }
 
 /// Returns false if a site is known to be of no use to clients. Read replicas and witnesses cannot tell.

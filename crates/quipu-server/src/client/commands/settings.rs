@@ -27,12 +27,20 @@ struct Setting {
 type WriteSetting = fn(&mut Server, &str) -> Result<(), &'static str>;
 
 const fn setting(name: &'static str, read: fn(&Server) -> String, write: WriteSetting) -> Setting {
-    Setting { name, read, write: Some(write) }
+    Setting {
+        name,
+        read,
+        write: Some(write),
+    }
 }
 
 /// Returns a setting that cannot change while the server runs.
 const fn fixed(name: &'static str, read: fn(&Server) -> String) -> Setting {
-    Setting { name, read, write: None }
+    Setting {
+        name,
+        read,
+        write: None,
+    }
 }
 
 /// Returns a setting for a numeric field of the server, with a minimum.
@@ -265,7 +273,10 @@ const TUNING: &[(&str, &str)] = &[
 
 /// Returns the names of all settings of `CONFIG GET`.
 pub fn setting_names() -> impl Iterator<Item = &'static str> {
-    SETTINGS.iter().map(|setting| setting.name).chain(TUNING.iter().map(|(name, _)| *name))
+    SETTINGS
+        .iter()
+        .map(|setting| setting.name)
+        .chain(TUNING.iter().map(|(name, _)| *name))
 }
 
 /// Returns true for a setting that is stored for `CONFIG GET`, and has no effect.
@@ -279,12 +290,21 @@ pub(super) fn read(server: &Server, name: &str) -> Option<String> {
         return Some((setting.read)(server));
     }
     let (name, default) = TUNING.iter().find(|(known, _)| *known == name)?;
-    Some(server.tunables.ignored.get(*name).cloned().unwrap_or_else(|| (*default).to_owned()))
+    Some(
+        server
+            .tunables
+            .ignored
+            .get(*name)
+            .cloned()
+            .unwrap_or_else(|| (*default).to_owned()),
+    )
 }
 
 pub(super) fn write(server: &mut Server, name: &str, value: &str) -> Result<(), &'static str> {
     match SETTINGS.iter().find(|setting| setting.name == name) {
-        Some(Setting { write: Some(write), .. }) => write(server, value),
+        Some(Setting {
+            write: Some(write), ..
+        }) => write(server, value),
         Some(Setting { read, .. }) if read(server).eq_ignore_ascii_case(value) => Ok(()),
         Some(_) => Err("this server cannot change it while it runs"),
         None => write_ignored(server, name, value),
@@ -293,7 +313,10 @@ pub(super) fn write(server: &mut Server, name: &str, value: &str) -> Result<(), 
 
 /// Checks and stores the value of a setting without an effect.
 fn write_ignored(server: &mut Server, name: &str, value: &str) -> Result<(), &'static str> {
-    let (_, default) = TUNING.iter().find(|(known, _)| *known == name).ok_or("there is no such setting")?;
+    let (_, default) = TUNING
+        .iter()
+        .find(|(known, _)| *known == name)
+        .ok_or("there is no such setting")?;
     let is_number = |text: &str| size(text.strip_prefix('-').unwrap_or(text)).is_some();
     if switch(default).is_some() && switch(value).is_none() {
         return Err(SWITCH);
@@ -302,7 +325,10 @@ fn write_ignored(server: &mut Server, name: &str, value: &str) -> Result<(), &'s
     } else if is_number(default) && !is_number(value) {
         return Err("argument couldn't be parsed into an integer");
     }
-    server.tunables.ignored.insert(name.to_owned(), value.to_owned());
+    server
+        .tunables
+        .ignored
+        .insert(name.to_owned(), value.to_owned());
     Ok(())
 }
 
@@ -319,19 +345,28 @@ const fn store(server: &Server) -> &Store {
 
 /// Lets the tasks evict soon. A transaction that has changed the limit ends before.
 fn wake_eviction(server: &Server) {
-    server.shards.iter().for_each(|shard| shard.eviction_waker().notify_one());
+    server
+        .shards
+        .iter()
+        .for_each(|shard| shard.eviction_waker().notify_one());
 }
 
 /// Sets one of the two parameters of LFU: the factor or the decay time.
 fn set_counting<const AT: usize>(server: &mut Server, value: &str) -> Result<(), &'static str> {
     let mut counting = store(server).keys.counting();
     counting[AT] = number(value, 0)?;
-    server.shards.stores_mut().for_each(|store| store.keys.set_counting(counting));
+    server
+        .shards
+        .stores_mut()
+        .for_each(|store| store.keys.set_counting(counting));
     Ok(())
 }
 
 fn switch(value: &str) -> Option<bool> {
-    ["no", "yes"].iter().position(|word| value.eq_ignore_ascii_case(word)).map(|at| at == 1)
+    ["no", "yes"]
+        .iter()
+        .position(|word| value.eq_ignore_ascii_case(word))
+        .map(|at| at == 1)
 }
 
 fn yes_or_no(is_on: bool) -> String {
@@ -339,7 +374,11 @@ fn yes_or_no(is_on: bool) -> String {
 }
 
 fn spaced(values: &[impl ToString]) -> String {
-    values.iter().map(ToString::to_string).collect::<Vec<_>>().join(" ")
+    values
+        .iter()
+        .map(ToString::to_string)
+        .collect::<Vec<_>>()
+        .join(" ")
 }
 
 fn shown(file: Option<&PathBuf>) -> String {
@@ -348,5 +387,7 @@ fn shown(file: Option<&PathBuf>) -> String {
 
 fn number<T: TryFrom<i64>>(value: &str, least: i64) -> Result<T, &'static str> {
     let number = parse_integer(value.as_bytes()).filter(|number| *number >= least);
-    number.and_then(|number| T::try_from(number).ok()).ok_or("argument couldn't be parsed into an integer")
+    number
+        .and_then(|number| T::try_from(number).ok())
+        .ok_or("argument couldn't be parsed into an integer")
 }

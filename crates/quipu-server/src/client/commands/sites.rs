@@ -20,10 +20,17 @@ const NO_MAJORITY: &str = "ERR the removal of a voter needs a leader: restart a 
     voters, or run `quipu home SITE --force` first";
 
 /// Lists the name, address and state of each site, for each shard.
-pub(super) fn members(server: &mut Server, session: &mut Session, range: u16, _: &[&[u8]]) -> Result {
+pub(super) fn members(
+    server: &mut Server,
+    session: &mut Session,
+    range: u16,
+    _: &[&[u8]],
+) -> Result {
     let long_names = server.shards.long_names();
     let lists = in_each_shard(server, session, range, |shard, global| {
-        shard.refusal(&global.config, false, false).map_or(Ok(()), Err)?;
+        shard
+            .refusal(&global.config, false, false)
+            .map_or(Ok(()), Err)?;
         let describe = |(name, address): (String, String)| {
             let state = match shard.site.peer(name.as_str().into()) {
                 _ if name == shard.site.name().as_str() => "this site",
@@ -31,23 +38,43 @@ pub(super) fn members(server: &mut Server, session: &mut Session, range: u16, _:
                 _ if shard.site.only_reads() => "in the log",
                 _ => "away",
             };
-            array![long_names.spell_out(name), SharedLog::direct(&address), state]
+            array![
+                long_names.spell_out(name),
+                SharedLog::direct(&address),
+                state
+            ]
         };
-        Ok(shard.site.members().into_iter().map(describe).collect::<Vec<_>>())
+        Ok(shard
+            .site
+            .members()
+            .into_iter()
+            .map(describe)
+            .collect::<Vec<_>>())
     })?;
     Ok(Response::array(lists.into_iter().flatten()))
 }
 
 /// Removes a member, and stops keeping the WAL for it. Replies with the number of shards that had it.
-pub(super) fn forget(server: &mut Server, session: &mut Session, range: u16, args: &[&[u8]]) -> Result {
+pub(super) fn forget(
+    server: &mut Server,
+    session: &mut Session,
+    range: u16,
+    args: &[&[u8]],
+) -> Result {
     let counts = in_each_shard(server, session, range, |shard, global| {
-        shard.refusal(&global.config, false, false).map_or(Ok(()), Err)?;
+        shard
+            .refusal(&global.config, false, false)
+            .map_or(Ok(()), Err)?;
         let name = NodeName::new(&text(args[0]));
-        let is_voter = |status: ElectionStatus| status.voters.iter().any(|voter| voter.name == name);
+        let is_voter =
+            |status: ElectionStatus| status.voters.iter().any(|voter| voter.name == name);
         if shard.site.election().is_some_and(is_voter) && !shard.site.is_reachable(ELECTED) {
             return Err(NO_MAJORITY.into());
         }
-        let was_member = shard.site.forget(&text(args[0])).map_err(|error| format!("ERR {error}"))?;
+        let was_member = shard
+            .site
+            .forget(&text(args[0]))
+            .map_err(|error| format!("ERR {error}"))?;
         shard.request_commit();
         Ok(usize::from(was_member))
     })?;
@@ -55,7 +82,12 @@ pub(super) fn forget(server: &mut Server, session: &mut Session, range: u16, arg
 }
 
 /// Waits for other sites to receive what this client wrote here, and replies with their number.
-pub(super) fn wait(server: &mut Server, session: &mut Session, range: u16, args: &[&[u8]]) -> Result {
+pub(super) fn wait(
+    server: &mut Server,
+    session: &mut Session,
+    range: u16,
+    args: &[&[u8]],
+) -> Result {
     let (shard, global) = server.shard_mut(range)?;
     if shard.site.only_reads() {
         return Err("ERR WAIT cannot be used with replica instances.".into());
@@ -69,13 +101,20 @@ pub(super) fn wait(server: &mut Server, session: &mut Session, range: u16, args:
 }
 
 /// Waits until what this client wrote here is on disk, at this site and at others. Replies with both counts.
-pub(super) fn waitaof(server: &mut Server, session: &mut Session, range: u16, args: &[&[u8]]) -> Result {
+pub(super) fn waitaof(
+    server: &mut Server,
+    session: &mut Session,
+    range: u16,
+    args: &[&[u8]],
+) -> Result {
     let (shard, global) = server.shard_mut(range)?;
     let here = match integer(args[0])? {
         count @ (0 | 1) => count == 1,
         _ => return Err("ERR value is out of range, value must between 0 and 1".into()),
     };
-    let sites = integer(args[1]).ok().and_then(|count| usize::try_from(count).ok());
+    let sites = integer(args[1])
+        .ok()
+        .and_then(|count| usize::try_from(count).ok());
     let sites = sites.ok_or("ERR value is out of range, must be positive")?;
     let millis = timeout(args[2])?;
     if shard.site.only_reads() {
@@ -88,10 +127,22 @@ pub(super) fn waitaof(server: &mut Server, session: &mut Session, range: u16, ar
         shard.request_commit();
     }
     if sites > 0 {
-        shard.site.syncs.request_elsewhere(position.max(WalOffset(1)));
+        shard
+            .site
+            .syncs
+            .request_elsewhere(position.max(WalOffset(1)));
         shard.notify_progress();
     }
-    session.wait(shard, global, WaitFor::Synced { here, sites, position }, millis);
+    session.wait(
+        shard,
+        global,
+        WaitFor::Synced {
+            here,
+            sites,
+            position,
+        },
+        millis,
+    );
     Ok(Response::Written)
 }
 
@@ -103,16 +154,31 @@ pub(super) fn token(server: &mut Server, _: &mut Session, range: u16, _: &[&[u8]
 }
 
 /// Waits until this site has all changes of a token.
-pub(super) fn read_after(server: &mut Server, session: &mut Session, range: u16, args: &[&[u8]]) -> Result {
+pub(super) fn read_after(
+    server: &mut Server,
+    session: &mut Session,
+    range: u16,
+    args: &[&[u8]],
+) -> Result {
     let version = bytes_of(args[0]).and_then(|bytes| wire::decode(&bytes).ok());
     let version = version.ok_or("ERR invalid token: get one with QUIPU.TOKEN")?;
-    session.wait(server.shard(range)?, &server.global, WaitFor::Version(version), timeout(args[1])?);
+    session.wait(
+        server.shard(range)?,
+        &server.global,
+        WaitFor::Version(version),
+        timeout(args[1])?,
+    );
     Ok(Response::Written)
 }
 
 fn bytes_of(digits: &[u8]) -> Option<Vec<u8>> {
-    let (pairs, []) = digits.as_chunks::<2>() else { return None };
-    pairs.iter().map(|[high, low]| hex_byte(*high, *low)).collect()
+    let (pairs, []) = digits.as_chunks::<2>() else {
+        return None;
+    };
+    pairs
+        .iter()
+        .map(|[high, low]| hex_byte(*high, *low))
+        .collect()
 }
 
 /// Runs a move of a home that only the WAL prevents, as `error` says. Returns false for any other command.
@@ -126,7 +192,8 @@ pub(crate) fn move_home_unlogged(
     error: &str,
 ) -> bool {
     let Routed { command, args, .. } = call;
-    let is_move = command.has(flag::MOVES_HOME) && args.len() == 3 && !session.transaction().is_open();
+    let is_move =
+        command.has(flag::MOVES_HOME) && args.len() == 3 && !session.transaction().is_open();
     // An election begins only with a move that is on disk.
     if !is_move || is(args[2], "auto") || !error.starts_with("MISCONF the write-ahead log") {
         return false;
@@ -136,13 +203,22 @@ pub(crate) fn move_home_unlogged(
         return true;
     }
     let is_home = |site: &Site| {
-        site.store.homes.home_of(args[1]).is_some_and(|(_, home)| home.site == site.name().as_str())
+        site.store
+            .homes
+            .home_of(args[1])
+            .is_some_and(|(_, home)| home.site == site.name().as_str())
     };
     let mut result = None;
-    for shard in server.shards.iter_mut().filter(|shard| is_home(&shard.site)) {
+    for shard in server
+        .shards
+        .iter_mut()
+        .filter(|shard| is_home(&shard.site))
+    {
         shard.commit(&mut server.global);
         let directory = shard.directory().to_owned();
-        shard.home_health.keep_mark(&mut shard.site, &shard.wal, &directory, true);
+        shard
+            .home_health
+            .keep_mark(&mut shard.site, &shard.wal, &directory, true);
         let is_unsafe = shard.wal.disk().has_problem() && !shard.site.can_move_unlogged(&shard.wal);
         let moved = if is_unsafe {
             Err(CANNOT_MOVE.to_owned())

@@ -5,20 +5,20 @@ use std::sync::LazyLock;
 use quipu_site::TopicKind::{Channel, Pattern, ShardChannel};
 use quipu_store::Routing::{All, Only, Previous};
 use quipu_store::flag::{
-    ADMIN, ALLOW_BUSY, ALLOW_PAUSED, ALLOW_SUBSCRIBED, BESIDE_FORWARDED, CONTAINER, DENY_OOM, FAST, Flags,
-    KEEPS_CACHING, LOADING, NEEDS_CLOCK, NO_ASYNC_LOADING, NO_AUTH, NO_MULTI, NO_QUEUE, NO_REPLY, NO_SCRIPT,
-    PUBSUB, RUNS_QUEUE, SKIP_SLOWLOG, STALE, UNMONITORED, WATCHES, WRITE,
+    ADMIN, ALLOW_BUSY, ALLOW_PAUSED, ALLOW_SUBSCRIBED, BESIDE_FORWARDED, CONTAINER, DENY_OOM, FAST,
+    Flags, KEEPS_CACHING, LOADING, NEEDS_CLOCK, NO_ASYNC_LOADING, NO_AUTH, NO_MULTI, NO_QUEUE,
+    NO_REPLY, NO_SCRIPT, PUBSUB, RUNS_QUEUE, SKIP_SLOWLOG, STALE, UNMONITORED, WATCHES, WRITE,
 };
 use quipu_store::host_commands::{ECHO, FUNCTION, PING, PUBLISH, SCRIPT, SELECT, SPUBLISH, TIME};
 use quipu_store::key_spec::{INSPECTS, NOT_KEY};
 use quipu_store::{
-    COMMANDS, ChannelArgs, CommandGroup as Group, CommandSpec as Spec, CommandTable, Section, count_commands,
-    write_help,
+    COMMANDS, ChannelArgs, CommandGroup as Group, CommandSpec as Spec, CommandTable, Section,
+    count_commands, write_help,
 };
 
 use super::{
-    Response, Result, SYNTAX, acl, client, cluster, command, config, connection, is, memory, migration,
-    observe, pubsub, races, replay, script, sentinel, sites, tracking, transaction,
+    Response, Result, SYNTAX, acl, client, cluster, command, config, connection, is, memory,
+    migration, observe, pubsub, races, replay, script, sentinel, sites, tracking, transaction,
 };
 use crate::acl::Catalog;
 use crate::client::fan_out::Routed;
@@ -34,7 +34,8 @@ enum Run {
     InRange(fn(&mut Server, &mut Session, u16, &[&[u8]]) -> Result),
 }
 
-static TABLE: CommandTable<Run, { count_commands(SECTIONS) }> = CommandTable::new(SECTIONS, COMMANDS.len());
+static TABLE: CommandTable<Run, { count_commands(SECTIONS) }> =
+    CommandTable::new(SECTIONS, COMMANDS.len());
 
 pub(crate) fn specs() -> impl Iterator<Item = &'static Spec> {
     COMMANDS.iter().chain(TABLE.specs())
@@ -49,15 +50,19 @@ pub(crate) fn catalog() -> &'static Catalog {
 /// Returns the command or subcommand of a call. For an unknown subcommand, it returns the container.
 #[inline]
 pub(crate) fn find(call: &[&[u8]]) -> Option<&'static Spec> {
-    let Some(spec) = Spec::find(call) else { return TABLE.find(call) };
+    let Some(spec) = Spec::find(call) else {
+        return TABLE.find(call);
+    };
     // The server adds subcommands to the store's `MEMORY`.
     let name = call.get(1).filter(|_| spec.has(CONTAINER));
-    name.and_then(|name| TABLE.subcommand(spec, name)).or(Some(spec))
+    name.and_then(|name| TABLE.subcommand(spec, name))
+        .or(Some(spec))
 }
 
 /// Returns the command with a full name such as `get` or `xgroup|create`.
 pub(crate) fn named(name: &[u8]) -> Option<&'static Spec> {
-    find(&name.splitn(2, |byte| *byte == b'|').collect::<Vec<_>>()).filter(|spec| is(name, spec.name))
+    find(&name.splitn(2, |byte| *byte == b'|').collect::<Vec<_>>())
+        .filter(|spec| is(name, spec.name))
 }
 
 /// Runs a checked call of one of the server's commands.
@@ -75,7 +80,11 @@ fn no_handler(_: &mut Server, _: &mut Session, _: &[&[u8]]) -> Result {
 }
 
 fn help(container: &str, session: &mut Session) -> Result {
-    write_help(named(container.as_bytes()).ok_or(SYNTAX)?, specs(), session.out());
+    write_help(
+        named(container.as_bytes()).ok_or(SYNTAX)?,
+        specs(),
+        session.out(),
+    );
     Ok(Response::Written)
 }
 
@@ -353,7 +362,11 @@ mod tests {
         for (id, spec) in specs().enumerate() {
             let name = spec.name.to_uppercase();
             assert_eq!(find(&call(&name)).map(|found| found.id), Some(id), "{name}");
-            assert_eq!(catalog().find(&call(&name)).map(|found| found.id), Some(id), "{name}");
+            assert_eq!(
+                catalog().find(&call(&name)).map(|found| found.id),
+                Some(id),
+                "{name}"
+            );
             assert!(!spec.summary.is_empty(), "{name}");
         }
     }
@@ -397,7 +410,11 @@ mod tests {
             ("PUBLISH channel \0quipu", false),
         ] {
             let call = call(line);
-            assert_eq!(find(&call).unwrap().has_reserved_key(&call), is_reserved, "{line:?}");
+            assert_eq!(
+                find(&call).unwrap().has_reserved_key(&call),
+                is_reserved,
+                "{line:?}"
+            );
         }
     }
 }

@@ -13,7 +13,9 @@ const OTHER_SCOPE: &str =
 pub(super) fn tracking(server: &mut Server, session: &mut Session, args: &[&[u8]]) -> Result {
     let options = TrackingOptions::parse(server, &args[1..])?;
     let mode = match args[0] {
-        arg if is(arg, "on") => Some(options.mode(server.global.tracking.mode(session.client().id))?),
+        arg if is(arg, "on") => {
+            Some(options.mode(server.global.tracking.mode(session.client().id))?)
+        }
         arg if is(arg, "off") => None,
         _ => return Err(SYNTAX.into()),
     };
@@ -22,7 +24,10 @@ pub(super) fn tracking(server: &mut Server, session: &mut Session, args: &[&[u8]
 }
 
 #[derive(Default)]
-#[expect(clippy::struct_excessive_bools, reason = "each is an option of the command")]
+#[expect(
+    clippy::struct_excessive_bools,
+    reason = "each is an option of the command"
+)]
 struct TrackingOptions {
     redirect: Option<u64>,
     prefixes: Vec<Vec<u8>>,
@@ -39,13 +44,16 @@ impl TrackingOptions {
             args = match (rest, option) {
                 ([id, rest @ ..], option) if is(option, "redirect") => {
                     if options.redirect.is_some() {
-                        return Err("ERR A client can only redirect to a single other client".into());
+                        return Err(
+                            "ERR A client can only redirect to a single other client".into()
+                        );
                     }
                     let client = u64::try_from(integer(id)?)
                         .ok()
                         .filter(|id| server.global.clients.get(*id).is_some());
-                    options.redirect =
-                        Some(client.ok_or("ERR The client ID you want redirect to does not exist")?);
+                    options.redirect = Some(
+                        client.ok_or("ERR The client ID you want redirect to does not exist")?,
+                    );
                     rest
                 }
                 ([prefix, rest @ ..], option) if is(option, "prefix") => {
@@ -87,8 +95,10 @@ impl TrackingOptions {
             (_, _, true) => Scope::OptOut,
             _ => Scope::Read,
         };
-        if matches!((old, &scope), (Some(Scope::OptIn), Scope::OptOut) | (Some(Scope::OptOut), Scope::OptIn))
-        {
+        if matches!(
+            (old, &scope),
+            (Some(Scope::OptIn), Scope::OptOut) | (Some(Scope::OptOut), Scope::OptIn)
+        ) {
             return Err(format!("ERR You can't switch OPTIN/OPTOUT mode {OTHER_SCOPE}").into());
         }
         Ok(TrackingMode {
@@ -112,7 +122,9 @@ fn joined(old: Option<&Scope>, new: Vec<Vec<u8>>) -> Result<BTreeSet<Vec<u8>>> {
     let overlap = |one: &[u8], other: &[u8]| one.starts_with(other) || other.starts_with(one);
     for (at, prefix) in new.iter().enumerate() {
         let known = all.iter().map(|other| (other, "an existing"));
-        let given = new[at + 1..].iter().map(|other| (other, "another provided"));
+        let given = new[at + 1..]
+            .iter()
+            .map(|other| (other, "another provided"));
         if let Some((other, which)) = known.chain(given).find(|(other, _)| overlap(prefix, other)) {
             return Err(format!(
                 "ERR Prefix '{}' overlaps with {which} prefix '{}'. Prefixes for a single client must not overlap.",
@@ -164,7 +176,11 @@ pub(super) fn trackinginfo(server: &mut Server, session: &mut Session, _: &[&[u8
                 prefixes.extend(all.iter().cloned());
             }
         }
-        let choice = if mode.scope == Scope::OptIn { "caching-yes" } else { "caching-no" };
+        let choice = if mode.scope == Scope::OptIn {
+            "caching-yes"
+        } else {
+            "caching-no"
+        };
         flags.extend(mode.has_choice.then_some(choice));
         flags.extend(mode.skips_own.then_some("noloop"));
         flags.extend(mode.is_broken.then_some("broken_redirect"));

@@ -1,7 +1,9 @@
 //! `MULTI`, `EXEC` and `WATCH`.
 
 use quipu_site::{Place, Site};
-use quipu_store::{BatchErrors, CommandSpec, Mode, Output, SharedBytes, announce_watched, can_race};
+use quipu_store::{
+    BatchErrors, CommandSpec, Mode, Output, SharedBytes, announce_watched, can_race,
+};
 
 use super::{OK, Response, Result};
 use crate::acl::Occasion;
@@ -32,7 +34,12 @@ pub(super) fn discard(server: &mut Server, session: &mut Session, _: &[&[u8]]) -
     OK
 }
 
-pub(super) fn watch(server: &mut Server, session: &mut Session, range: u16, keys: &[&[u8]]) -> Result {
+pub(super) fn watch(
+    server: &mut Server,
+    session: &mut Session,
+    range: u16,
+    keys: &[&[u8]],
+) -> Result {
     if session.transaction().is_open() {
         return Err("ERR WATCH inside MULTI is not allowed".into());
     }
@@ -55,7 +62,13 @@ pub(super) fn exec(server: &mut Server, session: &mut Session, range: u16, _: &[
     }
     let result = check_and_run(server, session, range);
     let now = server.store_mut(range)?.now();
-    server.monitors.show(now, session.database(), &session.client().address, &[b"exec"], 1);
+    server.monitors.show(
+        now,
+        session.database(),
+        &session.client().address,
+        &[b"exec"],
+        1,
+    );
     session.end_transaction(&mut server.shards);
     let (shard, global) = server.shard_mut(range)?;
     shard.serve_blocked(global);
@@ -66,15 +79,24 @@ pub(super) fn exec(server: &mut Server, session: &mut Session, range: u16, _: &[
 fn check_and_run(server: &mut Server, session: &mut Session, range: u16) -> Result {
     let queue = session.take_queue()?;
     let shard = server.shard(range)?;
-    let of_store = || queue.iter().map(|(command, _)| command).filter(|command| command.is_store());
+    let of_store = || {
+        queue
+            .iter()
+            .map(|(command, _)| command)
+            .filter(|command| command.is_store())
+    };
     // A read replica has refused all commands that write, except scripts, which may only read.
     let writes = of_store().any(|command| command.writes) && !shard.site.only_reads();
     let grows = of_store().any(|command| command.grows);
     if let Some(error) = shard.refusal(&server.global.config, writes, grows) {
         return Err(format!("EXECABORT Transaction discarded because of: {error}").into());
     }
-    let keys = queue.iter().flat_map(|(command, args)| command.keys_of(&borrowed(args)));
-    server.misplaced(session.client(), keys).map_or(Ok(()), Err)?;
+    let keys = queue
+        .iter()
+        .flat_map(|(command, args)| command.keys_of(&borrowed(args)));
+    server
+        .misplaced(session.client(), keys)
+        .map_or(Ok(()), Err)?;
     if session.transaction().watches_beside(shard.range()) {
         return Err(CROSS_SLOT.into());
     }
@@ -99,7 +121,9 @@ fn check_and_run(server: &mut Server, session: &mut Session, range: u16) -> Resu
 /// Announces the watched keys whose home is this site, as it does for a forwarded transaction.
 fn announce_watches(site: &mut Site, session: &Session) {
     for name in session.transaction().watched() {
-        if can_race(&site.store) && !matches!(site.place_of(name, Mode::Decisions), Place::Everywhere) {
+        if can_race(&site.store)
+            && !matches!(site.place_of(name, Mode::Decisions), Place::Everywhere)
+        {
             announce_watched(&mut site.store, name);
         }
     }
@@ -107,8 +131,13 @@ fn announce_watches(site: &mut Site, session: &Session) {
 
 /// Takes the large arguments, each with its index, so that the store and the frames need not copy them.
 fn share_large(args: &mut [Vec<u8>]) -> Vec<(usize, SharedBytes)> {
-    let large = args.iter_mut().enumerate().filter(|(_, arg)| arg.len() >= SharedBytes::MIN);
-    large.map(|(index, arg)| (index, SharedBytes::new(std::mem::take(arg)))).collect()
+    let large = args
+        .iter_mut()
+        .enumerate()
+        .filter(|(_, arg)| arg.len() >= SharedBytes::MIN);
+    large
+        .map(|(index, arg)| (index, SharedBytes::new(std::mem::take(arg))))
+        .collect()
 }
 
 /// Runs a transaction. It is atomic: one thread serves all clients, and its changes form one frame.
@@ -121,8 +150,16 @@ fn run_queue(
 ) -> Result<()> {
     session.start_transaction(&mut server.shards);
     // The remaining commands fail at this memory. Redis has no such limit, and is killed by the system.
-    let used = |server: &Server| server.shard(range).map_or(0, |shard| shard.used_memory(&server.global));
-    let Config { max_memory, allocated, .. } = server.global.config;
+    let used = |server: &Server| {
+        server
+            .shard(range)
+            .map_or(0, |shard| shard.used_memory(&server.global))
+    };
+    let Config {
+        max_memory,
+        allocated,
+        ..
+    } = server.global.config;
     let ceiling = (grows && max_memory > 0 && allocated.is_some())
         .then(|| used(server).max(max_memory).saturating_add(MAX_EXCESS));
     let start = session.out().bytes.len();
@@ -146,7 +183,14 @@ fn run_queue(
         } else if let Some(error) = server.deny(session.client(), command, &args, Occasion::Exec) {
             session.out().error(&error);
         } else {
-            session.route(server, Routed { range, command, args: &args })?;
+            session.route(
+                server,
+                Routed {
+                    range,
+                    command,
+                    args: &args,
+                },
+            )?;
         }
         let (shard, global) = server.shard_mut(range)?;
         shard.spill(&global.config);
@@ -172,15 +216,34 @@ fn run_queue(
 }
 
 /// Ends the transaction of an outbox with the command that stores its errors. The client gets no reply to it.
-fn store_errors(server: &mut Server, session: &mut Session, range: u16, batch: &BatchErrors) -> Result<()> {
-    let Some(args) = batch.command() else { return Ok(()) };
-    let Some(command) = CommandSpec::find(&args) else { return Ok(()) };
-    if server.deny(session.client(), command, &args, Occasion::Exec).is_some() {
+fn store_errors(
+    server: &mut Server,
+    session: &mut Session,
+    range: u16,
+    batch: &BatchErrors,
+) -> Result<()> {
+    let Some(args) = batch.command() else {
+        return Ok(());
+    };
+    let Some(command) = CommandSpec::find(&args) else {
+        return Ok(());
+    };
+    if server
+        .deny(session.client(), command, &args, Occasion::Exec)
+        .is_some()
+    {
         return Ok(());
     }
 
     let end = session.out().bytes.len();
-    session.route(server, Routed { range, command, args: &args })?;
+    session.route(
+        server,
+        Routed {
+            range,
+            command,
+            args: &args,
+        },
+    )?;
     session.out().bytes.truncate(end);
     Ok(())
 }

@@ -48,8 +48,15 @@ pub(in crate::client) async fn accept(
 
     let mut session = open_session(&mut server.borrow_mut(), address);
     let client = Rc::clone(session.client());
-    server.borrow_mut().set_tracking(&client, Some(TrackingMode::default()));
-    let proxy = Rc::new(ServedProxy { server, client, queue: FrameQueue::default(), running: Cell::new(0) });
+    server
+        .borrow_mut()
+        .set_tracking(&client, Some(TrackingMode::default()));
+    let proxy = Rc::new(ServedProxy {
+        server,
+        client,
+        queue: FrameQueue::default(),
+        running: Cell::new(0),
+    });
 
     let count_output = || proxy.count_output();
     // The proxy logs the reason, and connects again.
@@ -64,7 +71,10 @@ pub(in crate::client) async fn accept(
 }
 
 fn open_session(server: &mut Server, address: &str) -> Session {
-    let client = server.global.clients.add(Client::of_proxy(address, DEFAULT, server.now()));
+    let client = server
+        .global
+        .clients
+        .add(Client::of_proxy(address, DEFAULT, server.now()));
     Session::over_http(server, &client)
 }
 
@@ -73,7 +83,10 @@ impl ServedProxy {
         loop {
             let request: ProxyRequest = receive_queued(&mut reader, MAX_MESSAGE).await?;
             if self.running.get() >= self.server.borrow().global.config.max_clients {
-                self.send(&HolderMessage::Outcome(request.number, ProxyOutcome::NotRun));
+                self.send(&HolderMessage::Outcome(
+                    request.number,
+                    ProxyOutcome::NotRun,
+                ));
                 continue;
             }
 
@@ -101,9 +114,20 @@ impl ServedProxy {
     async fn answer(&self, request: ProxyRequest) -> ProxyOutcome {
         // Tokens act as the default user even if nobody can log in as that.
         let is_enabled = |user: &User| user.is_on() || request.user == DEFAULT;
-        if !self.server.borrow().acl.users().get(&request.user).is_some_and(is_enabled) {
-            let error = b"-NOPERM the user is missing or disabled at the server that holds this key\r\n";
-            return ProxyOutcome::Replied { replies: ByteBuf::from(*error), is_last: true };
+        if !self
+            .server
+            .borrow()
+            .acl
+            .users()
+            .get(&request.user)
+            .is_some_and(is_enabled)
+        {
+            let error =
+                b"-NOPERM the user is missing or disabled at the server that holds this key\r\n";
+            return ProxyOutcome::Replied {
+                replies: ByteBuf::from(*error),
+                is_last: true,
+            };
         }
         if !self.track(&request) {
             return ProxyOutcome::NotRun;
@@ -118,7 +142,12 @@ impl ServedProxy {
         client.buffers.set(Buffer::Input, request.commands.len());
 
         let outgoing = in_memory::outgoing(&client);
-        let work = in_memory::execute(&self.server, &mut session, &outgoing, request.commands.into_vec());
+        let work = in_memory::execute(
+            &self.server,
+            &mut session,
+            &outgoing,
+            request.commands.into_vec(),
+        );
         let replies = tokio::select! {
             replies = isolate(work) => replies.or_else(|| {
                 self.server.borrow_mut().report_panic(&client);
@@ -128,19 +157,31 @@ impl ServedProxy {
         };
         session.close(&mut self.server.borrow_mut());
 
-        let Some(replies) = replies else { return ProxyOutcome::Unknown };
+        let Some(replies) = replies else {
+            return ProxyOutcome::Unknown;
+        };
         let EncodedReplies { bytes, is_last } = replies.within(request.max_replies);
-        ProxyOutcome::Replied { replies: bytes.into(), is_last }
+        ProxyOutcome::Replied {
+            replies: bytes.into(),
+            is_last,
+        }
     }
 
     /// Tracks the keys of a request before they are read. Returns false if this server lacks one's range.
     fn track(&self, request: &ProxyRequest) -> bool {
         let Server { shards, global, .. } = &mut *self.server.borrow_mut();
         request.tracked.iter().all(|key| {
-            let range = global.config.range(0).map(|ranges| ranges.of_slot(slot(key)).number);
-            let Some(shard) = range.and_then(|range| shards.get_mut(range)) else { return false };
+            let range = global
+                .config
+                .range(0)
+                .map(|ranges| ranges.of_slot(slot(key)).number);
+            let Some(shard) = range.and_then(|range| shards.get_mut(range)) else {
+                return false;
+            };
             let (store, max_memory) = (&mut shard.site.store, global.config.max_memory);
-            global.tracking.note_reads(store, max_memory, self.client.id, request.database, &[key]);
+            global
+                .tracking
+                .note_reads(store, max_memory, self.client.id, request.database, &[key]);
             true
         })
     }

@@ -31,7 +31,9 @@ pub(super) fn divide<'a>(
     while !input.is_empty() {
         let (mut calls, mut length, mut is_open) = (Vec::new(), 0, false);
         while calls.is_empty() || is_open {
-            let Request::Command(args, size) = parse(&input[length..], true) else { return None };
+            let Request::Command(args, size) = parse(&input[length..], true) else {
+                return None;
+            };
             let call = ParsedCall::new(args.into_vec(), renames);
             match call.name() {
                 // The holder would run the transaction without its condition.
@@ -45,10 +47,19 @@ pub(super) fn divide<'a>(
         }
 
         // A request to a holder cannot be withdrawn, so a pop would outlast its client.
-        let waits = matches!(&calls[..], [ParsedCall { spec: Some(spec), args }] if spec.waits(&args[1..]));
-        let key = calls.iter().flat_map(ParsedCall::keys).next().filter(|_| !waits);
+        let waits =
+            matches!(&calls[..], [ParsedCall { spec: Some(spec), args }] if spec.waits(&args[1..]));
+        let key = calls
+            .iter()
+            .flat_map(ParsedCall::keys)
+            .next()
+            .filter(|_| !waits);
         let range = key.map(|key| ranges.of_slot(slot(key)).number);
-        units.push(InputUnit { bytes: &input[..length], calls, range });
+        units.push(InputUnit {
+            bytes: &input[..length],
+            calls,
+            range,
+        });
         input = &input[length..];
     }
     Some(units)
@@ -56,12 +67,17 @@ pub(super) fn divide<'a>(
 
 impl<'a> InputUnit<'a> {
     pub(super) fn has_script(&self) -> bool {
-        self.calls.iter().any(|call| call.spec.is_some_and(CommandSpec::is_script))
+        self.calls
+            .iter()
+            .any(|call| call.spec.is_some_and(CommandSpec::is_script))
     }
 
     /// Returns the keys that `CLIENT TRACKING` would track.
     pub(super) fn read_keys(&self) -> impl Iterator<Item = &'a [u8]> {
-        self.calls.iter().filter(|call| call.spec.is_some_and(|spec| !spec.writes)).flat_map(ParsedCall::keys)
+        self.calls
+            .iter()
+            .filter(|call| call.spec.is_some_and(|spec| !spec.writes))
+            .flat_map(ParsedCall::keys)
     }
 
     /// Takes the unit's replies from the beginning of `replies`, or what there is of them.
@@ -79,12 +95,17 @@ impl<'a> InputUnit<'a> {
 
 impl<'a> ParsedCall<'a> {
     fn new(args: Vec<&'a [u8]>, renames: &Renames) -> Self {
-        let spec = args.split_first().and_then(|(name, rest)| match renames.of(name) {
-            Renaming::Unchanged => commands::find(&args),
-            Renaming::To(usual) => commands::find(&[&[usual.as_bytes()], rest].concat()),
-            Renaming::Removed => None,
-        });
-        Self { spec: spec.filter(|spec| spec.takes(args.len())), args }
+        let spec = args
+            .split_first()
+            .and_then(|(name, rest)| match renames.of(name) {
+                Renaming::Unchanged => commands::find(&args),
+                Renaming::To(usual) => commands::find(&[&[usual.as_bytes()], rest].concat()),
+                Renaming::Removed => None,
+            });
+        Self {
+            spec: spec.filter(|spec| spec.takes(args.len())),
+            args,
+        }
     }
 
     pub(super) fn name(&self) -> &'static str {
@@ -94,7 +115,8 @@ impl<'a> ParsedCall<'a> {
     fn keys(&self) -> Vec<&'a [u8]> {
         // The argument of a move is a prefix of keys in all ranges.
         let spec = self.spec.filter(|spec| !spec.has(flag::MOVES_HOME));
-        spec.map(|spec| spec.keys_of(&self.args)).unwrap_or_default()
+        spec.map(|spec| spec.keys_of(&self.args))
+            .unwrap_or_default()
     }
 }
 
@@ -105,7 +127,9 @@ fn reply_length(bytes: &[u8]) -> Option<usize> {
         let line = bytes.get(at..)?;
         let end = line.iter().position(|byte| *byte == b'\r')?;
         let (mark, content) = line[..end].split_first()?;
-        let count = str::from_utf8(content).ok().and_then(|digits| digits.parse::<u32>().ok());
+        let count = str::from_utf8(content)
+            .ok()
+            .and_then(|digits| digits.parse::<u32>().ok());
 
         at += end + 2;
         missing -= 1;
@@ -126,25 +150,56 @@ mod tests {
 
     /// Returns the number of commands and the range of each unit. `bar` is in range 0 of 2, and `foo` in range 1.
     fn units(lines: &str) -> Option<Vec<(usize, Option<u16>)>> {
-        let input: Vec<u8> =
-            lines.split(", ").flat_map(|line| encode(&line.split(' ').collect::<Vec<_>>())).collect();
-        let units = divide(&input, Range { number: 0, count: 2 }, &Renames::default())?;
-        Some(units.iter().map(|unit| (unit.calls.len(), unit.range)).collect())
+        let input: Vec<u8> = lines
+            .split(", ")
+            .flat_map(|line| encode(&line.split(' ').collect::<Vec<_>>()))
+            .collect();
+        let units = divide(
+            &input,
+            Range {
+                number: 0,
+                count: 2,
+            },
+            &Renames::default(),
+        )?;
+        Some(
+            units
+                .iter()
+                .map(|unit| (unit.calls.len(), unit.range))
+                .collect(),
+        )
     }
 
     #[test]
     fn a_transaction_stays_together() {
         let expected = [(1, Some(0)), (4, Some(1)), (1, None), (1, None), (1, None)];
-        assert_eq!(units("GET bar, MULTI, PING, INCR foo, EXEC, PING, GET, BLPOP foo 0").unwrap(), expected);
+        assert_eq!(
+            units("GET bar, MULTI, PING, INCR foo, EXEC, PING, GET, BLPOP foo 0").unwrap(),
+            expected
+        );
         assert_eq!(units("WATCH foo, MULTI, INCR foo, EXEC"), None);
         assert_eq!(units("GET foo, MULTI, INCR foo"), None);
     }
 
     #[test]
     fn replies_end_where_the_next_begins() {
-        for reply in ["+OK\r\n", ":12\r\n", "$-1\r\n", "$3\r\n\r\n-\r\n", "*2\r\n%1\r\n_\r\n,1\r\n*0\r\n"] {
-            assert_eq!(reply_length(format!("{reply}+next\r\n").as_bytes()), Some(reply.len()), "{reply}");
-            assert_eq!(reply_length(&reply.as_bytes()[..reply.len() - 1]), None, "{reply}");
+        for reply in [
+            "+OK\r\n",
+            ":12\r\n",
+            "$-1\r\n",
+            "$3\r\n\r\n-\r\n",
+            "*2\r\n%1\r\n_\r\n,1\r\n*0\r\n",
+        ] {
+            assert_eq!(
+                reply_length(format!("{reply}+next\r\n").as_bytes()),
+                Some(reply.len()),
+                "{reply}"
+            );
+            assert_eq!(
+                reply_length(&reply.as_bytes()[..reply.len() - 1]),
+                None,
+                "{reply}"
+            );
         }
     }
 }

@@ -33,15 +33,27 @@ pub(super) enum RangeServer {
 
 /// Returns the server for a range: the one that `MOVED` would name, or the next one if that is down.
 pub(super) fn server_of(handle: &ServerHandle, range: u16) -> RangeServer {
-    let Server { ranges, shards, proxies, .. } = &mut *handle.borrow_mut();
-    let Some(ranges) = ranges.as_ref().filter(|ranges| !ranges.serves(range, shards.holds(range))) else {
+    let Server {
+        ranges,
+        shards,
+        proxies,
+        ..
+    } = &mut *handle.borrow_mut();
+    let Some(ranges) = ranges
+        .as_ref()
+        .filter(|ranges| !ranges.serves(range, shards.holds(range)))
+    else {
         return RangeServer::This;
     };
 
     for holder in ranges.other_holders(range) {
         let link = proxies.links.entry(holder.address()).or_insert_with(|| {
             let link = Rc::default();
-            spawn(maintain(Rc::clone(handle), holder.address(), Rc::clone(&link)));
+            spawn(maintain(
+                Rc::clone(handle),
+                holder.address(),
+                Rc::clone(&link),
+            ));
             link
         });
         if !link.is_down.get() {
@@ -70,19 +82,27 @@ pub(super) async fn request(
 
     // The invalidation can arrive before the replies.
     for key in &request.tracked {
-        link.readers.borrow_mut().add(key, client, &server.borrow().global.clients);
+        link.readers
+            .borrow_mut()
+            .add(key, client, &server.borrow().global.clients);
     }
     drop(request);
 
     let (sender, outcome) = oneshot::channel();
     link.pending.borrow_mut().insert(number, sender);
     let limit = Duration::from_secs(server.borrow().tunables.http_timeout.into());
-    timeout(limit, outcome).await.ok().and_then(Result::ok).unwrap_or(ProxyOutcome::Unknown)
+    timeout(limit, outcome)
+        .await
+        .ok()
+        .and_then(Result::ok)
+        .unwrap_or(ProxyOutcome::Unknown)
 }
 
 /// Invalidates keys that a client could not read, once their range has a server again.
 pub(super) fn invalidate_later(handle: &ServerHandle, range: u16, keys: &[&[u8]], client: u64) {
-    let Server { proxies, global, .. } = &mut *handle.borrow_mut();
+    let Server {
+        proxies, global, ..
+    } = &mut *handle.borrow_mut();
     let readers = proxies.stranded.entry(range).or_insert_with(|| {
         spawn(wait_for_server(Rc::clone(handle), range));
         KeyReaders::default()
@@ -98,14 +118,25 @@ async fn wait_for_server(handle: ServerHandle, range: u16) {
         sleep(RETRY_INTERVAL).await;
     }
 
-    let Server { proxies, global, .. } = &mut *handle.borrow_mut();
-    proxies.stranded.remove(&range).unwrap_or_default().invalidate_all(&global.clients);
+    let Server {
+        proxies, global, ..
+    } = &mut *handle.borrow_mut();
+    proxies
+        .stranded
+        .remove(&range)
+        .unwrap_or_default()
+        .invalidate_all(&global.clients);
 }
 
 /// Keeps a link connected until its server has left the cluster.
 async fn maintain(server: ServerHandle, address: String, link: Rc<ProxyLink>) {
     let place = format!("{address} for HTTP clients");
-    while server.borrow().ranges.as_ref().is_some_and(|ranges| ranges.knows_server(&address)) {
+    while server
+        .borrow()
+        .ranges
+        .as_ref()
+        .is_some_and(|ranges| ranges.knows_server(&address))
+    {
         match connect(&server, &address).await {
             Ok((reader, writer)) => {
                 link.is_down.set(false);
@@ -118,7 +149,11 @@ async fn maintain(server: ServerHandle, address: String, link: Rc<ProxyLink>) {
                 abandon(&server, &link, || ProxyOutcome::Unknown);
             }
             Err(error) => {
-                server.borrow_mut().global.logger.link_state(&place, &error.to_string());
+                server
+                    .borrow_mut()
+                    .global
+                    .logger
+                    .link_state(&place, &error.to_string());
                 abandon(&server, &link, || ProxyOutcome::NotRun);
             }
         }
@@ -148,9 +183,14 @@ async fn read_all(
         match message {
             HolderMessage::Outcome(number, outcome) => {
                 // The client may have left.
-                link.pending.borrow_mut().remove(&number).map(|sender| sender.send(outcome));
+                link.pending
+                    .borrow_mut()
+                    .remove(&number)
+                    .map(|sender| sender.send(outcome));
             }
-            HolderMessage::Stale(Some(keys)) => keys.iter().for_each(|key| readers.invalidate(key, clients)),
+            HolderMessage::Stale(Some(keys)) => {
+                keys.iter().for_each(|key| readers.invalidate(key, clients))
+            }
             HolderMessage::Stale(None) => readers.invalidate_all(clients),
         }
     }
@@ -164,5 +204,7 @@ fn abandon(server: &ServerHandle, link: &ProxyLink, outcome: fn() -> ProxyOutcom
         // The client may have left.
         let _ = sender.send(outcome());
     }
-    link.readers.borrow_mut().invalidate_all(&server.borrow().global.clients);
+    link.readers
+        .borrow_mut()
+        .invalidate_all(&server.borrow().global.clients);
 }

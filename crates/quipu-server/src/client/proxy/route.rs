@@ -23,14 +23,18 @@ use crate::slots::Range;
 const RETRY_INTERVAL: Duration = Duration::from_millis(50);
 const MAX_RETRIES: usize = 40;
 
-const NOT_RUN: &str = "CLUSTERDOWN the server that holds this key cannot be reached; the command has not run";
-const UNKNOWN: &str = "TIMEOUT the server that holds this key has not answered; the command may have run";
+const NOT_RUN: &str =
+    "CLUSTERDOWN the server that holds this key cannot be reached; the command has not run";
+const UNKNOWN: &str =
+    "TIMEOUT the server that holds this key has not answered; the command may have run";
 
 /// Returns true for an error that is about the key's server, and may end by itself.
 ///
 /// A client that tracks keys gets an invalidation when it should repeat such a read.
 pub(crate) fn is_unavailable(error: &[u8]) -> bool {
-    ["CLUSTERDOWN ", "TIMEOUT ", "LOADING ", "BUSY "].iter().any(|code| error.starts_with(code.as_bytes()))
+    ["CLUSTERDOWN ", "TIMEOUT ", "LOADING ", "BUSY "]
+        .iter()
+        .any(|code| error.starts_with(code.as_bytes()))
 }
 
 /// A client without a socket, which reaches the keys of all ranges.
@@ -69,7 +73,12 @@ impl AnyRange<'_> {
         let units = {
             let server = self.server.borrow();
             // Without sharding, a failed read needs its invalidation too.
-            let whole = || self.is_tracking().then_some(Range { number: 0, count: 1 });
+            let whole = || {
+                self.is_tracking().then_some(Range {
+                    number: 0,
+                    count: 1,
+                })
+            };
             let ranges = server.global.config.range(0).or_else(whole);
             let ranges = ranges.filter(|_| !self.session.transaction().is_open());
             ranges.and_then(|ranges| divide(&input, ranges, &server.acl.renames))
@@ -79,7 +88,9 @@ impl AnyRange<'_> {
         }
 
         drop(units);
-        in_memory::execute(self.server, self.session, self.outgoing, input).await.bytes
+        in_memory::execute(self.server, self.session, self.outgoing, input)
+            .await
+            .bytes
     }
 
     async fn execute_units(&mut self, units: &[InputUnit<'_>]) -> Vec<u8> {
@@ -94,15 +105,22 @@ impl AnyRange<'_> {
                 && retries < MAX_RETRIES
                 // A stream has other keys to read meanwhile.
                 && !self.is_stream();
-            let (misplaced, is_last) = self.note_outcome(&pipeline, &outcome, may_retry, &mut answers);
+            let (misplaced, is_last) =
+                self.note_outcome(&pipeline, &outcome, may_retry, &mut answers);
 
-            size += pipeline.iter().map(|(index, _)| answers[*index].len()).sum::<usize>();
+            size += pipeline
+                .iter()
+                .map(|(index, _)| answers[*index].len())
+                .sum::<usize>();
             self.session.client().buffers.set(Buffer::Output, size);
             if is_last {
                 break;
             }
             if !misplaced.is_empty() {
-                misplaced.into_iter().rev().for_each(|unit| rest.push_front(unit));
+                misplaced
+                    .into_iter()
+                    .rev()
+                    .for_each(|unit| rest.push_front(unit));
                 retries += 1;
                 sleep(RETRY_INTERVAL).await;
             }
@@ -118,7 +136,9 @@ impl AnyRange<'_> {
     ) -> Option<(UnitRoute, Vec<Unanswered<'a>>)> {
         let route = self.route_of(rest.front()?.1);
         let mut pipeline = Vec::new();
-        while let Some((index, unit)) = rest.pop_front_if(|(_, unit)| self.route_of(unit).is(&route)) {
+        while let Some((index, unit)) =
+            rest.pop_front_if(|(_, unit)| self.route_of(unit).is(&route))
+        {
             let leaves = matches!(route, UnitRoute::Range(RangeServer::Other(_)));
             match leaves.then(|| self.refusal(unit)).flatten() {
                 Some(refusal) => answers[index] = refusal,
@@ -140,7 +160,9 @@ impl AnyRange<'_> {
         };
         let may_leave = self.session.is_authorized() && (!unit.has_script() || is_unlimited());
         let range = unit.range.filter(|_| may_leave);
-        range.map_or(UnitRoute::Session, |range| UnitRoute::Range(server_of(self.server, range)))
+        range.map_or(UnitRoute::Session, |range| {
+            UnitRoute::Range(server_of(self.server, range))
+        })
     }
 
     /// Returns the replies to a unit if this server would refuse one of its commands. Users can differ between
@@ -152,7 +174,9 @@ impl AnyRange<'_> {
                 return Some("ERR unknown command, or wrong number of arguments".to_owned());
             };
             let max = server.global.config.max_commands;
-            let excess = (max > 0).then(|| client.check_rate(max, server.now())).flatten();
+            let excess = (max > 0)
+                .then(|| client.check_rate(max, server.now()))
+                .flatten();
             excess.or_else(|| server.deny(client, spec, args, Occasion::Sent))
         };
         let errors: Vec<_> = unit.calls.iter().map(&mut check).collect();
@@ -161,23 +185,47 @@ impl AnyRange<'_> {
         let reply = |(call, error): (&ParsedCall<'_>, Option<String>)| match (call.name(), error) {
             (_, Some(error)) => format!("-{error}\r\n"),
             ("multi" | "discard", _) => "+OK\r\n".to_owned(),
-            ("exec", _) => "-EXECABORT Transaction discarded because of previous errors.\r\n".to_owned(),
+            ("exec", _) => {
+                "-EXECABORT Transaction discarded because of previous errors.\r\n".to_owned()
+            }
             _ => "+QUEUED\r\n".to_owned(),
         };
-        Some(unit.calls.iter().zip(errors).map(reply).collect::<String>().into_bytes())
+        Some(
+            unit.calls
+                .iter()
+                .zip(errors)
+                .map(reply)
+                .collect::<String>()
+                .into_bytes(),
+        )
     }
 
     /// Runs a pipeline, whose replies may take `room` bytes.
-    async fn send(&mut self, route: &UnitRoute, pipeline: &[Unanswered<'_>], room: usize) -> ProxyOutcome {
-        let commands = pipeline.iter().map(|(_, unit)| unit.bytes).collect::<Vec<_>>().concat();
+    async fn send(
+        &mut self,
+        route: &UnitRoute,
+        pipeline: &[Unanswered<'_>],
+        room: usize,
+    ) -> ProxyOutcome {
+        let commands = pipeline
+            .iter()
+            .map(|(_, unit)| unit.bytes)
+            .collect::<Vec<_>>()
+            .concat();
         match route {
             _ if pipeline.is_empty() => ProxyOutcome::NotRun,
             UnitRoute::Range(RangeServer::Unavailable) => ProxyOutcome::NotRun,
-            UnitRoute::Range(RangeServer::Other(link)) => self.request(link, pipeline, commands, room).await,
+            UnitRoute::Range(RangeServer::Other(link)) => {
+                self.request(link, pipeline, commands, room).await
+            }
             UnitRoute::Session | UnitRoute::Range(RangeServer::This) => {
-                let replies = in_memory::execute(self.server, self.session, self.outgoing, commands).await;
+                let replies =
+                    in_memory::execute(self.server, self.session, self.outgoing, commands).await;
                 let EncodedReplies { bytes, is_last } = replies.within(room);
-                ProxyOutcome::Replied { replies: bytes.into(), is_last }
+                ProxyOutcome::Replied {
+                    replies: bytes.into(),
+                    is_last,
+                }
             }
         }
     }
@@ -190,7 +238,10 @@ impl AnyRange<'_> {
         max_replies: usize,
     ) -> ProxyOutcome {
         let is_tracking = self.is_tracking();
-        let tracked = pipeline.iter().filter(|_| is_tracking).flat_map(|(_, unit)| unit.read_keys());
+        let tracked = pipeline
+            .iter()
+            .filter(|_| is_tracking)
+            .flat_map(|(_, unit)| unit.read_keys());
         let request = ProxyRequest {
             number: 0,
             user: self.session.client().user().clone(),
@@ -239,14 +290,23 @@ impl AnyRange<'_> {
                 let keys: Vec<_> = unit.read_keys().collect();
                 invalidate_later(self.server, range, &keys, self.session.client().id);
             }
-            let repeat = |error| format!("-{error}\r\n").repeat(unit.calls.len()).into_bytes();
+            let repeat = |error| {
+                format!("-{error}\r\n")
+                    .repeat(unit.calls.len())
+                    .into_bytes()
+            };
             answers[index] = failure.map_or_else(|| replies.concat(), repeat);
         }
         (misplaced, is_last)
     }
 
     fn is_tracking(&self) -> bool {
-        self.server.borrow().global.tracking.mode(self.session.client().id).is_some()
+        self.server
+            .borrow()
+            .global
+            .tracking
+            .mode(self.session.client().id)
+            .is_some()
     }
 
     /// Returns true if the client reads for a stream of events.
@@ -255,6 +315,9 @@ impl AnyRange<'_> {
     }
 
     fn max_replies(&self) -> usize {
-        self.session.client().reply_limit(self.server.borrow().global.config.max_memory).min(MAX_IN_MEMORY)
+        self.session
+            .client()
+            .reply_limit(self.server.borrow().global.config.max_memory)
+            .min(MAX_IN_MEMORY)
     }
 }

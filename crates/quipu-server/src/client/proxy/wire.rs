@@ -59,10 +59,15 @@ pub(super) async fn greet(
 ) -> io::Result<()> {
     writer.write_all(GREETING).await?;
     writer.flush().await?;
-    let theirs: u128 = receive(reader, MAX_HANDSHAKE).await.map_err(|error| match error.kind() {
-        ErrorKind::InvalidData => io::Error::other("the server runs an earlier release, or refuses clients"),
-        _ => error,
-    })?;
+    let theirs: u128 =
+        receive(reader, MAX_HANDSHAKE)
+            .await
+            .map_err(|error| match error.kind() {
+                ErrorKind::InvalidData => {
+                    io::Error::other("the server runs an earlier release, or refuses clients")
+                }
+                _ => error,
+            })?;
 
     let ours = challenge()?;
     let answer = answer_to(theirs, "proxy", &server.borrow().global.config, reader);
@@ -84,7 +89,9 @@ pub(super) async fn welcome(
     let (answer, theirs): (ByteBuf, u128) = receive(reader, MAX_HANDSHAKE).await?;
     let (is_accepted, answer) = {
         let config = &server.borrow().global.config;
-        let has_certificate = reader.session().is_some_and(|session| session.has_certificate);
+        let has_certificate = reader
+            .session()
+            .is_some_and(|session| session.has_certificate);
         let is_accepted = answer == answer_to(ours, "proxy", config, reader)
             && (has_certificate || config.tls.cluster != TlsRule::Yes);
         (is_accepted, answer_to(theirs, "holder", config, reader))
@@ -103,14 +110,25 @@ fn challenge() -> io::Result<u128> {
 
 /// Proves the secret. A server for one machine may have none, and then its password takes that place.
 fn answer_to(challenge: u128, role: &str, config: &Config, reader: &ReadEnd) -> ByteBuf {
-    let secret = config.secret.as_deref().or(config.password.as_deref()).unwrap_or_default();
+    let secret = config
+        .secret
+        .as_deref()
+        .or(config.password.as_deref())
+        .unwrap_or_default();
     // A link between sites answers anybody's challenge. With the same key, that answer would be valid here.
     let key = format!("proxy {secret}");
-    let binding = reader.session().map(|session| session.binding.to_vec()).unwrap_or_default();
+    let binding = reader
+        .session()
+        .map(|session| session.binding.to_vec())
+        .unwrap_or_default();
     proof(Some(&key), challenge, role, &binding).into()
 }
 
 fn check(is_accepted: bool) -> io::Result<()> {
     let problem = "refused: compare --secret, --requirepass and tls-cluster at both servers";
-    if is_accepted { Ok(()) } else { Err(io::Error::new(ErrorKind::PermissionDenied, problem)) }
+    if is_accepted {
+        Ok(())
+    } else {
+        Err(io::Error::new(ErrorKind::PermissionDenied, problem))
+    }
 }

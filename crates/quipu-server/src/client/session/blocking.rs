@@ -17,16 +17,28 @@ use crate::shard::Shard;
 impl Session {
     /// Executes a command that can block, or lets the client wait until its home has an element for it.
     pub(super) fn run_blocking(&mut self, server: &mut Server, call: Routed<'_>) -> Result<()> {
-        let Routed { range, command, args } = call;
+        let Routed {
+            range,
+            command,
+            args,
+        } = call;
         let millis = command.timeout(&args[1..])?;
         if self.place(server.shard(range)?, command, args) == Place::Several {
             return Err(SEVERAL.into());
         }
-        let key = command.keys_in(&args[1..]).next().map_or(&[][..], |at| args[at + 1]);
-        let task = Task { commands: vec![to_owned(args)], ..self.task(server, key.to_vec()) };
+        let key = command
+            .keys_in(&args[1..])
+            .next()
+            .map_or(&[][..], |at| args[at + 1]);
+        let task = Task {
+            commands: vec![to_owned(args)],
+            ..self.task(server, key.to_vec())
+        };
         let (shard, global) = server.shard_mut(range)?;
         if command.units(&args[1..]).is_none() {
-            command.sources(&args[1..]).for_each(|at| shard.requests.note_queue(self.database, args[at + 1]));
+            command
+                .sources(&args[1..])
+                .for_each(|at| shard.requests.note_queue(self.database, args[at + 1]));
         }
         let result = shard.site.wait(task.clone(), now());
         shard.publish_events(global);
@@ -40,7 +52,11 @@ impl Session {
             }
             Err(number) => {
                 shard.requests.block(number, &self.client, task.clone());
-                self.request = Some(HomeRequest { range, number, task });
+                self.request = Some(HomeRequest {
+                    range,
+                    number,
+                    task,
+                });
                 self.stop = Some(Stop::Wait(range, WaitFor::Element(number), millis));
                 if shard.site.may_forward() || shard.site.has_buyers() {
                     shard.send_request(number);
@@ -61,13 +77,21 @@ impl Session {
         let start = self.out.bytes.len();
         let is_unblocked =
             |shard: &&Shard| block == Block::Failed && !wait_for.has_reply(shard, &server.global);
-        if let Some(shard) = server.shards.get(range).filter(|shard| !is_unblocked(shard)) {
+        if let Some(shard) = server
+            .shards
+            .get(range)
+            .filter(|shard| !is_unblocked(shard))
+        {
             wait_for.answer(shard, &mut self.out);
         } else {
             // The key's range can have moved to another server.
             let key = self.request.as_ref().map(|request| &request.task.key[..]);
             let moved = server.misplaced(&self.client, key);
-            self.out.error(moved.as_deref().unwrap_or("UNBLOCKED client unblocked via CLIENT UNBLOCK"));
+            self.out.error(
+                moved
+                    .as_deref()
+                    .unwrap_or("UNBLOCKED client unblocked via CLIENT UNBLOCK"),
+            );
         }
         if let Some(error) = self.out.error_at(start) {
             server.command_stats.note_error(error);
@@ -81,7 +105,9 @@ impl Session {
 
     /// Ends the request after its reply was written. If that exceeds the output limit, elements are put back.
     fn end_request(&mut self, server: &mut Server) {
-        let Some(HomeRequest { range, number, .. }) = self.request else { return };
+        let Some(HomeRequest { range, number, .. }) = self.request else {
+            return;
+        };
         if !self.out.is_full()
             && let Some(shard) = server.shards.get_mut(range)
             && shard.requests.remove(number).is_some()
@@ -98,7 +124,11 @@ impl Session {
 
     /// Gives up a request that is no longer awaited. Elements that the home took for it are put back.
     pub(super) fn abandon(&mut self, server: &mut Server) {
-        if let Some(HomeRequest { range, number, task }) = self.request.take()
+        if let Some(HomeRequest {
+            range,
+            number,
+            task,
+        }) = self.request.take()
             && let Ok((shard, global)) = server.shard_mut(range)
         {
             shard.abandon_request(global, number, &task);

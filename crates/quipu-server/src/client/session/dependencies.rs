@@ -28,7 +28,14 @@ struct Dependency {
 
 impl Dependencies {
     pub(super) fn new(range: u16) -> Self {
-        Self { latest: Dependency { range, ..Dependency::default() }, earlier: Vec::new(), decided: None }
+        Self {
+            latest: Dependency {
+                range,
+                ..Dependency::default()
+            },
+            earlier: Vec::new(),
+            decided: None,
+        }
     }
 
     /// Notes that a command uses the shard of a range. Returns true if the previous one used another.
@@ -36,7 +43,10 @@ impl Dependencies {
     pub(super) fn note_use(&mut self, range: u16) -> bool {
         let is_other = range != self.latest.range;
         if is_other {
-            let next = Dependency { range, ..Dependency::default() };
+            let next = Dependency {
+                range,
+                ..Dependency::default()
+            };
             self.earlier.push(std::mem::replace(&mut self.latest, next));
         }
         is_other
@@ -54,16 +64,30 @@ impl Dependencies {
     }
 
     /// Requests the commits that the commands need, and lets each shard hold their replies until then.
-    pub(super) fn hold(&mut self, shards: &mut Shards, config: &Config, replies: Option<&Rc<Outgoing>>) {
-        for Dependency { range, written, needs_commit } in self.earlier.drain(..).chain([self.latest]) {
+    pub(super) fn hold(
+        &mut self,
+        shards: &mut Shards,
+        config: &Config,
+        replies: Option<&Rc<Outgoing>>,
+    ) {
+        for Dependency {
+            range,
+            written,
+            needs_commit,
+        } in self.earlier.drain(..).chain([self.latest])
+        {
             // A shard that has moved away has passed its changes on.
-            let Some(shard) = shards.get_mut(range) else { continue };
+            let Some(shard) = shards.get_mut(range) else {
+                continue;
+            };
             if needs_commit {
                 shard.request_commit();
             }
             if let Some(replies) = replies {
-                let decided =
-                    self.decided.take_if(|(of, _)| *of == range).map_or(WalOffset::ZERO, |(_, end)| end);
+                let decided = self
+                    .decided
+                    .take_if(|(of, _)| *of == range)
+                    .map_or(WalOffset::ZERO, |(_, end)| end);
                 shard.hold_replies(config, replies, written, decided);
             }
         }

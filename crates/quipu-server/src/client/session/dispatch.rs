@@ -16,9 +16,15 @@ impl Session {
     /// Executes a command and writes its reply. Fails if the pipeline must not go on with the next one.
     #[expect(clippy::inline_always, reason = "each command passes here")]
     #[inline(always)]
-    pub(in crate::client) fn execute(&mut self, server: &mut Server, args: &[&[u8]]) -> Result<(), Stop> {
+    pub(in crate::client) fn execute(
+        &mut self,
+        server: &mut Server,
+        args: &[&[u8]],
+    ) -> Result<(), Stop> {
         self.deliver_waiting();
-        if self.subscriptions.has_deferred() && self.subscriptions.delays(server, commands::find(args)) {
+        if self.subscriptions.has_deferred()
+            && self.subscriptions.delays(server, commands::find(args))
+        {
             return Err(Stop::Retry(server.shards.first().range()));
         }
         let start = self.out.bytes.len();
@@ -87,9 +93,15 @@ impl Session {
             refuse_unknown(args, &mut self.out);
             return Ok(());
         };
-        let call = Routed { range, command, args };
-        let may_forward =
-            shard.site.may_forward() && !shard.site.is_plainly_local(self.database, command, &args[1..]);
+        let call = Routed {
+            range,
+            command,
+            args,
+        };
+        let may_forward = shard.site.may_forward()
+            && !shard
+                .site
+                .is_plainly_local(self.database, command, &args[1..]);
         if (may_forward || self.needs_plan()) && !self.plan(server, call) {
             return Ok(());
         }
@@ -122,7 +134,9 @@ impl Session {
         if command.has(flag::RUNS_QUEUE) {
             self.end_transaction(&mut server.shards);
             let error = error.strip_prefix("ERR ").unwrap_or(error);
-            self.out.error(&format!("EXECABORT Transaction discarded because of: {error}"));
+            self.out.error(&format!(
+                "EXECABORT Transaction discarded because of: {error}"
+            ));
         } else {
             self.transaction.abort_at_exec();
             self.out.error(error);
@@ -163,24 +177,28 @@ impl Session {
         }
     }
 
-    #[expect(clippy::inline_always, reason = "the call takes a twentieth of the time of a quick command")]
+    #[expect(
+        clippy::inline_always,
+        reason = "the call takes a twentieth of the time of a quick command"
+    )]
     #[inline(always)]
     fn perform(&mut self, server: &mut Server, call: Routed<'_>) {
-        let result =
-            if self.destination.is_some() && !call.command.is_script() && !call.command.has(flag::RUNS_QUEUE)
-            {
-                self.forward(server, call)
-            } else if !call.command.is_store() {
-                return commands::respond(commands::run(server, self, call), &mut self.out);
-            } else if call.command.is_script() {
-                self.run_script(server, call)
-            } else if server.shards.has_several()
-                && let Some(result) = fan_out::read_keys(server, self, call)
-            {
-                return commands::respond(result, &mut self.out);
-            } else {
-                self.run_in_store(server, call)
-            };
+        let result = if self.destination.is_some()
+            && !call.command.is_script()
+            && !call.command.has(flag::RUNS_QUEUE)
+        {
+            self.forward(server, call)
+        } else if !call.command.is_store() {
+            return commands::respond(commands::run(server, self, call), &mut self.out);
+        } else if call.command.is_script() {
+            self.run_script(server, call)
+        } else if server.shards.has_several()
+            && let Some(result) = fan_out::read_keys(server, self, call)
+        {
+            return commands::respond(result, &mut self.out);
+        } else {
+            self.run_in_store(server, call)
+        };
         if let Err(error) = result {
             self.out.error(&error);
         }
@@ -190,11 +208,16 @@ impl Session {
     #[expect(clippy::inline_always, reason = "each command passes here")]
     #[inline(always)]
     fn run_in_store(&mut self, server: &mut Server, call: Routed<'_>) -> Result<()> {
-        let Routed { range, command, args } = call;
+        let Routed {
+            range,
+            command,
+            args,
+        } = call;
         let (shard, global) = server.shard_mut(range)?;
         let database = shard.site.store.database(self.database)?;
         // In a transaction, nothing waits.
-        if command.blocking.is_some() && !self.transaction.is_running() && command.waits(&args[1..]) {
+        if command.blocking.is_some() && !self.transaction.is_running() && command.waits(&args[1..])
+        {
             return self.run_blocking(server, call);
         }
 
@@ -202,7 +225,11 @@ impl Session {
             command.count_lookups(&mut shard.site.store, database, &args[1..]);
         }
         shard.site.store.races.set_client(self.client.id);
-        shard.site.store.keys.set_no_touch(self.client.profile.is_no_touch.get());
+        shard
+            .site
+            .store
+            .keys
+            .set_no_touch(self.client.profile.is_no_touch.get());
         shard.run(global, database, command, args, &mut self.out);
         shard.site.store.keys.set_no_touch(false);
         if command.writes {
@@ -214,7 +241,11 @@ impl Session {
     /// Runs a command that is timed, tracked or monitored.
     #[inline(never)]
     fn run_observed(&mut self, server: &mut Server, call: Routed<'_>, is_timed: bool) {
-        let Routed { range, command, args } = call;
+        let Routed {
+            range,
+            command,
+            args,
+        } = call;
         let id = self.client.id;
         let begin = is_timed.then(clock::instant);
         if command.is_store()
@@ -224,7 +255,9 @@ impl Session {
         }
         self.perform(server, call);
         // Without the shard, the reply is an error.
-        let Ok((shard, global)) = server.shard_mut(range) else { return };
+        let Ok((shard, global)) = server.shard_mut(range) else {
+            return;
+        };
         shard.invalidate(global, Some(id));
         if !(self.transaction.is_open()
             || self.transaction.is_running()
@@ -240,15 +273,34 @@ impl Session {
         }
         if let Some(took) = begin.map(|begin| begin.elapsed()) {
             server.command_stats.time(command, took);
-            let event = if command.is_quick() { "fast-command" } else { "command" };
+            let event = if command.is_quick() {
+                "fast-command"
+            } else {
+                "command"
+            };
             server.global.latency.note(event, took, now);
-            let Client { address, profile, .. } = &*self.client;
-            server.slow.note(took, now, address, &profile.name.borrow(), args, command.secrets_from(args));
+            let Client {
+                address, profile, ..
+            } = &*self.client;
+            server.slow.note(
+                took,
+                now,
+                address,
+                &profile.name.borrow(),
+                args,
+                command.secrets_from(args),
+            );
         }
     }
 
     pub(super) fn show_to_monitors(&self, server: &mut Server, now: u64, call: Routed<'_>) {
         let Routed { command, args, .. } = call;
-        server.monitors.show(now, self.database, &self.client.address, args, command.secrets_from(args));
+        server.monitors.show(
+            now,
+            self.database,
+            &self.client.address,
+            args,
+            command.secrets_from(args),
+        );
     }
 }

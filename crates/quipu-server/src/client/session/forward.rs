@@ -8,10 +8,12 @@
 //! - waits for their results otherwise.
 
 use quipu_site::{Place, SEVERAL, Task, TopicKind};
-use quipu_store::host_commands::{FUNCTION, PING, SCRIPT, SELECT, is_stateless, run_script_command};
+use quipu_store::host_commands::{
+    FUNCTION, PING, SCRIPT, SELECT, is_stateless, run_script_command,
+};
 use quipu_store::{
-    CommandSpec, ELECTED, Mode, Output, Replies, Routing, Script, ScriptSource, elements_of, flag, play,
-    split_replies,
+    CommandSpec, ELECTED, Mode, Output, Replies, Routing, Script, ScriptSource, elements_of, flag,
+    play, split_replies,
 };
 use serde_bytes::ByteBuf;
 
@@ -58,7 +60,10 @@ pub(in crate::client) enum Lookahead {
 
 /// The state of a connection's forwarding between two commands.
 #[derive(Default)]
-#[expect(clippy::struct_excessive_bools, reason = "they do not depend on each other")]
+#[expect(
+    clippy::struct_excessive_bools,
+    reason = "they do not depend on each other"
+)]
 pub(super) struct Forwarding {
     /// True if local commands travel to the home, until the next one that belongs there.
     is_carrying: bool,
@@ -132,7 +137,13 @@ impl Session {
     }
 
     #[inline]
-    fn place_in(&self, database: usize, shard: &Shard, command: &CommandSpec, args: &[&[u8]]) -> Place {
+    fn place_in(
+        &self,
+        database: usize,
+        shard: &Shard,
+        command: &CommandSpec,
+        args: &[&[u8]],
+    ) -> Place {
         if !command.is_store() {
             return if uses_script_cache(command) {
                 shard.site.place_of(b"", Mode::Strong)
@@ -143,8 +154,15 @@ impl Session {
             };
         }
         // Without the database, the command fails here.
-        let Ok(database) = shard.site.store.database(database) else { return Place::Everywhere };
-        shard.site.place(database, command, &args[1..], self.reads_here || shard.site.only_reads())
+        let Ok(database) = shard.site.store.database(database) else {
+            return Place::Everywhere;
+        };
+        shard.site.place(
+            database,
+            command,
+            &args[1..],
+            self.reads_here || shard.site.only_reads(),
+        )
     }
 
     /// Returns the place of the queued commands and the watched keys.
@@ -159,8 +177,9 @@ impl Session {
             let args = borrowed(args);
             if SELECT.is_called_by(&args) {
                 let chosen = String::from_utf8_lossy(args[1]).parse().ok();
-                database =
-                    chosen.filter(|chosen| shard.site.store.database(*chosen).is_ok()).unwrap_or(database);
+                database = chosen
+                    .filter(|chosen| shard.site.store.database(*chosen).is_ok())
+                    .unwrap_or(database);
             }
             if changes_functions(command, server.shards.has_several()) {
                 place = place.and(shard.site.place_of(b"", Mode::Decisions));
@@ -184,21 +203,34 @@ impl Session {
     }
 
     /// Returns the destination of a command, or `None` if it runs here and now. Fails if it has to wait.
-    fn find_destination(&mut self, server: &Server, call: Routed<'_>) -> Result<Option<Destination>, Stop> {
-        let Routed { range, command, args } = call;
+    fn find_destination(
+        &mut self,
+        server: &Server,
+        call: Routed<'_>,
+    ) -> Result<Option<Destination>, Stop> {
+        let Routed {
+            range,
+            command,
+            args,
+        } = call;
         let is_behind = !self.forwarded.is_empty();
         if is_behind && self.forwarded.is_closed() {
             return Err(Stop::Drain);
         }
         let barrier = self.forwarding.barrier.take();
         let is_queued = self.transaction.is_open() && !command.has(flag::NO_QUEUE);
-        let Some(shard) = server.shards.get(range).filter(|_| !is_queued && command.takes(args.len())) else {
+        let Some(shard) = server
+            .shards
+            .get(range)
+            .filter(|_| !is_queued && command.takes(args.len()))
+        else {
             return Ok(None);
         };
         if command.has(flag::PUBSUB) && awaits_leader(shard, command, args) {
             return Err(Stop::Retry(range));
         }
-        let is_special = !command.is_store() || command.blocking.is_some() || server.shards.has_several();
+        let is_special =
+            !command.is_store() || command.blocking.is_some() || server.shards.has_several();
         let destination = if is_special {
             self.special_destination(server, shard, call)
         } else {
@@ -213,13 +245,20 @@ impl Session {
         }
     }
 
-    fn special_destination(&self, server: &Server, shard: &Shard, call: Routed<'_>) -> Option<Destination> {
+    fn special_destination(
+        &self,
+        server: &Server,
+        shard: &Shard,
+        call: Routed<'_>,
+    ) -> Option<Destination> {
         let Routed { command, args, .. } = call;
         if command.has(flag::RUNS_QUEUE) {
             return destination_of(self.place_of_transaction(server, shard), shard);
         }
         // A blocked client has a request of its own, and the homes of several shards have no common reply.
-        if command.waits(&args[1..]) || server.shards.has_several() && command.routing != Routing::ByKey {
+        if command.waits(&args[1..])
+            || server.shards.has_several() && command.routing != Routing::ByKey
+        {
             return None;
         }
         // `WATCH` follows the changes at this site, which must first have those of the home.
@@ -279,18 +318,31 @@ impl Session {
     /// Returns true if a key has the home of the forwarded commands, also after a move, and that answers.
     fn has_same_home(&self, shard: &Shard, key: &[u8]) -> bool {
         let homes = &shard.site.store.homes;
-        let Some((_, home)) = homes.home_of(key).filter(|_| shard.range() == self.forwarded.range()) else {
+        let Some((_, home)) = homes
+            .home_of(key)
+            .filter(|_| shard.range() == self.forwarded.range())
+        else {
             return false;
         };
         // Two prefixes can have one site now, and different ones after a move.
-        homes.home_of(self.forwarded.key()).is_some_and(|(_, theirs)| std::ptr::eq(theirs, home))
+        homes
+            .home_of(self.forwarded.key())
+            .is_some_and(|(_, theirs)| std::ptr::eq(theirs, home))
             && (self.forwarded.has_room_in(self.database) || shard.site.is_reachable(&home.site))
     }
 
     /// Returns true if a local command has the same effect at the home of the forwarded ones.
-    fn can_carry(&self, server: &Server, shard: &Shard, command: &CommandSpec, args: &[&[u8]]) -> bool {
+    fn can_carry(
+        &self,
+        server: &Server,
+        shard: &Shard,
+        command: &CommandSpec,
+        args: &[&[u8]],
+    ) -> bool {
         let is_local = if command.has(flag::RUNS_QUEUE) {
-            self.transaction.commands().all(|(command, _)| command.is_portable())
+            self.transaction
+                .commands()
+                .all(|(command, _)| command.is_portable())
                 && self.place_of_transaction(server, shard) == Place::Everywhere
         } else {
             command.is_portable()
@@ -304,10 +356,14 @@ impl Session {
     /// Returns the size of the strings with which `GET` or `MGET` would reply here. It estimates the home's reply.
     fn expected_strings(&self, shard: &Shard, command: &CommandSpec, args: &[&[u8]]) -> usize {
         let store = &shard.site.store;
-        let database =
-            matches!(command.name, "get" | "mget").then(|| store.database(self.database).ok()).flatten();
+        let database = matches!(command.name, "get" | "mget")
+            .then(|| store.database(self.database).ok())
+            .flatten();
         database.map_or(0, |database| {
-            args[1..].iter().map(|key| store.string_length(&database.name_of(key))).sum()
+            args[1..]
+                .iter()
+                .map(|key| store.string_length(&database.name_of(key)))
+                .sum()
         })
     }
 
@@ -318,7 +374,10 @@ impl Session {
         let Some(command) = command.filter(|command| command.takes(args.len())) else {
             return Lookahead::Carried;
         };
-        let Some(shard) = server.shards.get(self.forwarded.range()).filter(|_| !command.waits(&args[1..]))
+        let Some(shard) = server
+            .shards
+            .get(self.forwarded.range())
+            .filter(|_| !command.waits(&args[1..]))
         else {
             return Lookahead::Stays;
         };
@@ -328,7 +387,8 @@ impl Session {
                 Lookahead::Forwarded
             }
             Place::Everywhere
-                if command.is_portable() || command.has(flag::BESIDE_FORWARDED | flag::RUNS_QUEUE) =>
+                if command.is_portable()
+                    || command.has(flag::BESIDE_FORWARDED | flag::RUNS_QUEUE) =>
             {
                 Lookahead::Carried
             }
@@ -353,20 +413,32 @@ impl Session {
 
     /// Adds the running command to those that go to its destination.
     pub(super) fn forward(&mut self, server: &mut Server, call: Routed<'_>) -> Result<()> {
-        let Routed { range, command, args } = call;
+        let Routed {
+            range,
+            command,
+            args,
+        } = call;
         if !self.forwarded.has_room_in(self.database) {
             self.open_batch(server, range, None)?;
         }
         if uses_script_cache(command) {
             // This site sends the script to whichever site is the home when it is called.
-            run_script_command(server.store_mut(range)?, &args[1..], &mut Replies::default());
+            run_script_command(
+                server.store_mut(range)?,
+                &args[1..],
+                &mut Replies::default(),
+            );
         }
         if command.script == Some(ScriptSource::Text) {
             Script::remember(server.store_mut(range)?, args[1]);
         }
         self.forwarded.push(command, to_owned(args));
-        self.forwarded.count(self.expected_strings(server.shard(range)?, command, args));
-        self.forwarded.reserve(Slot::Command { command, is_muted: self.is_muted() });
+        self.forwarded
+            .count(self.expected_strings(server.shard(range)?, command, args));
+        self.forwarded.reserve(Slot::Command {
+            command,
+            is_muted: self.is_muted(),
+        });
         self.forwarding.unsent += 1;
         if self.forwarding.unsent >= TURN {
             self.stop = Some(Stop::Yield);
@@ -406,7 +478,9 @@ impl Session {
     ) -> Result<()> {
         let Routed { command, args, .. } = call;
         if self.transaction.is_running() {
-            return Err("ERR this command runs at the homes of the ranges: call it without MULTI".into());
+            return Err(
+                "ERR this command runs at the homes of the ranges: call it without MULTI".into(),
+            );
         }
         let mut tour = self.forwarding.tour.take().unwrap_or_default();
         let mut ranges = server.shards.ranges();
@@ -416,11 +490,17 @@ impl Session {
             let place = if command.is_store() {
                 self.place(shard, command, args)
             } else {
-                shard.refusal(&global.config, true, command.grows).map_or(Ok(()), Err)?;
+                shard
+                    .refusal(&global.config, true, command.grows)
+                    .map_or(Ok(()), Err)?;
                 shard.site.place_of(b"", Mode::Decisions)
             };
             self.destination = destination_of(place, shard);
-            tour.next = if command.is_store() { range + 1 } else { u16::MAX };
+            tour.next = if command.is_store() {
+                range + 1
+            } else {
+                u16::MAX
+            };
             let start = self.out.bytes.len();
             if self.destination.is_none() {
                 self.run(server, Routed { range, ..call });
@@ -452,16 +532,31 @@ impl Session {
     ) -> Result<()> {
         let (shard, global) = server.shard_mut(range)?;
         let is_old = shard.site.store.format() < SESSION_COMMANDS;
-        if is_old && queue.iter().any(|(_, args)| SELECT.is_called_by(&borrowed(args))) {
+        if is_old
+            && queue
+                .iter()
+                .any(|(_, args)| SELECT.is_called_by(&borrowed(args)))
+        {
             return Err(
                 "EXECABORT some sites run an older Quipu, whose home cannot run SELECT for this site".into(),
             );
         }
         let mut needs_reads = false;
         for (command, args) in queue.iter().filter(|(command, _)| command.is_store()) {
-            shard.track_reads(global, self.client.id, self.database, command, &borrowed(args));
-            needs_reads |=
-                shard.track_script(global, self.client.id, self.database, command, &borrowed(args));
+            shard.track_reads(
+                global,
+                self.client.id,
+                self.database,
+                command,
+                &borrowed(args),
+            );
+            needs_reads |= shard.track_script(
+                global,
+                self.client.id,
+                self.database,
+                command,
+                &borrowed(args),
+            );
         }
         let watched = self
             .transaction
@@ -508,7 +603,10 @@ impl Session {
         if steps.iter().all(|step| matches!(step, Step::Here(_))) {
             self.forwarded.push(&PING, to_owned(&[b"ping"]));
         }
-        self.forwarded.reserve(Slot::Transaction { steps, is_muted: self.is_muted() });
+        self.forwarded.reserve(Slot::Transaction {
+            steps,
+            is_muted: self.is_muted(),
+        });
         self.forwarded.send(shard, &self.client);
         Ok(())
     }
@@ -517,8 +615,17 @@ impl Session {
     pub(super) fn task(&self, server: &Server, key: Vec<u8>) -> Task {
         // The home checks the commands of scripts against the user's permissions, and against the range.
         let is_limited = server.acl.is_on() || server.ranges.is_some();
-        let user = if is_limited { self.client.user().clone() } else { String::new() };
-        Task { key: key.into(), database: self.database, user, ..Task::default() }
+        let user = if is_limited {
+            self.client.user().clone()
+        } else {
+            String::new()
+        };
+        Task {
+            key: key.into(),
+            database: self.database,
+            user,
+            ..Task::default()
+        }
     }
 
     /// Begins a batch for the destination of the running command. A transaction has `watched` keys.
@@ -531,8 +638,11 @@ impl Session {
         match self.destination.take() {
             Some(Destination::Home(key) | Destination::AfterBarrier(key)) => {
                 let site = &server.shard(range)?.site;
-                if let Some((_, home)) =
-                    site.store.homes.home_of(&key).filter(|(_, home)| !site.is_reachable(&home.site))
+                if let Some((_, home)) = site
+                    .store
+                    .homes
+                    .home_of(&key)
+                    .filter(|(_, home)| !site.is_reachable(&home.site))
                 {
                     return Err(unreachable_home(&home.site).into());
                 }
@@ -543,8 +653,12 @@ impl Session {
             Some(Destination::Nowhere(error)) => return Err(error.into()),
             None => return Err(SEVERAL.into()),
         }
-        let task = Task { watched, ..self.task(server, self.forwarded.key().to_vec()) };
-        self.forwarded.open(task, server.shard_mut(range)?.0, &self.client);
+        let task = Task {
+            watched,
+            ..self.task(server, self.forwarded.key().to_vec())
+        };
+        self.forwarded
+            .open(task, server.shard_mut(range)?.0, &self.client);
         Ok(())
     }
 
@@ -612,7 +726,10 @@ impl Session {
                         Some(reply) => play(reply, &mut self.out),
                         None => self.out.error(error),
                     }
-                    self.forwarding.tour.get_or_insert_default().note(self.out.bytes.split_off(begin));
+                    self.forwarding
+                        .tour
+                        .get_or_insert_default()
+                        .note(self.out.bytes.split_off(begin));
                     continue;
                 }
                 Slot::Deferred(bytes) => {
@@ -628,11 +745,20 @@ impl Session {
                 self.out.bytes.truncate(begin);
             }
         }
-        let Ok((shard, global)) = server.shard_mut(self.forwarded.range()) else { return };
+        let Ok((shard, global)) = server.shard_mut(self.forwarded.range()) else {
+            return;
+        };
         if batch.task.asks_for_reads() {
-            shard.track_result(global, self.client.id, &batch.task, result.unwrap_or_default());
+            shard.track_result(
+                global,
+                self.client.id,
+                &batch.task,
+                result.unwrap_or_default(),
+            );
         }
-        if self.forwarding.has_left && shard.put_back(global, &batch.task, result.unwrap_or_default()) {
+        if self.forwarding.has_left
+            && shard.put_back(global, &batch.task, result.unwrap_or_default())
+        {
             self.forwarding.is_muted = true;
             self.reply_mode = ReplyMode::Off;
         } else if self.out.is_full() {
@@ -649,16 +775,26 @@ impl Session {
     /// Writes the reply to `EXEC`, and runs the commands of the transaction that have stayed here.
     fn answer_transaction(&mut self, server: &mut Server, reply: &[u8], steps: Vec<Step>) {
         // Any other reply means that no command has run.
-        let Some(elements) = elements_of(reply) else { return play(reply, &mut self.out) };
+        let Some(elements) = elements_of(reply) else {
+            return play(reply, &mut self.out);
+        };
         let mut replies = split_replies(elements);
         self.destination = None;
         self.out.array(steps.len());
         for step in steps {
-            let reply = if matches!(step, Step::Here(_)) { None } else { replies.next() };
+            let reply = if matches!(step, Step::Here(_)) {
+                None
+            } else {
+                replies.next()
+            };
             match (step, reply) {
                 (Step::Here((command, args)) | Step::Both((command, args)), _) => {
                     self.transaction.start(&mut server.shards);
-                    let call = Routed { range: self.forwarded.range(), command, args: &borrowed(&args) };
+                    let call = Routed {
+                        range: self.forwarded.range(),
+                        command,
+                        args: &borrowed(&args),
+                    };
                     if let Err(error) = self.route(server, call) {
                         self.out.error(&error);
                     }
@@ -707,7 +843,8 @@ fn awaits_leader(shard: &Shard, command: &CommandSpec, args: &[&[u8]]) -> bool {
         "ssubscribe" => TopicKind::ShardChannel,
         _ => return false,
     };
-    let is_elected = |name: &&[u8]| shard.site.homes_of_topic(kind, name).required == Some(ELECTED.into());
+    let is_elected =
+        |name: &&[u8]| shard.site.homes_of_topic(kind, name).required == Some(ELECTED.into());
     shard.election.awaits_leader() && args[1..].iter().any(is_elected)
 }
 
@@ -717,13 +854,20 @@ fn changes_functions(command: &CommandSpec, has_several_ranges: bool) -> bool {
 }
 
 fn uses_script_cache(command: &CommandSpec) -> bool {
-    matches!(SCRIPT.subcommand_name(command), Some("load" | "exists" | "flush"))
+    matches!(
+        SCRIPT.subcommand_name(command),
+        Some("load" | "exists" | "flush")
+    )
 }
 
 /// Returns the collections in which a transaction both reads and removes. It hands out what it removes.
 fn taken_from(queue: &[Queued]) -> impl Iterator<Item = &[u8]> {
-    let keys =
-        |flag| queue.iter().filter(move |(command, _)| command.has(flag)).map(|(_, args)| &args[1][..]);
+    let keys = |flag| {
+        queue
+            .iter()
+            .filter(move |(command, _)| command.has(flag))
+            .map(|(_, args)| &args[1][..])
+    };
     keys(flag::REMOVES).filter(move |key| keys(flag::SELECTS).any(|other| other == *key))
 }
 

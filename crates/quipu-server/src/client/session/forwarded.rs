@@ -65,7 +65,10 @@ pub(super) struct Slots {
 /// The place of a reply.
 pub(super) enum Slot {
     /// The next reply in the result. `CLIENT REPLY` can have switched it off.
-    Command { command: &'static CommandSpec, is_muted: bool },
+    Command {
+        command: &'static CommandSpec,
+        is_muted: bool,
+    },
     /// The reply to `EXEC`, with the steps of its transaction.
     Transaction { steps: Vec<Step>, is_muted: bool },
     /// No reply: the next command has only waited for a round trip.
@@ -101,8 +104,13 @@ impl Forwarded {
 
     /// Returns true if no further command may begin: there are too many, or it would depend on a result.
     pub(super) fn is_closed(&self) -> bool {
-        let last = self.open.as_ref().map(|(_, slots)| slots).or(self.sent.back().map(|batch| &batch.slots));
-        self.bytes >= WINDOW || last.is_some_and(|slots| slots.all.first().is_some_and(Slot::is_awaited))
+        let last = self
+            .open
+            .as_ref()
+            .map(|(_, slots)| slots)
+            .or(self.sent.back().map(|batch| &batch.slots));
+        self.bytes >= WINDOW
+            || last.is_some_and(|slots| slots.all.first().is_some_and(Slot::is_awaited))
     }
 
     /// Chooses the home for the next commands. There must be no earlier ones.
@@ -114,25 +122,47 @@ impl Forwarded {
     /// Returns true if a further command in a database fits into the open batch.
     pub(super) fn has_room_in(&self, database: usize) -> bool {
         self.open.as_ref().is_some_and(|(task, slots)| {
-            task.database == database && slots.weight < MAX_BATCH_COMMANDS && slots.bytes < MAX_BATCH_BYTES
+            task.database == database
+                && slots.weight < MAX_BATCH_COMMANDS
+                && slots.bytes < MAX_BATCH_BYTES
         })
     }
 
     /// Sends the open batch, and opens one with a task that has no commands yet.
     pub(super) fn open(&mut self, task: Task, shard: &mut Shard, client: &Rc<Client>) {
         // A batch that follows a full one is likely to become full too.
-        let capacity = self.open.as_ref().map_or(0, |(task, _)| task.commands.len().min(MAX_BATCH_COMMANDS));
+        let capacity = self
+            .open
+            .as_ref()
+            .map_or(0, |(task, _)| task.commands.len().min(MAX_BATCH_COMMANDS));
         self.send(shard, client);
-        let task = Task { commands: Vec::with_capacity(capacity), ..task };
-        self.open = Some((task, Slots { all: Vec::with_capacity(capacity), ..Slots::default() }));
+        let task = Task {
+            commands: Vec::with_capacity(capacity),
+            ..task
+        };
+        self.open = Some((
+            task,
+            Slots {
+                all: Vec::with_capacity(capacity),
+                ..Slots::default()
+            },
+        ));
         self.count(size_of::<SentBatch>() + size_of::<Task>());
     }
 
     /// Adds a command to the task of the open batch.
     pub(super) fn push(&mut self, command: &CommandSpec, args: Vec<ByteBuf>) {
-        self.count(args.iter().map(|arg| size_of::<ByteBuf>() + arg.len()).sum());
+        self.count(
+            args.iter()
+                .map(|arg| size_of::<ByteBuf>() + arg.len())
+                .sum(),
+        );
         if let Some((task, slots)) = &mut self.open {
-            slots.weight += if command.is_script() { SCRIPT_WEIGHT } else { 1 };
+            slots.weight += if command.is_script() {
+                SCRIPT_WEIGHT
+            } else {
+                1
+            };
             task.commands.push(args);
         }
     }
@@ -166,14 +196,19 @@ impl Forwarded {
 
     /// Sends the open batch, if there is one.
     pub(super) fn send(&mut self, shard: &mut Shard, client: &Rc<Client>) {
-        let Some((mut task, slots)) = self.open.take() else { return };
+        let Some((mut task, slots)) = self.open.take() else {
+            return;
+        };
         if slots.needs_reads {
             task.ask_for_reads();
         }
 
         let task = Arc::new(task);
         let request = if shard.site.has_room_for(&task) {
-            shard.site.ask(Arc::clone(&task), now()).map_err(|home| unreachable_home(&home))
+            shard
+                .site
+                .ask(Arc::clone(&task), now())
+                .map_err(|home| unreachable_home(&home))
         } else {
             Err(Task::NO_ROOM.to_owned())
         };
@@ -181,7 +216,11 @@ impl Forwarded {
             shard.requests.forward(number, client, &task);
             shard.send_request(number);
         }
-        self.sent.push_back(SentBatch { request, task, slots });
+        self.sent.push_back(SentBatch {
+            request,
+            task,
+            slots,
+        });
         self.show_size(client);
     }
 
@@ -192,9 +231,11 @@ impl Forwarded {
 
     /// Returns true if the oldest batch has its result, or will get none.
     pub(super) fn has_result(&self, server: &Server) -> bool {
-        self.sent.front().is_some_and(|batch| match (&batch.request, server.shards.get(self.range)) {
-            (Ok(number), Some(shard)) => shard.requests.answer(*number).is_some(),
-            _ => true,
+        self.sent.front().is_some_and(|batch| {
+            match (&batch.request, server.shards.get(self.range)) {
+                (Ok(number), Some(shard)) => shard.requests.answer(*number).is_some(),
+                _ => true,
+            }
         })
     }
 
@@ -238,7 +279,10 @@ impl Forwarded {
     }
 
     fn last(&mut self) -> Option<&mut Slots> {
-        self.open.as_mut().map(|(_, slots)| slots).or(self.sent.back_mut().map(|batch| &mut batch.slots))
+        self.open
+            .as_mut()
+            .map(|(_, slots)| slots)
+            .or(self.sent.back_mut().map(|batch| &mut batch.slots))
     }
 
     /// Adds to the size of the last batch.

@@ -61,16 +61,20 @@ impl ScriptClient<'_> {
         }
         let now = self.store().now();
         match self.global.clients.get(self.id) {
-            Some(client) => {
-                AclCheck::new(self.acl, self.global, now).deny(client, command, args, Occasion::Script)
-            }
+            Some(client) => AclCheck::new(self.acl, self.global, now).deny(
+                client,
+                command,
+                args,
+                Occasion::Script,
+            ),
             None => Some("ERR the client of this script was disconnected".to_owned()),
         }
     }
 
     fn show(&mut self, args: &[&[u8]]) {
         let now = self.store().now();
-        self.monitors.show(now, self.database, "lua", args, args.len());
+        self.monitors
+            .show(now, self.database, "lua", args, args.len());
     }
 }
 
@@ -83,8 +87,18 @@ impl Caller for ScriptClient<'_> {
         if let Some(error) = self.denial(command, args) {
             return out.error(&error);
         }
-        let Self { shard, global, id, database, .. } = self;
-        if global.config.range(shard.range()).is_some_and(|range| !range.holds(command.keys_of(args))) {
+        let Self {
+            shard,
+            global,
+            id,
+            database,
+            ..
+        } = self;
+        if global
+            .config
+            .range(shard.range())
+            .is_some_and(|range| !range.holds(command.keys_of(args)))
+        {
             return out.error(IN_SCRIPT);
         }
         if let Some(error) = shard.refusal(
@@ -135,8 +149,12 @@ impl Caller for ScriptClient<'_> {
     }
 
     fn call_other(&mut self, args: &[&[u8]], out: &mut dyn Output) -> bool {
-        let Some(command) = commands::find(args) else { return false };
-        let refusal = self.denial(command, args).or_else(|| self.shard.site.refuse_message(args));
+        let Some(command) = commands::find(args) else {
+            return false;
+        };
+        let refusal = self
+            .denial(command, args)
+            .or_else(|| self.shard.site.refuse_message(args));
         match (refusal, Publication::of_call(args)) {
             (Some(error), _) => out.error(&error),
             (None, Some(message)) => {
@@ -163,15 +181,26 @@ fn ends_turn(time: Duration) -> bool {
 
 impl Session {
     /// Executes a script, or its first part.
-    pub(super) fn run_script(&mut self, server: &mut Server, call: Routed<'_>) -> commands::Result<()> {
-        let Routed { range, command, args } = call;
+    pub(super) fn run_script(
+        &mut self,
+        server: &mut Server,
+        call: Routed<'_>,
+    ) -> commands::Result<()> {
+        let Routed {
+            range,
+            command,
+            args,
+        } = call;
         self.show_to_monitors(server, server.shard(range)?.site.store.now(), call);
         let (shard, global) = server.shard_mut(range)?;
-        if global.config.ranges.is_some() && Script::refuses_cluster(&shard.site.store, command, args[1]) {
+        if global.config.ranges.is_some()
+            && Script::refuses_cluster(&shard.site.store, command, args[1])
+        {
             return Err("ERR Can not run script on cluster, 'no-cluster' flag is set.".into());
         }
         if self.destination.is_some() {
-            let needs_reads = shard.track_script(global, self.client.id, self.database, command, args);
+            let needs_reads =
+                shard.track_script(global, self.client.id, self.database, command, args);
             self.forward(server, call)?;
             self.forwarded.ask_for_reads(needs_reads);
             return Ok(());
@@ -216,7 +245,10 @@ impl Session {
                 return false;
             }
         } else {
-            script.stop("The keys of the script have moved to another server.", &mut self.out);
+            script.stop(
+                "The keys of the script have moved to another server.",
+                &mut self.out,
+            );
         }
         let time = server.global.script.end(self.client.id);
         server.global.tracking.set_choice(self.client.id, false);
@@ -232,9 +264,26 @@ impl Session {
         true
     }
 
-    fn caller<'a>(&self, server: &'a mut Server, range: u16) -> Result<ScriptClient<'a>, ShardMoved> {
-        let Server { shards, global, acl, monitors, .. } = server;
+    fn caller<'a>(
+        &self,
+        server: &'a mut Server,
+        range: u16,
+    ) -> Result<ScriptClient<'a>, ShardMoved> {
+        let Server {
+            shards,
+            global,
+            acl,
+            monitors,
+            ..
+        } = server;
         let shard = shards.get_mut(range).ok_or(ShardMoved)?;
-        Ok(ScriptClient { shard, global, acl, monitors, id: self.client.id, database: self.database })
+        Ok(ScriptClient {
+            shard,
+            global,
+            acl,
+            monitors,
+            id: self.client.id,
+            database: self.database,
+        })
     }
 }

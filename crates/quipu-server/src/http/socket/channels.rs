@@ -74,22 +74,38 @@ pub(super) struct SocketChannels {
 
 impl SocketChannels {
     pub(super) const fn new(gateway: Gateway, headers: HeaderMap, output: Sender<Bytes>) -> Self {
-        Self { gateway, headers, channels: BTreeMap::new(), replies: Vec::new(), output }
+        Self {
+            gateway,
+            headers,
+            channels: BTreeMap::new(),
+            replies: Vec::new(),
+            output,
+        }
     }
 
     pub(super) fn is_watching(&self) -> bool {
-        self.channels.values().any(|channel| channel.live_watch().is_some())
+        self.channels
+            .values()
+            .any(|channel| channel.live_watch().is_some())
     }
 
     /// Returns the size of the longest line that any channel may send.
     pub(super) fn max_line(&self) -> usize {
-        MAX_HEAD + self.channels.values().map(|channel| channel.max_body).max().unwrap_or(0)
+        MAX_HEAD
+            + self
+                .channels
+                .values()
+                .map(|channel| channel.max_body)
+                .max()
+                .unwrap_or(0)
     }
 
     /// Executes a line, and queues its reply. Breaks if the line is no request.
     pub(super) async fn execute(&mut self, line: InputLine) -> ControlFlow<()> {
         let (InputLine::Whole(text) | InputLine::TooLong(text)) = &line;
-        let Some((tag, verb)) = parse(text) else { return ControlFlow::Break(()) };
+        let Some((tag, verb)) = parse(text) else {
+            return ControlFlow::Break(());
+        };
 
         let outcome = match line {
             InputLine::Whole(_) => self.dispatch(tag, verb).await,
@@ -98,7 +114,11 @@ impl SocketChannels {
         match outcome {
             Ok(Some(reply)) => self.reply_with(&reply.line(tag)),
             Ok(None) => {}
-            Err(problem) => self.reply_with(&SocketReply::of_problem(&self.gateway, problem).await.line(tag)),
+            Err(problem) => self.reply_with(
+                &SocketReply::of_problem(&self.gateway, problem)
+                    .await
+                    .line(tag),
+            ),
         }
 
         if self.replies.len() >= CHUNK {
@@ -114,7 +134,10 @@ impl SocketChannels {
     pub(super) async fn flush(&mut self) {
         if !self.replies.is_empty() {
             // The socket ends together with the receiver.
-            let _ = self.output.send(std::mem::take(&mut self.replies).into()).await;
+            let _ = self
+                .output
+                .send(std::mem::take(&mut self.replies).into())
+                .await;
         }
     }
 
@@ -123,13 +146,18 @@ impl SocketChannels {
         if let Some(channel) = self.channels.get_mut(&tag.channel) {
             channel.selected = None;
         }
-        Problem::of_reply(&format!("TOOLARGE a line may have {} bytes", self.max_line()))
+        Problem::of_reply(&format!(
+            "TOOLARGE a line may have {} bytes",
+            self.max_line()
+        ))
     }
 
     /// Returns the reply to a request, unless it has none or a worker sends it.
     async fn dispatch(&mut self, tag: Tag, verb: Verb<'_>) -> Result<Option<SocketReply>, Problem> {
         match verb {
-            Verb::Auth { credential } => return self.authenticate(tag.channel, credential).await.map(Some),
+            Verb::Auth { credential } => {
+                return self.authenticate(tag.channel, credential).await.map(Some);
+            }
             Verb::Close => {
                 self.channels.remove(&tag.channel);
                 return Ok(None);
@@ -137,20 +165,35 @@ impl SocketChannels {
             _ => {}
         }
 
-        let Self { gateway, channels, output, .. } = self;
+        let Self {
+            gateway,
+            channels,
+            output,
+            ..
+        } = self;
         let channel = channels.get_mut(&tag.channel);
-        let channel = channel.ok_or_else(|| misuse("the channel is not open", "send `auth` first"))?;
+        let channel =
+            channel.ok_or_else(|| misuse("the channel is not open", "send `auth` first"))?;
         let reply = match verb {
             Verb::Watch { keys } => channel.watch(gateway, tag.channel, keys, output).await?,
             Verb::Unwatch { keys } => channel.unwatch(keys).await?,
             Verb::Post { path, body } if path.starts_with(SOURCES) => {
-                channel.submit(gateway, tag, channel.request(path, body.to_owned())?, output)?;
+                channel.submit(
+                    gateway,
+                    tag,
+                    channel.request(path, body.to_owned())?,
+                    output,
+                )?;
                 return Ok(None);
             }
             Verb::Post { path, body } if path.starts_with(STATES) || path.starts_with(PRESENCE) => {
                 SocketReply::to(gateway, channel.request(path, body.to_owned())?).await
             }
-            Verb::Compare { path, version, generation } if path.starts_with(STATES) => {
+            Verb::Compare {
+                path,
+                version,
+                generation,
+            } if path.starts_with(STATES) => {
                 channel.compare(gateway, path, version, generation).await?
             }
             Verb::Select { path, generation } => {
@@ -169,9 +212,16 @@ impl SocketChannels {
     }
 
     /// Opens a channel, or gives it a new credential. A refused credential changes nothing.
-    async fn authenticate(&mut self, number: u32, credential: &str) -> Result<SocketReply, Problem> {
+    async fn authenticate(
+        &mut self,
+        number: u32,
+        credential: &str,
+    ) -> Result<SocketReply, Problem> {
         if self.channels.len() >= MAX_CHANNELS && !self.channels.contains_key(&number) {
-            return Err(misuse(&format!("a socket may have {MAX_CHANNELS} channels"), "close some tabs"));
+            return Err(misuse(
+                &format!("a socket may have {MAX_CHANNELS} channels"),
+                "close some tabs",
+            ));
         }
 
         let mut headers = self.headers.clone();
@@ -179,7 +229,10 @@ impl SocketChannels {
             let header = HeaderValue::try_from(format!("Bearer {credential}"));
             headers.insert(AUTHORIZATION, header.map_err(|_| Problem::no_password())?);
         }
-        let clearance = self.gateway.admit(&request(&headers, EVENTS, String::new())?).await?;
+        let clearance = self
+            .gateway
+            .admit(&request(&headers, EVENTS, String::new())?)
+            .await?;
 
         let channel = self.channels.entry(number).or_default();
         match (&channel.grant, &clearance.grant, channel.live_watch()) {
@@ -229,7 +282,9 @@ impl SocketChannel {
         };
         let (done, outcome) = oneshot::channel();
         let _ = watch.send(WatchUpdate::Add(interest, done)).await;
-        outcome.await.unwrap_or_else(|_| Err(Problem::of_reply("UNBLOCKED the watch has ended")))?;
+        outcome
+            .await
+            .unwrap_or_else(|_| Err(Problem::of_reply("UNBLOCKED the watch has ended")))?;
         Ok(SocketReply::DONE)
     }
 
@@ -246,7 +301,10 @@ impl SocketChannel {
         let grant = worker.admit(&login).await?.grant;
 
         let (updates, receiver) = mpsc::channel(2);
-        let framing = Framing::Lines { channel: number, connection: gateway.client.id };
+        let framing = Framing::Lines {
+            channel: number,
+            connection: gateway.client.id,
+        };
         let watch = Watch::new(grant, framing, output.clone(), receiver);
         let end = events::start(&worker.caller, watch).await?;
 
@@ -274,8 +332,14 @@ impl SocketChannel {
         request: Request,
         output: &Sender<Bytes>,
     ) -> Result<(), Problem> {
-        if self.batch.as_ref().is_some_and(|batch| !batch.is_finished()) {
-            return Err(Problem::of_reply("UNBLOCKED the previous batch of this channel is still running"));
+        if self
+            .batch
+            .as_ref()
+            .is_some_and(|batch| !batch.is_finished())
+        {
+            return Err(Problem::of_reply(
+                "UNBLOCKED the previous batch of this channel is still running",
+            ));
         }
 
         let worker = self.outbox.take().filter(SocketWorker::is_alive);
@@ -298,8 +362,10 @@ impl SocketChannel {
         generation: &str,
     ) -> Result<SocketReply, Problem> {
         let generation = Some(generation).filter(|name| !name.is_empty());
-        let mut request =
-            self.request(path, json!({ "version": version, "generation": generation }).to_string())?;
+        let mut request = self.request(
+            path,
+            json!({ "version": version, "generation": generation }).to_string(),
+        )?;
         if self.prepaid > 0 {
             self.prepaid -= 1;
             request.extensions_mut().insert(Prepaid);
@@ -315,17 +381,26 @@ impl SocketChannel {
 
     /// Joins a delta into the selected state. The usual reply has no body.
     async fn upload(&self, gateway: &Gateway, delta: &str) -> Result<SocketReply, Problem> {
-        let selected = self.selected.as_ref().filter(|(path, _)| path.starts_with(STATES));
+        let selected = self
+            .selected
+            .as_ref()
+            .filter(|(path, _)| path.starts_with(STATES));
         let (path, generation) =
             selected.ok_or_else(|| misuse("no state is selected", "send `select` first"))?;
 
         if let Some(watch) = self.live_watch().filter(|_| delta.len() <= MAX_ECHO) {
             let key = decode(&path[STATES.len()..]);
             // If the watch is busy, the writer only gets its own delta back.
-            let _ = watch.try_send(WatchUpdate::Uploaded { key, delta: delta.to_owned() });
+            let _ = watch.try_send(WatchUpdate::Uploaded {
+                key,
+                delta: delta.to_owned(),
+            });
         }
 
-        let request = self.request(path, json!({ "delta": delta, "generation": generation }).to_string())?;
+        let request = self.request(
+            path,
+            json!({ "delta": delta, "generation": generation }).to_string(),
+        )?;
         let reply = SocketReply::to(gateway, request).await;
         let is_usual = reply.1 == format!(r#"{{"news":true,"generation":"{generation}"}}"#);
         Ok(if is_usual { SocketReply::DONE } else { reply })
@@ -348,7 +423,10 @@ impl SocketReply {
     async fn of(response: Response<Body>) -> Self {
         let (head, body) = response.into_parts();
         // The body is in memory already.
-        Self(head.status, to_bytes(body, usize::MAX).await.unwrap_or_default())
+        Self(
+            head.status,
+            to_bytes(body, usize::MAX).await.unwrap_or_default(),
+        )
     }
 
     /// Returns the reply as a line. JSON without indentation has no line feeds.
@@ -366,8 +444,9 @@ impl SocketReply {
 fn request(headers: &HeaderMap, path: &str, body: String) -> Result<Request, Problem> {
     let mut request = Request::new(Body::from(body));
     *request.method_mut() = Method::POST;
-    *request.uri_mut() =
-        path.parse().map_err(|_| misuse("the path is not valid", "percent-encode the key"))?;
+    *request.uri_mut() = path
+        .parse()
+        .map_err(|_| misuse("the path is not valid", "percent-encode the key"))?;
     *request.headers_mut() = headers.clone();
     Ok(request)
 }

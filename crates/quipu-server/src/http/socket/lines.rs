@@ -15,14 +15,32 @@ pub(super) struct Tag {
 /// What a request asks for.
 #[derive(Debug, PartialEq, Eq)]
 pub(super) enum Verb<'a> {
-    Auth { credential: &'a str },
+    Auth {
+        credential: &'a str,
+    },
     Close,
-    Watch { keys: &'a str },
-    Unwatch { keys: &'a str },
-    Post { path: &'a str, body: &'a str },
-    Compare { path: &'a str, version: &'a str, generation: &'a str },
-    Select { path: &'a str, generation: &'a str },
-    Delta { delta: &'a str },
+    Watch {
+        keys: &'a str,
+    },
+    Unwatch {
+        keys: &'a str,
+    },
+    Post {
+        path: &'a str,
+        body: &'a str,
+    },
+    Compare {
+        path: &'a str,
+        version: &'a str,
+        generation: &'a str,
+    },
+    Select {
+        path: &'a str,
+        generation: &'a str,
+    },
+    Delta {
+        delta: &'a str,
+    },
     Unknown,
 }
 
@@ -30,21 +48,33 @@ pub(super) enum Verb<'a> {
 pub(super) fn parse(line: &str) -> Option<(Tag, Verb<'_>)> {
     let (channel, rest) = first_word(line);
     let (id, rest) = first_word(rest);
-    let tag = Tag { channel: channel.parse().ok()?, id: id.parse().ok()? };
+    let tag = Tag {
+        channel: channel.parse().ok()?,
+        id: id.parse().ok()?,
+    };
 
     let (verb, arguments) = first_word(rest);
     let (path, rest) = first_word(arguments);
     let verb = match verb {
-        "auth" => Verb::Auth { credential: arguments },
+        "auth" => Verb::Auth {
+            credential: arguments,
+        },
         "close" => Verb::Close,
         "watch" => Verb::Watch { keys: arguments },
         "unwatch" => Verb::Unwatch { keys: arguments },
         "post" => Verb::Post { path, body: rest },
         "compare" => {
             let (version, generation) = first_word(rest);
-            Verb::Compare { path, version, generation }
+            Verb::Compare {
+                path,
+                version,
+                generation,
+            }
         }
-        "select" => Verb::Select { path, generation: rest },
+        "select" => Verb::Select {
+            path,
+            generation: rest,
+        },
         "delta" => Verb::Delta { delta: arguments },
         _ => Verb::Unknown,
     };
@@ -84,7 +114,11 @@ impl LineBuffer {
 
         ended?;
         let Self { text, is_too_long } = std::mem::take(self);
-        Some(if is_too_long { InputLine::TooLong(text) } else { InputLine::Whole(text) })
+        Some(if is_too_long {
+            InputLine::TooLong(text)
+        } else {
+            InputLine::Whole(text)
+        })
     }
 
     /// Returns the bytes that the unfinished line takes.
@@ -100,10 +134,20 @@ mod tests {
     #[test]
     fn a_line_has_a_tag_a_verb_and_arguments() {
         let tag = Tag { channel: 2, id: 7 };
-        let post = Verb::Post { path: "/v1/states/a", body: r#"{"delta": ""}"# };
-        assert_eq!(parse(r#"2 7 post /v1/states/a {"delta": ""}"#), Some((tag, post)));
+        let post = Verb::Post {
+            path: "/v1/states/a",
+            body: r#"{"delta": ""}"#,
+        };
+        assert_eq!(
+            parse(r#"2 7 post /v1/states/a {"delta": ""}"#),
+            Some((tag, post))
+        );
 
-        let compare = Verb::Compare { path: "/v1/states/a", version: "", generation: "01" };
+        let compare = Verb::Compare {
+            path: "/v1/states/a",
+            version: "",
+            generation: "01",
+        };
         assert_eq!(parse("2 7 compare /v1/states/a  01"), Some((tag, compare)));
 
         assert_eq!(parse("2 7"), Some((tag, Verb::Unknown)));
@@ -113,18 +157,35 @@ mod tests {
     #[test]
     fn random_text_gives_the_same_lines_wherever_it_is_cut() {
         const LIMIT: usize = 40;
-        const WORDS: [&str; 9] = ["1", " ", " ", "\n", "é", "👍", "post", "compare", "99999999999999999999"];
+        const WORDS: [&str; 9] = [
+            "1",
+            " ",
+            " ",
+            "\n",
+            "é",
+            "👍",
+            "post",
+            "compare",
+            "99999999999999999999",
+        ];
 
         for seed in 0..2000 {
             let mut rng = fastrand::Rng::with_seed(seed);
-            let text: String = (0..60).map(|_| WORDS[rng.usize(..WORDS.len())]).chain(["\n"]).collect();
+            let text: String = (0..60)
+                .map(|_| WORDS[rng.usize(..WORDS.len())])
+                .chain(["\n"])
+                .collect();
 
             let mut buffer = LineBuffer::default();
             let mut lines = Vec::new();
             let mut rest = text.as_str();
             while !rest.is_empty() {
                 let (message, later) = rest.split_at(rest.floor_char_boundary(rng.usize(..50)));
-                lines.extend(message.split_inclusive('\n').filter_map(|piece| buffer.push(piece, LIMIT)));
+                lines.extend(
+                    message
+                        .split_inclusive('\n')
+                        .filter_map(|piece| buffer.push(piece, LIMIT)),
+                );
                 assert!(buffer.size() <= LIMIT, "seed {seed}");
                 rest = later;
             }

@@ -56,7 +56,8 @@ pub(super) fn handshake(request: &Request) -> Result<(Response<Body>, HeaderMap)
     })?;
 
     let kept = [AUTHORIZATION, HOST, ORIGIN].into_iter();
-    let headers = kept.filter_map(|name| Some((name.clone(), request.headers().get(name)?.clone())));
+    let headers =
+        kept.filter_map(|name| Some((name.clone(), request.headers().get(name)?.clone())));
     Ok((response, headers.collect()))
 }
 
@@ -71,7 +72,8 @@ pub(super) async fn serve(
         .read_buffer_size(READ_BUFFER)
         .max_message_size(Some(MAX_MESSAGE))
         .max_frame_size(Some(MAX_MESSAGE));
-    let socket = WebSocketStream::from_partially_read(stream, unread, Role::Server, Some(config)).await;
+    let socket =
+        WebSocketStream::from_partially_read(stream, unread, Role::Server, Some(config)).await;
     let (writer, reader) = socket.split();
 
     let _counted = OpenSocket::new(gateway);
@@ -124,7 +126,10 @@ async fn write(
     mut chunks: Receiver<Bytes>,
     buffers: &Buffers,
 ) -> Result<(), Error> {
-    while let Some(chunk) = timeout(KEEPALIVE_INTERVAL, chunks.recv()).await.unwrap_or(Some(KEEPALIVE)) {
+    while let Some(chunk) = timeout(KEEPALIVE_INTERVAL, chunks.recv())
+        .await
+        .unwrap_or(Some(KEEPALIVE))
+    {
         let mut rest = str::from_utf8(&chunk)?;
         while !rest.is_empty() {
             let (piece, later) = rest.split_at(rest.floor_char_boundary(CHUNK));

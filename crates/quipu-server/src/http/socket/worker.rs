@@ -18,7 +18,10 @@ pub(super) struct SocketWorker {
 impl SocketWorker {
     /// Registers a client with the address of a connection. Fails if the server has too many clients.
     pub(super) fn start(connection: &Gateway) -> Result<Self, Problem> {
-        let admitted = connection.server.borrow_mut().admit_beside(&connection.client);
+        let admitted = connection
+            .server
+            .borrow_mut()
+            .admit_beside(&connection.client);
         let client = admitted.map_err(Problem::too_many_clients)?;
         let mut caller = HttpClient::new(Rc::clone(&connection.server), &client);
         let (handle, jobs) = CallerHandle::channel();
@@ -33,7 +36,13 @@ impl SocketWorker {
             }
             caller.session.close(&mut caller.server.borrow_mut());
         });
-        Ok(Self { gateway: Gateway { caller: handle, ..connection.clone() }, task })
+        Ok(Self {
+            gateway: Gateway {
+                caller: handle,
+                ..connection.clone()
+            },
+            task,
+        })
     }
 
     /// Returns false after `CLIENT KILL`, or after a limit on the client's memory has ended it.

@@ -60,7 +60,9 @@ impl Compactor {
                 Err(RecvTimeoutError::Timeout) => {}
                 Err(RecvTimeoutError::Disconnected) => return,
             }
-            let (segments, synced) = self.state.write(|writer| (writer.segments().to_vec(), writer.synced()));
+            let (segments, synced) = self
+                .state
+                .write(|writer| (writer.segments().to_vec(), writer.synced()));
             let is_quiet = std::mem::replace(&mut self.seen, synced) == synced;
             if self.keeper.is_outdated(&segments, synced)
                 && (is_quiet || self.updated.elapsed() >= MAX_MANIFEST_LAG)
@@ -118,13 +120,17 @@ impl Compactor {
 
     /// Lists the files that must exist. If that fails, the next check retries it.
     fn update_manifest(&mut self) {
-        let (segments, synced) = self.state.write(|writer| (writer.segments().to_vec(), writer.synced()));
+        let (segments, synced) = self
+            .state
+            .write(|writer| (writer.segments().to_vec(), writer.synced()));
         self.updated = instant();
         let result = self.while_busy(|keeper| keeper.note(&segments, synced));
         if !std::mem::replace(&mut self.has_failed, result.is_err())
             && let Err(error) = result
         {
-            self.state.warn(format!("the data directory's manifest cannot be updated: {error}"));
+            self.state.warn(format!(
+                "the data directory's manifest cannot be updated: {error}"
+            ));
         }
     }
 

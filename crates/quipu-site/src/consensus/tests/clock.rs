@@ -17,7 +17,10 @@ fn skewed(skew: u64) -> TestCluster {
 /// Returns the time by which a leader's clock is behind that of `A`. Panics if it is ahead.
 fn behind(cluster: &TestCluster, leader: usize) -> u64 {
     let wall = |at: usize| cluster.sites[at].host.now().wall;
-    wall(A).0.checked_sub(wall(leader).0 - cluster.raft(leader).lag()).expect("locks expire early")
+    wall(A)
+        .0
+        .checked_sub(wall(leader).0 - cluster.raft(leader).lag())
+        .expect("locks expire early")
 }
 
 #[test]

@@ -48,15 +48,27 @@ impl TestCluster {
             directory: 1,
             is_witness: "wx".contains(kind),
         };
-        let all: Vec<Voter> = kinds.chars().zip(["a", "b", "c", "d", "e", "f"]).map(site).collect();
+        let all: Vec<Voter> = kinds
+            .chars()
+            .zip(["a", "b", "c", "d", "e", "f"])
+            .map(site)
+            .collect();
         let voters = &all[..kinds.matches(['v', 'w']).count()];
         let start = |(me, number): (&Voter, u64)| {
             let mut host = Machine::new(*me, voters.to_vec(), seed * 8 + number);
-            TestSite { raft: host.start(), host, is_up: true, is_stalled: false }
+            TestSite {
+                raft: host.start(),
+                host,
+                is_up: true,
+                is_stalled: false,
+            }
         };
         let mut cluster = Self {
             sites: all.iter().zip(0..).map(start).collect(),
-            wires: all.iter().map(|_| all.iter().map(|_| Wire::default()).collect()).collect(),
+            wires: all
+                .iter()
+                .map(|_| all.iter().map(|_| Wire::default()).collect())
+                .collect(),
             members: all.iter().map(|site| site.name).collect(),
             now: 0,
             delay: STEP,
@@ -74,13 +86,19 @@ impl TestCluster {
         let mut cluster = Self::new(kinds, 1);
         cluster.campaign(0);
         cluster.run(500);
-        assert_eq!((cluster.leader(), cluster.committed.len().min(1)), (Some(0), 1));
+        assert_eq!(
+            (cluster.leader(), cluster.committed.len().min(1)),
+            (Some(0), 1)
+        );
         cluster
     }
 
     /// Starts sites as [`led`](Self::led) does, for a test that causes every further event itself.
     pub(super) fn scripted(kinds: &str) -> Self {
-        Self { is_automatic: false, ..Self::led(kinds) }
+        Self {
+            is_automatic: false,
+            ..Self::led(kinds)
+        }
     }
 
     pub(super) fn run(&mut self, millis: u64) {
@@ -99,13 +117,20 @@ impl TestCluster {
     pub(super) fn run_until(&mut self, limit: u64, condition: impl Fn(&Self) -> bool) -> u64 {
         let start = self.now;
         while !condition(self) {
-            assert!(self.now - start < limit, "the condition does not hold after {limit} ms");
+            assert!(
+                self.now - start < limit,
+                "the condition does not hold after {limit} ms"
+            );
             self.run(STEP);
         }
         self.now - start
     }
 
-    pub(super) fn with<T>(&mut self, at: usize, action: impl FnOnce(&mut Raft, &mut Machine) -> T) -> T {
+    pub(super) fn with<T>(
+        &mut self,
+        at: usize,
+        action: impl FnOnce(&mut Raft, &mut Machine) -> T,
+    ) -> T {
         let TestSite { raft, host, .. } = &mut self.sites[at];
         action(raft, host)
     }
@@ -125,25 +150,47 @@ impl TestCluster {
         self.propose_with(at, None, 0)
     }
 
-    pub(super) fn propose_with(&mut self, at: usize, voters: Option<Vec<Voter>>, padding: usize) -> Position {
+    pub(super) fn propose_with(
+        &mut self,
+        at: usize,
+        voters: Option<Vec<Voter>>,
+        padding: usize,
+    ) -> Position {
         self.proposals += 1;
         let number = self.proposals;
         self.with(at, |raft, host| {
             let previous = raft.position();
-            let position = Position { term: raft.term(), index: previous.index + 1 + number % 3 };
-            let frame =
-                [&host.plain_writes.to_le_bytes()[..], &number.to_le_bytes(), &vec![0; padding]].concat();
+            let position = Position {
+                term: raft.term(),
+                index: previous.index + 1 + number % 3,
+            };
+            let frame = [
+                &host.plain_writes.to_le_bytes()[..],
+                &number.to_le_bytes(),
+                &vec![0; padding],
+            ]
+            .concat();
             let time = host.now().wall.before(raft.lag());
-            assert!(
-                raft.propose(RaftEntry { position, previous, time, voters, frame: frame[..].into() }, host)
-            );
+            assert!(raft.propose(
+                RaftEntry {
+                    position,
+                    previous,
+                    time,
+                    voters,
+                    frame: frame[..].into()
+                },
+                host
+            ));
             position
         })
     }
 
     /// Adds a site to the voters or removes it, if the leader's rules allow a change now.
     pub(super) fn toggle_voter(&mut self, leader: usize, site: usize) -> bool {
-        let (site, mut voters) = (self.sites[site].host.me, self.raft(leader).voters().to_vec());
+        let (site, mut voters) = (
+            self.sites[site].host.me,
+            self.raft(leader).voters().to_vec(),
+        );
         match voters.iter().position(|voter| voter.name == site.name) {
             Some(at) => drop(voters.remove(at)),
             None => voters.push(site),
@@ -207,13 +254,20 @@ impl TestCluster {
     }
 
     pub(super) fn lose_messages(&mut self) {
-        self.wires.iter_mut().flatten().for_each(|wire| wire.queues = Default::default());
+        self.wires
+            .iter_mut()
+            .flatten()
+            .for_each(|wire| wire.queues = Default::default());
     }
 
     /// Gives a site the plain writes and the applied entries of another one, as ordinary frames.
     pub(super) fn pass_frames(&mut self, from: usize, to: usize) {
         let source = &self.sites[from].host;
-        let missing = source.applied.get(self.sites[to].host.applied.len()..).unwrap_or_default().to_vec();
+        let missing = source
+            .applied
+            .get(self.sites[to].host.applied.len()..)
+            .unwrap_or_default()
+            .to_vec();
         let plain_writes = source.plain_writes;
         self.sites[to].host.learn_plain_writes(plain_writes);
         for entry in missing {
@@ -231,27 +285,39 @@ impl TestCluster {
 
     /// Returns the running leader with the latest term.
     pub(super) fn leader(&self) -> Option<usize> {
-        let leaders = (0..self.sites.len()).filter(|at| self.sites[*at].is_up && self.raft(*at).is_leader());
+        let leaders =
+            (0..self.sites.len()).filter(|at| self.sites[*at].is_up && self.raft(*at).is_leader());
         leaders.max_by_key(|at| self.raft(*at).term())
     }
 
     pub(super) fn is_committed(&self, position: Position) -> bool {
-        self.committed.iter().any(|entry| entry.position == position)
+        self.committed
+            .iter()
+            .any(|entry| entry.position == position)
     }
 
     /// Returns the sorted names of a site's voters as one word.
     pub(super) fn voters(&self, at: usize) -> String {
-        let mut names: Vec<&str> = self.raft(at).voters().iter().map(|voter| voter.name.as_str()).collect();
+        let mut names: Vec<&str> = self
+            .raft(at)
+            .voters()
+            .iter()
+            .map(|voter| voter.name.as_str())
+            .collect();
         names.sort_unstable();
         names.concat()
     }
 
     fn others(&self, at: usize) -> Vec<usize> {
-        (0..self.sites.len()).filter(|other| *other != at && self.sites[*other].is_up).collect()
+        (0..self.sites.len())
+            .filter(|other| *other != at && self.sites[*other].is_up)
+            .collect()
     }
 
     fn relink_all(&mut self, at: usize) {
-        self.others(at).into_iter().for_each(|other| self.relink(at, other));
+        self.others(at)
+            .into_iter()
+            .for_each(|other| self.relink(at, other));
     }
 
     fn step(&mut self, at: usize) {
@@ -292,10 +358,15 @@ impl TestCluster {
     fn deliver(&mut self, from: usize, to: usize) {
         let name = self.name(from);
         let (wire, site) = (&mut self.wires[from][to], &mut self.sites[to]);
-        let classes = if wire.is_silent { 0 } else { 2 - usize::from(wire.holds_entries) };
+        let classes = if wire.is_silent {
+            0
+        } else {
+            2 - usize::from(wire.holds_entries)
+        };
         for queue in &mut wire.queues[..classes] {
             while let Some((_, bytes)) = queue.pop_front_if(|(arrival, _)| *arrival <= self.now) {
-                site.raft.receive(name, postcard::from_bytes(&bytes).unwrap(), &mut site.host);
+                site.raft
+                    .receive(name, postcard::from_bytes(&bytes).unwrap(), &mut site.host);
             }
         }
     }
@@ -306,7 +377,9 @@ impl TestCluster {
             site.raft.send_entries(to, 300, &mut site.host);
         }
         for (name, is_entries, bytes) in std::mem::take(&mut site.host.outbox) {
-            let to = (0..self.sites.len()).find(|to| self.name(*to) == name).unwrap();
+            let to = (0..self.sites.len())
+                .find(|to| self.name(*to) == name)
+                .unwrap();
             if self.sites[to].is_up {
                 self.wires[from][to].queues[usize::from(is_entries)]
                     .push_back((self.now + self.delay, bytes));
@@ -320,19 +393,37 @@ impl TestCluster {
             return;
         }
         let earlier = self.leaders.insert(raft.term().0, at);
-        assert!(earlier.is_none_or(|earlier| earlier == at), "term {} has two leaders", raft.term());
+        assert!(
+            earlier.is_none_or(|earlier| earlier == at),
+            "term {} has two leaders",
+            raft.term()
+        );
         // A leader whose votes were delayed may lack the commits of later terms.
         if earlier.is_none() && self.leaders.keys().last() == Some(&raft.term().0) {
-            let mut unapplied = self.committed.iter().skip(self.sites[at].host.applied.len());
+            let mut unapplied = self
+                .committed
+                .iter()
+                .skip(self.sites[at].host.applied.len());
             let is_complete = unapplied.all(|entry| raft.open().any(|open| open == entry));
-            assert!(is_complete, "the leader of term {} lacks a committed entry", raft.term());
+            assert!(
+                is_complete,
+                "the leader of term {} lacks a committed entry",
+                raft.term()
+            );
         }
     }
 
     fn apply(&mut self, at: usize, entry: RaftEntry) {
         let TestSite { raft, host, .. } = &mut self.sites[at];
-        assert!(host.has_past(&entry), "a committed entry lacks its causal past");
-        assert_eq!(entry.previous, host.position(), "an entry is applied out of order");
+        assert!(
+            host.has_past(&entry),
+            "a committed entry lacks its causal past"
+        );
+        assert_eq!(
+            entry.previous,
+            host.position(),
+            "an entry is applied out of order"
+        );
         match self.committed.get(host.applied.len()) {
             Some(committed) => assert!(*committed == entry, "two sites apply different entries"),
             None => self.committed.push(entry.clone()),

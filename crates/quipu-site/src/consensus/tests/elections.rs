@@ -12,18 +12,32 @@ fn a_failover_takes_less_than_three_seconds_at_a_round_trip_of_200_ms() {
     let faults: [fn(&mut TestCluster); 4] = [
         |cluster| cluster.kill(A),
         |cluster| cluster.cut_power(A),
-        |cluster| cluster.wires.iter_mut().for_each(|wires| wires[A].is_silent = true),
-        |cluster| cluster.wires[A].iter_mut().for_each(|wire| wire.is_silent = true),
+        |cluster| {
+            cluster
+                .wires
+                .iter_mut()
+                .for_each(|wires| wires[A].is_silent = true)
+        },
+        |cluster| {
+            cluster.wires[A]
+                .iter_mut()
+                .for_each(|wire| wire.is_silent = true)
+        },
     ];
     for (seed, kinds) in (0..30).zip(["vvv", "vvvvv", "vvw"].into_iter().cycle()) {
         for fault in faults {
             let mut cluster = TestCluster::new(kinds, seed);
             cluster.delay = 100;
-            cluster.sites.iter_mut().for_each(|site| site.host.sync_time = 10);
+            cluster
+                .sites
+                .iter_mut()
+                .for_each(|site| site.host.sync_time = 10);
             cluster.campaign(A);
             cluster.run(800 + seed * 10);
             fault(&mut cluster);
-            cluster.run_until(2900, |cluster| cluster.committed.last().unwrap().position.term > Term(1));
+            cluster.run_until(2900, |cluster| {
+                cluster.committed.last().unwrap().position.term > Term(1)
+            });
         }
     }
 }
@@ -34,7 +48,15 @@ fn a_planted_double_vote_stops_at_an_assertion() {
     let mut cluster = TestCluster::led("vvv");
     let (candidate, last) = (cluster.raft(C).me, cluster.raft(C).position());
     cluster.with(B, |raft, host| {
-        raft.grant_vote(Ballot { candidate, term: Term(1), last, is_pre_vote: false }, host);
+        raft.grant_vote(
+            Ballot {
+                candidate,
+                term: Term(1),
+                last,
+                is_pre_vote: false,
+            },
+            host,
+        );
     });
 }
 
@@ -47,7 +69,13 @@ fn a_planted_earlier_term_stops_at_an_assertion() {
 #[test]
 fn an_idle_cluster_keeps_its_leader_and_writes_nothing() {
     let mut cluster = TestCluster::led("vvvs");
-    let written = |cluster: &TestCluster| cluster.sites.iter().map(|site| site.host.wal.len()).sum::<usize>();
+    let written = |cluster: &TestCluster| {
+        cluster
+            .sites
+            .iter()
+            .map(|site| site.host.wal.len())
+            .sum::<usize>()
+    };
     let before = written(&cluster);
     for lag in (0..10).rev() {
         cluster.with(A, |raft, _| raft.set_lag(lag));
@@ -55,13 +83,21 @@ fn an_idle_cluster_keeps_its_leader_and_writes_nothing() {
     }
     assert_eq!((written(&cluster), cluster.leaders.len()), (before, 1));
     let status = cluster.raft(D).status();
-    assert_eq!((status.leader, status.connected_voters, status.elections), (Some(cluster.name(A)), 3, 1));
+    assert_eq!(
+        (status.leader, status.connected_voters, status.elections),
+        (Some(cluster.name(A)), 3, 1)
+    );
     assert!(status.silence <= 100);
 }
 
 #[test]
 fn a_stall_is_no_silence_of_the_others() {
-    for (stalled, millis) in [(&[A, B, C][..], 10_000), (&[B, C], 800), (&[B], 10_000), (&[A], 800)] {
+    for (stalled, millis) in [
+        (&[A, B, C][..], 10_000),
+        (&[B, C], 800),
+        (&[B], 10_000),
+        (&[A], 800),
+    ] {
         let mut cluster = TestCluster::led("vvv");
         for (is_stalled, millis) in [(true, millis), (false, 3000)] {
             for at in stalled {
@@ -69,7 +105,11 @@ fn a_stall_is_no_silence_of_the_others() {
             }
             cluster.run(millis);
         }
-        assert_eq!((cluster.leader(), cluster.leaders.len()), (Some(A), 1), "{stalled:?}");
+        assert_eq!(
+            (cluster.leader(), cluster.leaders.len()),
+            (Some(A), 1),
+            "{stalled:?}"
+        );
     }
 }
 
@@ -90,7 +130,10 @@ fn a_leader_that_runs_a_long_script_is_not_deposed() {
 fn slow_disks_delay_an_election_but_do_not_prevent_it() {
     for sync_times in [[3000, 3000], [0, 3000]] {
         let mut cluster = TestCluster::led("vvv");
-        [cluster.sites[B].host.sync_time, cluster.sites[C].host.sync_time] = sync_times;
+        [
+            cluster.sites[B].host.sync_time,
+            cluster.sites[C].host.sync_time,
+        ] = sync_times;
         cluster.kill(A);
         cluster.run_until(4000, |cluster| cluster.leader().is_some());
     }
@@ -101,7 +144,10 @@ fn a_voter_without_a_link_to_the_leader_deposes_nobody_and_uses_a_relay() {
     let mut cluster = TestCluster::led("vvv");
     cluster.wires[A][C].is_silent = true;
     cluster.run(10_000);
-    assert_eq!((cluster.raft(C).term(), cluster.raft(C).leader()), (Term(1), None));
+    assert_eq!(
+        (cluster.raft(C).term(), cluster.raft(C).leader()),
+        (Term(1), None)
+    );
     assert_eq!(cluster.raft(C).route(), Some(cluster.name(B)));
     assert_eq!(cluster.raft(C).relayed_leader(), Some(cluster.name(A)));
     assert!(cluster.raft(C).hears_leader(cluster.name(B)));
@@ -119,8 +165,9 @@ fn a_deaf_voter_asks_for_no_votes() {
     let mut cluster = TestCluster::led("vvvvv");
     cluster.partition(&[E]);
     cluster.run(5000);
-    let mut sent =
-        cluster.wires[E][B].queues[0].iter().map(|(_, bytes)| postcard::from_bytes(bytes).unwrap());
+    let mut sent = cluster.wires[E][B].queues[0]
+        .iter()
+        .map(|(_, bytes)| postcard::from_bytes(bytes).unwrap());
     assert!(sent.all(|message| matches!(message, RaftMessage::Heartbeat(_))));
 }
 
@@ -132,7 +179,9 @@ fn a_leader_resigns_without_a_majority_or_without_a_disk() {
 
     let mut cluster = TestCluster::led("vvv");
     cluster.sites[A].host.is_loading = true;
-    cluster.run_until(TIMEOUT, |cluster| cluster.leader().is_some_and(|leader| leader != A));
+    cluster.run_until(TIMEOUT, |cluster| {
+        cluster.leader().is_some_and(|leader| leader != A)
+    });
 }
 
 #[test]
@@ -159,7 +208,10 @@ fn a_vote_survives_a_power_cut() {
         cluster.partition(&[A, C]);
         cluster.start(A);
         cluster.sites[A].host.outbox.clear();
-        assert_eq!((first_wins, cluster.elect(C)), (sync_time == 0, sync_time > 0));
+        assert_eq!(
+            (first_wins, cluster.elect(C)),
+            (sync_time == 0, sync_time > 0)
+        );
     }
 }
 
@@ -169,11 +221,16 @@ fn a_vote_survives_a_checkpoint() {
     cluster.partition(&[A]);
     let open = cluster.propose(A);
     cluster.with(A, |raft, host| {
-        host.wal.retain(|written| !matches!(written, Written::Record(_)));
-        host.wal.extend(raft.checkpoint().into_iter().map(Written::Record));
+        host.wal
+            .retain(|written| !matches!(written, Written::Record(_)));
+        host.wal
+            .extend(raft.checkpoint().into_iter().map(Written::Record));
     });
     let log = cluster.sites[A].host.start().log;
-    assert_eq!((log.term(), log.voted_for(), log.last()), (Term(1), Some(cluster.sites[A].host.me), open));
+    assert_eq!(
+        (log.term(), log.voted_for(), log.last()),
+        (Term(1), Some(cluster.sites[A].host.me), open)
+    );
     assert!(log.chain().is_some());
 }
 
@@ -192,11 +249,23 @@ fn a_vote_for_a_longer_log_does_not_count_after_that_log_was_lost() {
     cluster.partition(&[B]);
     let lost = cluster.propose(A);
     assert!(!cluster.elect(B));
-    let ballot =
-        Ballot { candidate: cluster.sites[B].host.me, term: Term(2), last: lost, is_pre_vote: false };
+    let ballot = Ballot {
+        candidate: cluster.sites[B].host.me,
+        term: Term(2),
+        last: lost,
+        is_pre_vote: false,
+    };
     let voter = cluster.sites[C].host.me;
     cluster.with(B, |raft, host| {
-        raft.receive(voter.name, RaftMessage::Vote { voter, ballot, clock: None }, host);
+        raft.receive(
+            voter.name,
+            RaftMessage::Vote {
+                voter,
+                ballot,
+                clock: None,
+            },
+            host,
+        );
     });
     assert!(!cluster.raft(B).is_leader());
 }
@@ -208,7 +277,10 @@ fn a_transfer_waits_until_the_successor_has_the_whole_log() {
     cluster.wires[B][C].holds_entries = true;
     cluster.propose(A);
     let successor = Some(cluster.name(C));
-    assert_eq!(cluster.with(A, |raft, host| raft.transfer(successor, host)), successor);
+    assert_eq!(
+        cluster.with(A, |raft, host| raft.transfer(successor, host)),
+        successor
+    );
     cluster.run(500);
     assert!(cluster.raft(A).is_leader() && !cluster.raft(A).accepts_proposals());
     cluster.heal();
@@ -219,8 +291,16 @@ fn a_transfer_waits_until_the_successor_has_the_whole_log() {
 fn a_failed_transfer_leaves_the_leader_in_office() {
     let mut cluster = TestCluster::led("vvw");
     let witness = Some(cluster.name(C));
-    assert_eq!(cluster.with(A, |raft, host| raft.transfer(witness, host)), None);
+    assert_eq!(
+        cluster.with(A, |raft, host| raft.transfer(witness, host)),
+        None
+    );
     cluster.cut_power(B);
-    assert_eq!(cluster.with(A, |raft, host| raft.transfer(None, host)), Some(cluster.name(B)));
-    cluster.run_until(2 * TIMEOUT + 200, |cluster| cluster.raft(A).accepts_proposals());
+    assert_eq!(
+        cluster.with(A, |raft, host| raft.transfer(None, host)),
+        Some(cluster.name(B))
+    );
+    cluster.run_until(2 * TIMEOUT + 200, |cluster| {
+        cluster.raft(A).accepts_proposals()
+    });
 }

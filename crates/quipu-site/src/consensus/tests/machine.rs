@@ -71,16 +71,30 @@ impl Machine {
                 Written::PlainWrites(count) => self.plain_writes = *count,
             }
         }
-        let options = RaftOptions { timeout: TIMEOUT, may_vote: self.may_vote };
+        let options = RaftOptions {
+            timeout: TIMEOUT,
+            may_vote: self.may_vote,
+        };
         let chain = ReplicaId::new(NodeName::new("chain"), 1);
-        Raft::new(chain, self.me, options, log, self.position(), self.voters(), self)
+        Raft::new(
+            chain,
+            self.me,
+            options,
+            log,
+            self.position(),
+            self.voters(),
+            self,
+        )
     }
 
     pub(super) fn run_disk(&mut self) {
         if self.syncing.is_none() && self.requested > self.synced {
             self.syncing = Some((self.steady, self.wal.len()));
         }
-        if let Some((_, end)) = self.syncing.take_if(|(start, _)| self.steady - *start >= self.sync_time) {
+        if let Some((_, end)) = self
+            .syncing
+            .take_if(|(start, _)| self.steady - *start >= self.sync_time)
+        {
             self.synced = end;
         }
     }
@@ -93,18 +107,28 @@ impl Machine {
     }
 
     pub(super) fn position(&self) -> Position {
-        self.applied.last().map(|entry| entry.position).unwrap_or_default()
+        self.applied
+            .last()
+            .map(|entry| entry.position)
+            .unwrap_or_default()
     }
 
     pub(super) fn voters(&self) -> Vec<Voter> {
-        let latest = self.applied.iter().rev().find_map(|entry| entry.voters.as_ref());
+        let latest = self
+            .applied
+            .iter()
+            .rev()
+            .find_map(|entry| entry.voters.as_ref());
         latest.unwrap_or(&self.first_voters).clone()
     }
 }
 
 impl RaftHost for Machine {
     fn now(&self) -> Now {
-        Now { wall: WallTime(self.steady + self.skew), steady: SteadyTime(self.steady) }
+        Now {
+            wall: WallTime(self.steady + self.skew),
+            steady: SteadyTime(self.steady),
+        }
     }
 
     fn random(&mut self, below: u64) -> u64 {
@@ -126,7 +150,10 @@ impl RaftHost for Machine {
 
     /// A frame begins with the number of plain writes that its author had seen.
     fn has_past(&self, entry: &RaftEntry) -> bool {
-        entry.frame.first_chunk().is_some_and(|count| u64::from_le_bytes(*count) <= self.plain_writes)
+        entry
+            .frame
+            .first_chunk()
+            .is_some_and(|count| u64::from_le_bytes(*count) <= self.plain_writes)
     }
 
     fn is_loading(&self) -> bool {
@@ -134,7 +161,11 @@ impl RaftHost for Machine {
     }
 
     fn send(&mut self, to: NodeName, message: RaftMessage<'_>) {
-        self.outbox.push((to, message.is_entries(), postcard::to_allocvec(&message).unwrap()));
+        self.outbox.push((
+            to,
+            message.is_entries(),
+            postcard::to_allocvec(&message).unwrap(),
+        ));
     }
 
     fn wake(&mut self, to: NodeName) {

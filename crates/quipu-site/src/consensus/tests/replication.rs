@@ -24,7 +24,10 @@ fn a_minority_commits_nothing_and_its_entries_are_dropped() {
     cluster.partition(&[A, B]);
     let lost = cluster.propose(A);
     cluster.run(3000);
-    assert_eq!((cluster.is_committed(lost), cluster.raft(B).position()), (false, lost));
+    assert_eq!(
+        (cluster.is_committed(lost), cluster.raft(B).position()),
+        (false, lost)
+    );
     cluster.heal();
     cluster.run(500);
     assert!(!cluster.is_committed(lost));
@@ -40,7 +43,10 @@ fn a_committed_frame_voids_the_entries_that_conflict_with_it() {
     let winner = cluster.propose(B);
     cluster.run(100);
     cluster.pass_frames(B, A);
-    assert_eq!((cluster.raft(A).is_leader(), cluster.raft(A).position()), (false, winner));
+    assert_eq!(
+        (cluster.raft(A).is_leader(), cluster.raft(A).position()),
+        (false, winner)
+    );
     cluster.start(A);
     assert_eq!(cluster.raft(A).position(), winner);
 }
@@ -119,7 +125,10 @@ fn an_entry_of_an_earlier_term_is_not_committed_by_counting_its_copies() {
     assert!(cluster.elect(A));
     cluster.relink(A, C);
     cluster.run(100);
-    assert_eq!((cluster.raft(C).position(), cluster.is_committed(inherited)), (inherited, false));
+    assert_eq!(
+        (cluster.raft(C).position(), cluster.is_committed(inherited)),
+        (inherited, false)
+    );
 
     // The second leader can still win, and replace it.
     cluster.kill(A);
@@ -151,7 +160,10 @@ fn lost_entries_are_sent_again_and_others_only_once() {
     cluster.wires[A][B].holds_entries = true;
     cluster.propose_with(A, None, 100_000);
     cluster.run(900);
-    let queued: usize = cluster.wires[A][B].queues[1].iter().map(|(_, bytes)| bytes.len()).sum();
+    let queued: usize = cluster.wires[A][B].queues[1]
+        .iter()
+        .map(|(_, bytes)| bytes.len())
+        .sum();
     assert!((100_000..101_000).contains(&queued), "{queued} bytes");
     cluster.wires[A][B].queues[1].pop_front();
     let position = cluster.propose(A);
@@ -177,8 +189,20 @@ fn open_and_held_entries_are_limited_in_bytes() {
 #[test]
 fn a_leader_resigns_instead_of_proposing_an_entry_that_does_not_follow() {
     let mut cluster = TestCluster::scripted("vvv");
-    let (position, previous) = (Position { term: Term(1), index: 100 }, Position::default());
-    let entry = RaftEntry { position, previous, time: WallTime(0), voters: None, frame: Rope::default() };
+    let (position, previous) = (
+        Position {
+            term: Term(1),
+            index: 100,
+        },
+        Position::default(),
+    );
+    let entry = RaftEntry {
+        position,
+        previous,
+        time: WallTime(0),
+        voters: None,
+        frame: Rope::default(),
+    };
     assert!(!cluster.with(A, |raft, host| raft.propose(entry, host)));
     assert_eq!(cluster.leader(), None);
 }
@@ -195,7 +219,10 @@ fn an_acknowledged_entry_survives_a_start_at_which_its_predecessor_is_not_applie
     let acknowledged = cluster.propose(A);
     cluster.run(100);
     cluster.partition(&[A]);
-    cluster.sites[B].host.wal.retain(|written| !matches!(written, Written::Applied(_)));
+    cluster.sites[B]
+        .host
+        .wal
+        .retain(|written| !matches!(written, Written::Applied(_)));
     cluster.start(B);
     assert_eq!(cluster.raft(B).position(), acknowledged);
     assert!(!cluster.elect(B) && !cluster.elect(C));
@@ -212,7 +239,10 @@ fn a_partly_written_checkpoint_loses_no_entry() {
     // A snapshot may have applied the first entry already.
     for applied in [cluster.sites[A].host.position(), positions[0]] {
         let mut log = RaftLog::default();
-        checkpoint.iter().chain(&checkpoint[..2]).for_each(|record| log.replay(record, applied).unwrap());
+        checkpoint
+            .iter()
+            .chain(&checkpoint[..2])
+            .for_each(|record| log.replay(record, applied).unwrap());
         assert_eq!(log.last(), positions[2]);
     }
 }

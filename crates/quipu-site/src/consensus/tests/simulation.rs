@@ -22,10 +22,15 @@ fn random_faults_break_no_safety_property_and_decisions_resume() {
 
 fn simulate(seed: u64) {
     let mut rng = Rng::with_seed(seed);
-    let kinds = rng.choice(["vvv", "vvv", "vvvs", "vvvvv", "vvvss", "vvw", "vvws"]).unwrap();
+    let kinds = rng
+        .choice(["vvv", "vvv", "vvvs", "vvvvv", "vvvss", "vvw", "vvws"])
+        .unwrap();
     let mut cluster = TestCluster::new(kinds, seed);
     cluster.delay = rng.choice([10, 10, 40, 100]).unwrap();
-    cluster.sites.iter_mut().for_each(|site| site.host.sync_time = rng.choice([0, 30, 150]).unwrap());
+    cluster
+        .sites
+        .iter_mut()
+        .for_each(|site| site.host.sync_time = rng.choice([0, 30, 150]).unwrap());
     let longest_pause = rng.choice([60, 200, 600]).unwrap();
     for _ in 0..120 {
         inject_fault(&mut cluster, &mut rng);
@@ -44,14 +49,20 @@ fn simulate(seed: u64) {
     cluster.run(5000);
     let position = cluster.propose(cluster.leader().expect("there is no leader"));
     cluster.run_until(2000, |cluster| {
-        cluster.sites.iter().all(|site| site.host.me.is_witness || site.host.position() >= position)
+        cluster
+            .sites
+            .iter()
+            .all(|site| site.host.me.is_witness || site.host.position() >= position)
     });
     assert!(cluster.is_committed(position));
 }
 
 fn inject_fault(cluster: &mut TestCluster, rng: &mut Rng) {
     let count = cluster.sites.len();
-    let at = cluster.leader().filter(|_| rng.u8(..4) == 0).unwrap_or_else(|| rng.usize(..count));
+    let at = cluster
+        .leader()
+        .filter(|_| rng.u8(..4) == 0)
+        .unwrap_or_else(|| rng.usize(..count));
     let other = (at + rng.usize(1..count)) % count;
     if !cluster.sites[at].is_up {
         return cluster.start(at);
@@ -76,8 +87,10 @@ fn inject_fault(cluster: &mut TestCluster, rng: &mut Rng) {
         12..=14 => cluster.campaign(at),
         15 => _ = cluster.with(at, |raft, host| raft.transfer(None, host)),
         16 => {
-            cluster
-                .with(at, |raft, host| host.wal.extend(raft.checkpoint().into_iter().map(Written::Record)));
+            cluster.with(at, |raft, host| {
+                host.wal
+                    .extend(raft.checkpoint().into_iter().map(Written::Record))
+            });
         }
         17..=19 => cluster.heal(),
         _ => {}
@@ -105,7 +118,12 @@ fn damage(bytes: &[u8], rng: &mut Rng) -> Vec<u8> {
     let at = rng.usize(..bytes.len());
     match rng.u8(..5) {
         0 => bytes.truncate(at),
-        1 => _ = bytes.splice(at..=at, postcard::to_allocvec(&(u64::MAX - rng.u64(..2))).unwrap()),
+        1 => {
+            _ = bytes.splice(
+                at..=at,
+                postcard::to_allocvec(&(u64::MAX - rng.u64(..2))).unwrap(),
+            )
+        }
         2 => bytes[at] = rng.u8(..),
         _ => bytes[at] = rng.u8(..4),
     }
@@ -138,7 +156,9 @@ fn damaged_messages_cause_no_panic() {
         for _ in 0..300 {
             let (from, bytes) = rng.choice(&messages).unwrap();
             let bytes = damage(bytes, &mut rng);
-            let Ok(message) = postcard::from_bytes(&bytes) else { continue };
+            let Ok(message) = postcard::from_bytes(&bytes) else {
+                continue;
+            };
             cluster.with((from + rng.usize(1..3)) % 3, |raft, host| {
                 host.steady += 100;
                 raft.receive(members[*from], message, host);
@@ -152,7 +172,10 @@ fn damaged_messages_cause_no_panic() {
             });
         }
         // Whatever a site has written, it can start from.
-        cluster.sites.iter_mut().for_each(|site| _ = site.host.start());
+        cluster
+            .sites
+            .iter_mut()
+            .for_each(|site| _ = site.host.start());
     }
 }
 
@@ -163,8 +186,18 @@ fn damaged_records_cause_no_panic() {
         let (mut rng, mut log) = (Rng::with_seed(seed), RaftLog::default());
         for written in &cluster.sites[A].host.wal {
             if let Written::Record(record) = written {
-                let bytes = if rng.bool() { damage(record, &mut rng) } else { record.to_vec() };
-                _ = log.replay(&bytes, Position { term: Term(1), index: rng.u64(..10) });
+                let bytes = if rng.bool() {
+                    damage(record, &mut rng)
+                } else {
+                    record.to_vec()
+                };
+                _ = log.replay(
+                    &bytes,
+                    Position {
+                        term: Term(1),
+                        index: rng.u64(..10),
+                    },
+                );
                 _ = log.checkpoint();
             }
         }

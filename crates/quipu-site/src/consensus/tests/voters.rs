@@ -12,7 +12,13 @@ fn restore(cluster: &mut TestCluster, at: usize) {
 
 #[test]
 fn there_are_three_voters_or_five() {
-    let cases = [("vvvs", "abc"), ("vvvss", "abcde"), ("vvvsss", "abcde"), ("vvvsx", "abc"), ("vvws", "abd")];
+    let cases = [
+        ("vvvs", "abc"),
+        ("vvvss", "abcde"),
+        ("vvvsss", "abcde"),
+        ("vvvsx", "abc"),
+        ("vvws", "abd"),
+    ];
     for (kinds, voters) in cases {
         let mut cluster = TestCluster::led(kinds);
         cluster.run(1000);
@@ -22,7 +28,12 @@ fn there_are_three_voters_or_five() {
 
 #[test]
 fn a_voter_is_replaced_after_a_minute_if_there_is_a_spare() {
-    for (kinds, voters) in [("vvvs", "abd"), ("vvvx", "abd"), ("vvwx", "abd"), ("vvv", "abc")] {
+    for (kinds, voters) in [
+        ("vvvs", "abd"),
+        ("vvvx", "abd"),
+        ("vvwx", "abd"),
+        ("vvv", "abc"),
+    ] {
         let mut cluster = TestCluster::led(kinds);
         cluster.kill(C);
         cluster.run(59 * TIMEOUT);
@@ -52,7 +63,10 @@ fn a_forgotten_site_loses_its_vote() {
     cluster.kill(B);
     cluster.kill(C);
     cluster.run(3000);
-    assert_eq!((cluster.voters(A), cluster.leader()), ("ade".to_owned(), Some(A)));
+    assert_eq!(
+        (cluster.voters(A), cluster.leader()),
+        ("ade".to_owned(), Some(A))
+    );
 }
 
 #[test]
@@ -68,7 +82,10 @@ fn a_site_that_must_not_vote_is_replaced_even_if_it_leads() {
 #[test]
 fn a_site_that_is_behind_does_not_become_a_voter() {
     let mut cluster = TestCluster::led("vvvs");
-    cluster.wires.iter_mut().for_each(|wires| wires[D].holds_entries = true);
+    cluster
+        .wires
+        .iter_mut()
+        .for_each(|wires| wires[D].holds_entries = true);
     cluster.propose(A);
     cluster.run(4 * TIMEOUT);
     cluster.members.remove(C);
@@ -98,7 +115,13 @@ fn a_restored_directory_becomes_a_new_voter() {
             let mut cluster = TestCluster::led(kinds);
             restore(&mut cluster, at);
             cluster.run(2000);
-            assert!(cluster.sites[A].host.voters().contains(&cluster.sites[at].host.me), "{kinds} {at}");
+            assert!(
+                cluster.sites[A]
+                    .host
+                    .voters()
+                    .contains(&cluster.sites[at].host.me),
+                "{kinds} {at}"
+            );
             assert_eq!(cluster.voters(A), "abc");
         }
     }

@@ -18,13 +18,17 @@ fn the_witness_is_not_used_while_the_other_site_keeps_up() {
     }
     assert_eq!(cluster.sites[C].host.wal.len(), written);
     cluster.kill(A);
-    cluster.run_until(3000, |cluster| cluster.committed.last().unwrap().position.term == Term(2));
+    cluster.run_until(3000, |cluster| {
+        cluster.committed.last().unwrap().position.term == Term(2)
+    });
 }
 
 #[test]
 fn the_witness_commits_if_the_other_site_is_away_or_behind() {
-    let faults: [fn(&mut TestCluster); 2] =
-        [|cluster| cluster.kill(B), |cluster| cluster.sites[B].host.is_loading = true];
+    let faults: [fn(&mut TestCluster); 2] = [
+        |cluster| cluster.kill(B),
+        |cluster| cluster.sites[B].host.is_loading = true,
+    ];
     for fault in faults {
         let mut cluster = TestCluster::led("vvw");
         fault(&mut cluster);
@@ -68,8 +72,16 @@ fn the_witness_learns_no_position_that_the_leader_can_lose() {
 fn the_witness_refuses_a_position_of_an_earlier_term() {
     let mut cluster = TestCluster::scripted("vvw");
     assert!(cluster.elect(B));
-    let (from, position) = (cluster.name(A), Position { term: Term(1), index: 100 });
-    cluster.with(C, |raft, host| raft.receive(from, RaftMessage::Witness(position), host));
+    let (from, position) = (
+        cluster.name(A),
+        Position {
+            term: Term(1),
+            index: 100,
+        },
+    );
+    cluster.with(C, |raft, host| {
+        raft.receive(from, RaftMessage::Witness(position), host)
+    });
     assert_eq!(cluster.raft(C).position(), Position::default());
 }
 

@@ -19,7 +19,11 @@ fn store(name: &str, incarnation: u64, frames: &[Frame]) -> Store {
 /// Returns a backup of paris, the home of a cluster with these other members, and what paris wrote later.
 fn history(others: &[&str]) -> (Vec<Frame>, Vec<Frame>) {
     let mut paris = store("paris", 1, &[]);
-    for (name, value) in others.iter().map(|name| (*name, *name)).chain([("", "1"), ("paris", "paris")]) {
+    for (name, value) in others
+        .iter()
+        .map(|name| (*name, *name))
+        .chain([("", "1"), ("paris", "paris")])
+    {
         paris.write_reserved(name.as_bytes(), value.as_bytes());
     }
     paris.set_home(b"", "paris", false);
@@ -28,8 +32,10 @@ fn history(others: &[&str]) -> (Vec<Frame>, Vec<Frame>) {
 
 impl Host {
     fn start(name: &str, frames: &[Frame], peers: &[&str], is_behind: bool) -> Self {
-        let settings =
-            Settings { peers: peers.iter().map(ToString::to_string).collect(), ..Settings::new(name) };
+        let settings = Settings {
+            peers: peers.iter().map(ToString::to_string).collect(),
+            ..Settings::new(name)
+        };
         let mut host = Self::open(store(name, 2, frames), settings, 7);
         if is_behind {
             host.note_behind();
@@ -45,15 +51,21 @@ impl Host {
 
     /// Links a site, unless it is linked, and receives its heartbeat.
     fn hear_of(&mut self, other: &Store) {
-        let hello =
-            Hello { site: other.id().node.to_string(), incarnation: other.id(), ..self.hello(0, Vec::new()) };
+        let hello = Hello {
+            site: other.id().node.to_string(),
+            incarnation: other.id(),
+            ..self.hello(0, Vec::new())
+        };
         self.link(&hello).unwrap();
         self.hear(other.id(), &other.version(), self.now.wall.0);
     }
 
     fn receive_frames(&mut self, frames: &[Frame]) {
         for frame in frames {
-            self.receive("tokyo", &[Message::Frame(Bytes::new(&frame.bytes)).encode()]);
+            self.receive(
+                "tokyo",
+                &[Message::Frame(Bytes::new(&frame.bytes)).encode()],
+            );
         }
     }
 }
@@ -65,7 +77,10 @@ fn a_home_waits_for_a_linked_site_however_long_that_takes() {
     let mut paris = Host::start("paris", &backup, &[], false);
     paris.hear_of(&tokyo);
     assert!(!paris.decides_after(3_600_000));
-    let state = HomeState::CatchingUp { linked: vec!["tokyo".into()], absent: Vec::new() };
+    let state = HomeState::CatchingUp {
+        linked: vec!["tokyo".into()],
+        absent: Vec::new(),
+    };
     assert_eq!(paris.home_states()["paris"], state);
     // The end of the link changes nothing.
     paris.step(Input::Unlinked("tokyo".into()));
@@ -124,7 +139,11 @@ fn a_backup_from_before_other_sites_joined_waits_for_them() {
     let (backup, later) = history(&[]);
     let mut paris = Host::start("paris", &backup, &["tokyo"], true);
     assert!(!paris.decides_after(60_000));
-    paris.hear_of(&store("tokyo", 1, &[backup.clone(), later.clone()].concat()));
+    paris.hear_of(&store(
+        "tokyo",
+        1,
+        &[backup.clone(), later.clone()].concat(),
+    ));
     paris.receive_frames(&later);
     assert!(paris.decides_after(0));
     // Without an address, the others have time to link.
@@ -135,7 +154,10 @@ fn a_backup_from_before_other_sites_joined_waits_for_them() {
 #[test]
 fn a_restored_site_that_has_caught_up_with_the_home_can_take_it_over() {
     let (backup, _) = history(&["tokyo", "oslo"]);
-    let (mut paris, mut tokyo) = (store("paris", 3, &backup), Host::start("tokyo", &backup, &[], true));
+    let (mut paris, mut tokyo) = (
+        store("paris", 3, &backup),
+        Host::start("tokyo", &backup, &[], true),
+    );
     tokyo.hear_of(&paris);
     assert!(!tokyo.decides_after(0));
     paris.set_time(tokyo.now.wall.0);
@@ -170,7 +192,10 @@ fn exchange(paris: &mut Host, tokyo: &mut Host) {
 fn a_site_that_stops_right_after_it_became_the_home_passes_it_on() {
     // The clock of tokyo is ahead, so it has to wait before it decides.
     let [mut paris, mut tokyo] = [("paris", 10_000), ("tokyo", 13_000)].map(|(name, wall)| Host {
-        now: Now { wall: WallTime(wall), steady: SteadyTime(10_000) },
+        now: Now {
+            wall: WallTime(wall),
+            steady: SteadyTime(10_000),
+        },
         ..Host::new(name)
     });
     paris.connect(&mut tokyo);
@@ -187,7 +212,10 @@ fn a_site_that_stops_right_after_it_became_the_home_passes_it_on() {
 #[test]
 fn a_new_home_prolongs_the_locks_by_its_lag_and_then_uses_its_own_clock() {
     let [mut paris, mut tokyo] = [("paris", 10_000), ("tokyo", 13_000)].map(|(name, wall)| Host {
-        now: Now { wall: WallTime(wall), steady: SteadyTime(10_000) },
+        now: Now {
+            wall: WallTime(wall),
+            steady: SteadyTime(10_000),
+        },
         ..Host::new(name)
     });
     paris.connect(&mut tokyo);
@@ -199,7 +227,10 @@ fn a_new_home_prolongs_the_locks_by_its_lag_and_then_uses_its_own_clock() {
     // Slewing takes a millisecond from the lag.
     assert_eq!((tokyo.store.lag(), tokyo.decides()), (2999, false));
 
-    tokyo.now = Now { wall: WallTime(16_000), steady: SteadyTime(13_000) };
+    tokyo.now = Now {
+        wall: WallTime(16_000),
+        steady: SteadyTime(13_000),
+    };
     exchange(&mut paris, &mut tokyo);
     assert_eq!((tokyo.store.now(), tokyo.decides()), (16_000, true));
     assert_eq!(tokyo.call("PEXPIRETIME lock"), Reply::Integer(22_999));

@@ -34,7 +34,10 @@ fn cost_beside(clients: usize) -> (u64, usize) {
 #[test]
 fn work_and_traffic_do_not_grow_with_blocked_clients() {
     let (few, many) = (cost_beside(50), cost_beside(500));
-    assert!(many.0 < few.0 * 11 / 10 && many.1 < few.1 * 11 / 10, "{few:?} {many:?}");
+    assert!(
+        many.0 < few.0 * 11 / 10 && many.1 < few.1 * 11 / 10,
+        "{few:?} {many:?}"
+    );
 }
 
 #[test]
@@ -99,10 +102,18 @@ fn each_command_that_fills_a_key_wakes_a_client_at_any_site() {
         (0, "RENAME source jobs"),
         (0, "SORT source ALPHA STORE jobs"),
         (0, "LMOVE source jobs LEFT LEFT"),
-        (0, "EVAL redis.call('RESTORE','jobs',0,redis.call('DUMP','source')) 0"),
+        (
+            0,
+            "EVAL redis.call('RESTORE','jobs',0,redis.call('DUMP','source')) 0",
+        ),
     ];
     for (database, line) in commands {
-        for (client, writer) in [(PARIS, PARIS), (PARIS, TOKYO), (TOKYO, PARIS), (TOKYO, TOKYO)] {
+        for (client, writer) in [
+            (PARIS, PARIS),
+            (PARIS, TOKYO),
+            (TOKYO, PARIS),
+            (TOKYO, TOKYO),
+        ] {
             let mut pair = Pair::new();
             pair.call_in(writer, 1, "RPUSH jobs a");
             pair.call(writer, "RPUSH source a");
@@ -110,7 +121,11 @@ fn each_command_that_fills_a_key_wakes_a_client_at_any_site() {
             pair.exchange();
             let reply = pair.call_in(writer, database, line);
             pair.exchange();
-            assert_eq!(pair.answer(client, number).as_deref(), Some("[jobs a]"), "{line}: {reply}");
+            assert_eq!(
+                pair.answer(client, number).as_deref(),
+                Some("[jobs a]"),
+                "{line}: {reply}"
+            );
         }
     }
 }
@@ -130,7 +145,11 @@ fn clients_stay_in_their_database_and_their_order_after_a_swap() {
     pair.call_in(PARIS, 1, "RPUSH jobs other");
     pair.exchange();
     assert_eq!(pair.answer(TOKYO, reader).unwrap(), "[[s [[1-1 [a b]]]]]");
-    assert!(pair.answer(TOKYO, consumer).unwrap().starts_with("NOGROUP "));
+    assert!(
+        pair.answer(TOKYO, consumer)
+            .unwrap()
+            .starts_with("NOGROUP ")
+    );
     assert!(pair.answers.is_empty());
     for (element, at, number) in [("a", PARIS, first), ("b", TOKYO, second)] {
         pair.call(PARIS, &format!("RPUSH jobs {element}"));
@@ -151,7 +170,8 @@ fn a_forwarded_push_serves_a_blocked_client_before_the_next_request() {
 #[test]
 fn a_home_that_cannot_decide_serves_readers_at_once_and_pops_later() {
     let mut pair = Pair::new();
-    let [reader, worker] = ["XREAD BLOCK 0 STREAMS s $", "BLPOP jobs 0"].map(|line| pair.block(PARIS, line));
+    let [reader, worker] =
+        ["XREAD BLOCK 0 STREAMS s $", "BLPOP jobs 0"].map(|line| pair.block(PARIS, line));
     pair.sites[PARIS].note_behind();
     pair.call(PARIS, "XADD s 1-0 a b");
     pair.call(PARIS, "RPUSH jobs a");
@@ -174,12 +194,24 @@ fn a_recall_ends_when_each_element_in_transit_has_reached_its_client() {
     pair.sites[TOKYO].abandon(last);
     pair.sites[TOKYO].recall_requests();
     pair.sites[TOKYO].abandon(gone);
-    assert_eq!(pair.sites[TOKYO].undrained_requests().collect::<Vec<_>>(), [true; 5]);
+    assert_eq!(
+        pair.sites[TOKYO].undrained_requests().collect::<Vec<_>>(),
+        [true; 5]
+    );
     pair.exchange();
-    assert_eq!((pair.sites[TOKYO].undrained_requests().count(), pair.sites[PARIS].waiting_clients()), (0, 0));
-    let answers =
-        [served, pop, recalled, unsent].map(|number| pair.answer(TOKYO, number).unwrap_or_default());
-    assert_eq!((answers, pair.answers.len()), (["[jobs a]", "c", "", ""].map(String::from), 0));
+    assert_eq!(
+        (
+            pair.sites[TOKYO].undrained_requests().count(),
+            pair.sites[PARIS].waiting_clients()
+        ),
+        (0, 0)
+    );
+    let answers = [served, pop, recalled, unsent]
+        .map(|number| pair.answer(TOKYO, number).unwrap_or_default());
+    assert_eq!(
+        (answers, pair.answers.len()),
+        (["[jobs a]", "c", "", ""].map(String::from), 0)
+    );
     pair.exchange();
     assert_eq!(pair.call(PARIS, "LRANGE other 0 -1"), "[b]");
 }
@@ -193,8 +225,14 @@ fn a_home_that_is_about_to_stop_takes_nothing_for_others() {
     pair.call(TOKYO, "RPUSH jobs a b");
     let pop = pair.ask(task("RPOP jobs"));
     pair.exchange();
-    assert_eq!((pair.call(PARIS, "LLEN jobs"), pair.answers.len()), ("2".to_owned(), 0));
+    assert_eq!(
+        (pair.call(PARIS, "LLEN jobs"), pair.answers.len()),
+        ("2".to_owned(), 0)
+    );
     pair.sites[PARIS].store.set_home(b"", "tokyo", false);
     pair.pass(500);
-    assert_eq!([waiting, pop].map(|number| pair.answer(TOKYO, number).unwrap()), ["[jobs a]", "b"]);
+    assert_eq!(
+        [waiting, pop].map(|number| pair.answer(TOKYO, number).unwrap()),
+        ["[jobs a]", "b"]
+    );
 }

@@ -6,7 +6,10 @@ use super::*;
 fn limited() -> Pair {
     let mut pair = Pair::new();
     for site in &mut pair.sites {
-        site.homes.limits = crate::home::Limits { open: 10_000, unconfirmed: 10_000 };
+        site.homes.limits = crate::home::Limits {
+            open: 10_000,
+            unconfirmed: 10_000,
+        };
         site.limit_replies(10_000);
     }
     pair.call(PARIS, &format!("SET k {}", "x".repeat(4000)));
@@ -19,12 +22,24 @@ fn limited() -> Pair {
 fn a_reply_beyond_the_limit_becomes_an_error() {
     let mut pair = limited();
     assert_eq!(pair.forward(task("MGET k k")), "[<4000> <4000>]");
-    assert!(pair.forward(task("MGET k k k")).starts_with("ERR the reply is too large"));
+    assert!(
+        pair.forward(task("MGET k k k"))
+            .starts_with("ERR the reply is too large")
+    );
     pair.call(TOKYO, "SADD s member");
     let reply = pair.forward(transaction(&["SRANDMEMBER s -100000", "INCR n"]));
-    assert!(reply.starts_with("[ERR the reply is too large") && reply.ends_with(" 1]"), "{reply}");
+    assert!(
+        reply.starts_with("[ERR the reply is too large") && reply.ends_with(" 1]"),
+        "{reply}"
+    );
     let reply = pair.forward(transaction(&["GETEX k"; 50]));
-    assert_eq!((reply.matches("<4000>").count(), reply.matches("has run").count()), (2, 48));
+    assert_eq!(
+        (
+            reply.matches("<4000>").count(),
+            reply.matches("has run").count()
+        ),
+        (2, 48)
+    );
     assert!(pair.traffic < 30_000, "{}", pair.traffic);
     pair.call(PARIS, "SETRANGE k 19999 x");
     assert_eq!(pair.forward(task("GET k")), "<20000>");
@@ -35,19 +50,27 @@ fn an_element_is_either_in_the_reply_or_still_there() {
     let mut pair = limited();
     (0..6).for_each(|_| _ = pair.call(PARIS, &format!("RPUSH jobs {}", "x".repeat(4000))));
     let reply = pair.forward(transaction(&["LPOP jobs 4", "LPOP jobs", "LLEN jobs"]));
-    assert!(reply.starts_with("[[<4000> <4000> <4000> <4000>] ERR the command has not run"), "{reply}");
+    assert!(
+        reply.starts_with("[[<4000> <4000> <4000> <4000>] ERR the command has not run"),
+        "{reply}"
+    );
     assert!(reply.ends_with(" 2]"), "{reply}");
 }
 
 #[test]
 fn a_site_gets_further_results_once_it_has_confirmed_the_earlier_ones() {
     let mut pair = limited();
-    pair.sites.iter_mut().for_each(|site| site.homes.limits.open = usize::MAX);
+    pair.sites
+        .iter_mut()
+        .for_each(|site| site.homes.limits.open = usize::MAX);
     pair.call(PARIS, "QUIPU.HOME s paris");
     pair.exchange();
     let line = "XREAD BLOCK 0 STREAMS s $";
     for _ in 0..10 {
-        let read = Task { key: b"s".to_vec().into(), ..task(line) };
+        let read = Task {
+            key: b"s".to_vec().into(),
+            ..task(line)
+        };
         pair.sites[TOKYO].wait(read, pair.now).unwrap_err();
         pair.exchange();
     }
@@ -70,7 +93,10 @@ fn requests_beyond_the_limit_are_refused_until_earlier_ones_have_ended() {
     }
     assert!(!pair.sites[TOKYO].has_room_for(&large));
     let refusal = crate::home::executor::error(Task::NO_ROOM);
-    assert_eq!(pair.sites[TOKYO].wait(task("BLPOP jobs 0"), pair.now), Ok(refusal));
+    assert_eq!(
+        pair.sites[TOKYO].wait(task("BLPOP jobs 0"), pair.now),
+        Ok(refusal)
+    );
     pair.exchange();
     assert!(pair.sites[TOKYO].has_room_for(&large) && pair.answers.len() == 2);
 }

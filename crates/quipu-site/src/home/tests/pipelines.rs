@@ -7,7 +7,10 @@ use crate::testing::task;
 use crate::{Input, Task};
 
 fn pipeline(lines: &[&str]) -> Task {
-    Task { commands: lines.iter().flat_map(|line| task(line).commands).collect(), ..Task::default() }
+    Task {
+        commands: lines.iter().flat_map(|line| task(line).commands).collect(),
+        ..Task::default()
+    }
 }
 
 /// Loads a large script at tokyo, and returns a task that calls it.
@@ -30,7 +33,10 @@ fn requests_keep_their_order_if_the_home_moves_away_and_back() {
     pair.step(PARIS, Input::Tick);
     pair.receive(PARIS, &late);
     pair.pass(500);
-    assert_eq!([first, second].map(|number| pair.answer(TOKYO, number).unwrap()), ["1", "2"]);
+    assert_eq!(
+        [first, second].map(|number| pair.answer(TOKYO, number).unwrap()),
+        ["1", "2"]
+    );
 }
 
 #[test]
@@ -65,7 +71,10 @@ fn a_request_does_not_time_out_while_those_before_it_are_answered() {
         pair.deliver(PARIS);
     }
     pair.pass(600);
-    assert_eq!(numbers.map(|number| pair.answer(TOKYO, number).unwrap()), ["1", "2", "3", "4"]);
+    assert_eq!(
+        numbers.map(|number| pair.answer(TOKYO, number).unwrap()),
+        ["1", "2", "3", "4"]
+    );
 }
 
 #[test]
@@ -125,6 +134,9 @@ fn a_request_that_has_timed_out_in_a_stalled_link_does_not_run_afterwards() {
     pair.now.wall += 1;
     pair.receive(PARIS, &stalled);
     pair.pass(1000);
-    assert_eq!([PARIS, TOKYO].map(|at| pair.call(at, "GET k")), ["new", "new"]);
+    assert_eq!(
+        [PARIS, TOKYO].map(|at| pair.call(at, "GET k")),
+        ["new", "new"]
+    );
     assert_eq!(pair.forward(task("INCR n")), "1");
 }

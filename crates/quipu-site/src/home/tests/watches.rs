@@ -17,7 +17,10 @@ fn with_hash(mut pair: Pair) -> (Pair, Task) {
 /// Returns a transaction of tokyo that watches `k`.
 fn update(pair: &mut Pair) -> Task {
     let watched = vec![(ByteBuf::from("k"), pair.sites[TOKYO].watch_digest(b"k"))];
-    Task { watched: Some(watched), ..transaction(&["INCR runs"]) }
+    Task {
+        watched: Some(watched),
+        ..transaction(&["INCR runs"])
+    }
 }
 
 #[test]
@@ -38,7 +41,11 @@ fn only_small_keys_have_a_digest() {
             assert!(number > 1 || is_digest(&pair.sites[TOKYO].watch_digest(b"k")));
             pair.call(TOKYO, &line.replace('#', &number.to_string()));
         }
-        assert!(!is_digest(&pair.sites[TOKYO].watch_digest(b"k")), "{}", &line[..8]);
+        assert!(
+            !is_digest(&pair.sites[TOKYO].watch_digest(b"k")),
+            "{}",
+            &line[..8]
+        );
         let task = update(&mut pair);
         assert_eq!(pair.forward(task), "[1]");
     }
@@ -64,9 +71,15 @@ fn a_change_at_the_home_that_the_client_has_not_seen_ends_its_transaction() {
 #[test]
 fn of_two_transactions_with_the_same_version_one_runs() {
     let (mut pair, _) = with_hash(Pair::new());
-    let task = Task { commands: transaction(&["HINCRBY k n 1"]).commands, ..update(&mut pair) };
+    let task = Task {
+        commands: transaction(&["HINCRBY k n 1"]).commands,
+        ..update(&mut pair)
+    };
     let first = pair.ask(task.clone());
-    assert_eq!([pair.forward(task), pair.answer(TOKYO, first).unwrap()], ["null", "[1]"]);
+    assert_eq!(
+        [pair.forward(task), pair.answer(TOKYO, first).unwrap()],
+        ["null", "[1]"]
+    );
 }
 
 #[test]
@@ -130,9 +143,11 @@ fn a_request_that_heartbeats_have_overtaken_is_compared_with_its_own_version() {
 #[test]
 fn a_change_that_was_undone_ends_the_transaction() {
     let large = format!("SET other {}", "x".repeat(300_000));
-    for (mode, other, reply) in
-        [("decisions", "INCR other", "null"), ("decisions", &large, "null"), ("strong", &large, "null")]
-    {
+    for (mode, other, reply) in [
+        ("decisions", "INCR other", "null"),
+        ("decisions", &large, "null"),
+        ("strong", &large, "null"),
+    ] {
         let mut pair = Pair::new();
         pair.call(PARIS, &format!("QUIPU.CONSISTENCY k {mode}"));
         pair.pass(200);
@@ -159,6 +174,10 @@ fn a_plain_write_that_a_transaction_has_missed_is_reported() {
         pair.pass(200);
 
         assert_eq!(pair.answer(TOKYO, number).as_deref(), Some("[1]"));
-        assert_eq!(pair.sites[TOKYO].store.races.found.total(RaceKind::Watch), races, "{line}");
+        assert_eq!(
+            pair.sites[TOKYO].store.races.found.total(RaceKind::Watch),
+            races,
+            "{line}"
+        );
     }
 }

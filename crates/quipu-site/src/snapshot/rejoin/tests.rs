@@ -18,14 +18,26 @@ struct Cluster {
 impl Cluster {
     fn new(count: usize, seed: u64) -> Self {
         let sites = NAMES[..count].iter().copied().map(Host::new).collect();
-        Self { sites, rng: fastrand::Rng::with_seed(seed), now: 1, merges: 0 }
+        Self {
+            sites,
+            rng: fastrand::Rng::with_seed(seed),
+            now: 1,
+            merges: 0,
+        }
     }
 
     fn step(&mut self, at: usize, input: Input<'_>) {
-        let index = |name: NodeName| NAMES.iter().position(|other| *other == name.as_str()).unwrap();
+        let index = |name: NodeName| {
+            NAMES
+                .iter()
+                .position(|other| *other == name.as_str())
+                .unwrap()
+        };
         for effect in self.sites[at].at(self.now).step_and_save(input) {
             match effect {
-                Effect::Send(to, bytes) => self.step(index(to), Input::Received(NAMES[at].into(), &bytes)),
+                Effect::Send(to, bytes) => {
+                    self.step(index(to), Input::Received(NAMES[at].into(), &bytes))
+                }
                 Effect::Unlink(name, reason) => {
                     assert!(!reason.is_for_both, "{}", reason.text);
                     self.unlink(at, index(name));
@@ -73,7 +85,10 @@ impl Cluster {
 fn drop_wal(host: &mut Host) {
     let end = host.wal.end();
     host.step(Input::SnapshotSaved(end, Some(0)));
-    host.wal.memory = MemoryWal { begin: end, frames: Vec::new() };
+    host.wal.memory = MemoryWal {
+        begin: end,
+        frames: Vec::new(),
+    };
 }
 
 #[test]
@@ -99,10 +114,24 @@ fn sites_that_forgot_each_other_rejoin_with_all_their_writes() {
         cluster.run(100, |_, _| true, false);
         assert_eq!(cluster.merges, 1, "seed {seed}");
         for site in &mut cluster.sites {
-            assert_eq!((site.is_loading(), site.members().len()), (false, count), "seed {seed}");
-            assert_eq!((site.store.has(b"paris0"), site.store.has(b"paris1")), (false, false));
-            assert_eq!(site.call("GET n"), Reply::Bulk(increments.to_string().into()), "seed {seed}");
-            assert_eq!(site.call("SCARD set"), Reply::Integer(count.try_into().unwrap()));
+            assert_eq!(
+                (site.is_loading(), site.members().len()),
+                (false, count),
+                "seed {seed}"
+            );
+            assert_eq!(
+                (site.store.has(b"paris0"), site.store.has(b"paris1")),
+                (false, false)
+            );
+            assert_eq!(
+                site.call("GET n"),
+                Reply::Bulk(increments.to_string().into()),
+                "seed {seed}"
+            );
+            assert_eq!(
+                site.call("SCARD set"),
+                Reply::Integer(count.try_into().unwrap())
+            );
         }
     }
 }
@@ -118,11 +147,20 @@ fn sites_do_not_merge_while_a_member_may_have_the_frames() {
         drop_wal(host);
     }
     cluster.run(100, |one, other| one + other == 5, false);
-    assert!(cluster.sites[3].snapshots.rejoin.diverged(&cluster.sites[3].peers).eq(["oslo".into()]));
+    assert!(
+        cluster.sites[3]
+            .snapshots
+            .rejoin
+            .diverged(&cluster.sites[3].peers)
+            .eq(["oslo".into()])
+    );
     cluster.run(50, |_, _| true, false);
     assert_eq!(cluster.merges, 0);
     for site in &mut cluster.sites {
-        assert_eq!(site.call("GET n"), Reply::Bulk(increments.to_string().into()));
+        assert_eq!(
+            site.call("GET n"),
+            Reply::Bulk(increments.to_string().into())
+        );
     }
 }
 
@@ -130,8 +168,18 @@ fn sites_do_not_merge_while_a_member_may_have_the_frames() {
 fn a_site_that_has_joined_goes_on_serving_when_the_snapshot_of_a_slower_peer_arrives() {
     let mut cluster = Cluster::new(2, 0);
     let mut total = cluster.run(20, |_, _| true, true);
-    let mut oslo = Host::open(store("oslo", 1), Settings { cluster: None, ..Settings::new("oslo") }, 7);
-    cluster.sites.iter_mut().for_each(|site| site.connect(&mut oslo));
+    let mut oslo = Host::open(
+        store("oslo", 1),
+        Settings {
+            cluster: None,
+            ..Settings::new("oslo")
+        },
+        7,
+    );
+    cluster
+        .sites
+        .iter_mut()
+        .for_each(|site| site.connect(&mut oslo));
     cluster.sites.push(oslo);
     for _ in 0..10 {
         for (from, to) in [(0, 2), (2, 0)] {
@@ -145,6 +193,13 @@ fn a_site_that_has_joined_goes_on_serving_when_the_snapshot_of_a_slower_peer_arr
     total += cluster.run(20, |_, _| true, true);
     cluster.run(40, |_, _| true, false);
 
-    assert_eq!(cluster.sites[2].store.id(), incarnation, "the content was replaced");
-    assert_eq!(cluster.sites[2].call("GET n"), Reply::Bulk(total.to_string().into()));
+    assert_eq!(
+        cluster.sites[2].store.id(),
+        incarnation,
+        "the content was replaced"
+    );
+    assert_eq!(
+        cluster.sites[2].call("GET n"),
+        Reply::Bulk(total.to_string().into())
+    );
 }

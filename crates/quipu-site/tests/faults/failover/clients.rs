@@ -27,10 +27,10 @@ const LONG_TTL: i64 = 1_000_000;
 
 // Arguments end with spaces, so the scripts have tabs instead.
 const RUN: &str = "return\tredis.call(ARGV[1],KEYS[1],unpack(ARGV,2))";
-const IF_HOLDER: &str =
-    "if\tredis.call('GET',KEYS[1])==ARGV[1]\tthen\treturn\tredis.call(ARGV[2],KEYS[1],unpack(ARGV,3))\tend";
+const IF_HOLDER: &str = "if\tredis.call('GET',KEYS[1])==ARGV[1]\tthen\treturn\tredis.call(ARGV[2],KEYS[1],unpack(ARGV,3))\tend";
 const INCREMENT: &str = "redis.call('INCR',KEYS[1])\treturn\tredis.call('PEXPIRE',KEYS[1],ARGV[1])";
-const READ_CLOCK: &str = "redis.call('SET',KEYS[1],1,'NX','PX',ARGV[1])\treturn\tredis.call('PTTL',KEYS[1])";
+const READ_CLOCK: &str =
+    "redis.call('SET',KEYS[1],1,'NX','PX',ARGV[1])\treturn\tredis.call('PTTL',KEYS[1])";
 
 /// Something that a client does.
 #[derive(Clone, Copy, Debug)]
@@ -146,8 +146,13 @@ impl Clientele {
 
     /// Returns the site, the number and the keys of each request that waits for an element.
     pub(super) fn blocked(&self) -> Vec<(usize, u64, Vec<String>)> {
-        let blocked = self.open.iter().filter(|(_, request)| !request.sources.is_empty());
-        blocked.map(|((at, number), request)| (*at, *number, request.sources.clone())).collect()
+        let blocked = self
+            .open
+            .iter()
+            .filter(|(_, request)| !request.sources.is_empty());
+        blocked
+            .map(|((at, number), request)| (*at, *number, request.sources.clone()))
+            .collect()
     }
 
     fn new_connection(&mut self) -> usize {
@@ -158,7 +163,8 @@ impl Clientele {
     /// Returns the numbers of the open requests of a site's connection for pipelines.
     fn pipelined(&self, at: usize) -> Vec<u64> {
         let open = self.open.range((at, 0)..=(at, u64::MAX));
-        let pipelined = open.filter(|(_, request)| matches!(request.purpose, Purpose::Accesses(_, true)));
+        let pipelined =
+            open.filter(|(_, request)| matches!(request.purpose, Purpose::Accesses(_, true)));
         pipelined.map(|((_, number), _)| *number).collect()
     }
 }
@@ -184,7 +190,9 @@ impl Cluster {
     pub(super) fn work(&mut self, at: usize, work: Work) {
         self.set_time(at);
         // A full site refuses most commands before they reach a home.
-        if self.site(at).refusal(true).is_some() && !matches!(work, Work::Pop | Work::Peek | Work::Flush) {
+        if self.site(at).refusal(true).is_some()
+            && !matches!(work, Work::Pop | Work::Peek | Work::Flush)
+        {
             return;
         }
 
@@ -205,20 +213,34 @@ impl Cluster {
                 self.submit(at, Purpose::Pop, &[line]);
             }
             Work::Move => {
-                let line = self.draw(&["LMOVE queue active LEFT RIGHT", "BLMOVE queue active LEFT RIGHT 0"]);
+                let line = self.draw(&[
+                    "LMOVE queue active LEFT RIGHT",
+                    "BLMOVE queue active LEFT RIGHT 0",
+                ]);
                 self.submit(at, Purpose::Other, &[line]);
             }
             Work::Stream => self.use_stream(at),
             Work::Leave => self.leave(at),
             Work::Lock | Work::Extend | Work::Release | Work::Look => self.use_lock(at, work),
             Work::ReadClock => {
-                self.submit(at, Purpose::ReadClock, &[&format!("EVAL {READ_CLOCK} 1 clock {LONG_TTL}")]);
+                self.submit(
+                    at,
+                    Purpose::ReadClock,
+                    &[&format!("EVAL {READ_CLOCK} 1 clock {LONG_TTL}")],
+                );
             }
             Work::Pipeline => (0..self.rng.u8(1..4)).for_each(|_| self.send_pipelined(at)),
             Work::Script => {
                 let connection = self.clients.new_connection();
-                let (index, line) = self.clients.logs.invoke(SCRIPTED, self.rng.bool(), at, connection);
-                self.submit(at, Purpose::Accesses(vec![index], false), &[&in_script(&line)]);
+                let (index, line) =
+                    self.clients
+                        .logs
+                        .invoke(SCRIPTED, self.rng.bool(), at, connection);
+                self.submit(
+                    at,
+                    Purpose::Accesses(vec![index], false),
+                    &[&in_script(&line)],
+                );
             }
             Work::Peek => self.peek(at),
             Work::Watch => {
@@ -226,7 +248,10 @@ impl Cluster {
                 self.submit(
                     at,
                     Purpose::Watch(next),
-                    &[&format!("SET number {next}"), &format!("RPUSH numbers {next:04}")],
+                    &[
+                        &format!("SET number {next}"),
+                        &format!("RPUSH numbers {next:04}"),
+                    ],
                 );
             }
             Work::Count => {
@@ -259,8 +284,9 @@ impl Cluster {
 
     pub(super) fn answer(&mut self, at: usize, number: u64, outcome: &Outcome) {
         let Some(request) = self.clients.open.remove(&(at, number)) else {
-            return self
-                .expect(Err(format!("s{at} answers request {number}, for which nobody waits: {outcome:?}")));
+            return self.expect(Err(format!(
+                "s{at} answers request {number}, for which nobody waits: {outcome:?}"
+            )));
         };
         match outcome {
             Outcome::Reply(result) => {
@@ -280,7 +306,9 @@ impl Cluster {
         let value = values(Reply::Bulk(payload.to_vec()))[0];
         let is_applied = values(self.call(at, &format!("LRANGE {LIST} 0 -1"))).contains(&value);
         if !is_applied || !self.clients.published.insert(value) {
-            self.expect(Err(format!("s{at} publishes {value} before its commit, or twice")));
+            self.expect(Err(format!(
+                "s{at} publishes {value} before its commit, or twice"
+            )));
         }
         self.count("published messages");
     }
@@ -292,11 +320,14 @@ impl Cluster {
 
     /// Runs a plain write, which must neither wait nor fail, whatever the state of the election.
     pub(super) fn write(&mut self, at: usize, line: &str) -> Reply {
-        let is_local = place(self, at, line) == Place::Everywhere && self.site(at).refusal(true).is_none();
+        let is_local =
+            place(self, at, line) == Place::Everywhere && self.site(at).refusal(true).is_none();
         let reply = self.call(at, line);
         self.trace(|| format!("s{at}: {line} -> {reply:?}"));
         if !is_local || matches!(reply, Reply::Error(_)) {
-            self.expect(Err(format!("s{at} does not run the plain write {line} at once")));
+            self.expect(Err(format!(
+                "s{at} does not run the plain write {line} at once"
+            )));
         }
         self.commit(at);
         reply
@@ -316,7 +347,11 @@ impl Cluster {
         if self.rng.bool() {
             self.write(at, &format!("SET {key} 0 PX {CACHE_TTL}"));
         } else {
-            self.submit(at, Purpose::Other, &[&format!("EVAL {INCREMENT} 1 {key} {CACHE_TTL}")]);
+            self.submit(
+                at,
+                Purpose::Other,
+                &[&format!("EVAL {INCREMENT} 1 {key} {CACHE_TTL}")],
+            );
         }
     }
 
@@ -350,11 +385,17 @@ impl Cluster {
 
     fn leave(&mut self, at: usize) {
         let open = self.clients.open.range((at, 0)..=(at, u64::MAX));
-        let Some(((_, number), request)) = self.rng.choice(open.collect::<Vec<_>>()) else { return };
+        let Some(((_, number), request)) = self.rng.choice(open.collect::<Vec<_>>()) else {
+            return;
+        };
         let number = *number;
         if matches!(request.purpose, Purpose::Accesses(_, true)) {
             self.clients.connections.remove(&at);
-            self.clients.pipelined(at).into_iter().rev().for_each(|number| self.abandon(at, number));
+            self.clients
+                .pipelined(at)
+                .into_iter()
+                .rev()
+                .for_each(|number| self.abandon(at, number));
         } else if !request.sources.is_empty() && self.rng.bool() {
             self.time_out(at, number);
         } else {
@@ -371,12 +412,17 @@ impl Cluster {
     }
 
     fn use_lock(&mut self, at: usize, work: Work) {
-        let shown: Option<usize> = text(self.call(at, "GET lock")).and_then(|client| client.parse().ok());
+        let shown: Option<usize> =
+            text(self.call(at, "GET lock")).and_then(|client| client.parse().ok());
         match (work, self.clients.locks.holder()) {
             (Work::Lock, _) => {
                 let ttl = self.draw(&[300, 600, 1500]);
                 let client = self.clients.locks.add_client(ttl);
-                self.submit(at, Purpose::Lock(client), &[&format!("SET lock {client} PX {ttl} NX")]);
+                self.submit(
+                    at,
+                    Purpose::Lock(client),
+                    &[&format!("SET lock {client} PX {ttl} NX")],
+                );
             }
             (Work::Extend, Some((client, ttl))) => {
                 self.submit(
@@ -390,12 +436,17 @@ impl Cluster {
                 if shown == Some(client) && self.rng.bool() {
                     self.write(at, "DEL lock");
                 } else {
-                    self.submit(at, Purpose::Other, &[&format!("EVAL {IF_HOLDER} 1 lock {client} DEL")]);
+                    self.submit(
+                        at,
+                        Purpose::Other,
+                        &[&format!("EVAL {IF_HOLDER} 1 lock {client} DEL")],
+                    );
                 }
             }
             (Work::Look, _) => {
                 let Some(client) = shown else { return };
-                let is_shown = |open: &&Request| matches!(open.purpose, Purpose::Lock(own) if own == client);
+                let is_shown =
+                    |open: &&Request| matches!(open.purpose, Purpose::Lock(own) if own == client);
                 if let Some(request) = self.clients.open.values().find(is_shown) {
                     let result = self.clients.locks.hold(client, request.since, self.now);
                     self.expect(result);
@@ -417,7 +468,10 @@ impl Cluster {
         let (mut indexes, mut lines) = (Vec::new(), Vec::new());
         for _ in 0..self.rng.u8(1..3) {
             let key = self.draw(&[LIST, LIST, STRING]);
-            let (index, line) = self.clients.logs.invoke(key, self.rng.bool(), at, connection);
+            let (index, line) = self
+                .clients
+                .logs
+                .invoke(key, self.rng.bool(), at, connection);
             indexes.push(index);
             lines.push(line);
         }
@@ -435,29 +489,63 @@ impl Cluster {
     fn peek(&mut self, at: usize) {
         let log = values(self.call(at, &format!("LRANGE {SCRIPTED} 0 -1")));
         self.clients.peeked.insert(log);
-        let (number, numbers) = (self.number(at), values(self.call(at, "LRANGE numbers 0 -1")));
+        let (number, numbers) = (
+            self.number(at),
+            values(self.call(at, "LRANGE numbers 0 -1")),
+        );
         if !numbers.iter().copied().eq(1..=number) {
-            self.expect(Err(format!("s{at} shows the number {number}, and the list {numbers:?}")));
+            self.expect(Err(format!(
+                "s{at} shows the number {number}, and the list {numbers:?}"
+            )));
         }
     }
 
     /// Runs commands at their home: at once if that is this site, and otherwise as a request.
     fn submit(&mut self, at: usize, purpose: Purpose, lines: &[&str]) {
         let is_transaction = matches!(purpose, Purpose::Watch(_));
-        let database = if matches!(purpose, Purpose::Flushed(_)) { self.profile.flushed } else { 0 };
+        let database = if matches!(purpose, Purpose::Flushed(_)) {
+            self.profile.flushed
+        } else {
+            0
+        };
         let place = if is_transaction {
             self.site(at).place_of(b"number", Mode::Decisions)
         } else {
-            lines.iter().map(|line| place(self, at, line)).fold(Place::Everywhere, Place::and)
+            lines
+                .iter()
+                .map(|line| place(self, at, line))
+                .fold(Place::Everywhere, Place::and)
         };
-        let key = if let Place::Home { key, .. } = &place { key.clone() } else { Vec::new() };
+        let key = if let Place::Home { key, .. } = &place {
+            key.clone()
+        } else {
+            Vec::new()
+        };
         let (now, site) = (self.clocks(at), self.site(at));
-        let watched = is_transaction.then(|| vec![(ByteBuf::from("number"), site.watch_digest(b"number"))]);
-        let commands = lines.iter().map(|line| line.split(' ').map(ByteBuf::from).collect()).collect();
-        let task = Task { key: ByteBuf::from(key), database, commands, watched, ..Task::default() };
-        let sources =
-            task.sources().into_iter().map(|key| String::from_utf8_lossy(key).into_owned()).collect();
-        let request = Request { purpose, incarnation: site.store.id(), since: self.now, sources };
+        let watched =
+            is_transaction.then(|| vec![(ByteBuf::from("number"), site.watch_digest(b"number"))]);
+        let commands = lines
+            .iter()
+            .map(|line| line.split(' ').map(ByteBuf::from).collect())
+            .collect();
+        let task = Task {
+            key: ByteBuf::from(key),
+            database,
+            commands,
+            watched,
+            ..Task::default()
+        };
+        let sources = task
+            .sources()
+            .into_iter()
+            .map(|key| String::from_utf8_lossy(key).into_owned())
+            .collect();
+        let request = Request {
+            purpose,
+            incarnation: site.store.id(),
+            since: self.now,
+            sources,
+        };
         if matches!(request.purpose, Purpose::Pop) {
             self.clients.jobs.note_pop(request.incarnation);
         }
@@ -467,8 +555,15 @@ impl Cluster {
         let replies = if !request.sources.is_empty() {
             self.site(at).wait(task, now).map(|reply| decode(&reply))
         } else if self.site(at).is_here(&place) {
-            let replies = lines.iter().map(|line| self.call_in(at, database, line)).collect();
-            Ok(if is_transaction { vec![Reply::Array(replies)] } else { replies })
+            let replies = lines
+                .iter()
+                .map(|line| self.call_in(at, database, line))
+                .collect();
+            Ok(if is_transaction {
+                vec![Reply::Array(replies)]
+            } else {
+                replies
+            })
         } else if let Ok(number) = self.site(at).ask(task, now) {
             Err(number)
         } else {
@@ -478,7 +573,11 @@ impl Cluster {
         match replies {
             Err(number) => {
                 self.trace(|| format!("s{at} asks: {} ({number})", shown(lines)));
-                if self.site(at).election().is_some_and(|status| status.is_relayed) {
+                if self
+                    .site(at)
+                    .election()
+                    .is_some_and(|status| status.is_relayed)
+                {
                     self.count("relayed requests");
                 }
                 self.clients.open.insert((at, number), request);
@@ -501,7 +600,12 @@ impl Cluster {
 
     /// Checks the replies to a request.
     fn finish(&mut self, at: usize, request: &Request, mut replies: Vec<Reply>) {
-        let Request { purpose, incarnation, since, .. } = request;
+        let Request {
+            purpose,
+            incarnation,
+            since,
+            ..
+        } = request;
         if self.profile.syncs_always && !matches!(purpose, Purpose::Operate) {
             // The server holds the reply back until this sync has ended.
             self.sync_now(at);
@@ -511,7 +615,17 @@ impl Cluster {
         // A blocked client whose time was over gets an empty reply.
         replies.resize(replies.len().max(1), Reply::Null);
         let may_be_full = self.profile.faults.contains(&Fault::FillMemory);
-        let (now, Clientele { jobs, locks, flushes, logs, numbers, .. }) = (self.now, &mut self.clients);
+        let (
+            now,
+            Clientele {
+                jobs,
+                locks,
+                flushes,
+                logs,
+                numbers,
+                ..
+            },
+        ) = (self.now, &mut self.clients);
         let result = match (purpose, &replies[0]) {
             (Purpose::Operate, _) => Ok(()),
             (_, Reply::Error(error)) if error.starts_with("OOM") && may_be_full => Ok(()),
@@ -525,17 +639,22 @@ impl Cluster {
                 Ok(())
             }
             (Purpose::Pop, reply) => jobs.receive(*incarnation, reply),
-            (Purpose::Lock(client), Reply::Status(_)) => {
-                locks.hold(*client, *since, now).and_then(|()| self.check_token(at, *client, *since))
-            }
+            (Purpose::Lock(client), Reply::Status(_)) => locks
+                .hold(*client, *since, now)
+                .and_then(|()| self.check_token(at, *client, *since)),
             (Purpose::Extend(client), Reply::Integer(1)) => locks.hold(*client, *since, now),
-            (Purpose::ReadClock, Reply::Integer(left)) => locks.note_clock(LONG_TTL - left, *since, now),
-            (Purpose::Accesses(indexes, _), _) if replies.len() >= indexes.len() => {
-                indexes.iter().zip(replies).try_for_each(|(index, reply)| logs.complete(*index, reply))
+            (Purpose::ReadClock, Reply::Integer(left)) => {
+                locks.note_clock(LONG_TTL - left, *since, now)
             }
+            (Purpose::Accesses(indexes, _), _) if replies.len() >= indexes.len() => indexes
+                .iter()
+                .zip(replies)
+                .try_for_each(|(index, reply)| logs.complete(*index, reply)),
             (Purpose::Watch(number), Reply::Array(_)) if numbers.insert(*number) => Ok(()),
             (Purpose::Count(least), Reply::Bulk(count))
-                if String::from_utf8_lossy(count).parse::<i64>().is_ok_and(|count| count >= *least) =>
+                if String::from_utf8_lossy(count)
+                    .parse::<i64>()
+                    .is_ok_and(|count| count >= *least) =>
             {
                 Ok(())
             }
@@ -562,7 +681,12 @@ impl Cluster {
 
     fn note_wait(&mut self, at: usize, request: &Request, is_answered: bool) {
         if request.sources.is_empty() || !is_answered {
-            self.clients.waits.push(Wait { at, since: request.since, until: self.now, is_answered });
+            self.clients.waits.push(Wait {
+                at,
+                since: request.since,
+                until: self.now,
+                is_answered,
+            });
         }
     }
 
@@ -582,8 +706,12 @@ impl Cluster {
 fn place(cluster: &mut Cluster, at: usize, line: &str) -> Place {
     let args: Vec<&[u8]> = line.split(' ').map(str::as_bytes).collect();
     // `PUBLISH` is no command of the store. It travels with the decisions before it.
-    let Some(command) = CommandSpec::find(&args) else { return Place::Everywhere };
-    cluster.site(at).place(Database::STORED, command, &args[1..], false)
+    let Some(command) = CommandSpec::find(&args) else {
+        return Place::Everywhere;
+    };
+    cluster
+        .site(at)
+        .place(Database::STORED, command, &args[1..], false)
 }
 
 /// Returns a script that runs a command on one key.
@@ -595,7 +723,12 @@ fn in_script(line: &str) -> String {
 
 /// Returns commands without the texts of their scripts.
 fn shown(lines: &[&str]) -> String {
-    lines.join(", ").split(' ').filter(|word| !word.contains('\t')).collect::<Vec<_>>().join(" ")
+    lines
+        .join(", ")
+        .split(' ')
+        .filter(|word| !word.contains('\t'))
+        .collect::<Vec<_>>()
+        .join(" ")
 }
 
 fn decode(result: &[u8]) -> Vec<Reply> {

@@ -5,8 +5,8 @@ use std::num::NonZeroU64;
 
 use quipu_crdt::{NodeName, ReplicaId};
 use quipu_site::{
-    Effect, ElectionStatus, EngineReply, Input, Now, ON_SHARED_LOG, Role, Settings, Site, SnapshotStep,
-    SteadyTime, Wal as _, WalOffset, WallTime,
+    Effect, ElectionStatus, EngineReply, Input, Now, ON_SHARED_LOG, Role, Settings, Site,
+    SnapshotStep, SteadyTime, Wal as _, WalOffset, WallTime,
 };
 use quipu_store::{Replies, Reply};
 
@@ -132,7 +132,9 @@ impl Cluster {
         };
         let skew = draw(profile.skews);
         let machines = profile.roles.iter().enumerate();
-        let machines = machines.map(|(at, role)| Machine::new(at, *role, rng.u64(..=skew))).collect();
+        let machines = machines
+            .map(|(at, role)| Machine::new(at, *role, rng.u64(..=skew)))
+            .collect();
         Self {
             profile,
             events: is_traced.then(|| vec![format!("{}: {timing:?}", profile.name)]),
@@ -166,7 +168,10 @@ impl Cluster {
     ) -> Result<bool, String> {
         let end = self.now + millis;
         while self.problem.is_none()
-            && let Some(entry) = self.agenda.first_entry().filter(|entry| entry.key().0 <= end)
+            && let Some(entry) = self
+                .agenda
+                .first_entry()
+                .filter(|entry| entry.key().0 <= end)
         {
             let ((time, _), action) = entry.remove_entry();
             self.now = time;
@@ -181,7 +186,8 @@ impl Cluster {
 
     pub(super) fn schedule(&mut self, delay: u64, action: Action) {
         self.scheduled += 1;
-        self.agenda.insert((self.now + delay, self.scheduled), action);
+        self.agenda
+            .insert((self.now + delay, self.scheduled), action);
     }
 
     /// Schedules a task of the process that runs on a machine now.
@@ -218,15 +224,22 @@ impl Cluster {
         }
         let (seed, settings) = (self.rng.u64(1..), self.settings(at));
         let machine = &mut self.machines[at];
-        let opened = machine.directory.open(machine.name.as_str(), seed, (false, false));
-        let mut site = Site::open(opened.expect("no fault damages a directory"), settings, seed);
+        let opened = machine
+            .directory
+            .open(machine.name.as_str(), seed, (false, false));
+        let mut site = Site::open(
+            opened.expect("no fault damages a directory"),
+            settings,
+            seed,
+        );
         machine.directory.mark_if_torn();
         machine.directory.wal.syncs_always = self.profile.syncs_always;
         machine.is_behind = machine.directory.is_behind();
         if machine.is_behind {
             site.note_behind();
         }
-        (machine.process, machine.has_power, machine.started) = (machine.process + 1, true, self.now);
+        (machine.process, machine.has_power, machine.started) =
+            (machine.process + 1, true, self.now);
         (machine.checked, machine.trimmed) = (machine.directory.wal.end(), WalOffset::ZERO);
         let (id, lead) = (site.store.id(), machine.lead);
         machine.site = Some(site);
@@ -241,7 +254,8 @@ impl Cluster {
         machine.directory.end_process();
         machine.repair_disk();
         machine.has_disk_error = false;
-        (machine.process, machine.paused_until, machine.incarnation) = (machine.process + 1, 0, None);
+        (machine.process, machine.paused_until, machine.incarnation) =
+            (machine.process + 1, 0, None);
         self.close_links(at);
         self.nats.end_session(at);
         self.clients.disconnect(at);
@@ -256,16 +270,26 @@ impl Cluster {
     /// Appends a site's changes to its WAL, and wakes the tasks that have work now.
     pub(super) fn commit(&mut self, at: usize) {
         let now = self.clocks(at);
-        let Machine { site, directory, .. } = &mut self.machines[at];
-        site.as_mut().expect("the site runs").commit(&mut directory.wal, now);
+        let Machine {
+            site, directory, ..
+        } = &mut self.machines[at];
+        site.as_mut()
+            .expect("the site runs")
+            .commit(&mut directory.wal, now);
         let mut polls = 0..MAX_POLLS;
         while self.site(at).needs_poll() {
             assert!(polls.next().is_some(), "s{at} needs a poll for ever");
             self.drive(at, Input::Poll);
         }
         let has_grown = self.check_new_frames(at);
-        let Machine { site, directory, .. } = &mut self.machines[at];
-        if site.as_ref().is_some_and(|site| site.syncs.is_due(&directory.wal)) || self.profile.syncs_always {
+        let Machine {
+            site, directory, ..
+        } = &mut self.machines[at];
+        if site
+            .as_ref()
+            .is_some_and(|site| site.syncs.is_due(&directory.wal))
+            || self.profile.syncs_always
+        {
             self.begin_sync(at);
         }
         while let Some(name) = self.site(at).take_answered_site() {
@@ -279,8 +303,12 @@ impl Cluster {
     /// Lets another voter lead, if this site does. Returns that voter.
     pub(super) fn transfer_leadership(&mut self, at: usize) -> Option<NodeName> {
         let (now, mut effects) = (self.clocks(at), Vec::new());
-        let Machine { site, directory, .. } = &mut self.machines[at];
-        let successor = site.as_mut()?.transfer_leadership(&mut directory.wal, now, &mut effects);
+        let Machine {
+            site, directory, ..
+        } = &mut self.machines[at];
+        let successor = site
+            .as_mut()?
+            .transfer_leadership(&mut directory.wal, now, &mut effects);
         for effect in effects {
             self.carry_out(at, effect);
         }
@@ -290,8 +318,12 @@ impl Cluster {
     /// Puts all changes of a site on disk without letting time pass.
     pub(super) fn sync_now(&mut self, at: usize) {
         let now = self.clocks(at);
-        let Machine { site, directory, .. } = &mut self.machines[at];
-        site.as_mut().expect("the site runs").commit(&mut directory.wal, now);
+        let Machine {
+            site, directory, ..
+        } = &mut self.machines[at];
+        site.as_mut()
+            .expect("the site runs")
+            .commit(&mut directory.wal, now);
         directory.sync();
         self.assign(at, 0, Duty::NoteSynced);
     }
@@ -323,12 +355,17 @@ impl Cluster {
 
     pub(super) fn clocks(&self, at: usize) -> Now {
         let Machine { lead, started, .. } = self.machines[at];
-        Now { wall: WallTime(EPOCH + self.now + lead), steady: SteadyTime(self.now - started + 1) }
+        Now {
+            wall: WallTime(EPOCH + self.now + lead),
+            steady: SteadyTime(self.now - started + 1),
+        }
     }
 
     /// Returns the machine of a site.
     pub(super) fn find(&self, name: NodeName) -> Option<usize> {
-        self.machines.iter().position(|machine| machine.name == name)
+        self.machines
+            .iter()
+            .position(|machine| machine.name == name)
     }
 
     /// Returns true if the process of a machine runs and is not suspended.
@@ -339,18 +376,31 @@ impl Cluster {
     /// Returns true if a site accepts the commands of clients.
     pub(super) fn is_serving(&self, at: usize) -> bool {
         let Machine { site, role, .. } = &self.machines[at];
-        let is_open = site.as_ref().is_some_and(|site| !site.is_loading() && !site.is_clock_unverified());
+        let is_open = site
+            .as_ref()
+            .is_some_and(|site| !site.is_loading() && !site.is_clock_unverified());
         is_open && *role != Role::Witness && self.is_awake(at) && !self.nemesis.is_stopping(at)
     }
 
     pub(super) fn serving(&self) -> Vec<usize> {
-        (0..self.machines.len()).filter(|at| self.is_serving(*at)).collect()
+        (0..self.machines.len())
+            .filter(|at| self.is_serving(*at))
+            .collect()
     }
 
     /// Returns the running site that leads in the highest term.
     pub(super) fn leader(&self) -> Option<usize> {
-        let term = |at: usize| self.machines[at].site.as_ref()?.leadership().filter(|(_, leads)| *leads);
-        (0..self.machines.len()).filter_map(|at| Some((term(at)?, at))).max().map(|(_, at)| at)
+        let term = |at: usize| {
+            self.machines[at]
+                .site
+                .as_ref()?
+                .leadership()
+                .filter(|(_, leads)| *leads)
+        };
+        (0..self.machines.len())
+            .filter_map(|at| Some((term(at)?, at)))
+            .max()
+            .map(|(_, at)| at)
     }
 
     fn perform(&mut self, action: Action) {
@@ -384,7 +434,11 @@ impl Cluster {
     }
 
     fn settings(&self, at: usize) -> Settings {
-        let Profile { uses_shared_log, roles, .. } = self.profile;
+        let Profile {
+            uses_shared_log,
+            roles,
+            ..
+        } = self.profile;
         let others = (0..roles.len()).filter(|other| *other != at && !uses_shared_log);
         let founds = at == 0 && self.machines[at].process == 0 && !uses_shared_log;
         Settings {
@@ -395,7 +449,11 @@ impl Cluster {
             elects: self.elects,
             role: roles[at],
             failover_after: self.timing.timeout,
-            ..Settings::new(if uses_shared_log { format!("{ON_SHARED_LOG}{at}") } else { at.to_string() })
+            ..Settings::new(if uses_shared_log {
+                format!("{ON_SHARED_LOG}{at}")
+            } else {
+                at.to_string()
+            })
         }
     }
 
@@ -403,7 +461,11 @@ impl Cluster {
         self.assign(at, TICK, Duty::Tick);
         self.end_silent_links(at);
         self.set_time(at);
-        let Machine { directory, has_disk_error, .. } = &mut self.machines[at];
+        let Machine {
+            directory,
+            has_disk_error,
+            ..
+        } = &mut self.machines[at];
         *has_disk_error &= directory.wal.synced() < directory.wal.end();
         let is_unwritable = *has_disk_error;
         self.site(at).note_unwritable(is_unwritable);
@@ -412,7 +474,10 @@ impl Cluster {
         if self.rng.u8(..10) == 0 || is_unwritable {
             self.begin_sync(at);
         }
-        if self.machines[at].is_behind && !self.machines[at].is_disk_failing && !self.site(at).is_behind() {
+        if self.machines[at].is_behind
+            && !self.machines[at].is_disk_failing
+            && !self.site(at).is_behind()
+        {
             self.machines[at].is_behind = false;
             self.machines[at].directory.note_caught_up();
         }
@@ -422,14 +487,22 @@ impl Cluster {
     /// Passes an event to a site, and carries out the effects.
     fn drive(&mut self, at: usize, input: Input<'_>) {
         let (now, mut effects) = (self.clocks(at), Vec::new());
-        let Machine { site, directory, .. } = &mut self.machines[at];
-        site.as_mut().expect("the site runs").step(input, &mut directory.wal, now, &mut effects);
+        let Machine {
+            site, directory, ..
+        } = &mut self.machines[at];
+        site.as_mut()
+            .expect("the site runs")
+            .step(input, &mut directory.wal, now, &mut effects);
         for effect in effects {
             self.carry_out(at, effect);
         }
         self.check_leadership(at);
         let id = self.site(at).store.id();
-        if self.machines[at].incarnation.replace(id).is_some_and(|earlier| earlier != id) {
+        if self.machines[at]
+            .incarnation
+            .replace(id)
+            .is_some_and(|earlier| earlier != id)
+        {
             self.trace(|| format!("s{at} has received a snapshot, and continues as {id}"));
             self.count("received snapshots");
         }
@@ -445,14 +518,19 @@ impl Cluster {
                 }
             }
             Effect::Dial(address) => {
-                let other = address.trim_start_matches(ON_SHARED_LOG).parse().expect("an index");
+                let other = address
+                    .trim_start_matches(ON_SHARED_LOG)
+                    .parse()
+                    .expect("an index");
                 self.assign(at, 3 * self.timing.latency, Duty::Connect(other));
             }
             Effect::Answer(number, outcome) => self.answer(at, number, &outcome),
             Effect::Publish { payload, .. } => self.note_published(at, &payload),
             Effect::Snapshot(step) => {
                 let has_open = |status: ElectionStatus| status.open.0 > 0;
-                if matches!(step, SnapshotStep::Begin) && self.site(at).election().is_some_and(has_open) {
+                if matches!(step, SnapshotStep::Begin)
+                    && self.site(at).election().is_some_and(has_open)
+                {
                     self.count("snapshots with open entries");
                 }
                 if let Some((position, size)) = self.machines[at].directory.save(step) {
@@ -467,7 +545,9 @@ impl Cluster {
             Effect::DropWalBefore(position) => {
                 let machine = &mut self.machines[at];
                 if std::mem::replace(&mut machine.trimmed, position) != position {
-                    machine.directory.drop_wal_before(position.min(machine.checked).0);
+                    machine
+                        .directory
+                        .drop_wal_before(position.min(machine.checked).0);
                 }
             }
             Effect::SharedLog(request) => engine::ask(self, at, request),
@@ -479,8 +559,12 @@ impl Cluster {
     fn check_new_frames(&mut self, at: usize) -> bool {
         let begin = self.machines[at].checked;
         loop {
-            let Machine { directory, checked, .. } = &mut self.machines[at];
-            let Some(entry) = directory.wal.read(*checked) else { return *checked != begin };
+            let Machine {
+                directory, checked, ..
+            } = &mut self.machines[at];
+            let Some(entry) = directory.wal.read(*checked) else {
+                return *checked != begin;
+            };
             *checked = entry.next;
             self.clients.jobs.note_results(entry.frame);
             let (result, (id, first, last)) = (
@@ -524,7 +608,9 @@ impl Cluster {
     }
 
     fn note_synced(&mut self, at: usize) {
-        let Machine { site, directory, .. } = &mut self.machines[at];
+        let Machine {
+            site, directory, ..
+        } = &mut self.machines[at];
         let site = site.as_mut().expect("the site runs");
         let was_awaited = site.syncs.note_progress(&directory.wal);
         if site.take_withheld() || was_awaited || site.has_unconfirmed() {

@@ -24,7 +24,12 @@ impl Consensus {
     ///
     /// Clients see only applied frames. If all sites apply the same entries, none shows a dropped one.
     pub(super) fn note_applied(&mut self, frame: &Frame) -> Result<bool, String> {
-        let Frame { incarnation: chain, first, last, .. } = *frame;
+        let Frame {
+            incarnation: chain,
+            first,
+            last,
+            ..
+        } = *frame;
         if chain.node.as_str() != ELECTED {
             return Ok(false);
         }
@@ -44,12 +49,22 @@ impl Consensus {
     }
 
     /// Notes a vote that is sent. Each voter has one for each term.
-    pub(super) fn note_vote(&mut self, chain: ReplicaId, voter: Voter, ballot: Ballot) -> Result<(), String> {
+    pub(super) fn note_vote(
+        &mut self,
+        chain: ReplicaId,
+        voter: Voter,
+        ballot: Ballot,
+    ) -> Result<(), String> {
         match self.votes.insert(voter.directory, (chain, ballot)) {
             Some((same, earlier))
-                if same == chain && earlier.term == ballot.term && earlier.candidate != ballot.candidate =>
+                if same == chain
+                    && earlier.term == ballot.term
+                    && earlier.candidate != ballot.candidate =>
             {
-                Err(format!("{} votes twice in term {}", voter.name, ballot.term))
+                Err(format!(
+                    "{} votes twice in term {}",
+                    voter.name, ballot.term
+                ))
             }
             _ => Ok(()),
         }
@@ -57,16 +72,23 @@ impl Consensus {
 
     /// Notes the state of a site. Returns its term if it has just become the leader.
     pub(super) fn note_state(&mut self, site: &Site, process: u64) -> Result<Option<Term>, String> {
-        let (name, Some((term, is_leader))) = (site.name(), site.leadership()) else { return Ok(None) };
+        let (name, Some((term, is_leader))) = (site.name(), site.leadership()) else {
+            return Ok(None);
+        };
         // A witness has no chain in its store.
         let chain = site.store.homes.chain().map(|chain| chain.id);
         if let Some((voted_in, ballot)) = self.votes.get(&site.store.directories.own())
             && chain.is_none_or(|chain| chain == *voted_in)
             && term < ballot.term
         {
-            return Err(format!("{name} has forgotten its vote in term {}", ballot.term));
+            return Err(format!(
+                "{name} has forgotten its vote in term {}",
+                ballot.term
+            ));
         }
-        let Some(chain) = chain.filter(|_| is_leader) else { return Ok(None) };
+        let Some(chain) = chain.filter(|_| is_leader) else {
+            return Ok(None);
+        };
         match self.leaders.insert((chain, term), (name, process)) {
             None => Ok(Some(term)),
             Some(leader) if leader == (name, process) => Ok(None),

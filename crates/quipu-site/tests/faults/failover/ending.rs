@@ -14,8 +14,9 @@ use crate::strong::{LIST, STRING, read_command, values};
 const RECOVERY_TIMEOUT: u64 = 15_000;
 
 /// The keys that all sites must end with the same content for. A lock can expire between two comparisons.
-const KEYS: [&str; 10] =
-    ["queue", "active", "set", "stream", "number", "numbers", "count", SCRIPTED, LIST, STRING];
+const KEYS: [&str; 10] = [
+    "queue", "active", "set", "stream", "number", "numbers", "count", SCRIPTED, LIST, STRING,
+];
 
 /// A state that a cluster must reach. The error says what is missing.
 type Goal = fn(&mut Cluster) -> Result<(), String>;
@@ -25,13 +26,20 @@ pub(super) fn found(cluster: &mut Cluster) -> Result<(), String> {
     let sync = std::mem::replace(&mut cluster.timing.sync, 2);
     cluster.start(0);
     // Otherwise any site could found the cluster of a shared log.
-    reach(cluster, |cluster| ensure(cluster.is_serving(0), || "s0 founds no cluster".to_owned()))?;
+    reach(cluster, |cluster| {
+        ensure(cluster.is_serving(0), || "s0 founds no cluster".to_owned())
+    })?;
     for at in 1..cluster.machines.len() {
         let delay = cluster.rng.u64(..TICK);
         cluster.schedule(delay, Action::Start(at));
     }
-    for line in ["QUIPU.CONSISTENCY xs STRONG", "XGROUP CREATE stream group 0 MKSTREAM"] {
-        ensure(cluster.call(0, line) == Reply::Status("OK".into()), || format!("{line} fails"))?;
+    for line in [
+        "QUIPU.CONSISTENCY xs STRONG",
+        "XGROUP CREATE stream group 0 MKSTREAM",
+    ] {
+        ensure(cluster.call(0, line) == Reply::Status("OK".into()), || {
+            format!("{line} fails")
+        })?;
     }
     cluster.commit(0);
     reach(cluster, all_serve)?;
@@ -42,7 +50,9 @@ pub(super) fn found(cluster: &mut Cluster) -> Result<(), String> {
         }
         ensure(is_elected, || "the home is not elected".to_owned())
     })?;
-    reach(cluster, |cluster| has_leader(cluster).and_then(|()| are_equal(cluster)))?;
+    reach(cluster, |cluster| {
+        has_leader(cluster).and_then(|()| are_equal(cluster))
+    })?;
     cluster.timing.sync = sync;
     cluster.clients.waits.clear();
     Ok(())
@@ -60,12 +70,16 @@ pub(super) fn check(cluster: &mut Cluster) -> Result<(), String> {
     })?;
     cluster.clients.waits.clear();
     reach(cluster, all_decide)?;
-    reach(cluster, |cluster| are_equal(cluster).and_then(|()| serves_blocked(cluster)))?;
+    reach(cluster, |cluster| {
+        are_equal(cluster).and_then(|()| serves_blocked(cluster))
+    })?;
     for (at, number, _) in cluster.clients.blocked() {
         cluster.time_out(at, number);
     }
     reach(cluster, |cluster| {
-        has_leader(cluster).and_then(|()| are_equal(cluster)).and_then(|()| are_idle(cluster))
+        has_leader(cluster)
+            .and_then(|()| are_equal(cluster))
+            .and_then(|()| are_idle(cluster))
     })?;
     check_content(cluster)
 }
@@ -78,8 +92,10 @@ fn reach(cluster: &mut Cluster, goal: Goal) -> Result<(), String> {
         match goal(cluster) {
             Ok(()) => return cluster.run(0),
             Err(missing) if cluster.now >= deadline => {
-                let states =
-                    cluster.machines.iter().map(|machine| machine.site.as_ref().and_then(Site::election));
+                let states = cluster
+                    .machines
+                    .iter()
+                    .map(|machine| machine.site.as_ref().and_then(Site::election));
                 let states: Vec<_> = states.collect();
                 states
                     .iter()
@@ -98,7 +114,9 @@ fn ensure(is_true: bool, problem: impl FnOnce() -> String) -> Result<(), String>
 
 /// Returns the sites that have content.
 fn members(cluster: &Cluster) -> Vec<usize> {
-    (0..cluster.machines.len()).filter(|at| cluster.machines[*at].role != Role::Witness).collect()
+    (0..cluster.machines.len())
+        .filter(|at| cluster.machines[*at].role != Role::Witness)
+        .collect()
 }
 
 fn all_serve(cluster: &mut Cluster) -> Result<(), String> {
@@ -113,7 +131,13 @@ fn all_serve(cluster: &mut Cluster) -> Result<(), String> {
 fn all_decide(cluster: &mut Cluster) -> Result<(), String> {
     all_serve(cluster)?;
     let mut undecided = members(cluster);
-    undecided.retain(|at| !cluster.clients.waits.iter().any(|wait| wait.at == *at && wait.is_answered));
+    undecided.retain(|at| {
+        !cluster
+            .clients
+            .waits
+            .iter()
+            .any(|wait| wait.at == *at && wait.is_answered)
+    });
     for at in &undecided {
         if cluster.clients.unanswered().all(|(site, _)| site != *at) {
             if cluster.profile.flushed == 0 {
@@ -125,20 +149,35 @@ fn all_decide(cluster: &mut Cluster) -> Result<(), String> {
             }
         }
     }
-    ensure(undecided.is_empty(), || format!("nothing is decided for the sites {undecided:?}"))
+    ensure(undecided.is_empty(), || {
+        format!("nothing is decided for the sites {undecided:?}")
+    })
 }
 
 /// Checks that all sites follow one leader, and that it has found a full list of voters that exist.
 fn has_leader(cluster: &mut Cluster) -> Result<(), String> {
     all_serve(cluster)?;
-    let Some(chain) = cluster.site(0).store.homes.chain().cloned() else { return Ok(()) };
-    let leader = cluster.leader().map(|at| cluster.machines[at].name).ok_or("there is no leader")?;
+    let Some(chain) = cluster.site(0).store.homes.chain().cloned() else {
+        return Ok(());
+    };
+    let leader = cluster
+        .leader()
+        .map(|at| cluster.machines[at].name)
+        .ok_or("there is no leader")?;
     for at in 0..cluster.machines.len() {
         let status = cluster.site(at).election();
-        let follows = status.is_some_and(|status| status.leader == Some(leader) && status.open.0 == 0);
-        ensure(follows, || format!("s{at} does not follow {leader}, or has open entries"))?;
+        let follows =
+            status.is_some_and(|status| status.leader == Some(leader) && status.open.0 == 0);
+        ensure(follows, || {
+            format!("s{at} does not follow {leader}, or has open entries")
+        })?;
     }
-    let candidates = cluster.profile.roles.iter().filter(|role| **role != Role::NonVoter).count();
+    let candidates = cluster
+        .profile
+        .roles
+        .iter()
+        .filter(|role| **role != Role::NonVoter)
+        .count();
     let exist = chain.voters.iter().all(|voter| {
         cluster.find(voter.name).is_some_and(|at| {
             cluster.machines[at].role != Role::NonVoter
@@ -146,7 +185,9 @@ fn has_leader(cluster: &mut Cluster) -> Result<(), String> {
         })
     });
     let is_full = chain.voters.len() == if candidates >= 5 { 5 } else { 3 };
-    ensure(exist && is_full, || format!("the voters stay {:?}", chain.voters))
+    ensure(exist && is_full, || {
+        format!("the voters stay {:?}", chain.voters)
+    })
 }
 
 fn are_equal(cluster: &mut Cluster) -> Result<(), String> {
@@ -154,16 +195,26 @@ fn are_equal(cluster: &mut Cluster) -> Result<(), String> {
     let first = cluster.site(0).store.version();
     members(cluster).into_iter().try_for_each(|at| {
         let version = cluster.site(at).store.version();
-        ensure(version == first, || format!("s0 stays at {first:?}, and s{at} at {version:?}"))
+        ensure(version == first, || {
+            format!("s0 stays at {first:?}, and s{at} at {version:?}")
+        })
     })
 }
 
 /// Checks that no client waits for an element that is there.
 fn serves_blocked(cluster: &mut Cluster) -> Result<(), String> {
-    cluster.clients.blocked().into_iter().try_for_each(|(at, number, keys)| {
-        let is_neglected = keys.iter().any(|key| cluster.site(at).store.has(key.as_bytes()));
-        ensure(!is_neglected, || format!("nobody serves request {number} of s{at} from {keys:?}"))
-    })
+    cluster
+        .clients
+        .blocked()
+        .into_iter()
+        .try_for_each(|(at, number, keys)| {
+            let is_neglected = keys
+                .iter()
+                .any(|key| cluster.site(at).store.has(key.as_bytes()));
+            ensure(!is_neglected, || {
+                format!("nobody serves request {number} of s{at} from {keys:?}")
+            })
+        })
 }
 
 /// Checks that nothing is left of requests and drafts, and that expired keys are purged.
@@ -179,11 +230,18 @@ fn are_idle(cluster: &mut Cluster) -> Result<(), String> {
             (site.undrained_requests().count(), "open requests"),
             (site.waiting_clients(), "blocked clients"),
             (site.store.watches.count_watched(), "watched keys"),
-            (site.election().map_or(0, |status| status.draft.0), "keys in its draft"),
-            (site.store.keys.expired(0, site.store.now()).len(), "expired keys"),
+            (
+                site.election().map_or(0, |status| status.draft.0),
+                "keys in its draft",
+            ),
+            (
+                site.store.keys.expired(0, site.store.now()).len(),
+                "expired keys",
+            ),
         ];
-        left.into_iter()
-            .try_for_each(|(count, what)| ensure(count == 0, || format!("s{at} keeps {count} {what}")))
+        left.into_iter().try_for_each(|(count, what)| {
+            ensure(count == 0, || format!("s{at} keeps {count} {what}"))
+        })
     })
 }
 
@@ -193,7 +251,11 @@ fn flush_survivors(cluster: &mut Cluster, at: usize) -> Vec<usize> {
     let Reply::Array(members) = cluster.call_in(at, cluster.profile.flushed, &line) else {
         panic!("{line} fails at s{at}")
     };
-    let number = |member| text(member).and_then(|text| text.parse().ok()).expect("a number");
+    let number = |member| {
+        text(member)
+            .and_then(|text| text.parse().ok())
+            .expect("a number")
+    };
     let mut numbers: Vec<usize> = members.into_iter().map(number).collect();
     numbers.sort_unstable();
     numbers
@@ -203,14 +265,21 @@ fn check_content(cluster: &mut Cluster) -> Result<(), String> {
     for at in members(cluster) {
         for key in KEYS.into_iter().chain(CACHES) {
             let digests = [0, at].map(|at| digest(&mut cluster.site(at).store, key.as_bytes()));
-            ensure(digests[0] == digests[1], || format!("{key} differs between s0 and s{at}"))?;
+            ensure(digests[0] == digests[1], || {
+                format!("{key} differs between s0 and s{at}")
+            })?;
         }
     }
     let left = Reply::Array(QUEUES.map(|line| cluster.call(0, line)).into());
-    let alive: Vec<_> = members(cluster).into_iter().map(|at| cluster.site(at).store.id()).collect();
+    let alive: Vec<_> = members(cluster)
+        .into_iter()
+        .map(|at| cluster.site(at).store.id())
+        .collect();
     for at in members(cluster) {
         let left = flush_survivors(cluster, at);
-        ensure(left == flush_survivors(cluster, 0), || format!("flushes leave other members at s{at}"))?;
+        ensure(left == flush_survivors(cluster, 0), || {
+            format!("flushes leave other members at s{at}")
+        })?;
         cluster.clients.flushes.check(&left, &alive)?;
     }
 
@@ -227,6 +296,12 @@ fn check_content(cluster: &mut Cluster) -> Result<(), String> {
             format!("a site has shown {peeked:?}, but ends with {scripted:?}")
         })?;
     }
-    let is_complete = numbers.iter().copied().eq(1..=number) && clients.numbers.last() <= Some(&number);
-    ensure(is_complete, || format!("transactions have taken {:?}, and left {numbers:?}", clients.numbers))
+    let is_complete =
+        numbers.iter().copied().eq(1..=number) && clients.numbers.last() <= Some(&number);
+    ensure(is_complete, || {
+        format!(
+            "transactions have taken {:?}, and left {numbers:?}",
+            clients.numbers
+        )
+    })
 }

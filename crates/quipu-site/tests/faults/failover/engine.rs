@@ -36,7 +36,14 @@ pub(super) fn ask(cluster: &mut Cluster, at: usize, request: EngineRequest) {
         cluster.nats.end_session(at);
     }
     let session = cluster.nats.log.session_of(at);
-    travel(cluster, EngineAction { at, session, content: Transit::Request(request) });
+    travel(
+        cluster,
+        EngineAction {
+            at,
+            session,
+            content: Transit::Request(request),
+        },
+    );
 }
 
 pub(super) fn perform(cluster: &mut Cluster, action: EngineAction) {
@@ -44,13 +51,17 @@ pub(super) fn perform(cluster: &mut Cluster, action: EngineAction) {
     let is_current = cluster.nats.log.session_of(at) == session;
     match action.content {
         // What a process has appended may still arrive after its end.
-        Transit::Request(request @ EngineRequest::Append(..)) => serve(cluster, at, session, request),
+        Transit::Request(request @ EngineRequest::Append(..)) => {
+            serve(cluster, at, session, request)
+        }
         _ if !is_current => {}
         Transit::Request(ref request) if cluster.nats.log.must_wait(request) => {
             cluster.nats.reads.push(action);
         }
         Transit::Request(request) => serve(cluster, at, session, request),
-        Transit::Answer(_) if cluster.network.is_isolated(at) || !cluster.is_awake(at) => fail(cluster, at),
+        Transit::Answer(_) if cluster.network.is_isolated(at) || !cluster.is_awake(at) => {
+            fail(cluster, at)
+        }
         Transit::Answer(answer) => {
             if matches!(answer, Answer::Failed) {
                 cluster.nats.end_session(at);
@@ -65,11 +76,21 @@ fn serve(cluster: &mut Cluster, at: usize, session: u64, request: EngineRequest)
     let answer = if cluster.network.is_isolated(at) {
         Answer::Failed
     } else {
-        cluster.nats.log.answer(at, cluster.machines[at].name, request)
+        cluster
+            .nats
+            .log
+            .answer(at, cluster.machines[at].name, request)
     };
     let has_grown = matches!(answer, Answer::Appended(_));
     if !is_trim {
-        travel(cluster, EngineAction { at, session, content: Transit::Answer(answer) });
+        travel(
+            cluster,
+            EngineAction {
+                at,
+                session,
+                content: Transit::Answer(answer),
+            },
+        );
     }
     if has_grown {
         for read in std::mem::take(&mut cluster.nats.reads) {
@@ -82,7 +103,11 @@ fn serve(cluster: &mut Cluster, at: usize, session: u64, request: EngineRequest)
 fn fail(cluster: &mut Cluster, at: usize) {
     cluster.nats.end_session(at);
     let session = cluster.nats.log.session_of(at);
-    let failure = EngineAction { at, session, content: Transit::Answer(Answer::Failed) };
+    let failure = EngineAction {
+        at,
+        session,
+        content: Transit::Answer(Answer::Failed),
+    };
     cluster.schedule(TICK, Action::Engine(failure));
 }
 

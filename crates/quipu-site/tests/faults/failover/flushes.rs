@@ -33,7 +33,8 @@ struct Command {
 
 impl Command {
     fn precedes(&self, other: &Self) -> bool {
-        self.completed.is_some_and(|completed| completed < other.invoked)
+        self.completed
+            .is_some_and(|completed| completed < other.invoked)
     }
 }
 
@@ -69,12 +70,20 @@ impl Flushes {
         self.refuse(number);
 
         let is_justified = self.has_second_home && self.commands[number].kind == Kind::Flush;
-        if is_justified { Ok(()) } else { Err(format!("{number} has one home, but was refused")) }
+        if is_justified {
+            Ok(())
+        } else {
+            Err(format!("{number} has one home, but was refused"))
+        }
     }
 
     /// Checks the final members of both sets. `alive` are the incarnations that have lost no write.
     pub(super) fn check(&self, left: &[usize], alive: &[ReplicaId]) -> Result<(), String> {
-        let flushes = || self.commands.iter().filter(|flush| flush.kind == Kind::Flush && !flush.is_refused);
+        let flushes = || {
+            self.commands
+                .iter()
+                .filter(|flush| flush.kind == Kind::Flush && !flush.is_refused)
+        };
 
         for (number, addition) in self.commands.iter().enumerate() {
             let is_strong = match addition.kind {
@@ -97,14 +106,16 @@ impl Flushes {
                 continue;
             }
 
-            let is_durable =
-                addition.completed.is_some() && (is_strong || alive.contains(&addition.incarnation));
+            let is_durable = addition.completed.is_some()
+                && (is_strong || alive.contains(&addition.incarnation));
             // A flush that has spared an earlier decision was before that.
             let follows_survivor = !self.has_second_home
                 && left
                     .iter()
                     .map(|earlier| &self.commands[*earlier])
-                    .any(|earlier| earlier.kind == Kind::StrongAddition && earlier.precedes(addition));
+                    .any(|earlier| {
+                        earlier.kind == Kind::StrongAddition && earlier.precedes(addition)
+                    });
             if is_durable && (follows_survivor || flushes().all(|flush| flush.precedes(addition))) {
                 return Err(format!("{number} was added after all flushes, but is lost"));
             }

@@ -18,7 +18,14 @@ const MAX_CLOCK_LOSS: i64 = 1000;
 /// Half of each round trip, in milliseconds.
 const LATENCIES: [&[u64]; 3] = [&[1], &[40], &[100]];
 
-const WORK: &[Work] = &[Work::Push, Work::Pop, Work::BlockingPop, Work::Lock, Work::Script, Work::ReadClock];
+const WORK: &[Work] = &[
+    Work::Push,
+    Work::Pop,
+    Work::BlockingPop,
+    Work::Lock,
+    Work::Script,
+    Work::ReadClock,
+];
 
 /// A fault, and the function that injects it. That gets the leader and another site with content.
 struct Scenario {
@@ -31,23 +38,43 @@ struct Scenario {
 /// The sites whose clients may get errors from now on.
 type Injected = Result<Vec<usize>, String>;
 
-const fn harmless(name: &'static str, inject: fn(&mut Cluster, usize, usize) -> Injected) -> Scenario {
-    Scenario { name, is_harmless: true, inject }
+const fn harmless(
+    name: &'static str,
+    inject: fn(&mut Cluster, usize, usize) -> Injected,
+) -> Scenario {
+    Scenario {
+        name,
+        is_harmless: true,
+        inject,
+    }
 }
 
-const fn harmful(name: &'static str, inject: fn(&mut Cluster, usize, usize) -> Injected) -> Scenario {
-    Scenario { name, is_harmless: false, inject }
+const fn harmful(
+    name: &'static str,
+    inject: fn(&mut Cluster, usize, usize) -> Injected,
+) -> Scenario {
+    Scenario {
+        name,
+        is_harmless: false,
+        inject,
+    }
 }
 
 const SCENARIOS: [Scenario; 17] = [
     harmless("no fault", |_, _, _| Ok(Vec::new())),
-    harmful("the leader is killed", |cluster, leader, _| Ok(crash(cluster, &[leader], false))),
-    harmful("the leader loses power", |cluster, leader, _| Ok(crash(cluster, &[leader], true))),
+    harmful("the leader is killed", |cluster, leader, _| {
+        Ok(crash(cluster, &[leader], false))
+    }),
+    harmful("the leader loses power", |cluster, leader, _| {
+        Ok(crash(cluster, &[leader], true))
+    }),
     harmful("the leader is cut off", |cluster, leader, _| {
         cluster.separate(&[leader]);
         Ok(vec![leader])
     }),
-    harmful("the leader receives nothing", |cluster, leader, _| Ok(deafen(cluster, leader))),
+    harmful("the leader receives nothing", |cluster, leader, _| {
+        Ok(deafen(cluster, leader))
+    }),
     harmful("the leader is suspended for 2 s", |cluster, leader, _| {
         cluster.pause(leader, 2000);
         Ok(vec![leader])
@@ -77,30 +104,44 @@ const SCENARIOS: [Scenario; 17] = [
     harmful("five voters: two lose power", |cluster, leader, other| {
         Ok(crash(cluster, &[leader, other], true))
     }),
-    harmful("five voters: one receives nothing, the leader loses power", |cluster, leader, _| {
-        // This voter lacks no entry, and wins ties.
-        let deaf = if leader == 4 { 3 } else { 4 };
-        without_decisions(cluster, |cluster| {
-            deafen(cluster, deaf);
-            cluster.run(1500)
-        })?;
-        crash(cluster, &[leader], true);
-        Ok(vec![leader, deaf])
+    harmful(
+        "five voters: one receives nothing, the leader loses power",
+        |cluster, leader, _| {
+            // This voter lacks no entry, and wins ties.
+            let deaf = if leader == 4 { 3 } else { 4 };
+            without_decisions(cluster, |cluster| {
+                deafen(cluster, deaf);
+                cluster.run(1500)
+            })?;
+            crash(cluster, &[leader], true);
+            Ok(vec![leader, deaf])
+        },
+    ),
+    harmful(
+        "a witness: the leader loses power",
+        |cluster, leader, other| {
+            cluster.network.cut(leader, other);
+            Ok(crash(cluster, &[leader], true))
+        },
+    ),
+    harmless(
+        "a witness: the other site loses power",
+        |cluster, _, other| Ok(crash(cluster, &[other], true)),
+    ),
+    harmless("a witness: it loses power", |cluster, _, _| {
+        Ok(crash(cluster, &[2], true))
     }),
-    harmful("a witness: the leader loses power", |cluster, leader, other| {
-        cluster.network.cut(leader, other);
-        Ok(crash(cluster, &[leader], true))
-    }),
-    harmless("a witness: the other site loses power", |cluster, _, other| Ok(crash(cluster, &[other], true))),
-    harmless("a witness: it loses power", |cluster, _, _| Ok(crash(cluster, &[2], true))),
-    harmful("a witness: both sites lose power, the leader returns", |cluster, leader, other| {
-        crash(cluster, &[other], true);
-        cluster.timing.sync = 150;
-        cluster.run(2000)?;
-        cluster.crash(leader, true, Some(100));
-        cluster.timing.sync = 2;
-        Ok(vec![other])
-    }),
+    harmful(
+        "a witness: both sites lose power, the leader returns",
+        |cluster, leader, other| {
+            crash(cluster, &[other], true);
+            cluster.timing.sync = 150;
+            cluster.run(2000)?;
+            cluster.crash(leader, true, Some(100));
+            cluster.timing.sync = 2;
+            Ok(vec![other])
+        },
+    ),
 ];
 
 /// The longest wait of each run, by scenario and round trip.
@@ -139,7 +180,11 @@ impl Table {
         let warm_up = 4 * TICK + cluster.rng.u64(..TICK);
         cluster.run(warm_up)?;
         let leader = cluster.leader().ok_or("the first leader has resigned")?;
-        let other = cluster.serving().into_iter().find(|at| *at != leader).ok_or("only the leader serves")?;
+        let other = cluster
+            .serving()
+            .into_iter()
+            .find(|at| *at != leader)
+            .ok_or("only the leader serves")?;
         let elections = cluster.tally["elections"];
         cluster.trace(|| format!("FAULT with the leader s{leader} and s{other}"));
         let lost = (scenario.inject)(cluster, leader, other)?;
@@ -147,13 +192,22 @@ impl Table {
         let time = cluster.draw(&[MAX_WAIT + 500, MAX_WAIT + 500, MAX_WAIT + 4000]);
         cluster.run(time)?;
         let longest = longest_wait(cluster, &lost)?;
-        self.0.entry(index).or_default().entry(2 * cluster.timing.latency).or_default().push(longest);
+        self.0
+            .entry(index)
+            .or_default()
+            .entry(2 * cluster.timing.latency)
+            .or_default()
+            .push(longest);
         match cluster.clients.locks.clock_loss() {
-            _ if longest > MAX_WAIT => Err(format!("a client of a connected site waits for {longest} ms")),
+            _ if longest > MAX_WAIT => Err(format!(
+                "a client of a connected site waits for {longest} ms"
+            )),
             _ if scenario.is_harmless && cluster.tally["elections"] > elections => {
                 Err("a healthy leader is deposed".to_owned())
             }
-            millis if millis > MAX_CLOCK_LOSS => Err(format!("the clock of decisions has lost {millis} ms")),
+            millis if millis > MAX_CLOCK_LOSS => {
+                Err(format!("the clock of decisions has lost {millis} ms"))
+            }
             _ => Ok(()),
         }
     }
@@ -162,7 +216,10 @@ impl Table {
 /// A Markdown table with the median and the worst of the runs' longest waits, in seconds.
 impl fmt::Display for Table {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        writeln!(f, "| fault | round trip 2 ms | 80 ms | 200 ms |\n|---|---|---|---|")?;
+        writeln!(
+            f,
+            "| fault | round trip 2 ms | 80 ms | 200 ms |\n|---|---|---|---|"
+        )?;
         for (index, row) in &self.0 {
             write!(f, "| {} |", SCENARIOS[*index].name)?;
             for latency in LATENCIES {
@@ -170,7 +227,12 @@ impl fmt::Display for Table {
                 waits.sort_unstable();
                 match waits.get(waits.len() / 2).zip(waits.last()) {
                     Some((median, worst)) => {
-                        write!(f, " {:.1}, {:.1} |", *median as f64 / 1e3, *worst as f64 / 1e3)?;
+                        write!(
+                            f,
+                            " {:.1}, {:.1} |",
+                            *median as f64 / 1e3,
+                            *worst as f64 / 1e3
+                        )?;
                     }
                     None => write!(f, " |")?,
                 }
@@ -195,11 +257,29 @@ fn longest_wait(cluster: &Cluster, lost: &[usize]) -> Result<u64, String> {
         until: cluster.now,
         is_answered: true,
     });
-    let mut waits = cluster.clients.waits.iter().copied().chain(open).filter(|wait| !lost.contains(&wait.at));
-    waits.try_fold(0, |longest, Wait { at, since, until, is_answered }| {
-        let error = || format!("a client of s{at} that has asked at {since} gets an error at {until}");
-        is_answered.then_some(longest.max(until - since)).ok_or_else(error)
-    })
+    let mut waits = cluster
+        .clients
+        .waits
+        .iter()
+        .copied()
+        .chain(open)
+        .filter(|wait| !lost.contains(&wait.at));
+    waits.try_fold(
+        0,
+        |longest,
+         Wait {
+             at,
+             since,
+             until,
+             is_answered,
+         }| {
+            let error =
+                || format!("a client of s{at} that has asked at {since} gets an error at {until}");
+            is_answered
+                .then_some(longest.max(until - since))
+                .ok_or_else(error)
+        },
+    )
 }
 
 /// Ends some sites for the rest of the scenario, and returns them.
@@ -236,7 +316,13 @@ fn elect_newcomer(cluster: &mut Cluster, leader: usize, newcomer: usize) -> Inje
         cluster.crash(newcomer, false, None);
         cluster.crash(leader, false, Some(100));
         cluster.run(4500)?;
-        lost = crash(cluster, &[cluster.leader().ok_or("two of three voters elect no leader")?], true);
+        lost = crash(
+            cluster,
+            &[cluster
+                .leader()
+                .ok_or("two of three voters elect no leader")?],
+            true,
+        );
         cluster.start(newcomer);
         Ok(())
     })?;

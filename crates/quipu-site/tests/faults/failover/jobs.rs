@@ -40,15 +40,25 @@ impl Jobs {
 
     /// Notes the reply to a pop.
     pub(super) fn receive(&mut self, incarnation: ReplicaId, reply: &Reply) -> Result<(), String> {
-        self.unanswered.entry(incarnation).and_modify(|count| *count -= 1);
-        let repeated = jobs_in(reply).into_iter().find(|job| !self.received.insert(*job));
+        self.unanswered
+            .entry(incarnation)
+            .and_modify(|count| *count -= 1);
+        let repeated = jobs_in(reply)
+            .into_iter()
+            .find(|job| !self.received.insert(*job));
         repeated.map_or(Ok(()), |job| Err(format!("{JOB}{job} is handed out twice")))
     }
 
     /// Notes the jobs that a frame takes for the clients of other sites.
     pub(super) fn note_results(&mut self, frame: &Frame) {
-        for ((asker, _), reply) in results_of(&frame.bytes).filter(|(id, _)| self.results.insert(*id)) {
-            self.takers.extend(jobs_in(&replayed(reply)).into_iter().map(|job| (job, asker)));
+        for ((asker, _), reply) in
+            results_of(&frame.bytes).filter(|(id, _)| self.results.insert(*id))
+        {
+            self.takers.extend(
+                jobs_in(&replayed(reply))
+                    .into_iter()
+                    .map(|job| (job, asker)),
+            );
         }
     }
 
@@ -67,14 +77,24 @@ impl Jobs {
             return Err(format!("{JOB}{job} exists twice"));
         }
         for (job, change) in self.added.iter().enumerate() {
-            let Some((pusher, number)) = *change else { continue };
+            let Some((pusher, number)) = *change else {
+                continue;
+            };
             let taker = self.takers.get(&job).filter(|taker| !alive.contains(taker));
             let excuse = |taker: &ReplicaId| {
-                self.unanswered.get_mut(taker).filter(|count| **count > 0).map(|count| *count -= 1).is_some()
+                self.unanswered
+                    .get_mut(taker)
+                    .filter(|count| **count > 0)
+                    .map(|count| *count -= 1)
+                    .is_some()
             };
             match (version.of(pusher) >= number, found.contains(&job)) {
-                (true, false) if !taker.is_some_and(excuse) => return Err(format!("{JOB}{job} is lost")),
-                (false, true) => return Err(format!("{JOB}{job} was handed out, but its push is lost")),
+                (true, false) if !taker.is_some_and(excuse) => {
+                    return Err(format!("{JOB}{job} is lost"));
+                }
+                (false, true) => {
+                    return Err(format!("{JOB}{job} was handed out, but its push is lost"));
+                }
                 _ => {}
             }
         }
@@ -86,6 +106,9 @@ impl Jobs {
 fn jobs_in(reply: &Reply) -> Vec<usize> {
     match reply {
         Reply::Array(parts) => parts.iter().flat_map(jobs_in).collect(),
-        _ => text(reply.clone()).and_then(|name| name.strip_prefix(JOB)?.parse().ok()).into_iter().collect(),
+        _ => text(reply.clone())
+            .and_then(|name| name.strip_prefix(JOB)?.parse().ok())
+            .into_iter()
+            .collect(),
     }
 }

@@ -60,13 +60,20 @@ pub(super) struct Packet {
 
 impl Network {
     pub(super) fn new(machines: usize) -> Self {
-        let routes = (0..machines).map(|_| (0..machines).map(|_| Route::default()).collect()).collect();
-        Self { routes, connections: 0 }
+        let routes = (0..machines)
+            .map(|_| (0..machines).map(|_| Route::default()).collect())
+            .collect();
+        Self {
+            routes,
+            connections: 0,
+        }
     }
 
     /// Delays the frames that a machine sends.
     pub(super) fn congest(&mut self, from: usize, until: u64) {
-        self.routes[from].iter_mut().for_each(|route| route.congested_until = until);
+        self.routes[from]
+            .iter_mut()
+            .for_each(|route| route.congested_until = until);
     }
 
     pub(super) fn cut(&mut self, from: usize, to: usize) {
@@ -79,7 +86,10 @@ impl Network {
 
     /// Returns true if a machine can send to no other one.
     pub(super) fn is_isolated(&self, at: usize) -> bool {
-        self.routes[at].iter().enumerate().all(|(to, route)| to == at || route.is_cut)
+        self.routes[at]
+            .iter()
+            .enumerate()
+            .all(|(to, route)| to == at || route.is_cut)
     }
 }
 
@@ -117,13 +127,21 @@ impl Cluster {
             return;
         }
         let hellos = [other, at].map(|from| self.site(from).hello(0, Vec::new()));
-        let agrees = [self.site(at).link(&hellos[0]), self.site(other).link(&hellos[1])]
-            .map(|is_new| is_new == Ok(true));
+        let agrees = [
+            self.site(at).link(&hellos[0]),
+            self.site(other).link(&hellos[1]),
+        ]
+        .map(|is_new| is_new == Ok(true));
         self.network.connections += 1;
         for ((from, to), _) in pairs.into_iter().zip(agrees).filter(|(_, agrees)| *agrees) {
             let (connection, now) = (self.network.connections, self.now);
-            let socket =
-                Socket { connection, heard: now, offered: 0, next_offer: now, arrivals: [0; Class::COUNT] };
+            let socket = Socket {
+                connection,
+                heard: now,
+                offered: 0,
+                next_offer: now,
+                arrivals: [0; Class::COUNT],
+            };
             self.network.routes[from][to].socket = Some(socket);
             self.assign(from, 0, Duty::OfferRoom(to));
         }
@@ -164,16 +182,28 @@ impl Cluster {
     pub(super) fn send(&mut self, from: usize, name: NodeName, message: Vec<u8>) {
         let Some(to) = self.find(name) else { return };
         let (class, delay) = (Class::of(&message), self.delay());
-        let Route { socket: Some(socket), congested_until, .. } = &mut self.network.routes[from][to] else {
+        let Route {
+            socket: Some(socket),
+            congested_until,
+            ..
+        } = &mut self.network.routes[from][to]
+        else {
             return;
         };
         let arrival = &mut socket.arrivals[class as usize];
-        *arrival =
-            (self.now + delay).max(*arrival).max(if class == Class::Data { *congested_until } else { 0 });
+        *arrival = (self.now + delay)
+            .max(*arrival)
+            .max(if class == Class::Data {
+                *congested_until
+            } else {
+                0
+            });
         let (delay, connection) = (*arrival - self.now, socket.connection);
         if class == Class::Heartbeat
-            && let Some(Message::Raft { chain, message: RaftMessage::Vote { voter, ballot, .. } }) =
-                Message::decode(&message)
+            && let Some(Message::Raft {
+                chain,
+                message: RaftMessage::Vote { voter, ballot, .. },
+            }) = Message::decode(&message)
             && !ballot.is_pre_vote
         {
             self.trace(|| format!("s{from} votes for s{to} in term {}", ballot.term));
@@ -181,7 +211,15 @@ impl Cluster {
             self.expect(result);
             self.maybe_hit(from, false);
         }
-        self.schedule(delay, Action::Deliver(Packet { from, to, connection, message: Some(message) }));
+        self.schedule(
+            delay,
+            Action::Deliver(Packet {
+                from,
+                to,
+                connection,
+                message: Some(message),
+            }),
+        );
     }
 
     pub(super) fn deliver(&mut self, packet: Packet) {
@@ -208,7 +246,9 @@ impl Cluster {
     pub(super) fn offer_room(&mut self, at: usize, to: usize) {
         let (now, name) = (self.now, self.machines[to].name);
         let socket = self.network.routes[at][to].socket.as_mut();
-        let Some(socket) = socket.filter(|socket| socket.next_offer <= now) else { return };
+        let Some(socket) = socket.filter(|socket| socket.next_offer <= now) else {
+            return;
+        };
         (socket.offered, socket.next_offer) = (now, now + HEARTBEAT_INTERVAL);
         self.assign(at, HEARTBEAT_INTERVAL, Duty::OfferRoom(to));
         self.step(at, Input::Room(name, ROOM));
@@ -220,12 +260,18 @@ impl Cluster {
     /// Returns the time that the next packet takes.
     pub(super) fn delay(&mut self) -> u64 {
         let latency = self.timing.latency;
-        if self.nemesis.is_active() { self.rng.u64(latency..=2 * latency) } else { latency }
+        if self.nemesis.is_active() {
+            self.rng.u64(latency..=2 * latency)
+        } else {
+            latency
+        }
     }
 
     /// Moves the next offer of room forward, to `interval` after the latest one.
     fn wake_link(&mut self, at: usize, to: usize, interval: u64) {
-        let Some(socket) = &mut self.network.routes[at][to].socket else { return };
+        let Some(socket) = &mut self.network.routes[at][to].socket else {
+            return;
+        };
         let time = self.now.max(socket.offered + interval);
         if time < socket.next_offer {
             socket.next_offer = time;
@@ -237,9 +283,20 @@ impl Cluster {
         self.network.routes[from][to].is_cut || self.machines[to].paused_until > self.now
     }
 
-    fn receive(&mut self, Packet { from, to, connection, message }: Packet) {
+    fn receive(
+        &mut self,
+        Packet {
+            from,
+            to,
+            connection,
+            message,
+        }: Packet,
+    ) {
         let socket = self.network.routes[to][from].socket.as_mut();
-        match (socket.filter(|socket| socket.connection == connection), message) {
+        match (
+            socket.filter(|socket| socket.connection == connection),
+            message,
+        ) {
             (Some(socket), Some(message)) => {
                 socket.heard = self.now;
                 self.step(to, Input::Received(self.machines[from].name, &message));
@@ -257,13 +314,23 @@ impl Cluster {
     /// Drops a socket. Returns false if there is none.
     fn close(&mut self, at: usize, other: usize) -> bool {
         let socket = self.network.routes[at][other].socket.take();
-        socket.map(|socket| self.send_close(at, other, socket.connection)).is_some()
+        socket
+            .map(|socket| self.send_close(at, other, socket.connection))
+            .is_some()
     }
 
     fn send_close(&mut self, from: usize, to: usize, connection: u64) {
         if self.machines[from].has_power {
             let delay = self.delay();
-            self.schedule(delay, Action::Deliver(Packet { from, to, connection, message: None }));
+            self.schedule(
+                delay,
+                Action::Deliver(Packet {
+                    from,
+                    to,
+                    connection,
+                    message: None,
+                }),
+            );
         }
     }
 }

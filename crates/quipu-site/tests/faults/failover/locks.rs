@@ -33,7 +33,10 @@ impl Locks {
 
     /// Returns the latest holder and its TTL.
     pub(super) fn holder(&self) -> Option<(usize, u64)> {
-        self.holders.keys().next_back().map(|client| (*client, self.ttls[*client]))
+        self.holders
+            .keys()
+            .next_back()
+            .map(|client| (*client, self.ttls[*client]))
     }
 
     /// Notes that a client no longer relies on the lock.
@@ -50,7 +53,9 @@ impl Locks {
         }
         self.holders.retain(|_, until| *until > now);
         if let Some((other, until)) = self.holders.iter().find(|(other, _)| **other != client) {
-            return Err(format!("the lock has two holders: {client}, and {other} until {until}"));
+            return Err(format!(
+                "the lock has two holders: {client}, and {other} until {until}"
+            ));
         }
         let latest = self.holders.entry(client).or_default();
         *latest = until.max(*latest);
@@ -59,8 +64,10 @@ impl Locks {
 
     /// Checks that a holder's token is new, and higher than all that were received before it asked.
     pub(super) fn note_token(&mut self, token: i64, since: u64, now: u64) -> Result<(), String> {
-        if let Some((_, earlier)) =
-            self.tokens.iter().find(|(at, other)| *other == token || *at < since && *other > token)
+        if let Some((_, earlier)) = self
+            .tokens
+            .iter()
+            .find(|(at, other)| *other == token || *at < since && *other > token)
         {
             return Err(format!("the fencing token {token} follows {earlier}"));
         }
@@ -72,9 +79,16 @@ impl Locks {
     /// lock could end while its holder relies on it.
     pub(super) fn note_clock(&mut self, time: i64, since: u64, now: u64) -> Result<(), String> {
         let behind = |moment: u64| moment.cast_signed() - time;
-        let reading = ClockReading { at: now, least: behind(since), most: behind(now) };
+        let reading = ClockReading {
+            at: now,
+            least: behind(since),
+            most: behind(now),
+        };
         let earlier = self.readings.iter().filter(|earlier| earlier.at < since);
-        let gain = earlier.map(|earlier| earlier.least - reading.most).max().unwrap_or(0);
+        let gain = earlier
+            .map(|earlier| earlier.least - reading.most)
+            .max()
+            .unwrap_or(0);
         self.readings.push(reading);
         if gain > DRIFT.cast_signed() {
             Err(format!("the clock of decisions has gained {gain} ms"))

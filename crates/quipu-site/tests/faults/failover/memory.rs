@@ -20,11 +20,15 @@ impl Cluster {
         }
         self.set_time(at);
         self.site(at).release_copies();
-        self.site(at).store.set_policy(Policy::Expiring(EvictionOrder::Random), 5);
+        self.site(at)
+            .store
+            .set_policy(Policy::Expiring(EvictionOrder::Random), 5);
 
         for _ in 0..self.rng.u8(..3) {
             let holder = text(self.call(at, "GET lock")).and_then(|client| client.parse().ok());
-            let Some(name) = self.site(at).store.evict() else { break };
+            let Some(name) = self.site(at).store.evict() else {
+                break;
+            };
             self.trace(|| format!("s{at} evicts {}", name.escape_ascii()));
             self.count("evicted keys");
 

@@ -10,7 +10,10 @@
 //! - `gaps.rs`: single faults, and how long clients wait after them.
 //! - `traps.rs`: sequences of faults that chance rarely finds.
 
-#![expect(clippy::print_stdout, reason = "a long search reports its coverage and its waits")]
+#![expect(
+    clippy::print_stdout,
+    reason = "a long search reports its coverage and its waits"
+)]
 
 mod clients;
 mod cluster;
@@ -63,7 +66,9 @@ fn switches() {
 #[test]
 fn single_faults() {
     let mut table = gaps::Table::default();
-    search("single_faults", gaps::profile, |cluster, seed| table.measure(cluster, seed));
+    search("single_faults", gaps::profile, |cluster, seed| {
+        table.measure(cluster, seed)
+    });
     println!("{table}");
 }
 
@@ -71,7 +76,10 @@ fn single_faults() {
 fn search_profiles(class: &str, profiles: &[Profile]) {
     let profile = |seed| profiles[usize::try_from(seed).expect("a small seed") % profiles.len()];
     search(class, profile, |cluster, _| {
-        cluster.profile.trap.map_or(Ok(()), |trap| traps::set(cluster, trap))?;
+        cluster
+            .profile
+            .trap
+            .map_or(Ok(()), |trap| traps::set(cluster, trap))?;
         cluster.begin_work();
         cluster.begin_faults();
         cluster.run(FAULTY_TIME)
@@ -91,19 +99,34 @@ fn search(
             play(&mut cluster, seed)?;
             ending::check(&mut cluster)
         }));
-        (result.unwrap_or_else(|_| Err("a panic".to_owned())), cluster)
+        (
+            result.unwrap_or_else(|_| Err("a panic".to_owned())),
+            cluster,
+        )
     };
     let (mut tally, mut failed) = (Tally::new(), Vec::new());
     for seed in crate::seeds(SEEDS) {
         let (result, cluster) = run(seed, crate::setting("QUIPU_SEED").is_some());
-        cluster.events.iter().flatten().for_each(|event| println!("{event}"));
-        cluster.tally.iter().for_each(|(name, count)| *tally.entry(name).or_default() += count);
-        failed.extend(
-            result.err().map(|problem| (seed, format!("seed {seed} ({}): {problem}", cluster.profile.name))),
-        );
+        cluster
+            .events
+            .iter()
+            .flatten()
+            .for_each(|event| println!("{event}"));
+        cluster
+            .tally
+            .iter()
+            .for_each(|(name, count)| *tally.entry(name).or_default() += count);
+        failed.extend(result.err().map(|problem| {
+            (
+                seed,
+                format!("seed {seed} ({}): {problem}", cluster.profile.name),
+            )
+        }));
     }
     println!("{class}: {tally:?}");
-    let Some((seed, _)) = failed.first() else { return };
+    let Some((seed, _)) = failed.first() else {
+        return;
+    };
     let events = run(*seed, true).1.events.unwrap_or_default();
     let problems: Vec<&str> = failed.iter().map(|(_, problem)| problem.as_str()).collect();
     panic!(

@@ -109,7 +109,10 @@ impl Cluster {
             let pause = self.rng.u64(self.profile.pause.0..=self.profile.pause.1);
             self.schedule(pause, Action::NextFault);
             let any = self.rng.usize(..self.machines.len());
-            let at = self.leader().filter(|_| self.rng.u8(..10) < 6).unwrap_or(any);
+            let at = self
+                .leader()
+                .filter(|_| self.rng.u8(..10) < 6)
+                .unwrap_or(any);
             let fault = self.draw(self.profile.faults);
             self.strike_if_faulty(fault, at);
         }
@@ -138,9 +141,15 @@ impl Cluster {
 
     /// Ends the process of a site, and starts it again after `downtime` milliseconds.
     pub(super) fn crash(&mut self, at: usize, loses_power: bool, downtime: Option<u64>) {
-        let Some(site) = &self.machines[at].site else { return };
-        self.nemesis.dormant.extend(site.election().map(|status| status.voters));
-        self.nemesis.directories.insert(at, site.store.directories.own());
+        let Some(site) = &self.machines[at].site else {
+            return;
+        };
+        self.nemesis
+            .dormant
+            .extend(site.election().map(|status| status.voters));
+        self.nemesis
+            .directories
+            .insert(at, site.store.directories.own());
         self.nemesis.stops.remove(&at);
         self.machines[at].has_power = !loses_power;
         self.end_process(at);
@@ -160,7 +169,11 @@ impl Cluster {
     /// Begins a clean stop, after which the site stays down for `downtime` milliseconds.
     pub(super) fn begin_stop(&mut self, at: usize, downtime: Option<u64>) {
         if !self.nemesis.is_stopping(at) {
-            let stop = CleanStop { deadline: self.now + STOP_TIMEOUT, handed_over: None, downtime };
+            let stop = CleanStop {
+                deadline: self.now + STOP_TIMEOUT,
+                handed_over: None,
+                downtime,
+            };
             self.nemesis.stops.insert(at, stop);
             self.site(at).recall_requests();
             self.wake_links(at);
@@ -170,7 +183,9 @@ impl Cluster {
 
     /// Goes on with a clean stop: the site drains its requests, hands over, and waits for its peers.
     pub(super) fn continue_stop(&mut self, at: usize) {
-        let Some(stop) = self.nemesis.stops.get(&at).copied() else { return };
+        let Some(stop) = self.nemesis.stops.get(&at).copied() else {
+            return;
+        };
         let (is_late, now) = (self.now >= stop.deadline, self.clocks(at));
         let site = self.site(at);
         match stop.handed_over {
@@ -182,12 +197,19 @@ impl Cluster {
                 self.trace(|| format!("s{at} hands over to {successor:?}"));
                 self.commit(at);
                 let handed_over = Some(self.machines[at].directory.wal.end());
-                self.nemesis
-                    .stops
-                    .insert(at, CleanStop { deadline: self.now + STOP_TIMEOUT, handed_over, ..stop });
+                self.nemesis.stops.insert(
+                    at,
+                    CleanStop {
+                        deadline: self.now + STOP_TIMEOUT,
+                        handed_over,
+                        ..stop
+                    },
+                );
             }
             Some(end) => {
-                let is_known = site.peers().all(|(_, peer)| !peer.is_linked() || peer.known() >= end);
+                let is_known = site
+                    .peers()
+                    .all(|(_, peer)| !peer.is_linked() || peer.known() >= end);
                 if is_late || is_known && self.leader() != Some(at) {
                     self.trace(|| format!("s{at} has stopped"));
                     self.machines[at].directory.sync();
@@ -204,7 +226,9 @@ impl Cluster {
         let longest = self.draw(self.profile.downtimes);
         let downtime = self.rng.u64(1..=longest);
         match fault {
-            Fault::Kill | Fault::PowerCut => self.crash(at, fault == Fault::PowerCut, Some(downtime)),
+            Fault::Kill | Fault::PowerCut => {
+                self.crash(at, fault == Fault::PowerCut, Some(downtime))
+            }
             Fault::Blackout => (0..count).for_each(|at| {
                 let downtime = self.rng.u64(1..500);
                 self.crash(at, true, Some(downtime));
@@ -213,7 +237,9 @@ impl Cluster {
             Fault::Stall => self.machines[at].stalled_until = self.now + self.rng.u64(..2000),
             Fault::StallAll => {
                 let end = self.now + self.rng.u64(..2000);
-                self.machines.iter_mut().for_each(|machine| machine.stalled_until = end);
+                self.machines
+                    .iter_mut()
+                    .for_each(|machine| machine.stalled_until = end);
             }
             Fault::FailDisk => {
                 self.machines[at].directory.set_failing(2);
@@ -243,10 +269,15 @@ impl Cluster {
                 let backup = self.machines[at].directory.copy();
                 self.nemesis.backups.insert(at, backup);
             }
-            Fault::Restore | Fault::Wipe => self.replace_directory(at, fault == Fault::Restore, downtime),
+            Fault::Restore | Fault::Wipe => {
+                self.replace_directory(at, fault == Fault::Restore, downtime)
+            }
             Fault::Forget => {
                 self.crash(at, false, Some(500 + downtime));
-                self.schedule(3 * self.timing.latency, Action::Strike(Fault::ForgetAbsent, other));
+                self.schedule(
+                    3 * self.timing.latency,
+                    Action::Strike(Fault::ForgetAbsent, other),
+                );
             }
             Fault::ForgetAbsent => self.forget_absent(at),
             Fault::Stop => self.begin_stop(at, Some(downtime)),
@@ -275,8 +306,17 @@ impl Cluster {
 
     /// Lets a site forget one that is down, if three sites and a majority of the voters remain.
     fn forget_absent(&mut self, at: usize) {
-        let Some(absent) = self.machines.iter().position(|machine| machine.site.is_none()) else { return };
-        let (name, number) = (self.machines[absent].name, self.nemesis.directories[&absent]);
+        let Some(absent) = self
+            .machines
+            .iter()
+            .position(|machine| machine.site.is_none())
+        else {
+            return;
+        };
+        let (name, number) = (
+            self.machines[absent].name,
+            self.nemesis.directories[&absent],
+        );
         if self.is_serving(at)
             && self.nemesis.forgotten + 3 < self.machines.len()
             && self.can_lose(number)
@@ -292,22 +332,38 @@ impl Cluster {
 
     /// Returns true if each list of voters that can still count keeps a majority without one more directory.
     fn can_lose(&mut self, number: u64) -> bool {
-        let sites = || self.machines.iter().filter_map(|machine| machine.site.as_ref());
+        let sites = || {
+            self.machines
+                .iter()
+                .filter_map(|machine| machine.site.as_ref())
+        };
         if sites().count() == self.machines.len() {
             self.nemesis.dormant.clear();
         }
         let proposed = sites().filter_map(|site| Some(site.election()?.voters));
         let committed = sites().filter_map(|site| Some(site.store.homes.chain()?.voters.clone()));
-        let is_left =
-            |voter: &&Voter| voter.directory != number && !self.nemesis.lost.contains(&voter.directory);
-        let mut lists = proposed.chain(committed).chain(self.nemesis.dormant.iter().cloned());
-        lists.all(|voters| voters.is_empty() || 2 * voters.iter().filter(is_left).count() > voters.len())
+        let is_left = |voter: &&Voter| {
+            voter.directory != number && !self.nemesis.lost.contains(&voter.directory)
+        };
+        let mut lists = proposed
+            .chain(committed)
+            .chain(self.nemesis.dormant.iter().cloned());
+        lists.all(|voters| {
+            voters.is_empty() || 2 * voters.iter().filter(is_left).count() > voters.len()
+        })
     }
 
     fn move_home(&mut self, fault: Fault) {
-        let Some(at) = self.rng.choice(self.serving()) else { return };
+        let Some(at) = self.rng.choice(self.serving()) else {
+            return;
+        };
         let site = format!("s{}", self.rng.usize(..self.machines.len()));
-        let is_elected = self.site(at).store.homes.home_of(b"").is_some_and(|(_, home)| home.site == ELECTED);
+        let is_elected = self
+            .site(at)
+            .store
+            .homes
+            .home_of(b"")
+            .is_some_and(|(_, home)| home.site == ELECTED);
         let arguments = match fault {
             Fault::SwitchPrefix => {
                 self.clients.flushes.note_second_home();

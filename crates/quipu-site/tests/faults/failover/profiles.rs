@@ -44,7 +44,9 @@ pub(super) struct Profile {
 const NEVER: u64 = u64::MAX;
 
 const JOBS: &[Work] = &[Push, Push, Push, Pop, Pop, BlockingPop, Move, Leave, Stream];
-const LOCKS: &[Work] = &[Lock, Lock, Extend, Extend, Extend, Look, Look, Release, ReadClock];
+const LOCKS: &[Work] = &[
+    Lock, Lock, Extend, Extend, Extend, Look, Look, Release, ReadClock,
+];
 const LOGS: &[Work] = &[Pipeline, Pipeline, Pipeline, Script, Peek, Leave];
 const EVERYTHING: &[Work] = &[
     Push,
@@ -85,8 +87,8 @@ pub(super) const USUAL: Profile = Profile {
     snapshots: &[NEVER, 2000],
     trap: None,
     faults: &[
-        Kill, PowerCut, Blackout, Cut, Isolate, Split, Heal, Heal, Reset, Congest, Pause, Stall, HandOver,
-        FailDisk, Evict,
+        Kill, PowerCut, Blackout, Cut, Isolate, Split, Heal, Heal, Reset, Congest, Pause, Stall,
+        HandOver, FailDisk, Evict,
     ],
     pause: (100, 1000),
     downtimes: &[20, 300, 2000],
@@ -107,38 +109,78 @@ const STORM: Profile = Profile {
 };
 
 /// Times in which a trap can aim its faults between two messages.
-const TRAPPED: Profile = Profile { timeouts: &[400, 1000], latencies: &[10], syncs: &[2], ..USUAL };
+const TRAPPED: Profile = Profile {
+    timeouts: &[400, 1000],
+    latencies: &[10],
+    syncs: &[2],
+    ..USUAL
+};
 
-const ON_SHARED_LOG: Profile =
-    Profile { name: "a shared log", uses_shared_log: true, latencies: &[1, 10], ..USUAL };
+const ON_SHARED_LOG: Profile = Profile {
+    name: "a shared log",
+    uses_shared_log: true,
+    latencies: &[1, 10],
+    ..USUAL
+};
 
 const FULL: Profile = Profile {
     name: "full memory",
-    faults: &[Evict, Evict, Evict, Evict, FillMemory, Kill, Isolate, Heal, Stall, HandOver],
+    faults: &[
+        Evict, Evict, Evict, Evict, FillMemory, Kill, Isolate, Heal, Stall, HandOver,
+    ],
     pause: (20, 400),
-    work: &[Cache, Cache, Cache, Lock, Extend, Push, Push, Pop, BlockingPop, Script, Add, Flush],
+    work: &[
+        Cache,
+        Cache,
+        Cache,
+        Lock,
+        Extend,
+        Push,
+        Push,
+        Pop,
+        BlockingPop,
+        Script,
+        Add,
+        Flush,
+    ],
     ..USUAL
 };
 
 const FAILING: Profile = Profile {
     name: "disk errors",
-    faults: &[FailDisk, FailDisk, FailDisk, PowerCut, Blackout, Kill, Isolate, Heal],
+    faults: &[
+        FailDisk, FailDisk, FailDisk, PowerCut, Blackout, Kill, Isolate, Heal,
+    ],
     ..USUAL
 };
 
-const FLUSHING: Profile = Profile { name: "FLUSHALL", work: FLUSHES, flushed: 0, ..USUAL };
+const FLUSHING: Profile = Profile {
+    name: "FLUSHALL",
+    work: FLUSHES,
+    flushed: 0,
+    ..USUAL
+};
 
 pub(super) const THREE_VOTERS: [Profile; 17] = [
     USUAL,
     STORM,
-    Profile { name: "jobs", work: JOBS, ..USUAL },
+    Profile {
+        name: "jobs",
+        work: JOBS,
+        ..USUAL
+    },
     Profile {
         name: "pipelines",
         work: LOGS,
         faults: &[Cut, Cut, Heal, Heal, Reset, HandOver, Congest],
         ..USUAL
     },
-    Profile { name: "locks", work: LOCKS, faults: &[Isolate, Isolate, Kill, Heal, Cut, Stall], ..USUAL },
+    Profile {
+        name: "locks",
+        work: LOCKS,
+        faults: &[Isolate, Isolate, Kill, Heal, Cut, Stall],
+        ..USUAL
+    },
     Profile {
         name: "power cuts",
         faults: &[PowerCut, PowerCut, Blackout, Isolate, Heal, Congest],
@@ -153,9 +195,19 @@ pub(super) const THREE_VOTERS: [Profile; 17] = [
         hits: (&[PowerCut], 70),
         ..STORM
     },
-    Profile { name: "snapshots", snapshots: &[300], downtimes: &[20, 300], ..USUAL },
+    Profile {
+        name: "snapshots",
+        snapshots: &[300],
+        downtimes: &[20, 300],
+        ..USUAL
+    },
     ON_SHARED_LOG,
-    Profile { name: "a shared log in a storm", uses_shared_log: true, latencies: &[1, 10], ..STORM },
+    Profile {
+        name: "a shared log in a storm",
+        uses_shared_log: true,
+        latencies: &[1, 10],
+        ..STORM
+    },
     Profile {
         name: "locks and slow disks",
         trap: Some(traps::late_extension),
@@ -164,28 +216,64 @@ pub(super) const THREE_VOTERS: [Profile; 17] = [
         work: LOCKS,
         ..TRAPPED
     },
-    Profile { name: "an inherited entry", trap: Some(traps::inherited_entry), ..TRAPPED },
-    Profile { name: "a stale candidate", trap: Some(traps::stale_candidate), ..TRAPPED },
-    Profile { name: "a lost past", trap: Some(traps::lost_past), ..TRAPPED },
+    Profile {
+        name: "an inherited entry",
+        trap: Some(traps::inherited_entry),
+        ..TRAPPED
+    },
+    Profile {
+        name: "a stale candidate",
+        trap: Some(traps::stale_candidate),
+        ..TRAPPED
+    },
+    Profile {
+        name: "a lost past",
+        trap: Some(traps::lost_past),
+        ..TRAPPED
+    },
     FULL,
     FAILING,
     FLUSHING,
 ];
 
-const RESTORES: &[Fault] =
-    &[Backup, Restore, Restore, Wipe, Kill, Cut, Isolate, Heal, Heal, Congest, HandOver];
+const RESTORES: &[Fault] = &[
+    Backup, Restore, Restore, Wipe, Kill, Cut, Isolate, Heal, Heal, Congest, HandOver,
+];
 
-const WITNESSED: Profile = Profile { name: "a witness", roles: &[Voter, Voter, Witness], ..USUAL };
+const WITNESSED: Profile = Profile {
+    name: "a witness",
+    roles: &[Voter, Voter, Witness],
+    ..USUAL
+};
 
 pub(super) const OTHER_VOTERS: [Profile; 16] = [
-    Profile { name: "five voters", roles: &[Voter; 5], ..USUAL },
-    Profile { name: "two sites without a vote", roles: &[Voter, Voter, Voter, NonVoter, NonVoter], ..USUAL },
-    Profile { name: "restores of three sites", faults: RESTORES, ..USUAL },
-    Profile { name: "restores of four sites", roles: &[Voter; 4], faults: RESTORES, ..USUAL },
+    Profile {
+        name: "five voters",
+        roles: &[Voter; 5],
+        ..USUAL
+    },
+    Profile {
+        name: "two sites without a vote",
+        roles: &[Voter, Voter, Voter, NonVoter, NonVoter],
+        ..USUAL
+    },
+    Profile {
+        name: "restores of three sites",
+        faults: RESTORES,
+        ..USUAL
+    },
+    Profile {
+        name: "restores of four sites",
+        roles: &[Voter; 4],
+        faults: RESTORES,
+        ..USUAL
+    },
     Profile {
         name: "forgotten sites",
         roles: &[Voter; 4],
-        faults: &[Forget, Forget, Kill, PowerCut, Isolate, Heal, Heal, HandOver],
+        faults: &[
+            Forget, Forget, Kill, PowerCut, Isolate, Heal, Heal, HandOver,
+        ],
         ..USUAL
     },
     Profile {
@@ -198,14 +286,24 @@ pub(super) const OTHER_VOTERS: [Profile; 16] = [
         ..STORM
     },
     WITNESSED,
-    Profile { name: "a witness in a storm", roles: WITNESSED.roles, ..STORM },
+    Profile {
+        name: "a witness in a storm",
+        roles: WITNESSED.roles,
+        ..STORM
+    },
     Profile {
         name: "a witness, power cuts and restores",
         syncs: &[30, 150],
-        faults: &[Kill, PowerCut, PowerCut, Isolate, Cut, Heal, Heal, HandOver, Backup, Restore],
+        faults: &[
+            Kill, PowerCut, PowerCut, Isolate, Cut, Heal, Heal, HandOver, Backup, Restore,
+        ],
         ..WITNESSED
     },
-    Profile { name: "a voter that forgets", trap: Some(traps::restored_voter), ..TRAPPED },
+    Profile {
+        name: "a voter that forgets",
+        trap: Some(traps::restored_voter),
+        ..TRAPPED
+    },
     Profile {
         name: "an absent voter",
         roles: &[Voter; 4],
@@ -213,16 +311,41 @@ pub(super) const OTHER_VOTERS: [Profile; 16] = [
         trap: Some(traps::absent_voter),
         ..TRAPPED
     },
-    Profile { name: "two removals", roles: &[Voter; 5], trap: Some(traps::two_removals), ..TRAPPED },
-    Profile { name: "changes in two terms", roles: &[Voter; 5], trap: Some(traps::rival_changes), ..TRAPPED },
-    Profile { name: "a witness and full memory", roles: WITNESSED.roles, ..FULL },
-    Profile { name: "a witness and disk errors", roles: WITNESSED.roles, ..FAILING },
-    Profile { name: "FLUSHALL and restores", roles: &[Voter; 4], faults: RESTORES, ..FLUSHING },
+    Profile {
+        name: "two removals",
+        roles: &[Voter; 5],
+        trap: Some(traps::two_removals),
+        ..TRAPPED
+    },
+    Profile {
+        name: "changes in two terms",
+        roles: &[Voter; 5],
+        trap: Some(traps::rival_changes),
+        ..TRAPPED
+    },
+    Profile {
+        name: "a witness and full memory",
+        roles: WITNESSED.roles,
+        ..FULL
+    },
+    Profile {
+        name: "a witness and disk errors",
+        roles: WITNESSED.roles,
+        ..FAILING
+    },
+    Profile {
+        name: "FLUSHALL and restores",
+        roles: &[Voter; 4],
+        faults: RESTORES,
+        ..FLUSHING
+    },
 ];
 
 const SWITCHING: Profile = Profile {
     name: "fixed and elected",
-    faults: &[Switch, Switch, Switch, HandOver, Kill, Reset, Cut, Heal, Congest],
+    faults: &[
+        Switch, Switch, Switch, HandOver, Kill, Reset, Cut, Heal, Congest,
+    ],
     pause: (20, 800),
     hits: (&[Kill, Isolate], 20),
     ..USUAL
@@ -236,7 +359,12 @@ pub(super) const SWITCHES: [Profile; 7] = [
         hits: (&[], 0),
         ..SWITCHING
     },
-    Profile { name: "clean stops", faults: &[Stop, Stop, HandOver, Switch], hits: (&[], 0), ..SWITCHING },
+    Profile {
+        name: "clean stops",
+        faults: &[Stop, Stop, HandOver, Switch],
+        hits: (&[], 0),
+        ..SWITCHING
+    },
     Profile {
         name: "prefixes",
         faults: &[Switch, SwitchPrefix, SwitchPrefix, HandOver, Kill, Reset],
@@ -246,7 +374,9 @@ pub(super) const SWITCHES: [Profile; 7] = [
     Profile {
         name: "switches and power cuts",
         syncs_always: true,
-        faults: &[Switch, Switch, PowerCut, Blackout, FailDisk, Isolate, Heal, Heal],
+        faults: &[
+            Switch, Switch, PowerCut, Blackout, FailDisk, Isolate, Heal, Heal,
+        ],
         ..SWITCHING
     },
     Profile {
@@ -255,5 +385,10 @@ pub(super) const SWITCHES: [Profile; 7] = [
         work: FULL.work,
         ..SWITCHING
     },
-    Profile { name: "switches and FLUSHALL", work: FLUSHES, flushed: 0, ..SWITCHING },
+    Profile {
+        name: "switches and FLUSHALL",
+        work: FLUSHES,
+        flushed: 0,
+        ..SWITCHING
+    },
 ];

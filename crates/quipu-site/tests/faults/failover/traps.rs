@@ -78,7 +78,9 @@ pub(super) fn inherited_entry(cluster: &mut Cluster, first: usize) -> Result<(),
     let rival = await_leader(cluster, first)?;
     let [follower] = others(cluster, &[first, rival])?;
     cluster.separate(&[rival]);
-    await_state(cluster, |cluster| status(cluster, first).term > status(cluster, rival).term)?;
+    await_state(cluster, |cluster| {
+        status(cluster, first).term > status(cluster, rival).term
+    })?;
     // The first entry of the new term does not reach the disk.
     cluster.machines[first].stalled_until = cluster.now + STEP_TIMEOUT;
     await_state(cluster, |cluster| status(cluster, follower).open.0 > 0)?;
@@ -99,10 +101,16 @@ pub(super) fn late_extension(cluster: &mut Cluster, leader: usize) -> Result<(),
     let client = cluster.clients.locks.add_client(ttl);
     // A site purges its own expired keys at once. With those of decisions, it waits for two seconds.
     cluster.write(leader, &format!("SET lock {client} PX {ttl}"));
-    cluster.clients.locks.hold(client, cluster.now, cluster.now)?;
+    cluster
+        .clients
+        .locks
+        .hold(client, cluster.now, cluster.now)?;
     cluster.run(ttl - 2 * TICK)?;
     let end = cluster.now + ttl - 2 * TICK;
-    cluster.machines.iter_mut().for_each(|machine| machine.stalled_until = end);
+    cluster
+        .machines
+        .iter_mut()
+        .for_each(|machine| machine.stalled_until = end);
     cluster.work(leader, Work::Extend);
     cluster.run(ttl - 2 * TICK)?;
     cluster.work(leader, Work::Lock);
@@ -124,9 +132,13 @@ pub(super) fn restored_voter(cluster: &mut Cluster, leader: usize) -> Result<(),
 
 /// A voter stays away until the leader begins to replace it, and the leader is then cut off.
 pub(super) fn absent_voter(cluster: &mut Cluster, leader: usize) -> Result<(), Interruption> {
-    let voter =
-        status(cluster, leader).voters.into_iter().rfind(|voter| cluster.find(voter.name) != Some(leader));
-    let absent = voter.and_then(|voter| cluster.find(voter.name)).ok_or(Interruption::OtherCourse)?;
+    let voter = status(cluster, leader)
+        .voters
+        .into_iter()
+        .rfind(|voter| cluster.find(voter.name) != Some(leader));
+    let absent = voter
+        .and_then(|voter| cluster.find(voter.name))
+        .ok_or(Interruption::OtherCourse)?;
     let timeout = cluster.timing.timeout;
     let downtime = cluster.rng.u64(60 * timeout..70 * timeout);
     cluster.crash(absent, true, Some(downtime));
@@ -153,7 +165,9 @@ pub(super) fn rival_changes(cluster: &mut Cluster, first: usize) -> Result<(), I
     let [_, _, _, added] = others(cluster, &[first])?;
     cluster.strike(Fault::Wipe, added);
     for count in [4, 5] {
-        await_state(cluster, |cluster| status(cluster, first).voters.len() == count)?;
+        await_state(cluster, |cluster| {
+            status(cluster, first).voters.len() == count
+        })?;
     }
     cluster.separate(&[first, added]);
     let second = await_leader(cluster, first)?;
@@ -162,30 +176,46 @@ pub(super) fn rival_changes(cluster: &mut Cluster, first: usize) -> Result<(), I
     forget(cluster, second, first)
 }
 
-fn await_state(cluster: &mut Cluster, is_reached: impl Fn(&Cluster) -> bool) -> Result<(), Interruption> {
-    cluster.run_until(STEP_TIMEOUT, &is_reached)?.then_some(()).ok_or(Interruption::OtherCourse)
+fn await_state(
+    cluster: &mut Cluster,
+    is_reached: impl Fn(&Cluster) -> bool,
+) -> Result<(), Interruption> {
+    cluster
+        .run_until(STEP_TIMEOUT, &is_reached)?
+        .then_some(())
+        .ok_or(Interruption::OtherCourse)
 }
 
 /// Returns the successor of a leader, before any of its messages has arrived.
 fn await_leader(cluster: &mut Cluster, previous: usize) -> Result<usize, Interruption> {
-    await_state(cluster, |cluster| cluster.leader().is_some_and(|leader| leader != previous))?;
+    await_state(cluster, |cluster| {
+        cluster.leader().is_some_and(|leader| leader != previous)
+    })?;
     cluster.leader().ok_or(Interruption::OtherCourse)
 }
 
 /// Waits until all sites are voters, and have had the time to commit that.
 fn await_voters(cluster: &mut Cluster) -> Result<(), Interruption> {
     let count = cluster.machines.len();
-    await_state(cluster, |cluster| (0..count).all(|at| status(cluster, at).voters.len() == count))?;
+    await_state(cluster, |cluster| {
+        (0..count).all(|at| status(cluster, at).voters.len() == count)
+    })?;
     Ok(cluster.run(TICK)?)
 }
 
 fn others<const N: usize>(cluster: &Cluster, known: &[usize]) -> Result<[usize; N], Interruption> {
-    let others: Vec<usize> = (0..cluster.machines.len()).filter(|at| !known.contains(at)).collect();
+    let others: Vec<usize> = (0..cluster.machines.len())
+        .filter(|at| !known.contains(at))
+        .collect();
     others.try_into().map_err(|_| Interruption::OtherCourse)
 }
 
 fn status(cluster: &Cluster, at: usize) -> ElectionStatus {
-    cluster.machines[at].site.as_ref().and_then(Site::election).unwrap_or_default()
+    cluster.machines[at]
+        .site
+        .as_ref()
+        .and_then(Site::election)
+        .unwrap_or_default()
 }
 
 /// Lets a site forget one that is beyond a partition.
@@ -195,5 +225,9 @@ fn forget(cluster: &mut Cluster, at: usize, absent: usize) -> Result<(), Interru
     cluster.trace(|| format!("s{at} forgets {name}"));
     let is_forgotten = cluster.site(at).forget(name.as_str()) == Ok(true);
     cluster.commit(at);
-    if is_forgotten { Ok(()) } else { Err(Interruption::OtherCourse) }
+    if is_forgotten {
+        Ok(())
+    } else {
+        Err(Interruption::OtherCourse)
+    }
 }

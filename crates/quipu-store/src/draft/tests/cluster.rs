@@ -54,7 +54,13 @@ impl Cluster {
         }
         paris.set_home(b"", "paris", false);
         paris.peers.note_candidates(
-            NAMES.map(|name| Voter { name: name.into(), directory: 1, is_witness: false }).into(),
+            NAMES
+                .map(|name| Voter {
+                    name: name.into(),
+                    directory: 1,
+                    is_witness: false,
+                })
+                .into(),
         );
         assert_eq!(say(paris, "QUIPU.HOME * AUTO"), ok());
         cluster.sync();
@@ -64,7 +70,10 @@ impl Cluster {
     }
 
     pub(super) fn chain(&self) -> ReplicaId {
-        self.sites[self.leader].homes.chain().map_or_else(|| self.draft.id(), |chain| chain.id)
+        self.sites[self.leader]
+            .homes
+            .chain()
+            .map_or_else(|| self.draft.id(), |chain| chain.id)
     }
 
     /// Makes a site the leader. It has the first `kept` open frames, and its clock trails by `lag`.
@@ -99,7 +108,10 @@ impl Cluster {
 
     /// Runs plain commands at a site. They are separated by semicolons.
     pub(super) fn plain(&mut self, site: usize, lines: &str) -> Reply {
-        lines.split("; ").map(|line| say(&mut self.sites[site], line)).fold(Reply::Null, |_, last| last)
+        lines
+            .split("; ")
+            .map(|line| say(&mut self.sites[site], line))
+            .fold(Reply::Null, |_, last| last)
     }
 
     /// Returns the frames that the leader has not applied yet.
@@ -107,7 +119,9 @@ impl Cluster {
         frames_of(&mut self.draft);
         let source = &self.sites[self.leader];
         let open = draft::open_frames(&self.draft);
-        open.filter(|frame| !source.knows_change((frame.incarnation, frame.last))).cloned().collect()
+        open.filter(|frame| !source.knows_change((frame.incarnation, frame.last)))
+            .cloned()
+            .collect()
     }
 
     /// Applies at most `max` open frames at the leader.
@@ -126,7 +140,13 @@ impl Cluster {
     pub(super) fn deliver(&mut self, from: usize, to: usize, max: usize) {
         self.log(from);
         let is_new = |frame: &&Frame| !self.sites[to].knows_change((frame.incarnation, frame.last));
-        for frame in self.wals[from].iter().filter(is_new).take(max).cloned().collect::<Vec<_>>() {
+        for frame in self.wals[from]
+            .iter()
+            .filter(is_new)
+            .take(max)
+            .cloned()
+            .collect::<Vec<_>>()
+        {
             self.receive(to, frame);
         }
     }
@@ -144,7 +164,10 @@ impl Cluster {
         for (site, own) in NAMES.into_iter().enumerate() {
             let wall = self.wall(site);
             self.sites[site].set_time(wall);
-            let others = NAMES.into_iter().filter(|name| *name != own).map(NodeName::new);
+            let others = NAMES
+                .into_iter()
+                .filter(|name| *name != own)
+                .map(NodeName::new);
             self.sites[site].settle(&others.collect::<Vec<_>>());
         }
         self.draft.set_time(self.wall(self.leader));
@@ -163,7 +186,11 @@ impl Cluster {
     pub(super) fn purge(&mut self) {
         self.decide(|_, _| ());
         self.commit_all();
-        let until = self.sites.iter().map(Store::now).fold(self.draft.now(), u64::min);
+        let until = self
+            .sites
+            .iter()
+            .map(Store::now)
+            .fold(self.draft.now(), u64::min);
         for site in &mut self.sites {
             site.expire(0, until, &site.version(), 1000);
         }
@@ -202,7 +229,11 @@ impl Cluster {
 /// with which a client of that name writes it into a text.
 pub(super) fn words(line: &str) -> Vec<Vec<u8>> {
     let word = |word: &str| match word.strip_prefix("text:") {
-        Some(name) => wire::encode(&Text::default().insert(id(name, 1), Offset::Chars(0), name).unwrap()),
+        Some(name) => wire::encode(
+            &Text::default()
+                .insert(id(name, 1), Offset::Chars(0), name)
+                .unwrap(),
+        ),
         None if word.contains('(') => word.replace('_', " ").into(),
         None => word.into(),
     };
@@ -215,6 +246,13 @@ pub(super) fn run(draft: &mut Store, source: &mut Store, database: usize, line: 
     let call: Vec<&[u8]> = words.iter().map(Vec::as_slice).collect();
     let command = CommandSpec::find(&call).unwrap_or_else(|| panic!("{line} is unknown"));
     let mut replies = Replies::default();
-    draft::run(draft, source, draft.database(database).unwrap(), command, &call[1..], &mut replies);
+    draft::run(
+        draft,
+        source,
+        draft.database(database).unwrap(),
+        command,
+        &call[1..],
+        &mut replies,
+    );
     replies.take().remove(0)
 }

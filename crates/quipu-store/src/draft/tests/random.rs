@@ -12,10 +12,18 @@ use crate::{COMMANDS, CommandSpec, ELECTED, Reply, Store, digest, draft};
 const STEPS: usize = 400;
 
 /// The commands that are not in `commands.txt`. Flushes are rarer, and the others have tests of their own.
-const OTHERS: [&str; 5] = ["flushall", "flushdb", "randomkey", "quipu.stock", "quipu.fence"];
+const OTHERS: [&str; 5] = [
+    "flushall",
+    "flushdb",
+    "randomkey",
+    "quipu.stock",
+    "quipu.fence",
+];
 
 fn templates() -> impl Iterator<Item = &'static str> + Clone {
-    include_str!("commands.txt").lines().filter(|line| !line.starts_with('#'))
+    include_str!("commands.txt")
+        .lines()
+        .filter(|line| !line.starts_with('#'))
 }
 
 /// The random commands of one execution. Each has only some types, so that commands meet the same keys.
@@ -29,13 +37,21 @@ impl Workload {
     fn new(seed: u64) -> Self {
         let mut rng = Rng::with_seed(seed);
         let all = "knshlzxpge";
-        let kinds: Vec<char> =
-            all.chars().cycle().skip(rng.usize(..all.len())).take(rng.usize(1..=4)).collect();
+        let kinds: Vec<char> = all
+            .chars()
+            .cycle()
+            .skip(rng.usize(..all.len()))
+            .take(rng.usize(1..=4))
+            .collect();
         let is_of = |line: &str, kind: &char| line.contains(&format!("${kind}"));
         let is_general = |line: &&str| !all.chars().any(|kind| is_of(line, &kind));
         let typed = templates().filter(|line| kinds.iter().any(|kind| is_of(line, kind)));
         let general = templates().filter(is_general).filter(|_| rng.bool());
-        Self { templates: typed.clone().chain(typed).chain(general).collect(), rng, kinds }
+        Self {
+            templates: typed.clone().chain(typed).chain(general).collect(),
+            rng,
+            kinds,
+        }
     }
 
     /// Returns a database and a command.
@@ -56,7 +72,11 @@ impl Workload {
                 b'T' => (now + rng.u64(..3000)).to_string(),
                 b'S' => (now / 1000 + rng.u64(..3)).to_string(),
                 b'd' => rng.u8(..2).to_string(),
-                b'a' => format!("{}{}", self.kinds[rng.usize(..self.kinds.len())], rng.u8(..2)),
+                b'a' => format!(
+                    "{}{}",
+                    self.kinds[rng.usize(..self.kinds.len())],
+                    rng.u8(..2)
+                ),
                 kind => format!("{}{}", char::from(kind), rng.u8(..2)),
             };
             line.extend([&value, &part[1..]]);
@@ -67,11 +87,17 @@ impl Workload {
 
 fn call(store: &mut Store, database: usize, line: &str) -> Reply {
     let words = words(line.trim_start_matches("? "));
-    call_in(store, store.database(database).unwrap(), &words.iter().map(Vec::as_slice).collect::<Vec<_>>())
+    call_in(
+        store,
+        store.database(database).unwrap(),
+        &words.iter().map(Vec::as_slice).collect::<Vec<_>>(),
+    )
 }
 
 fn sorted(reply: Reply) -> Reply {
-    let Reply::Array(parts) = reply else { return reply };
+    let Reply::Array(parts) = reply else {
+        return reply;
+    };
     let mut parts: Vec<Reply> = parts.into_iter().map(sorted).collect();
     parts.sort();
     Reply::Array(parts)
@@ -82,7 +108,10 @@ fn full_copy(draft: &Store, source: &Store) -> Store {
     let mut full = restored(source, ELECTED, draft.id().incarnation);
     full.set_time(draft.now());
     full.set_time_back(draft.now());
-    apply(&mut full, &draft::open_frames(draft).cloned().collect::<Vec<_>>());
+    apply(
+        &mut full,
+        &draft::open_frames(draft).cloned().collect::<Vec<_>>(),
+    );
     full
 }
 
@@ -93,18 +122,39 @@ fn compare(draft: &mut Store, source: &mut Store, task: &[(usize, String)]) {
     assert_eq!(draft.version(), full.version());
     let (mut copies, expected) = (draft.dump(), full.dump());
     for (name, content) in expected.into_iter().filter(|(name, _)| holds(source, name)) {
-        assert_eq!(copies.remove(&name), Some(content), "{} before {task:?}", name.escape_ascii());
+        assert_eq!(
+            copies.remove(&name),
+            Some(content),
+            "{} before {task:?}",
+            name.escape_ascii()
+        );
     }
     assert!(copies.is_empty(), "{copies:?} before {task:?}");
     for (database, line) in task {
-        let replies =
-            [run(draft, source, *database, line.trim_start_matches("? ")), call(&mut full, *database, line)];
-        let [reply, expected] = if line.starts_with('?') { replies.map(sorted) } else { replies };
+        let replies = [
+            run(draft, source, *database, line.trim_start_matches("? ")),
+            call(&mut full, *database, line),
+        ];
+        let [reply, expected] = if line.starts_with('?') {
+            replies.map(sorted)
+        } else {
+            replies
+        };
         assert_eq!(reply, expected, "{line} in {task:?}");
     }
     assert!(frames_of(draft).len() <= 1);
-    for name in full.names().into_iter().chain(draft.names()).filter(|name| holds(source, name)) {
-        assert_eq!(digest(draft, &name), digest(&mut full, &name), "{} after {task:?}", name.escape_ascii());
+    for name in full
+        .names()
+        .into_iter()
+        .chain(draft.names())
+        .filter(|name| holds(source, name))
+    {
+        assert_eq!(
+            digest(draft, &name),
+            digest(&mut full, &name),
+            "{} after {task:?}",
+            name.escape_ascii()
+        );
     }
 }
 
@@ -134,15 +184,27 @@ fn step(cluster: &mut Cluster, workload: &mut Workload, rng: &mut Rng) {
 /// Delivers everything, and lets the sites write out the values of patches that others lack.
 fn converge(cluster: &mut Cluster) {
     cluster.rest();
-    for (name, _) in cluster.sites.iter_mut().flat_map(Store::missing).collect::<Vec<_>>() {
-        cluster.sites.iter_mut().for_each(|site| site.write_out(&name));
+    for (name, _) in cluster
+        .sites
+        .iter_mut()
+        .flat_map(Store::missing)
+        .collect::<Vec<_>>()
+    {
+        cluster
+            .sites
+            .iter_mut()
+            .for_each(|site| site.write_out(&name));
         cluster.sync();
         cluster.sites[0].give_up(&name);
     }
     cluster.rest();
     cluster.tick(11_000);
     cluster.rest();
-    assert_eq!((cluster.open(), cluster.copies()), (Vec::new(), 0), "the draft comes to rest");
+    assert_eq!(
+        (cluster.open(), cluster.copies()),
+        (Vec::new(), 0),
+        "the draft comes to rest"
+    );
     let latest = cluster.sites.iter().map(Store::now).max().unwrap();
     let [paris, tokyo, oslo] = cluster.sites.each_mut().map(|site| {
         site.set_time(latest);
@@ -150,7 +212,10 @@ fn converge(cluster: &mut Cluster) {
         names.sort();
         (
             site.version(),
-            names.into_iter().map(|name| (digest(site, &name), site.ttl(&name), name)).collect::<Vec<_>>(),
+            names
+                .into_iter()
+                .map(|name| (digest(site, &name), site.ttl(&name), name))
+                .collect::<Vec<_>>(),
         )
     });
     assert_eq!((&paris, &paris), (&tokyo, &oslo));
@@ -170,7 +235,10 @@ impl Drop for Seed {
 #[test]
 fn a_draft_replies_as_a_store_with_all_keys_does() {
     let number = |name, default| std::env::var(name).map_or(default, |text| text.parse().unwrap());
-    for seed in (number("QUIPU_SEED", 0)..).take(number("QUIPU_SEEDS", 16).try_into().unwrap()).map(Seed) {
+    for seed in (number("QUIPU_SEED", 0)..)
+        .take(number("QUIPU_SEEDS", 16).try_into().unwrap())
+        .map(Seed)
+    {
         let (mut workload, mut rng) = (Workload::new(seed.0), Rng::with_seed(!seed.0));
         let mut cluster = Cluster::new();
         cluster.skews = [(); 3].map(|()| rng.u64(..2) * rng.u64(..1000));
@@ -182,13 +250,23 @@ fn a_draft_replies_as_a_store_with_all_keys_does() {
 /// A new command may use keys that it does not declare, which a draft would have to load.
 #[test]
 fn the_random_executions_have_every_command() {
-    let name = |line: &str| CommandSpec::find(&words(line.trim_start_matches("? "))).unwrap().name;
+    let name = |line: &str| {
+        CommandSpec::find(&words(line.trim_start_matches("? ")))
+            .unwrap()
+            .name
+    };
     let tested: BTreeSet<&str> = templates().map(name).chain(OTHERS).collect();
-    let needs_test =
-        |command: &&CommandSpec| !command.has(crate::flag::CONTAINER) && !command.name.ends_with("|help");
-    let missing = COMMANDS.iter().filter(needs_test).map(|command| command.name);
+    let needs_test = |command: &&CommandSpec| {
+        !command.has(crate::flag::CONTAINER) && !command.name.ends_with("|help")
+    };
+    let missing = COMMANDS
+        .iter()
+        .filter(needs_test)
+        .map(|command| command.name);
     assert_eq!(
-        missing.filter(|name| !tested.contains(name)).collect::<Vec<_>>(),
+        missing
+            .filter(|name| !tested.contains(name))
+            .collect::<Vec<_>>(),
         [""; 0],
         "add them to commands.txt"
     );

@@ -21,7 +21,10 @@ pub(super) struct CausalFrame {
 impl CausalFrame {
     /// Describes the latest frame of `author` that a history has noted.
     pub(super) fn new(frame: &Frame, author: Incarnation, history: &History) -> Self {
-        Self { frame: frame.clone(), seen: history.seen_by(author).to_vec() }
+        Self {
+            frame: frame.clone(),
+            seen: history.seen_by(author).to_vec(),
+        }
     }
 
     /// Returns true for a frame with very many changes, such as that of a flush.
@@ -74,7 +77,11 @@ impl Feed {
     /// Notes that the current frame changes a key.
     #[inline]
     pub(in crate::store) fn note_change(&mut self, key: &[u8]) {
-        if self.filter.as_ref().is_some_and(|filter| filter.may_have(key)) {
+        if self
+            .filter
+            .as_ref()
+            .is_some_and(|filter| filter.may_have(key))
+        {
             self.look_up(key);
         }
     }
@@ -85,8 +92,14 @@ impl Feed {
     }
 
     /// Ends the current frame, and queues it if the draft needs it. The draft has the chain's frames already.
-    pub(in crate::store) fn note_frame(&mut self, frame: &Frame, author: Incarnation, history: &History) {
-        if std::mem::take(&mut self.is_touched) && self.is_intact && !self.is_for(frame.incarnation) {
+    pub(in crate::store) fn note_frame(
+        &mut self,
+        frame: &Frame,
+        author: Incarnation,
+        history: &History,
+    ) {
+        if std::mem::take(&mut self.is_touched) && self.is_intact && !self.is_for(frame.incarnation)
+        {
             self.queued_bytes += frame.bytes.len();
             self.queue.push(CausalFrame::new(frame, author, history));
             if self.queued_bytes > MAX_QUEUED {
@@ -126,7 +139,14 @@ impl Feed {
     pub(super) fn hold(&mut self, key: &[u8], now: u64) -> bool {
         let is_new = !self.note_use(key);
         if is_new {
-            self.held.insert(key, Hold { is_used: true, used: now, copied: now });
+            self.held.insert(
+                key,
+                Hold {
+                    is_used: true,
+                    used: now,
+                    copied: now,
+                },
+            );
             self.filter.get_or_insert_default().add(key);
         }
         is_new
@@ -141,12 +161,18 @@ impl Feed {
     /// Releases the keys for which `keep` returns false.
     pub(super) fn retain(&mut self, keep: &mut dyn FnMut(&[u8], &mut Hold) -> bool) {
         for cell in self.held.cells().from(0).collect::<Vec<_>>() {
-            if self.held.entry_mut(cell).is_some_and(|(key, hold)| !keep(key, hold)) {
+            if self
+                .held
+                .entry_mut(cell)
+                .is_some_and(|(key, hold)| !keep(key, hold))
+            {
                 self.held.remove(cell);
             }
         }
         self.filter = None;
-        self.held.iter().for_each(|(key, _)| self.filter.get_or_insert_default().add(key));
+        self.held
+            .iter()
+            .for_each(|(key, _)| self.filter.get_or_insert_default().add(key));
     }
 
     pub(super) fn holds(&self, key: &[u8]) -> bool {
@@ -203,8 +229,12 @@ impl NameFilter {
     #[inline]
     fn bit_of(name: &[u8]) -> usize {
         let word = match (name.first_chunk(), name.last_chunk()) {
-            (Some(first), Some(last)) => u64::from_le_bytes(*first).wrapping_add(u64::from_be_bytes(*last)),
-            _ => name.iter().fold(0, |word, byte| word << 8 | u64::from(*byte)),
+            (Some(first), Some(last)) => {
+                u64::from_le_bytes(*first).wrapping_add(u64::from_be_bytes(*last))
+            }
+            _ => name
+                .iter()
+                .fold(0, |word, byte| word << 8 | u64::from(*byte)),
         };
         (word.wrapping_mul(0x9E37_79B9_7F4A_7C15) >> 48) as usize
     }

@@ -58,7 +58,8 @@ impl Draft {
     /// Notes a frame that the store has sealed.
     pub(super) fn note_frame(&mut self, frame: &Frame, author: Incarnation, history: &History) {
         if self.is_on() {
-            self.open.push_back(CausalFrame::new(frame, author, history));
+            self.open
+                .push_back(CausalFrame::new(frame, author, history));
         }
     }
 }
@@ -67,7 +68,12 @@ impl Draft {
 ///
 /// The draft inherits the `open` frames, except those that the source has applied. Its clock starts at the
 /// chain's last time. Fails if a frame is damaged, or does not follow the source and the frames before it.
-pub fn new(source: &mut Store, chain: ReplicaId, open: &[Frame], seed: u64) -> Result<Store, FrameError> {
+pub fn new(
+    source: &mut Store,
+    chain: ReplicaId,
+    open: &[Frame],
+    seed: u64,
+) -> Result<Store, FrameError> {
     let refused = FrameError::Malformed { at: 0 };
     if !source.history.has_room_for(&[chain]) {
         return Err(refused);
@@ -81,14 +87,22 @@ pub fn new(source: &mut Store, chain: ReplicaId, open: &[Frame], seed: u64) -> R
     let committed = source.history.known_of(chain);
     let mut known = committed;
     for frame in open.iter().filter(|frame| frame.last > committed) {
-        let Parsed { header, changes, .. } = Parsed::parse(&frame.bytes)?;
+        let Parsed {
+            header, changes, ..
+        } = Parsed::parse(&frame.bytes)?;
         let follows = header.incarnation == chain && header.first == known + 1;
-        let has_past = header.seen.iter().all(|change| source.history.knows(*change));
+        let has_past = header
+            .seen
+            .iter()
+            .all(|change| source.history.knows(*change));
         if !follows || !has_past || changes.iter().any(Change::is_flush) {
             return Err(refused);
         }
         (known, time) = (header.last(), time.max(header.time));
-        draft.draft.open.push_back(CausalFrame { frame: frame.clone(), seen: Vec::new() });
+        draft.draft.open.push_back(CausalFrame {
+            frame: frame.clone(),
+            seen: Vec::new(),
+        });
     }
     draft.now = time;
     rebuild(&mut draft, source);
@@ -105,8 +119,12 @@ pub fn enter(draft: &mut Store, source: &mut Store) {
 
     // After a bulk frame, a new beginning is faster than dropping its keys one by one.
     let committed = source.history.known_of(draft.id());
-    let ends_bulk =
-        draft.draft.open.iter().take_while(|open| open.frame.last <= committed).any(CausalFrame::is_bulk);
+    let ends_bulk = draft
+        .draft
+        .open
+        .iter()
+        .take_while(|open| open.frame.last <= committed)
+        .any(CausalFrame::is_bulk);
     if close_committed(draft, source) && source.feed.is_intact() && !ends_bulk {
         catch_up(draft, source);
     } else {
@@ -159,7 +177,11 @@ pub fn open_frames(draft: &Store) -> impl Iterator<Item = &Frame> {
 
 /// Makes the draft hold the key with a stored name. Call it before the draft's methods look at that key.
 pub fn load(draft: &mut Store, source: &mut Store, name: &[u8]) {
-    debug_assert_eq!(draft.history.known(source.me), source.last_number(), "the source has changed");
+    debug_assert_eq!(
+        draft.history.known(source.me),
+        source.last_number(),
+        "the source has changed"
+    );
     if name != RESERVED && source.feed.hold(name, draft.draft.trimmed) {
         let allocated = |draft: &Store| draft.draft.allocated.map_or(0, |count| count());
         let before = allocated(draft);
@@ -171,7 +193,9 @@ pub fn load(draft: &mut Store, source: &mut Store, name: &[u8]) {
 /// Adds the lag of the chain's clock to the TTL of each key of the elected home that may be a lock. Returns false,
 /// and changes nothing, if there are too many. Call it in a batch. It looks at all keys with a TTL.
 pub fn prolong_locks(draft: &mut Store, source: &mut Store) -> bool {
-    let Some(names) = locks_to_prolong(draft, &[source, draft]) else { return false };
+    let Some(names) = locks_to_prolong(draft, &[source, draft]) else {
+        return false;
+    };
     for name in names {
         load(draft, source, &name);
         prolong(draft, &name);
@@ -205,7 +229,9 @@ pub(crate) fn load_swapped(draft: &mut Store, source: &mut Store) {
     if !draft.watches.is_swapped() {
         return;
     }
-    let databases: Vec<Database> = (0..).map_while(|number| draft.databases.get(number)).collect();
+    let databases: Vec<Database> = (0..)
+        .map_while(|number| draft.databases.get(number))
+        .collect();
     for name in draft.watches.names() {
         for database in &databases {
             load(draft, source, &database.name_of(key_at(&name)));
@@ -216,7 +242,9 @@ pub(crate) fn load_swapped(draft: &mut Store, source: &mut Store) {
 fn copy(draft: &mut Store, source: &mut Store, name: &[u8]) {
     source.keys.share(name);
     if let Some(content) = source.keys.content(name) {
-        draft.keys.restore(name, |object| *object = content.to_object().into_owned());
+        draft
+            .keys
+            .restore(name, |object| *object = content.to_object().into_owned());
         if source.missing.contains(name) {
             draft.missing.note(&draft.keys, name);
         }
@@ -229,7 +257,10 @@ fn close_committed(draft: &mut Store, source: &Store) -> bool {
     let committed = source.history.known_of(draft.id());
     let next = draft.last_number() + 1;
     let open = &mut draft.draft.open;
-    while open.pop_front_if(|open| open.frame.last <= committed).is_some() {}
+    while open
+        .pop_front_if(|open| open.frame.last <= committed)
+        .is_some()
+    {}
     let continues = open.front().map_or(next, |open| open.frame.first) == committed + 1;
     if !continues {
         open.clear();
@@ -288,34 +319,61 @@ fn rebuild(draft: &mut Store, source: &mut Store) {
 
 /// Applies an open frame that the draft's content lacks.
 fn inherit(draft: &mut Store, source: &mut Store, open: &mut CausalFrame) {
-    let Ok((header, _)) = header(&open.frame.bytes) else { return };
+    let Ok((header, _)) = header(&open.frame.bytes) else {
+        return;
+    };
     for name in keys_of(&open.frame.bytes).0 {
         load(draft, source, &name);
     }
     draft.format = draft.format.max(header.version);
-    draft.history.note_frame(draft.me, header.first, &header.seen);
-    draft.history.times.note(draft.me, header.first, header.time);
+    draft
+        .history
+        .note_frame(draft.me, header.first, &header.seen);
+    draft
+        .history
+        .times
+        .note(draft.me, header.first, header.time);
     open.seen = draft.history.seen_by(draft.me).to_vec();
     apply(draft, open, &|_| true);
 }
 
 /// Applies a frame's changes of the keys for which `is_wanted` is true.
-fn apply(draft: &mut Store, CausalFrame { frame, seen }: &CausalFrame, is_wanted: &dyn Fn(&[u8]) -> bool) {
-    let (Ok(parsed), Some(incarnation)) =
-        (Parsed::parse(&frame.bytes), draft.history.find(frame.incarnation))
-    else {
+fn apply(
+    draft: &mut Store,
+    CausalFrame { frame, seen }: &CausalFrame,
+    is_wanted: &dyn Fn(&[u8]) -> bool,
+) {
+    let (Ok(parsed), Some(incarnation)) = (
+        Parsed::parse(&frame.bytes),
+        draft.history.find(frame.incarnation),
+    ) else {
         return;
     };
-    let Parsed { header, changes, mut increments } = parsed;
-    let past = (0..).zip(seen.iter().copied()).chain([(incarnation, header.first - 1)]);
+    let Parsed {
+        header,
+        changes,
+        mut increments,
+    } = parsed;
+    let past = (0..)
+        .zip(seen.iter().copied())
+        .chain([(incarnation, header.first - 1)]);
     past.for_each(|(incarnation, number)| draft.history.raise_known(incarnation, number));
-    let mut authors = (header.first..).map(|number| Author { dot: Dot::new(incarnation, number), seen });
-    for (change, author) in changes.iter().zip(&mut authors).filter(|(change, _)| is_wanted(change.key())) {
+    let mut authors = (header.first..).map(|number| Author {
+        dot: Dot::new(incarnation, number),
+        seen,
+    });
+    for (change, author) in changes
+        .iter()
+        .zip(&mut authors)
+        .filter(|(change, _)| is_wanted(change.key()))
+    {
         draft.apply_change(change, &author, header.version, false);
     }
     while let Some((increment, author)) = increments.next().zip(authors.next()) {
         if is_wanted(increment.key) {
-            draft.keys.apply_increment(&increment, &author, &draft.history);
+            draft
+                .keys
+                .apply_increment(&increment, &author, &draft.history);
             draft.notify(increment.key);
         }
     }

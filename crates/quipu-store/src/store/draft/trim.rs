@@ -57,7 +57,11 @@ pub fn trim(draft: &mut Store, source: &mut Store, now: u64) {
         drop_idle(draft, source, now);
     }
     let (held, peak) = source.feed.count_held();
-    if peak >= MANY_KEYS && held < peak / 64 && draft.draft.open.is_empty() && draft.watches.is_empty() {
+    if peak >= MANY_KEYS
+        && held < peak / 64
+        && draft.draft.open.is_empty()
+        && draft.watches.is_empty()
+    {
         rebuild(draft, source);
     }
     if !was_entered {
@@ -69,17 +73,31 @@ pub fn trim(draft: &mut Store, source: &mut Store, now: u64) {
 pub fn memory(draft: &Store) -> (usize, usize) {
     let keys = draft.keys.iter().filter(|(name, _)| *name != RESERVED);
     keys.fold((0, 0), |(keys, bytes), (name, content)| {
-        (keys + 1, bytes + ENTRY + name.len() + content.memory(&draft.history, ENTRIES))
+        (
+            keys + 1,
+            bytes + ENTRY + name.len() + content.memory(&draft.history, ENTRIES),
+        )
     })
 }
 
 /// Marks the keys of open frames as used. The source lacks their changes, so a new copy would undo them.
 fn pin(draft: &Store, source: &mut Store) {
     for open in &draft.draft.open {
-        let Ok(Parsed { changes, mut increments, .. }) = Parsed::parse(&open.frame.bytes) else { continue };
+        let Ok(Parsed {
+            changes,
+            mut increments,
+            ..
+        }) = Parsed::parse(&open.frame.bytes)
+        else {
+            continue;
+        };
         let mut pin = |name: &[u8]| {
             let is_held = name == RESERVED || source.feed.note_use(name);
-            debug_assert!(is_held, "a task has changed {} without loading it", name.escape_ascii());
+            debug_assert!(
+                is_held,
+                "a task has changed {} without loading it",
+                name.escape_ascii()
+            );
         };
         for change in &changes {
             pin(change.key());
@@ -95,16 +113,26 @@ fn drop_idle(draft: &mut Store, source: &mut Store, now: u64) {
     source.feed.retain(&mut |name, hold: &mut Hold| {
         let content = draft.keys.content(name);
         let is_large = |content: Content<'_>| content.memory(&draft.history, 1) >= LARGE;
-        let is_used =
-            std::mem::take(&mut hold.is_used) || draft.watches.has(name) || draft.watches.is_swapped();
+        let is_used = std::mem::take(&mut hold.is_used)
+            || draft.watches.has(name)
+            || draft.watches.is_swapped();
         if is_used {
             hold.used = now;
         } else if now.saturating_sub(hold.used) >= MAX_IDLE || !content.is_some_and(is_large) {
             draft.keys.discard(name);
             return false;
         }
-        let has_ids = || content.and_then(Content::object).and_then(Object::ids).is_some();
-        let has_edits = || content.and_then(Content::object).is_some_and(|it| it.scalar.is_edited());
+        let has_ids = || {
+            content
+                .and_then(Content::object)
+                .and_then(Object::ids)
+                .is_some()
+        };
+        let has_edits = || {
+            content
+                .and_then(Content::object)
+                .is_some_and(|it| it.scalar.is_edited())
+        };
         if now.saturating_sub(hold.copied) >= MAX_AGE
             && (has_ids() || has_edits() || content.is_some_and(is_large))
         {
@@ -144,7 +172,9 @@ fn sweep(draft: &mut Store, source: &mut Store) {
             !object.is_written_string() && object.has_leftovers(draft.me, object.passed(draft.now))
         };
         match source.keys.at(cell) {
-            Some((name, Content::Object(object))) if has_leftovers(object) => found.push(name.to_vec()),
+            Some((name, Content::Object(object))) if has_leftovers(object) => {
+                found.push(name.to_vec())
+            }
             _ => in_vain += 1,
         }
     }

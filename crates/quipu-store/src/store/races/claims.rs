@@ -56,7 +56,10 @@ pub(super) struct Claims {
 
 impl Claims {
     pub(super) fn new(seed: u64) -> Self {
-        Self { slots: Vec::new(), hasher: FixedState::with_seed(seed) }
+        Self {
+            slots: Vec::new(),
+            hasher: FixedState::with_seed(seed),
+        }
     }
 
     /// Remembers that the change with a number has made a claim.

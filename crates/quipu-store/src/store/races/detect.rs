@@ -64,14 +64,19 @@ pub(super) struct Budget {
 
 impl Default for Budget {
     fn default() -> Self {
-        Self { checks: [MAX_CHECKS; 6], time: 0 }
+        Self {
+            checks: [MAX_CHECKS; 6],
+            time: 0,
+        }
     }
 }
 
 impl Budget {
     fn refill(&mut self, now: u64) {
         let gained = now.saturating_sub(self.time).saturating_mul(CHECKS_PER_MS);
-        self.checks = self.checks.map(|checks| checks.saturating_add(gained).min(MAX_CHECKS));
+        self.checks = self
+            .checks
+            .map(|checks| checks.saturating_add(gained).min(MAX_CHECKS));
         self.time = now;
     }
 
@@ -93,30 +98,63 @@ pub(in crate::store) fn find_races(store: &mut Store, frame: &Parsed<'_>, seen: 
     }
     let (keys, history, now, me) = (&store.keys, &store.history, store.now, store.me);
     let (recent, id) = (&store.recent, store.id());
-    let super::Races { found, claims, budget, .. } = &mut store.races;
+    let super::Races {
+        found,
+        claims,
+        budget,
+        ..
+    } = &mut store.races;
     let site = frame.header.incarnation.node;
-    let mut unseen = Unseen { keys, history, claims, now, me, site, seen, checks: 0 };
+    let mut unseen = Unseen {
+        keys,
+        history,
+        claims,
+        now,
+        me,
+        site,
+        seen,
+        checks: 0,
+    };
     let mut checked = 0;
     let mut settle = |budget: &mut Budget, lane, checks, key: &[u8], race: Option<Found<'_>>| {
         checked += 1;
         budget.spend(lane, checks);
         if let Some((kind, member)) = race {
             budget.spend(lane, COST_OF_RACE);
-            found.add(&Sighting { kind, key: key_at(key), member, site, time: now });
+            found.add(&Sighting {
+                kind,
+                key: key_at(key),
+                member,
+                site,
+                time: now,
+            });
         }
     };
     budget.refill(now);
     let mut wanted = frame.header.increments;
-    for (change, lane) in frame.changes.iter().filter_map(|change| Some((change, lane_of(change)?))) {
+    for (change, lane) in frame
+        .changes
+        .iter()
+        .filter_map(|change| Some((change, lane_of(change)?)))
+    {
         wanted += 1;
         if budget.has_room(lane) {
             let (key, race) = if let Change::Watched { key } = change {
-                let own = recent.frames().rev().filter(|frame| frame.incarnation == id);
+                let own = recent
+                    .frames()
+                    .rev()
+                    .filter(|frame| frame.incarnation == id);
                 (&key[..], unseen.watched(key, own))
             } else {
                 (change.key(), unseen.race_with(change))
             };
-            settle(budget, lane, 1 + std::mem::take(&mut unseen.checks), key, race);
+            settle(
+                budget,
+                lane,
+                1 + std::mem::take(&mut unseen.checks),
+                key,
+                race,
+            );
         }
     }
     let mut increments = frame.increments.clone();
@@ -132,23 +170,41 @@ pub(in crate::store) fn find_races(store: &mut Store, frame: &Parsed<'_>, seen: 
 /// Returns the lane of a change that can race.
 const fn lane_of(change: &Change<'_>) -> Option<Lane> {
     Some(match change {
-        Change::Write { .. } | Change::WriteFields { .. } | Change::Patch { .. } | Change::Bit { .. } => {
-            Lane::Values
-        }
-        Change::Field { change: FieldChange::Write { .. }, .. } => Lane::Values,
+        Change::Write { .. }
+        | Change::WriteFields { .. }
+        | Change::Patch { .. }
+        | Change::Bit { .. } => Lane::Values,
+        Change::Field {
+            change: FieldChange::Write { .. },
+            ..
+        } => Lane::Values,
         Change::Increment { .. }
         | Change::Edit { .. }
-        | Change::Part { change: AnyChange::SortedSet(ScoreChange::Increment { .. }), .. } => {
-            Lane::Increments
-        }
-        Change::Part { change: AnyChange::List(_), .. } => Lane::Lists,
+        | Change::Part {
+            change: AnyChange::SortedSet(ScoreChange::Increment { .. }),
+            ..
+        } => Lane::Increments,
+        Change::Part {
+            change: AnyChange::List(_),
+            ..
+        } => Lane::Lists,
         Change::Watched { .. } => Lane::Watches,
         Change::Add { .. }
         | Change::Remove { .. }
         | Change::Clear { .. }
-        | Change::Field { change: FieldChange::Delete { .. }, .. }
-        | Change::Part { change: AnyChange::SortedSet(_), .. } => Lane::Members,
-        Change::Expiry { .. } | Change::Field { change: FieldChange::Expiry(_), .. } => Lane::Expiries,
+        | Change::Field {
+            change: FieldChange::Delete { .. },
+            ..
+        }
+        | Change::Part {
+            change: AnyChange::SortedSet(_),
+            ..
+        } => Lane::Members,
+        Change::Expiry { .. }
+        | Change::Field {
+            change: FieldChange::Expiry(_),
+            ..
+        } => Lane::Expiries,
         _ => return None,
     })
 }
@@ -180,21 +236,33 @@ impl<'a> Unseen<'a> {
         }
         let key = self.claims.hash(name);
         match change {
-            Change::Write { at, time, value, .. } => match at.field {
+            Change::Write {
+                at, time, value, ..
+            } => match at.field {
                 Some(field) => self.field(name, key, field, value),
                 None => self.string(name, key, *time, Some(value)),
             },
-            Change::WriteFields { fields, .. } => {
-                fields.iter().find_map(|(field, value)| self.field(name, key, field, value))
-            }
-            Change::Field { field, change: FieldChange::Write { value, .. }, .. } => {
-                self.field(name, key, field, value)
-            }
-            Change::Field { field, change: FieldChange::Delete { .. }, .. } => self.field_removal(key, field),
+            Change::WriteFields { fields, .. } => fields
+                .iter()
+                .find_map(|(field, value)| self.field(name, key, field, value)),
+            Change::Field {
+                field,
+                change: FieldChange::Write { value, .. },
+                ..
+            } => self.field(name, key, field, value),
+            Change::Field {
+                field,
+                change: FieldChange::Delete { .. },
+                ..
+            } => self.field_removal(key, field),
             Change::Expiry { .. } | Change::Field { .. } => self.expiry(change),
             Change::Patch { time, .. } => self.string(name, key, *time, None),
             Change::Edit { edit, .. } => self.edit(name, edit).map(|kind| (kind, None)),
-            Change::Bit { at, digit: Digit::One, .. } => self.claimed(key, Claim::BitSet(*at), RaceKind::Add),
+            Change::Bit {
+                at,
+                digit: Digit::One,
+                ..
+            } => self.claimed(key, Claim::BitSet(*at), RaceKind::Add),
             Change::Increment { at, by, .. } => self.increment(at, by),
             Change::Clear { at, .. } => match at.field {
                 Some(field) => self.field_removal(key, field),
@@ -205,20 +273,33 @@ impl<'a> Unseen<'a> {
             Change::Add { members, .. } => {
                 let set = self.content(name).and_then(Content::part::<Members>);
                 let is_new = |member: &[u8]| set.is_none_or(|set| !set.contains(member));
-                members.iter().find_map(|member| self.addition(key, member, || is_new(member)))
+                members
+                    .iter()
+                    .find_map(|member| self.addition(key, member, || is_new(member)))
             }
             Change::Remove { members, .. }
-            | Change::Part { change: AnyChange::SortedSet(ScoreChange::Remove(members)), .. } => {
-                members.iter().find_map(|member| self.removal(key, member))
-            }
-            Change::Part { change: AnyChange::SortedSet(change), .. } => self.score(name, key, change),
-            Change::Part { change: AnyChange::List(change), .. } => self.list(key, change),
+            | Change::Part {
+                change: AnyChange::SortedSet(ScoreChange::Remove(members)),
+                ..
+            } => members.iter().find_map(|member| self.removal(key, member)),
+            Change::Part {
+                change: AnyChange::SortedSet(change),
+                ..
+            } => self.score(name, key, change),
+            Change::Part {
+                change: AnyChange::List(change),
+                ..
+            } => self.list(key, change),
             _ => None,
         }
     }
 
     /// Checks a key that a transaction has watched. `own` are the latest frames of this site, the last first.
-    fn watched<'f>(&mut self, name: &[u8], own: impl Iterator<Item = &'f Frame>) -> Option<Found<'static>> {
+    fn watched<'f>(
+        &mut self,
+        name: &[u8],
+        own: impl Iterator<Item = &'f Frame>,
+    ) -> Option<Found<'static>> {
         let mut bytes = 0;
         let mut unseen = own.take_while(|frame| {
             bytes += frame.bytes.len();
@@ -256,26 +337,39 @@ impl<'a> Unseen<'a> {
         }
 
         let is_lost = own.is_some_and(|(_, own)| Some(own) != value);
-        let kind = if value.is_some() { RaceKind::Overwrite } else { RaceKind::Edit };
-        self.claimed(key, Claim::Swapped, RaceKind::Swap).or(is_lost.then_some((kind, None)))
+        let kind = if value.is_some() {
+            RaceKind::Overwrite
+        } else {
+            RaceKind::Edit
+        };
+        self.claimed(key, Claim::Swapped, RaceKind::Swap)
+            .or(is_lost.then_some((kind, None)))
     }
 
     /// Checks an edit. Both apply, but the replies lack each other, or one overwrites bytes of the other.
     /// An increment beside it can be lost.
     fn edit(&self, name: &[u8], edit: &Edit<&Bytes>) -> Option<RaceKind> {
         let content = self.content(name)?;
-        if content.own_increments(&Target::key(name), self.me).is_some_and(|own| self.has(own.last)) {
+        if content
+            .own_increments(&Target::key(name), self.me)
+            .is_some_and(|own| self.has(own.last))
+        {
             return Some(RaceKind::Edit);
         }
 
         let log = content.object()?.scalar.edits()?;
-        let mut own = log.newest().take(COMPARED_EDITS).filter(|(dot, _)| self.has(*dot));
+        let mut own = log
+            .newest()
+            .take(COMPARED_EDITS)
+            .filter(|(dot, _)| self.has(*dot));
         let adds = |field: &BitField| matches!(field.action, FieldAction::Add(_));
         own.find_map(|(_, own)| match (own, edit) {
             (Edit::Append(_), Edit::Append(_)) => Some(RaceKind::Push),
             (Edit::Append(_), _) | (_, Edit::Append(_)) => None,
             (Edit::Field(own), Edit::Field(other)) if !own.overlaps(other) => None,
-            (Edit::Field(own), Edit::Field(other)) if adds(own) && adds(other) => Some(RaceKind::Increment),
+            (Edit::Field(own), Edit::Field(other)) if adds(own) && adds(other) => {
+                Some(RaceKind::Increment)
+            }
             _ => {
                 let (own, other) = (own.range(0), edit.range(0));
                 (own.start < other.end && other.start < own.end).then_some(RaceKind::Overwrite)
@@ -283,16 +377,28 @@ impl<'a> Unseen<'a> {
         })
     }
 
-    fn field<'c>(&mut self, name: &[u8], key: KeyHash, field: &'c [u8], value: &[u8]) -> Option<Found<'c>> {
+    fn field<'c>(
+        &mut self,
+        name: &[u8],
+        key: KeyHash,
+        field: &'c [u8],
+        value: &[u8],
+    ) -> Option<Found<'c>> {
         let fields = self.content(name).and_then(Content::part::<Fields>);
         let scalar = fields.and_then(|fields| fields.scalar(field));
         self.addition(key, field, || scalar.is_none()).or_else(|| {
             let (_, own) = scalar.as_ref()?.write_by(|dot| self.has(dot))?;
-            (own != value && !fields.is_some_and(is_stock)).then_some((RaceKind::Overwrite, Some(field)))
+            (own != value && !fields.is_some_and(is_stock))
+                .then_some((RaceKind::Overwrite, Some(field)))
         })
     }
 
-    fn score<'c>(&mut self, name: &[u8], key: KeyHash, change: &'c ScoreChange<'_>) -> Option<Found<'c>> {
+    fn score<'c>(
+        &mut self,
+        name: &[u8],
+        key: KeyHash,
+        change: &'c ScoreChange<'_>,
+    ) -> Option<Found<'c>> {
         let set = self.content(name).and_then(Content::part::<SortedSet>);
         match change {
             ScoreChange::Write { rule, scores, .. } => scores.iter().find_map(|(member, score)| {
@@ -300,13 +406,15 @@ impl<'a> Unseen<'a> {
                 self.addition(key, member, || known.is_none()).or_else(|| {
                     // `GT` and `LT` merge as on one Redis.
                     let is_replaced = *rule == Rule::Set && known?.total_cmp(score).is_ne();
-                    let is_lost = is_replaced && set?.scalar(member)?.write_by(|dot| self.has(dot)).is_some();
+                    let is_lost =
+                        is_replaced && set?.scalar(member)?.write_by(|dot| self.has(dot)).is_some();
                     is_lost.then_some((RaceKind::Overwrite, Some(member)))
                 })
             }),
             ScoreChange::Increment { member, .. } => {
                 let own = set?.increments_of(member, self.me)?;
-                self.has(own.last).then_some((RaceKind::Increment, Some(member)))
+                self.has(own.last)
+                    .then_some((RaceKind::Increment, Some(member)))
             }
             _ => None,
         }
@@ -316,10 +424,13 @@ impl<'a> Unseen<'a> {
         match change {
             ListChange::Push { .. } => {
                 let push = self.claimed(key, Claim::Pushed, RaceKind::Push);
-                self.claimed(key, Claim::Counted(Direction::Added), RaceKind::Count).or(push)
+                self.claimed(key, Claim::Counted(Direction::Added), RaceKind::Count)
+                    .or(push)
             }
             ListChange::Cut(ranges) => {
-                let kind = ranges.iter().find_map(|(position, _)| self.removed(key, position))?;
+                let kind = ranges
+                    .iter()
+                    .find_map(|(position, _)| self.removed(key, position))?;
                 Some((kind, None))
             }
             ListChange::Put { .. } => None,
@@ -327,23 +438,34 @@ impl<'a> Unseen<'a> {
     }
 
     fn increment<'c>(&mut self, at: &Target<'c>, by: &Number) -> Option<Found<'c>> {
-        self.concurrent_increment(at).or_else(|| self.increment_of_deleted(at, by))
+        self.concurrent_increment(at)
+            .or_else(|| self.increment_of_deleted(at, by))
     }
 
     /// Checks for an increment whose reply has counted from a value that this site had deleted.
     fn increment_of_deleted<'c>(&mut self, at: &Target<'c>, by: &Number) -> Option<Found<'c>> {
         // Only the increment stays. After a decrement, that is a negative quantity.
-        let kind = if *by < Number::ZERO { RaceKind::Revive } else { RaceKind::Delete };
+        let kind = if *by < Number::ZERO {
+            RaceKind::Revive
+        } else {
+            RaceKind::Delete
+        };
         let (key, field) = (self.claims.hash(at.key), at.field.map(|field| &field[..]));
         let removal = field.map(|field| self.claims.of_member(Direction::Removed, field));
         let mut claims = removal.into_iter().chain([Claim::Deleted]);
-        claims.find_map(|claim| self.claimed(key, claim, kind)).map(|(kind, _)| (kind, field))
+        claims
+            .find_map(|claim| self.claimed(key, claim, kind))
+            .map(|(kind, _)| (kind, field))
     }
 
     fn concurrent_increment<'c>(&self, at: &Target<'c>) -> Option<Found<'c>> {
         let content = self.content(at.key)?;
-        let edits = content.object().and_then(|object| object.scalar.edits()).filter(|_| at.field.is_none());
-        if edits.is_some_and(|log| log.is_alive() && log.latest().iter().any(|dot| self.has(*dot))) {
+        let edits = content
+            .object()
+            .and_then(|object| object.scalar.edits())
+            .filter(|_| at.field.is_none());
+        if edits.is_some_and(|log| log.is_alive() && log.latest().iter().any(|dot| self.has(*dot)))
+        {
             return Some((RaceKind::Edit, None));
         }
 
@@ -361,22 +483,46 @@ impl<'a> Unseen<'a> {
         is_new: impl Fn() -> bool,
     ) -> Option<Found<'c>> {
         self.checks += 1;
-        if let Some(added) = self.claims.take(key, self.claims.of_member(Direction::Added, member), self.seen)
-        {
+        if let Some(added) = self.claims.take(
+            key,
+            self.claims.of_member(Direction::Added, member),
+            self.seen,
+        ) {
             // If this site had just removed the member, it was still there for the author.
-            let removals = [self.claims.of_member(Direction::Removed, member), Claim::Deleted];
-            let is_earlier = |claim| self.claims.find(key, claim, self.seen).is_some_and(|at| at < added);
-            return (!removals.into_iter().any(is_earlier)).then_some((RaceKind::Add, Some(member)));
+            let removals = [
+                self.claims.of_member(Direction::Removed, member),
+                Claim::Deleted,
+            ];
+            let is_earlier = |claim| {
+                self.claims
+                    .find(key, claim, self.seen)
+                    .is_some_and(|at| at < added)
+            };
+            return (!removals.into_iter().any(is_earlier))
+                .then_some((RaceKind::Add, Some(member)));
         }
         let counted = Claim::Counted(Direction::Added);
-        self.claims.find(key, counted, self.seen).filter(|_| is_new())?;
+        self.claims
+            .find(key, counted, self.seen)
+            .filter(|_| is_new())?;
         self.claimed(key, counted, RaceKind::Count)
     }
 
     fn expiry<'c>(&self, change: &'c Change<'_>) -> Option<Found<'c>> {
         let (since, until) = change.expiry()?;
-        let expiry = Some(Expiry { dot: Dot::MIN, since, until }).filter(|expiry| !expiry.is_mark())?;
-        let late = LateExpiry { expiry, history: self.history, now: self.now, me: self.me, seen: self.seen };
+        let expiry = Some(Expiry {
+            dot: Dot::MIN,
+            since,
+            until,
+        })
+        .filter(|expiry| !expiry.is_mark())?;
+        let late = LateExpiry {
+            expiry,
+            history: self.history,
+            now: self.now,
+            me: self.me,
+            seen: self.seen,
+        };
 
         let content = self.keys.content(change.key())?;
         let is_race = match change.named_field() {
@@ -388,26 +534,35 @@ impl<'a> Unseen<'a> {
 
     fn field_removal<'c>(&mut self, key: KeyHash, field: &'c [u8]) -> Option<Found<'c>> {
         let revived = self.claimed(key, self.claims.of_update(field), RaceKind::Revive);
-        revived.map(|(kind, _)| (kind, Some(field))).or_else(|| self.removal(key, field))
+        revived
+            .map(|(kind, _)| (kind, Some(field)))
+            .or_else(|| self.removal(key, field))
     }
 
     /// Checks the removal of a member or field.
     fn removal<'c>(&mut self, key: KeyHash, member: &'c [u8]) -> Option<Found<'c>> {
-        self.removed(key, member).map(|kind| (kind, (kind == RaceKind::Remove).then_some(member)))
+        self.removed(key, member)
+            .map(|kind| (kind, (kind == RaceKind::Remove).then_some(member)))
     }
 
     /// Checks the removal of a member, a field, or the element at a position.
     fn removed(&mut self, key: KeyHash, member: impl Hash) -> Option<RaceKind> {
         self.checks += 1;
-        let same = self.claimed(key, self.claims.of_member(Direction::Removed, member), RaceKind::Remove);
-        let (kind, _) =
-            same.or_else(|| self.claimed(key, Claim::Counted(Direction::Removed), RaceKind::Count))?;
+        let same = self.claimed(
+            key,
+            self.claims.of_member(Direction::Removed, member),
+            RaceKind::Remove,
+        );
+        let (kind, _) = same
+            .or_else(|| self.claimed(key, Claim::Counted(Direction::Removed), RaceKind::Count))?;
         Some(kind)
     }
 
     /// Returns a race of a kind if an unseen write has made a claim.
     fn claimed(&mut self, key: KeyHash, claim: Claim, kind: RaceKind) -> Option<Found<'static>> {
-        self.claims.take(key, claim, self.seen).map(|_| (kind, None))
+        self.claims
+            .take(key, claim, self.seen)
+            .map(|_| (kind, None))
     }
 
     fn content(&self, name: &[u8]) -> Option<Content<'a>> {

@@ -31,7 +31,9 @@ impl LateExpiry<'_> {
         let may_hide = |dot| self.may_hide(dot, self.history.time(dot).max(known.marked(dot)));
         let counter = content.counter_at(&Target::key(&[]));
         counter.is_some_and(|counter| self.splits_sum(&counter) || counter.has(&may_hide))
-            || content.visible_part().is_some_and(|part| part.has(&may_hide))
+            || content
+                .visible_part()
+                .is_some_and(|part| part.has(&may_hide))
     }
 
     /// Returns true if the expiry brings expired content of a field back, or can hide a later write.
@@ -40,7 +42,10 @@ impl LateExpiry<'_> {
         let written_at = |dot| self.history.time(dot).max(field.expiries.marked(dot));
         self.undoes_expiry(&field.expiries)
             || self.has_passed()
-                && (self.splits_sum(scalar) || field.values().any(|dot| self.may_hide(dot, written_at(dot))))
+                && (self.splits_sum(scalar)
+                    || field
+                        .values()
+                        .any(|dot| self.may_hide(dot, written_at(dot))))
     }
 
     const fn has_passed(&self) -> bool {
@@ -50,14 +55,17 @@ impl LateExpiry<'_> {
     /// Returns true if this site began anew after an expiry that the author had prolonged in time.
     fn undoes_expiry(&self, known: &Expiries) -> bool {
         let is_prolonged = |until| self.expiry.start() < until && until < self.expiry.until;
-        let mut marks = known.iter().filter(|mark| mark.is_mark() && self.is_unseen(mark.dot));
+        let mut marks = known
+            .iter()
+            .filter(|mark| mark.is_mark() && self.is_unseen(mark.dot));
         marks.any(|mark| is_prolonged(mark.until) && mark.since < self.expiry.until)
     }
 
     /// Returns true if this site's sum has increments from before and after the expiry. All of them stay.
     fn splits_sum(&self, scalar: &Scalar) -> bool {
         scalar.increments_of(self.me).is_some_and(|sum| {
-            let [first, last] = [Dot::new(self.me, sum.first), sum.last].map(|dot| self.history.time(dot));
+            let [first, last] =
+                [Dot::new(self.me, sum.first), sum.last].map(|dot| self.history.time(dot));
             self.is_unseen(sum.last) && first < self.expiry.until && self.expiry.until <= last
         })
     }

@@ -14,18 +14,27 @@ const LONG_ID: usize = 20;
 /// The prefix ends before the first id. A key without one is taken for `prefix:name` or
 /// `prefix:name:attribute`.
 pub(super) fn guess_prefix(key: &[u8]) -> &str {
-    let text = key[..key.len().min(LONGEST)].utf8_chunks().next().map_or("", |chunk| chunk.valid());
+    let text = key[..key.len().min(LONGEST)]
+        .utf8_chunks()
+        .next()
+        .map_or("", |chunk| chunk.valid());
     let text = &text[..text.find(char::is_control).unwrap_or(text.len())];
     let id = first_id(text).or((text.len() < key.len()).then_some(text.len()));
     let Some(id) = id else {
         let colons = text.rmatch_indices(':').take(2).filter(|(at, _)| *at > 0);
         return colons.last().map_or(text, |(at, _)| &text[..=at]);
     };
-    let Some(colon) = text[..id].rfind(':') else { return &text[..id] };
+    let Some(colon) = text[..id].rfind(':') else {
+        return &text[..id];
+    };
     // An id can contain separators, as base64 and e-mail addresses do. Only plain words are not a part of it.
     let is_plain = |word: &str| word.len() > 2 && word.chars().all(char::is_lowercase);
     let is_fixed = id < text.len() && words(&text[colon..id]).all(|(_, word)| is_plain(word));
-    &text[..if is_fixed && !text[colon..].contains('@') { id } else { colon + 1 }]
+    &text[..if is_fixed && !text[colon..].contains('@') {
+        id
+    } else {
+        colon + 1
+    }]
 }
 
 /// Returns the position at which the first id begins.
@@ -36,7 +45,8 @@ fn first_id(text: &str) -> Option<usize> {
         let is_random = is_hex || word.len() >= LONG_ID && word.is_ascii();
         // The digit of `v2`, and that of a first word such as `oauth2:` or Django's `:1:`, is part of a name.
         let is_version = word.len() == 2 && word.starts_with(['v', 'V']);
-        let is_name = digits == 1 && (is_version || index == 0 && text[at + word.len()..].starts_with(':'));
+        let is_name =
+            digits == 1 && (is_version || index == 0 && text[at + word.len()..].starts_with(':'));
         if !is_random && (digits == 0 || is_name) {
             return None;
         }
@@ -49,7 +59,9 @@ fn first_id(text: &str) -> Option<usize> {
 
 /// Returns the words of a text with their positions.
 fn words(text: &str) -> impl Iterator<Item = (usize, &str)> {
-    let words = text.split(|char: char| !char.is_alphanumeric()).filter(|word| !word.is_empty());
+    let words = text
+        .split(|char: char| !char.is_alphanumeric())
+        .filter(|word| !word.is_empty());
     words.map(move |word| (word.as_ptr().addr() - text.as_ptr().addr(), word))
 }
 
@@ -85,7 +97,11 @@ mod tests {
             "|",
         ] {
             let (prefix, rest) = marked.split_once('|').unwrap();
-            assert_eq!(guess_prefix([prefix, rest].concat().as_bytes()), prefix, "{marked}");
+            assert_eq!(
+                guess_prefix([prefix, rest].concat().as_bytes()),
+                prefix,
+                "{marked}"
+            );
         }
     }
 
@@ -107,10 +123,15 @@ mod tests {
         ];
         let mut rng = fastrand::Rng::with_seed(1);
         for _ in 0..5000 {
-            let key: Vec<u8> =
-                (0..rng.usize(..40)).flat_map(|_| parts[rng.usize(..parts.len())]).copied().collect();
+            let key: Vec<u8> = (0..rng.usize(..40))
+                .flat_map(|_| parts[rng.usize(..parts.len())])
+                .copied()
+                .collect();
             let prefix = guess_prefix(&key);
-            assert!(key.starts_with(prefix.as_bytes()) && prefix.len() <= LONGEST, "{key:?}");
+            assert!(
+                key.starts_with(prefix.as_bytes()) && prefix.len() <= LONGEST,
+                "{key:?}"
+            );
             assert!(!prefix.contains(char::is_control), "{key:?}");
         }
     }

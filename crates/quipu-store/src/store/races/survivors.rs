@@ -22,20 +22,37 @@ pub(in crate::store) fn report_survivors(
     by: Incarnation,
     seen: &[u64],
 ) {
-    let mut removals = frame.changes.iter().filter(|change| change.is_removal()).peekable();
+    let mut removals = frame
+        .changes
+        .iter()
+        .filter(|change| change.is_removal())
+        .peekable();
     if !store.races.is_recovered || removals.peek().is_none() {
         return;
     }
 
-    let author = Author { dot: Dot::new(by, frame.header.first), seen };
-    let mut latest = (0..).zip(store.history.all_known()).filter(|(_, known)| **known > 0);
-    if !latest.any(|(incarnation, known)| may_survive(store, &author, Dot::new(incarnation, *known))) {
+    let author = Author {
+        dot: Dot::new(by, frame.header.first),
+        seen,
+    };
+    let mut latest = (0..)
+        .zip(store.history.all_known())
+        .filter(|(_, known)| **known > 0);
+    if !latest
+        .any(|(incarnation, known)| may_survive(store, &author, Dot::new(incarnation, *known)))
+    {
         return;
     }
 
     for removal in removals {
         if let Some(key) = key_with_survivor(store, &author, removal) {
-            report(store, RaceKind::Revive, &key, removal.named_field(), frame.header.incarnation.node);
+            report(
+                store,
+                RaceKind::Revive,
+                &key,
+                removal.named_field(),
+                frame.header.incarnation.node,
+            );
         }
     }
 }
@@ -43,8 +60,11 @@ pub(in crate::store) fn report_survivors(
 /// Returns true if a change is an unseen one of this site. Those of the running incarnation count only if a gift
 /// without a generation is among them.
 fn may_survive(store: &Store, author: &Author<'_>, dot: Dot) -> bool {
-    let is_suspect = dot.incarnation() != store.me || store.races.old_gift > author.seen_of(store.me);
-    is_suspect && !author.has_seen(dot) && store.history.are_of_one_site(dot.incarnation(), store.me)
+    let is_suspect =
+        dot.incarnation() != store.me || store.races.old_gift > author.seen_of(store.me);
+    is_suspect
+        && !author.has_seen(dot)
+        && store.history.are_of_one_site(dot.incarnation(), store.me)
 }
 
 /// Returns a key in which a removal leaves such a write. A flush counts once, with its first key.
@@ -56,20 +76,31 @@ fn key_with_survivor(store: &Store, author: &Author<'_>, removal: &Change<'_>) -
 
     let unseen = store.recent.frames().filter(|frame| {
         let incarnation = store.history.find(frame.incarnation);
-        incarnation.is_some_and(|incarnation| may_survive(store, author, Dot::new(incarnation, frame.last)))
+        incarnation.is_some_and(|incarnation| {
+            may_survive(store, author, Dot::new(incarnation, frame.last))
+        })
     });
-    unseen.flat_map(|frame| keys_of(&frame.bytes).0).find(|key| has_survivor(store, author, key, None))
+    unseen
+        .flat_map(|frame| keys_of(&frame.bytes).0)
+        .find(|key| has_survivor(store, author, key, None))
 }
 
 fn has_survivor(store: &Store, author: &Author<'_>, key: &[u8], field: Option<&[u8]>) -> bool {
-    let Some(content) = store.keys.get(key, store.now).filter(|_| key != RESERVED) else { return false };
+    let Some(content) = store.keys.get(key, store.now).filter(|_| key != RESERVED) else {
+        return false;
+    };
     let survives = |dot| may_survive(store, author, dot);
-    let is_written =
-        |scalar: &Scalar| scalar.write_by(|dot| dot.incarnation() != store.me && survives(dot)).is_some();
+    let is_written = |scalar: &Scalar| {
+        scalar
+            .write_by(|dot| dot.incarnation() != store.me && survives(dot))
+            .is_some()
+    };
     let fields = content.part::<Fields>();
 
     if let Some(field) = field {
-        return fields.and_then(|fields| fields.scalar(field)).is_some_and(|scalar| is_written(&scalar));
+        return fields
+            .and_then(|fields| fields.scalar(field))
+            .is_some_and(|scalar| is_written(&scalar));
     }
     Content::object(content).is_some_and(|object| is_written(&object.scalar))
         || fields.is_some_and(|fields| fields.iter().any(|(_, scalar)| is_written(&scalar)))

@@ -86,7 +86,10 @@ impl RaceKind {
 
     /// Returns true if most applications ignore the replies that contradict each other.
     pub const fn is_usually_harmless(self) -> bool {
-        matches!(self, Self::Delete | Self::Increment | Self::Push | Self::Overwrite)
+        matches!(
+            self,
+            Self::Delete | Self::Increment | Self::Push | Self::Overwrite
+        )
     }
 }
 
@@ -100,7 +103,10 @@ impl FromStr for RaceKind {
     type Err = &'static str;
 
     fn from_str(name: &str) -> Result<Self, Self::Err> {
-        Self::ALL.into_iter().find(|kind| kind.name() == name).ok_or("unknown kind of race")
+        Self::ALL
+            .into_iter()
+            .find(|kind| kind.name() == name)
+            .ok_or("unknown kind of race")
     }
 }
 
@@ -149,21 +155,49 @@ impl RaceTally {
         *self = Self::default();
     }
 
-    pub(super) fn add(&mut self, &Sighting { kind, key, member, site, time }: &Sighting<'_>) {
+    pub(super) fn add(
+        &mut self,
+        &Sighting {
+            kind,
+            key,
+            member,
+            site,
+            time,
+        }: &Sighting<'_>,
+    ) {
         self.totals[kind as usize] += 1;
         let list = &mut self.lists[kind as usize];
         let prefix = guess_prefix(key);
-        let at = list.iter().position(|race| race.prefix == prefix).unwrap_or_else(|| {
-            if list.len() == PREFIXES {
-                list.remove((PERMANENT..PREFIXES).min_by_key(|at| list[*at].time).unwrap_or(PERMANENT));
-            }
-            let (prefix, is_permanent) = (prefix.to_owned(), list.len() < PERMANENT);
-            list.push(Race { kind, prefix, count: 0, is_permanent, key: vec![], member: vec![], site, time });
-            list.len() - 1
-        });
+        let at = list
+            .iter()
+            .position(|race| race.prefix == prefix)
+            .unwrap_or_else(|| {
+                if list.len() == PREFIXES {
+                    list.remove(
+                        (PERMANENT..PREFIXES)
+                            .min_by_key(|at| list[*at].time)
+                            .unwrap_or(PERMANENT),
+                    );
+                }
+                let (prefix, is_permanent) = (prefix.to_owned(), list.len() < PERMANENT);
+                list.push(Race {
+                    kind,
+                    prefix,
+                    count: 0,
+                    is_permanent,
+                    key: vec![],
+                    member: vec![],
+                    site,
+                    time,
+                });
+                list.len() - 1
+            });
         let race = &mut list[at];
         (race.count, race.site, race.time) = (race.count + 1, site, time);
-        for (example, bytes) in [(&mut race.key, key), (&mut race.member, member.unwrap_or_default())] {
+        for (example, bytes) in [
+            (&mut race.key, key),
+            (&mut race.member, member.unwrap_or_default()),
+        ] {
             bytes[..bytes.len().min(EXAMPLE)].clone_into(example);
         }
     }

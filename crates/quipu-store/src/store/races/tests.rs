@@ -1,6 +1,8 @@
 //! Tests of the pairs of concurrent commands that are races, and of those that are not.
 
-use super::RaceKind::{self, Add, Count, Delete, Expiry, Increment, Overwrite, Push, Remove, Revive, Swap};
+use super::RaceKind::{
+    self, Add, Count, Delete, Expiry, Increment, Overwrite, Push, Remove, Revive, Swap,
+};
 use crate::Store;
 use crate::testing::{apply, frames_of, pair, pass, restored, say, say_all, store, store_at};
 
@@ -26,17 +28,37 @@ const RACES: &[(&str, &str, &str, RaceKind)] = &[
     ("", "RPUSH k a", "LPUSH k b", Push),
     ("SET k 0", "SET k 1", "SET k 2 EX 100", Overwrite),
     ("SET k 0", "APPEND k 1", "APPEND k 2", Push),
-    ("", "BITFIELD k INCRBY u4 0 1", "BITFIELD k INCRBY u4 0 1", Increment),
+    (
+        "",
+        "BITFIELD k INCRBY u4 0 1",
+        "BITFIELD k INCRBY u4 0 1",
+        Increment,
+    ),
     ("", "SETRANGE k 0 ab", "SETRANGE k 1 c", Overwrite),
     ("HSET k a 0", "HSET k a 1", "HSET k a 2", Overwrite),
     ("HSET k a 0", "HSET k b 1 a 1", "HSET k c 2 a 2", Overwrite),
     ("ZADD k 0 a", "ZADD k 1 a", "ZADD k 2 a", Overwrite),
-    ("", "ZADD k 1 a; ZCOUNT k -inf +inf", "ZADD k 2 b; ZCARD k", Count),
-    ("", "RPUSH k a; EXPIRE k 100; LLEN k", "RPUSH k b; LLEN k", Count),
+    (
+        "",
+        "ZADD k 1 a; ZCOUNT k -inf +inf",
+        "ZADD k 2 b; ZCARD k",
+        Count,
+    ),
+    (
+        "",
+        "RPUSH k a; EXPIRE k 100; LLEN k",
+        "RPUSH k b; LLEN k",
+        Count,
+    ),
     ("", "SADD k a; SCARD k", "SADD k b; SCARD k", Count),
     ("", "ZCARD k; ZADD k 1 a", "ZCARD k; ZADD k 2 b", Count),
     ("", "HSET k a 1; HLEN k", "HSET k b 1; HLEN k", Count),
-    ("SADD k a b", "SREM k a; SCARD k", "SREM k b; SCARD k", Count),
+    (
+        "SADD k a b",
+        "SREM k a; SCARD k",
+        "SREM k b; SCARD k",
+        Count,
+    ),
 ];
 
 /// Concurrent commands whose replies one Redis could have given.
@@ -50,7 +72,11 @@ const NO_RACES: &[(&str, &str, &str)] = &[
     ("SADD k a b", "SCARD k; SREM k a", "SREM k b"),
     ("ZADD k 1 b", "ZADD k 1 a; ZCARD k", "ZADD k 2 b"),
     ("ZADD k 0 a", "ZADD k GT 1 a", "ZADD k GT 2 a"),
-    ("ZADD k 0 a", "ZREMRANGEBYSCORE k 0 1", "ZREMRANGEBYSCORE k 0 1"),
+    (
+        "ZADD k 0 a",
+        "ZREMRANGEBYSCORE k 0 1",
+        "ZREMRANGEBYSCORE k 0 1",
+    ),
     ("", "HSET k a 1", "HSET k b 2"),
     ("", "HINCRBY k a 1", "HINCRBY k b 1"),
     ("", "SET k 1", "SET k 1"),
@@ -81,7 +107,12 @@ fn exchange(one: &mut Store, other: &mut Store) {
 }
 
 fn found(store: &Store) -> Vec<(RaceKind, &str, u64)> {
-    store.races.found.iter().map(|race| (race.kind, race.prefix.as_str(), race.count)).collect()
+    store
+        .races
+        .found
+        .iter()
+        .map(|race| (race.kind, race.prefix.as_str(), race.count))
+        .collect()
 }
 
 #[test]
@@ -101,7 +132,11 @@ fn the_deleting_site_finds_an_increment_of_the_old_value() {
         ("SET k 2", "DEL k", "DECR k", Revive),
         ("SET k 2", "DEL k", "INCR k", Delete),
     ] {
-        assert_eq!(found(&race(before, one, other)[0]), [(kind, "k", 1)], "{one} and {other}");
+        assert_eq!(
+            found(&race(before, one, other)[0]),
+            [(kind, "k", 1)],
+            "{one} and {other}"
+        );
     }
 }
 
@@ -109,9 +144,17 @@ fn the_deleting_site_finds_an_increment_of_the_old_value() {
 fn an_update_that_a_removal_cannot_take_is_a_race() {
     for (before, one, other) in [
         ("SET k 1", "DEL k", "SET k 2 XX; INCR k"),
-        ("HSET k a 1", "HDEL k a", "HSETEX k FXX FIELDS 1 a 2; HINCRBY k a 1"),
+        (
+            "HSET k a 1",
+            "HDEL k a",
+            "HSETEX k FXX FIELDS 1 a 2; HINCRBY k a 1",
+        ),
     ] {
-        assert_eq!(found(&race(before, one, other)[1]), [(Revive, "k", 1)], "{one} and {other}");
+        assert_eq!(
+            found(&race(before, one, other)[1]),
+            [(Revive, "k", 1)],
+            "{one} and {other}"
+        );
 
         // Format 6 removes no updates.
         let [mut paris, mut tokyo] = ["paris", "tokyo"].map(crate::testing::old_store);
@@ -130,8 +173,18 @@ fn an_update_from_before_a_restart_is_a_race() {
         ("SET k 1", "SET k 2 XX", "DEL k", true),
         ("SET k 1 EX 600", "SET k 2 XX EX 600", "FLUSHALL", true),
         ("HSET k a 1", "HSETEX k FXX FIELDS 1 a 2", "HDEL k a", true),
-        ("HSET k a 1", "HSETEX k FXX EX 600 FIELDS 1 a 2", "DEL k", true),
-        ("HSET k a 1 b 1", "HSETEX k FXX FIELDS 1 a 2", "HDEL k b", false),
+        (
+            "HSET k a 1",
+            "HSETEX k FXX EX 600 FIELDS 1 a 2",
+            "DEL k",
+            true,
+        ),
+        (
+            "HSET k a 1 b 1",
+            "HSETEX k FXX FIELDS 1 a 2",
+            "HDEL k b",
+            false,
+        ),
         ("SET k 1; SET other 1", "SET other 2 XX", "DEL k", false),
         ("SET k 1", "INCR k", "DEL k", false),
     ] {
@@ -148,8 +201,16 @@ fn an_update_from_before_a_restart_is_a_race() {
         apply(&mut restarted, &wal);
         restarted.races.note_recovered();
         apply(&mut restarted, &late);
-        assert_eq!(found(&restarted).len(), usize::from(is_race), "{update} and {removal}");
-        assert!(found(&restarted).iter().all(|race| *race == (Revive, "k", 1)));
+        assert_eq!(
+            found(&restarted).len(),
+            usize::from(is_race),
+            "{update} and {removal}"
+        );
+        assert!(
+            found(&restarted)
+                .iter()
+                .all(|race| *race == (Revive, "k", 1))
+        );
 
         // The next start replays the removal.
         let mut restarted = store("tokyo", 3);
@@ -166,13 +227,37 @@ fn a_site_finds_a_ttl_that_arrives_after_its_own_write() {
     for (before, ttl, after, write, is_race) in [
         // The sum has increments from before and after the expiry.
         ("INCRBY k 10", "PEXPIRE k 1000", 5000, "INCR k", true),
-        ("HINCRBY k a 10", "HPEXPIRE k 1000 FIELDS 1 a", 5000, "HINCRBY k a 1", true),
+        (
+            "HINCRBY k a 10",
+            "HPEXPIRE k 1000 FIELDS 1 a",
+            5000,
+            "HINCRBY k a 1",
+            true,
+        ),
         // The rounded time of the write lies before the expiry.
         ("SADD k a", "PEXPIRE k 1050", 1100, "SADD k b", true),
-        ("HSET k a 1", "HPEXPIRE k 1050 FIELDS 1 a", 1100, "HSET k a 2", true),
+        (
+            "HSET k a 1",
+            "HPEXPIRE k 1050 FIELDS 1 a",
+            1100,
+            "HSET k a 2",
+            true,
+        ),
         // The expired content returns.
-        ("SADD k a; PEXPIRE k 1000", "PERSIST k", 5000, "SADD k b", true),
-        ("HSETEX k PX 1000 FIELDS 1 a 1", "HPERSIST k FIELDS 1 a", 5000, "HINCRBY k a 1", true),
+        (
+            "SADD k a; PEXPIRE k 1000",
+            "PERSIST k",
+            5000,
+            "SADD k b",
+            true,
+        ),
+        (
+            "HSETEX k PX 1000 FIELDS 1 a 1",
+            "HPERSIST k FIELDS 1 a",
+            5000,
+            "HINCRBY k a 1",
+            true,
+        ),
         ("SADD k a", "PEXPIRE k 1050", 5000, "SADD k b", false),
         ("SET k 10", "PEXPIRE k 1050", 5000, "INCR k", false),
         ("INCRBY k 10", "PEXPIRE k 9000", 5000, "INCR k", false),
@@ -186,7 +271,11 @@ fn a_site_finds_a_ttl_that_arrives_after_its_own_write() {
 
         pass(&mut paris, &mut tokyo);
 
-        assert_eq!(found(&tokyo), [(Expiry, "k", 1)][..usize::from(is_race)], "{ttl} and {write}");
+        assert_eq!(
+            found(&tokyo),
+            [(Expiry, "k", 1)][..usize::from(is_race)],
+            "{ttl} and {write}"
+        );
     }
 }
 
@@ -194,9 +283,10 @@ fn a_site_finds_a_ttl_that_arrives_after_its_own_write() {
 fn a_ttl_among_forgotten_times_is_a_race_and_sites_agree_once_it_is_collected() {
     const START: u64 = 1_000_000;
 
-    for (write, ttl, read) in
-        [("SADD k #", "EXPIRE k 10", "SCARD k"), ("HINCRBY k a #", "HEXPIRE k 10 FIELDS 1 a", "HGET k a")]
-    {
+    for (write, ttl, read) in [
+        ("SADD k #", "EXPIRE k 10", "SCARD k"),
+        ("HINCRBY k a #", "HEXPIRE k 10 FIELDS 1 a", "HGET k a"),
+    ] {
         let [mut paris, mut tokyo, mut lima] =
             ["paris", "tokyo", "lima"].map(|name| store_at(name, 1, START));
         say(&mut lima, &write.replace('#', "1"));
@@ -208,7 +298,11 @@ fn a_ttl_among_forgotten_times_is_a_race_and_sites_agree_once_it_is_collected() 
         let late = frames_of(&mut lima);
 
         // Only Paris forgets that it has written before the expiry time.
-        for (seconds, line) in [(5, &*write.replace('#', "2")), (20, "SET other 1"), (3600, "SET other 2")] {
+        for (seconds, line) in [
+            (5, &*write.replace('#', "2")),
+            (20, "SET other 1"),
+            (3600, "SET other 2"),
+        ] {
             for site in [&mut paris, &mut tokyo] {
                 site.set_time(START + 1000 * seconds);
             }
@@ -219,7 +313,10 @@ fn a_ttl_among_forgotten_times_is_a_race_and_sites_agree_once_it_is_collected() 
         for site in [&mut paris, &mut tokyo] {
             apply(site, &late);
         }
-        assert!(found(&paris).iter().any(|(kind, ..)| *kind == Expiry), "{ttl}");
+        assert!(
+            found(&paris).iter().any(|(kind, ..)| *kind == Expiry),
+            "{ttl}"
+        );
 
         for site in [&mut paris, &mut tokyo] {
             site.expire(0, site.now(), &site.version(), 10);
@@ -240,10 +337,20 @@ fn concurrent_commands_with_consistent_replies_are_no_race() {
 
 #[test]
 fn a_race_has_its_latest_example() {
-    let [paris, _] = race("", "SADD job:1 a; SADD job:2 b", "SADD job:1 a; SADD job:2 b");
+    let [paris, _] = race(
+        "",
+        "SADD job:1 a; SADD job:2 b",
+        "SADD job:1 a; SADD job:2 b",
+    );
     let race = paris.races.found.iter().next().unwrap();
-    assert_eq!((race.count, &race.key[..], &race.member[..]), (2, &b"job:2"[..], &b"b"[..]));
-    assert_eq!((race.prefix.as_str(), race.site.as_str()), ("job:", "tokyo"));
+    assert_eq!(
+        (race.count, &race.key[..], &race.member[..]),
+        (2, &b"job:2"[..], &b"b"[..])
+    );
+    assert_eq!(
+        (race.prefix.as_str(), race.site.as_str()),
+        ("job:", "tokyo")
+    );
 }
 
 #[test]
@@ -273,12 +380,18 @@ fn a_plain_write_beside_a_decision_of_the_home_is_no_second_lock() {
 /// All sites take turns on the same keys, and are always concurrent on keys of their own.
 #[test]
 fn writes_in_causal_order_are_never_a_race() {
-    let commands: Vec<&str> = RACES.iter().flat_map(|race| [race.1, race.2, "DEL k"]).collect();
+    let commands: Vec<&str> = RACES
+        .iter()
+        .flat_map(|race| [race.1, race.2, "DEL k"])
+        .collect();
     for seed in 0..10 {
         let mut rng = fastrand::Rng::with_seed(seed);
         let mut sites = ["paris", "tokyo", "oslo"].map(|name| store(name, seed));
         for _ in 0..200 {
-            say_all(&mut sites[rng.usize(..3)], commands[rng.usize(..commands.len())]);
+            say_all(
+                &mut sites[rng.usize(..3)],
+                commands[rng.usize(..commands.len())],
+            );
             let frames = sites.each_mut().map(|site| {
                 let own = commands[rng.usize(..commands.len())].replace("other", "k");
                 say_all(site, &own.replace(" k", &format!(" {}", site.id().node)));
@@ -289,7 +402,11 @@ fn writes_in_causal_order_are_never_a_race() {
             }
         }
         for site in &sites {
-            assert_eq!((found(site), site.races.found.unchecked()), (vec![], 0), "seed {seed}");
+            assert_eq!(
+                (found(site), site.races.found.unchecked()),
+                (vec![], 0),
+                "seed {seed}"
+            );
         }
     }
 }
@@ -333,7 +450,10 @@ fn busy_counters_are_sampled_and_hide_no_other_race() {
         say(site, "ZADD lock 1 a");
     }
     exchange(&mut paris, &mut tokyo);
-    assert_eq!(found(&paris), [(Add, "lock", 1), (Increment, "likes:", 1024)]);
+    assert_eq!(
+        found(&paris),
+        [(Add, "lock", 1), (Increment, "likes:", 1024)]
+    );
     assert_eq!(paris.races.found.unchecked(), 2000 - 1024);
     for site in [&mut paris, &mut tokyo] {
         site.set_time(1);
@@ -346,8 +466,12 @@ fn busy_counters_are_sampled_and_hide_no_other_race() {
 #[test]
 fn the_first_and_the_latest_prefixes_stay_listed() {
     let [mut paris, mut tokyo] = pair();
-    let name =
-        |number: u8| [b'g' + number / 16, b'g' + number % 16].map(char::from).iter().collect::<String>();
+    let name = |number: u8| {
+        [b'g' + number / 16, b'g' + number % 16]
+            .map(char::from)
+            .iter()
+            .collect::<String>()
+    };
     for number in 0..100 {
         for site in [&mut paris, &mut tokyo] {
             site.set_time(number.into());
@@ -355,9 +479,14 @@ fn the_first_and_the_latest_prefixes_stay_listed() {
         }
         exchange(&mut paris, &mut tokyo);
     }
-    let listed =
-        paris.races.found.iter().map(|race| (race.prefix.clone(), race.is_permanent, race.key.len()));
-    let expected = (0..16).chain(68..100).map(|number| (name(number) + ":", number < 16, 128));
+    let listed = paris
+        .races
+        .found
+        .iter()
+        .map(|race| (race.prefix.clone(), race.is_permanent, race.key.len()));
+    let expected = (0..16)
+        .chain(68..100)
+        .map(|number| (name(number) + ":", number < 16, 128));
     assert_eq!(listed.collect::<Vec<_>>(), expected.collect::<Vec<_>>());
     assert_eq!(paris.races.found.total(Increment), 100);
 }

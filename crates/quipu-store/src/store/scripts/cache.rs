@@ -18,7 +18,8 @@ const MAX_LOADED_BYTES: usize = 64 << 20;
 /// Approximate size of an entry, beside its text.
 const ENTRY: usize = 128;
 
-const FULL: &str = "OOM the script cache is full (64 MB): pass values as arguments, and call SCRIPT FLUSH";
+const FULL: &str =
+    "OOM the script cache is full (64 MB): pass values as arguments, and call SCRIPT FLUSH";
 
 #[derive(Default)]
 pub(crate) struct Cache {
@@ -36,7 +37,11 @@ pub(crate) struct Cache {
 impl Cache {
     /// Adds a script for `SCRIPT LOAD`.
     pub(crate) fn load(&mut self, hash: Hash, text: &[u8]) -> Result<(), ErrorReply> {
-        if self.texts.get(&hash).is_some_and(|(_, is_loaded)| *is_loaded) {
+        if self
+            .texts
+            .get(&hash)
+            .is_some_and(|(_, is_loaded)| *is_loaded)
+        {
             return Ok(());
         }
         let size = ENTRY + text.len();
@@ -71,7 +76,10 @@ impl Cache {
 
     /// Adds or replaces a script. Returns true if it was known.
     fn insert(&mut self, hash: Hash, text: &[u8], is_loaded: bool) -> bool {
-        let text = self.texts.get(&hash).map_or_else(|| text.into(), |(known, _)| Arc::clone(known));
+        let text = self
+            .texts
+            .get(&hash)
+            .map_or_else(|| text.into(), |(known, _)| Arc::clone(known));
         self.hashes.insert(Arc::clone(&text), hash);
         self.texts.insert(hash, (text, is_loaded)).is_some()
     }
@@ -104,10 +112,19 @@ mod tests {
         let text = vec![b' '; 5 << 20];
         let hash = |number: u8| [b'a' + number; 40];
         (0..5).for_each(|number| cache.add(hash(number), &text));
-        assert!((0..5).filter(|number| cache.find(&hash(*number)).is_some()).eq([2, 3, 4]));
-        let loaded = (4..20).take_while(|number| cache.load(hash(*number), &text).is_ok()).count();
+        assert!(
+            (0..5)
+                .filter(|number| cache.find(&hash(*number)).is_some())
+                .eq([2, 3, 4])
+        );
+        let loaded = (4..20)
+            .take_while(|number| cache.load(hash(*number), &text).is_ok())
+            .count();
         assert_eq!(loaded, 12);
-        assert!(cache.load(hash(4), &text).is_ok(), "a script that is loaded needs no room");
+        assert!(
+            cache.load(hash(4), &text).is_ok(),
+            "a script that is loaded needs no room"
+        );
         (20..25).for_each(|number| cache.add(hash(number), &text));
         assert!(cache.find(&hash(4)).is_some() && cache.find(&hash(3)).is_none());
         assert_eq!(cache.texts.len(), 12 + 3);
@@ -116,7 +133,9 @@ mod tests {
     #[test]
     fn a_script_is_found_by_its_text_until_it_is_evicted() {
         let mut cache = Cache::default();
-        let texts: Vec<_> = (0..=EVALUATED).map(|number| format!("return {number}").into_bytes()).collect();
+        let texts: Vec<_> = (0..=EVALUATED)
+            .map(|number| format!("return {number}").into_bytes())
+            .collect();
         for text in &texts {
             cache.add(hash(text), text);
         }

@@ -3,8 +3,13 @@
 use crate::protocol::ErrorReply;
 
 /// The names of the flags, in the order of their bits.
-pub(crate) const FLAGS: [&str; 5] =
-    ["no-writes", "allow-oom", "allow-stale", "no-cluster", "allow-cross-slot-keys"];
+pub(crate) const FLAGS: [&str; 5] = [
+    "no-writes",
+    "allow-oom",
+    "allow-stale",
+    "no-cluster",
+    "allow-cross-slot-keys",
+];
 
 /// The flags of a script or function: a bit for each of [`FLAGS`]. `None` for a script without `#!lua`.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
@@ -13,7 +18,9 @@ pub(crate) struct ScriptFlags(pub(crate) Option<u8>);
 impl ScriptFlags {
     /// Reads the line `#!lua flags=...`.
     pub(crate) fn of_script(text: &[u8]) -> Result<Self, ErrorReply> {
-        let Some(line) = text.strip_prefix(b"#!") else { return Ok(Self(None)) };
+        let Some(line) = text.strip_prefix(b"#!") else {
+            return Ok(Self(None));
+        };
         let end = line.iter().position(|byte| *byte == b'\n');
         let end = end.ok_or(ErrorReply::new("ERR Invalid script shebang"))?;
         let line = String::from_utf8_lossy(&line[..end]);
@@ -35,7 +42,9 @@ impl ScriptFlags {
     }
 
     pub(crate) fn has(self, name: &str) -> bool {
-        self.0.zip(bit_of(name.as_bytes())).is_some_and(|(bits, bit)| bits & bit > 0)
+        self.0
+            .zip(bit_of(name.as_bytes()))
+            .is_some_and(|(bits, bit)| bits & bit > 0)
     }
 
     pub(crate) fn is_reader(self) -> bool {
@@ -52,5 +61,8 @@ impl ScriptFlags {
 }
 
 pub(crate) fn bit_of(name: &[u8]) -> Option<u8> {
-    FLAGS.iter().position(|flag| flag.as_bytes() == name).map(|at| 1 << at)
+    FLAGS
+        .iter()
+        .position(|flag| flag.as_bytes() == name)
+        .map(|at| 1 << at)
 }

@@ -55,7 +55,13 @@ impl Libraries {
 
     /// Returns the numbers of libraries and of functions.
     pub fn counts(&self) -> (usize, usize) {
-        (self.all.len(), self.all.values().map(|library| library.functions.len()).sum())
+        (
+            self.all.len(),
+            self.all
+                .values()
+                .map(|library| library.functions.len())
+                .sum(),
+        )
     }
 
     /// Returns the code of the library that has a function.
@@ -95,6 +101,7 @@ impl Libraries {
 
     /// Returns a function, with the hash of its library and the library.
     pub(crate) fn find(&self, name: &[u8]) -> Option<&(LibraryFunction, Hash, Arc<Library>)> {
-        self.functions.get(&std::str::from_utf8(name).ok()?.to_ascii_lowercase())
+        self.functions
+            .get(&std::str::from_utf8(name).ok()?.to_ascii_lowercase())
     }
 }

@@ -14,7 +14,10 @@ fn a_bit_needs_no_dot_once_all_sites_have_written_after_it() {
     pass(&mut paris, &mut tokyo);
     paris.settle(&others);
     say(&mut paris, "SETBIT k 100 1");
-    assert!(size_of_bits(&paris) > 50 * 16, "tokyo could still remove the string without some bits");
+    assert!(
+        size_of_bits(&paris) > 50 * 16,
+        "tokyo could still remove the string without some bits"
+    );
     for store in [&mut paris, &mut tokyo] {
         store.set_time(3_000);
         say(store, "INCR n");

@@ -36,7 +36,12 @@ impl Command {
 impl Editors {
     fn new(seed: u64) -> Self {
         let stores = NAMES.map(|name| store_at(name, 1, 10_000));
-        Self { stores, frames: Vec::new(), commands: Vec::new(), rng: fastrand::Rng::with_seed(seed) }
+        Self {
+            stores,
+            frames: Vec::new(),
+            commands: Vec::new(),
+            rng: fastrand::Rng::with_seed(seed),
+        }
     }
 
     fn random_line(&mut self) -> String {
@@ -48,7 +53,11 @@ impl Editors {
             2..5 => format!("APPEND k +{number}"),
             5 | 6 => format!("SETRANGE k {at} <{number}>"),
             7 => format!("BITFIELD k SET u8 {} {number}", 5 * at),
-            _ => format!("BITFIELD k OVERFLOW {overflow} INCRBY i9 {} {}", 5 * at, i32::from(number) - 90),
+            _ => format!(
+                "BITFIELD k OVERFLOW {overflow} INCRBY i9 {} {}",
+                5 * at,
+                i32::from(number) - 90
+            ),
         }
     }
 
@@ -60,32 +69,59 @@ impl Editors {
         self.frames.extend(store.take_frames());
         let number = store.last_number();
 
-        let mut command = Command { line, rank: (now, site, number), seen };
-        let edits = self.alive(&command.seen).into_iter().filter(|other| other.is_edit());
-        if let Some((time, by, _)) = edits.map(|other| other.rank).max().filter(|_| command.is_edit()) {
+        let mut command = Command {
+            line,
+            rank: (now, site, number),
+            seen,
+        };
+        let edits = self
+            .alive(&command.seen)
+            .into_iter()
+            .filter(|other| other.is_edit());
+        if let Some((time, by, _)) = edits
+            .map(|other| other.rank)
+            .max()
+            .filter(|_| command.is_edit())
+        {
             command.rank.0 = now.max(time + u64::from(by != site));
         }
         self.commands.extend((number > before).then_some(command));
     }
 
     fn deliver(&mut self, site: usize) {
-        let some: Vec<_> = self.frames.iter().filter(|_| self.rng.u8(..8) > 0).cloned().collect();
+        let some: Vec<_> = self
+            .frames
+            .iter()
+            .filter(|_| self.rng.u8(..8) > 0)
+            .cloned()
+            .collect();
         receive_all(&mut self.stores[site], &some);
     }
 
     fn heal(&mut self) {
-        self.frames.extend(self.stores.iter_mut().flat_map(frames_of));
-        self.stores.iter_mut().for_each(|store| receive_all(store, &self.frames));
+        self.frames
+            .extend(self.stores.iter_mut().flat_map(frames_of));
+        self.stores
+            .iter_mut()
+            .for_each(|store| receive_all(store, &self.frames));
     }
 
     /// Lets a site hear the heartbeats of all, with the frames before them, and fold what is stable.
     fn fold_stable(&mut self, site: usize) {
         let versions = self.stores.each_ref().map(Store::version);
-        let mut all = CommonProgress { time: u64::MAX, ..CommonProgress::default() };
+        let mut all = CommonProgress {
+            time: u64::MAX,
+            ..CommonProgress::default()
+        };
         for name in NAMES {
-            let common = versions.iter().map(|version| version.of(id(name, 1))).min().unwrap();
+            let common = versions
+                .iter()
+                .map(|version| version.of(id(name, 1)))
+                .min()
+                .unwrap();
             if let Ok(number) = common.try_into() {
-                all.version.join(&VersionVector::up_to(WireDot::new(id(name, 1), number)));
+                all.version
+                    .join(&VersionVector::up_to(WireDot::new(id(name, 1), number)));
             }
         }
         receive_all(&mut self.stores[site], &self.frames);
@@ -94,8 +130,13 @@ impl Editors {
 
     /// Returns the commands of a version that no removal in it had seen, in their order.
     fn alive(&self, version: &VersionVector) -> Vec<&Command> {
-        let known = || self.commands.iter().filter(|command| command.is_in(version));
-        let is_removed = |command: &Command| known().any(|by| !by.is_edit() && command.is_in(&by.seen));
+        let known = || {
+            self.commands
+                .iter()
+                .filter(|command| command.is_in(version))
+        };
+        let is_removed =
+            |command: &Command| known().any(|by| !by.is_edit() && command.is_in(&by.seen));
         let mut alive: Vec<_> = known().filter(|command| !is_removed(command)).collect();
         alive.sort_by_key(|command| (command.is_edit(), command.rank));
         alive
@@ -104,23 +145,39 @@ impl Editors {
     #[track_caller]
     fn check(&self, store: &mut Store, version: &VersionVector, seed: u64) {
         let mut model = old_store("model");
-        let alive = self.alive(version).into_iter().filter(|command| command.line != "DEL k");
+        let alive = self
+            .alive(version)
+            .into_iter()
+            .filter(|command| command.line != "DEL k");
         let lines: Vec<_> = alive.map(|command| &command.line).collect();
         for line in &lines {
             say(&mut model, line);
         }
-        assert_eq!(say(store, "GET k"), say(&mut model, "GET k"), "seed {seed}: {lines:?}");
+        assert_eq!(
+            say(store, "GET k"),
+            say(&mut model, "GET k"),
+            "seed {seed}: {lines:?}"
+        );
     }
 }
 
 /// Folds edits, and returns the keys that must be written anew.
 fn fold(store: &mut Store, progress: &CommonProgress) -> Vec<Vec<u8>> {
     let others = NAMES.map(NodeName::new);
-    fold_edits(store, &others, progress, progress, None).into_iter().map(|(key, _)| key).collect()
+    fold_edits(store, &others, progress, progress, None)
+        .into_iter()
+        .map(|(key, _)| key)
+        .collect()
 }
 
 fn fold_all(store: &mut Store) -> Vec<Vec<u8>> {
-    fold(store, &CommonProgress { version: store.version(), time: u64::MAX })
+    fold(
+        store,
+        &CommonProgress {
+            version: store.version(),
+            time: u64::MAX,
+        },
+    )
 }
 
 #[test]
@@ -138,7 +195,11 @@ fn every_site_shows_what_one_store_gives_for_the_edits_in_order() {
                 }
             }
             let version = sites.stores[site].version();
-            sites.check(&mut restored(&sites.stores[site], "copy", 1), &version, seed);
+            sites.check(
+                &mut restored(&sites.stores[site], "copy", 1),
+                &version,
+                seed,
+            );
         }
 
         let mut merged = restored(&sites.stores[0], "copy", 1);
@@ -148,9 +209,18 @@ fn every_site_shows_what_one_store_gives_for_the_edits_in_order() {
 
         sites.heal();
         (0..3).for_each(|site| sites.fold_stable(site));
-        assert!(sites.stores.iter().all(|store| !store.keys.has_edits()), "seed {seed}");
+        assert!(
+            sites.stores.iter().all(|store| !store.keys.has_edits()),
+            "seed {seed}"
+        );
         let version = sites.stores[0].version();
-        (0..3).for_each(|site| sites.check(&mut restored(&sites.stores[site], "copy", 1), &version, seed));
+        (0..3).for_each(|site| {
+            sites.check(
+                &mut restored(&sites.stores[site], "copy", 1),
+                &version,
+                seed,
+            )
+        });
     }
 }
 
@@ -165,7 +235,9 @@ fn a_snapshot_with_folded_edits_is_right_after_the_frames_since_its_head() {
             sites.deliver(step % 3);
             sites.fold_stable(0);
         }
-        sites.stores[0].chunks(1000).for_each(|chunk| copy.add_chunk(&chunk).unwrap());
+        sites.stores[0]
+            .chunks(1000)
+            .for_each(|chunk| copy.add_chunk(&chunk).unwrap());
 
         receive_all(&mut copy, &sites.frames);
 
@@ -206,11 +278,25 @@ fn sites_that_fold_too_early_lose_no_increment_and_agree_in_the_end() {
         }
         sites.heal();
 
-        let shown =
-            sites.stores.each_mut().map(|store| (say(store, "GET k"), say(store, "BITFIELD n GET u8 3")));
-        let wanted = (shown[0].0.clone(), Reply::Array(vec![Reply::Integer(increments)]));
-        assert!(shown.iter().all(|shown| *shown == wanted), "seed {seed}: {shown:?}");
-        assert!(sites.stores.iter_mut().all(|store| fold_all(store).is_empty()), "seed {seed}");
+        let shown = sites
+            .stores
+            .each_mut()
+            .map(|store| (say(store, "GET k"), say(store, "BITFIELD n GET u8 3")));
+        let wanted = (
+            shown[0].0.clone(),
+            Reply::Array(vec![Reply::Integer(increments)]),
+        );
+        assert!(
+            shown.iter().all(|shown| *shown == wanted),
+            "seed {seed}: {shown:?}"
+        );
+        assert!(
+            sites
+                .stores
+                .iter_mut()
+                .all(|store| fold_all(store).is_empty()),
+            "seed {seed}"
+        );
     }
     assert!(reported > 100, "{reported}");
 }
@@ -240,7 +326,10 @@ fn a_site_that_has_applied_an_edit_lacks_no_value() {
 
     assert!(frames[0].bytes.len() < 100);
     for store in [&mut paris, &mut tokyo] {
-        assert_eq!((say(store, "GETRANGE k 1999 -1"), store.missing()), (bulk("xparistokyo"), Vec::new()));
+        assert_eq!(
+            (say(store, "GETRANGE k 1999 -1"), store.missing()),
+            (bulk("xparistokyo"), Vec::new())
+        );
     }
 }
 

@@ -46,7 +46,10 @@ fn all_sites_remove_the_same_values_whatever_times_they_have_forgotten() {
     expire_alone(&mut tokyo, HOUR);
     pass(&mut tokyo, &mut paris);
     assert_eq!(paris.dump(), tokyo.dump());
-    assert_eq!(say(&mut paris, "SMEMBERS s"), Reply::Array(vec![bulk("new")]));
+    assert_eq!(
+        say(&mut paris, "SMEMBERS s"),
+        Reply::Array(vec![bulk("new")])
+    );
 }
 
 #[test]

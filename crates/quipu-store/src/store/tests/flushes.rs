@@ -7,7 +7,10 @@ fn a_flush_is_one_small_change_and_leaves_what_its_author_had_not_seen() {
     let [mut paris, mut tokyo] = pair();
     (0..100).for_each(|key| _ = say(&mut paris, &format!("INCRBY n{key} 10")));
     say(&mut paris, "SADD s a b");
-    say(&mut paris, &format!("HSET {} tokyo there", String::from_utf8_lossy(RESERVED)));
+    say(
+        &mut paris,
+        &format!("HSET {} tokyo there", String::from_utf8_lossy(RESERVED)),
+    );
     pass(&mut paris, &mut tokyo);
     say_all(&mut tokyo, "INCR n1; SADD s c");
     let unseen = frames_of(&mut tokyo);
@@ -51,7 +54,14 @@ fn a_reader_of_a_stream_finds_all_entries_after_a_flush() {
     }
     say(&mut paris, "FLUSHALL");
     assert_eq!(pass(&mut paris, &mut tokyo), [Receipt::Applied]);
-    let Reply::Array(streams) = say(&mut tokyo, "XREAD STREAMS q 0") else { panic!("the stream is there") };
-    let Reply::Array(stream) = &streams[0] else { panic!("{streams:?}") };
-    assert!(matches!(&stream[1], Reply::Array(entries) if entries.len() == 3), "{stream:?}");
+    let Reply::Array(streams) = say(&mut tokyo, "XREAD STREAMS q 0") else {
+        panic!("the stream is there")
+    };
+    let Reply::Array(stream) = &streams[0] else {
+        panic!("{streams:?}")
+    };
+    assert!(
+        matches!(&stream[1], Reply::Array(entries) if entries.len() == 3),
+        "{stream:?}"
+    );
 }

@@ -17,7 +17,9 @@ fn start(site: &str, incarnation: u64, frames: &[Frame], time: u64) -> Store {
 fn next(store: &mut Store) -> i64 {
     say(store, "DEL lock");
     assert_eq!(say(store, "SET lock me NX PX 30000"), ok());
-    let Reply::Integer(number) = say(store, "QUIPU.FENCE lock") else { panic!("the lock has a number") };
+    let Reply::Integer(number) = say(store, "QUIPU.FENCE lock") else {
+        panic!("the lock has a number")
+    };
     assert_eq!(say(store, "QUIPU.FENCE lock"), Reply::Integer(number));
     number
 }
@@ -26,7 +28,10 @@ fn next(store: &mut Store) -> i64 {
 fn each_holder_of_a_lock_has_a_higher_number_than_those_before() {
     let mut paris = start("paris", 1, &[], 0);
     say(&mut paris, "SET lock me NX");
-    assert!(matches!(say(&mut paris, "QUIPU.FENCE lock"), Reply::Error(_)), "there is no home yet");
+    assert!(
+        matches!(say(&mut paris, "QUIPU.FENCE lock"), Reply::Error(_)),
+        "there is no home yet"
+    );
     paris.set_home(b"", "paris", true);
     let mut numbers = vec![next(&mut paris), next(&mut paris)];
     let mut frames = frames_of(&mut paris);
@@ -42,16 +47,26 @@ fn each_holder_of_a_lock_has_a_higher_number_than_those_before() {
     // The number of a holder is the same at the next home.
     let mut paris = start("paris", 4, &frames, 0);
     paris.set_home(b"", "paris", true);
-    assert_eq!(say(&mut paris, "QUIPU.FENCE lock"), Reply::Integer(numbers[numbers.len() - 1]));
+    assert_eq!(
+        say(&mut paris, "QUIPU.FENCE lock"),
+        Reply::Integer(numbers[numbers.len() - 1])
+    );
     numbers.push(next(&mut paris));
-    assert!(numbers.is_sorted_by(|one, later| one < later), "{numbers:?}");
+    assert!(
+        numbers.is_sorted_by(|one, later| one < later),
+        "{numbers:?}"
+    );
     assert_eq!(say(&mut paris, "QUIPU.FENCE other"), Reply::Null);
 }
 
 /// Returns the next incarnation of a site, which starts from a snapshot.
 fn from_snapshot(store: &mut Store) -> Store {
     store.take_frames().for_each(drop);
-    restored(store, store.id().node.as_str(), store.id().incarnation + 100)
+    restored(
+        store,
+        store.id().node.as_str(),
+        store.id().incarnation + 100,
+    )
 }
 
 fn founded() -> (Store, Vec<Frame>) {
@@ -65,7 +80,8 @@ fn founded() -> (Store, Vec<Frame>) {
 fn tokens_grow_after_two_sites_have_taken_over_by_force() {
     for later in [0, 1] {
         let frames = founded().1;
-        let [mut tokyo, mut oslo] = ["tokyo", "oslo"].map(|name| start(name, 1, &frames, NOW + 1000));
+        let [mut tokyo, mut oslo] =
+            ["tokyo", "oslo"].map(|name| start(name, 1, &frames, NOW + 1000));
         tokyo.set_home(b"", "tokyo", true);
         oslo.set_home(b"", "oslo", true);
         next(&mut tokyo);
@@ -119,7 +135,10 @@ fn tokens_grow_after_any_number_of_moves_and_after_a_wrong_clock() {
     pass(&mut paris, &mut tokyo);
     tokens.push(next(&mut tokyo));
     let mut tokyo = from_snapshot(&mut tokyo);
-    assert_eq!(say(&mut tokyo, "QUIPU.FENCE lock"), Reply::Integer(tokens[30]));
+    assert_eq!(
+        say(&mut tokyo, "QUIPU.FENCE lock"),
+        Reply::Integer(tokens[30])
+    );
     tokens.push(next(&mut tokyo));
     assert!(tokens.is_sorted_by(|one, later| one < later), "{tokens:?}");
 }
@@ -149,10 +168,20 @@ fn the_keys_of_a_removed_prefix_go_to_the_next_shorter_one() {
     let [mut tokyo, mut oslo] = ["tokyo", "oslo"].map(|name| start(name, 1, &frames, NOW));
     oslo.set_home(b"ids:", "oslo", true);
     tokyo.set_home(b"ids:", "tokyo", true);
-    let is_refused = |reply, text: &str| matches!(reply, Reply::Error(error) if error.contains(text));
-    assert!(is_refused(say(&mut tokyo, "QUIPU.HOME ids: REMOVE"), "not linked"));
-    assert!(is_refused(say(&mut tokyo, "QUIPU.HOME id REMOVE"), "no home of its own"));
-    assert!(is_refused(say(&mut tokyo, "QUIPU.HOME * REMOVE"), "cannot be removed"));
+    let is_refused =
+        |reply, text: &str| matches!(reply, Reply::Error(error) if error.contains(text));
+    assert!(is_refused(
+        say(&mut tokyo, "QUIPU.HOME ids: REMOVE"),
+        "not linked"
+    ));
+    assert!(is_refused(
+        say(&mut tokyo, "QUIPU.HOME id REMOVE"),
+        "no home of its own"
+    ));
+    assert!(is_refused(
+        say(&mut tokyo, "QUIPU.HOME * REMOVE"),
+        "cannot be removed"
+    ));
     tokyo.peers.note_linked("paris", true);
     assert_eq!(say(&mut tokyo, "QUIPU.HOME ids: REMOVE"), ok());
     pass(&mut tokyo, &mut paris);

@@ -49,15 +49,24 @@ fn ids_are_forgotten_once_their_time_is_over_and_the_sum_stays() {
     say_all(&mut sites[0], "QUIPU.INCRBY gone 1 ID 1; DEL gone");
     forget(&mut sites, 2 * HOUR - 1000);
     assert_eq!(sites[0].keys.remembered(), 2);
-    assert_eq!(say(&mut sites[0], "QUIPU.INCRBY gone 1 ID 1"), Reply::Integer(0));
-    assert_eq!(say(&mut sites[0], "QUIPU.INCRBY k 1 ID 1"), Reply::Integer(100));
+    assert_eq!(
+        say(&mut sites[0], "QUIPU.INCRBY gone 1 ID 1"),
+        Reply::Integer(0)
+    );
+    assert_eq!(
+        say(&mut sites[0], "QUIPU.INCRBY k 1 ID 1"),
+        Reply::Integer(100)
+    );
     forget(&mut sites, 3 * HOUR);
     for site in &mut sites {
         assert_eq!(site.keys.remembered(), 1);
         assert_eq!(say(site, "GET k"), bulk("100"));
     }
     // The id is new again, and the other site accepts that.
-    assert_eq!(say(&mut sites[0], "QUIPU.INCRBY k 1 ID 1"), Reply::Integer(101));
+    assert_eq!(
+        say(&mut sites[0], "QUIPU.INCRBY k 1 ID 1"),
+        Reply::Integer(101)
+    );
     heal(&mut sites);
     assert_eq!(say(&mut sites[1], "GET k"), bulk("101"));
 }
@@ -75,7 +84,11 @@ fn ids_stay_while_a_site_that_lacks_them_can_count_them() {
         site.forget_ids(others, known_by_all);
         say(&mut site, "QUIPU.INCRBY k 1 ID x") == Reply::Integer(2)
     };
-    assert!(!forgets(3_000_000, &["b".into()], &VersionVector::default()));
+    assert!(!forgets(
+        3_000_000,
+        &["b".into()],
+        &VersionVector::default()
+    ));
     // A forgotten site can return within a month.
     let all = VersionVector::up_to(quipu_crdt::Dot::new(id("a", 1), 99.try_into().unwrap()));
     assert!(!forgets(4_000_000, &[], &all));
@@ -92,5 +105,8 @@ fn snapshots_have_the_ids_and_the_increments_that_do_not_count() {
     assert!(sites[0].chunks(1000).count() > 5);
     let mut snapshot = restored(&sites[0], "c", 3);
     assert_eq!(snapshot.dump(), sites[0].dump());
-    assert_eq!(say(&mut snapshot, "QUIPU.INCRBY k 1 ID 150"), Reply::Integer(200));
+    assert_eq!(
+        say(&mut snapshot, "QUIPU.INCRBY k 1 ID 150"),
+        Reply::Integer(200)
+    );
 }

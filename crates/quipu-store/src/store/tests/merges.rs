@@ -4,12 +4,24 @@ use super::*;
 
 /// Returns true if the story can have removed a sum under a key. A merge then may not know how much.
 fn may_remove_a_sum(story: &[String], key: &str) -> bool {
-    let concerns = |line: &&String| [key, "FLUSHALL", "expired"].iter().any(|word| line.contains(word));
-    story.iter().filter(concerns).any(|line| !line.contains("INCR"))
+    let concerns = |line: &&String| {
+        [key, "FLUSHALL", "expired"]
+            .iter()
+            .any(|word| line.contains(word))
+    };
+    story
+        .iter()
+        .filter(concerns)
+        .any(|line| !line.contains("INCR"))
 }
 
 fn without_sums(dump: Option<&String>) -> Option<String> {
-    Some(dump?.split("Number(").map(|part| part.split_once("))").map_or(part, |(_, rest)| rest)).collect())
+    Some(
+        dump?
+            .split("Number(")
+            .map(|part| part.split_once("))").map_or(part, |(_, rest)| rest))
+            .collect(),
+    )
 }
 
 #[test]
@@ -18,14 +30,22 @@ fn a_merge_gives_the_same_content_as_the_frames() {
     let mut inexact = 0;
     for seed in 0..200 {
         let mut cluster = Cluster::new(seed);
-        let mut story: Vec<String> = (0..cluster.rng.usize(5..60)).map(|_| cluster.step()).collect();
+        let mut story: Vec<String> = (0..cluster.rng.usize(5..60))
+            .map(|_| cluster.step())
+            .collect();
         (0..30).for_each(|turn| story.push(cluster.operate(turn % 2)));
         (0..SITES).for_each(|site| cluster.seal(site));
         let [one, other] = [0, 1].map(|site| &cluster.sites[site].store);
         let [mut merged, mut replayed] = [one; 2].map(|one| restored(one, "copy", 1));
         merged.merge(other.snapshot()).unwrap();
         assert!(merged.knows(&one.version()) && merged.knows(&other.version()));
-        assert_eq!((merged.version().of(merged.id()), merged.take_frames().count()), (1, 0));
+        assert_eq!(
+            (
+                merged.version().of(merged.id()),
+                merged.take_frames().count()
+            ),
+            (1, 0)
+        );
         let mut frames = cluster.frames();
         frames.retain(|frame| other.version().of(frame.incarnation) >= frame.last);
         while apply_possible(&mut replayed, &frames) > 0 {}
@@ -40,7 +60,11 @@ fn a_merge_gives_the_same_content_as_the_frames() {
                 || ours.is_some_and(|dump| dump.contains("Hll"))
                     && story.iter().any(|line| line.contains("FLUSHALL"));
             let is_right = ours == theirs || is_close && may_remove_a_sum(&story, &key);
-            assert!(is_right, "seed {seed}: {key}\n{ours:?}\n{theirs:?}\n{}", story.join("\n"));
+            assert!(
+                is_right,
+                "seed {seed}: {key}\n{ours:?}\n{theirs:?}\n{}",
+                story.join("\n")
+            );
         }
     }
     assert!(inexact < keys / 50, "{inexact} of {keys}");
@@ -81,7 +105,11 @@ fn a_merge_reports_the_increments_that_it_brings_back() {
         for (one, other) in [(&paris, &tokyo), (&tokyo, &paris)] {
             let mut merged = restored(one, "copy", 1);
             merged.merge(other.snapshot()).unwrap();
-            assert_eq!(merged.races.found.total(crate::RaceKind::Merge), reports, "{increment}, {removal}");
+            assert_eq!(
+                merged.races.found.total(crate::RaceKind::Merge),
+                reports,
+                "{increment}, {removal}"
+            );
         }
     }
 }

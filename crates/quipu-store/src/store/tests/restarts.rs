@@ -19,7 +19,10 @@ fn increments_survive_a_restart_if_their_sum_needs_more_than_64_bits() {
         };
         run(&format!("SET n {}", i64::MIN));
         run(&format!("INCRBY n {max}"));
-        assert_eq!(run(&format!("INCRBY n {max}")), bulk(&(max - 1).to_string()));
+        assert_eq!(
+            run(&format!("INCRBY n {max}")),
+            bulk(&(max - 1).to_string())
+        );
         // The sum still needs more than 64 bits, and then no longer.
         run("DECR n");
         run("INCR other");
@@ -27,7 +30,11 @@ fn increments_survive_a_restart_if_their_sum_needs_more_than_64_bits() {
         run(&format!("INCRBY n {max}"));
         wal.extend(store.take_frames());
         let mut again = restart("s", 2, &wal);
-        assert_eq!(say(&mut again, "GET n"), bulk(&(max - 2).to_string()), "{seals}");
+        assert_eq!(
+            say(&mut again, "GET n"),
+            bulk(&(max - 2).to_string()),
+            "{seals}"
+        );
         assert_eq!(say(&mut again, "GET other"), bulk("1"));
         assert_eq!(again.dump(), store.dump());
     }
@@ -40,7 +47,10 @@ fn changes_of_many_counters_in_one_frame_are_in_the_wal() {
         let mut store = old_store("s");
         (0..MANY).for_each(|key| _ = say(&mut store, &format!("INCRBY n{key} 2")));
         for key in (0..MANY).filter(|key| key % 3 > 0) {
-            say_all(&mut store, &format!("{changed} n{key}{rest}; INCR n{}", key / 2));
+            say_all(
+                &mut store,
+                &format!("{changed} n{key}{rest}; INCR n{}", key / 2),
+            );
         }
         let again = restart("s", 2, &frames_of(&mut store));
         assert_eq!(again.version(), store.version());
@@ -57,13 +67,23 @@ fn restarts_do_not_make_counters_grow() {
         say_all(&mut store, "INCR n; HINCRBY h f 1");
         store.write_format(FORMAT);
         say(&mut store, "ZINCRBY z 1 m");
-        let scalar = store.get(b"z").and_then(|content| content.part::<SortedSet>()?.scalar(b"m"));
-        assert!(scalar.unwrap().parts().count() <= 2, "incarnation {incarnation}");
-        assert_eq!(say(&mut store, "ZSCORE z m"), bulk(&incarnation.to_string()));
+        let scalar = store
+            .get(b"z")
+            .and_then(|content| content.part::<SortedSet>()?.scalar(b"m"));
+        assert!(
+            scalar.unwrap().parts().count() <= 2,
+            "incarnation {incarnation}"
+        );
+        assert_eq!(
+            say(&mut store, "ZSCORE z m"),
+            bulk(&incarnation.to_string())
+        );
         assert_eq!(say(&mut store, "GET n"), bulk(&incarnation.to_string()));
         assert_eq!(say(&mut store, "HGET h f"), bulk(&incarnation.to_string()));
         wal.extend(store.take_frames());
-        let Some(Content::Counter(partials)) = store.keys.content(b"n") else { panic!("a large counter") };
+        let Some(Content::Counter(partials)) = store.keys.content(b"n") else {
+            panic!("a large counter")
+        };
         assert!(partials.len() <= 2, "incarnation {incarnation}");
     }
 }
@@ -78,7 +98,9 @@ fn a_counter_of_many_incarnations_is_small_and_can_be_removed() {
         wal.extend(store.take_frames());
     }
     let mut store = restart("s", 21, &wal);
-    assert!(matches!(store.keys.content(b"n"), Some(Content::Counter(partials)) if partials.len() == 20));
+    assert!(
+        matches!(store.keys.content(b"n"), Some(Content::Counter(partials)) if partials.len() == 20)
+    );
     assert_eq!(say(&mut store, "INCR n"), Reply::Integer(41));
     say(&mut store, "DEL n");
     assert_eq!(store.keys.remembered(), 0);

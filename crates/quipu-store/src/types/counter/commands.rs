@@ -22,7 +22,9 @@ pub(crate) fn incrby(store: &mut Store, args: Args<'_>, out: &mut dyn Output) ->
 }
 
 pub(crate) fn decrby(store: &mut Store, args: Args<'_>, out: &mut dyn Output) -> Result {
-    let by = integer(args[1])?.checked_neg().ok_or("ERR decrement would overflow")?;
+    let by = integer(args[1])?
+        .checked_neg()
+        .ok_or("ERR decrement would overflow")?;
     increment(store, args[0], by, out)
 }
 
@@ -31,7 +33,9 @@ fn increment(store: &mut Store, key: &[u8], by: i64, out: &mut dyn Output) -> Re
         return reply(out, sum);
     }
     store.refresh(key);
-    let visible = store.of_kind(key, Kind::String)?.map(|content| content.visible(&store.history));
+    let visible = store
+        .of_kind(key, Kind::String)?
+        .map(|content| content.visible(&store.history));
     let sum = whole_sum(visible.as_ref(), by, ErrorReply::NOT_INTEGER)?;
     store.increment(key, &by.into());
     reply(out, sum)
@@ -43,10 +47,19 @@ pub(crate) fn whole_sum(visible: Option<&Visible<'_>>, by: i64, error: ErrorRepl
     let before = match visible {
         None | Some(Visible::Nothing) => Some(Number::ZERO),
         Some(Visible::Sum(sum)) => Some(sum.clone()).filter(Number::is_whole),
-        Some(string) => string.to_bytes().and_then(|bytes| parse_integer(&bytes)).map(Number::from),
+        Some(string) => string
+            .to_bytes()
+            .and_then(|bytes| parse_integer(&bytes))
+            .map(Number::from),
     };
-    let Some(before) = before else { return Err(error) };
-    let too_large = if before.as_integer().is_some() { ErrorReply::OVERFLOW } else { error };
+    let Some(before) = before else {
+        return Err(error);
+    };
+    let too_large = if before.as_integer().is_some() {
+        ErrorReply::OVERFLOW
+    } else {
+        error
+    };
     before.plus(&by.into()).as_integer().ok_or(too_large)
 }
 
@@ -55,7 +68,9 @@ pub(crate) fn incrbyfloat(store: &mut Store, args: Args<'_>, out: &mut dyn Outpu
     store.of_kind(key, Kind::String)?;
     let by = decimal(args[1], ErrorReply::INFINITE)?;
     store.refresh(key);
-    let visible = store.get(key).map(|content| content.visible(&store.history));
+    let visible = store
+        .get(key)
+        .map(|content| content.visible(&store.history));
     let sum = sum(store, visible.as_ref(), &by, ErrorReply::NOT_FLOAT)?;
     store.increment(key, &by);
     reply(out, sum.to_string())
@@ -63,9 +78,16 @@ pub(crate) fn incrbyfloat(store: &mut Store, args: Args<'_>, out: &mut dyn Outpu
 
 /// Parses a decimal. Fails with `infinite` if the text stands for infinity.
 pub(crate) fn decimal(text: &[u8], infinite: ErrorReply) -> Result<Number> {
-    let size = text.strip_prefix(b"-").or_else(|| text.strip_prefix(b"+")).unwrap_or(text);
+    let size = text
+        .strip_prefix(b"-")
+        .or_else(|| text.strip_prefix(b"+"))
+        .unwrap_or(text);
     let is_infinite = is(size, "inf") || is(size, "infinity");
-    Number::parse(text).ok_or(if is_infinite { infinite } else { ErrorReply::NOT_FLOAT })
+    Number::parse(text).ok_or(if is_infinite {
+        infinite
+    } else {
+        ErrorReply::NOT_FLOAT
+    })
 }
 
 /// Returns the result of a decimal increment.
@@ -75,14 +97,25 @@ pub(crate) fn sum(
     by: &Number,
     error: ErrorReply,
 ) -> Result<Number> {
-    let before = visible.map_or(Some(Number::ZERO), Visible::to_number).ok_or(error)?;
+    let before = visible
+        .map_or(Some(Number::ZERO), Visible::to_number)
+        .ok_or(error)?;
     let sum = before.checked_plus(by).ok_or(ErrorReply::INFINITE)?;
-    if by.fits(store.format()) && sum.fits(store.format()) { Ok(sum) } else { Err(ErrorReply::TOO_WIDE) }
+    if by.fits(store.format()) && sum.fits(store.format()) {
+        Ok(sum)
+    } else {
+        Err(ErrorReply::TOO_WIDE)
+    }
 }
 
 /// Prepares an increment of a counter or field, and returns this incarnation's new sum.
 pub(crate) fn total_after(store: &mut Store, at: Target<'_>, by: &Number) -> Number {
     store.fold(at);
-    let own = store.keys.content(at.key).and_then(|content| content.own_increments(&at, store.me()));
-    own.map_or(Number::ZERO, |increments| increments.total).plus(by).fitted(store.format())
+    let own = store
+        .keys
+        .content(at.key)
+        .and_then(|content| content.own_increments(&at, store.me()));
+    own.map_or(Number::ZERO, |increments| increments.total)
+        .plus(by)
+        .fitted(store.format())
 }

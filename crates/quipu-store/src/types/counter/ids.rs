@@ -90,15 +90,20 @@ impl Ids {
 
     /// Returns the sum of the counter's excluded increments. `sum_of` returns the sum with an increment.
     pub(crate) fn excluded(&self, sum_of: impl Fn(Dot) -> Option<u64>) -> Number {
-        self.totals.iter().fold(Number::ZERO, |all, (&incarnation, total)| {
-            let own = self.excluded.range(Dot::new(incarnation, 1)..=Dot::new(incarnation, Dot::PENDING));
-            let sum = |(dot, _): (&Dot, &i64)| sum_of(*dot);
-            let first = own.clone().next().and_then(sum);
-            if first.is_some() && first == own.clone().next_back().and_then(sum) {
-                return all.plus(total);
-            }
-            own.filter(|one| sum(*one).is_some()).fold(all, |all, (_, by)| all.plus(&(*by).into()))
-        })
+        self.totals
+            .iter()
+            .fold(Number::ZERO, |all, (&incarnation, total)| {
+                let own = self
+                    .excluded
+                    .range(Dot::new(incarnation, 1)..=Dot::new(incarnation, Dot::PENDING));
+                let sum = |(dot, _): (&Dot, &i64)| sum_of(*dot);
+                let first = own.clone().next().and_then(sum);
+                if first.is_some() && first == own.clone().next_back().and_then(sum) {
+                    return all.plus(total);
+                }
+                own.filter(|one| sum(*one).is_some())
+                    .fold(all, |all, (_, by)| all.plus(&(*by).into()))
+            })
     }
 
     /// Returns true if some increments do not count.
@@ -117,12 +122,20 @@ impl Ids {
         let end = u32::try_from(self.end()).unwrap_or(u32::MAX);
         let until = from.saturating_add(EXAMINED).min(end);
         for cell in from..until {
-            if self.table.at(cell).is_some_and(|(_, all)| all.iter().all(|one| is_over(one.dot))) {
+            if self
+                .table
+                .at(cell)
+                .is_some_and(|(_, all)| all.iter().all(|one| is_over(one.dot)))
+            {
                 self.table.remove(cell);
                 self.several.remove(&cell);
             }
         }
-        self.examined = if until < end { (until, self.examined.1) } else { (0, now) };
+        self.examined = if until < end {
+            (until, self.examined.1)
+        } else {
+            (0, now)
+        };
         if until == end {
             self.unite_excluded(is_over, sum_of);
         }
@@ -138,7 +151,10 @@ impl Ids {
             }
             if let Some((before, place)) = last
                 && sum == Some(place)
-                && let Some(both) = self.excluded.get(&before).and_then(|known| by.checked_add(*known))
+                && let Some(both) = self
+                    .excluded
+                    .get(&before)
+                    .and_then(|known| by.checked_add(*known))
             {
                 self.excluded.remove(&before);
                 by = both;
@@ -166,28 +182,46 @@ impl Ids {
     }
 
     fn is_removed(&self, dot: Dot) -> bool {
-        self.removed.iter().any(|mark| mark.incarnation() == dot.incarnation() && dot <= *mark)
+        self.removed
+            .iter()
+            .any(|mark| mark.incarnation() == dot.incarnation() && dot <= *mark)
     }
 
     /// Returns the first increment at a cell by incarnation name, which is the same at every site.
     fn first_at(&self, cell: u32, history: &History) -> Option<Dot> {
-        self.table.at(cell)?.1.iter().map(|increment| increment.dot).min_by_key(|dot| history.wire_id(*dot))
+        self.table
+            .at(cell)?
+            .1
+            .iter()
+            .map(|increment| increment.dot)
+            .min_by_key(|dot| history.wire_id(*dot))
     }
 
     /// Excludes the increments at a cell that do not count. `first` counts unless another one is removed.
     fn exclude(&mut self, cell: u32, first: Option<Dot>) {
-        let Some((_, increments)) = self.table.at(cell) else { return };
-        let (removed, there): (IdIncrements, IdIncrements) =
-            increments.iter().copied().partition(|increment| self.is_removed(increment.dot));
-        let is_excluded = |one: &&Counted| !removed.is_empty() || first.is_some_and(|first| first != one.dot);
-        there.iter().filter(is_excluded).for_each(|one| self.add_excluded(one.dot, one.by));
+        let Some((_, increments)) = self.table.at(cell) else {
+            return;
+        };
+        let (removed, there): (IdIncrements, IdIncrements) = increments
+            .iter()
+            .copied()
+            .partition(|increment| self.is_removed(increment.dot));
+        let is_excluded =
+            |one: &&Counted| !removed.is_empty() || first.is_some_and(|first| first != one.dot);
+        there
+            .iter()
+            .filter(is_excluded)
+            .for_each(|one| self.add_excluded(one.dot, one.by));
     }
 
     fn add(&mut self, id: &[u8], increments: &[Counted]) -> u32 {
         let cell = self.table.find_or_insert(id, IdIncrements::new);
         if let Some(known) = self.table.at_mut(cell) {
-            let new: IdIncrements =
-                increments.iter().filter(|increment| !known.contains(increment)).copied().collect();
+            let new: IdIncrements = increments
+                .iter()
+                .filter(|increment| !known.contains(increment))
+                .copied()
+                .collect();
             known.extend(new);
             if known.len() > 1 {
                 self.several.insert(cell);
@@ -200,15 +234,28 @@ impl Ids {
 impl Part for Ids {
     type Change<'a> = IdChange;
 
-    fn apply(&mut self, change: &IdChange, &ApplyContext { author, history, .. }: &ApplyContext<'_>) {
-        let increment = Counted { dot: author.dot, by: change.by };
-        if let Some(known) = self.table.find(&change.id).and_then(|cell| self.table.at_mut(cell))
+    fn apply(
+        &mut self,
+        change: &IdChange,
+        &ApplyContext {
+            author, history, ..
+        }: &ApplyContext<'_>,
+    ) {
+        let increment = Counted {
+            dot: author.dot,
+            by: change.by,
+        };
+        if let Some(known) = self
+            .table
+            .find(&change.id)
+            .and_then(|cell| self.table.at_mut(cell))
             && !known.contains(&increment)
         {
             // The author had forgotten the increments that it had seen, because their time was over.
             known.retain(|known| {
                 !author.has_seen(known.dot)
-                    || known.dot > increment.dot && known.dot.incarnation() == increment.dot.incarnation()
+                    || known.dot > increment.dot
+                        && known.dot.incarnation() == increment.dot.incarnation()
             });
         }
         let cell = self.add(&change.id, &[increment]);
@@ -218,9 +265,12 @@ impl Part for Ids {
     }
 
     fn clear(&mut self, author: &Author<'_>, _: &[FieldSum<'_>]) {
-        let seen = (0..).zip(author.seen).filter(|(of, seen)| *of != author.dot.incarnation() && **seen > 0);
+        let seen = (0..)
+            .zip(author.seen)
+            .filter(|(of, seen)| *of != author.dot.incarnation() && **seen > 0);
         let seen = seen.map(|(of, seen)| Dot::new(of, *seen));
-        seen.chain([author.dot]).for_each(|dot| mark(&mut self.removed, dot));
+        seen.chain([author.dot])
+            .for_each(|dot| mark(&mut self.removed, dot));
         self.retain_excluded(|ids, dot| !ids.is_removed(dot));
         for cell in self.several.iter().copied().collect::<Vec<_>>() {
             self.exclude(cell, None);
@@ -243,10 +293,21 @@ impl Part for Ids {
     fn dump(&self, history: &History) -> String {
         let name = |dot| history.wire_id(dot);
         let increments = |increments: &IdIncrements| {
-            increments.iter().map(|increment| (name(increment.dot), increment.by)).collect::<BTreeSet<_>>()
+            increments
+                .iter()
+                .map(|increment| (name(increment.dot), increment.by))
+                .collect::<BTreeSet<_>>()
         };
-        let ids: BTreeMap<_, _> = self.table.iter().map(|(id, all)| (id, increments(all))).collect();
-        let excluded: BTreeMap<_, _> = self.excluded.iter().map(|(dot, by)| (name(*dot), by)).collect();
+        let ids: BTreeMap<_, _> = self
+            .table
+            .iter()
+            .map(|(id, all)| (id, increments(all)))
+            .collect();
+        let excluded: BTreeMap<_, _> = self
+            .excluded
+            .iter()
+            .map(|(dot, by)| (name(*dot), by))
+            .collect();
         format!("{ids:?} {excluded:?}")
     }
 }
@@ -282,9 +343,18 @@ impl Container for Ids {
         if self.table.len() < other.table.len() {
             std::mem::swap(self, &mut other);
         }
-        other.table.iter().for_each(|(id, increments)| _ = self.add(id, increments));
-        other.excluded.into_iter().for_each(|(dot, by)| self.add_excluded(dot, by));
-        other.removed.into_iter().for_each(|dot| mark(&mut self.removed, dot));
+        other
+            .table
+            .iter()
+            .for_each(|(id, increments)| _ = self.add(id, increments));
+        other
+            .excluded
+            .into_iter()
+            .for_each(|(dot, by)| self.add_excluded(dot, by));
+        other
+            .removed
+            .into_iter()
+            .for_each(|dot| mark(&mut self.removed, dot));
     }
 
     fn is_empty(&self) -> bool {
@@ -300,42 +370,72 @@ impl Container for Ids {
     }
 
     fn size_at(&self, cell: u32) -> usize {
-        self.table.at(cell).map_or(0, |(_, increments)| OVERHEAD * (1 + increments.len()))
+        self.table
+            .at(cell)
+            .map_or(0, |(_, increments)| OVERHEAD * (1 + increments.len()))
     }
 
     fn snapshot(&self, cells: Range<u32>) -> IdsSnapshot {
         let ids = self.table.range(cells.clone());
         let ids = ids.filter_map(|(_, id, increments)| {
-            Some(IdSnapshot { id: id.try_into().ok()?, increments: increments.clone() })
+            Some(IdSnapshot {
+                id: id.try_into().ok()?,
+                increments: increments.clone(),
+            })
         });
-        let (excluded, removed) =
-            if cells.start == 0 { (self.excluded.clone(), self.removed.clone()) } else { Default::default() };
-        IdsSnapshot { ids: ids.collect(), excluded, removed }
+        let (excluded, removed) = if cells.start == 0 {
+            (self.excluded.clone(), self.removed.clone())
+        } else {
+            Default::default()
+        };
+        IdsSnapshot {
+            ids: ids.collect(),
+            excluded,
+            removed,
+        }
     }
 
     fn restore(&mut self, snapshot: IdsSnapshot, name: &impl Fn(Dot) -> Dot) {
         for IdSnapshot { id, mut increments } in snapshot.ids {
-            increments.iter_mut().for_each(|increment| increment.dot = name(increment.dot));
+            increments
+                .iter_mut()
+                .for_each(|increment| increment.dot = name(increment.dot));
             self.add(&id, &increments);
         }
-        snapshot.excluded.into_iter().for_each(|(dot, by)| self.add_excluded(name(dot), by));
-        snapshot.removed.into_iter().for_each(|dot| mark(&mut self.removed, name(dot)));
+        snapshot
+            .excluded
+            .into_iter()
+            .for_each(|(dot, by)| self.add_excluded(name(dot), by));
+        snapshot
+            .removed
+            .into_iter()
+            .for_each(|dot| mark(&mut self.removed, name(dot)));
     }
 
     /// An id that both stores have counted counts once.
     fn merge(&mut self, other: &Self, sides: &Sides, history: &History, seed: u64) {
         let mut all = Self::new(seed);
-        let new = other.table.iter().filter(|(id, _)| self.table.get(id).is_none());
+        let new = other
+            .table
+            .iter()
+            .filter(|(id, _)| self.table.get(id).is_none());
         for (id, _) in self.table.iter().chain(new) {
-            let [ours, theirs] = [&*self, other].map(|ids| ids.table.get(id).map_or(&[][..], |all| all));
+            let [ours, theirs] =
+                [&*self, other].map(|ids| ids.table.get(id).map_or(&[][..], |all| all));
             let increments = sides.merge(ours, theirs, |increment| increment.dot);
             if !increments.is_empty() {
                 all.add(id, &increments);
             }
         }
-        self.removed.iter().chain(&other.removed).for_each(|dot| mark(&mut all.removed, *dot));
+        self.removed
+            .iter()
+            .chain(&other.removed)
+            .for_each(|dot| mark(&mut all.removed, *dot));
         // Each store can have united old exclusions differently, so only one supplies those that both know.
-        let new = other.excluded.iter().filter(|(dot, _)| !sides.ours.has(**dot));
+        let new = other
+            .excluded
+            .iter()
+            .filter(|(dot, _)| !sides.ours.has(**dot));
         for (dot, by) in self.excluded.iter().chain(new) {
             if !all.is_removed(*dot) {
                 all.add_excluded(*dot, *by);

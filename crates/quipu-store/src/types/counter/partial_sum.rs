@@ -40,16 +40,27 @@ impl PackedSum {
     /// Encodes a partial sum. Returns `None` if it does not fit.
     #[inline]
     pub(crate) fn new(partial: PartialSum) -> Option<Self> {
-        let [high, low] =
-            Some(partial.last.incarnation()).filter(|incarnation| *incarnation < INCARNATIONS)?.to_be_bytes();
+        let [high, low] = Some(partial.last.incarnation())
+            .filter(|incarnation| *incarnation < INCARNATIONS)?
+            .to_be_bytes();
         let high = std::num::NonZeroU8::new(high + 1)?;
         let (first, last) = (narrow(partial.first)?, narrow(partial.last.number())?);
-        Some(Self { high, low, total: narrow_total(partial.total)?, first, last })
+        Some(Self {
+            high,
+            low,
+            total: narrow_total(partial.total)?,
+            first,
+            last,
+        })
     }
 
     /// Encodes the sum of several ended incarnations of a site. `last` is the latest of their increments.
     pub(crate) fn folded(last: Dot, total: i64) -> Option<Self> {
-        let mut sum = Self::new(PartialSum { first: last.number(), last, total })?;
+        let mut sum = Self::new(PartialSum {
+            first: last.number(),
+            last,
+            total,
+        })?;
         sum.high |= 1 << 7;
         Some(sum)
     }
@@ -82,7 +93,11 @@ impl PackedSum {
     }
 
     pub(crate) fn partial(&self) -> PartialSum {
-        PartialSum { first: wide(self.first), last: self.last(), total: self.total() }
+        PartialSum {
+            first: wide(self.first),
+            last: self.last(),
+            total: self.total(),
+        }
     }
 
     /// Sets the sum and the number of the last increment. Returns `None`, unchanged, if they do not fit.
@@ -110,7 +125,11 @@ fn narrow(number: u64) -> Option<[u8; 5]> {
 #[inline]
 const fn wide(bytes: [u8; 5]) -> u64 {
     let number = number(bytes);
-    if number == PENDING { Dot::PENDING } else { number }
+    if number == PENDING {
+        Dot::PENDING
+    } else {
+        number
+    }
 }
 
 #[inline]
@@ -144,19 +163,36 @@ mod tests {
             (255, 255, -(1 << 39)),
             (256, Dot::PENDING, -1),
         ] {
-            let partial = PartialSum { first: number, last: Dot::new(incarnation, number), total };
+            let partial = PartialSum {
+                first: number,
+                last: Dot::new(incarnation, number),
+                total,
+            };
             let packed = PackedSum::new(partial).unwrap();
             assert_eq!(packed.partial(), partial);
-            assert_eq!((packed.incarnation(), packed.is_folded()), (incarnation, false));
+            assert_eq!(
+                (packed.incarnation(), packed.is_folded()),
+                (incarnation, false)
+            );
             assert_eq!(packed.is_pending(), number == Dot::PENDING);
             let folded = PackedSum::folded(partial.last, total).unwrap();
-            assert_eq!((folded.last(), folded.total(), folded.is_folded()), (partial.last, total, true));
+            assert_eq!(
+                (folded.last(), folded.total(), folded.is_folded()),
+                (partial.last, total, true)
+            );
             assert!(folded.incarnation() >= INCARNATIONS);
         }
-        for (incarnation, number, total) in
-            [(INCARNATIONS, 1, 0), (0, PENDING, 0), (0, 1, 1 << 39), (0, 1, i64::MIN)]
-        {
-            let partial = PartialSum { first: number, last: Dot::new(incarnation, number), total };
+        for (incarnation, number, total) in [
+            (INCARNATIONS, 1, 0),
+            (0, PENDING, 0),
+            (0, 1, 1 << 39),
+            (0, 1, i64::MIN),
+        ] {
+            let partial = PartialSum {
+                first: number,
+                last: Dot::new(incarnation, number),
+                total,
+            };
             assert!(PackedSum::new(partial).is_none());
         }
         assert_eq!(size_of::<PackedSum>(), 17);

@@ -62,7 +62,10 @@ impl Part for SourceMarks {
 
     #[cfg(test)]
     fn dump(&self, history: &History) -> String {
-        format!("{:?}", crate::types::sorted(self.0.iter().map(|dot| history.wire_id(*dot))))
+        format!(
+            "{:?}",
+            crate::types::sorted(self.0.iter().map(|dot| history.wire_id(*dot)))
+        )
     }
 }
 
@@ -108,7 +111,11 @@ impl Container for SourceMarks {
     }
 
     fn snapshot(&self, cells: Range<u32>) -> Vec<Dot> {
-        if cells.contains(&0) { self.0.clone() } else { Vec::new() }
+        if cells.contains(&0) {
+            self.0.clone()
+        } else {
+            Vec::new()
+        }
     }
 
     fn restore(&mut self, snapshot: Vec<Dot>, name: &impl Fn(Dot) -> Dot) {

@@ -12,7 +12,9 @@ use crate::causal::{NEVER, real_expiry};
 use crate::format::FIELD_BATCHES;
 use crate::keyspace::Content;
 use crate::number::Number;
-use crate::protocol::{Args, ErrorReply, OK, Output, Random, Result, Scan, Scanned, ToReply, integer, reply};
+use crate::protocol::{
+    Args, ErrorReply, OK, Output, Random, Result, Scan, Scanned, ToReply, integer, reply,
+};
 use crate::store::fields::{self, Lifetime};
 use crate::store::{Portable, Store, races};
 use crate::types::counter::commands::{decimal, sum, total_after, whole_sum};
@@ -36,11 +38,20 @@ pub(crate) fn hmset(store: &mut Store, args: Args<'_>, out: &mut dyn Output) -> 
 /// Writes pairs of fields and values, and returns how many fields are new.
 fn write_all(store: &mut Store, args: Args<'_>, command: &str) -> Result<usize> {
     let key = args[0];
-    let (pairs, []) = args[1..].as_chunks::<2>() else { return Err(ErrorReply::wrong_number(command)) };
+    let (pairs, []) = args[1..].as_chunks::<2>() else {
+        return Err(ErrorReply::wrong_number(command));
+    };
     if let Some(new) = new_plain_fields(store, key, pairs)? {
-        let fields = pairs.iter().map(|[field, value]| (Bytes::new(field), Bytes::new(value))).collect();
+        let fields = pairs
+            .iter()
+            .map(|[field, value]| (Bytes::new(field), Bytes::new(value)))
+            .collect();
         store.refresh(key);
-        store.change(&Change::WriteFields { key: Bytes::new(key), time: store.now(), fields });
+        store.change(&Change::WriteFields {
+            key: Bytes::new(key),
+            time: store.now(),
+            fields,
+        });
         races::note_added(store, key, new.iter().copied());
         return Ok(new.len());
     }
@@ -57,7 +68,11 @@ fn write_all(store: &mut Store, args: Args<'_>, command: &str) -> Result<usize> 
 
 /// Returns the fields that a hash lacks, if one change can write all pairs. That change names no increments, so
 /// neither these fields nor expired content may have any.
-fn new_plain_fields<'a>(store: &Store, key: &[u8], pairs: &[[&'a [u8]; 2]]) -> Result<Option<Few<&'a [u8]>>> {
+fn new_plain_fields<'a>(
+    store: &Store,
+    key: &[u8],
+    pairs: &[[&'a [u8]; 2]],
+) -> Result<Option<Few<&'a [u8]>>> {
     let fields = store.part::<Fields>(key)?;
     let is_whole = match store.keys.content(key) {
         Some(Content::Object(object)) => fields.is_some() && object.expired.is_none(),
@@ -101,7 +116,12 @@ pub(crate) fn hdel(store: &mut Store, args: Args<'_>, out: &mut dyn Output) -> R
 }
 
 pub(crate) fn hget(store: &mut Store, args: Args<'_>, out: &mut dyn Output) -> Result {
-    reply(out, store.field(args[0], args[1])?.and_then(|visible| visible.to_bytes()))
+    reply(
+        out,
+        store
+            .field(args[0], args[1])?
+            .and_then(|visible| visible.to_bytes()),
+    )
 }
 
 pub(crate) fn hmget(store: &mut Store, args: Args<'_>, out: &mut dyn Output) -> Result {
@@ -111,7 +131,9 @@ pub(crate) fn hmget(store: &mut Store, args: Args<'_>, out: &mut dyn Output) -> 
         if out.is_full() {
             break;
         }
-        fields.and_then(|fields| fields.visible(field, &store.history).to_bytes()).write_to(out);
+        fields
+            .and_then(|fields| fields.visible(field, &store.history).to_bytes())
+            .write_to(out);
     }
     Ok(())
 }
@@ -122,7 +144,13 @@ pub(crate) fn hexists(store: &mut Store, args: Args<'_>, out: &mut dyn Output) -
 
 pub(crate) fn hstrlen(store: &mut Store, args: Args<'_>, out: &mut dyn Output) -> Result {
     let visible = store.field(args[0], args[1])?;
-    reply(out, visible.as_ref().and_then(Visible::to_bytes).map_or(0, |value| value.len()))
+    reply(
+        out,
+        visible
+            .as_ref()
+            .and_then(Visible::to_bytes)
+            .map_or(0, |value| value.len()),
+    )
 }
 
 pub(crate) fn hlen(store: &mut Store, args: Args<'_>, out: &mut dyn Output) -> Result {
@@ -134,8 +162,14 @@ pub(crate) fn hlen(store: &mut Store, args: Args<'_>, out: &mut dyn Output) -> R
 type Pair<'a> = (&'a [u8], Cow<'a, [u8]>);
 
 /// Returns the fields of a hash with their values. A missing key has none.
-pub(crate) fn pairs<'a>(store: &'a Store, key: &[u8]) -> Result<impl Iterator<Item = Pair<'a>> + use<'a>> {
-    Ok(store.part::<Fields>(key)?.into_iter().flat_map(|fields| fields.pairs(&store.history)))
+pub(crate) fn pairs<'a>(
+    store: &'a Store,
+    key: &[u8],
+) -> Result<impl Iterator<Item = Pair<'a>> + use<'a>> {
+    Ok(store
+        .part::<Fields>(key)?
+        .into_iter()
+        .flat_map(|fields| fields.pairs(&store.history)))
 }
 
 pub(crate) fn hgetall(store: &mut Store, args: Args<'_>, out: &mut dyn Output) -> Result {
@@ -156,14 +190,23 @@ pub(crate) fn hkeys(store: &mut Store, args: Args<'_>, out: &mut dyn Output) -> 
 }
 
 pub(crate) fn hvals(store: &mut Store, args: Args<'_>, out: &mut dyn Output) -> Result {
-    reply(out, pairs(store, args[0])?.map(|(_, value)| value).collect::<Vec<_>>())
+    reply(
+        out,
+        pairs(store, args[0])?
+            .map(|(_, value)| value)
+            .collect::<Vec<_>>(),
+    )
 }
 
 pub(crate) fn hincrby(store: &mut Store, args: Args<'_>, out: &mut dyn Output) -> Result {
     let [key, field] = [args[0], args[1]];
     let by = integer(args[2])?;
     let visible = store.field(key, field)?;
-    let sum = whole_sum(visible.as_ref(), by, ErrorReply::new("ERR hash value is not an integer"))?;
+    let sum = whole_sum(
+        visible.as_ref(),
+        by,
+        ErrorReply::new("ERR hash value is not an integer"),
+    )?;
     store.refresh(key);
     increment_field(store, key, field, Number::from(by));
     reply(out, sum)
@@ -173,7 +216,12 @@ pub(crate) fn hincrbyfloat(store: &mut Store, args: Args<'_>, out: &mut dyn Outp
     let [key, field] = [args[0], args[1]];
     let by = decimal(args[2], ErrorReply::new("ERR value is NaN or Infinity"))?;
     let visible = store.field(key, field)?;
-    let sum = sum(store, visible.as_ref(), &by, ErrorReply::new("ERR hash value is not a float"))?;
+    let sum = sum(
+        store,
+        visible.as_ref(),
+        &by,
+        ErrorReply::new("ERR hash value is not a float"),
+    )?;
     store.refresh(key);
     increment_field(store, key, field, by);
     reply(out, sum.to_string())
@@ -184,15 +232,33 @@ pub(crate) fn hscan(store: &mut Store, args: Args<'_>, out: &mut dyn Output) -> 
     let fields = store.part::<Fields>(args[0])?;
     let (next, found): (_, Vec<Pair<'_>>) = match fields.map(|fields| (fields, fields.alive())) {
         None => (0, Vec::new()),
-        Some((fields, None)) => (0, scan.all(fields.pairs(&store.history), |(field, _)| field)),
+        Some((fields, None)) => (
+            0,
+            scan.all(fields.pairs(&store.history), |(field, _)| field),
+        ),
         Some((_, Some((table, alive)))) => {
             let (next, found) = scan.page(table, alive, |_, _| true);
-            let found = found.into_iter().map(|(field, scalar)| (field, shown(scalar, &store.history)));
-            (next, found.map(|(field, visible)| (field, visible.to_bytes().unwrap_or_default())).collect())
+            let found = found
+                .into_iter()
+                .map(|(field, scalar)| (field, shown(scalar, &store.history)));
+            (
+                next,
+                found
+                    .map(|(field, visible)| (field, visible.to_bytes().unwrap_or_default()))
+                    .collect(),
+            )
         }
     };
     let found = found.iter().flat_map(|(field, value)| [*field, value]);
-    reply(out, (next.to_string(), found.step_by(if scan.names_only { 2 } else { 1 }).collect::<Vec<_>>()))
+    reply(
+        out,
+        (
+            next.to_string(),
+            found
+                .step_by(if scan.names_only { 2 } else { 1 })
+                .collect::<Vec<_>>(),
+        ),
+    )
 }
 
 pub(crate) fn hrandfield(store: &mut Store, args: Args<'_>, out: &mut dyn Output) -> Result {
@@ -216,7 +282,9 @@ pub(crate) fn increment_field(store: &mut Store, key: &[u8], field: &[u8], by: N
 impl Portable for Fields {
     fn copy_to(&self, store: &mut Store, key: &[u8]) {
         for (field, _) in self.iter() {
-            let Some(value) = self.visible(field, &store.history).to_bytes() else { continue };
+            let Some(value) = self.visible(field, &store.history).to_bytes() else {
+                continue;
+            };
             store.write_field(key, field, &value);
             if let Some(until) = self.expiry(field).filter(|until| *until != NEVER) {
                 fields::expire_at(store, key, field, real_expiry(until));
@@ -225,12 +293,19 @@ impl Portable for Fields {
     }
 
     fn check_dump(store: &Store, value: &Value) -> Result {
-        let has_expiry = matches!(value, Value::Hash(_, expiries) if expiries.iter().any(|until| *until > 0));
-        if has_expiry { expiry::require_format(store) } else { Ok(()) }
+        let has_expiry =
+            matches!(value, Value::Hash(_, expiries) if expiries.iter().any(|until| *until > 0));
+        if has_expiry {
+            expiry::require_format(store)
+        } else {
+            Ok(())
+        }
     }
 
     fn write_dump(store: &mut Store, key: &[u8], value: &Value) -> Option<()> {
-        let Value::Hash(texts, expiries) = value else { return None };
+        let Value::Hash(texts, expiries) = value else {
+            return None;
+        };
         let (mut texts, mut expiries) = (texts.iter(), expiries.iter());
         while let (Some(field), Some(value)) = (texts.next(), texts.next()) {
             store.write_field(key, field, value);

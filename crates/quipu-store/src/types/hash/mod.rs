@@ -45,16 +45,32 @@ pub(crate) struct FieldTable {
 impl Fields {
     /// Applies a change of one field. Its key has no expiry.
     pub(crate) fn apply_to(&mut self, field: &[u8], change: &Change<'_>, cx: &ApplyContext<'_>) {
-        let ApplyContext { author, history, mark, seed } = *cx;
-        let is_done =
-            if let Self::Small(block) = self { packed::apply(block, field, change, author) } else { false };
+        let ApplyContext {
+            author,
+            history,
+            mark,
+            seed,
+        } = *cx;
+        let is_done = if let Self::Small(block) = self {
+            packed::apply(block, field, change, author)
+        } else {
+            false
+        };
         if !is_done {
-            self.change(field, seed, |scalar| scalar.apply(change, author, history, mark));
+            self.change(field, seed, |scalar| {
+                scalar.apply(change, author, history, mark)
+            });
         }
     }
 
     /// Writes values in place of those that the author had seen. It had seen no increments of others there.
-    pub(crate) fn write(&mut self, fields: &[(&Bytes, &Bytes)], time: u64, author: &Author<'_>, seed: u64) {
+    pub(crate) fn write(
+        &mut self,
+        fields: &[(&Bytes, &Bytes)],
+        time: u64,
+        author: &Author<'_>,
+        seed: u64,
+    ) {
         if let Self::Small(block) = self
             && packed::write_object(block, fields, time, author)
         {
@@ -76,9 +92,10 @@ impl Fields {
     pub(crate) fn has_plain(&self, field: &[u8]) -> Option<bool> {
         let is_plain = match self {
             Self::Small(block) => block.find(field).ok().map(|entry| entry.form < 2),
-            Self::Large(large) => {
-                large.table.get(field).map(|scalar| scalar.is_one_write() && scalar.is_alive())
-            }
+            Self::Large(large) => large
+                .table
+                .get(field)
+                .map(|scalar| scalar.is_one_write() && scalar.is_alive()),
         };
         is_plain.map_or(Some(false), |is_plain| is_plain.then_some(true))
     }
@@ -86,12 +103,15 @@ impl Fields {
     #[inline]
     pub(crate) fn visible(&self, field: &[u8], history: &History) -> Visible<'_> {
         match self {
-            Self::Small(block) => {
-                block.find(field).map_or(Visible::Nothing, |entry| packed::visible(entry.form, entry.value))
-            }
+            Self::Small(block) => block.find(field).map_or(Visible::Nothing, |entry| {
+                packed::visible(entry.form, entry.value)
+            }),
             Self::Large(large) => {
                 let is_hidden = |scalar| {
-                    large.schedule.as_ref().is_some_and(|schedule| has_passed(timing(scalar), schedule.now()))
+                    large
+                        .schedule
+                        .as_ref()
+                        .is_some_and(|schedule| has_passed(timing(scalar), schedule.now()))
                 };
                 let scalar = large.table.get(field).filter(|scalar| !is_hidden(scalar));
                 scalar.map_or(Visible::Nothing, |scalar| shown(scalar, history))
@@ -114,16 +134,27 @@ impl Fields {
     /// Returns the written values and the increments of a field, even if it has expired.
     pub(crate) fn scalar(&self, field: &[u8]) -> Option<Cow<'_, Scalar>> {
         match self {
-            Self::Small(block) => block.find(field).ok().map(|entry| Cow::Owned(block.value(&entry))),
+            Self::Small(block) => block
+                .find(field)
+                .ok()
+                .map(|entry| Cow::Owned(block.value(&entry))),
             Self::Large(large) => large.table.get(field).map(Cow::Borrowed),
         }
     }
 
     pub(crate) fn has_several_sums(&self, field: &[u8]) -> bool {
-        if let Self::Small(block) = self { packed::sums_in(block, field) > 1 } else { true }
+        if let Self::Small(block) = self {
+            packed::sums_in(block, field) > 1
+        } else {
+            true
+        }
     }
 
-    pub(crate) fn increments_of(&self, field: &[u8], incarnation: Incarnation) -> Option<Increments> {
+    pub(crate) fn increments_of(
+        &self,
+        field: &[u8],
+        incarnation: Incarnation,
+    ) -> Option<Increments> {
         match self {
             Self::Small(block) => packed::increments_of(block, field, incarnation),
             Self::Large(large) => open_increments(large.table.get(field)?, incarnation).cloned(),
@@ -132,12 +163,19 @@ impl Fields {
 
     /// Returns all fields if some may have sums of a counter.
     pub(crate) fn counters(&self) -> impl Iterator<Item = (&[u8], Cow<'_, Scalar>)> {
-        self.has_increments().then(|| self.iter()).into_iter().flatten()
+        self.has_increments()
+            .then(|| self.iter())
+            .into_iter()
+            .flatten()
     }
 
     /// Appends fields with these values in Redis's format, and returns the mark of their type.
     pub(crate) fn put_pairs(&self, bytes: &mut Vec<u8>, pairs: &[(&[u8], Cow<'_, [u8]>)]) -> u8 {
-        let expiry = |name| self.expiry(name).filter(|until| *until != NEVER).map(real_expiry);
+        let expiry = |name| {
+            self.expiry(name)
+                .filter(|until| *until != NEVER)
+                .map(real_expiry)
+        };
         let first = pairs.iter().filter_map(|(name, _)| expiry(name)).min();
         bytes.extend(first.into_iter().flat_map(u64::to_le_bytes));
         put_number(bytes, pairs.len() as u64);
@@ -149,15 +187,21 @@ impl Fields {
             put_text(bytes, name);
             put_text(bytes, value);
         }
-        if first.is_some() { mark::HASH_WITH_EXPIRIES } else { mark::HASH }
+        if first.is_some() {
+            mark::HASH_WITH_EXPIRIES
+        } else {
+            mark::HASH
+        }
     }
 
     /// The fields that have a value, with the values that readers see.
     pub(crate) fn pairs(&self, history: &History) -> impl Iterator<Item = (&[u8], Cow<'_, [u8]>)> {
         match self {
-            Self::Small(block) => {
-                Either::Small(block.parts().map(|(name, form, value)| (name, packed::text(form, value))))
-            }
+            Self::Small(block) => Either::Small(
+                block
+                    .parts()
+                    .map(|(name, form, value)| (name, packed::text(form, value))),
+            ),
             Self::Large(large) => Either::Large(large.alive.from(0).filter_map(|cell| {
                 let (name, scalar) = large.table.at(cell)?;
                 Some((name, shown(scalar, history).to_bytes()?))
@@ -182,7 +226,11 @@ impl Fields {
 
     /// Returns the table of the fields and the cells of those with a value, unless they are in a block.
     pub(crate) fn alive(&self) -> Option<(&Table<Scalar>, &Cells)> {
-        if let Self::Large(large) = self { Some((&large.table, &large.alive)) } else { None }
+        if let Self::Large(large) = self {
+            Some((&large.table, &large.alive))
+        } else {
+            None
+        }
     }
 }
 
@@ -200,10 +248,13 @@ impl Fields {
     /// Returns the [expiry](Timing::until) of a field with notes, even if it has passed.
     pub(crate) fn expiry(&self, field: &[u8]) -> Option<u64> {
         match self {
-            Self::Small(block) if block.may_have_flagged() => {
-                block.find(field).ok().and_then(|entry| packed::expiry(entry.form, entry.value))
-            }
-            _ => self.schedule().and_then(|_| Some(timing(self.table()?.get(field)?)?.until)),
+            Self::Small(block) if block.may_have_flagged() => block
+                .find(field)
+                .ok()
+                .and_then(|entry| packed::expiry(entry.form, entry.value)),
+            _ => self
+                .schedule()
+                .and_then(|_| Some(timing(self.table()?.get(field)?)?.until)),
         }
     }
 
@@ -214,8 +265,15 @@ impl Fields {
 
     /// Returns the fields of a table in the order of their expiries, from a place on.
     pub(crate) fn by_expiry(&self, from: Place) -> impl Iterator<Item = (Place, &[u8], &Scalar)> {
-        let places = self.schedule().into_iter().flat_map(move |schedule| schedule.from(from));
-        places.filter_map(|place| self.table()?.at(place.1).map(|(name, scalar)| (place, name, scalar)))
+        let places = self
+            .schedule()
+            .into_iter()
+            .flat_map(move |schedule| schedule.from(from));
+        places.filter_map(|place| {
+            self.table()?
+                .at(place.1)
+                .map(|(name, scalar)| (place, name, scalar))
+        })
     }
 
     #[inline]
@@ -224,7 +282,11 @@ impl Fields {
             Self::Small(block) if block.may_have_flagged() => {
                 let first = expiries_in(block).min();
                 let next = first.filter(|until| *until != NEVER);
-                FieldTimes { has_notes: first.is_some(), next, ..FieldTimes::default() }
+                FieldTimes {
+                    has_notes: first.is_some(),
+                    next,
+                    ..FieldTimes::default()
+                }
             }
             _ => self.schedule().map(Schedule::times).unwrap_or_default(),
         }
@@ -240,12 +302,19 @@ impl Fields {
             self.expand(seed);
         }
         let Self::Large(large) = self else { return 0 };
-        large.schedule.as_mut().map_or(0, |schedule| schedule.set_time(now, &mut large.alive))
+        large
+            .schedule
+            .as_mut()
+            .map_or(0, |schedule| schedule.set_time(now, &mut large.alive))
     }
 
     #[inline]
     fn schedule(&self) -> Option<&Schedule> {
-        if let Self::Large(large) = self { large.schedule.as_deref() } else { None }
+        if let Self::Large(large) = self {
+            large.schedule.as_deref()
+        } else {
+            None
+        }
     }
 }
 
@@ -260,13 +329,20 @@ pub(crate) fn apply_to_field(
     match change {
         Change::Field { change, .. } => return change.apply_to(field, author, history),
         Change::UntimedExpiry { expiry, .. } => expiry.add_to(field, author),
-        _ => field.apply(change, author, history, mark.max(mark_of(field, author.dot.incarnation()))),
+        _ => field.apply(
+            change,
+            author,
+            history,
+            mark.max(mark_of(field, author.dot.incarnation())),
+        ),
     }
     update_notes(field, history);
 }
 
 fn expiries_in(block: &Block<Scalar>) -> impl Iterator<Item = u64> {
-    block.parts().filter_map(|(_, form, value)| packed::expiry(form, value))
+    block
+        .parts()
+        .filter_map(|(_, form, value)| packed::expiry(form, value))
 }
 
 fn has_passed(timing: Option<Timing>, now: u64) -> bool {
@@ -277,7 +353,12 @@ impl ScalarTable for FieldTable {
     type Entry = Scalar;
 
     fn new(seed: u64) -> Self {
-        Self { table: Table::new(seed), alive: Cells::default(), incremented: 0, schedule: None }
+        Self {
+            table: Table::new(seed),
+            alive: Cells::default(),
+            incremented: 0,
+            schedule: None,
+        }
     }
 
     fn share(&mut self) {
@@ -297,11 +378,15 @@ impl ScalarTable for FieldTable {
     }
 
     fn scalars(&self, cells: Range<u32>) -> impl Iterator<Item = (&[u8], Cow<'_, Scalar>)> {
-        self.table.range(cells).map(|(_, name, scalar)| (name, Cow::Borrowed(scalar)))
+        self.table
+            .range(cells)
+            .map(|(_, name, scalar)| (name, Cow::Borrowed(scalar)))
     }
 
     fn size_at(&self, cell: u32) -> usize {
-        self.table.at(cell).map_or(0, |(name, scalar)| OVERHEAD + name.len() + scalar.size())
+        self.table
+            .at(cell)
+            .map_or(0, |(name, scalar)| OVERHEAD + name.len() + scalar.size())
     }
 
     fn change(&mut self, field: &[u8], change: impl FnOnce(&mut Scalar)) {
@@ -310,7 +395,9 @@ impl ScalarTable for FieldTable {
     }
 
     fn change_at(&mut self, cell: u32, change: impl FnOnce(&mut Scalar)) {
-        let Some(scalar) = self.table.at_mut(cell) else { return };
+        let Some(scalar) = self.table.at_mut(cell) else {
+            return;
+        };
         let now = self.schedule.as_deref().map_or(0, Schedule::now);
         let old_expiry = self.schedule.as_ref().and_then(|_| timing(scalar));
         let was_alive = scalar.is_alive() && !has_passed(old_expiry, now);
@@ -318,7 +405,9 @@ impl ScalarTable for FieldTable {
         change(scalar);
         let expiry = timing(scalar);
         if expiry != old_expiry {
-            self.schedule.get_or_insert_default().replace(cell, old_expiry, expiry);
+            self.schedule
+                .get_or_insert_default()
+                .replace(cell, old_expiry, expiry);
             self.schedule.take_if(|schedule| schedule.is_empty());
         }
         match (was_alive, scalar.is_alive() && !has_passed(expiry, now)) {
@@ -344,7 +433,9 @@ impl Part for Fields {
     fn clear(&mut self, author: &Author<'_>, seen: &[FieldSum<'_>]) {
         self.change_all(|name, scalar| {
             let from = seen.partition_point(|(field, _)| *field < Some(name));
-            let here = seen[from..].iter().take_while(|(field, _)| *field == Some(name));
+            let here = seen[from..]
+                .iter()
+                .take_while(|(field, _)| *field == Some(name));
             let sums: SmallVec<[SeenSum; 1]> = here.map(|(_, sum)| sum.clone()).collect();
             scalar.clear(author, &sums);
         });
@@ -353,7 +444,9 @@ impl Part for Fields {
     fn encoding(&self, history: &History) -> &'static str {
         let (max, longest) = SMALL;
         let is_small = self.len() <= max
-            && self.pairs(history).all(|(name, value)| name.len().max(value.len()) <= longest);
+            && self
+                .pairs(history)
+                .all(|(name, value)| name.len().max(value.len()) <= longest);
         match is_small {
             true if self.has_expiries() => "listpackex",
             true => "listpack",
@@ -366,7 +459,9 @@ impl Part for Fields {
     }
 
     fn memory(&self, history: &History, samples: usize) -> usize {
-        let sizes = self.pairs(history).map(|(name, value)| 2 * ENTRY + name.len() + value.len());
+        let sizes = self
+            .pairs(history)
+            .map(|(name, value)| 2 * ENTRY + name.len() + value.len());
         extrapolate(self.len(), sizes.take(samples))
     }
 

@@ -43,11 +43,17 @@ impl FieldTimes {
 impl Schedule {
     /// Notes that the expiry of the field at a cell has changed.
     pub(super) fn replace(&mut self, cell: u32, old: Option<Timing>, new: Option<Timing>) {
-        let places = |timing: Timing| [Some((timing.until, cell)), (timing.cleanup > 0).then_some((0, cell))];
+        let places = |timing: Timing| {
+            [
+                Some((timing.until, cell)),
+                (timing.cleanup > 0).then_some((0, cell)),
+            ]
+        };
         for place in old.into_iter().flat_map(places).flatten() {
             self.places.remove(&place);
         }
-        self.places.extend(new.into_iter().flat_map(places).flatten());
+        self.places
+            .extend(new.into_iter().flat_map(places).flatten());
     }
 
     /// Takes the fields that have expired by `now` out of `visible`, and returns their number. If the clock was
@@ -55,7 +61,9 @@ impl Schedule {
     pub(super) fn set_time(&mut self, now: u64, visible: &mut Cells) -> usize {
         let before = std::mem::replace(&mut self.now, now);
         let between = self.from((before.min(now).saturating_add(1), 0));
-        let cells = between.take_while(|(until, _)| *until <= before.max(now)).map(|(_, cell)| cell);
+        let cells = between
+            .take_while(|(until, _)| *until <= before.max(now))
+            .map(|(_, cell)| cell);
         if now < before {
             cells.for_each(|cell| visible.insert(cell));
             return 0;
@@ -77,8 +85,12 @@ impl Schedule {
     }
 
     pub(super) fn times(&self) -> FieldTimes {
-        let first =
-            |time| self.from((time, 0)).next().map(|(until, _)| until).filter(|until| *until != NEVER);
+        let first = |time| {
+            self.from((time, 0))
+                .next()
+                .map(|(until, _)| until)
+                .filter(|until| *until != NEVER)
+        };
         FieldTimes {
             has_notes: true,
             next: first(self.now.saturating_add(1)),

@@ -11,7 +11,8 @@ use crate::protocol::{Args, ErrorReply, OK, Output, Result, reply};
 use crate::store::{Portable, Store};
 use crate::types::{Change, Kind};
 
-const WRONG_TYPE: ErrorReply = ErrorReply::new("WRONGTYPE Key is not a valid HyperLogLog string value.");
+const WRONG_TYPE: ErrorReply =
+    ErrorReply::new("WRONGTYPE Key is not a valid HyperLogLog string value.");
 
 fn hll(store: &Store, key: &[u8]) -> Result<Option<Hll>> {
     match hll_in_string(store, key)? {
@@ -50,7 +51,8 @@ pub(crate) fn pfadd(store: &mut Store, args: Args<'_>, out: &mut dyn Output) -> 
         store.part(args[0])?
     };
     // With the hash of Redis, an HLL can move there and back while elements are added.
-    let is_earlier = store.format() < TIMED || known.is_some_and(|hll| hll.has_earlier_hash(&store.history));
+    let is_earlier =
+        store.format() < TIMED || known.is_some_and(|hll| hll.has_earlier_hash(&store.history));
     let mut registers = Hll::default();
     for element in &args[1..] {
         let mut one = Hll::default();
@@ -101,7 +103,10 @@ pub(crate) fn pfmerge(store: &mut Store, args: Args<'_>, out: &mut dyn Output) -
 
 fn add_registers(store: &mut Store, key: &[u8], registers: &Hll) {
     let registers = wire::encode(registers);
-    store.change(&Change::Hll { key: Bytes::new(key), registers: Bytes::new(&registers) });
+    store.change(&Change::Hll {
+        key: Bytes::new(key),
+        registers: Bytes::new(&registers),
+    });
 }
 
 impl Portable for HllShares {
@@ -110,7 +115,9 @@ impl Portable for HllShares {
     }
 
     fn write_dump(store: &mut Store, key: &[u8], value: &Value) -> Option<()> {
-        let Value::String(text) = value else { return None };
+        let Value::String(text) = value else {
+            return None;
+        };
         add_registers(store, key, &hll_of(&read_hll(text)?));
         Some(())
     }
@@ -126,8 +133,13 @@ mod tests {
         let mut store = store("paris", 1);
         store.set_time(1_000_000);
         say(&mut store, "PFADD k a b");
-        let Reply::Bulk(bytes) = say(&mut store, "GET k") else { panic!("no string") };
-        assert_eq!(say(&mut store, "STRLEN k"), Reply::Integer(i64::try_from(bytes.len()).unwrap()));
+        let Reply::Bulk(bytes) = say(&mut store, "GET k") else {
+            panic!("no string")
+        };
+        assert_eq!(
+            say(&mut store, "STRLEN k"),
+            Reply::Integer(i64::try_from(bytes.len()).unwrap())
+        );
         call(&mut store, &[b"SET", b"copy", &bytes, b"EX", b"100"]);
         for (command, reply) in [
             ("PFCOUNT copy k", 2),

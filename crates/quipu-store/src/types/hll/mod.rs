@@ -67,7 +67,10 @@ impl HllShare {
         // After a flush, a share begins with the first addition that the flush had not seen.
         let overlaps = |same: &&Self| overlap((self.first, self.last), (same.first, same.last));
         match other.shares.iter().find(overlaps) {
-            Some(same) => Some(Self { removed: self.removed.max(same.removed), ..self.clone() }),
+            Some(same) => Some(Self {
+                removed: self.removed.max(same.removed),
+                ..self.clone()
+            }),
             None => (!known.has(self.last)).then(|| self.clone()),
         }
     }
@@ -75,7 +78,10 @@ impl HllShare {
 
 impl HllShares {
     const fn of(shares: Vec<HllShare>) -> Self {
-        Self { shares, count: OnceLock::new() }
+        Self {
+            shares,
+            count: OnceLock::new(),
+        }
     }
 
     /// Returns the shares for a change, and drops the cached estimate.
@@ -86,7 +92,10 @@ impl HllShares {
 
     /// Adds registers to the author's share. If that has nothing after `mark`, a new share begins.
     pub(crate) fn add(&mut self, dot: Dot, registers: &Hll, mark: u64) {
-        let own = self.shares_mut().iter_mut().filter(|share| share.last.incarnation() == dot.incarnation());
+        let own = self
+            .shares_mut()
+            .iter_mut()
+            .filter(|share| share.last.incarnation() == dot.incarnation());
         match own.max_by_key(|share| share.last) {
             Some(share) if share.last.number() > dot.number() => {}
             Some(share) if share.last.number() >= mark => {
@@ -95,14 +104,22 @@ impl HllShares {
             }
             _ => {
                 let registers = registers.clone();
-                self.shares_mut().push(HllShare { first: dot.number(), last: dot, removed: 0, registers });
+                self.shares_mut().push(HllShare {
+                    first: dot.number(),
+                    last: dot,
+                    removed: 0,
+                    registers,
+                });
             }
         }
     }
 
     pub(crate) fn union(&self) -> Hll {
         let mut union = Hll::default();
-        self.shares.iter().filter(|share| share.is_alive()).for_each(|share| union.join(&share.registers));
+        self.shares
+            .iter()
+            .filter(|share| share.is_alive())
+            .for_each(|share| union.join(&share.registers));
         union
     }
 
@@ -129,7 +146,9 @@ impl HllShares {
 
     /// Returns true if the union has the register of `one`, an HLL of a single element.
     pub(crate) fn has_register(&self, one: &Hll) -> bool {
-        self.shares.iter().any(|share| share.is_alive() && share.registers.includes(one))
+        self.shares
+            .iter()
+            .any(|share| share.is_alive() && share.registers.includes(one))
     }
 }
 
@@ -141,7 +160,8 @@ impl Part for HllShares {
     }
 
     fn clear(&mut self, author: &Author<'_>, _: &[FieldSum<'_>]) {
-        self.shares_mut().retain(|share| share.last.incarnation() != author.dot.incarnation());
+        self.shares_mut()
+            .retain(|share| share.last.incarnation() != author.dot.incarnation());
         for share in self.shares_mut() {
             let until = author.seen_of(share.last.incarnation());
             if until >= share.first {
@@ -155,11 +175,14 @@ impl Part for HllShares {
     }
 
     fn has_leftovers(&self, incarnation: Incarnation) -> bool {
-        self.shares.iter().any(|share| share.last.incarnation() == incarnation && !share.is_alive())
+        self.shares
+            .iter()
+            .any(|share| share.last.incarnation() == incarnation && !share.is_alive())
     }
 
     fn drop_leftovers(&mut self, incarnation: Incarnation) {
-        self.shares_mut().retain(|share| share.last.incarnation() != incarnation || share.is_alive());
+        self.shares_mut()
+            .retain(|share| share.last.incarnation() != incarnation || share.is_alive());
     }
 
     fn encoding(&self, _: &History) -> &'static str {
@@ -177,7 +200,13 @@ impl Part for HllShares {
 
     #[cfg(test)]
     fn dump(&self, history: &History) -> String {
-        let share = |share: &HllShare| (history.wire_id(share.last), share.removed, share.registers.value());
+        let share = |share: &HllShare| {
+            (
+                history.wire_id(share.last),
+                share.removed,
+                share.registers.value(),
+            )
+        };
         format!("{:?}", super::sorted(self.shares.iter().map(share)))
     }
 }
@@ -194,7 +223,11 @@ impl Container for HllShares {
     }
 
     fn split_off(&mut self, is_old: &dyn Fn(Dot) -> bool, _: u64) -> Self {
-        Self::of(self.shares_mut().extract_if(.., |share| is_old(share.last)).collect())
+        Self::of(
+            self.shares_mut()
+                .extract_if(.., |share| is_old(share.last))
+                .collect(),
+        )
     }
 
     fn join(&mut self, other: Self) {
@@ -224,24 +257,39 @@ impl Container for HllShares {
     }
 
     fn size_at(&self, cell: u32) -> usize {
-        if cell == 0 { SHARE * self.shares.len() } else { 0 }
+        if cell == 0 {
+            SHARE * self.shares.len()
+        } else {
+            0
+        }
     }
 
     fn snapshot(&self, cells: Range<u32>) -> Self::Snapshot<'_> {
-        Cow::Borrowed(if cells.contains(&0) { &self.shares } else { &[] })
+        Cow::Borrowed(if cells.contains(&0) {
+            &self.shares
+        } else {
+            &[]
+        })
     }
 
     fn restore(&mut self, snapshot: Self::Snapshot<'_>, name: &impl Fn(Dot) -> Dot) {
-        let renamed = |share: HllShare| HllShare { last: name(share.last), ..share };
-        self.shares_mut().extend(snapshot.into_owned().into_iter().map(renamed));
+        let renamed = |share: HllShare| HllShare {
+            last: name(share.last),
+            ..share
+        };
+        self.shares_mut()
+            .extend(snapshot.into_owned().into_iter().map(renamed));
     }
 
     fn merge(&mut self, other: &Self, sides: &Sides, _: &History, _: u64) {
         let is_behind = |share: &&HllShare| is_behind(share.last, sides);
         let ours = self.shares.iter().filter(|share| !is_behind(share));
         let ours = ours.filter_map(|share| share.merged(other, &sides.theirs));
-        let theirs =
-            other.shares.iter().filter(is_behind).filter_map(|share| share.merged(self, &sides.ours));
+        let theirs = other
+            .shares
+            .iter()
+            .filter(is_behind)
+            .filter_map(|share| share.merged(self, &sides.ours));
         *self = Self::of(ours.chain(theirs).collect());
     }
 }

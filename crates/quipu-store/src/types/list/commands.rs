@@ -13,8 +13,8 @@ use crate::format::{LISTS, POPPED_POSITIONS};
 use crate::keyspace::Content;
 use crate::protocol::{
     Args, ErrorReply, Null, NullArray, OK, OptionParser, Output, Result, ToReply, at_least, choice,
-    index_range, integer, keys_and_end, keys_before_timeout, optional_count, pop_count, popped_elements,
-    reply, seconds, unlimited,
+    index_range, integer, keys_and_end, keys_before_timeout, optional_count, pop_count,
+    popped_elements, reply, seconds, unlimited,
 };
 use crate::store::{Portable, Store, races};
 use crate::types::{AnyChange, Change, Few, as_bytes};
@@ -40,8 +40,13 @@ struct Popped {
 
 impl Popped {
     fn new(element: Element<'_, Step>, keeps_position: bool) -> Self {
-        let position = keeps_position.then(|| postcard::to_allocvec(&element.position()).ok()).flatten();
-        Self { position, value: element.value().to_vec() }
+        let position = keeps_position
+            .then(|| postcard::to_allocvec(&element.position()).ok())
+            .flatten();
+        Self {
+            position,
+            value: element.value().to_vec(),
+        }
     }
 }
 
@@ -62,14 +67,21 @@ fn keeps_positions(store: &Store, out: &dyn Output) -> bool {
 /// before, whichever elements return first. Returns false if the reply has no positions.
 pub fn return_elements(store: &mut Store, name: &[u8], is_head: bool, reply: &[u8]) -> bool {
     let elements = popped_elements(reply).into_iter();
-    let values = elements.filter_map(|(at, value)| Some((postcard::from_bytes(at).ok()?, Bytes::new(value))));
+    let values = elements
+        .filter_map(|(at, value)| Some((postcard::from_bytes(at).ok()?, Bytes::new(value))));
     let values: Vec<_> = values.collect();
     if values.is_empty() || store.part::<List>(name).is_err() {
         return false;
     }
 
     store.refresh(name);
-    store.change(&part(name, ListChange::Put { time: store.now(), values }));
+    store.change(&part(
+        name,
+        ListChange::Put {
+            time: store.now(),
+            values,
+        },
+    ));
     store.raise('l', if is_head { "lpush" } else { "rpush" }, name);
     true
 }
@@ -82,12 +94,18 @@ fn take_elements(
     count: usize,
     out: &dyn Output,
 ) -> Vec<Popped> {
-    let Some(list) = store.part::<List>(key).ok().flatten() else { return Vec::new() };
+    let Some(list) = store.part::<List>(key).ok().flatten() else {
+        return Vec::new();
+    };
     let len = list.len();
     let count = count.min(len);
     let range = if is_head { 0..count } else { len - count..len };
     let keeps = keeps_positions(store, out);
-    let mut taken: Vec<_> = list.elements(range.start).take(count).map(|it| Popped::new(it, keeps)).collect();
+    let mut taken: Vec<_> = list
+        .elements(range.start)
+        .take(count)
+        .map(|it| Popped::new(it, keeps))
+        .collect();
     if !is_head {
         taken.reverse();
     }
@@ -105,7 +123,10 @@ fn take_element<T>(
     is_head: bool,
     read: impl FnOnce(Element<'_, Step>) -> T,
 ) -> Result<Option<T>> {
-    let Some(element) = store.part::<List>(key)?.and_then(|list| list.end_element(is_head)) else {
+    let Some(element) = store
+        .part::<List>(key)?
+        .and_then(|list| list.end_element(is_head))
+    else {
         return Ok(None);
     };
     let position = element.position();
@@ -117,7 +138,14 @@ fn take_element<T>(
 /// Returns the first and last position in a range of indexes, unless it is empty.
 fn between(list: &List, range: Range<usize>) -> Option<(ListPosition, Option<ListPosition>)> {
     let first = list.position(range.clone().next()?)?;
-    Some((first, if range.len() > 1 { list.position(range.end - 1) } else { None }))
+    Some((
+        first,
+        if range.len() > 1 {
+            list.position(range.end - 1)
+        } else {
+            None
+        },
+    ))
 }
 
 /// Parses the name of an end. Returns true for the head.
@@ -140,7 +168,12 @@ pub(crate) fn push(
     }
     let values = &args[1..];
     if is_head && values.len() > 1 {
-        push_new(store, key, is_head, &values.iter().rev().copied().collect::<Vec<_>>())?;
+        push_new(
+            store,
+            key,
+            is_head,
+            &values.iter().rev().copied().collect::<Vec<_>>(),
+        )?;
     } else {
         push_new(store, key, is_head, values)?;
     }
@@ -149,18 +182,27 @@ pub(crate) fn push(
 }
 
 /// `LPOP` and `RPOP`.
-pub(crate) fn pop(store: &mut Store, args: Args<'_>, is_head: bool, out: &mut dyn Output) -> Result {
+pub(crate) fn pop(
+    store: &mut Store,
+    args: Args<'_>,
+    is_head: bool,
+    out: &mut dyn Output,
+) -> Result {
     if args.len() > 2 {
-        return Err(ErrorReply::wrong_number(if is_head { "lpop" } else { "rpop" }));
+        return Err(ErrorReply::wrong_number(if is_head {
+            "lpop"
+        } else {
+            "rpop"
+        }));
     }
     let key = args[0];
     match optional_count(&args[1..])? {
-        None if keeps_positions(store, out) => {
-            reply(out, take_element(store, key, is_head, |it| Popped::new(it, true))?)
-        }
-        None => {
-            take_element(store, key, is_head, |it| out.bulk(it.value()))?.map_or_else(|| reply(out, Null), Ok)
-        }
+        None if keeps_positions(store, out) => reply(
+            out,
+            take_element(store, key, is_head, |it| Popped::new(it, true))?,
+        ),
+        None => take_element(store, key, is_head, |it| out.bulk(it.value()))?
+            .map_or_else(|| reply(out, Null), Ok),
         Some(_) if store.part::<List>(key)?.is_none() => reply(out, NullArray),
         Some(count) => {
             let taken = take_elements(store, key, is_head, count, out);
@@ -176,24 +218,36 @@ pub(crate) fn llen(store: &mut Store, args: Args<'_>, out: &mut dyn Output) -> R
 
 pub(crate) fn lrange(store: &mut Store, args: Args<'_>, out: &mut dyn Output) -> Result {
     let (start, stop) = (integer(args[1])?, integer(args[2])?);
-    let Some(list) = store.part::<List>(args[0])? else { return reply(out, Vec::<Null>::new()) };
+    let Some(list) = store.part::<List>(args[0])? else {
+        return reply(out, Vec::<Null>::new());
+    };
     let range = index_range(list.len(), start, stop);
     out.array(range.len());
-    list.elements(range.start).visit_values(range.len(), |value| out.bulk(value));
+    list.elements(range.start)
+        .visit_values(range.len(), |value| out.bulk(value));
     Ok(())
 }
 
 pub(crate) fn lindex(store: &mut Store, args: Args<'_>, out: &mut dyn Output) -> Result {
-    let Some(list) = store.part::<List>(args[0])? else { return reply(out, Null) };
+    let Some(list) = store.part::<List>(args[0])? else {
+        return reply(out, Null);
+    };
     let index = integer(args[1])?;
-    reply(out, list.range(index_range(list.len(), index, index)).next())
+    reply(
+        out,
+        list.range(index_range(list.len(), index, index)).next(),
+    )
 }
 
 pub(crate) fn lset(store: &mut Store, args: Args<'_>, out: &mut dyn Output) -> Result {
-    let [key, index, value] = *args else { return Err(ErrorReply::SYNTAX) };
+    let [key, index, value] = *args else {
+        return Err(ErrorReply::SYNTAX);
+    };
     let list = store.part::<List>(key)?.ok_or(ErrorReply::NO_SUCH_KEY)?;
     let index = integer(index)?;
-    let position = index_range(list.len(), index, index).next().and_then(|index| list.position(index));
+    let position = index_range(list.len(), index, index)
+        .next()
+        .and_then(|index| list.position(index));
     let position = position.ok_or("ERR index out of range")?;
     put_element(store, key, position, value);
     reply(out, OK)
@@ -201,9 +255,13 @@ pub(crate) fn lset(store: &mut Store, args: Args<'_>, out: &mut dyn Output) -> R
 
 /// `LINSERT key BEFORE|AFTER pivot element`.
 pub(crate) fn linsert(store: &mut Store, args: Args<'_>, out: &mut dyn Output) -> Result {
-    let [key, side, pivot, value] = *args else { return Err(ErrorReply::SYNTAX) };
+    let [key, side, pivot, value] = *args else {
+        return Err(ErrorReply::SYNTAX);
+    };
     let is_after = choice(side, &[("after", true), ("before", false)]).ok_or(ErrorReply::SYNTAX)?;
-    let Some(list) = store.part::<List>(key)? else { return reply(out, 0_i64) };
+    let Some(list) = store.part::<List>(key)? else {
+        return reply(out, 0_i64);
+    };
     let Some(found) = list.range(0..usize::MAX).position(|other| other == pivot) else {
         return reply(out, -1_i64);
     };
@@ -212,7 +270,12 @@ pub(crate) fn linsert(store: &mut Store, args: Args<'_>, out: &mut dyn Output) -
         && let Some(right) = list.position(index)
     {
         let (author, number) = next_step(store);
-        put_element(store, key, ListPosition::between(&left, &right, author, number), value);
+        put_element(
+            store,
+            key,
+            ListPosition::between(&left, &right, author, number),
+            value,
+        );
     } else {
         push_elements(store, key, !is_after, &[value]);
     }
@@ -221,12 +284,17 @@ pub(crate) fn linsert(store: &mut Store, args: Args<'_>, out: &mut dyn Output) -
 
 /// `LREM key count element`: removes the first elements with a value, the last if negative, or all.
 pub(crate) fn lrem(store: &mut Store, args: Args<'_>, out: &mut dyn Output) -> Result {
-    let [key, count, value] = *args else { return Err(ErrorReply::SYNTAX) };
+    let [key, count, value] = *args else {
+        return Err(ErrorReply::SYNTAX);
+    };
     let count = integer(count)?;
     let max = unlimited(usize::try_from(count.unsigned_abs()).unwrap_or(usize::MAX));
     let list = store.part::<List>(key)?;
-    let mut found =
-        list.map_or_else(Few::new, |list| list.search(value, count < 0, usize::MAX).take(max).collect());
+    let mut found = list.map_or_else(Few::new, |list| {
+        list.search(value, count < 0, usize::MAX)
+            .take(max)
+            .collect()
+    });
     found.len().write_to(out);
     if !found.is_empty() {
         if count < 0 {
@@ -330,14 +398,28 @@ pub(crate) fn lpos(store: &mut Store, args: Args<'_>, out: &mut dyn Output) -> R
     }
     let skipped = usize::try_from(rank.unsigned_abs() - 1).unwrap_or(usize::MAX);
     let found: Vec<usize> = store.part::<List>(args[0])?.map_or_else(Vec::new, |list| {
-        let found = list.search(args[1], rank < 0, unlimited(max)).map(|(index, _)| index);
-        found.skip(skipped).take(count.map_or(1, unlimited)).collect()
+        let found = list
+            .search(args[1], rank < 0, unlimited(max))
+            .map(|(index, _)| index);
+        found
+            .skip(skipped)
+            .take(count.map_or(1, unlimited))
+            .collect()
     });
-    if count.is_some() { reply(out, found) } else { reply(out, found.first()) }
+    if count.is_some() {
+        reply(out, found)
+    } else {
+        reply(out, found.first())
+    }
 }
 
 /// `BLPOP key ... timeout` and `BRPOP`.
-pub(crate) fn blocking_pop(store: &mut Store, args: Args<'_>, is_head: bool, out: &mut dyn Output) -> Result {
+pub(crate) fn blocking_pop(
+    store: &mut Store,
+    args: Args<'_>,
+    is_head: bool,
+    out: &mut dyn Output,
+) -> Result {
     let keeps = keeps_positions(store, out);
     for key in keys_before_timeout(args)? {
         if let Some(value) = take_element(store, key, is_head, |it| Popped::new(it, keeps))? {
@@ -368,14 +450,31 @@ pub(crate) fn blmpop(store: &mut Store, args: Args<'_>, out: &mut dyn Output) ->
 
 /// Adds elements at an end of a list, in the order of the list.
 fn push_elements(store: &mut Store, key: &[u8], is_head: bool, values: &[&[u8]]) {
-    let end = store.keys.content(key).and_then(Content::part::<List>).and_then(|list| list.end_step(is_head));
+    let end = store
+        .keys
+        .content(key)
+        .and_then(Content::part::<List>)
+        .and_then(|list| list.end_step(is_head));
     let (author, number) = next_step(store);
     let Step { time, .. } = Step::beyond(end, is_head, store.now().cast_signed(), author, number);
-    store.change(&part(key, ListChange::Push { is_head, time, values: as_bytes(values) }));
+    store.change(&part(
+        key,
+        ListChange::Push {
+            is_head,
+            time,
+            values: as_bytes(values),
+        },
+    ));
 }
 
 fn put_element(store: &mut Store, key: &[u8], at: ListPosition, value: &[u8]) {
-    store.change(&part(key, ListChange::Put { time: store.now(), values: vec![(at, Bytes::new(value))] }));
+    store.change(&part(
+        key,
+        ListChange::Put {
+            time: store.now(),
+            values: vec![(at, Bytes::new(value))],
+        },
+    ));
 }
 
 /// Removes the elements between positions, both ends included. Without any, the key only counts as changed.
@@ -400,20 +499,34 @@ fn next_step(store: &Store) -> (u32, i64) {
 }
 
 fn part<'a>(key: &'a [u8], change: ListChange<'a>) -> Change<'a> {
-    Change::Part { key: Bytes::new(key), change: AnyChange::List(change) }
+    Change::Part {
+        key: Bytes::new(key),
+        change: AnyChange::List(change),
+    }
 }
 
 impl Portable for List {
     fn copy_to(&self, store: &mut Store, key: &[u8]) {
-        push_elements(store, key, false, &self.range(0..usize::MAX).collect::<Vec<_>>());
+        push_elements(
+            store,
+            key,
+            false,
+            &self.range(0..usize::MAX).collect::<Vec<_>>(),
+        );
     }
 
     fn check_dump(store: &Store, value: &Value) -> Result {
-        if matches!(value, Value::List(_)) { store.require(LISTS, "lists") } else { Ok(()) }
+        if matches!(value, Value::List(_)) {
+            store.require(LISTS, "lists")
+        } else {
+            Ok(())
+        }
     }
 
     fn write_dump(store: &mut Store, key: &[u8], value: &Value) -> Option<()> {
-        let Value::List(elements) = value else { return None };
+        let Value::List(elements) = value else {
+            return None;
+        };
         push_elements(store, key, false, &elements.iter().collect::<Vec<_>>());
         Some(())
     }

@@ -61,28 +61,48 @@ impl List {
         let (mut forwards, mut backwards) = (self.elements(0), self.back());
         (0..max)
             .map_while(move |number| {
-                let element = if is_back { backwards.next() } else { forwards.next() }?;
+                let element = if is_back {
+                    backwards.next()
+                } else {
+                    forwards.next()
+                }?;
                 let index = if is_back { len - 1 - number } else { number };
-                Some(element.has_value(value).then(|| (index, element.position())))
+                Some(
+                    element
+                        .has_value(value)
+                        .then(|| (index, element.position())),
+                )
             })
             .flatten()
     }
 
     pub(crate) fn range(&self, range: Range<usize>) -> impl Iterator<Item = &[u8]> {
-        self.elements(range.start).take(range.len()).map(Element::value)
+        self.elements(range.start)
+            .take(range.len())
+            .map(Element::value)
     }
 
     pub(crate) fn position(&self, index: usize) -> Option<ListPosition> {
-        self.elements(index).next().map(|element| element.position())
+        self.elements(index)
+            .next()
+            .map(|element| element.position())
     }
 
     /// Returns the first or the last element.
     pub(crate) fn end_element(&self, is_head: bool) -> Option<Element<'_, Step>> {
-        if is_head { self.elements(0).next() } else { self.last_element() }
+        if is_head {
+            self.elements(0).next()
+        } else {
+            self.last_element()
+        }
     }
 
     pub(crate) fn end_step(&self, is_head: bool) -> Option<Step> {
-        let end = if is_head { self.position(0) } else { self.last() };
+        let end = if is_head {
+            self.position(0)
+        } else {
+            self.last()
+        };
         end.map(|position| position.first)
     }
 }
@@ -90,16 +110,35 @@ impl List {
 impl Part for List {
     type Change<'a> = ListChange<'a>;
 
-    fn apply(&mut self, change: &ListChange<'_>, &ApplyContext { author, history, .. }: &ApplyContext<'_>) {
+    fn apply(
+        &mut self,
+        change: &ListChange<'_>,
+        &ApplyContext {
+            author, history, ..
+        }: &ApplyContext<'_>,
+    ) {
         let has_seen = |dot| author.has_seen(dot);
         match change {
-            ListChange::Push { is_head, time, values } => {
+            ListChange::Push {
+                is_head,
+                time,
+                values,
+            } => {
                 let incarnation = author.dot.incarnation();
                 let number = author.dot.number().cast_signed();
                 let number = if *is_head { -number } else { number };
-                let step = Step { time: *time, author: mark_of(history.id(incarnation)), number, index: 0 };
+                let step = Step {
+                    time: *time,
+                    author: mark_of(history.id(incarnation)),
+                    number,
+                    index: 0,
+                };
                 if let [value] = values[..] {
-                    return self.add(&[Element::Simple { incarnation, at: step, value }]);
+                    return self.add(&[Element::Simple {
+                        incarnation,
+                        at: step,
+                        value,
+                    }]);
                 }
                 let mut elements = (0..).zip(values).map(|(index, value)| Element::Simple {
                     incarnation,
@@ -113,7 +152,11 @@ impl Part for List {
             ListChange::Put { time, values } => {
                 for (at, value) in values {
                     // A time of 0 stands for a push.
-                    let write = Write { time: (*time).max(1), value, dot: author.dot };
+                    let write = Write {
+                        time: (*time).max(1),
+                        value,
+                        dot: author.dot,
+                    };
                     self.put(at, write, has_seen);
                 }
             }
@@ -132,13 +175,19 @@ impl Part for List {
         change: &ListChange<'_>,
         cx: &ApplyContext<'_>,
     ) {
-        let (here, other) = if is_old(cx.author.dot) { (older, self) } else { (self, older) };
+        let (here, other) = if is_old(cx.author.dot) {
+            (older, self)
+        } else {
+            (self, older)
+        };
         here.apply(change, cx);
         match change {
             ListChange::Push { .. } => {}
             ListChange::Put { values, .. } => {
                 for (at, _) in values {
-                    other.retain(Some((at, at)), &mut |_, write| !cx.author.has_seen(write.dot));
+                    other.retain(Some((at, at)), &mut |_, write| {
+                        !cx.author.has_seen(write.dot)
+                    });
                 }
             }
             ListChange::Cut(_) => other.apply(change, cx),
@@ -163,14 +212,21 @@ impl Part for List {
     }
 
     fn memory(&self, _: &History, samples: usize) -> usize {
-        extrapolate(self.len(), self.range(0..samples).map(|value| ENTRY + value.len()))
+        extrapolate(
+            self.len(),
+            self.range(0..samples).map(|value| ENTRY + value.len()),
+        )
     }
 
     #[cfg(test)]
     fn dump(&self, history: &History) -> String {
         let write = |write: Write<'_>| (history.wire_id(write.dot), write.value.to_vec());
-        let elements =
-            self.elements(0).map(|element| (element.position(), super::sorted(element.writes().map(write))));
+        let elements = self.elements(0).map(|element| {
+            (
+                element.position(),
+                super::sorted(element.writes().map(write)),
+            )
+        });
         let elements: Vec<_> = elements.collect();
         assert!(elements.is_sorted_by(|one, next| one.0 < next.0) && elements.len() == self.len());
         format!("{elements:?}")

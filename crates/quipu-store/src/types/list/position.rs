@@ -47,7 +47,11 @@ pub(crate) struct ListPosition {
 
 /// Returns a number that separates the authors of steps with the same time and number. All sites agree.
 pub(crate) fn mark_of(author: ReplicaId) -> u32 {
-    let bytes = author.node.as_str().bytes().chain(author.incarnation.to_le_bytes());
+    let bytes = author
+        .node
+        .as_str()
+        .bytes()
+        .chain(author.incarnation.to_le_bytes());
     // FNV-1a
     let hash = bytes.fold(0xcbf2_9ce4_8422_2325_u64, |hash, byte| {
         (hash ^ u64::from(byte)).wrapping_mul(0x0100_0000_01b3)
@@ -57,13 +61,30 @@ pub(crate) fn mark_of(author: ReplicaId) -> u32 {
 
 impl Step {
     /// Returns the step of a push at an end of a list: by the clock, or a little beyond the present end.
-    pub(crate) fn beyond(end: Option<Self>, is_head: bool, now: i64, author: u32, number: i64) -> Self {
+    pub(crate) fn beyond(
+        end: Option<Self>,
+        is_head: bool,
+        now: i64,
+        author: u32,
+        number: i64,
+    ) -> Self {
         let outwards = if is_head { -1 } else { 1 };
-        let new = |time| Self { time, author, number: outwards * number, index: 0 };
-        let Some(end) = end else { return new(outwards * now) };
+        let new = |time| Self {
+            time,
+            author,
+            number: outwards * number,
+            index: 0,
+        };
+        let Some(end) = end else {
+            return new(outwards * now);
+        };
         let is_beyond = |step: &Self| if is_head { *step < end } else { *step > end };
         let next = new(end.time.saturating_add(outwards));
-        [outwards * now, end.time].map(new).into_iter().find(is_beyond).unwrap_or(next)
+        [outwards * now, end.time]
+            .map(new)
+            .into_iter()
+            .find(is_beyond)
+            .unwrap_or(next)
     }
 }
 
@@ -77,7 +98,11 @@ impl SimplePosition for Step {
 
     #[inline]
     fn compare(&self, position: &ListPosition) -> Ordering {
-        let by_length = if position.more.is_empty() { Ordering::Equal } else { Ordering::Less };
+        let by_length = if position.more.is_empty() {
+            Ordering::Equal
+        } else {
+            Ordering::Less
+        };
         self.cmp(&position.first).then(by_length)
     }
 
@@ -86,9 +111,16 @@ impl SimplePosition for Step {
     }
 
     fn pack(self, incarnation: Incarnation, last: &mut Self::Last, bytes: &mut Vec<u8>) -> u8 {
-        let previous = last.replace((incarnation, self)).filter(|last| follows(*last, (incarnation, self)));
+        let previous = last
+            .replace((incarnation, self))
+            .filter(|last| follows(*last, (incarnation, self)));
         let Some((_, last)) = previous else {
-            let numbers = [incarnation.into(), self.author.into(), zigzag(self.time), zigzag(self.number)];
+            let numbers = [
+                incarnation.into(),
+                self.author.into(),
+                zigzag(self.time),
+                zigzag(self.number),
+            ];
             for number in numbers {
                 write(bytes, number);
             }
@@ -110,9 +142,16 @@ impl SimplePosition for Step {
         OTHER
     }
 
-    #[expect(clippy::inline_always, reason = "the loops that skip elements keep the position in registers")]
+    #[expect(
+        clippy::inline_always,
+        reason = "the loops that skip elements keep the position in registers"
+    )]
     #[inline(always)]
-    fn unpack(form: u8, previous: &mut Self::Last, rest: &mut &[u8]) -> Option<(Incarnation, Self)> {
+    fn unpack(
+        form: u8,
+        previous: &mut Self::Last,
+        rest: &mut &[u8],
+    ) -> Option<(Incarnation, Self)> {
         if form == WHOLE {
             let whole;
             (whole, *rest) = unpack_whole(rest)?;
@@ -124,7 +163,11 @@ impl SimplePosition for Step {
             SAME => step.index = step.index.wrapping_add(1),
             LATER | OTHER => {
                 step.time = step.time.wrapping_add(read(rest)?.cast_signed());
-                let changes = if form == LATER { 1 } else { unzigzag(read(rest)?) };
+                let changes = if form == LATER {
+                    1
+                } else {
+                    unzigzag(read(rest)?)
+                };
                 (step.number, step.index) = (step.number.wrapping_add(changes), 0);
             }
             _ => return None,
@@ -140,12 +183,29 @@ fn unpack_whole(mut bytes: &[u8]) -> Option<((Incarnation, Step), &[u8])> {
     let time = unzigzag(read(&mut bytes)?);
     let number = unzigzag(read(&mut bytes)?);
     let index = u32::try_from(read(&mut bytes)?).ok()?;
-    Some(((incarnation, Step { time, author, number, index }), bytes))
+    Some((
+        (
+            incarnation,
+            Step {
+                time,
+                author,
+                number,
+                index,
+            },
+        ),
+        bytes,
+    ))
 }
 
 /// Returns true if a position can be encoded as a difference to the previous one.
-fn follows((incarnation, last): (Incarnation, Step), (new_incarnation, new): (Incarnation, Step)) -> bool {
-    let is_next = Step { index: last.index.wrapping_add(1), ..last } == new;
+fn follows(
+    (incarnation, last): (Incarnation, Step),
+    (new_incarnation, new): (Incarnation, Step),
+) -> bool {
+    let is_next = Step {
+        index: last.index.wrapping_add(1),
+        ..last
+    } == new;
     (incarnation, last.author) == (new_incarnation, new.author) && (is_next || new.index == 0)
 }
 
@@ -155,7 +215,9 @@ impl ListPosition {
         let mut path = left.path();
         let other = right.path();
         let last = path.len() - 1;
-        let beginning = other.get(..last).filter(|beginning| *beginning == &path[..last]);
+        let beginning = other
+            .get(..last)
+            .filter(|beginning| *beginning == &path[..last]);
         // Without a common beginning, everything that begins like the left one comes before the right one.
         let room = match beginning.and_then(|_| other.get(last)) {
             Some(next) => next.time.saturating_sub(path[last].time) / 2,
@@ -163,13 +225,26 @@ impl ListPosition {
         };
         if room > 0 {
             let time = path[last].time.saturating_add(room);
-            path[last] = Step { time, author, number, index: 0 };
+            path[last] = Step {
+                time,
+                author,
+                number,
+                index: 0,
+            };
         } else {
             let next = other.get(path.len()).filter(|_| other.starts_with(&path));
             let time = next.map_or(0, |next| next.time.saturating_sub(ROOM));
-            path.push(Step { time, author, number, index: 0 });
+            path.push(Step {
+                time,
+                author,
+                number,
+                index: 0,
+            });
         }
-        Self { first: path[0], more: path.split_off(1) }
+        Self {
+            first: path[0],
+            more: path.split_off(1),
+        }
     }
 
     fn path(&self) -> Vec<Step> {
@@ -179,7 +254,10 @@ impl ListPosition {
 
 impl From<Step> for ListPosition {
     fn from(first: Step) -> Self {
-        Self { first, more: Vec::new() }
+        Self {
+            first,
+            more: Vec::new(),
+        }
     }
 }
 
@@ -207,7 +285,14 @@ mod tests {
     fn there_is_a_place_between_any_two_neighbours() {
         for seed in 0..20 {
             let mut rng = fastrand::Rng::with_seed(seed);
-            let step = |time, number| ListPosition::from(Step { time, author: 1, number, index: 0 });
+            let step = |time, number| {
+                ListPosition::from(Step {
+                    time,
+                    author: 1,
+                    number,
+                    index: 0,
+                })
+            };
             let mut all = vec![step(5, 1), step(5, 2), step(7, 3)];
             let mut at = 1;
             for number in 4..2_000 {

@@ -8,8 +8,8 @@ use serde_bytes::Bytes;
 use super::Members;
 use crate::keyspace::Content;
 use crate::protocol::{
-    Args, ErrorReply, Null, Output, Random, Result, Scan, Scanned, ToReply, at_least, distinct_indexes, is,
-    optional_count, reply, unlimited,
+    Args, ErrorReply, Null, Output, Random, Result, Scan, Scanned, ToReply, at_least,
+    distinct_indexes, is, optional_count, reply, unlimited,
 };
 use crate::store::{Portable, Store, races};
 use crate::types::{Change, as_bytes, distinct, distinct_names};
@@ -22,9 +22,14 @@ fn names(set: Option<&Members>) -> Vec<&[u8]> {
 }
 
 pub(crate) fn sadd(store: &mut Store, args: Args<'_>, out: &mut dyn Output) -> Result {
-    let [key, members @ ..] = args else { return Err(ErrorReply::SYNTAX) };
+    let [key, members @ ..] = args else {
+        return Err(ErrorReply::SYNTAX);
+    };
     let set = store.part::<Members>(key)?;
-    let new = members.iter().copied().filter(|member| set.is_none_or(|set| !set.contains(member)));
+    let new = members
+        .iter()
+        .copied()
+        .filter(|member| set.is_none_or(|set| !set.contains(member)));
     let new = distinct_names(new);
     store.refresh(key);
     write_members(store, key, members, new.is_empty());
@@ -33,9 +38,14 @@ pub(crate) fn sadd(store: &mut Store, args: Args<'_>, out: &mut dyn Output) -> R
 }
 
 pub(crate) fn srem(store: &mut Store, args: Args<'_>, out: &mut dyn Output) -> Result {
-    let [key, members @ ..] = args else { return Err(ErrorReply::SYNTAX) };
+    let [key, members @ ..] = args else {
+        return Err(ErrorReply::SYNTAX);
+    };
     let set = store.part::<Members>(key)?;
-    let there = members.iter().copied().filter(|member| set.is_some_and(|set| set.contains(member)));
+    let there = members
+        .iter()
+        .copied()
+        .filter(|member| set.is_some_and(|set| set.contains(member)));
     let there = distinct_names(there);
     if !there.is_empty() {
         remove_members(store, key, &there);
@@ -45,7 +55,9 @@ pub(crate) fn srem(store: &mut Store, args: Args<'_>, out: &mut dyn Output) -> R
 
 pub(crate) fn smove(store: &mut Store, args: Args<'_>, out: &mut dyn Output) -> Result {
     let [from, to, member] = [args[0], args[1], args[2]];
-    let Some(set) = store.part::<Members>(from)? else { return reply(out, 0_i64) };
+    let Some(set) = store.part::<Members>(from)? else {
+        return reply(out, 0_i64);
+    };
     let is_there = set.contains(member);
     store.part::<Members>(to)?;
     if is_there && from != to {
@@ -62,20 +74,29 @@ pub(crate) fn scard(store: &mut Store, args: Args<'_>, out: &mut dyn Output) -> 
 }
 
 pub(crate) fn sismember(store: &mut Store, args: Args<'_>, out: &mut dyn Output) -> Result {
-    reply(out, store.part::<Members>(args[0])?.is_some_and(|set| set.contains(args[1])))
+    reply(
+        out,
+        store
+            .part::<Members>(args[0])?
+            .is_some_and(|set| set.contains(args[1])),
+    )
 }
 
 pub(crate) fn smismember(store: &mut Store, args: Args<'_>, out: &mut dyn Output) -> Result {
     let set = store.part::<Members>(args[0])?;
     out.array(args.len() - 1);
-    args[1..].iter().for_each(|member| set.is_some_and(|set| set.contains(member)).write_to(out));
+    args[1..]
+        .iter()
+        .for_each(|member| set.is_some_and(|set| set.contains(member)).write_to(out));
     Ok(())
 }
 
 pub(crate) fn smembers(store: &mut Store, args: Args<'_>, out: &mut dyn Output) -> Result {
     let set = store.part::<Members>(args[0])?;
     out.set(set.map_or(0, Members::len));
-    set.into_iter().flat_map(Members::names).for_each(|member| out.bulk(member));
+    set.into_iter()
+        .flat_map(Members::names)
+        .for_each(|member| out.bulk(member));
     Ok(())
 }
 
@@ -111,13 +132,25 @@ pub(crate) fn spop(store: &mut Store, args: Args<'_>, out: &mut dyn Output) -> R
     let key = args[0];
     let taken: Vec<Vec<u8>> = store.part::<Members>(key)?.map_or_else(Vec::new, |set| {
         let indexes = distinct_indexes(set.len(), count.unwrap_or(1), &mut rng);
-        indexes.into_iter().filter_map(|index| set.nth(index)).map(<[u8]>::to_vec).collect()
+        indexes
+            .into_iter()
+            .filter_map(|index| set.nth(index))
+            .map(<[u8]>::to_vec)
+            .collect()
     });
     store.rng = rng;
     if !taken.is_empty() {
-        remove_members(store, key, &taken.iter().map(Vec::as_slice).collect::<Vec<_>>());
+        remove_members(
+            store,
+            key,
+            &taken.iter().map(Vec::as_slice).collect::<Vec<_>>(),
+        );
     }
-    if count.is_some() { reply_with_set(&taken, out) } else { reply(out, taken.first()) }
+    if count.is_some() {
+        reply_with_set(&taken, out)
+    } else {
+        reply(out, taken.first())
+    }
 }
 
 /// Combines sets. The result is sorted.
@@ -142,8 +175,14 @@ pub(crate) fn intersection<'a>(store: &'a Store, keys: &[&[u8]]) -> Result<Vec<&
 }
 
 /// Returns the members that all sets have. Each is searched when the iterator reaches it.
-fn common<'a>(store: &'a Store, keys: &[&[u8]]) -> Result<impl Iterator<Item = &'a [u8]> + use<'a>> {
-    let sets = keys.iter().map(|key| store.part::<Members>(key)).collect::<Result<Vec<_>, _>>()?;
+fn common<'a>(
+    store: &'a Store,
+    keys: &[&[u8]],
+) -> Result<impl Iterator<Item = &'a [u8]> + use<'a>> {
+    let sets = keys
+        .iter()
+        .map(|key| store.part::<Members>(key))
+        .collect::<Result<Vec<_>, _>>()?;
     let sets: Vec<_> = sets.into_iter().collect::<Option<_>>().unwrap_or_default();
     let smallest = sets.iter().copied().min_by_key(|set| set.len());
     let members = smallest.into_iter().flat_map(Members::names);
@@ -156,7 +195,9 @@ pub(crate) fn difference<'a>(store: &'a Store, keys: &[&[u8]]) -> Result<Vec<&'a
     for key in &keys[1..] {
         // Each key costs time in proportion to its own size at most.
         match store.part::<Members>(key)? {
-            Some(other) if other.len() < difference.len() / SMALLER => removed.extend(other.names()),
+            Some(other) if other.len() < difference.len() / SMALLER => {
+                removed.extend(other.names())
+            }
             Some(other) => difference.retain(|member| !other.contains(member)),
             None => {}
         }
@@ -181,13 +222,20 @@ pub(crate) fn store_result(
     combine: Combine,
     out: &mut dyn Output,
 ) -> Result {
-    let members: Vec<_> = combine(store, &args[1..])?.into_iter().map(<[u8]>::to_vec).collect();
+    let members: Vec<_> = combine(store, &args[1..])?
+        .into_iter()
+        .map(<[u8]>::to_vec)
+        .collect();
     if store.keys.table().find(args[0]).is_some() {
         store.clear(args[0]);
     }
     if !members.is_empty() {
         store.refresh(args[0]);
-        add_members(store, args[0], &members.iter().map(Vec::as_slice).collect::<Vec<_>>());
+        add_members(
+            store,
+            args[0],
+            &members.iter().map(Vec::as_slice).collect::<Vec<_>>(),
+        );
     }
     reply(out, members.len())
 }
@@ -213,14 +261,20 @@ pub(crate) fn add_members(store: &mut Store, key: &[u8], members: &[&[u8]]) {
 
 /// Adds members. `are_known` is true if the set has all of them.
 fn write_members(store: &mut Store, key: &[u8], members: &[&[u8]], are_known: bool) {
-    store.make(&Change::Add { key: Bytes::new(key), members: as_bytes(members) });
+    store.make(&Change::Add {
+        key: Bytes::new(key),
+        members: as_bytes(members),
+    });
     if !are_known {
         store.notify(key);
     }
 }
 
 fn remove_members(store: &mut Store, key: &[u8], members: &[&[u8]]) {
-    store.change(&Change::Remove { key: Bytes::new(key), members: as_bytes(members) });
+    store.change(&Change::Remove {
+        key: Bytes::new(key),
+        members: as_bytes(members),
+    });
     races::note_removed(store, key, members);
 }
 
@@ -230,7 +284,9 @@ impl Portable for Members {
     }
 
     fn write_dump(store: &mut Store, key: &[u8], value: &Value) -> Option<()> {
-        let Value::Set(members) = value else { return None };
+        let Value::Set(members) = value else {
+            return None;
+        };
         add_members(store, key, &members.iter().collect::<Vec<_>>());
         Some(())
     }

@@ -53,7 +53,10 @@ pub(crate) struct Member<'a> {
 /// A member's additions in a [block](Block). Form 0 is one by the origin's incarnation, form 1 a list.
 impl Packed for Additions {
     fn origin(&self) -> Origin {
-        Origin { dot: self.first().copied().unwrap_or(Dot::MIN), time: 0 }
+        Origin {
+            dot: self.first().copied().unwrap_or(Dot::MIN),
+            time: 0,
+        }
     }
 
     fn is_vacant(&self) -> bool {
@@ -102,8 +105,11 @@ impl Members {
                 additions.retain(|dot| !author.has_seen(*dot));
                 additions.push(author.dot);
             };
-            let is_added =
-                if let Self::Small(block) = self { block.change(member, add).is_ok() } else { false };
+            let is_added = if let Self::Small(block) = self {
+                block.change(member, add).is_ok()
+            } else {
+                false
+            };
             if !is_added {
                 self.large_mut(seed).add(author, member);
             }
@@ -115,7 +121,11 @@ impl Members {
         for member in members {
             match self {
                 Self::Large(large) => {
-                    large.table.find(member).into_iter().for_each(|cell| large.remove_at(author, cell));
+                    large
+                        .table
+                        .find(member)
+                        .into_iter()
+                        .for_each(|cell| large.remove_at(author, cell));
                 }
                 Self::Small(block) => {
                     if let Ok(entry) = block.find(member) {
@@ -131,18 +141,27 @@ impl Members {
     /// Returns the table of the members. If there is none yet, it is made.
     fn large_mut(&mut self, seed: u64) -> &mut MemberTable {
         if let Self::Small(block) = self {
-            let mut large = MemberTable { table: Table::new(seed), more: BTreeSet::new() };
+            let mut large = MemberTable {
+                table: Table::new(seed),
+                more: BTreeSet::new(),
+            };
             for (member, additions) in block.iter() {
                 additions.iter().for_each(|dot| large.insert(member, *dot));
             }
             *self = Self::Large(Box::new(large));
         }
-        let Self::Large(large) = self else { unreachable!("the table was just made") };
+        let Self::Large(large) = self else {
+            unreachable!("the table was just made")
+        };
         large
     }
 
     pub(crate) fn table(&self) -> Option<&Table<First>> {
-        if let Self::Large(large) = self { Some(&large.table) } else { None }
+        if let Self::Large(large) = self {
+            Some(&large.table)
+        } else {
+            None
+        }
     }
 
     /// Reads the block, or the member at a cell, so that it is cached. The result depends on it.
@@ -150,7 +169,10 @@ impl Members {
     pub(crate) fn touch(&self, cell: u32) -> u64 {
         match self {
             Self::Small(block) => block.touch(),
-            Self::Large(large) => large.table.value_at(cell).map_or(0, |[.., last]| (*last).into()),
+            Self::Large(large) => large
+                .table
+                .value_at(cell)
+                .map_or(0, |[.., last]| (*last).into()),
         }
     }
 
@@ -180,7 +202,10 @@ impl Members {
     pub(crate) fn nth(&self, index: usize) -> Option<&[u8]> {
         match self {
             Self::Small(block) => block.parts().nth(index).map(|(name, ..)| name),
-            Self::Large(large) => large.table.at(large.table.cells().nth(index)?).map(|(name, _)| name),
+            Self::Large(large) => large
+                .table
+                .at(large.table.cells().nth(index)?)
+                .map(|(name, _)| name),
         }
     }
 
@@ -194,7 +219,10 @@ impl Members {
     pub(crate) fn additions_of(&self, member: &[u8]) -> Additions {
         let additions = match self {
             Self::Small(block) => block.find(member).ok().map(|entry| block.value(&entry)),
-            Self::Large(large) => large.table.find(member).map(|cell| large.additions_at(cell)),
+            Self::Large(large) => large
+                .table
+                .find(member)
+                .map(|cell| large.additions_at(cell)),
         };
         additions.unwrap_or_default()
     }
@@ -204,7 +232,9 @@ impl MemberTable {
     fn add(&mut self, author: &Author<'_>, member: &[u8]) {
         let cell = self.table.find_or_insert(member, || author.dot.to_bytes());
         self.forget_more(author, cell);
-        let Some(first) = self.table.at_mut(cell) else { return };
+        let Some(first) = self.table.at_mut(cell) else {
+            return;
+        };
         let known = Dot::from_bytes(*first);
         if known == author.dot {
             return;
@@ -219,7 +249,9 @@ impl MemberTable {
     fn remove_at(&mut self, author: &Author<'_>, cell: u32) {
         self.forget_more(author, cell);
         let next = self.more_of(cell).next();
-        let Some(first) = self.table.at_mut(cell) else { return };
+        let Some(first) = self.table.at_mut(cell) else {
+            return;
+        };
         if !author.has_seen(Dot::from_bytes(*first)) {
             return;
         }
@@ -235,7 +267,10 @@ impl MemberTable {
         if self.more.is_empty() {
             return;
         }
-        let seen: SmallVec<[Dot; 1]> = self.more_of(cell).filter(|dot| author.has_seen(*dot)).collect();
+        let seen: SmallVec<[Dot; 1]> = self
+            .more_of(cell)
+            .filter(|dot| author.has_seen(*dot))
+            .collect();
         for dot in seen {
             self.more.remove(&(cell, dot));
         }
@@ -243,13 +278,19 @@ impl MemberTable {
 
     /// Returns the further additions of the member at a cell.
     fn more_of(&self, cell: u32) -> impl Iterator<Item = Dot> {
-        self.more.range((cell, Dot::MIN)..=(cell, Dot::MAX)).map(|(_, dot)| *dot)
+        self.more
+            .range((cell, Dot::MIN)..=(cell, Dot::MAX))
+            .map(|(_, dot)| *dot)
     }
 
     /// Adds an addition that is not known yet.
     fn insert(&mut self, member: &[u8], dot: Dot) {
         let cell = self.table.find_or_insert(member, || dot.to_bytes());
-        if self.table.at(cell).is_some_and(|(_, first)| *first != dot.to_bytes()) {
+        if self
+            .table
+            .at(cell)
+            .is_some_and(|(_, first)| *first != dot.to_bytes())
+        {
             self.more.insert((cell, dot));
         }
     }
@@ -260,7 +301,9 @@ impl MemberTable {
     }
 
     fn range(&self, cells: Range<u32>) -> impl Iterator<Item = (&[u8], Additions)> {
-        self.table.range(cells).map(|(cell, name, _)| (name, self.additions_at(cell)))
+        self.table
+            .range(cells)
+            .map(|(cell, name, _)| (name, self.additions_at(cell)))
     }
 
     /// Removes everything that the author had seen. Usually that is all, which takes little time.
@@ -282,15 +325,20 @@ impl MemberTable {
 
     fn split_off(&mut self, is_old: &dyn Fn(Dot) -> bool, older: &mut Self) {
         for cell in 0..u32::try_from(self.table.end()).unwrap_or(u32::MAX) {
-            let Some((name, first)) = self.table.at(cell) else { continue };
+            let Some((name, first)) = self.table.at(cell) else {
+                continue;
+            };
             let all = std::iter::once(Dot::from_bytes(*first)).chain(self.more_of(cell));
             let (old, new): (Additions, Additions) = all.partition(|dot| is_old(*dot));
             old.iter().for_each(|dot| older.insert(name, *dot));
             if old.is_empty() {
                 continue;
             }
-            old.iter().chain(&new).for_each(|dot| _ = self.more.remove(&(cell, *dot)));
-            if let (Some((first, more)), Some(known)) = (new.split_first(), self.table.at_mut(cell)) {
+            old.iter()
+                .chain(&new)
+                .for_each(|dot| _ = self.more.remove(&(cell, *dot)));
+            if let (Some((first, more)), Some(known)) = (new.split_first(), self.table.at_mut(cell))
+            {
                 *known = first.to_bytes();
                 self.more.extend(more.iter().map(|dot| (cell, *dot)));
             } else {
@@ -317,8 +365,10 @@ impl Part for Members {
     }
 
     fn encoding(&self, _: &History) -> &'static str {
-        let is_small =
-            self.len() <= SMALL && self.names().all(|name| crate::number::parse_integer(name).is_some());
+        let is_small = self.len() <= SMALL
+            && self
+                .names()
+                .all(|name| crate::number::parse_integer(name).is_some());
         if is_small { "intset" } else { "hashtable" }
     }
 
@@ -328,13 +378,23 @@ impl Part for Members {
     }
 
     fn memory(&self, _: &History, samples: usize) -> usize {
-        extrapolate(self.len(), self.names().take(samples).map(|name| ENTRY + name.len()))
+        extrapolate(
+            self.len(),
+            self.names().take(samples).map(|name| ENTRY + name.len()),
+        )
     }
 
     #[cfg(test)]
     fn dump(&self, history: &History) -> String {
-        let dots = |additions: Additions| super::sorted(additions.iter().map(|dot| history.wire_id(*dot)));
-        format!("{:?}", super::sorted(self.iter().map(|(name, found)| (Bytes::new(name), dots(found)))))
+        let dots =
+            |additions: Additions| super::sorted(additions.iter().map(|dot| history.wire_id(*dot)));
+        format!(
+            "{:?}",
+            super::sorted(
+                self.iter()
+                    .map(|(name, found)| (Bytes::new(name), dots(found)))
+            )
+        )
     }
 }
 
@@ -352,19 +412,23 @@ impl Container for Members {
     }
 
     fn has(&self, test: &dyn Fn(Dot) -> bool) -> bool {
-        self.iter().any(|(_, additions)| additions.into_iter().any(test))
+        self.iter()
+            .any(|(_, additions)| additions.into_iter().any(test))
     }
 
     fn split_off(&mut self, is_old: &dyn Fn(Dot) -> bool, seed: u64) -> Self {
         let mut older = Self::new(seed);
-        self.large_mut(seed).split_off(is_old, older.large_mut(seed));
+        self.large_mut(seed)
+            .split_off(is_old, older.large_mut(seed));
         older
     }
 
     fn join(&mut self, other: Self) {
         let large = self.large_mut(0);
         for (name, additions) in other.iter() {
-            additions.into_iter().for_each(|dot| large.insert(name, dot));
+            additions
+                .into_iter()
+                .for_each(|dot| large.insert(name, dot));
         }
     }
 
@@ -388,21 +452,32 @@ impl Container for Members {
     }
 
     fn end(&self) -> usize {
-        self.table().map_or(usize::from(!self.is_empty()), Table::end)
+        self.table()
+            .map_or(usize::from(!self.is_empty()), Table::end)
     }
 
     fn size_at(&self, cell: u32) -> usize {
         match self {
             Self::Small(block) if cell == 0 => block.snapshot_size(),
             Self::Small(_) => 0,
-            Self::Large(large) => large.table.at(cell).map_or(0, |(name, _)| OVERHEAD + name.len()),
+            Self::Large(large) => large
+                .table
+                .at(cell)
+                .map_or(0, |(name, _)| OVERHEAD + name.len()),
         }
     }
 
     fn snapshot(&self, cells: Range<u32>) -> Self::Snapshot<'_> {
-        let member = |(name, additions)| Member { name: Bytes::new(name), additions };
+        let member = |(name, additions)| Member {
+            name: Bytes::new(name),
+            additions,
+        };
         match self {
-            Self::Small(block) => block.iter().filter(|_| cells.contains(&0)).map(member).collect(),
+            Self::Small(block) => block
+                .iter()
+                .filter(|_| cells.contains(&0))
+                .map(member)
+                .collect(),
             Self::Large(large) => large.range(cells).map(member).collect(),
         }
     }
@@ -420,8 +495,13 @@ impl Container for Members {
 
     fn merge(&mut self, other: &Self, sides: &Sides, _: &History, seed: u64) {
         let ours = std::mem::take(self);
-        for name in ours.names().chain(other.names().filter(|name| !ours.contains(name))) {
-            for dot in sides.merge(&ours.additions_of(name), &other.additions_of(name), |dot| *dot) {
+        for name in ours
+            .names()
+            .chain(other.names().filter(|name| !ours.contains(name)))
+        {
+            for dot in sides.merge(&ours.additions_of(name), &other.additions_of(name), |dot| {
+                *dot
+            }) {
                 self.add(&Author { dot, seen: &[] }, &[Bytes::new(name)], seed);
             }
         }

@@ -9,10 +9,12 @@ use super::{Generations, encode_for_readers};
 use crate::protocol::{Args, ErrorReply, Null, OptionParser, Output, Result, reply, unsigned};
 use crate::store::Store;
 
-const REMOVED: ErrorReply =
-    ErrorReply::new("REMOVED the state of this generation was deleted, has expired or was replaced");
-const NO_GENERATION: ErrorReply =
-    ErrorReply::new("BADSTATE the generation is damaged: send what QUIPU.STATE GENERATION returned");
+const REMOVED: ErrorReply = ErrorReply::new(
+    "REMOVED the state of this generation was deleted, has expired or was replaced",
+);
+const NO_GENERATION: ErrorReply = ErrorReply::new(
+    "BADSTATE the generation is damaged: send what QUIPU.STATE GENERATION returned",
+);
 
 /// `QUIPU.STATE JOIN key bytes [GENERATION generation] [MAXSIZE bytes] [CREATE]`: replies whether there were news.
 pub(crate) fn join(store: &mut Store, args: Args<'_>, out: &mut dyn Output) -> Result {
@@ -35,7 +37,10 @@ pub(crate) fn join(store: &mut Store, args: Args<'_>, out: &mut dyn Output) -> R
 
 /// `QUIPU.STATE GET key`: replies with the value as JSON.
 pub(crate) fn get(store: &mut Store, args: Args<'_>, out: &mut dyn Output) -> Result {
-    reply(out, state_at(store, args[0])?.map(|state| state.to_json(store.now())))
+    reply(
+        out,
+        state_at(store, args[0])?.map(|state| state.to_json(store.now())),
+    )
 }
 
 /// `QUIPU.STATE VERSION key`.
@@ -45,11 +50,19 @@ pub(crate) fn version(store: &mut Store, args: Args<'_>, out: &mut dyn Output) -
 
 /// `QUIPU.STATE SINCE key version`: replies with what a replica of this version lacks.
 pub(crate) fn since(store: &mut Store, args: Args<'_>, out: &mut dyn Output) -> Result {
-    let Some(state) = state_at(store, args[0])? else { return reply(out, Null) };
+    let Some(state) = state_at(store, args[0])? else {
+        return reply(out, Null);
+    };
     // A delta alone cannot always tell which of its text is deleted.
     let mut state = state.clone();
     state.drop_deleted_text();
-    reply(out, state.since(args[1]).map_err(|error| refusal("version", &error))?.encode())
+    reply(
+        out,
+        state
+            .since(args[1])
+            .map_err(|error| refusal("version", &error))?
+            .encode(),
+    )
 }
 
 /// `QUIPU.STATE GENERATION key [known]`: replies with the generation, unless the known one was removed.
@@ -67,10 +80,16 @@ pub(crate) fn generation(store: &mut Store, args: Args<'_>, out: &mut dyn Output
 /// is empty if nothing has changed, and null if the cursor is unknown: the reader then needs `SINCE`.
 pub(crate) fn changes(store: &mut Store, args: Args<'_>, out: &mut dyn Output) -> Result {
     let start = store.rng.u64(..);
-    let Some(generations) = store.part::<Generations>(args[0])? else { return reply(out, Null) };
+    let Some(generations) = store.part::<Generations>(args[0])? else {
+        return reply(out, Null);
+    };
     let recent = generations.recent.get_or_init(|| RecentDeltas::new(start));
-    let cursor = str::from_utf8(args[1]).ok().and_then(|digits| u64::from_str_radix(digits, 16).ok());
-    let delta = cursor.and_then(|cursor| recent.after(cursor)).and_then(|deltas| joined(&deltas));
+    let cursor = str::from_utf8(args[1])
+        .ok()
+        .and_then(|digits| u64::from_str_radix(digits, 16).ok());
+    let delta = cursor
+        .and_then(|cursor| recent.after(cursor))
+        .and_then(|deltas| joined(&deltas));
     out.array(2);
     out.bulk(format!("{:x}", recent.cursor()).as_bytes());
     reply(out, delta)
@@ -78,7 +97,9 @@ pub(crate) fn changes(store: &mut Store, args: Args<'_>, out: &mut dyn Output) -
 
 /// Returns the join of encoded deltas.
 fn joined(deltas: &[&[u8]]) -> Option<Vec<u8>> {
-    let [first, others @ ..] = deltas else { return Some(Vec::new()) };
+    let [first, others @ ..] = deltas else {
+        return Some(Vec::new());
+    };
     if others.is_empty() {
         return Some(first.to_vec());
     }
@@ -90,14 +111,20 @@ fn joined(deltas: &[&[u8]]) -> Option<Vec<u8>> {
 }
 
 fn state_at<'a>(store: &'a Store, key: &[u8]) -> Result<Option<&'a AnyState>> {
-    Ok(store.part(key)?.and_then(Generations::visible).map(super::MeasuredState::state))
+    Ok(store
+        .part(key)?
+        .and_then(Generations::visible)
+        .map(super::MeasuredState::state))
 }
 
 /// The id by which all sites know the change that created a generation.
 type Creation = (ReplicaId, u64);
 
 fn creations_at(store: &Store, key: &[u8]) -> Result<Vec<Creation>> {
-    let dots = store.part(key)?.into_iter().flat_map(Generations::creations);
+    let dots = store
+        .part(key)?
+        .into_iter()
+        .flat_map(Generations::creations);
     let mut creations: Vec<_> = dots.map(|dot| store.history.wire_id(dot)).collect();
     creations.sort();
     Ok(creations)
@@ -106,10 +133,17 @@ fn creations_at(store: &Store, key: &[u8]) -> Result<Vec<Creation>> {
 /// Fails if this site knows the creation of each named generation, and has none of them any more. A site
 /// that lags or has lost its data cannot tell, and accepts the client's copy.
 fn check_generation(store: &Store, key: &[u8], known: &[u8]) -> Result {
-    let known = parse_name(known).filter(|known| !known.is_empty()).ok_or(NO_GENERATION)?;
+    let known = parse_name(known)
+        .filter(|known| !known.is_empty())
+        .ok_or(NO_GENERATION)?;
     let alive = creations_at(store, key)?;
-    let is_removed = |creation: &Creation| store.knows_change(*creation) && !alive.contains(creation);
-    if known.iter().all(is_removed) { Err(REMOVED) } else { Ok(()) }
+    let is_removed =
+        |creation: &Creation| store.knows_change(*creation) && !alive.contains(creation);
+    if known.iter().all(is_removed) {
+        Err(REMOVED)
+    } else {
+        Ok(())
+    }
 }
 
 /// Returns the name of the generations of a key. It is in hex, because the name of a site can be any text.

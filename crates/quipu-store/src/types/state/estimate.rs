@@ -43,23 +43,40 @@ pub(super) struct EstimateCell(Mutex<SizeEstimate>);
 
 impl SizeEstimate {
     pub(super) fn new(measured: usize) -> Self {
-        Self { measured, changes: DeltaSize::default(), next_trial: 0 }
+        Self {
+            measured,
+            changes: DeltaSize::default(),
+            next_trial: 0,
+        }
     }
 
     pub(super) fn with_measurement(self, measured: usize) -> Self {
-        Self { measured, changes: DeltaSize::default(), ..self }
+        Self {
+            measured,
+            changes: DeltaSize::default(),
+            ..self
+        }
     }
 
     pub(super) const fn with_delta(self, delta: DeltaSize) -> Self {
         let bytes = self.changes.bytes + delta.bytes;
         let deleted = self.changes.deleted.saturating_add(delta.deleted);
-        Self { changes: DeltaSize { bytes, deleted }, ..self }
+        Self {
+            changes: DeltaSize { bytes, deleted },
+            ..self
+        }
     }
 
     /// Notes a trial that has ended in a refusal. It has changed nothing, so a client could repeat it for ever.
     pub(super) fn with_refusal(self, now: u64) -> Self {
         let earliest = now.saturating_sub(BURST * self.pause());
-        Self { next_trial: self.next_trial.clamp(earliest, now).saturating_add(self.pause()), ..self }
+        Self {
+            next_trial: self
+                .next_trial
+                .clamp(earliest, now)
+                .saturating_add(self.pause()),
+            ..self
+        }
     }
 
     /// Returns the size in bytes. It errs on the high side.

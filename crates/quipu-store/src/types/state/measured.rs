@@ -29,7 +29,11 @@ impl MeasuredState {
     /// Decodes a change or a part of a snapshot. Its author has checked it, so only damage makes this fail.
     pub(super) fn decode(bytes: &[u8]) -> Option<Self> {
         let estimate = EstimateCell::new(SizeEstimate::new(bytes.len()));
-        Some(Self { state: AnyState::decode(bytes).ok()?, estimate, growth: 0 })
+        Some(Self {
+            state: AnyState::decode(bytes).ok()?,
+            estimate,
+            growth: 0,
+        })
     }
 
     pub(super) fn merge(&mut self, other: &Self) {
@@ -96,7 +100,13 @@ impl MeasuredState {
     /// Returns the size after joining a delta of `length` bytes, if that exceeds `limit`. It can be an
     /// [estimate](SizeEstimate). Otherwise the caller must join the delta. One that is found not to make the state
     /// larger fits, so that a full state can shrink.
-    pub(super) fn excess(&self, delta: &AnyState, length: usize, limit: usize, now: u64) -> Option<usize> {
+    pub(super) fn excess(
+        &self,
+        delta: &AnyState,
+        length: usize,
+        limit: usize,
+        now: u64,
+    ) -> Option<usize> {
         let estimate = self.estimate.get();
         let estimated = estimate.size() + length;
         if estimated <= limit {
@@ -110,19 +120,28 @@ impl MeasuredState {
         joined.merge(delta);
         let size = encode_for_readers(joined).len();
 
-        let current = (size > limit).then(|| estimate.exact().unwrap_or_else(|| self.encode().len()));
+        let current =
+            (size > limit).then(|| estimate.exact().unwrap_or_else(|| self.encode().len()));
         if let Some(current) = current.filter(|current| size > *current) {
-            self.estimate.set(estimate.with_measurement(current).with_refusal(now));
+            self.estimate
+                .set(estimate.with_measurement(current).with_refusal(now));
             return Some(size);
         }
 
         // The join adds the length again.
-        self.estimate.set(estimate.with_measurement(size.saturating_sub(length)));
+        self.estimate
+            .set(estimate.with_measurement(size.saturating_sub(length)));
         None
     }
 
     fn size_of(&self, delta: &AnyState, bytes: usize) -> DeltaSize {
-        DeltaSize { bytes, deleted: self.state.characters_deleted_by(delta).unwrap_or(usize::MAX) }
+        DeltaSize {
+            bytes,
+            deleted: self
+                .state
+                .characters_deleted_by(delta)
+                .unwrap_or(usize::MAX),
+        }
     }
 }
 
@@ -138,6 +157,7 @@ impl Serialize for MeasuredState {
 
 impl<'de> Deserialize<'de> for MeasuredState {
     fn deserialize<D: Deserializer<'de>>(deserializer: D) -> Result<Self, D::Error> {
-        Self::decode(<&Bytes>::deserialize(deserializer)?).ok_or_else(|| D::Error::custom("damaged state"))
+        Self::decode(<&Bytes>::deserialize(deserializer)?)
+            .ok_or_else(|| D::Error::custom("damaged state"))
     }
 }

@@ -83,7 +83,9 @@ impl Generations {
 
     /// Returns the state that readers see.
     fn visible(&self) -> Option<&MeasuredState> {
-        self.union.as_ref().or_else(|| Some(&self.all.first()?.content))
+        self.union
+            .as_ref()
+            .or_else(|| Some(&self.all.first()?.content))
     }
 
     /// Returns the changes that created the generations.
@@ -92,15 +94,23 @@ impl Generations {
     }
 
     fn of(all: Vec<Generation>, mut dispute: Dispute) -> Self {
-        let union = all.split_first().filter(|(_, others)| !others.is_empty()).map(|(first, others)| {
-            let mut union = first.content.clone();
-            for other in others {
-                dispute.note_delta(union.disputes(&other.content));
-                union.merge(&other.content);
-            }
-            union
-        });
-        Self { all, union, recent: OnceLock::new(), dispute }
+        let union = all
+            .split_first()
+            .filter(|(_, others)| !others.is_empty())
+            .map(|(first, others)| {
+                let mut union = first.content.clone();
+                for other in others {
+                    dispute.note_delta(union.disputes(&other.content));
+                    union.merge(&other.content);
+                }
+                union
+            });
+        Self {
+            all,
+            union,
+            recent: OnceLock::new(),
+            dispute,
+        }
     }
 
     /// Adds generations. Those that are known already are joined.
@@ -110,7 +120,10 @@ impl Generations {
         }
         let mut all = std::mem::take(&mut self.all);
         for generation in new {
-            match all.iter_mut().find(|known| known.created == generation.created) {
+            match all
+                .iter_mut()
+                .find(|known| known.created == generation.created)
+            {
                 Some(known) => known.content.merge(&generation.content),
                 None => all.push(generation),
             }
@@ -120,7 +133,10 @@ impl Generations {
 
     /// Takes out the generations whose creation passes a test.
     fn take(&mut self, test: &dyn Fn(Dot) -> bool) -> Vec<Generation> {
-        let taken: Vec<_> = self.all.extract_if(.., |generation| test(generation.created)).collect();
+        let taken: Vec<_> = self
+            .all
+            .extract_if(.., |generation| test(generation.created))
+            .collect();
         if !taken.is_empty() {
             *self = Self::of(std::mem::take(&mut self.all), self.dispute);
         }
@@ -128,18 +144,28 @@ impl Generations {
     }
 
     fn join_delta(&mut self, bytes: &[u8], author: &Author<'_>) {
-        let Some(delta) = self.decode_for(bytes, author) else { return };
-        self.dispute.note_delta(self.visible().is_some_and(|visible| visible.disputes_delta(&delta)));
-        self.seen_by(author).for_each(|content| content.merge(&delta));
+        let Some(delta) = self.decode_for(bytes, author) else {
+            return;
+        };
+        self.dispute.note_delta(
+            self.visible()
+                .is_some_and(|visible| visible.disputes_delta(&delta)),
+        );
+        self.seen_by(author)
+            .for_each(|content| content.merge(&delta));
         if let Some(recent) = self.recent.get_mut() {
             recent.push(bytes);
         }
     }
 
     fn settle(&mut self, round: u64, bytes: &[u8], author: &Author<'_>) {
-        let (Some(state), Some(visible)) = (self.decode_for(bytes, author), self.visible()) else { return };
+        let (Some(state), Some(visible)) = (self.decode_for(bytes, author), self.visible()) else {
+            return;
+        };
         let (differs, is_complete) = (visible.disputes(&state), state.includes(visible));
-        let wins = self.dispute.note_settlement(round, bytes, differs, is_complete);
+        let wins = self
+            .dispute
+            .note_settlement(round, bytes, differs, is_complete);
 
         for content in self.seen_by(author) {
             if wins {
@@ -153,13 +179,19 @@ impl Generations {
 
     /// Decodes a delta, unless the generations that its author had seen are all removed.
     fn decode_for(&self, bytes: &[u8], author: &Author<'_>) -> Option<MeasuredState> {
-        self.has(&|created| is_seen(created, author)).then(|| MeasuredState::decode(bytes)).flatten()
+        self.has(&|created| is_seen(created, author))
+            .then(|| MeasuredState::decode(bytes))
+            .flatten()
     }
 
     /// Returns the states into which a delta of an author is joined.
     fn seen_by(&mut self, author: &Author<'_>) -> impl Iterator<Item = &mut MeasuredState> {
-        let seen = self.all.iter_mut().filter(|generation| is_seen(generation.created, author));
-        seen.map(|generation| &mut generation.content).chain(&mut self.union)
+        let seen = self
+            .all
+            .iter_mut()
+            .filter(|generation| is_seen(generation.created, author));
+        seen.map(|generation| &mut generation.content)
+            .chain(&mut self.union)
     }
 }
 
@@ -177,7 +209,8 @@ impl Part for Generations {
         match change {
             StateChange::Create(bytes) => {
                 let created = cx.author.dot;
-                let generation = MeasuredState::decode(bytes).map(|content| Generation { created, content });
+                let generation =
+                    MeasuredState::decode(bytes).map(|content| Generation { created, content });
                 self.add(generation.into_iter().collect());
             }
             StateChange::Join(bytes) => self.join_delta(bytes, cx.author),
@@ -210,25 +243,40 @@ impl Part for Generations {
     }
 
     fn encoding(&self, _: &History) -> &'static str {
-        self.visible().map_or("raw", |content| content.state().type_name())
+        self.visible()
+            .map_or("raw", |content| content.state().type_name())
     }
 
     fn put_rdb(&self, bytes: &mut Vec<u8>, _: &History) -> u8 {
-        let state = self.visible().map(MeasuredState::encode).unwrap_or_default();
+        let state = self
+            .visible()
+            .map(MeasuredState::encode)
+            .unwrap_or_default();
         put_text(bytes, &[DUMP_PREFIX, &state].concat());
         mark::STRING
     }
 
     fn memory(&self, _: &History, _: usize) -> usize {
-        let copies = self.all.iter().map(|generation| &generation.content).chain(&self.union);
+        let copies = self
+            .all
+            .iter()
+            .map(|generation| &generation.content)
+            .chain(&self.union);
         let recent = self.recent.get().map_or(0, RecentDeltas::size);
         copies.map(|content| ENTRY + content.size()).sum::<usize>() + recent
     }
 
     #[cfg(test)]
     fn dump(&self, history: &History) -> String {
-        let all = self.all.iter().map(|one| (history.wire_id(one.created), one.content.encode()));
-        format!("{:?} {:?}", super::sorted(all), self.visible().map(MeasuredState::encode))
+        let all = self
+            .all
+            .iter()
+            .map(|one| (history.wire_id(one.created), one.content.encode()));
+        format!(
+            "{:?} {:?}",
+            super::sorted(all),
+            self.visible().map(MeasuredState::encode)
+        )
     }
 }
 
@@ -258,7 +306,12 @@ impl Container for Generations {
     fn merge(&mut self, other: &Self, sides: &Sides, _: &History, _: u64) {
         self.take(&|created| sides.theirs.has(created) && !other.has(&|dot| dot == created));
         let is_alive = |created: Dot| !sides.ours.has(created) || self.has(&|dot| dot == created);
-        let theirs = other.all.iter().filter(|generation| is_alive(generation.created)).cloned().collect();
+        let theirs = other
+            .all
+            .iter()
+            .filter(|generation| is_alive(generation.created))
+            .cloned()
+            .collect();
         self.add(theirs);
     }
 
@@ -268,7 +321,10 @@ impl Container for Generations {
     }
 
     fn size_at(&self, cell: u32) -> usize {
-        self.snapshot(cell..cell + 1).iter().map(|generation| OVERHEAD + generation.content.size()).sum()
+        self.snapshot(cell..cell + 1)
+            .iter()
+            .map(|generation| OVERHEAD + generation.content.size())
+            .sum()
     }
 
     fn snapshot(&self, cells: Range<u32>) -> Self::Snapshot<'_> {
@@ -276,7 +332,10 @@ impl Container for Generations {
     }
 
     fn restore(&mut self, snapshot: Self::Snapshot<'_>, name: &impl Fn(Dot) -> Dot) {
-        let renamed = |old: Generation| Generation { created: name(old.created), ..old };
+        let renamed = |old: Generation| Generation {
+            created: name(old.created),
+            ..old
+        };
         self.add(snapshot.into_owned().into_iter().map(renamed).collect());
     }
 }

@@ -27,7 +27,11 @@ pub(super) struct RecentDeltas {
 impl RecentDeltas {
     /// Begins at a random cursor.
     pub(super) const fn new(cursor: u64) -> Self {
-        Self { deltas: VecDeque::new(), size: 0, cursor }
+        Self {
+            deltas: VecDeque::new(),
+            size: 0,
+            cursor,
+        }
     }
 
     pub(super) fn push(&mut self, delta: &[u8]) {
@@ -52,8 +56,17 @@ impl RecentDeltas {
 
     /// Returns the deltas after a cursor, or `None` if the cursor is unknown or too old.
     pub(super) fn after(&self, cursor: u64) -> Option<Vec<&[u8]>> {
-        let mut cursors = self.deltas.iter().map(|(before, _)| *before).chain([self.cursor]);
+        let mut cursors = self
+            .deltas
+            .iter()
+            .map(|(before, _)| *before)
+            .chain([self.cursor]);
         let first = cursors.position(|known| known == cursor)?;
-        Some(self.deltas.range(first..).map(|(_, delta)| &**delta).collect())
+        Some(
+            self.deltas
+                .range(first..)
+                .map(|(_, delta)| &**delta)
+                .collect(),
+        )
     }
 }

@@ -3,30 +3,40 @@
 use fastrand::Rng;
 use quipu_crdt::text::Offset;
 use quipu_crdt::{
-    Cart, Causal, Document, GCounter, Json, Lattice, MvRegister, OrSet, ResettableCounter, RwSet, Step, Text,
-    wire,
+    Cart, Causal, Document, GCounter, Json, Lattice, MvRegister, OrSet, ResettableCounter, RwSet,
+    Step, Text, wire,
 };
 
 use super::MeasuredState;
 use crate::testing::{
-    bulk, call, frames_of, id, ok, old_store, pair, pass, receive_all, restored, say, store, store_at,
+    bulk, call, frames_of, id, ok, old_store, pair, pass, receive_all, restored, say, store,
+    store_at,
 };
 use crate::{Reply, Store, settle_disputes};
 
 const NEWS: Reply = Reply::Integer(1);
 
 fn state(store: &mut Store, subcommand: &str, args: &[&[u8]]) -> Reply {
-    call(store, &[&[b"QUIPU.STATE", subcommand.as_bytes(), b"k"], args].concat())
+    call(
+        store,
+        &[&[b"QUIPU.STATE", subcommand.as_bytes(), b"k"], args].concat(),
+    )
 }
 
 fn bytes(reply: Reply) -> Vec<u8> {
-    let Reply::Bulk(bytes) = reply else { panic!("{reply:?}") };
+    let Reply::Bulk(bytes) = reply else {
+        panic!("{reply:?}")
+    };
     bytes
 }
 
 /// Returns the first word of an error reply.
 fn code(reply: &Reply) -> &str {
-    if let Reply::Error(error) = reply { error.split(' ').next().unwrap() } else { "" }
+    if let Reply::Error(error) = reply {
+        error.split(' ').next().unwrap()
+    } else {
+        ""
+    }
 }
 
 /// A client's copy of a text.
@@ -37,7 +47,10 @@ struct Editor {
 
 impl Editor {
     fn new(name: &'static str) -> Self {
-        Self { text: Text::default(), name }
+        Self {
+            text: Text::default(),
+            name,
+        }
     }
 
     fn append(&mut self, text: &str) -> Vec<u8> {
@@ -46,7 +59,12 @@ impl Editor {
     }
 
     fn delete(&mut self, from: usize, until: usize) -> Vec<u8> {
-        wire::encode(&self.text.delete(id(self.name, 1), Offset::Chars(from)..Offset::Chars(until)).unwrap())
+        wire::encode(
+            &self
+                .text
+                .delete(id(self.name, 1), Offset::Chars(from)..Offset::Chars(until))
+                .unwrap(),
+        )
     }
 }
 
@@ -60,7 +78,10 @@ fn heal([paris, tokyo]: &mut [Store; 2]) {
 #[test]
 fn only_news_are_written() {
     let (mut paris, mut ada) = (store("paris", 1), Editor::new("ada"));
-    assert_eq!(state(&mut paris, "JOIN", &[&wire::encode(&Text::default())]), Reply::Integer(0));
+    assert_eq!(
+        state(&mut paris, "JOIN", &[&wire::encode(&Text::default())]),
+        Reply::Integer(0)
+    );
     assert_eq!(say(&mut paris, "EXISTS k"), Reply::Integer(0));
     let delta = ada.append(&"milk ".repeat(3));
     assert_eq!(state(&mut paris, "JOIN", &[&delta]), NEWS);
@@ -73,10 +94,17 @@ fn only_news_are_written() {
     frames_of(&mut paris);
     ada.append("tea");
     assert_eq!(state(&mut paris, "JOIN", &[&wire::encode(&ada.text)]), NEWS);
-    assert!(frames_of(&mut paris).iter().all(|frame| !contains(&frame.bytes, "milk")));
+    assert!(
+        frames_of(&mut paris)
+            .iter()
+            .all(|frame| !contains(&frame.bytes, "milk"))
+    );
     bob.join(&wire::decode(&bytes(state(&mut paris, "SINCE", &[&version]))).unwrap());
     assert_eq!(bob, ada.text);
-    assert_eq!(state(&mut paris, "GET", &[]), bulk("\"milk milk milk tea\""));
+    assert_eq!(
+        state(&mut paris, "GET", &[]),
+        bulk("\"milk milk milk tea\"")
+    );
 }
 
 #[test]
@@ -86,7 +114,10 @@ fn refusals_name_their_cause_and_change_nothing() {
     assert!(
         matches!(state(&mut old_store("old"), "JOIN", &[&delta]), Reply::Error(it) if it.contains("older"))
     );
-    assert_eq!(code(&state(&mut paris, "JOIN", &[&delta, b"MAXSIZE", b"5"])), "TOOLARGE");
+    assert_eq!(
+        code(&state(&mut paris, "JOIN", &[&delta, b"MAXSIZE", b"5"])),
+        "TOOLARGE"
+    );
     state(&mut paris, "JOIN", &[&delta]);
     let counter = wire::encode(&GCounter::default().increment(id("ada", 1), 1).unwrap());
     let long = ada.append("a line that does not fit");
@@ -99,17 +130,26 @@ fn refusals_name_their_cause_and_change_nothing() {
         ("SINCE", &[b"\xff"], "BADSTATE"),
     ];
     for (subcommand, args, expected) in calls {
-        assert_eq!(code(&state(&mut paris, subcommand, args)), expected, "{args:?}");
+        assert_eq!(
+            code(&state(&mut paris, subcommand, args)),
+            expected,
+            "{args:?}"
+        );
     }
     assert_eq!(paris.last_number(), 1);
     assert_eq!(code(&say(&mut paris, "INCR k")), "WRONGTYPE");
     // A state beyond the limit can shrink.
     state(&mut paris, "JOIN", &[&long]);
-    assert_eq!(state(&mut paris, "JOIN", &[&ada.delete(0, 20), b"MAXSIZE", b"5"]), NEWS);
+    assert_eq!(
+        state(&mut paris, "JOIN", &[&ada.delete(0, 20), b"MAXSIZE", b"5"]),
+        NEWS
+    );
 }
 
 fn contains(bytes: &[u8], word: &str) -> bool {
-    bytes.windows(word.len()).any(|window| window == word.as_bytes())
+    bytes
+        .windows(word.len())
+        .any(|window| window == word.as_bytes())
 }
 
 #[test]
@@ -117,10 +157,20 @@ fn deleted_text_reaches_no_later_reader() {
     let (mut paris, mut ada) = (store("paris", 1), Editor::new("ada"));
     state(&mut paris, "JOIN", &[&ada.append("pin: secret")]);
     state(&mut paris, "JOIN", &[&ada.delete(5, 11)]);
-    assert!(contains(&wire::encode(&ada.text), "secret"), "the client's copy has it");
-    let snapshot: Vec<u8> = paris.chunks(1000).flat_map(|chunk| chunk.to_vec()).collect();
+    assert!(
+        contains(&wire::encode(&ada.text), "secret"),
+        "the client's copy has it"
+    );
+    let snapshot: Vec<u8> = paris
+        .chunks(1000)
+        .flat_map(|chunk| chunk.to_vec())
+        .collect();
     let empty = wire::encode(&Text::default().version());
-    for sent in [bytes(state(&mut paris, "SINCE", &[&empty])), bytes(say(&mut paris, "DUMP k")), snapshot] {
+    for sent in [
+        bytes(state(&mut paris, "SINCE", &[&empty])),
+        bytes(say(&mut paris, "DUMP k")),
+        snapshot,
+    ] {
         assert!(contains(&sent, "pin") && !contains(&sent, "secret"));
     }
     // Text that was typed and deleted offline is not even logged.
@@ -128,7 +178,11 @@ fn deleted_text_reaches_no_later_reader() {
     ada.append("hidden!");
     ada.delete(5, 11);
     assert_eq!(state(&mut paris, "JOIN", &[&wire::encode(&ada.text)]), NEWS);
-    assert!(frames_of(&mut paris).iter().all(|frame| !contains(&frame.bytes, "hidden")));
+    assert!(
+        frames_of(&mut paris)
+            .iter()
+            .all(|frame| !contains(&frame.bytes, "hidden"))
+    );
 }
 
 #[test]
@@ -143,9 +197,17 @@ fn a_removal_takes_concurrent_deltas_and_leaves_concurrent_creations() {
     assert_eq!(state(&mut sites[1], "GET", &[]), bulk("\"new\""));
 
     let mut sites = pair();
-    state(&mut sites[0], "JOIN", &[&Editor::new("ada").append("removed")]);
+    state(
+        &mut sites[0],
+        "JOIN",
+        &[&Editor::new("ada").append("removed")],
+    );
     say(&mut sites[0], "DEL k");
-    state(&mut sites[1], "JOIN", &[&Editor::new("bob").append("unseen")]);
+    state(
+        &mut sites[1],
+        "JOIN",
+        &[&Editor::new("bob").append("unseen")],
+    );
     heal(&mut sites);
     assert_eq!(state(&mut sites[0], "GET", &[]), bulk("\"unseen\""));
     say(&mut sites[0], "DEL k");
@@ -163,12 +225,24 @@ fn a_copy_of_a_removed_generation_is_refused_where_the_site_knows_it() {
         assert_eq!(state(&mut paris, "JOIN", upload), Reply::Integer(0));
         say(&mut paris, removal);
         paris.set_time(1_005_000);
-        assert_eq!(code(&state(&mut paris, "JOIN", upload)), "REMOVED", "{removal}");
+        assert_eq!(
+            code(&state(&mut paris, "JOIN", upload)),
+            "REMOVED",
+            "{removal}"
+        );
         // Another device has begun anew.
         state(&mut paris, "JOIN", &[&Editor::new("bob").append("tea")]);
-        assert_eq!(code(&state(&mut paris, "GENERATION", &[&known])), "REMOVED", "{removal}");
+        assert_eq!(
+            code(&state(&mut paris, "GENERATION", &[&known])),
+            "REMOVED",
+            "{removal}"
+        );
         assert_eq!(state(&mut paris, "GET", &[]), bulk("\"tea\""), "{removal}");
-        assert_eq!(state(&mut store("tokyo", 1), "JOIN", upload), NEWS, "a site that lags");
+        assert_eq!(
+            state(&mut store("tokyo", 1), "JOIN", upload),
+            NEWS,
+            "a site that lags"
+        );
     }
 }
 
@@ -179,7 +253,10 @@ fn a_key_created_empty_has_a_generation_before_it_has_content() {
     assert_eq!(state(&mut sites[0], "JOIN", &[&empty, b"CREATE"]), NEWS);
     let known = bytes(state(&mut sites[0], "GENERATION", &[]));
     heal(&mut sites);
-    assert_eq!(state(&mut sites[1], "JOIN", &[&empty, b"CREATE"]), Reply::Integer(0));
+    assert_eq!(
+        state(&mut sites[1], "JOIN", &[&empty, b"CREATE"]),
+        Reply::Integer(0)
+    );
 
     let upload: &[&[u8]] = &[&ada.append("milk"), b"GENERATION", &known];
     assert_eq!(state(&mut sites[1], "JOIN", upload), NEWS);
@@ -198,28 +275,56 @@ fn write_as(writer: &str, class: usize, current: &[u8], value: u8) -> Vec<u8> {
 
     let (writer, text) = (id(writer, 1), value.to_string());
     match class {
-        0 => wire::encode(&decoded::<Causal<OrSet<String>>>(current).add(writer, text).unwrap()),
-        1 => wire::encode(&decoded::<Causal<RwSet<String>>>(current).add(writer, text).unwrap()),
-        2 => wire::encode(&decoded::<Causal<MvRegister<String>>>(current).write(writer, text).unwrap()),
+        0 => wire::encode(
+            &decoded::<Causal<OrSet<String>>>(current)
+                .add(writer, text)
+                .unwrap(),
+        ),
+        1 => wire::encode(
+            &decoded::<Causal<RwSet<String>>>(current)
+                .add(writer, text)
+                .unwrap(),
+        ),
+        2 => wire::encode(
+            &decoded::<Causal<MvRegister<String>>>(current)
+                .write(writer, text)
+                .unwrap(),
+        ),
         3 => wire::encode(
-            &decoded::<Causal<ResettableCounter>>(current).add(writer, i64::from(value) + 1).unwrap(),
+            &decoded::<Causal<ResettableCounter>>(current)
+                .add(writer, i64::from(value) + 1)
+                .unwrap(),
         ),
         4 => {
             let (product, quantity) = ((value % 2).to_string(), value + 1);
             wire::encode(
-                &decoded::<Causal<Cart<String>>>(current).add(writer, product, quantity.into()).unwrap(),
+                &decoded::<Causal<Cart<String>>>(current)
+                    .add(writer, product, quantity.into())
+                    .unwrap(),
             )
         }
         5 => {
             let path = [Step::from(if value < 2 { "title" } else { "body" })];
-            wire::encode(&decoded::<Causal<Document>>(current).set(writer, &path, Json::Text(text)).unwrap())
+            wire::encode(
+                &decoded::<Causal<Document>>(current)
+                    .set(writer, &path, Json::Text(text))
+                    .unwrap(),
+            )
         }
-        _ => wire::encode(&decoded::<Text>(current).insert(writer, Offset::Chars(0), &text).unwrap()),
+        _ => wire::encode(
+            &decoded::<Text>(current)
+                .insert(writer, Offset::Chars(0), &text)
+                .unwrap(),
+        ),
     }
 }
 
 fn content(store: &mut Store) -> Vec<u8> {
-    if let Reply::Bulk(bytes) = state(store, "SINCE", &[b""]) { bytes } else { Vec::new() }
+    if let Reply::Bulk(bytes) = state(store, "SINCE", &[b""]) {
+        bytes
+    } else {
+        Vec::new()
+    }
 }
 
 #[test]
@@ -262,7 +367,10 @@ fn sites_agree_after_clients_have_shared_a_writer_id() {
         });
 
         let contents = sites.each_mut().map(content);
-        assert!(is_quiet && contents.iter().all(|one| *one == contents[0]), "seed {seed}: {contents:?}");
+        assert!(
+            is_quiet && contents.iter().all(|one| *one == contents[0]),
+            "seed {seed}: {contents:?}"
+        );
         settled += u32::from(frames.len() > written);
     }
     assert!(settled > 50, "{settled}");
@@ -276,7 +384,10 @@ fn a_delta_that_arrives_at_two_sites_needs_no_settlement_and_a_new_one_no_compar
             let current = content(&mut sites[0]);
             let delta = write_as("ada", class, &current, value);
             let [known, new] = [&current, &delta].map(|bytes| MeasuredState::decode(bytes));
-            assert!(!known.is_some_and(|known| known.overlaps(&new.unwrap())), "class {class}");
+            assert!(
+                !known.is_some_and(|known| known.overlaps(&new.unwrap())),
+                "class {class}"
+            );
 
             for site in &mut sites {
                 state(site, "JOIN", &[&delta]);
@@ -293,13 +404,18 @@ fn a_reader_gets_the_deltas_after_its_cursor_or_learns_that_it_cannot() {
     let (mut paris, mut ada) = (store("paris", 1), Editor::new("ada"));
     let mut cursor = Vec::new();
     let mut follow = |store: &mut Store| {
-        let Reply::Array(mut items) = state(store, "CHANGES", &[&cursor]) else { panic!("no key") };
+        let Reply::Array(mut items) = state(store, "CHANGES", &[&cursor]) else {
+            panic!("no key")
+        };
         cursor = bytes(items.remove(0));
         items.remove(0)
     };
     state(&mut paris, "JOIN", &[&ada.append("a")]);
     let mut reader = ada.text.clone();
-    assert_eq!([follow(&mut paris), follow(&mut paris)], [Reply::Null, bulk("")]);
+    assert_eq!(
+        [follow(&mut paris), follow(&mut paris)],
+        [Reply::Null, bulk("")]
+    );
     for count in [1, 5] {
         (0..count).for_each(|_| _ = state(&mut paris, "JOIN", &[&ada.append("bc")]));
         state(&mut paris, "JOIN", &[&ada.delete(0, 1)]);
@@ -321,25 +437,48 @@ fn copies_and_dumps_are_states() {
     state(&mut paris, "JOIN", &[&Editor::new("ada").append("milk")]);
     let dump = bytes(say(&mut paris, "DUMP k"));
     assert_eq!(call(&mut tokyo, &[b"RESTORE", b"k", b"0", &dump]), ok());
-    assert_eq!(crate::digest(&mut tokyo, b"k"), crate::digest(&mut paris, b"k"));
-    assert_eq!(code(&call(&mut old_store("old"), &[b"RESTORE", b"k", b"0", &dump])), "ERR");
+    assert_eq!(
+        crate::digest(&mut tokyo, b"k"),
+        crate::digest(&mut paris, b"k")
+    );
+    assert_eq!(
+        code(&call(
+            &mut old_store("old"),
+            &[b"RESTORE", b"k", b"0", &dump]
+        )),
+        "ERR"
+    );
     say(&mut tokyo, "COPY k l");
     say(&mut tokyo, "RENAME l m");
     assert_eq!(say(&mut tokyo, "QUIPU.STATE GET m"), bulk("\"milk\""));
     state(&mut tokyo, "JOIN", &[&Editor::new("bob").append("tea")]);
-    assert_ne!(crate::digest(&mut tokyo, b"k"), crate::digest(&mut paris, b"k"));
+    assert_ne!(
+        crate::digest(&mut tokyo, b"k"),
+        crate::digest(&mut paris, b"k")
+    );
 }
 
 /// Makes a random change of the key `k` at a site, as a client would that has just read the state.
 fn change(store: &mut Store, rng: &mut Rng) -> String {
     let writer = id("client", rng.u64(..));
-    let others =
-        ["DEL k", "PEXPIRE k 300", "PERSIST k", "COPY k l REPLACE", "RENAME l k", "FLUSHALL", "SADD k m"];
+    let others = [
+        "DEL k",
+        "PEXPIRE k 300",
+        "PERSIST k",
+        "COPY k l REPLACE",
+        "RENAME l k",
+        "FLUSHALL",
+        "SADD k m",
+    ];
     if let Some(command) = others.get(rng.usize(..4 * others.len())) {
         say(store, command);
         return (*command).to_owned();
     }
-    let current = if let Reply::Bulk(bytes) = state(store, "SINCE", &[b""]) { bytes } else { Vec::new() };
+    let current = if let Reply::Bulk(bytes) = state(store, "SINCE", &[b""]) {
+        bytes
+    } else {
+        Vec::new()
+    };
     let delta = if rng.u8(..8) == 0 {
         let mut set: Causal<OrSet<String>> = wire::decode(&current).unwrap_or_default();
         let element = rng.u8(..3).to_string();
@@ -351,9 +490,14 @@ fn change(store: &mut Store, rng: &mut Rng) -> String {
     } else {
         let mut text: Text = wire::decode(&current).unwrap_or_default();
         let at = rng.usize(..=text.to_string().len());
-        let deleted = rng.bool().then(|| text.delete(writer, Offset::Chars(at)..Offset::Chars(at + 1)).ok());
+        let deleted = rng.bool().then(|| {
+            text.delete(writer, Offset::Chars(at)..Offset::Chars(at + 1))
+                .ok()
+        });
         wire::encode(
-            &deleted.flatten().unwrap_or_else(|| text.insert(writer, Offset::Chars(at), "xy").unwrap()),
+            &deleted
+                .flatten()
+                .unwrap_or_else(|| text.insert(writer, Offset::Chars(at), "xy").unwrap()),
         )
     };
     format!("JOIN {:?}", state(store, "JOIN", &[&delta]))
@@ -380,7 +524,9 @@ fn sites_converge_by_frames_and_by_snapshots() {
             frames.extend(frames_of(&mut sites[at]));
         }
         let mut merged = restored(&sites[0], "copy", 1);
-        sites[1..].iter().for_each(|site| merged.merge(site.snapshot()).unwrap());
+        sites[1..]
+            .iter()
+            .for_each(|site| merged.merge(site.snapshot()).unwrap());
         // A site removes its own TTL from a key that others have emptied, which is one more frame.
         for site in (0..3 * sites.len()).map(|turn| turn % 3) {
             receive_all(&mut sites[site], &frames);
@@ -389,10 +535,17 @@ fn sites_converge_by_frames_and_by_snapshots() {
         let values = sites.iter_mut().chain([&mut merged]).map(|site| {
             receive_all(site, &frames);
             site.set_time(now);
-            (site.dump().remove(&b"k"[..]), state(site, "GET", &[]), state(site, "GENERATION", &[]))
+            (
+                site.dump().remove(&b"k"[..]),
+                state(site, "GET", &[]),
+                state(site, "GENERATION", &[]),
+            )
         });
         let values: Vec<_> = values.collect();
-        assert!(values.iter().all(|value| *value == values[0]), "seed {seed}: {values:?}\n{story:?}");
+        assert!(
+            values.iter().all(|value| *value == values[0]),
+            "seed {seed}: {values:?}\n{story:?}"
+        );
         with_state += u32::from(matches!(values[0].1, Reply::Bulk(_)));
     }
     assert!(with_state > 75, "{with_state}");
@@ -404,18 +557,30 @@ fn samples() -> Vec<Vec<u8>> {
     let mut editor = Editor::new("ada");
     editor.append("milk and tea");
     editor.delete(4, 8);
-    editor.text.insert(id("bob", 1), Offset::Chars(2), "é").unwrap();
+    editor
+        .text
+        .insert(id("bob", 1), Offset::Chars(2), "é")
+        .unwrap();
     let mut cart = Causal::<Cart<String>>::default();
     cart.add(ada, "milk".to_owned(), 2).unwrap();
     cart.checkout(ada).unwrap();
     cart.add(ada, "tea".to_owned(), 1).unwrap();
     let mut document = Causal::<Document>::default();
-    let list = Json::List(vec![Json::Counter(1), Json::Text("a".into()), Json::object()]);
+    let list = Json::List(vec![
+        Json::Counter(1),
+        Json::Text("a".into()),
+        Json::object(),
+    ]);
     document.set(ada, &[Step::from("cards")], list).unwrap();
     let mut parts = wire::Named::default();
     parts.insert("body", &editor.text);
     parts.insert("cart", &cart);
-    vec![wire::encode(&editor.text), wire::encode(&cart), wire::encode(&document), parts.encode()]
+    vec![
+        wire::encode(&editor.text),
+        wire::encode(&cart),
+        wire::encode(&document),
+        parts.encode(),
+    ]
 }
 
 #[test]
@@ -430,8 +595,11 @@ fn damaged_bytes_change_nothing_or_replicate_as_a_state() {
                 assert_eq!(state(&mut sites[0], "JOIN", &[&sample]), NEWS);
             }
             let is_version = rng.u8(..5) == 0;
-            let mut damaged =
-                if is_version { bytes(state(&mut sites[0], "VERSION", &[])) } else { sample.clone() };
+            let mut damaged = if is_version {
+                bytes(state(&mut sites[0], "VERSION", &[]))
+            } else {
+                sample.clone()
+            };
             for _ in 0..rng.usize(1..4) {
                 let at = rng.usize(..damaged.len());
                 match rng.u8(..8) {
@@ -442,15 +610,26 @@ fn damaged_bytes_change_nothing_or_replicate_as_a_state() {
                 }
             }
             let before = sites[0].last_number();
-            let reply = state(&mut sites[0], if is_version { "SINCE" } else { "JOIN" }, &[&damaged]);
+            let reply = state(
+                &mut sites[0],
+                if is_version { "SINCE" } else { "JOIN" },
+                &[&damaged],
+            );
             if reply == NEWS {
                 accepted += 1;
                 heal(&mut sites);
-                assert_eq!(restored(&sites[0], "copy", 1).dump(), sites[0].dump(), "{damaged:?}");
+                assert_eq!(
+                    restored(&sites[0], "copy", 1).dump(),
+                    sites[0].dump(),
+                    "{damaged:?}"
+                );
                 bytes(state(&mut sites[0], "GET", &[]));
             } else {
                 refused += 1;
-                assert!(["", "BADSTATE", "WRONGTYPE"].contains(&code(&reply)), "{reply:?}");
+                assert!(
+                    ["", "BADSTATE", "WRONGTYPE"].contains(&code(&reply)),
+                    "{reply:?}"
+                );
                 assert_eq!(sites[0].last_number(), before, "{damaged:?}");
             }
         }

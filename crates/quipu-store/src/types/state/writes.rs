@@ -38,7 +38,11 @@ pub(super) fn join_state(
         write(store, key, StateChange::Create(Bytes::new(&state)));
         return Ok(true);
     };
-    let Some(mut news) = current.state().news(&delta).map_err(|error| refusal("delta", &error))? else {
+    let Some(mut news) = current
+        .state()
+        .news(&delta)
+        .map_err(|error| refusal("delta", &error))?
+    else {
         return Ok(false);
     };
     news.drop_deleted_text();
@@ -57,13 +61,26 @@ pub fn settle_disputes(store: &mut Store) {
     }
 
     for _ in 0..MAX_SETTLED {
-        let Some(cell) = store.keys.take_disputed() else { return };
+        let Some(cell) = store.keys.take_disputed() else {
+            return;
+        };
         let due = store.keys.at(cell).and_then(|(key, content)| {
             let generations = content.part::<Generations>()?;
-            Some((generations.dispute.due_round()?, generations.visible()?.encode(), key.to_vec()))
+            Some((
+                generations.dispute.due_round()?,
+                generations.visible()?.encode(),
+                key.to_vec(),
+            ))
         });
         if let Some((round, state, key)) = due {
-            write(store, &key, StateChange::Settle { round, state: Bytes::new(&state) });
+            write(
+                store,
+                &key,
+                StateChange::Settle {
+                    round,
+                    state: Bytes::new(&state),
+                },
+            );
         }
     }
 }
@@ -73,7 +90,8 @@ pub(super) fn refusal(what: &str, error: &AnyError) -> ErrorReply {
     // The names of parts are users' text, and an error reply is one line.
     let cause = error.to_string().replace(char::is_control, " ");
     match error {
-        AnyError::Mismatch { .. } | AnyError::Decode(DecodeError::Kind { .. } | DecodeError::Parameters) => {
+        AnyError::Mismatch { .. }
+        | AnyError::Decode(DecodeError::Kind { .. } | DecodeError::Parameters) => {
             format!("WRONGTYPE the key holds a state of another type: {cause}")
         }
         _ => format!("BADSTATE the {what} is damaged or not from quipu-crdt: {cause}"),
@@ -90,24 +108,37 @@ fn require_format(store: &Store) -> Result {
 }
 
 fn write(store: &mut Store, key: &[u8], change: StateChange<'_>) {
-    store.change(&Change::Part { key: Bytes::new(key), change: AnyChange::State(change) });
+    store.change(&Change::Part {
+        key: Bytes::new(key),
+        change: AnyChange::State(change),
+    });
 }
 
 /// Returns the state in a value of `RESTORE`, if `DUMP` or `SAVE` has written one there.
 fn dumped_state(value: &Value) -> Option<AnyState> {
-    let Value::String(text) = value else { return None };
+    let Value::String(text) = value else {
+        return None;
+    };
     AnyState::decode(text.strip_prefix(DUMP_PREFIX)?).ok()
 }
 
 impl Portable for Generations {
     fn copy_to(&self, store: &mut Store, key: &[u8]) {
         if let Some(content) = self.visible() {
-            write(store, key, StateChange::Create(Bytes::new(&content.encode())));
+            write(
+                store,
+                key,
+                StateChange::Create(Bytes::new(&content.encode())),
+            );
         }
     }
 
     fn check_dump(store: &Store, value: &Value) -> Result {
-        if dumped_state(value).is_some() { require_format(store) } else { Ok(()) }
+        if dumped_state(value).is_some() {
+            require_format(store)
+        } else {
+            Ok(())
+        }
     }
 
     fn write_dump(store: &mut Store, key: &[u8], value: &Value) -> Option<()> {

@@ -1,7 +1,9 @@
 //! `QUIPU.STOCK`: a stock that is never oversold, at any number of sites.
 
 use super::writes::{add_stock, give_stock, linked_directory, note_sale, stock_at, take_stock};
-use crate::protocol::{Args, ErrorReply, Output, Result, ToReply, integer, is, write_fields, write_map};
+use crate::protocol::{
+    Args, ErrorReply, Output, Result, ToReply, integer, is, write_fields, write_map,
+};
 use crate::store::Store;
 use crate::types::counter::commands::once;
 use crate::types::counter::commands::once::count_once;
@@ -13,7 +15,9 @@ const NOT_ELECTED: &str = "ERR QUIPU.STOCK cannot run at an elected home, becaus
 
 /// `QUIPU.STOCK`: sells or shows a stock. With too few units `TAKE` replies null, and the host asks peers.
 pub(crate) fn stock(store: &mut Store, args: Args<'_>, out: &mut dyn Output) -> Result {
-    let Some(key) = args.get(1) else { return Err(ErrorReply::MISUSE) };
+    let Some(key) = args.get(1) else {
+        return Err(ErrorReply::MISUSE);
+    };
     if store.draft.is_on() {
         return Err(ErrorReply::new(NOT_ELECTED));
     }
@@ -23,7 +27,11 @@ pub(crate) fn stock(store: &mut Store, args: Args<'_>, out: &mut dyn Output) -> 
             out.map(4);
             write_fields(out, &[("left", &stock.left()), ("here", &stock.here)]);
             out.bulk(b"others");
-            let others: Vec<_> = stock.others.iter().map(|(site, units)| (&site[..], units as _)).collect();
+            let others: Vec<_> = stock
+                .others
+                .iter()
+                .map(|(site, units)| (&site[..], units as _))
+                .collect();
             write_map(out, &others);
             write_fields(out, &[("lost", &stock.lost)]);
         }
@@ -34,27 +42,38 @@ pub(crate) fn stock(store: &mut Store, args: Args<'_>, out: &mut dyn Output) -> 
                     "MISCONF the disk is full, and the data directory has no ID yet: free space and restart",
                 ));
             }
-            let left = stock.left().checked_add(count).ok_or(ErrorReply::OVERFLOW)?;
+            let left = stock
+                .left()
+                .checked_add(count)
+                .ok_or(ErrorReply::OVERFLOW)?;
             add_stock(store, key, count);
             out.integer(left);
         }
         [action, _, count, options @ ..] if is(action, "take") => {
-            take(store, key, units(count)?, options)?.map(|sold| stock.left() - sold).write_to(out);
+            take(store, key, units(count)?, options)?
+                .map(|sold| stock.left() - sold)
+                .write_to(out);
         }
         [action, _, count, site] if is(action, "give") => {
             let count = units(count)?;
             let site = std::str::from_utf8(site).unwrap_or_default();
             if site == store.id().node.as_str() {
-                return Err(format!("ERR {site} is this site: name the one that gets the units").into());
+                return Err(
+                    format!("ERR {site} is this site: name the one that gets the units").into(),
+                );
             }
             if stock.here < count {
                 return Err(format!("ERR this site has only {} to give", stock.here).into());
             }
             if linked_directory(store, site).is_none() {
-                return Err("ERR no linked site has this name: QUIPU.MEMBERS lists the sites".into());
+                return Err(
+                    "ERR no linked site has this name: QUIPU.MEMBERS lists the sites".into(),
+                );
             }
             if !give_stock(store, key, count, site) {
-                return Err("TRYAGAIN the stock was just created at a site whose clock is ahead".into());
+                return Err(
+                    "TRYAGAIN the stock was just created at a site whose clock is ahead".into(),
+                );
             }
             out.integer(stock.here - count);
         }
@@ -87,5 +106,7 @@ fn take(store: &mut Store, key: &[u8], count: i64, options: Args<'_>) -> Result<
 
 pub(crate) fn units(count: &[u8]) -> Result<i64> {
     let count = integer(count).ok().filter(|count| *count > 0);
-    count.ok_or(ErrorReply::new("ERR the number of units must be a positive integer"))
+    count.ok_or(ErrorReply::new(
+        "ERR the number of units must be a positive integer",
+    ))
 }

@@ -81,7 +81,10 @@ impl StockShare {
 impl Directories {
     /// Creates the state of a site whose directory has no number yet.
     pub(crate) fn new(number: u64) -> Self {
-        Self { own: vec![number], ..Self::default() }
+        Self {
+            own: vec![number],
+            ..Self::default()
+        }
     }
 
     /// Sets the numbers of this site's data directory, and of those that it has replaced. The site must know
@@ -114,7 +117,10 @@ impl Directories {
 
     /// Returns the directory of another site. An earlier release has none.
     fn of_site(&self, site: &str) -> Option<u64> {
-        self.others.get(site).copied().filter(|directory| *directory > 0)
+        self.others
+            .get(site)
+            .copied()
+            .filter(|directory| *directory > 0)
     }
 
     const fn note_trade(&mut self) {
@@ -124,28 +130,41 @@ impl Directories {
     /// Returns the site that runs with a directory, if known. `site` ran with it when its share was made.
     fn owner_of<'a>(&'a self, site: &'a str, directory: u64) -> Option<&'a str> {
         let owner = self.others.iter().find(|(_, known)| **known == directory);
-        owner.map(|(site, _)| &**site).or_else(|| (!self.others.contains_key(site)).then_some(site))
+        owner
+            .map(|(site, _)| &**site)
+            .or_else(|| (!self.others.contains_key(site)).then_some(site))
     }
 }
 
 impl Stock {
     /// Returns the number of units that are left.
     pub fn left(&self) -> i64 {
-        self.others.values().fold(self.here, |sum, share| sum.saturating_add(*share))
+        self.others
+            .values()
+            .fold(self.here, |sum, share| sum.saturating_add(*share))
     }
 
     /// Returns the reason for which a buyer is refused, if the sites for which `is_reachable` is true have
     /// too little. Sites that cannot be reached may have more than is known.
     pub fn refusal(&self, wanted: i64, is_reachable: impl Fn(&str) -> bool) -> Option<String> {
-        let (near, away): (Vec<_>, Vec<_>) = self.others.iter().partition(|(site, _)| is_reachable(site));
-        let left = near.iter().fold(self.here, |sum, (_, share)| sum.saturating_add(**share));
+        let (near, away): (Vec<_>, Vec<_>) =
+            self.others.iter().partition(|(site, _)| is_reachable(site));
+        let left = near
+            .iter()
+            .fold(self.here, |sum, (_, share)| sum.saturating_add(**share));
         if left >= wanted {
             return None;
         }
-        let away: Vec<String> = away.iter().map(|(site, share)| format!("{site} ({share})")).collect();
+        let away: Vec<String> = away
+            .iter()
+            .map(|(site, share)| format!("{site} ({share})"))
+            .collect();
         Some(match &away[..] {
             [] => format!("SOLDOUT {left} left"),
-            _ => format!("UNREACHABLE {left} left here; no link to {}", away.join(", ")),
+            _ => format!(
+                "UNREACHABLE {left} left here; no link to {}",
+                away.join(", ")
+            ),
         })
     }
 }
@@ -159,25 +178,35 @@ fn share_of(field: &str, count: i64) -> Option<StockShare> {
     let (directory, generation) = rest.split_at_checked(16)?;
     let directory = u64::from_str_radix(directory, 16).ok()?;
     let is_valid = generation.is_empty() || beginning_of(generation).is_some();
-    is_valid.then(|| StockShare { site: site.into(), directory, generation: generation.into(), count })
+    is_valid.then(|| StockShare {
+        site: site.into(),
+        directory,
+        generation: generation.into(),
+        count,
+    })
 }
 
 /// Returns the time at which a generation began, if this is the name of a marker.
 fn beginning_of(marker: &str) -> Option<u64> {
-    let is_valid =
-        |digits: &&str| digits.len() == 2 * DIGITS && digits.bytes().all(|digit| digit.is_ascii_hexdigit());
+    let is_valid = |digits: &&str| {
+        digits.len() == 2 * DIGITS && digits.bytes().all(|digit| digit.is_ascii_hexdigit())
+    };
     u64::from_str_radix(&marker.strip_prefix('@').filter(is_valid)?[..DIGITS], 16).ok()
 }
 
 pub(crate) fn is_stock(fields: &Fields) -> bool {
-    let mut names = fields.counters().map(|(field, _)| std::str::from_utf8(field));
+    let mut names = fields
+        .counters()
+        .map(|(field, _)| std::str::from_utf8(field));
     names.any(|field| field.is_ok_and(|field| share_of(field, 0).is_some()))
 }
 
 /// Returns true if a change of `site` that passes a test has added to another site's share without a generation.
 pub(crate) fn has_old_gift(fields: &Fields, site: &str, test: impl Fn(Dot) -> bool) -> bool {
     fields.counters().any(|(field, counter)| {
-        let share = std::str::from_utf8(field).ok().and_then(|field| share_of(field, 0));
+        let share = std::str::from_utf8(field)
+            .ok()
+            .and_then(|field| share_of(field, 0));
         share.is_some_and(|share| share.generation.is_empty() && share.site != site)
             && counter.parts().any(|(dot, _)| test(dot))
     })

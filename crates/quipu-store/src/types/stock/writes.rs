@@ -23,8 +23,18 @@ const MAX_WAIT: u64 = 20_000;
 pub(crate) fn stock_at(store: &Store, name: &[u8]) -> Result<Stock> {
     let StockFields { valid, removed, .. } = shares(store, name)?;
     let others = other_sites(store).map(|site| (site, 0)).collect();
-    let mut stock = Stock { here: 0, others, lost: removed.max(0) };
-    for StockShare { site, directory, count, .. } in valid {
+    let mut stock = Stock {
+        here: 0,
+        others,
+        lost: removed.max(0),
+    };
+    for StockShare {
+        site,
+        directory,
+        count,
+        ..
+    } in valid
+    {
         let owner = store.directories.owner_of(&site, directory);
         let sum = match owner.and_then(|owner| stock.others.get_mut(owner)) {
             _ if store.directories.is_own(directory) => &mut stock.here,
@@ -51,22 +61,45 @@ pub fn own_stocks(store: &Store, cells: Range<u32>) -> Vec<(Vec<u8>, i64)> {
 
 pub(crate) fn add_stock(store: &mut Store, name: &[u8], count: i64) {
     store.refresh(name);
-    let StockFields { generations, valid, .. } = shares(store, name).unwrap_or_default();
-    let generation = match generations.into_iter().find(|generation| has_reached(store, generation)) {
+    let StockFields {
+        generations, valid, ..
+    } = shares(store, name).unwrap_or_default();
+    let generation = match generations
+        .into_iter()
+        .find(|generation| has_reached(store, generation))
+    {
         Some(generation) => generation,
-        None if store.format() < GENERATIONS || valid.iter().any(|share| share.generation.is_empty()) => {
+        None if store.format() < GENERATIONS
+            || valid.iter().any(|share| share.generation.is_empty()) =>
+        {
             String::new()
         }
         None => begin_generation(store, name),
     };
-    let field = name_of(store.id().node.as_str(), store.directories.own(), &generation);
+    let field = name_of(
+        store.id().node.as_str(),
+        store.directories.own(),
+        &generation,
+    );
     // What is missing was sold from a stock that others had removed.
-    let missing = valid.iter().find(|share| share.name() == field).map_or(0, |share| share.count.min(0));
-    increment_field(store, name, field.as_bytes(), Number::from(count.saturating_sub(missing)));
+    let missing = valid
+        .iter()
+        .find(|share| share.name() == field)
+        .map_or(0, |share| share.count.min(0));
+    increment_field(
+        store,
+        name,
+        field.as_bytes(),
+        Number::from(count.saturating_sub(missing)),
+    );
 }
 
 /// Takes units from this site's shares, and returns how many are of each generation. Takes all or none.
-pub(crate) fn take_stock(store: &mut Store, name: &[u8], mut count: i64) -> Option<Vec<(String, i64)>> {
+pub(crate) fn take_stock(
+    store: &mut Store,
+    name: &[u8],
+    mut count: i64,
+) -> Option<Vec<(String, i64)>> {
     let own = shares_for(store, name, count)?;
     store.refresh(name);
     let mut all = Vec::new();
@@ -96,17 +129,34 @@ pub(crate) fn note_sale(store: &mut Store, name: &[u8], id: Digest, count: i64) 
         Some((sum, field))
     });
     if let Some((sum, field)) = sums.min_by_key(|(sum, _)| sum.first) {
-        let sale = IdChange { id, total: sum.total, by: -count };
-        store.change(&Change::Sale { key: Bytes::new(name), share: Bytes::new(field.as_bytes()), sale });
+        let sale = IdChange {
+            id,
+            total: sum.total,
+            by: -count,
+        };
+        store.change(&Change::Sale {
+            key: Bytes::new(name),
+            share: Bytes::new(field.as_bytes()),
+            sale,
+        });
     }
 }
 
 /// Moves units to another site's share. Returns false if that is not linked, or there are too few here.
 pub fn give_stock(store: &mut Store, name: &[u8], count: i64, site: &str) -> bool {
-    let Some(directory) = linked_directory(store, site) else { return false };
-    let Some(taken) = take_stock(store, name, count) else { return false };
+    let Some(directory) = linked_directory(store, site) else {
+        return false;
+    };
+    let Some(taken) = take_stock(store, name, count) else {
+        return false;
+    };
     for (generation, count) in taken {
-        increment_field(store, name, name_of(site, directory, &generation).as_bytes(), Number::from(count));
+        increment_field(
+            store,
+            name,
+            name_of(site, directory, &generation).as_bytes(),
+            Number::from(count),
+        );
         if generation.is_empty() {
             races::note_old_gift(store);
         }
@@ -116,17 +166,23 @@ pub fn give_stock(store: &mut Store, name: &[u8], count: i64, site: &str) -> boo
 
 /// Returns the directory of a linked site. An earlier release has none.
 pub(crate) fn linked_directory(store: &Store, site: &str) -> Option<u64> {
-    store.directories.of_site(site).filter(|_| store.is_present(site))
+    store
+        .directories
+        .of_site(site)
+        .filter(|_| store.is_present(site))
 }
 
 /// Refuses another name for a stock of which others have units. They could sell these under the old name.
 pub(crate) fn check_stock_stays(store: &Store, name: &[u8]) -> Result {
-    let Ok(shares) = shares(store, name) else { return Ok(()) };
+    let Ok(shares) = shares(store, name) else {
+        return Ok(());
+    };
     // Any other hash can have fields that look like shares without a generation.
     let is_share = |share: &StockShare| {
         !share.generation.is_empty() || other_sites(store).any(|site| site == share.site)
     };
-    let is_elsewhere = |share: &StockShare| share.count > 0 && !store.directories.is_own(share.directory);
+    let is_elsewhere =
+        |share: &StockShare| share.count > 0 && !store.directories.is_own(share.directory);
     match shares.valid.iter().find(|share| is_elsewhere(share) && is_share(share)) {
         Some(StockShare { site, .. }) => Err(format!(
             "ERR {site} has units of this stock, and could sell them twice: collect them here with QUIPU.STOCK GIVE"
@@ -138,10 +194,17 @@ pub(crate) fn check_stock_stays(store: &Store, name: &[u8]) -> Result {
 /// Gives the copy of a stock its own generation. The old markers could bring back what was removed. The shares
 /// are read from the `original`, because its fields lack the refunds.
 pub(crate) fn renew_stock(store: &mut Store, original: &[u8], name: &[u8]) {
-    let Some(shares) = shares(store, original).ok().filter(|shares| !shares.generations.is_empty()) else {
+    let Some(shares) = shares(store, original)
+        .ok()
+        .filter(|shares| !shares.generations.is_empty())
+    else {
         return;
     };
-    let generation = if store.format() < GENERATIONS { String::new() } else { begin_generation(store, name) };
+    let generation = if store.format() < GENERATIONS {
+        String::new()
+    } else {
+        begin_generation(store, name)
+    };
     for marker in &shares.generations {
         store.clear_field(name, marker.as_bytes());
     }
@@ -161,9 +224,14 @@ pub(crate) fn can_take_stock(store: &Store, name: &[u8], count: i64) -> bool {
 fn shares_for(store: &Store, name: &[u8], count: i64) -> Option<Vec<StockShare>> {
     let mut own = shares(store, name).ok()?.valid;
     own.retain(|share| {
-        share.count > 0 && store.directories.is_own(share.directory) && has_reached(store, &share.generation)
+        share.count > 0
+            && store.directories.is_own(share.directory)
+            && has_reached(store, &share.generation)
     });
-    (own.iter().fold(0, |sum: i64, share| sum.saturating_add(share.count)) >= count).then_some(own)
+    (own.iter()
+        .fold(0, |sum: i64, share| sum.saturating_add(share.count))
+        >= count)
+        .then_some(own)
 }
 
 /// Reads the fields of a stock. Without the key there are none.
@@ -175,7 +243,10 @@ fn shares(store: &Store, name: &[u8]) -> Result<StockFields> {
         if beginning_of(field).is_some() {
             generations.push(field.to_owned());
         } else {
-            let refund = store.keys.object(name).map_or(0, |object| object.refund(field.as_bytes()));
+            let refund = store
+                .keys
+                .object(name)
+                .map_or(0, |object| object.refund(field.as_bytes()));
             let count = parse_integer(&value).unwrap_or(0).saturating_add(refund);
             valid.push(share_of(field, count).ok_or(ErrorReply::WRONG_TYPE)?);
         }
@@ -186,8 +257,14 @@ fn shares(store: &Store, name: &[u8]) -> Result<StockFields> {
     let is_removed = |share: &mut StockShare| {
         !(generations.contains(&share.generation) || has_older && share.generation.is_empty())
     };
-    let removed = valid.extract_if(.., is_removed).fold(0, |sum: i64, share| sum.saturating_add(share.count));
-    Ok(StockFields { generations, valid, removed })
+    let removed = valid
+        .extract_if(.., is_removed)
+        .fold(0, |sum: i64, share| sum.saturating_add(share.count));
+    Ok(StockFields {
+        generations,
+        valid,
+        removed,
+    })
 }
 
 /// Returns true if the shares without a generation are what a removal has left of concurrent gifts. Both halves
@@ -198,7 +275,11 @@ fn is_remnant(store: &Store, name: &[u8], shares: &[StockShare]) -> bool {
     let has_added = |share: &StockShare| {
         let is_own = |dot: Dot| store.history.id(dot.incarnation()).node.as_str() == share.site;
         let counter = fields.and_then(|fields| fields.counter(share.name().as_bytes()));
-        counter.is_none_or(|counter| counter.parts().any(|(dot, sum)| is_own(dot) && sum > Number::ZERO))
+        counter.is_none_or(|counter| {
+            counter
+                .parts()
+                .any(|(dot, sum)| is_own(dot) && sum > Number::ZERO)
+        })
     };
     store.format() >= REFUNDS
         && older().any(|share| share.count < 0)
@@ -223,9 +304,13 @@ fn has_reached(store: &Store, generation: &str) -> bool {
 }
 
 fn other_sites(store: &Store) -> impl Iterator<Item = String> {
-    let members =
-        store.reserved_pairs().filter_map(|(site, _)| std::str::from_utf8(site).ok().map(str::to_owned));
-    let is_other =
-        |site: &String| !site.is_empty() && !site.starts_with('\0') && site != store.id().node.as_str();
-    members.chain(store.peers.linked().iter().cloned()).filter(is_other)
+    let members = store
+        .reserved_pairs()
+        .filter_map(|(site, _)| std::str::from_utf8(site).ok().map(str::to_owned));
+    let is_other = |site: &String| {
+        !site.is_empty() && !site.starts_with('\0') && site != store.id().node.as_str()
+    };
+    members
+        .chain(store.peers.linked().iter().cloned())
+        .filter(is_other)
 }

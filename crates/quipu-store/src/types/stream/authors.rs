@@ -47,7 +47,10 @@ struct LagIndex {
 
 /// Returns a change as an id, so that the changes of an incarnation are neighbours.
 fn key(incarnation: Incarnation, number: u64) -> Id {
-    Id { ms: incarnation.into(), count: number }
+    Id {
+        ms: incarnation.into(),
+        count: number,
+    }
 }
 
 impl Authors {
@@ -55,14 +58,22 @@ impl Authors {
     pub(super) fn add(&mut self, id: Id, write: &Write<'_>, is_shared: bool) {
         let incarnation = write.dot.incarnation();
         let number = write.dot.number();
-        if let Some(span) = self.spans.iter_mut().rfind(|span| span.incarnation == incarnation) {
+        if let Some(span) = self
+            .spans
+            .iter_mut()
+            .rfind(|span| span.incarnation == incarnation)
+        {
             span.numbers = (span.numbers.0.min(number), span.numbers.1.max(number));
             span.ids = (span.ids.0.min(id), span.ids.1.max(id));
             span.arrival = span.arrival.max(write.time);
         } else {
             self.spans.reserve_exact(1);
-            let span =
-                IdBounds { incarnation, numbers: (number, number), ids: (id, id), arrival: write.time };
+            let span = IdBounds {
+                incarnation,
+                numbers: (number, number),
+                ids: (id, id),
+                arrival: write.time,
+            };
             self.spans.push(span);
         }
         match self.index.get_mut() {
@@ -77,7 +88,9 @@ impl Authors {
     pub(super) fn restore(&mut self, entries: &[Element<'_, Added>]) {
         self.drop_index();
         for entry in entries {
-            entry.writes().for_each(|write| self.add(entry.position(), &write, false));
+            entry
+                .writes()
+                .for_each(|write| self.add(entry.position(), &write, false));
         }
     }
 
@@ -93,7 +106,9 @@ impl Authors {
 
     /// Returns true if all entries are known to be delivered to a group.
     pub(super) fn are_delivered(&self, group: &Group) -> bool {
-        self.spans.iter().all(|span| span.numbers.1 <= group.delivered_of(span.incarnation))
+        self.spans
+            .iter()
+            .all(|span| span.numbers.1 <= group.delivered_of(span.incarnation))
     }
 }
 
@@ -110,7 +125,8 @@ impl LagIndex {
             }
         }
         keys.sort_unstable();
-        keys.chunks(1024).for_each(|keys| index.dots.extend(keys.iter().copied()));
+        keys.chunks(1024)
+            .for_each(|keys| index.dots.extend(keys.iter().copied()));
         index
     }
 }
@@ -120,7 +136,11 @@ impl Stream {
     /// any other of its entries.
     pub(crate) fn numbers_before(&self, id: Id) -> BTreeMap<Incarnation, u64> {
         let place = self.arrival_of(id);
-        let late = self.late.seek(|late| late.position() <= place).next().map(|late| late.position().number);
+        let late = self
+            .late
+            .seek(|late| late.position() <= place)
+            .next()
+            .map(|late| late.position().number);
         let mut numbers = BTreeMap::new();
         let mut searched = BTreeSet::new();
         for span in &self.authors.spans {
@@ -130,7 +150,9 @@ impl Stream {
                 searched.insert(span.incarnation);
             }
         }
-        let mut dots = self.elements_after(place).map(|(_, entry)| first_write(&entry).dot);
+        let mut dots = self
+            .elements_after(place)
+            .map(|(_, entry)| first_write(&entry).dot);
         while !searched.is_empty()
             && let Some(dot) = dots.next()
         {
@@ -143,21 +165,39 @@ impl Stream {
 
     /// Returns the number of entries that were not delivered to a group.
     pub(super) fn lag(&self, group: &Group) -> usize {
-        let is_near = self.elements_after(self.start_of(group)).nth(MAX_WALKED).is_none();
+        let is_near = self
+            .elements_after(self.start_of(group))
+            .nth(MAX_WALKED)
+            .is_none();
         if is_near {
             return self.undelivered(group).count();
         }
-        let index = self.authors.index.get_or_init(|| Box::new(LagIndex::of(&self.entries)));
-        let later = self.authors.spans.iter().map(|&IdBounds { incarnation, .. }| {
-            let next = group.delivered_of(incarnation).saturating_add(1);
-            index.dots.count(key(incarnation, next), key(incarnation, u64::MAX))
-        });
-        let shared =
-            index.shared.iter().filter_map(|id| self.entries.at(id)).filter(|entry| !group.has(entry));
+        let index = self
+            .authors
+            .index
+            .get_or_init(|| Box::new(LagIndex::of(&self.entries)));
+        let later = self
+            .authors
+            .spans
+            .iter()
+            .map(|&IdBounds { incarnation, .. }| {
+                let next = group.delivered_of(incarnation).saturating_add(1);
+                index
+                    .dots
+                    .count(key(incarnation, next), key(incarnation, u64::MAX))
+            });
+        let shared = index
+            .shared
+            .iter()
+            .filter_map(|id| self.entries.at(id))
+            .filter(|entry| !group.has(entry));
         // A group whose place was set beyond the end skips later entries that came before this place.
-        let skipped = self.entries.elements(0).take_while(|entry| entry.compare(&group.first).is_le());
-        let skipped =
-            skipped.filter(|entry| !index.shared.contains(&entry.position()) && !group.has_dot(entry));
+        let skipped = self
+            .entries
+            .elements(0)
+            .take_while(|entry| entry.compare(&group.first).is_le());
+        let skipped = skipped
+            .filter(|entry| !index.shared.contains(&entry.position()) && !group.has_dot(entry));
         (later.sum::<usize>() + shared.count()).saturating_sub(skipped.count())
     }
 }

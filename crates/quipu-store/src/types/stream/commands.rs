@@ -13,8 +13,8 @@ use super::id::Id;
 use super::writes::{add_entry, cut_entries, mark_of_ids, set_last_id};
 use crate::format::STREAMS;
 use crate::protocol::{
-    Args, ErrorReply, Null, NullArray, OK, OptionParser, Output, Result, ToReply, is, reply, saturating,
-    unsigned,
+    Args, ErrorReply, Null, NullArray, OK, OptionParser, Output, Result, ToReply, is, reply,
+    saturating, unsigned,
 };
 use crate::store::Store;
 use crate::types::{StreamEntry, distinct};
@@ -22,23 +22,34 @@ use crate::types::{StreamEntry, distinct};
 /// Maximum number of nodes that `~` removes at a time, unless `LIMIT` says otherwise.
 const NODES: usize = 100;
 
-const INVALID_ID: ErrorReply = ErrorReply::new("ERR Invalid stream ID specified as stream command argument");
-const TOO_SMALL: ErrorReply =
-    ErrorReply::new("ERR The ID specified in XADD is equal or smaller than the target stream top item");
-const TWO_LIMITS: ErrorReply =
-    ErrorReply::new("ERR syntax error, MAXLEN and MINID options at the same time are not compatible");
+const INVALID_ID: ErrorReply =
+    ErrorReply::new("ERR Invalid stream ID specified as stream command argument");
+const TOO_SMALL: ErrorReply = ErrorReply::new(
+    "ERR The ID specified in XADD is equal or smaller than the target stream top item",
+);
+const TWO_LIMITS: ErrorReply = ErrorReply::new(
+    "ERR syntax error, MAXLEN and MINID options at the same time are not compatible",
+);
 
 /// Parses an id. If it has only a time, the count is `missing`.
 pub(crate) fn id(text: &[u8], missing: u64) -> Result<Id> {
     let number = |text: &str| text.parse().map_err(|_| INVALID_ID);
     let text = std::str::from_utf8(text).map_err(|_| INVALID_ID)?;
-    let (ms, count) = text.split_once('-').map_or((text, None), |(ms, count)| (ms, Some(count)));
-    Ok(Id { ms: number(ms)?, count: count.map_or(Ok(missing), number)? })
+    let (ms, count) = text
+        .split_once('-')
+        .map_or((text, None), |(ms, count)| (ms, Some(count)));
+    Ok(Id {
+        ms: number(ms)?,
+        count: count.map_or(Ok(missing), number)?,
+    })
 }
 
 /// Parses ids, sorts them, and removes duplicates.
 fn distinct_ids(args: Args<'_>) -> Result<Vec<Id>> {
-    args.iter().map(|text| id(text, 0)).collect::<Result<_>>().map(distinct)
+    args.iter()
+        .map(|text| id(text, 0))
+        .collect::<Result<_>>()
+        .map(distinct)
 }
 
 /// Parses an end of a range. `-` and `+` stand for all ids, and a parenthesis excludes the id.
@@ -48,7 +59,11 @@ pub(crate) fn end(text: &[u8], is_last: bool) -> Result<Id> {
         b"+" => Ok(Id::MAX),
         [b'(', rest @ ..] if !rest.is_empty() => {
             let id = id(rest, if is_last { u64::MAX } else { 0 })?;
-            let (neighbour, name) = if is_last { (id.previous(), "end") } else { (id.next(), "start") };
+            let (neighbour, name) = if is_last {
+                (id.previous(), "end")
+            } else {
+                (id.next(), "start")
+            };
             neighbour.ok_or_else(|| format!("ERR invalid {name} ID for the interval").into())
         }
         _ => id(text, if is_last { u64::MAX } else { 0 }),
@@ -88,7 +103,8 @@ impl<'a> XaddOptions<'a> {
         let mut is_late = false;
         let mut options = OptionParser(args);
         while let Some(option) = options.0.first() {
-            if let Some(mut threshold) = options.value("maxlen").or_else(|| options.value("minid")) {
+            if let Some(mut threshold) = options.value("maxlen").or_else(|| options.value("minid"))
+            {
                 if limit.is_some() {
                     return Err(TWO_LIMITS);
                 }
@@ -101,7 +117,10 @@ impl<'a> XaddOptions<'a> {
                 limit = Some(if is(option, "minid") {
                     Limit::First(id(threshold, 0)?)
                 } else {
-                    Limit::Length(unsigned(threshold, "ERR The MAXLEN argument must be >= 0.")?)
+                    Limit::Length(unsigned(
+                        threshold,
+                        "ERR The MAXLEN argument must be >= 0.",
+                    )?)
                 });
             } else if let Some(number) = options.value("limit") {
                 max = Some(unsigned(number, "ERR The LIMIT argument must be >= 0.")?);
@@ -124,8 +143,17 @@ impl<'a> XaddOptions<'a> {
                 "ERR syntax error, LIMIT cannot be used without the special ~ option"
             }
             (limit, max) => {
-                let trim = limit.map(|limit| Trim { limit, is_about, max });
-                return Ok(Self { trim, only_known, is_late, rest: options.0 });
+                let trim = limit.map(|limit| Trim {
+                    limit,
+                    is_about,
+                    max,
+                });
+                return Ok(Self {
+                    trim,
+                    only_known,
+                    is_late,
+                    rest: options.0,
+                });
             }
         }))
     }
@@ -133,7 +161,9 @@ impl<'a> XaddOptions<'a> {
 
 /// Removes the oldest entries that are too many, and returns their number.
 fn shorten(store: &mut Store, key: &[u8], trim: &Trim) -> Result<usize> {
-    let Some(stream) = store.part::<Stream>(key)? else { return Ok(0) };
+    let Some(stream) = store.part::<Stream>(key)? else {
+        return Ok(0);
+    };
     let node = store.stream_node();
     let max = match trim.max.unwrap_or(node.saturating_mul(NODES)) {
         max @ 1.. if trim.is_about => max,
@@ -145,7 +175,10 @@ fn shorten(store: &mut Store, key: &[u8], trim: &Trim) -> Result<usize> {
     };
     if trim.is_about && surplus < stream.len() {
         // A part of the first node can be gone.
-        let before = usize::try_from(stream.added).unwrap_or(0).saturating_sub(stream.len()) % node;
+        let before = usize::try_from(stream.added)
+            .unwrap_or(0)
+            .saturating_sub(stream.len())
+            % node;
         surplus = ((before + surplus) / node * node).saturating_sub(before);
     }
     if let Some(last) = surplus.checked_sub(1).and_then(|index| stream.id_at(index)) {
@@ -160,8 +193,15 @@ fn shorten(store: &mut Store, key: &[u8], trim: &Trim) -> Result<usize> {
 /// Redis needs this, because clients may have added newer entries here.
 pub(crate) fn xadd(store: &mut Store, args: Args<'_>, out: &mut dyn Output) -> Result {
     let key = args[0];
-    let XaddOptions { trim, only_known, is_late, rest } = XaddOptions::parse(&args[1..], true)?;
-    let (wanted, texts) = rest.split_first().ok_or_else(|| ErrorReply::wrong_number("xadd"))?;
+    let XaddOptions {
+        trim,
+        only_known,
+        is_late,
+        rest,
+    } = XaddOptions::parse(&args[1..], true)?;
+    let (wanted, texts) = rest
+        .split_first()
+        .ok_or_else(|| ErrorReply::wrong_number("xadd"))?;
     let wanted = NewId::parse(wanted)?;
     if texts.is_empty() || texts.len() % 2 == 1 {
         return Err(ErrorReply::wrong_number("xadd"));
@@ -175,13 +215,16 @@ pub(crate) fn xadd(store: &mut Store, args: Args<'_>, out: &mut dyn Output) -> R
     }
     let last = stream.map_or(Id::MIN, Stream::last_id);
     if last == Id::MAX {
-        return Err("ERR The stream has exhausted the last possible ID, unable to add more items".into());
+        return Err(
+            "ERR The stream has exhausted the last possible ID, unable to add more items".into(),
+        );
     }
     let mark = mark_of_ids(store);
     let id = match wanted {
         NewId::Any => {
             let ms = store.now().max(last.ms);
-            last.new_at(ms, mark).or_else(|| last.new_at(ms.checked_add(1)?, mark))
+            last.new_at(ms, mark)
+                .or_else(|| last.new_at(ms.checked_add(1)?, mark))
         }
         NewId::At(ms) => last.new_at(ms, mark),
         NewId::Id(id) if is_late => {
@@ -224,7 +267,9 @@ impl NewId {
 /// `XTRIM key MAXLEN|MINID [=|~] threshold [LIMIT count]`.
 pub(crate) fn xtrim(store: &mut Store, args: Args<'_>, out: &mut dyn Output) -> Result {
     let options = XaddOptions::parse(&args[1..], false)?;
-    let removed = options.trim.map_or(Ok(0), |trim| shorten(store, args[0], &trim))?;
+    let removed = options
+        .trim
+        .map_or(Ok(0), |trim| shorten(store, args[0], &trim))?;
     reply(out, removed)
 }
 
@@ -233,7 +278,9 @@ pub(crate) fn xlen(store: &mut Store, args: Args<'_>, out: &mut dyn Output) -> R
 }
 
 pub(crate) fn xdel(store: &mut Store, args: Args<'_>, out: &mut dyn Output) -> Result {
-    let Some(stream) = store.part::<Stream>(args[0])? else { return reply(out, 0_i64) };
+    let Some(stream) = store.part::<Stream>(args[0])? else {
+        return reply(out, 0_i64);
+    };
     let mut ids = distinct_ids(&args[1..])?;
     ids.retain(|id| stream.has_entry(*id));
     if !ids.is_empty() {
@@ -253,31 +300,55 @@ pub(crate) fn xsetid(store: &mut Store, args: Args<'_>, out: &mut dyn Output) ->
             added = Some(unsigned(number, "ERR entries_added must be positive")?);
             continue;
         }
-        removed = Some(id(options.value("maxdeletedid").ok_or(ErrorReply::SYNTAX)?, 0)?);
+        removed = Some(id(
+            options.value("maxdeletedid").ok_or(ErrorReply::SYNTAX)?,
+            0,
+        )?);
         if removed > Some(last) {
             return Err(ErrorReply::new(
                 "ERR The ID specified in XSETID is smaller than the provided max_deleted_entry_id",
             ));
         }
     }
-    let stream = store.part::<Stream>(args[0])?.ok_or(ErrorReply::NO_SUCH_KEY)?;
+    let stream = store
+        .part::<Stream>(args[0])?
+        .ok_or(ErrorReply::NO_SUCH_KEY)?;
     if last < stream.removed {
-        return Err("ERR The ID specified in XSETID is smaller than current max_deleted_entry_id".into());
+        return Err(
+            "ERR The ID specified in XSETID is smaller than current max_deleted_entry_id".into(),
+        );
     }
-    if stream.range_back(Id::MIN, Id::MAX).next().is_some_and(|entry| entry.id > last) {
-        return Err("ERR The ID specified in XSETID is smaller than the target stream top item".into());
+    if stream
+        .range_back(Id::MIN, Id::MAX)
+        .next()
+        .is_some_and(|entry| entry.id > last)
+    {
+        return Err(
+            "ERR The ID specified in XSETID is smaller than the target stream top item".into(),
+        );
     }
     if added.is_some_and(|added| added < stream.len() as u64) {
         return Err(ErrorReply::new(
             "ERR The entries_added specified in XSETID is smaller than the target stream length",
         ));
     }
-    set_last_id(store, args[0], last, added, removed.filter(|id| *id > Id::MIN));
+    set_last_id(
+        store,
+        args[0],
+        last,
+        added,
+        removed.filter(|id| *id > Id::MIN),
+    );
     reply(out, OK)
 }
 
 /// `XRANGE key start end [COUNT count]`, and `XREVRANGE` with the ends in the other order.
-pub(crate) fn xrange(store: &mut Store, args: Args<'_>, is_back: bool, out: &mut dyn Output) -> Result {
+pub(crate) fn xrange(
+    store: &mut Store,
+    args: Args<'_>,
+    is_back: bool,
+    out: &mut dyn Output,
+) -> Result {
     let (first, last) = if is_back { (2, 1) } else { (1, 2) };
     let (first, last) = (end(args[first], false)?, end(args[last], true)?);
     let mut max = usize::MAX;
@@ -288,7 +359,10 @@ pub(crate) fn xrange(store: &mut Store, args: Args<'_>, is_back: bool, out: &mut
     match store.part::<Stream>(args[0])? {
         None => reply(out, Vec::<Id>::new()),
         Some(_) if max == 0 => reply(out, NullArray),
-        Some(stream) if is_back => reply(out, stream.range_back(first, last).take(max).collect::<Vec<_>>()),
+        Some(stream) if is_back => reply(
+            out,
+            stream.range_back(first, last).take(max).collect::<Vec<_>>(),
+        ),
         Some(stream) => reply(out, stream.range(first, last).take(max).collect::<Vec<_>>()),
     }
 }
@@ -337,8 +411,15 @@ mod tests {
     #[test]
     fn a_consumer_that_polls_in_vain_is_inactive_but_not_idle() {
         let mut store = store_at("paris", 1, 1000);
-        say_all(&mut store, "XADD s 1-1 a b; XGROUP CREATE s g 0; XREADGROUP GROUP g c STREAMS s >");
-        let polls = ["XREADGROUP GROUP g c STREAMS s >", "XAUTOCLAIM s g c 9999 0", "XCLAIM s g c 9999 1-1"];
+        say_all(
+            &mut store,
+            "XADD s 1-1 a b; XGROUP CREATE s g 0; XREADGROUP GROUP g c STREAMS s >",
+        );
+        let polls = [
+            "XREADGROUP GROUP g c STREAMS s >",
+            "XAUTOCLAIM s g c 9999 0",
+            "XCLAIM s g c 9999 1-1",
+        ];
         for (second, poll) in (1..).zip(polls) {
             store.set_time(1000 + 1000 * second);
             say(&mut store, poll);
@@ -357,7 +438,8 @@ mod tests {
         let mut store = store("paris", 1);
         say_all(&mut store, "XADD s 1-1 a b; XADD s 1-3 a b; XDEL s 1-3");
         assert!(
-            format!("{:?}", say(&mut store, "XSETID s 1-2")).contains("than current max_deleted_entry_id")
+            format!("{:?}", say(&mut store, "XSETID s 1-2"))
+                .contains("than current max_deleted_entry_id")
         );
     }
 }

@@ -70,7 +70,11 @@ pub(super) struct Groups {
 pub(crate) enum GroupChange<'a> {
     /// Makes the group, or sets its place. Everything is delivered that the author had seen, or nothing if
     /// `is_new`, but for some incarnations the progress has the number. Ids up to `first` are skipped.
-    Begin { is_new: bool, first: Id, progress: GroupProgress },
+    Begin {
+        is_new: bool,
+        first: Id,
+        progress: GroupProgress,
+    },
     /// Removes the group.
     End,
     /// Gives entries to a consumer, each with the number of its deliveries. The consumer can be new.
@@ -121,17 +125,24 @@ impl Group {
 
     /// Returns true if the place of the group has passed a change that added an entry.
     pub(super) fn has_dot(&self, entry: &Element<'_, Added>) -> bool {
-        entry.writes().any(|write| write.dot.number() <= self.delivered_of(write.dot.incarnation()))
+        entry
+            .writes()
+            .any(|write| write.dot.number() <= self.delivered_of(write.dot.incarnation()))
     }
 
     pub(super) fn delivered_of(&self, incarnation: Incarnation) -> u64 {
-        self.delivered.get(usize::from(incarnation)).copied().unwrap_or(0)
+        self.delivered
+            .get(usize::from(incarnation))
+            .copied()
+            .unwrap_or(0)
     }
 
     /// Returns the consumers, each with the time of its latest delivery, or else of its creation.
     pub(crate) fn consumers(&self) -> impl ExactSizeIterator<Item = (&[u8], u64)> {
         let latest = |named: &[(Dot, u64)]| named.iter().map(|(_, time)| *time).max().unwrap_or(0);
-        self.consumers.iter().map(move |(name, consumer)| (&name[..], latest(&consumer.named)))
+        self.consumers
+            .iter()
+            .map(move |(name, consumer)| (&name[..], latest(&consumer.named)))
     }
 
     /// Notes that a consumer tries to read or claim entries.
@@ -143,7 +154,9 @@ impl Group {
 
     /// Returns the time of a consumer's latest attempt at this site, or 0.
     pub(super) fn attempt_of(&self, consumer: &[u8]) -> u64 {
-        self.consumers.get(consumer).map_or(0, |consumer| consumer.attempt.load(Ordering::Relaxed))
+        self.consumers
+            .get(consumer)
+            .map_or(0, |consumer| consumer.attempt.load(Ordering::Relaxed))
     }
 
     pub(crate) fn has_consumer(&self, name: &[u8]) -> bool {
@@ -203,12 +216,23 @@ impl Group {
         if progress.turn > self.turn {
             (self.turn, self.delivered, self.last) = (progress.turn, Vec::new(), Id::MIN);
         }
-        let numbers = progress.numbers.iter().filter_map(|(id, last)| Some((history.find(*id)?, *last)));
+        let numbers = progress
+            .numbers
+            .iter()
+            .filter_map(|(id, last)| Some((history.find(*id)?, *last)));
         let numbers: BTreeMap<Incarnation, u64> = numbers.collect();
         for incarnation in (0..=Incarnation::MAX).take(history.all_known().len()) {
             let is_own = incarnation == author.dot.incarnation();
-            let seen = if is_own { author.dot.number() } else { author.seen_of(incarnation) };
-            let number = numbers.get(&incarnation).copied().unwrap_or(if is_new { 0 } else { seen });
+            let seen = if is_own {
+                author.dot.number()
+            } else {
+                author.seen_of(incarnation)
+            };
+            let number =
+                numbers
+                    .get(&incarnation)
+                    .copied()
+                    .unwrap_or(if is_new { 0 } else { seen });
             if number > 0 {
                 self.deliver(incarnation, number);
             }
@@ -234,17 +258,26 @@ impl Groups {
     }
 
     pub(super) fn share(&mut self) {
-        self.by_name.values_mut().flatten().for_each(|group| group.pending.share());
+        self.by_name
+            .values_mut()
+            .flatten()
+            .for_each(|group| group.pending.share());
     }
 
     fn get(&self, name: &[u8], birth: u64) -> Option<&Group> {
-        self.by_name.get(name)?.iter().find(|group| group.birth == birth)
+        self.by_name
+            .get(name)?
+            .iter()
+            .find(|group| group.birth == birth)
     }
 
     /// Adds a group, in place of one with the same name and birth.
     pub(super) fn put(&mut self, group: Group) {
         let name = group.name.clone();
-        self.by_name.entry(name.clone()).or_default().reserve_exact(1);
+        self.by_name
+            .entry(name.clone())
+            .or_default()
+            .reserve_exact(1);
         self.change_named(&name, |named| {
             match named.binary_search_by_key(&group.birth, |known| known.birth) {
                 Ok(at) => named[at] = group,
@@ -254,7 +287,12 @@ impl Groups {
     }
 
     pub(super) fn change(&mut self, name: &[u8], birth: u64, change: impl FnOnce(&mut Group)) {
-        self.change_named(name, |named| _ = named.iter_mut().find(|group| group.birth == birth).map(change));
+        self.change_named(name, |named| {
+            _ = named
+                .iter_mut()
+                .find(|group| group.birth == birth)
+                .map(change)
+        });
     }
 
     /// Changes each group with a name, whatever its birth is.
@@ -264,12 +302,17 @@ impl Groups {
 
     /// Changes the groups with a name, and updates the totals.
     fn change_named(&mut self, name: &[u8], change: impl FnOnce(&mut Vec<Group>)) {
-        let Some(named) = self.by_name.get_mut(name) else { return };
+        let Some(named) = self.by_name.get_mut(name) else {
+            return;
+        };
         let consumers = |named: &[Group]| named.last().map_or(0, |group| group.consumers.len());
         self.consumers -= consumers(named);
         change(named);
         self.consumers += consumers(named);
-        self.end = named.iter().map(|group| group.pending.stored().end()).fold(self.end, usize::max);
+        self.end = named
+            .iter()
+            .map(|group| group.pending.stored().end())
+            .fold(self.end, usize::max);
         if named.is_empty() {
             self.by_name.remove(name);
         }
@@ -287,7 +330,11 @@ impl Groups {
     pub(super) fn take_out(&mut self, test: &dyn Fn(Dot) -> bool) -> Self {
         let mut taken = Self::default();
         for group in std::mem::take(self).by_name.into_values().flatten() {
-            if test(group.dot) { taken.put(group) } else { self.put(group) }
+            if test(group.dot) {
+                taken.put(group)
+            } else {
+                self.put(group)
+            }
         }
         taken
     }
@@ -300,7 +347,10 @@ impl Stream {
     }
 
     pub(crate) fn groups(&self) -> impl Iterator<Item = &Group> {
-        self.groups.by_name.values().filter_map(|named| named.last())
+        self.groups
+            .by_name
+            .values()
+            .filter_map(|named| named.last())
     }
 
     pub(crate) fn count_groups(&self) -> usize {
@@ -314,28 +364,48 @@ impl Stream {
     /// Returns true if a group has an entry pending, or has not read it. A late entry can have any id.
     pub(crate) fn is_referenced(&self, id: Id) -> bool {
         let entry = self.entries.at(&id);
-        let is_unread = |group: &Group| entry.as_ref().map_or(group.last < id, |entry| !group.has(entry));
-        self.groups().any(|group| is_unread(group) || group.pending.at(id).is_some())
+        let is_unread = |group: &Group| {
+            entry
+                .as_ref()
+                .map_or(group.last < id, |entry| !group.has(entry))
+        };
+        self.groups()
+            .any(|group| is_unread(group) || group.pending.at(id).is_some())
     }
 
     /// Returns the entries that were not delivered to a group, in the order of arrival.
     pub(crate) fn undelivered(&self, group: &Group) -> impl Iterator<Item = (Id, Dot)> {
-        let elements = self.elements_after(self.start_of(group)).filter(|(_, entry)| !group.has(entry));
+        let elements = self
+            .elements_after(self.start_of(group))
+            .filter(|(_, entry)| !group.has(entry));
         elements.map(|(_, entry)| (entry.position(), first_write(&entry).dot))
     }
 
     /// Returns a place up to which a group needs no entry, without a search.
     pub(super) fn start_of(&self, group: &Group) -> Arrival {
-        let delivered =
-            if self.authors.are_delivered(group) { group.next.max(self.now()) } else { group.next };
-        let skipped = Arrival { top: group.first, number: u64::MAX };
-        if group.first == Id::MIN { delivered } else { delivered.max(skipped) }
+        let delivered = if self.authors.are_delivered(group) {
+            group.next.max(self.now())
+        } else {
+            group.next
+        };
+        let skipped = Arrival {
+            top: group.first,
+            number: u64::MAX,
+        };
+        if group.first == Id::MIN {
+            delivered
+        } else {
+            delivered.max(skipped)
+        }
     }
 
     /// Returns the place up to which everything is delivered to a group. Searches `steps` at most.
     fn place_of(&self, group: &Group, steps: usize) -> Arrival {
         let start = self.start_of(group);
-        let delivered = self.elements_after(start).take(steps).take_while(|(_, entry)| group.has(entry));
+        let delivered = self
+            .elements_after(start)
+            .take(steps)
+            .take_while(|(_, entry)| group.has(entry));
         delivered.last().map_or(start, |(place, _)| place)
     }
 }
@@ -370,10 +440,14 @@ impl Stream {
 
     /// Returns the number of entries that a group has read after it gets the entries with these ids.
     pub(crate) fn read_with(&self, group: &Group, ids: &[Id]) -> Option<u64> {
-        let Group { mut last, mut read, .. } = *group;
+        let Group {
+            mut last, mut read, ..
+        } = *group;
         for id in ids {
             if *id > last {
-                let next = read.filter(|_| !self.has_gap_after(*id)).map(|read| read + 1);
+                let next = read
+                    .filter(|_| !self.has_gap_after(*id))
+                    .map(|read| read + 1);
                 read = next.or_else(|| self.count_until(*id));
                 last = *id;
             } else {
@@ -411,7 +485,9 @@ impl Stream {
     ) {
         match change {
             GroupChange::End => {
-                self.groups.change_named(name, |named| named.retain(|group| !author.has_seen(group.dot)));
+                self.groups.change_named(name, |named| {
+                    named.retain(|group| !author.has_seen(group.dot))
+                });
             }
             GroupChange::Acknowledge(ids) => self.groups.change_each(name, |group| {
                 for id in ids {
@@ -419,9 +495,14 @@ impl Stream {
                 }
             }),
             GroupChange::Leave(consumer) => {
-                self.groups.change_each(name, |group| group.leave(consumer, author));
+                self.groups
+                    .change_each(name, |group| group.leave(consumer, author));
             }
-            GroupChange::Begin { is_new, first, progress } => {
+            GroupChange::Begin {
+                is_new,
+                first,
+                progress,
+            } => {
                 if progress.turn == 0 && self.groups.get(name, birth).is_none() {
                     self.groups.put(Group::new(name, birth, author.dot));
                 }
@@ -431,17 +512,30 @@ impl Stream {
                     () => self.arrival_of(progress.last),
                 };
                 let place = (*is_new, *first, next);
-                self.groups.change(name, birth, |group| group.begin(place, progress, author, history));
+                self.groups.change(name, birth, |group| {
+                    group.begin(place, progress, author, history)
+                });
             }
-            GroupChange::Take { consumer, time, entries, progress } => {
+            GroupChange::Take {
+                consumer,
+                time,
+                entries,
+                progress,
+            } => {
                 let mut is_moved = false;
                 self.groups.change(name, birth, |group| {
                     group.take(consumer, *time, entries, author);
-                    is_moved = progress.as_ref().is_some_and(|progress| group.advance(progress, history));
+                    is_moved = progress
+                        .as_ref()
+                        .is_some_and(|progress| group.advance(progress, history));
                 });
                 // This site numbers its change before applying it. It has just walked these entries.
                 let is_own = history.known(author.dot.incarnation()) >= author.dot.number();
-                let steps = if is_own { usize::MAX } else { entries.len() + STEPS };
+                let steps = if is_own {
+                    usize::MAX
+                } else {
+                    entries.len() + STEPS
+                };
                 if let Some(group) = self.groups.get(name, birth).filter(|_| is_moved) {
                     let next = self.place_of(group, steps);
                     self.groups.change(name, birth, |group| group.next = next);
@@ -460,14 +554,24 @@ impl Group {
         use crate::types::sorted;
 
         let name = |dot| history.wire_id(dot);
-        let delivered = (0..).zip(&self.delivered).filter(|(_, number)| **number > 0);
-        let delivered = sorted(delivered.map(|(incarnation, number)| (history.id(incarnation), number)));
-        let named = |named: &[(Dot, u64)]| sorted(named.iter().map(|(dot, time)| (name(*dot), *time)));
-        let consumers: Vec<_> = self.consumers.iter().map(|(name, one)| (name, named(&one.named))).collect();
+        let delivered = (0..)
+            .zip(&self.delivered)
+            .filter(|(_, number)| **number > 0);
+        let delivered =
+            sorted(delivered.map(|(incarnation, number)| (history.id(incarnation), number)));
+        let named =
+            |named: &[(Dot, u64)]| sorted(named.iter().map(|(dot, time)| (name(*dot), *time)));
+        let consumers: Vec<_> = self
+            .consumers
+            .iter()
+            .map(|(name, one)| (name, named(&one.named)))
+            .collect();
         self.pending.check();
         let write = |write: Write<'_>| (name(write.dot), write.time, write.value.to_vec());
         let pending = self.pending.stored().elements(0);
-        let pending: Vec<_> = pending.map(|one| (one.position(), sorted(one.writes().map(write)))).collect();
+        let pending: Vec<_> = pending
+            .map(|one| (one.position(), sorted(one.writes().map(write))))
+            .collect();
         let group = (&self.name, self.birth, name(self.dot), self.turn, self.last);
         format!("{group:?} {delivered:?} {consumers:?} {pending:?}")
     }

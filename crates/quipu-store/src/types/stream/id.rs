@@ -35,19 +35,28 @@ pub(crate) fn site_mark(site: NodeName) -> u64 {
 
 impl Id {
     pub(crate) const MIN: Self = Self { ms: 0, count: 0 };
-    pub(crate) const MAX: Self = Self { ms: u64::MAX, count: u64::MAX };
+    pub(crate) const MAX: Self = Self {
+        ms: u64::MAX,
+        count: u64::MAX,
+    };
 
     pub(crate) fn next(self) -> Option<Self> {
         match self.count.checked_add(1) {
             Some(count) => Some(Self { count, ..self }),
-            None => Some(Self { ms: self.ms.checked_add(1)?, count: 0 }),
+            None => Some(Self {
+                ms: self.ms.checked_add(1)?,
+                count: 0,
+            }),
         }
     }
 
     pub(crate) fn previous(self) -> Option<Self> {
         match self.count.checked_sub(1) {
             Some(count) => Some(Self { count, ..self }),
-            None => Some(Self { ms: self.ms.checked_sub(1)?, count: u64::MAX }),
+            None => Some(Self {
+                ms: self.ms.checked_sub(1)?,
+                count: u64::MAX,
+            }),
         }
     }
 
@@ -123,7 +132,11 @@ const FLAGS: u8 = 4;
 impl Before {
     /// Returns the count that the next id of a site has, as far as the last entries show.
     fn next_count(&self, is_later: bool, mark: u64) -> u64 {
-        if is_later { mark } else { count_after(self.id.count, mark).unwrap_or(0) }
+        if is_later {
+            mark
+        } else {
+            count_after(self.id.count, mark).unwrap_or(0)
+        }
     }
 
     /// Decodes the next entry, whatever its flags are.
@@ -134,18 +147,50 @@ impl Before {
         if has(INCARNATION) {
             (incarnation, number, mark) = (Incarnation::try_from(read(rest)?).ok()?, 0, 0);
         }
-        let ms = if has(LATER) { self.id.ms.wrapping_add(read(rest)?) } else { self.id.ms };
-        let count = if has(COUNT) { read(rest)? } else { self.next_count(has(LATER), mark) };
-        let number = if has(NUMBER) { sum(number, read(rest)?) } else { number.wrapping_add(1) };
-        let arrival = if has(LATE) { sum(self.arrival, read(rest)?) } else { 0 };
-        let added = Added { id: Id { ms, count }, number, arrival };
+        let ms = if has(LATER) {
+            self.id.ms.wrapping_add(read(rest)?)
+        } else {
+            self.id.ms
+        };
+        let count = if has(COUNT) {
+            read(rest)?
+        } else {
+            self.next_count(has(LATER), mark)
+        };
+        let number = if has(NUMBER) {
+            sum(number, read(rest)?)
+        } else {
+            number.wrapping_add(1)
+        };
+        let arrival = if has(LATE) {
+            sum(self.arrival, read(rest)?)
+        } else {
+            0
+        };
+        let added = Added {
+            id: Id { ms, count },
+            number,
+            arrival,
+        };
         self.note(incarnation, added);
         Some((incarnation, added))
     }
 
     #[inline]
-    fn note(&mut self, incarnation: Incarnation, Added { id, number, arrival }: Added) {
-        let mark = if id.count & MARKS > 0 { id.count & ((1 << MARK_BITS) - 1) } else { 0 };
+    fn note(
+        &mut self,
+        incarnation: Incarnation,
+        Added {
+            id,
+            number,
+            arrival,
+        }: Added,
+    ) {
+        let mark = if id.count & MARKS > 0 {
+            id.count & ((1 << MARK_BITS) - 1)
+        } else {
+            0
+        };
         if self.incarnations[0].0 != incarnation {
             self.incarnations[1] = self.incarnations[0];
         }
@@ -161,7 +206,11 @@ impl SimplePosition for Added {
     type Last = Before;
 
     fn of(id: &Id, write: &Write<'_>) -> Option<Self> {
-        Some(Self { id: *id, number: write.dot.number(), arrival: write.time })
+        Some(Self {
+            id: *id,
+            number: write.dot.number(),
+            arrival: write.time,
+        })
     }
 
     fn compare(&self, id: &Id) -> Ordering {
@@ -173,7 +222,10 @@ impl SimplePosition for Added {
     }
 
     fn pack(self, incarnation: Incarnation, last: &mut Before, bytes: &mut Vec<u8>) -> u8 {
-        let known = last.incarnations.iter().position(|(other, ..)| *other == incarnation);
+        let known = last
+            .incarnations
+            .iter()
+            .position(|(other, ..)| *other == incarnation);
         let (_, number, mark) = known.map_or((incarnation, 0, 0), |at| last.incarnations[at]);
         let is_later = self.id.ms != last.id.ms;
         let flag = |is_set: bool, flag: u8| if is_set { flag } else { 0 };
@@ -200,20 +252,35 @@ impl SimplePosition for Added {
             }
         }
         last.note(incarnation, self);
-        short.and_then(|short| u8::try_from(short).ok()).unwrap_or(FLAGS)
+        short
+            .and_then(|short| u8::try_from(short).ok())
+            .unwrap_or(FLAGS)
     }
 
     #[inline]
     fn unpack(form: u8, last: &mut Before, rest: &mut &[u8]) -> Option<(Incarnation, Self)> {
-        let flags = *SHORT.get(usize::from(form)).or_else(|| rest.split_off_first())?;
+        let flags = *SHORT
+            .get(usize::from(form))
+            .or_else(|| rest.split_off_first())?;
         if flags & !LATER > 0 {
             return last.unpack(flags, rest);
         }
         // The usual entry is the next change of the same author.
         let (incarnation, number, mark) = last.incarnations[0];
-        let ms = if flags == LATER { last.id.ms.wrapping_add(read(rest)?) } else { last.id.ms };
-        let id = Id { ms, count: last.next_count(flags == LATER, mark) };
-        let added = Self { id, number: number.wrapping_add(1), arrival: 0 };
+        let ms = if flags == LATER {
+            last.id.ms.wrapping_add(read(rest)?)
+        } else {
+            last.id.ms
+        };
+        let id = Id {
+            ms,
+            count: last.next_count(flags == LATER, mark),
+        };
+        let added = Self {
+            id,
+            number: number.wrapping_add(1),
+            arrival: 0,
+        };
         last.note(incarnation, added);
         Some((incarnation, added))
     }

@@ -17,7 +17,11 @@ impl IdSet {
 
     /// Adds ids. Ascending ones that belong at the same place take little more time than one.
     pub(super) fn extend(&mut self, ids: impl IntoIterator<Item = Id>) {
-        let elements = ids.into_iter().map(|at| Element::Simple { incarnation: 0, at, value: &[] });
+        let elements = ids.into_iter().map(|at| Element::Simple {
+            incarnation: 0,
+            at,
+            value: &[],
+        });
         self.0.add(&elements.collect::<Vec<_>>());
     }
 
@@ -82,7 +86,10 @@ impl SimplePosition for Id {
     fn unpack(form: u8, last: &mut Self, rest: &mut &[u8]) -> Option<(Incarnation, Self)> {
         last.count = last.count.wrapping_add(1);
         if form & LATER > 0 {
-            *last = Self { ms: last.ms.wrapping_add(read(rest)?), count: 0 };
+            *last = Self {
+                ms: last.ms.wrapping_add(read(rest)?),
+                count: 0,
+            };
         }
         if form & COUNT > 0 {
             last.count = last.count.wrapping_add(read(rest)?);

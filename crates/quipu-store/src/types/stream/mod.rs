@@ -72,7 +72,11 @@ pub(crate) enum StreamChange<'a> {
     /// Removes what the author had seen from one id to another, or at one.
     Cut(Vec<(Id, Option<Id>)>),
     /// Sets the last id, and optionally the number of added entries and the highest removed id.
-    SetLast { id: Id, added: Option<u64>, removed: Option<Id> },
+    SetLast {
+        id: Id,
+        added: Option<u64>,
+        removed: Option<Id>,
+    },
     /// Changes a consumer group.
     Group {
         name: &'a Bytes,
@@ -97,21 +101,35 @@ impl Stream {
 
     /// Returns the id after which the next one has to come.
     pub(crate) fn last_id(&self) -> Id {
-        self.lasts.iter().map(|(_, id)| *id).chain(self.entries.last()).max().unwrap_or(Id::MIN)
+        self.lasts
+            .iter()
+            .map(|(_, id)| *id)
+            .chain(self.entries.last())
+            .max()
+            .unwrap_or(Id::MIN)
     }
 
     pub(crate) fn range(&self, from: Id, until: Id) -> impl Iterator<Item = StreamEntry<'_>> {
-        let entries = self.entries.from(&from).take_while(move |entry| entry.compare(&until).is_le());
+        let entries = self
+            .entries
+            .from(&from)
+            .take_while(move |entry| entry.compare(&until).is_le());
         entries.map(|entry| self.entry(&entry))
     }
 
     pub(crate) fn range_back(&self, from: Id, until: Id) -> impl Iterator<Item = StreamEntry<'_>> {
-        let entries = self.entries.back_from(until).take_while(move |entry| entry.compare(&from).is_ge());
+        let entries = self
+            .entries
+            .back_from(until)
+            .take_while(move |entry| entry.compare(&from).is_ge());
         entries.map(|entry| self.entry(&entry))
     }
 
     pub(crate) fn id_at(&self, index: usize) -> Option<Id> {
-        self.entries.elements(index).next().map(|entry| entry.position())
+        self.entries
+            .elements(index)
+            .next()
+            .map(|entry| entry.position())
     }
 
     /// Returns the number of entries before an id, but at most `max`.
@@ -125,35 +143,60 @@ impl Stream {
 
     /// Returns the place of what arrived last.
     pub(crate) const fn now(&self) -> Arrival {
-        Arrival { top: self.top, number: self.arrived }
+        Arrival {
+            top: self.top,
+            number: self.arrived,
+        }
     }
 
     pub(crate) fn arrival_of(&self, id: Id) -> Arrival {
         let number = self.entries.at(&id).map_or(0, |entry| arrival(&entry));
-        self.late_at(number).unwrap_or(Arrival { top: id, number: 0 })
+        self.late_at(number)
+            .unwrap_or(Arrival { top: id, number: 0 })
     }
 
     /// Returns the place of the late entry with an arrival number.
     fn late_at(&self, number: u64) -> Option<Arrival> {
-        let late = self.late.seek(|late| late.position().number < number).next()?.position();
+        let late = self
+            .late
+            .seek(|late| late.position().number < number)
+            .next()?
+            .position();
         (late.number == number).then_some(late)
     }
 
     pub(crate) fn arrived_after(&self, place: Arrival) -> impl Iterator<Item = StreamEntry<'_>> {
-        self.elements_after(place).map(|(_, entry)| self.entry(&entry))
+        self.elements_after(place)
+            .map(|(_, entry)| self.entry(&entry))
     }
 
     /// Returns the elements that arrived after a place, each with its own place, in the order of arrival.
-    fn elements_after(&self, place: Arrival) -> impl Iterator<Item = (Arrival, Element<'_, Added>)> {
-        let is_punctual =
-            move |entry: &Element<'_, Added>| entry.compare(&place.top).is_gt() && arrival(entry) == 0;
+    fn elements_after(
+        &self,
+        place: Arrival,
+    ) -> impl Iterator<Item = (Arrival, Element<'_, Added>)> {
+        let is_punctual = move |entry: &Element<'_, Added>| {
+            entry.compare(&place.top).is_gt() && arrival(entry) == 0
+        };
         let punctual = self.entries.from(&place.top).filter(is_punctual);
-        let mut punctual =
-            punctual.map(|entry| (Arrival { top: entry.position(), number: 0 }, entry)).peekable();
+        let mut punctual = punctual
+            .map(|entry| {
+                (
+                    Arrival {
+                        top: entry.position(),
+                        number: 0,
+                    },
+                    entry,
+                )
+            })
+            .peekable();
         let late = self.late.seek(move |late| late.position() <= place);
         let late = late.flat_map(move |late| {
             let place = late.position();
-            let ids = late.values().map(|(_, id)| unpacked(place.top, id)).collect::<SmallVec<[Id; 1]>>();
+            let ids = late
+                .values()
+                .map(|(_, id)| unpacked(place.top, id))
+                .collect::<SmallVec<[Id; 1]>>();
             ids.into_iter().filter_map(move |id| {
                 let entry = self.entries.at(&id)?;
                 // The record can be that of a removed entry with the same id.
@@ -167,7 +210,11 @@ impl Stream {
             let is_late = late.peek().is_some_and(|(late, _)| {
                 late.top <= top || punctual.peek().is_none_or(|(next, _)| late < next)
             });
-            let next = if is_late { late.next() } else { punctual.next() }?;
+            let next = if is_late {
+                late.next()
+            } else {
+                punctual.next()
+            }?;
             top = next.0.top;
             Some(next)
         })
@@ -176,15 +223,27 @@ impl Stream {
     /// Returns an entry of a chunk. Concurrent entries with the same id become one with both contents.
     fn entry<'a>(&'a self, entry: &Element<'a, Added>) -> StreamEntry<'a> {
         if let Element::Simple { at, value, .. } = *entry {
-            return StreamEntry { id: at.into(), texts: self.names.unpack(value) };
+            return StreamEntry {
+                id: at.into(),
+                texts: self.names.unpack(value),
+            };
         }
-        let mut contents: SmallVec<[Vec<&[u8]>; 1]> =
-            entry.values().map(|(_, content)| self.names.unpack(content)).collect();
+        let mut contents: SmallVec<[Vec<&[u8]>; 1]> = entry
+            .values()
+            .map(|(_, content)| self.names.unpack(content))
+            .collect();
         contents.sort();
         contents.dedup();
         let first = contents.pop().unwrap_or_default();
-        let texts = if contents.is_empty() { first } else { [contents.concat(), first].concat() };
-        StreamEntry { id: entry.position(), texts }
+        let texts = if contents.is_empty() {
+            first
+        } else {
+            [contents.concat(), first].concat()
+        };
+        StreamEntry {
+            id: entry.position(),
+            texts,
+        }
     }
 }
 
@@ -195,7 +254,11 @@ fn first_write<'a>(entry: &'a Element<'_, Added>) -> Write<'a> {
 
 /// Returns the number of an entry's arrival, or 0 if it was newer than all others.
 fn arrival(entry: &Element<'_, Added>) -> u64 {
-    if let Element::Simple { at, .. } = entry { at.change().1 } else { first_write(entry).time }
+    if let Element::Simple { at, .. } = entry {
+        at.change().1
+    } else {
+        first_write(entry).time
+    }
 }
 
 /// Encodes the id of a late entry.
@@ -207,7 +270,10 @@ fn packed(top: Id, id: Id) -> Vec<u8> {
 }
 
 fn unpacked(top: Id, mut bytes: &[u8]) -> Id {
-    Id { ms: top.ms.wrapping_sub(take(&mut bytes)), count: take(&mut bytes) }
+    Id {
+        ms: top.ms.wrapping_sub(take(&mut bytes)),
+        count: take(&mut bytes),
+    }
 }
 
 /// Changes.
@@ -219,7 +285,11 @@ impl Stream {
             (self.arrived, self.added) = (number, self.added + 1);
         }
         let content = self.names.pack(texts);
-        let write = |time| Write { time, value: Bytes::new(&content), dot };
+        let write = |time| Write {
+            time,
+            value: Bytes::new(&content),
+            dot,
+        };
         if id > self.top {
             self.top = id;
             self.authors.add(id, &write(0), false);
@@ -228,8 +298,12 @@ impl Stream {
         // After a restart, an entry can come again.
         let known = self.entries.at(&id);
         let is_shared = known.is_some();
-        let known =
-            known.and_then(|entry| entry.writes().find(|known| known.dot == dot).map(|known| known.time));
+        let known = known.and_then(|entry| {
+            entry
+                .writes()
+                .find(|known| known.dot == dot)
+                .map(|known| known.time)
+        });
         match known {
             Some(0) => return,
             Some(_) => {}
@@ -241,10 +315,21 @@ impl Stream {
         if self.late_at(number).is_some() {
             return;
         }
-        let place = Arrival { top: self.top, number };
+        let place = Arrival {
+            top: self.top,
+            number,
+        };
         let late = packed(self.top, id);
         let dot = Dot::new(dot.incarnation(), number.clamp(1, Dot::PENDING));
-        self.late.put(&place, Write { time: 0, value: Bytes::new(&late), dot }, |_| false);
+        self.late.put(
+            &place,
+            Write {
+                time: 0,
+                value: Bytes::new(&late),
+                dot,
+            },
+            |_| false,
+        );
     }
 
     /// Removes the entries in a range for which `goes` is true.
@@ -277,7 +362,13 @@ impl Stream {
 impl Part for Stream {
     type Change<'a> = StreamChange<'a>;
 
-    fn apply(&mut self, change: &StreamChange<'_>, &ApplyContext { author, history, .. }: &ApplyContext<'_>) {
+    fn apply(
+        &mut self,
+        change: &StreamChange<'_>,
+        &ApplyContext {
+            author, history, ..
+        }: &ApplyContext<'_>,
+    ) {
         match change {
             StreamChange::Add { id, texts } => {
                 self.add(*id, texts, author.dot, history.arrival_of(author.dot));
@@ -288,7 +379,9 @@ impl Part for Stream {
                     if until.is_none() && *from > self.removed && self.has_entry(*from) {
                         self.removed = *from;
                     }
-                    self.cut(Some((from, until.as_ref().unwrap_or(from))), |dot| author.has_seen(dot));
+                    self.cut(Some((from, until.as_ref().unwrap_or(from))), |dot| {
+                        author.has_seen(dot)
+                    });
                 }
             }
             StreamChange::SetLast { id, added, removed } => {
@@ -300,7 +393,11 @@ impl Part for Stream {
                 self.added = added.unwrap_or(self.added);
                 self.removed = removed.unwrap_or(self.removed);
             }
-            StreamChange::Group { name, birth, change } => {
+            StreamChange::Group {
+                name,
+                birth,
+                change,
+            } => {
                 self.change_group((name, *birth), change, author, history);
             }
         }
@@ -312,7 +409,11 @@ impl Part for Stream {
         change: &StreamChange<'_>,
         cx: &ApplyContext<'_>,
     ) {
-        let (here, other) = if is_old(cx.author.dot) { (older, self) } else { (self, older) };
+        let (here, other) = if is_old(cx.author.dot) {
+            (older, self)
+        } else {
+            (self, older)
+        };
         here.apply(change, cx);
         if !Self::adds(change) {
             other.apply(change, cx);
@@ -351,19 +452,33 @@ impl Part for Stream {
     }
 
     fn memory(&self, _: &History, samples: usize) -> usize {
-        let size = |entry: StreamEntry<'_>| ENTRY + entry.texts.iter().map(|text| text.len()).sum::<usize>();
-        extrapolate(self.len(), self.range(Id::MIN, Id::MAX).take(samples).map(size))
+        let size = |entry: StreamEntry<'_>| {
+            ENTRY + entry.texts.iter().map(|text| text.len()).sum::<usize>()
+        };
+        extrapolate(
+            self.len(),
+            self.range(Id::MIN, Id::MAX).take(samples).map(size),
+        )
     }
 
     #[cfg(test)]
     fn dump(&self, history: &History) -> String {
-        let write =
-            |write: Write<'_>| (history.wire_id(write.dot), format!("{:?}", self.names.unpack(write.value)));
+        let write = |write: Write<'_>| {
+            (
+                history.wire_id(write.dot),
+                format!("{:?}", self.names.unpack(write.value)),
+            )
+        };
         let entries = self.entries.elements(0);
-        let entries: Vec<_> =
-            entries.map(|one| (one.position(), super::sorted(one.writes().map(write)))).collect();
+        let entries: Vec<_> = entries
+            .map(|one| (one.position(), super::sorted(one.writes().map(write))))
+            .collect();
         assert!(entries.is_sorted_by(|one, next| one.0 < next.0) && entries.len() == self.len());
-        let lasts = super::sorted(self.lasts.iter().map(|(dot, id)| (history.wire_id(*dot), *id)));
+        let lasts = super::sorted(
+            self.lasts
+                .iter()
+                .map(|(dot, id)| (history.wire_id(*dot), *id)),
+        );
         let groups: Vec<_> = self.groups.all().map(|group| group.dump(history)).collect();
         for group in self.groups.all() {
             assert_eq!(self.lag(group), self.undelivered(group).count());

@@ -18,12 +18,18 @@ impl Names {
     /// Encodes names and values by turns.
     pub(super) fn pack(&mut self, texts: &[&(impl AsRef<[u8]> + ?Sized)]) -> Vec<u8> {
         let names = || texts.iter().step_by(2).map(|name| (*name).as_ref());
-        let known =
-            self.0.iter().position(|known| self::texts(known).eq(names())).or_else(|| self.add(names()));
-        let mut content = Vec::with_capacity(texts.iter().map(|text| text.as_ref().len() + 2).sum());
+        let known = self
+            .0
+            .iter()
+            .position(|known| self::texts(known).eq(names()))
+            .or_else(|| self.add(names()));
+        let mut content =
+            Vec::with_capacity(texts.iter().map(|text| text.as_ref().len() + 2).sum());
         write(&mut content, known.map_or(0, |known| known as u64 + 1));
-        let values =
-            texts.iter().skip(usize::from(known.is_some())).step_by(if known.is_some() { 2 } else { 1 });
+        let values = texts
+            .iter()
+            .skip(usize::from(known.is_some()))
+            .step_by(if known.is_some() { 2 } else { 1 });
         values.for_each(|text| write_text(&mut content, text.as_ref()));
         content
     }
@@ -40,11 +46,16 @@ impl Names {
 
     /// Returns the names and values by turns.
     pub(super) fn unpack<'a>(&'a self, mut content: &'a [u8]) -> Vec<&'a [u8]> {
-        let known = read(&mut content).and_then(|number| usize::try_from(number).ok()?.checked_sub(1));
+        let known =
+            read(&mut content).and_then(|number| usize::try_from(number).ok()?.checked_sub(1));
         let values = texts(content);
-        let Some(names) = known.and_then(|known| self.0.get(known)) else { return values.collect() };
+        let Some(names) = known.and_then(|known| self.0.get(known)) else {
+            return values.collect();
+        };
         let mut all = Vec::with_capacity(2 * texts(names).count());
-        texts(names).zip(values).for_each(|(name, value)| all.extend([name, value]));
+        texts(names)
+            .zip(values)
+            .for_each(|(name, value)| all.extend([name, value]));
         all
     }
 
@@ -55,7 +66,12 @@ impl Names {
     /// Takes the names in a snapshot over. Later chunks of a snapshot can have further ones.
     pub(super) fn restore(&mut self, snapshot: &[&Bytes]) {
         let known = self.0.len();
-        self.0.extend(snapshot.iter().skip(known).map(|names| Box::from(&names[..])));
+        self.0.extend(
+            snapshot
+                .iter()
+                .skip(known)
+                .map(|names| Box::from(&names[..])),
+        );
     }
 }
 

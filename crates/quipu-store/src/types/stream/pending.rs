@@ -60,8 +60,16 @@ impl PendingList {
         Some((self.from(Id::MIN).next()?.id, self.entries.last()?))
     }
 
-    pub(crate) fn of(&self, consumer: &[u8], from: Id) -> impl Iterator<Item = Pending<'_>> + use<'_> {
-        let ids = self.by_consumer.get(consumer).into_iter().flat_map(move |ids| ids.from(from));
+    pub(crate) fn of(
+        &self,
+        consumer: &[u8],
+        from: Id,
+    ) -> impl Iterator<Item = Pending<'_>> + use<'_> {
+        let ids = self
+            .by_consumer
+            .get(consumer)
+            .into_iter()
+            .flat_map(move |ids| ids.from(from));
         ids.filter_map(|id| self.at(id))
     }
 
@@ -71,7 +79,9 @@ impl PendingList {
 
     /// Returns the consumers that have entries, each with their number.
     pub(crate) fn counts(&self) -> impl ExactSizeIterator<Item = (&[u8], usize)> {
-        self.by_consumer.iter().map(|(name, ids)| (&name[..], ids.len()))
+        self.by_consumer
+            .iter()
+            .map(|(name, ids)| (&name[..], ids.len()))
     }
 
     pub(super) const fn stored(&self) -> &Sequence<Added> {
@@ -82,25 +92,50 @@ impl PendingList {
 /// Changes.
 impl PendingList {
     /// Gives entries to a consumer, each with the number of its deliveries.
-    pub(super) fn take(&mut self, consumer: &[u8], time: u64, entries: &[(Id, u64)], author: &Author<'_>) {
-        let Some((first, _)) = entries.first() else { return };
+    pub(super) fn take(
+        &mut self,
+        consumer: &[u8],
+        time: u64,
+        entries: &[(Id, u64)],
+        author: &Author<'_>,
+    ) {
+        let Some((first, _)) = entries.first() else {
+            return;
+        };
         let value = |count| {
             let mut value = Vec::with_capacity(consumer.len() + 1);
             write(&mut value, count);
             value.extend_from_slice(consumer);
             value
         };
-        let values: Vec<(Id, Vec<u8>)> = entries.iter().map(|(id, count)| (*id, value(*count))).collect();
-        let writes =
-            values.iter().map(|(id, value)| (*id, Write { time, value: Bytes::new(value), dot: author.dot }));
+        let values: Vec<(Id, Vec<u8>)> = entries
+            .iter()
+            .map(|(id, count)| (*id, value(*count)))
+            .collect();
+        let writes = values.iter().map(|(id, value)| {
+            (
+                *id,
+                Write {
+                    time,
+                    value: Bytes::new(value),
+                    dot: author.dot,
+                },
+            )
+        });
         if self.entries.last() < Some(*first) && entries.is_sorted_by(|one, next| one.0 < next.0) {
             // New deliveries are at the end, where many take little more time than one.
-            self.entries.add(&writes.map(|(id, write)| Element::of(id, write)).collect::<Vec<_>>());
+            self.entries.add(
+                &writes
+                    .map(|(id, write)| Element::of(id, write))
+                    .collect::<Vec<_>>(),
+            );
             let ids = self.by_consumer.entry(consumer.to_vec()).or_default();
             return ids.extend(entries.iter().map(|(id, _)| *id));
         }
         for (id, write) in writes {
-            self.change(id, id, &|entries| entries.put(&id, write, |dot| author.has_seen(dot)));
+            self.change(id, id, &|entries| {
+                entries.put(&id, write, |dot| author.has_seen(dot))
+            });
         }
     }
 
@@ -111,9 +146,18 @@ impl PendingList {
 
     /// Ends the deliveries to a consumer that the author had seen.
     pub(super) fn leave(&mut self, consumer: &[u8], author: &Author<'_>) {
-        let own = self.by_consumer.get(consumer).into_iter().flat_map(|ids| ids.from(Id::MIN));
-        for id in own.chain(self.contested.iter().copied()).collect::<Vec<_>>() {
-            self.remove(id, &|write| unpacked(write.value).1 == consumer && author.has_seen(write.dot));
+        let own = self
+            .by_consumer
+            .get(consumer)
+            .into_iter()
+            .flat_map(|ids| ids.from(Id::MIN));
+        for id in own
+            .chain(self.contested.iter().copied())
+            .collect::<Vec<_>>()
+        {
+            self.remove(id, &|write| {
+                unpacked(write.value).1 == consumer && author.has_seen(write.dot)
+            });
         }
     }
 
@@ -153,15 +197,25 @@ impl PendingList {
         change(&mut self.entries);
         let after = self.owners(first, last);
         if before != after {
-            before.iter().for_each(|owner| self.unlist(owner.id, &owner.consumer));
+            before
+                .iter()
+                .for_each(|owner| self.unlist(owner.id, &owner.consumer));
             self.list(&after);
         }
     }
 
     fn list(&mut self, owners: &[Owner]) {
-        self.contested.extend(owners.iter().filter(|owner| owner.is_contested).map(|owner| owner.id));
+        self.contested.extend(
+            owners
+                .iter()
+                .filter(|owner| owner.is_contested)
+                .map(|owner| owner.id),
+        );
         for run in owners.chunk_by(|one, next| one.consumer == next.consumer) {
-            let ids = self.by_consumer.entry(run[0].consumer.to_vec()).or_default();
+            let ids = self
+                .by_consumer
+                .entry(run[0].consumer.to_vec())
+                .or_default();
             ids.extend(run.iter().map(|owner| owner.id));
         }
     }
@@ -177,10 +231,17 @@ impl PendingList {
     }
 
     fn owners(&self, first: Id, last: Id) -> SmallVec<[Owner; 1]> {
-        let entries = self.entries.from(&first).take_while(|entry| entry.compare(&last).is_le());
+        let entries = self
+            .entries
+            .from(&first)
+            .take_while(|entry| entry.compare(&last).is_le());
         let owners = entries.map(|entry| {
             let Pending { id, consumer, .. } = pending(&entry);
-            Owner { id, consumer: SmallVec::from_slice(consumer), is_contested: entry.writes().count() > 1 }
+            Owner {
+                id,
+                consumer: SmallVec::from_slice(consumer),
+                is_contested: entry.writes().count() > 1,
+            }
         });
         owners.collect()
     }
@@ -200,7 +261,12 @@ fn pending<'a>(entry: &Element<'a, Added>) -> Pending<'a> {
     // The first value is that of the latest delivery.
     let (time, value) = entry.values().next().unwrap_or_default();
     let (count, consumer) = unpacked(value);
-    Pending { id: entry.position(), consumer, time, count }
+    Pending {
+        id: entry.position(),
+        consumer,
+        time,
+        count,
+    }
 }
 
 /// Returns the number of deliveries and the consumer.
@@ -213,9 +279,22 @@ impl PendingList {
     pub(super) fn check(&self) {
         let mut by_consumer = BTreeMap::<_, Vec<_>>::new();
         let all = self.owners(Id::MIN, Id::MAX);
-        all.iter().for_each(|owner| by_consumer.entry(&owner.consumer[..]).or_default().push(owner.id));
-        let listed = self.by_consumer.iter().map(|(name, ids)| (&name[..], ids.from(Id::MIN).collect()));
+        all.iter().for_each(|owner| {
+            by_consumer
+                .entry(&owner.consumer[..])
+                .or_default()
+                .push(owner.id)
+        });
+        let listed = self
+            .by_consumer
+            .iter()
+            .map(|(name, ids)| (&name[..], ids.from(Id::MIN).collect()));
         assert_eq!(listed.collect::<BTreeMap<_, _>>(), by_consumer);
-        assert!(all.iter().filter(|owner| owner.is_contested).map(|owner| &owner.id).eq(&self.contested));
+        assert!(
+            all.iter()
+                .filter(|owner| owner.is_contested)
+                .map(|owner| &owner.id)
+                .eq(&self.contested)
+        );
     }
 }

@@ -30,13 +30,18 @@ pub(super) struct PortableGroup<'a> {
 
 impl Stream {
     pub(crate) fn portable(&self) -> PortableStream<'_> {
-        let arrived =
-            self.elements_after(Arrival::default()).map(|(place, entry)| (place, self.entry(&entry)));
-        let (places, entries): (Vec<_>, _) =
-            arrived.map(|(place, entry)| (place, (entry.id, entry.texts))).unzip();
+        let arrived = self
+            .elements_after(Arrival::default())
+            .map(|(place, entry)| (place, self.entry(&entry)));
+        let (places, entries): (Vec<_>, _) = arrived
+            .map(|(place, entry)| (place, (entry.id, entry.texts)))
+            .unzip();
         let groups = self.groups.all().map(|group| {
             let start = self.start_of(group);
-            let pending = group.pending.from(Id::MIN).map(|one| (one.consumer, one.time, one.id, one.count));
+            let pending = group
+                .pending
+                .from(Id::MIN)
+                .map(|one| (one.consumer, one.time, one.id, one.count));
             PortableGroup {
                 name: &group.name,
                 birth: group.birth,
@@ -49,7 +54,13 @@ impl Stream {
             }
         });
         let Self { added, removed, .. } = *self;
-        PortableStream { entries, last: self.last_id(), added, removed, groups: groups.collect() }
+        PortableStream {
+            entries,
+            last: self.last_id(),
+            added,
+            removed,
+            groups: groups.collect(),
+        }
     }
 
     pub(crate) fn dumped(&self) -> quipu_rdb::Stream {
@@ -57,7 +68,10 @@ impl Stream {
             last: raw(self.last_id()),
             added: self.added,
             removed: raw(self.removed),
-            groups: self.groups().map(|group| self.dumped_group(group)).collect(),
+            groups: self
+                .groups()
+                .map(|group| self.dumped_group(group))
+                .collect(),
             ..quipu_rdb::Stream::default()
         };
         for StreamEntry { id, texts } in self.range(Id::MIN, Id::MAX) {
@@ -73,12 +87,22 @@ impl Stream {
     /// then set back, so that nothing is lost and some entries are delivered again.
     fn dumped_group(&self, group: &Group) -> quipu_rdb::Group {
         // Without late entries, the first one has the lowest id.
-        let undelivered = self.undelivered(group).take(if self.late.is_empty() { 1 } else { usize::MAX });
-        let late = undelivered.map(|(id, _)| id).min().filter(|id| *id <= group.last);
-        let consumers: Vec<_> = group.consumers().map(|(name, time)| (name.to_vec(), time)).collect();
+        let undelivered =
+            self.undelivered(group)
+                .take(if self.late.is_empty() { 1 } else { usize::MAX });
+        let late = undelivered
+            .map(|(id, _)| id)
+            .min()
+            .filter(|id| *id <= group.last);
+        let consumers: Vec<_> = group
+            .consumers()
+            .map(|(name, time)| (name.to_vec(), time))
+            .collect();
         let pending = group.pending.from(Id::MIN).map(|one| quipu_rdb::Pending {
             id: raw(one.id),
-            consumer: consumers.binary_search_by(|(name, _)| name[..].cmp(one.consumer)).ok(),
+            consumer: consumers
+                .binary_search_by(|(name, _)| name[..].cmp(one.consumer))
+                .ok(),
             time: one.time,
             count: one.count,
         });
@@ -104,8 +128,10 @@ impl<'a> PortableStream<'a> {
             let consumers = &group.consumers;
             // What a consumer has given back has none. It stays pending, so that others can claim it.
             let name = |at: Option<usize>| at.map_or(&[][..], |at| &consumers[at].0);
-            let pending =
-                group.pending.iter().map(|one| (name(one.consumer), one.time, id(one.id), one.count));
+            let pending = group
+                .pending
+                .iter()
+                .map(|one| (name(one.consumer), one.time, id(one.id), one.count));
             PortableGroup {
                 name: &group.name,
                 birth,
@@ -113,12 +139,21 @@ impl<'a> PortableStream<'a> {
                 first: if place > last { place } else { Id::MIN },
                 last: place,
                 read: group.read,
-                consumers: consumers.iter().map(|(name, time)| (&name[..], *time)).collect(),
+                consumers: consumers
+                    .iter()
+                    .map(|(name, time)| (&name[..], *time))
+                    .collect(),
                 pending: pending.collect(),
             }
         };
         let groups = dump.groups.iter().map(group).collect();
-        Self { last, added: dump.added, removed: id(dump.removed), groups, entries }
+        Self {
+            last,
+            added: dump.added,
+            removed: id(dump.removed),
+            groups,
+            entries,
+        }
     }
 }
 

@@ -65,14 +65,21 @@ struct GroupHead<'a> {
 
 impl Group {
     fn head(&self) -> GroupHead<'_> {
-        let delivered = (0..).zip(&self.delivered).filter(|(_, number)| **number > 0);
+        let delivered = (0..)
+            .zip(&self.delivered)
+            .filter(|(_, number)| **number > 0);
         let consumers = self.consumers.iter();
-        let consumers = consumers
-            .flat_map(|(name, one)| one.named.iter().map(|(dot, time)| (Bytes::new(name), *dot, *time)));
+        let consumers = consumers.flat_map(|(name, one)| {
+            one.named
+                .iter()
+                .map(|(dot, time)| (Bytes::new(name), *dot, *time))
+        });
         GroupHead {
             dot: self.dot,
             turn: self.turn,
-            delivered: delivered.map(|(incarnation, number)| Dot::new(incarnation, *number)).collect(),
+            delivered: delivered
+                .map(|(incarnation, number)| Dot::new(incarnation, *number))
+                .collect(),
             first: self.first,
             last: self.last,
             read: self.read,
@@ -82,8 +89,11 @@ impl Group {
     }
 
     fn merged(&self, other: &Self, sides: &Sides) -> Self {
-        let (later, earlier) =
-            if (other.turn, other.last) > (self.turn, self.last) { (other, self) } else { (self, other) };
+        let (later, earlier) = if (other.turn, other.last) > (self.turn, self.last) {
+            (other, self)
+        } else {
+            (self, other)
+        };
         let mut group = later.clone();
         if earlier.turn == later.turn {
             for (incarnation, number) in (0..).zip(&earlier.delivered) {
@@ -92,8 +102,8 @@ impl Group {
         }
         group.consumers.clear();
         for name in self.consumers.keys().chain(other.consumers.keys()) {
-            let [ours, theirs] =
-                [self, other].map(|group| group.consumers.get(name).map_or(&[][..], |one| &one.named));
+            let [ours, theirs] = [self, other]
+                .map(|group| group.consumers.get(name).map_or(&[][..], |one| &one.named));
             let named = sides.merge(ours, theirs, |(dot, _)| *dot);
             if !named.is_empty() {
                 group.consumers.entry(name.clone()).or_default().named = named.into();
@@ -101,7 +111,9 @@ impl Group {
         }
         let pending = self.pending.stored().merged(other.pending.stored(), sides);
         group.pending = PendingList::default();
-        group.pending.restore(pending.snapshot(0..u32::MAX), &|dot| dot);
+        group
+            .pending
+            .restore(pending.snapshot(0..u32::MAX), &|dot| dot);
         group
     }
 }
@@ -111,9 +123,16 @@ impl GroupHead<'_> {
         let mut new = Group::new(group, birth, name(self.dot));
         (new.turn, new.first, new.last) = (self.turn, self.first, self.last);
         (new.read, new.next) = (self.read, self.next);
-        self.delivered.into_iter().map(name).for_each(|dot| new.deliver(dot.incarnation(), dot.number()));
+        self.delivered
+            .into_iter()
+            .map(name)
+            .for_each(|dot| new.deliver(dot.incarnation(), dot.number()));
         for (consumer, dot, time) in self.consumers {
-            new.consumers.entry(consumer.to_vec()).or_default().named.push((name(dot), time));
+            new.consumers
+                .entry(consumer.to_vec())
+                .or_default()
+                .named
+                .push((name(dot), time));
         }
         new
     }
@@ -143,7 +162,11 @@ impl Container for Stream {
         let entries = self.entries.split_off(is_old, seed);
         let groups = self.groups.take_out(is_old);
         self.authors.drop_index();
-        let mut older = Self { entries, groups, ..self.clone() };
+        let mut older = Self {
+            entries,
+            groups,
+            ..self.clone()
+        };
         older.lasts.retain(|(dot, _)| is_old(*dot));
         self.lasts.retain(|(dot, _)| !is_old(*dot));
         older
@@ -154,13 +177,19 @@ impl Container for Stream {
             self.authors.restore(std::slice::from_ref(&entry));
             for write in entry.writes() {
                 let content = self.names.pack(&other.names.unpack(write.value));
-                let write = Write { value: Bytes::new(&content), ..write };
+                let write = Write {
+                    value: Bytes::new(&content),
+                    ..write
+                };
                 self.entries.put(&entry.position(), write, |_| false);
             }
         }
         self.late.join(other.late);
         self.groups.join(other.groups);
-        let new = other.lasts.into_iter().filter(|(dot, _)| self.lasts.iter().all(|(known, _)| known != dot));
+        let new = other
+            .lasts
+            .into_iter()
+            .filter(|(dot, _)| self.lasts.iter().all(|(known, _)| known != dot));
         let new: SmallVec<[_; 1]> = new.collect();
         self.lasts.extend(new);
         self.top = self.top.max(other.top);
@@ -183,17 +212,36 @@ impl Container for Stream {
     }
 
     fn end(&self) -> usize {
-        self.entries.end().max(self.late.end()).max(self.groups.end())
+        self.entries
+            .end()
+            .max(self.late.end())
+            .max(self.groups.end())
     }
 
     fn size_at(&self, cell: u32) -> usize {
-        let pending: usize = self.groups.all().map(|group| group.pending.stored().size_at(cell)).sum();
+        let pending: usize = self
+            .groups
+            .all()
+            .map(|group| group.pending.stored().size_at(cell))
+            .sum();
         self.entries.size_at(cell) + self.late.size_at(cell) + pending
     }
 
     fn snapshot(&self, cells: Range<u32>) -> StreamSnapshot<'_> {
-        let Self { top, arrived, added, removed, .. } = *self;
-        let head = StreamHead { top, arrived, lasts: self.lasts.to_vec(), added, removed };
+        let Self {
+            top,
+            arrived,
+            added,
+            removed,
+            ..
+        } = *self;
+        let head = StreamHead {
+            top,
+            arrived,
+            lasts: self.lasts.to_vec(),
+            added,
+            removed,
+        };
         let groups = self.groups.all().map(|group| GroupSnapshot {
             name: Bytes::new(&group.name),
             birth: group.birth,
@@ -217,15 +265,26 @@ impl Container for Stream {
             self.entries.add(&entries);
         }
         self.late.restore(snapshot.late, name);
-        for GroupSnapshot { name: group, birth, pending, head } in snapshot.groups {
+        for GroupSnapshot {
+            name: group,
+            birth,
+            pending,
+            head,
+        } in snapshot.groups
+        {
             if let Some(head) = head {
                 self.groups.put(head.into_group(group, birth, name));
             }
             // All changes of a newer group come after the snapshot.
-            self.groups.change(group, birth, |group| group.pending.restore(pending, name));
+            self.groups
+                .change(group, birth, |group| group.pending.restore(pending, name));
         }
         if let Some(head) = snapshot.head {
-            self.lasts = head.lasts.into_iter().map(|(dot, id)| (name(dot), id)).collect();
+            self.lasts = head
+                .lasts
+                .into_iter()
+                .map(|(dot, id)| (name(dot), id))
+                .collect();
             (self.top, self.arrived) = (head.top, head.arrived);
             (self.added, self.removed) = (head.added, head.removed);
         }
@@ -234,23 +293,41 @@ impl Container for Stream {
     /// The new entries of the other store arrive now, in the order in which they arrived there.
     fn merge(&mut self, other: &Self, sides: &Sides, _: &History, _: u64) {
         let mut kept = BTreeSet::new();
-        other.entries.elements(0).for_each(|entry| kept.extend(entry.writes().map(|write| write.dot)));
+        other
+            .entries
+            .elements(0)
+            .for_each(|entry| kept.extend(entry.writes().map(|write| write.dot)));
         self.cut(None, |dot| sides.theirs.has(dot) && !kept.contains(&dot));
         let is_new = |write: &Write<'_>| !sides.ours.has(write.dot);
-        let new = other.entries.elements(0).filter(|entry| entry.writes().any(|write| is_new(&write)));
-        let mut new: Vec<_> = new.map(|entry| (other.arrival_of(entry.position()), entry)).collect();
+        let new = other
+            .entries
+            .elements(0)
+            .filter(|entry| entry.writes().any(|write| is_new(&write)));
+        let mut new: Vec<_> = new
+            .map(|entry| (other.arrival_of(entry.position()), entry))
+            .collect();
         new.sort_by_key(|(place, _)| *place);
         for (_, entry) in new {
             for write in entry.writes().filter(is_new) {
-                self.add(entry.position(), &other.names.unpack(write.value), write.dot, self.arrived + 1);
+                self.add(
+                    entry.position(),
+                    &other.names.unpack(write.value),
+                    write.dot,
+                    self.arrived + 1,
+                );
             }
         }
-        self.lasts = sides.merge(&self.lasts, &other.lasts, |(dot, _)| *dot).into();
+        self.lasts = sides
+            .merge(&self.lasts, &other.lasts, |(dot, _)| *dot)
+            .into();
         (self.added, self.removed) = (self.added.max(other.added), self.removed.max(other.removed));
-        let [ours, theirs] = [&self.groups, &other.groups].map(|groups| groups.all().collect::<Vec<_>>());
+        let [ours, theirs] =
+            [&self.groups, &other.groups].map(|groups| groups.all().collect::<Vec<_>>());
         let mut groups = Groups::default();
         for group in sides.merge(&ours, &theirs, |group| group.dot) {
-            let same = theirs.iter().find(|same| same.dot == group.dot && sides.ours.has(group.dot));
+            let same = theirs
+                .iter()
+                .find(|same| same.dot == group.dot && sides.ours.has(group.dot));
             let mut group = same.map_or_else(|| group.clone(), |same| group.merged(same, sides));
             // The place in the order of arrival is found again by the next read.
             group.next = Arrival::default();

@@ -24,12 +24,32 @@ pub(crate) fn cut_entries(store: &mut Store, key: &[u8], ranges: Vec<(Id, Option
 }
 
 /// Sets the last id of a stream, maybe new, and optionally the count of entries and top removed id.
-pub(crate) fn set_last_id(store: &mut Store, key: &[u8], id: Id, added: Option<u64>, removed: Option<Id>) {
+pub(crate) fn set_last_id(
+    store: &mut Store,
+    key: &[u8],
+    id: Id,
+    added: Option<u64>,
+    removed: Option<Id>,
+) {
     change_stream(store, key, StreamChange::SetLast { id, added, removed });
 }
 
-pub(crate) fn change_group(store: &mut Store, key: &[u8], name: &[u8], birth: u64, change: GroupChange<'_>) {
-    change_stream(store, key, StreamChange::Group { name: Bytes::new(name), birth, change });
+pub(crate) fn change_group(
+    store: &mut Store,
+    key: &[u8],
+    name: &[u8],
+    birth: u64,
+    change: GroupChange<'_>,
+) {
+    change_stream(
+        store,
+        key,
+        StreamChange::Group {
+            name: Bytes::new(name),
+            birth,
+            change,
+        },
+    );
 }
 
 /// Returns a birth for a group that no other site chooses.
@@ -38,13 +58,17 @@ pub(crate) fn new_birth(store: &Store) -> u64 {
 }
 
 fn change_stream(store: &mut Store, key: &[u8], change: StreamChange<'_>) {
-    store.change(&Change::Part { key: Bytes::new(key), change: AnyChange::Stream(change) });
+    store.change(&Change::Part {
+        key: Bytes::new(key),
+        change: AnyChange::Stream(change),
+    });
 }
 
 /// Returns the mark of this site in the ids that it chooses, or 0 if it knows no other site.
 pub(crate) fn mark_of_ids(store: &Store) -> u64 {
     let me = store.id().node;
-    let is_alone = store.history.settled().is_all() || store.history.ids().iter().all(|id| id.node == me);
+    let is_alone =
+        store.history.settled().is_all() || store.history.ids().iter().all(|id| id.node == me);
     if is_alone { 0 } else { site_mark(me) }
 }
 
@@ -55,7 +79,13 @@ fn write_stream(store: &mut Store, key: &[u8], stream: &PortableStream<'_>) {
         add_entry(store, key, *id, texts);
         numbers.push(store.last_number());
     }
-    set_last_id(store, key, stream.last, Some(stream.added), Some(stream.removed));
+    set_last_id(
+        store,
+        key,
+        stream.last,
+        Some(stream.added),
+        Some(stream.removed),
+    );
     for group in &stream.groups {
         let number = numbers[group.delivered.min(stream.entries.len())];
         let progress = GroupProgress {
@@ -64,17 +94,38 @@ fn write_stream(store: &mut Store, key: &[u8], stream: &PortableStream<'_>) {
             last: group.last,
             read: group.read,
         };
-        let begin = GroupChange::Begin { is_new: false, first: group.first, progress };
+        let begin = GroupChange::Begin {
+            is_new: false,
+            first: group.first,
+            progress,
+        };
         change_group(store, key, group.name, group.birth, begin);
-        let consumers = group.consumers.iter().map(|(consumer, time)| (*consumer, *time, Vec::new()));
+        let consumers = group
+            .consumers
+            .iter()
+            .map(|(consumer, time)| (*consumer, *time, Vec::new()));
         // What was delivered together is one change.
-        let pending = group.pending.chunk_by(|one, next| (one.0, one.1) == (next.0, next.1));
+        let pending = group
+            .pending
+            .chunk_by(|one, next| (one.0, one.1) == (next.0, next.1));
         let pending = pending.map(|together| {
             let (consumer, time, ..) = together[0];
-            (consumer, time, together.iter().map(|(_, _, id, count)| (*id, *count)).collect())
+            (
+                consumer,
+                time,
+                together
+                    .iter()
+                    .map(|(_, _, id, count)| (*id, *count))
+                    .collect(),
+            )
         });
         for (consumer, time, entries) in pending.chain(consumers) {
-            let take = GroupChange::Take { consumer: Bytes::new(consumer), time, entries, progress: None };
+            let take = GroupChange::Take {
+                consumer: Bytes::new(consumer),
+                time,
+                entries,
+                progress: None,
+            };
             change_group(store, key, group.name, group.birth, take);
         }
     }
@@ -86,12 +137,22 @@ impl Portable for Stream {
     }
 
     fn check_dump(store: &Store, value: &Value) -> Result {
-        if matches!(value, Value::Stream(_)) { store.require(STREAMS, "streams") } else { Ok(()) }
+        if matches!(value, Value::Stream(_)) {
+            store.require(STREAMS, "streams")
+        } else {
+            Ok(())
+        }
     }
 
     fn write_dump(store: &mut Store, key: &[u8], value: &Value) -> Option<()> {
-        let Value::Stream(stream) = value else { return None };
-        write_stream(store, key, &PortableStream::of_dump(stream, new_birth(store)));
+        let Value::Stream(stream) = value else {
+            return None;
+        };
+        write_stream(
+            store,
+            key,
+            &PortableStream::of_dump(stream, new_birth(store)),
+        );
         Some(())
     }
 }

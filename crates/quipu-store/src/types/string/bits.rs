@@ -50,10 +50,17 @@ pub(crate) struct Bits {
 }
 
 impl Bits {
-    fn change(&mut self, author: &Author<'_>, at: u32, digit: Digit, writes: impl Iterator<Item = Dot>) {
+    fn change(
+        &mut self,
+        author: &Author<'_>,
+        at: u32,
+        digit: Digit,
+        writes: impl Iterator<Item = Dot>,
+    ) {
         mark(&mut self.latest, author.dot);
         let here = self.ones.range((at, Dot::MIN)..=(at, Dot::MAX)).copied();
-        let seen: SmallVec<[(u32, Dot); 1]> = here.filter(|(_, dot)| is_seen(author, *dot)).collect();
+        let seen: SmallVec<[(u32, Dot); 1]> =
+            here.filter(|(_, dot)| is_seen(author, *dot)).collect();
         seen.iter().for_each(|one| _ = self.ones.remove(one));
         if digit == Digit::One {
             self.ones.insert((at, author.dot));
@@ -90,7 +97,13 @@ impl Bits {
 
     /// Adds the old changes to the string.
     fn settle(&mut self, settled: &Settled) {
-        let Self { old, marks, ones, ends, .. } = self;
+        let Self {
+            old,
+            marks,
+            ones,
+            ends,
+            ..
+        } = self;
         for (list, digit) in [(ones, true), (ends, false)] {
             list.retain(|(at, dot)| {
                 let is_old = settled.has(*dot);
@@ -127,16 +140,27 @@ impl Bits {
 
     /// Returns the length of the string on a written value.
     fn length_on(&self, write: Option<&ScalarWrite>) -> usize {
-        let last = self.ones.last().into_iter().chain(self.ends.last()).map(|(at, _)| byte(*at) + 1).max();
+        let last = self
+            .ones
+            .last()
+            .into_iter()
+            .chain(self.ends.last())
+            .map(|(at, _)| byte(*at) + 1)
+            .max();
         let written = write.map_or(0, |write| write.value.bytes().len());
         self.old.len().max(written).max(last.unwrap_or(0))
     }
 
     fn has_on(&self, write: Option<&ScalarWrite>, at: u32) -> bool {
-        let is_written =
-            |write: &ScalarWrite| has(write.value.bytes(), at) && !self.zeros.contains(&(write.dot, at));
+        let is_written = |write: &ScalarWrite| {
+            has(write.value.bytes(), at) && !self.zeros.contains(&(write.dot, at))
+        };
         has(&self.old, at)
-            || self.ones.range((at, Dot::MIN)..=(at, Dot::MAX)).next().is_some()
+            || self
+                .ones
+                .range((at, Dot::MIN)..=(at, Dot::MAX))
+                .next()
+                .is_some()
             || write.is_some_and(is_written)
     }
 
@@ -149,18 +173,32 @@ impl Bits {
     fn part_on(&self, write: Option<&ScalarWrite>, bytes: Range<usize>) -> Cow<'_, [u8]> {
         let old = within(&self.old, &bytes);
         let is_changed = write.is_some() || self.recent() > 0;
-        let first = u32::try_from(8 * bytes.start as u64).ok().filter(|_| is_changed);
-        let Some(first) = first else { return Cow::Borrowed(old) };
-        let mut part = write.map_or_else(Vec::new, |write| within(write.value.bytes(), &bytes).to_vec());
+        let first = u32::try_from(8 * bytes.start as u64)
+            .ok()
+            .filter(|_| is_changed);
+        let Some(first) = first else {
+            return Cow::Borrowed(old);
+        };
+        let mut part = write.map_or_else(Vec::new, |write| {
+            within(write.value.bytes(), &bytes).to_vec()
+        });
         part.resize(bytes.len(), 0);
         let is_within = |at: &u32| byte(*at) < bytes.end;
         if let Some(write) = write {
-            let zeros = self.zeros.range((write.dot, first)..=(write.dot, u32::MAX)).map(|(_, at)| *at);
-            zeros.take_while(is_within).for_each(|at| put(&mut part, at - first, false));
+            let zeros = self
+                .zeros
+                .range((write.dot, first)..=(write.dot, u32::MAX))
+                .map(|(_, at)| *at);
+            zeros
+                .take_while(is_within)
+                .for_each(|at| put(&mut part, at - first, false));
         }
-        part.iter_mut().zip(old).for_each(|(byte, old)| *byte |= old);
+        part.iter_mut()
+            .zip(old)
+            .for_each(|(byte, old)| *byte |= old);
         let ones = self.ones.range((first, Dot::MIN)..).map(|(at, _)| *at);
-        ones.take_while(is_within).for_each(|at| put(&mut part, at - first, true));
+        ones.take_while(is_within)
+            .for_each(|at| put(&mut part, at - first, true));
         Cow::Owned(part)
     }
 
@@ -176,25 +214,45 @@ impl Bits {
 
     /// Takes the bits out if all are old.
     pub(super) fn split_off(&mut self, is_old: &dyn Fn(Dot) -> bool) -> Self {
-        if self.latest.iter().all(|dot| is_old(*dot)) { std::mem::take(self) } else { Self::default() }
+        if self.latest.iter().all(|dot| is_old(*dot)) {
+            std::mem::take(self)
+        } else {
+            Self::default()
+        }
     }
 
     pub(super) fn join(&mut self, other: Self) {
         self.old.resize(self.old.len().max(other.old.len()), 0);
-        self.old.iter_mut().zip(&other.old).for_each(|(byte, other)| *byte |= other);
-        other.marks.into_iter().for_each(|dot| mark(&mut self.marks, dot));
-        other.latest.into_iter().for_each(|dot| mark(&mut self.latest, dot));
+        self.old
+            .iter_mut()
+            .zip(&other.old)
+            .for_each(|(byte, other)| *byte |= other);
+        other
+            .marks
+            .into_iter()
+            .for_each(|dot| mark(&mut self.marks, dot));
+        other
+            .latest
+            .into_iter()
+            .for_each(|dot| mark(&mut self.latest, dot));
         self.ones.extend(other.ones);
         self.ends.extend(other.ends);
         self.zeros.extend(other.zeros);
     }
 
     pub(super) fn rename(&mut self, name: &impl Fn(Dot) -> Dot) {
-        self.marks.iter_mut().chain(&mut self.latest).for_each(|dot| *dot = name(*dot));
+        self.marks
+            .iter_mut()
+            .chain(&mut self.latest)
+            .for_each(|dot| *dot = name(*dot));
         for list in [&mut self.ones, &mut self.ends] {
             *list = list.iter().map(|(at, dot)| (*at, name(*dot))).collect();
         }
-        self.zeros = self.zeros.iter().map(|(dot, at)| (name(*dot), *at)).collect();
+        self.zeros = self
+            .zeros
+            .iter()
+            .map(|(dot, at)| (name(*dot), *at))
+            .collect();
     }
 
     /// Returns the bits that follow from the changes of both stores.
@@ -211,16 +269,24 @@ impl Bits {
         if self.marks.iter().all(|mark| known.has(*mark)) {
             let theirs = other.on(None);
             self.old.truncate(theirs.len());
-            self.old.iter_mut().zip(theirs.iter()).for_each(|(byte, other)| *byte &= other);
+            self.old
+                .iter_mut()
+                .zip(theirs.iter())
+                .for_each(|(byte, other)| *byte &= other);
             if self.old.is_empty() {
                 self.marks.clear();
             }
         }
-        self.ones.retain(|one| !known.has(one.1) || other.ones.contains(one) || has(&other.old, one.0));
-        self.ends
-            .retain(|end| !known.has(end.1) || other.ends.contains(end) || byte(end.0) < other.old.len());
+        self.ones
+            .retain(|one| !known.has(one.1) || other.ones.contains(one) || has(&other.old, one.0));
+        self.ends.retain(|end| {
+            !known.has(end.1) || other.ends.contains(end) || byte(end.0) < other.old.len()
+        });
         let is_there = |dot: &Dot| {
-            other.latest.iter().any(|later| later.incarnation() == dot.incarnation() && later >= dot)
+            other
+                .latest
+                .iter()
+                .any(|later| later.incarnation() == dot.incarnation() && later >= dot)
         };
         self.latest.retain(|dot| !known.has(*dot) || is_there(dot));
     }
@@ -250,20 +316,38 @@ impl Text<'_> {
     pub(crate) fn get(&self, bytes: Range<usize>) -> Cow<'_, [u8]> {
         match self {
             Self::Whole(string) => Cow::Borrowed(within(string, &bytes)),
-            Self::Changed(bits, write) => bits.part_on(*write, bytes.start..bytes.end.min(self.len())),
+            Self::Changed(bits, write) => {
+                bits.part_on(*write, bytes.start..bytes.end.min(self.len()))
+            }
         }
     }
 }
 
 impl Scalar {
-    pub(crate) fn set_bit(&mut self, author: &Author<'_>, at: u32, digit: Digit, settled: &Settled) {
+    pub(crate) fn set_bit(
+        &mut self,
+        author: &Author<'_>,
+        at: u32,
+        digit: Digit,
+        settled: &Settled,
+    ) {
         let edit = Edit::Field(BitField::of_bit(at, digit == Digit::One));
-        if self.edits_mut().is_some_and(|edits| edits.edit_folded(author.dot, &edit)) {
+        if self
+            .edits_mut()
+            .is_some_and(|edits| edits.edit_folded(author.dot, &edit))
+        {
             return;
         }
-        let writes: SmallVec<[Dot; 1]> =
-            self.writes().map(|write| write.dot).filter(|dot| is_seen(author, *dot)).collect();
-        let bits = self.more.get_or_insert_default().bits.get_or_insert_default();
+        let writes: SmallVec<[Dot; 1]> = self
+            .writes()
+            .map(|write| write.dot)
+            .filter(|dot| is_seen(author, *dot))
+            .collect();
+        let bits = self
+            .more
+            .get_or_insert_default()
+            .bits
+            .get_or_insert_default();
         bits.change(author, at, digit, writes.into_iter());
         if settled.is_all() || bits.searched != settled.number() {
             self.settle(settled);
@@ -273,11 +357,19 @@ impl Scalar {
 
     /// Stores old bits without their dots, and a written value with them if it is old, too.
     fn settle(&mut self, settled: &Settled) {
-        let Some(More { writes, bits: Some(bits), .. }) = self.more.as_deref_mut() else { return };
+        let Some(More {
+            writes,
+            bits: Some(bits),
+            ..
+        }) = self.more.as_deref_mut()
+        else {
+            return;
+        };
         bits.settle(settled);
         let is_alone = bits.recent() == 0 && writes.is_empty();
-        let is_old =
-            |write: &mut ScalarWrite| is_alone && !write.value.is_missing() && settled.has(write.dot);
+        let is_old = |write: &mut ScalarWrite| {
+            is_alone && !write.value.is_missing() && settled.has(write.dot)
+        };
         if let Some(write) = self.write.take_if(is_old) {
             let string = bits.on(Some(&write)).into_owned();
             mark(&mut bits.marks, write.dot);
@@ -288,15 +380,25 @@ impl Scalar {
     /// Notes a conflict if a change removes old bits, and its author had not seen all of them. That author was no
     /// member. It removes only the bits that it had seen, and this store cannot tell which these are.
     #[inline]
-    pub(crate) fn check_old_bits(&mut self, change: &Change<'_>, author: &Author<'_>, history: &History) {
-        let Some(bits) = self.bits().filter(|bits| !bits.is_old_seen(author)) else { return };
+    pub(crate) fn check_old_bits(
+        &mut self,
+        change: &Change<'_>,
+        author: &Author<'_>,
+        history: &History,
+    ) {
+        let Some(bits) = self.bits().filter(|bits| !bits.is_old_seen(author)) else {
+            return;
+        };
         let removes = match change {
             Change::Bit { at, digit, .. } => *digit != Digit::One && has(&bits.old, *at),
             _ => change.removes_key(),
         };
         // Otherwise a snapshot already had the change.
-        let is_new =
-            bits.latest.iter().chain(&bits.marks).all(|dot| dot.number() <= history.known(dot.incarnation()));
+        let is_new = bits
+            .latest
+            .iter()
+            .chain(&bits.marks)
+            .all(|dot| dot.number() <= history.known(dot.incarnation()));
         if removes && is_new {
             let involved: Vec<Dot> = bits.marks.iter().copied().chain([author.dot]).collect();
             self.add_conflicts(&involved);
@@ -305,14 +407,18 @@ impl Scalar {
 
     /// Returns the bit at a position and the string's byte length, if only changed bits lie on it.
     pub(crate) fn bit(&self, at: u32, history: &History) -> Option<(bool, usize)> {
-        let bits = self.bits().filter(|_| !self.has_sums() && !self.is_edited())?;
+        let bits = self
+            .bits()
+            .filter(|_| !self.has_sums() && !self.is_edited())?;
         let write = self.latest(history);
         Some((bits.has_on(write, at), bits.length_on(write)))
     }
 
     /// Returns the string, if only changed bits lie on it.
     pub(crate) fn changed_text(&self, history: &History) -> Option<Text<'_>> {
-        let bits = self.bits().filter(|_| !self.has_sums() && !self.is_edited())?;
+        let bits = self
+            .bits()
+            .filter(|_| !self.has_sums() && !self.is_edited())?;
         Some(Text::Changed(bits, self.latest(history)))
     }
 
@@ -335,7 +441,9 @@ impl Scalar {
 }
 
 fn within<'a>(string: &'a [u8], bytes: &Range<usize>) -> &'a [u8] {
-    string.get(bytes.start..bytes.end.min(string.len())).unwrap_or_default()
+    string
+        .get(bytes.start..bytes.end.min(string.len()))
+        .unwrap_or_default()
 }
 
 const fn byte(at: u32) -> usize {
@@ -344,7 +452,9 @@ const fn byte(at: u32) -> usize {
 
 /// Returns a bit of a string. Everything after the string is 0.
 pub(crate) fn has(string: &[u8], at: u32) -> bool {
-    string.get(byte(at)).is_some_and(|byte| byte & 128 >> (at % 8) != 0)
+    string
+        .get(byte(at))
+        .is_some_and(|byte| byte & 128 >> (at % 8) != 0)
 }
 
 /// Sets a bit of a string, which becomes as long as necessary.
@@ -363,7 +473,10 @@ pub(super) const fn with_bit(byte: u8, at: usize, is_one: bool) -> u8 {
 
 /// Notes a change, unless a later one of the same incarnation is noted.
 pub(crate) fn mark(marks: &mut Vec<Dot>, dot: Dot) {
-    match marks.iter_mut().find(|mark| mark.incarnation() == dot.incarnation()) {
+    match marks
+        .iter_mut()
+        .find(|mark| mark.incarnation() == dot.incarnation())
+    {
         Some(mark) => *mark = dot.max(*mark),
         None => marks.push(dot),
     }

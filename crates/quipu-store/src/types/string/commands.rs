@@ -18,8 +18,8 @@ use super::writes::{
 use crate::database::Database;
 use crate::keyspace::Content;
 use crate::protocol::{
-    Args, ErrorReply, MILLIS, MILLIS_AT, OK, Output, Result, SECONDS, SECONDS_AT, ToReply, Unit, choice,
-    index_range, integer, is, reply, unsigned,
+    Args, ErrorReply, MILLIS, MILLIS_AT, OK, Output, Result, SECONDS, SECONDS_AT, ToReply, Unit,
+    choice, index_range, integer, is, reply, unsigned,
 };
 use crate::store::updates::update;
 use crate::store::{Store, races};
@@ -30,7 +30,9 @@ use conditions::Comparison;
 /// Returns a key's string, or the bytes that Redis stores for a `HyperLogLog`. Tools copy keys with them.
 fn string_or_hll<'a>(store: &'a Store, key: &[u8]) -> Result<Option<Cow<'a, [u8]>>> {
     match store.string(key) {
-        Err(_) if let Ok(Some(hll)) = store.part::<HllShares>(key) => Ok(Some(Cow::Owned(hll.to_bytes()))),
+        Err(_) if let Ok(Some(hll)) = store.part::<HllShares>(key) => {
+            Ok(Some(Cow::Owned(hll.to_bytes())))
+        }
         string => string,
     }
 }
@@ -105,7 +107,12 @@ impl<'a> SetOptions<'a> {
         let mut parsed = Self::default();
         let mut rest = options.iter();
         while let Some(option) = rest.next() {
-            let units = [("ex", SECONDS), ("px", MILLIS), ("exat", SECONDS_AT), ("pxat", MILLIS_AT)];
+            let units = [
+                ("ex", SECONDS),
+                ("px", MILLIS),
+                ("exat", SECONDS_AT),
+                ("pxat", MILLIS_AT),
+            ];
             let has_ttl = parsed.time.is_some() || parsed.keeps_expiry || parsed.persists;
             match () {
                 () if !has_ttl && let Some(unit) = choice(option, &units) => {
@@ -114,8 +121,12 @@ impl<'a> SetOptions<'a> {
                 () if is_set && is(option, "nx") && !parsed.if_there => parsed.if_missing = true,
                 () if is_set && is(option, "xx") && !parsed.if_missing => parsed.if_there = true,
                 () if is_set && is(option, "get") => parsed.answers_old = true,
-                () if is_set && is(option, "keepttl") && parsed.time.is_none() => parsed.keeps_expiry = true,
-                () if !is_set && is(option, "persist") && parsed.time.is_none() => parsed.persists = true,
+                () if is_set && is(option, "keepttl") && parsed.time.is_none() => {
+                    parsed.keeps_expiry = true
+                }
+                () if !is_set && is(option, "persist") && parsed.time.is_none() => {
+                    parsed.persists = true
+                }
                 () if is_set && let Some(new) = Comparison::parse(option) => {
                     let is_only = parsed.comparison.is_none_or(|(old, _)| old == new);
                     let expected = rest.next().filter(|_| is_only).ok_or(ErrorReply::SYNTAX)?;
@@ -124,20 +135,32 @@ impl<'a> SetOptions<'a> {
                 () => return Err(ErrorReply::SYNTAX),
             }
         }
-        let has_two_conditions = parsed.comparison.is_some() && (parsed.if_missing || parsed.if_there);
-        if has_two_conditions { Err(ErrorReply::SYNTAX) } else { Ok(parsed) }
+        let has_two_conditions =
+            parsed.comparison.is_some() && (parsed.if_missing || parsed.if_there);
+        if has_two_conditions {
+            Err(ErrorReply::SYNTAX)
+        } else {
+            Ok(parsed)
+        }
     }
 
     fn expiry(&self, now: u64, command: &str) -> Result<Option<u64>> {
-        self.time.map(|(time, unit)| positive(time, unit, now, command)).transpose()
+        self.time
+            .map(|(time, unit)| positive(time, unit, now, command))
+            .transpose()
     }
 }
 
 /// Returns true for `SET NX`, for `SET` with a comparison, and for `SET XX` of a string that a home has decided.
 pub(crate) fn is_claim(store: &Store, database: Database, args: Args<'_>) -> bool {
     let has = |arg| args.iter().skip(2).any(|option| is(option, arg));
-    let compares = || args.iter().skip(2).any(|option| Comparison::parse(option).is_some());
-    args.len() > 2 && (has("nx") || compares() || has("xx") && store.is_claim(&database.name_of(args[0])))
+    let compares = || {
+        args.iter()
+            .skip(2)
+            .any(|option| Comparison::parse(option).is_some())
+    };
+    args.len() > 2
+        && (has("nx") || compares() || has("xx") && store.is_claim(&database.name_of(args[0])))
 }
 
 /// Parses a time, which must be positive, and returns the expiry.
@@ -149,16 +172,24 @@ fn positive(time: &[u8], unit: Unit, now: u64, command: &str) -> Result<u64> {
 }
 
 pub(crate) fn set(store: &mut Store, args: Args<'_>, out: &mut dyn Output) -> Result {
-    let [key, value, options @ ..] = args else { return Err(ErrorReply::SYNTAX) };
+    let [key, value, options @ ..] = args else {
+        return Err(ErrorReply::SYNTAX);
+    };
     if options.is_empty() {
         set_string(store, key, value);
         return reply(out, OK);
     }
     let options = SetOptions::parse(options, true)?;
     let expiry = options.expiry(store.now(), "set")?;
-    let old = if options.answers_old { string_or_hll(store, key)?.map(Cow::into_owned) } else { None };
+    let old = if options.answers_old {
+        string_or_hll(store, key)?.map(Cow::into_owned)
+    } else {
+        None
+    };
     let allowed = match options.comparison {
-        Some((comparison, expected)) => comparison.holds(string_or_hll(store, key)?.as_deref(), expected)?,
+        Some((comparison, expected)) => {
+            comparison.holds(string_or_hll(store, key)?.as_deref(), expected)?
+        }
         None => !(options.if_missing && store.has(key) || options.if_there && !store.has(key)),
     };
     if allowed {
@@ -168,8 +199,14 @@ pub(crate) fn set(store: &mut Store, args: Args<'_>, out: &mut dyn Output) -> Re
         if options.if_missing || options.comparison.is_some() {
             claim(store, key, value, keeps_expiry);
         } else if options.if_there {
-            let write = if store.is_claim(key) { claim } else { write_string };
-            update(store, Target::key(key), |store| write(store, key, value, keeps_expiry));
+            let write = if store.is_claim(key) {
+                claim
+            } else {
+                write_string
+            };
+            update(store, Target::key(key), |store| {
+                write(store, key, value, keeps_expiry)
+            });
         } else {
             write_string(store, key, value, keeps_expiry);
         }
@@ -182,7 +219,11 @@ pub(crate) fn set(store: &mut Store, args: Args<'_>, out: &mut dyn Output) -> Re
             store.expire_written(key, expiry);
         }
     }
-    if options.answers_old { reply(out, old) } else { reply(out, allowed.then_some(OK)) }
+    if options.answers_old {
+        reply(out, old)
+    } else {
+        reply(out, allowed.then_some(OK))
+    }
 }
 
 pub(crate) fn setnx(store: &mut Store, args: Args<'_>, out: &mut dyn Output) -> Result {
@@ -233,7 +274,9 @@ pub(crate) fn getex(store: &mut Store, args: Args<'_>, out: &mut dyn Output) -> 
 }
 
 pub(crate) fn mset(store: &mut Store, args: Args<'_>, out: &mut dyn Output) -> Result {
-    let (pairs, []) = args.as_chunks::<2>() else { return Err(ErrorReply::wrong_number("mset")) };
+    let (pairs, []) = args.as_chunks::<2>() else {
+        return Err(ErrorReply::wrong_number("mset"));
+    };
     for [key, value] in pairs {
         set_string(store, key, value);
     }
@@ -241,7 +284,9 @@ pub(crate) fn mset(store: &mut Store, args: Args<'_>, out: &mut dyn Output) -> R
 }
 
 pub(crate) fn msetnx(store: &mut Store, args: Args<'_>, out: &mut dyn Output) -> Result {
-    let (pairs, []) = args.as_chunks::<2>() else { return Err(ErrorReply::wrong_number("msetnx")) };
+    let (pairs, []) = args.as_chunks::<2>() else {
+        return Err(ErrorReply::wrong_number("msetnx"));
+    };
     let free = pairs.iter().all(|[key, _]| store.get(key).is_none());
     if free {
         for [key, value] in pairs {
@@ -274,10 +319,20 @@ pub(crate) fn setrange(store: &mut Store, args: Args<'_>, out: &mut dyn Output) 
     if args[2].is_empty() {
         return reply(out, length);
     }
-    let end = offset.checked_add(args[2].len()).filter(|end| *end <= LONGEST).ok_or(ErrorReply::TOO_LONG)?;
+    let end = offset
+        .checked_add(args[2].len())
+        .filter(|end| *end <= LONGEST)
+        .ok_or(ErrorReply::TOO_LONG)?;
     match u32::try_from(offset) {
         Ok(from) if merges_edits(store) => {
-            edit(store, args[0], Edit::Overwrite { from, bytes: Bytes::new(args[2]) });
+            edit(
+                store,
+                args[0],
+                Edit::Overwrite {
+                    from,
+                    bytes: Bytes::new(args[2]),
+                },
+            );
         }
         _ => write_part(store, args[0], offset, args[2]),
     }
@@ -288,7 +343,14 @@ pub(crate) fn getrange(store: &mut Store, args: Args<'_>, out: &mut dyn Output) 
     let (start, end) = (integer(args[1])?, integer(args[2])?);
     let text = text_or_hll(store, args[0])?;
     let is_reversed = start < 0 && end < 0 && start > end;
-    reply(out, text.get(if is_reversed { 0..0 } else { string_range(text.len(), start, end) }))
+    reply(
+        out,
+        text.get(if is_reversed {
+            0..0
+        } else {
+            string_range(text.len(), start, end)
+        }),
+    )
 }
 
 /// Returns the indexes from `start` to `end`, inclusive. Negative ones count from the end, down to 0.

@@ -31,7 +31,10 @@ impl Edit<&Bytes> {
     pub(super) fn to_owned(&self) -> Edit<ByteBuf> {
         match *self {
             Self::Append(bytes) => Edit::Append(bytes.to_owned()),
-            Self::Overwrite { from, bytes } => Edit::Overwrite { from, bytes: bytes.to_owned() },
+            Self::Overwrite { from, bytes } => Edit::Overwrite {
+                from,
+                bytes: bytes.to_owned(),
+            },
             Self::Field(field) => Edit::Field(field),
         }
     }
@@ -54,7 +57,10 @@ impl<B: AsRef<[u8]>> Edit<B> {
         let range = self.range(length);
         // A number can begin in the last byte of the longest string.
         if range.end > LONGEST + size_of::<u64>() {
-            return Undo { length, replaced: ByteBuf::new() };
+            return Undo {
+                length,
+                replaced: ByteBuf::new(),
+            };
         }
 
         let replaced = ByteBuf::from(&string[range.start.min(length)..range.end.min(length)]);

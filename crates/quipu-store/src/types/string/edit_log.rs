@@ -99,7 +99,11 @@ impl EditLog {
 
     /// Returns the memory that folding would free, in bytes. It is not 0 while there is a conflict.
     pub(crate) fn backlog(&self) -> usize {
-        let copy = self.text.as_ref().filter(|_| self.folded.is_none()).map_or(0, |text| text.len());
+        let copy = self
+            .text
+            .as_ref()
+            .filter(|_| self.folded.is_none())
+            .map_or(0, |text| text.len());
         self.bytes + copy + size_of_val(&self.conflicts[..])
     }
 
@@ -127,19 +131,30 @@ impl EditLog {
     pub(crate) fn next_time(&self, author: ReplicaId, now: u64) -> u64 {
         let logged = self.logged().next_back().map(LoggedEdit::rank);
         let last = logged.max(self.folded.as_ref().map(|folded| folded.last));
-        last.map_or(now, |(time, by, _)| time.saturating_add((by != author).into()).max(now))
+        last.map_or(now, |(time, by, _)| {
+            time.saturating_add((by != author).into()).max(now)
+        })
     }
 
     /// Returns the edited string. `base` returns the string without edits.
     pub(super) fn on<'a>(&'a self, base: impl FnOnce() -> Cow<'a, [u8]>) -> Cow<'a, [u8]> {
-        let mut text = self.text.as_ref().map_or_else(base, |text| Cow::Borrowed(&text[..]));
-        self.undone.iter().for_each(|logged| _ = logged.edit.apply(text.to_mut()));
+        let mut text = self
+            .text
+            .as_ref()
+            .map_or_else(base, |text| Cow::Borrowed(&text[..]));
+        self.undone
+            .iter()
+            .for_each(|logged| _ = logged.edit.apply(text.to_mut()));
         text
     }
 
     /// Returns true if `test` is true for one of the changes that made the content.
     pub(super) fn has(&self, test: &dyn Fn(Dot) -> bool) -> bool {
-        self.marks().iter().copied().chain(self.logged().map(|logged| logged.dot)).any(test)
+        self.marks()
+            .iter()
+            .copied()
+            .chain(self.logged().map(|logged| logged.dot))
+            .any(test)
     }
 
     fn logged(&self) -> impl DoubleEndedIterator<Item = &LoggedEdit> {
@@ -189,7 +204,9 @@ impl EditLog {
     pub(super) fn edit_folded(&mut self, dot: Dot, edit: &Edit<&Bytes>) -> bool {
         self.rewind();
         self.note_conflict(dot);
-        let (Some(text), Some(folded)) = (&mut self.text, &mut self.folded) else { return false };
+        let (Some(text), Some(folded)) = (&mut self.text, &mut self.folded) else {
+            return false;
+        };
         if !self.is_replaying {
             edit.apply(text);
             mark(&mut folded.marks, dot);
@@ -200,7 +217,11 @@ impl EditLog {
     /// Notes that a change contradicts the folded value, if there is one.
     fn note_conflict(&mut self, dot: Dot) {
         if let Some(folded) = self.folded.as_ref().filter(|_| !self.is_replaying) {
-            folded.marks.iter().chain([&dot]).for_each(|dot| mark(&mut self.conflicts, *dot));
+            folded
+                .marks
+                .iter()
+                .chain([&dot])
+                .for_each(|dot| mark(&mut self.conflicts, *dot));
         }
     }
 
@@ -210,7 +231,11 @@ impl EditLog {
             return;
         }
         let rank = new.rank();
-        if self.folded.as_ref().is_some_and(|folded| rank < folded.last) {
+        if self
+            .folded
+            .as_ref()
+            .is_some_and(|folded| rank < folded.last)
+        {
             self.note_conflict(new.dot);
         }
 
@@ -242,7 +267,8 @@ impl EditLog {
     /// Computes what follows from the edits and the marks.
     fn recount(&mut self) {
         let mut latest = self.marks().to_vec();
-        self.logged().for_each(|logged| mark(&mut latest, logged.dot));
+        self.logged()
+            .for_each(|logged| mark(&mut latest, logged.dot));
         self.latest = latest;
         self.bytes = self.logged().map(LoggedEdit::size).sum();
     }
@@ -253,7 +279,10 @@ impl EditLog {
     /// Takes the edits out that are old. A folded value is as old as its last change.
     pub(super) fn split_off(&mut self, is_old: &dyn Fn(Dot) -> bool) -> Self {
         self.rewind();
-        let mut old = Self { is_replaying: self.is_replaying, ..Self::default() };
+        let mut old = Self {
+            is_replaying: self.is_replaying,
+            ..Self::default()
+        };
         match self.marks().iter().copied().find(|dot| is_old(*dot)) {
             Some(_) if self.marks().iter().all(|dot| is_old(*dot)) => {
                 (old.text, old.folded) = (self.text.take(), self.folded.take());
@@ -277,8 +306,15 @@ impl EditLog {
         if last(self) < last(&other) {
             std::mem::swap(self, &mut other);
         }
-        other.conflicts.iter().for_each(|dot| mark(&mut self.conflicts, *dot));
-        if let Some(lost) = other.marks().iter().find(|dot| !covers(self.marks(), **dot)) {
+        other
+            .conflicts
+            .iter()
+            .for_each(|dot| mark(&mut self.conflicts, *dot));
+        if let Some(lost) = other
+            .marks()
+            .iter()
+            .find(|dot| !covers(self.marks(), **dot))
+        {
             self.note_conflict(*lost);
         }
 
@@ -313,17 +349,31 @@ impl EditLog {
             |dot: Dot| known.has(dot) && !covers(marks, dot) && logged.binary_search(&dot).is_err();
         // The other store may have the folded write as a write, so only the last edit tells.
         let is_known = self.marks().iter().all(|dot| known.has(*dot));
-        if is_known && self.folded.as_ref().is_some_and(|folded| is_removed(folded.last_dot)) {
+        if is_known
+            && self
+                .folded
+                .as_ref()
+                .is_some_and(|folded| is_removed(folded.last_dot))
+        {
             (self.text, self.folded) = (None, None);
         }
         self.undone.retain(|logged| !is_removed(logged.dot));
     }
 
     pub(super) fn rename(&mut self, name: &impl Fn(Dot) -> Dot) {
-        let marks =
-            self.folded.iter_mut().flat_map(|folded| folded.marks.iter_mut().chain([&mut folded.last_dot]));
-        let logged = self.applied.iter_mut().chain(&mut self.undone).map(|logged| &mut logged.dot);
-        marks.chain(logged).chain(&mut self.conflicts).for_each(|dot| *dot = name(*dot));
+        let marks = self
+            .folded
+            .iter_mut()
+            .flat_map(|folded| folded.marks.iter_mut().chain([&mut folded.last_dot]));
+        let logged = self
+            .applied
+            .iter_mut()
+            .chain(&mut self.undone)
+            .map(|logged| &mut logged.dot);
+        marks
+            .chain(logged)
+            .chain(&mut self.conflicts)
+            .for_each(|dot| *dot = name(*dot));
         self.recount();
     }
 }
@@ -331,9 +381,20 @@ impl EditLog {
 impl Scalar {
     pub(crate) fn edit(&mut self, dot: Dot, time: u64, edit: &Edit<&Bytes>, history: &History) {
         let author = history.id(dot.incarnation());
-        let logged = LoggedEdit { dot, time, author, edit: edit.to_owned(), undo: Undo::default() };
-        self.more.get_or_insert_default().edits.get_or_insert_default();
-        let Some(log) = self.built_edits(history) else { return };
+        let logged = LoggedEdit {
+            dot,
+            time,
+            author,
+            edit: edit.to_owned(),
+            undo: Undo::default(),
+        };
+        self.more
+            .get_or_insert_default()
+            .edits
+            .get_or_insert_default();
+        let Some(log) = self.built_edits(history) else {
+            return;
+        };
 
         log.insert(logged);
         if log.undone.len() <= MAX_REDONE {
@@ -358,11 +419,22 @@ impl Scalar {
         if self.missing().next().is_some() || !base.iter().all(|dot| is_stable(*dot)) {
             return;
         }
-        let Some(more) = self.more.as_deref_mut() else { return };
-        let Some(log) = more.edits.as_deref_mut() else { return };
-        let Some(first) = log.applied.front().filter(|first| is_stable(first.dot)) else { return };
+        let Some(more) = self.more.as_deref_mut() else {
+            return;
+        };
+        let Some(log) = more.edits.as_deref_mut() else {
+            return;
+        };
+        let Some(first) = log.applied.front().filter(|first| is_stable(first.dot)) else {
+            return;
+        };
 
-        let new = || FoldedEdits { marks: Vec::new(), last: first.rank(), last_dot: first.dot, known: 0 };
+        let new = || FoldedEdits {
+            marks: Vec::new(),
+            last: first.rank(),
+            last_dot: first.dot,
+            known: 0,
+        };
         let folded = log.folded.get_or_insert_with(new);
         folded.known = history.all_known().iter().sum();
         for dot in base {
@@ -372,7 +444,8 @@ impl Scalar {
 
         while let Some(logged) = log.applied.pop_front_if(|logged| is_stable(logged.dot)) {
             mark(&mut folded.marks, logged.dot);
-            (folded.last, folded.last_dot) = (logged.rank(), logged.dot).max((folded.last, folded.last_dot));
+            (folded.last, folded.last_dot) =
+                (logged.rank(), logged.dot).max((folded.last, folded.last_dot));
             log.bytes -= logged.size();
         }
         log.applied.shrink_to(2 * log.applied.len());
@@ -384,7 +457,8 @@ impl Scalar {
     pub(crate) fn expect_change(&mut self, dot: Dot, history: &History) {
         if let Some(log) = self.edits_mut() {
             let is_ahead = |folded: &FoldedEdits| folded.known > history.all_known().iter().sum();
-            log.is_replaying = log.folded.as_ref().is_some_and(is_ahead) || covers(log.marks(), dot);
+            log.is_replaying =
+                log.folded.as_ref().is_some_and(is_ahead) || covers(log.marks(), dot);
         }
     }
 
@@ -396,7 +470,11 @@ impl Scalar {
     }
 
     pub(super) fn add_conflicts(&mut self, changes: &[Dot]) {
-        let log = self.more.get_or_insert_default().edits.get_or_insert_default();
+        let log = self
+            .more
+            .get_or_insert_default()
+            .edits
+            .get_or_insert_default();
         for dot in changes {
             mark(&mut log.conflicts, *dot);
         }
@@ -404,7 +482,9 @@ impl Scalar {
 
     /// Ends the conflicts of a string that no longer exists.
     pub(crate) fn drop_conflicts(&mut self) {
-        self.edits_mut().into_iter().for_each(|log| log.conflicts.clear());
+        self.edits_mut()
+            .into_iter()
+            .for_each(|log| log.conflicts.clear());
         self.tidy();
     }
 
@@ -420,7 +500,11 @@ impl Scalar {
     }
 
     /// Adds the edits of a snapshot. `name` converts their dots into those of this store.
-    pub(crate) fn restore_edits(&mut self, log: Option<Cow<'_, EditLog>>, name: &impl Fn(Dot) -> Dot) {
+    pub(crate) fn restore_edits(
+        &mut self,
+        log: Option<Cow<'_, EditLog>>,
+        name: &impl Fn(Dot) -> Dot,
+    ) {
         if let Some(mut log) = log.map(Cow::into_owned) {
             log.rename(name);
             self.more.get_or_insert_default().edits = Some(Box::new(log));
@@ -435,7 +519,10 @@ impl Scalar {
     /// Returns the log with a text.
     fn built_edits(&mut self, history: &History) -> Option<&mut EditLog> {
         if self.edits()?.text.is_none() {
-            let base = self.unedited(self.latest(history)).into_bytes().into_owned();
+            let base = self
+                .unedited(self.latest(history))
+                .into_bytes()
+                .into_owned();
             self.edits_mut()?.text = Some(base.into());
         }
         self.edits_mut()
@@ -444,5 +531,7 @@ impl Scalar {
 
 /// Returns true if a list of latest changes has a change, or a later one of its incarnation.
 fn covers(marks: &[Dot], dot: Dot) -> bool {
-    marks.iter().any(|mark| mark.incarnation() == dot.incarnation() && dot <= *mark)
+    marks
+        .iter()
+        .any(|mark| mark.incarnation() == dot.incarnation() && dot <= *mark)
 }

@@ -53,8 +53,16 @@ pub(crate) struct TimedField<'a> {
 
 impl<'a> TimedField<'a> {
     pub(crate) fn of(scalar: &'a Scalar) -> Self {
-        let mut field = Self { scalar, expiries: decode_expiries(scalar), hidden_until: 0 };
-        let latest = field.values().map(|dot| field.written_at(dot)).max().unwrap_or(0);
+        let mut field = Self {
+            scalar,
+            expiries: decode_expiries(scalar),
+            hidden_until: 0,
+        };
+        let latest = field
+            .values()
+            .map(|dot| field.written_at(dot))
+            .max()
+            .unwrap_or(0);
         field.hidden_until = field.expiries.last(latest);
         field
     }
@@ -81,26 +89,37 @@ impl<'a> TimedField<'a> {
 
     /// Returns the passed expiries that can still hide something, if `passed` is the last of them.
     pub(crate) fn kept(&self, passed: u64) -> Vec<u64> {
-        self.expiries.kept(passed, |times| self.values().any(|dot| times.contains(&self.written_at(dot))))
+        self.expiries.kept(passed, |times| {
+            self.values()
+                .any(|dot| times.contains(&self.written_at(dot)))
+        })
     }
 
     /// Returns the dot of each written value, and the last one of each sum.
     pub(crate) fn values(&self) -> impl Iterator<Item = Dot> + use<'a> {
-        self.scalar.present().map(|write| write.dot).chain(sums(self.scalar))
+        self.scalar
+            .present()
+            .map(|write| write.dot)
+            .chain(sums(self.scalar))
     }
 
     /// Returns the [values](Self::values) that a key would not have set aside.
     pub(crate) fn newer_values(&self) -> impl Iterator<Item = Dot> {
-        self.values().filter(|dot| self.written_at(*dot) >= self.hidden_until)
+        self.values()
+            .filter(|dot| self.written_at(*dot) >= self.hidden_until)
     }
 
     /// Returns the time of a value, as a key would have it.
     pub(crate) fn written_at(&self, dot: Dot) -> u64 {
-        let times = self.scalar.writes().filter(|write| write.dot == dot).map(|write| match note_of(write) {
-            None => interval(write.at),
-            Some(NoteKind::Time) => take(&mut write.value.bytes()),
-            Some(_) => 0,
-        });
+        let times =
+            self.scalar
+                .writes()
+                .filter(|write| write.dot == dot)
+                .map(|write| match note_of(write) {
+                    None => interval(write.at),
+                    Some(NoteKind::Time) => take(&mut write.value.bytes()),
+                    Some(_) => 0,
+                });
         times.max().unwrap_or(0).max(self.expiries.marked(dot))
     }
 }
@@ -116,7 +135,11 @@ fn timing_of_notes(field: &Scalar) -> Timing {
         (0, 0)
     } else if is_timed(field) {
         let field = TimedField::of(field);
-        let cleanup = if field.hidden_until > 0 { field.hidden_until } else { field.expiries.first_mark() };
+        let cleanup = if field.hidden_until > 0 {
+            field.hidden_until
+        } else {
+            field.expiries.first_mark()
+        };
         (field.expiry(), cleanup)
     } else {
         (untimed::counting(field), 0)
@@ -127,7 +150,11 @@ fn timing_of_notes(field: &Scalar) -> Timing {
 /// Returns the value of a field that has not expired as a whole.
 #[inline]
 pub(crate) fn shown<'a>(field: &'a Scalar, history: &History) -> Visible<'a> {
-    if field.more.is_some() && is_timed(field) { newer_part(field, history) } else { field.visible(history) }
+    if field.more.is_some() && is_timed(field) {
+        newer_part(field, history)
+    } else {
+        field.visible(history)
+    }
 }
 
 fn newer_part<'a>(field: &'a Scalar, history: &History) -> Visible<'a> {
@@ -140,25 +167,35 @@ fn newer_part<'a>(field: &'a Scalar, history: &History) -> Visible<'a> {
     newer.split_off(&|dot| timed.written_at(dot) < timed.hidden_until);
     match newer.visible(history) {
         Visible::Sum(sum) => Visible::Sum(sum),
-        string => string.to_bytes().map_or(Visible::Nothing, |bytes| Visible::Text(bytes.into_owned())),
+        string => string
+            .to_bytes()
+            .map_or(Visible::Nothing, |bytes| Visible::Text(bytes.into_owned())),
     }
 }
 
 /// Returns true if a field has an expiry of format 7, and so follows the rules of keys.
 #[inline]
 pub(crate) fn is_timed(field: &Scalar) -> bool {
-    field.writes().any(|write| note_of(write) == Some(NoteKind::Expiry))
+    field
+        .writes()
+        .any(|write| note_of(write) == Some(NoteKind::Expiry))
 }
 
 /// Returns true if a field follows the rules of format 6.
 pub(crate) fn is_untimed(field: &Scalar) -> bool {
-    !is_timed(field) && field.writes().any(|write| note_of(write) == Some(NoteKind::Untimed))
+    !is_timed(field)
+        && field
+            .writes()
+            .any(|write| note_of(write) == Some(NoteKind::Untimed))
 }
 
 /// Returns the changes that have made the notes of a field.
 #[inline]
 fn note_dots(field: &Scalar) -> impl Iterator<Item = Dot> {
-    field.writes().filter(|write| note_of(write).is_some()).map(|write| write.dot)
+    field
+        .writes()
+        .filter(|write| note_of(write).is_some())
+        .map(|write| write.dot)
 }
 
 /// Returns the changes that have set or retained the expiries of a field.
@@ -171,13 +208,23 @@ pub(crate) fn expiry_dots(field: &Scalar) -> impl Iterator<Item = Dot> {
 /// Returns the number of the incarnation's latest mark, or 0. Increments before it are in an earlier sum.
 #[inline]
 pub(crate) fn mark_of(field: &Scalar, incarnation: Incarnation) -> u64 {
-    let marks = field.writes().filter_map(decode_expiry).filter(Expiry::is_mark).map(|mark| mark.dot);
-    marks.filter(|dot| dot.incarnation() == incarnation).map(Dot::number).max().unwrap_or(0)
+    let marks = field
+        .writes()
+        .filter_map(decode_expiry)
+        .filter(Expiry::is_mark)
+        .map(|mark| mark.dot);
+    marks
+        .filter(|dot| dot.incarnation() == incarnation)
+        .map(Dot::number)
+        .max()
+        .unwrap_or(0)
 }
 
 /// Returns the sum to which an incarnation's next increment adds.
 pub(crate) fn open_increments(field: &Scalar, incarnation: Incarnation) -> Option<&Increments> {
-    field.increments_of(incarnation).filter(|sum| sum.last.number() > mark_of(field, incarnation))
+    field
+        .increments_of(incarnation)
+        .filter(|sum| sum.last.number() > mark_of(field, incarnation))
 }
 
 /// Notes the time of each sum that needs one, and drops the notes on values that are gone. Call it after each
@@ -189,7 +236,11 @@ pub(crate) fn update_notes(field: &mut Scalar, history: &History) {
     }
 
     let written: Vec<Dot> = field.present().map(|write| write.dot).collect();
-    let mut untimed: Vec<Dot> = if is_timed(field) { sums(field).collect() } else { Vec::new() };
+    let mut untimed: Vec<Dot> = if is_timed(field) {
+        sums(field).collect()
+    } else {
+        Vec::new()
+    };
     field.take_all(|write| match note_of(write) {
         Some(NoteKind::Detached) => !written.contains(&write.dot),
         Some(NoteKind::Time) => !untimed.contains(&write.dot),
@@ -200,7 +251,10 @@ pub(crate) fn update_notes(field: &mut Scalar, history: &History) {
     for dot in untimed {
         field.insert(encode(NoteKind::Time, dot, &[history.time(dot)]));
     }
-    field.more.iter_mut().for_each(|more| more.writes.shrink_to_fit());
+    field
+        .more
+        .iter_mut()
+        .for_each(|more| more.writes.shrink_to_fit());
     field.tidy();
 }
 
@@ -219,8 +273,13 @@ pub(super) fn merged_notes(
         // One store can have a note for an expiry that the other one's value still implies.
         let implying = field.present().filter(|write| implies_expiry(field, write));
         let implied = implying.map(|write| encode(NoteKind::Expiry, write.dot, &[write.at, NEVER]));
-        let notes = field.writes().filter(|write| note_of(write).is_some()).cloned();
-        notes.chain(implied).partition::<Vec<_>, _>(|note| note_of(note) <= Some(NoteKind::Expiry))
+        let notes = field
+            .writes()
+            .filter(|write| note_of(write).is_some())
+            .cloned();
+        notes
+            .chain(implied)
+            .partition::<Vec<_>, _>(|note| note_of(note) <= Some(NoteKind::Expiry))
     });
     let mut notes = sides.merge(&our_expiries, &their_expiries, |note| note.dot);
     notes.retain(|note| written.iter().all(|write| write.dot != note.dot));
@@ -234,7 +293,11 @@ pub(super) fn merged_notes(
 
 /// Returns the last increment of each sum.
 fn sums(field: &Scalar) -> impl Iterator<Item = Dot> {
-    field.increments().iter().map(|sum| sum.last).chain(field.folded().iter().map(|sum| sum.last))
+    field
+        .increments()
+        .iter()
+        .map(|sum| sum.last)
+        .chain(field.folded().iter().map(|sum| sum.last))
 }
 
 /// Returns all expiries of a field, with the implied ones.
@@ -247,7 +310,9 @@ fn decode_expiries(field: &Scalar) -> Expiries {
                 since: write.at,
                 until: NEVER,
             }),
-            Some(NoteKind::Untimed) => untimed::decode(write).map(|expiry| expiry.converted(write.dot)),
+            Some(NoteKind::Untimed) => {
+                untimed::decode(write).map(|expiry| expiry.converted(write.dot))
+            }
             Some(_) => decode_expiry(write),
         };
         if let Some(expiry) = expiry {
@@ -259,16 +324,25 @@ fn decode_expiries(field: &Scalar) -> Expiries {
 
 fn implies_expiry(field: &Scalar, write: &ScalarWrite) -> bool {
     !has_note(field, NoteKind::Detached, write.dot)
-        && !field.writes().filter_map(untimed::decode).any(|expiry| expiry.is_set_for(write))
+        && !field
+            .writes()
+            .filter_map(untimed::decode)
+            .any(|expiry| expiry.is_set_for(write))
 }
 
 fn decode_expiry(write: &ScalarWrite) -> Option<Expiry> {
     let mut bytes = (note_of(write) == Some(NoteKind::Expiry)).then(|| write.value.bytes())?;
-    Some(Expiry { dot: write.dot, since: take(&mut bytes), until: take(&mut bytes) })
+    Some(Expiry {
+        dot: write.dot,
+        since: take(&mut bytes),
+        until: take(&mut bytes),
+    })
 }
 
 fn has_note(field: &Scalar, note: NoteKind, dot: Dot) -> bool {
-    field.writes().any(|write| write.dot == dot && note_of(write) == Some(note))
+    field
+        .writes()
+        .any(|write| write.dot == dot && note_of(write) == Some(note))
 }
 
 /// Returns the kind of a note, or `None` for a written value.
@@ -292,5 +366,9 @@ fn encode(note: NoteKind, dot: Dot, numbers: &[u64]) -> ScalarWrite {
 }
 
 fn new_note(note: NoteKind, dot: Dot, bytes: Vec<u8>) -> ScalarWrite {
-    ScalarWrite { dot, at: note as u64, value: Value::in_state(ValueState::Expiry, bytes) }
+    ScalarWrite {
+        dot,
+        at: note as u64,
+        value: Value::in_state(ValueState::Expiry, bytes),
+    }
 }

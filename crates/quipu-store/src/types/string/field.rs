@@ -37,7 +37,13 @@ impl BitField {
     /// Returns the operation that sets one bit.
     pub(crate) fn of_bit(at: u32, is_one: bool) -> Self {
         let action = FieldAction::Set(is_one.into());
-        Self { action, overflow: Overflow::Wrap, is_signed: false, from: at, width: 1 }
+        Self {
+            action,
+            overflow: Overflow::Wrap,
+            is_signed: false,
+            from: at,
+            width: 1,
+        }
     }
 
     /// Returns the bytes that hold the number.
@@ -48,7 +54,11 @@ impl BitField {
 
     /// Returns true if two numbers have a bit in common.
     pub(crate) fn overlaps(&self, other: &Self) -> bool {
-        let (first, second) = if self.from <= other.from { (self, other) } else { (other, self) };
+        let (first, second) = if self.from <= other.from {
+            (self, other)
+        } else {
+            (other, self)
+        };
         second.from - first.from < u32::from(first.width)
     }
 
@@ -73,7 +83,11 @@ impl BitField {
         };
         self.write(part, new);
 
-        let shown = if matches!(self.action, FieldAction::Set(_)) { old } else { self.read(part) };
+        let shown = if matches!(self.action, FieldAction::Set(_)) {
+            old
+        } else {
+            self.read(part)
+        };
         i64::try_from(shown).ok()
     }
 
@@ -86,13 +100,23 @@ impl BitField {
     /// Returns the numbers that fit.
     fn fitting(&self) -> (i128, i128) {
         let size = 1_i128 << self.bits().len();
-        if self.is_signed { (-size / 2, size / 2 - 1) } else { (0, size - 1) }
+        if self.is_signed {
+            (-size / 2, size / 2 - 1)
+        } else {
+            (0, size - 1)
+        }
     }
 
     fn read(&self, part: &[u8]) -> i128 {
         let bit = |at: usize| part.get(at / 8).map_or(0, |byte| byte >> (7 - at % 8) & 1);
-        let number = self.bits().fold(0_i128, |number, at| number << 1 | i128::from(bit(at)));
-        if self.is_signed && number > self.fitting().1 { number - (1 << self.bits().len()) } else { number }
+        let number = self
+            .bits()
+            .fold(0_i128, |number, at| number << 1 | i128::from(bit(at)));
+        if self.is_signed && number > self.fitting().1 {
+            number - (1 << self.bits().len())
+        } else {
+            number
+        }
     }
 
     fn write(&self, part: &mut [u8], number: i128) {

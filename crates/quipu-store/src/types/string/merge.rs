@@ -8,35 +8,64 @@ use crate::types::{is_behind, overlap};
 impl Scalar {
     /// Returns the content that follows from the changes of both stores.
     pub(crate) fn merged(&self, other: &Self, sides: &Sides) -> Self {
-        let [ours, theirs] = [self, other]
-            .map(|scalar| scalar.writes().filter(|write| note_of(write).is_none()).collect::<Vec<_>>());
-        let writes = sides.merge(&ours, &theirs, |write| write.dot).into_iter().map(|write| {
-            // The other store may have the value, or know that a later write replaces it.
-            let same = theirs.iter().find(|same| same.dot == write.dot);
-            let same = same.filter(|same| write.value.is_missing() || is_replaced(same));
-            same.map_or(write, |same| same).clone()
+        let [ours, theirs] = [self, other].map(|scalar| {
+            scalar
+                .writes()
+                .filter(|write| note_of(write).is_none())
+                .collect::<Vec<_>>()
         });
-        let mut all = More { writes: writes.collect(), ..More::default() };
-        all.writes.extend(merged_notes([self, other], &all.writes, sides));
-        for increments in self.increments().iter().filter(|sum| !is_behind(sum.last, sides)) {
-            all.increments.extend(increments.merged(other, &sides.theirs, sides));
+        let writes = sides
+            .merge(&ours, &theirs, |write| write.dot)
+            .into_iter()
+            .map(|write| {
+                // The other store may have the value, or know that a later write replaces it.
+                let same = theirs.iter().find(|same| same.dot == write.dot);
+                let same = same.filter(|same| write.value.is_missing() || is_replaced(same));
+                same.map_or(write, |same| same).clone()
+            });
+        let mut all = More {
+            writes: writes.collect(),
+            ..More::default()
+        };
+        all.writes
+            .extend(merged_notes([self, other], &all.writes, sides));
+        for increments in self
+            .increments()
+            .iter()
+            .filter(|sum| !is_behind(sum.last, sides))
+        {
+            all.increments
+                .extend(increments.merged(other, &sides.theirs, sides));
         }
-        for increments in other.increments().iter().filter(|sum| is_behind(sum.last, sides)) {
-            all.increments.extend(increments.merged(self, &sides.ours, sides));
+        for increments in other
+            .increments()
+            .iter()
+            .filter(|sum| is_behind(sum.last, sides))
+        {
+            all.increments
+                .extend(increments.merged(self, &sides.ours, sides));
         }
         sort(&mut all.increments);
-        all.folded.extend(self.folded().iter().filter(|sum| sum.survives(other, &sides.theirs)).cloned());
+        all.folded.extend(
+            self.folded()
+                .iter()
+                .filter(|sum| sum.survives(other, &sides.theirs))
+                .cloned(),
+        );
         let is_new = |sum: &&Folded| self.folded().iter().all(|known| known.last != sum.last);
         let new = other.folded().iter().filter(is_new);
-        all.folded.extend(new.filter(|sum| sum.survives(self, &sides.ours)).cloned());
+        all.folded
+            .extend(new.filter(|sum| sum.survives(self, &sides.ours)).cloned());
         if self.bits().is_some() || other.bits().is_some() {
-            let [ours, theirs] = [self, other].map(|scalar| scalar.bits().cloned().unwrap_or_default());
+            let [ours, theirs] =
+                [self, other].map(|scalar| scalar.bits().cloned().unwrap_or_default());
             let mut bits = ours.merged(theirs, sides);
             bits.keep_zeros(|dot| all.writes.iter().any(|write| write.dot == dot));
             all.bits = Some(Box::new(bits));
         }
         if self.edits().is_some() || other.edits().is_some() {
-            let [ours, theirs] = [self, other].map(|scalar| scalar.edits().cloned().unwrap_or_default());
+            let [ours, theirs] =
+                [self, other].map(|scalar| scalar.edits().cloned().unwrap_or_default());
             all.edits = Some(Box::new(ours.merged(theirs, sides)));
         }
         Self::of(all)
@@ -45,17 +74,36 @@ impl Scalar {
     /// Takes the content out that is old. A sum is as old as its last increment.
     pub(crate) fn split_off(&mut self, is_old: &dyn Fn(Dot) -> bool) -> Self {
         let Self { write, more } = std::mem::take(self);
-        let More { writes, increments, folded, mut bits, mut edits } =
-            more.map(|more| *more).unwrap_or_default();
+        let More {
+            writes,
+            increments,
+            folded,
+            mut bits,
+            mut edits,
+        } = more.map(|more| *more).unwrap_or_default();
         let writes = write.into_iter().chain(writes);
         let (old_writes, writes) = writes.partition(|write| is_old(write.dot));
         let (old_increments, increments) = increments.into_iter().partition(|sum| is_old(sum.last));
         let (old_folded, folded) = folded.into_iter().partition(|folded| is_old(folded.last));
         let old_bits = bits.as_mut().map(|bits| Box::new(bits.split_off(is_old)));
-        let old_edits = edits.as_mut().map(|edits| Box::new(edits.split_off(is_old)));
-        *self = Self::of(More { writes, increments, folded, bits, edits });
+        let old_edits = edits
+            .as_mut()
+            .map(|edits| Box::new(edits.split_off(is_old)));
+        *self = Self::of(More {
+            writes,
+            increments,
+            folded,
+            bits,
+            edits,
+        });
         let (writes, increments, folded) = (old_writes, old_increments, old_folded);
-        Self::of(More { writes, increments, folded, bits: old_bits, edits: old_edits })
+        Self::of(More {
+            writes,
+            increments,
+            folded,
+            bits: old_bits,
+            edits: old_edits,
+        })
     }
 
     /// Adds content that was split off. Some of it may be known already.
@@ -83,7 +131,8 @@ impl Scalar {
         all.folded.dedup_by_key(|folded| folded.last);
         sort(&mut all.increments);
         all.increments.dedup_by(|later, one| {
-            let is_same = (one.last.incarnation(), one.first) == (later.last.incarnation(), later.first);
+            let is_same =
+                (one.last.incarnation(), one.first) == (later.last.incarnation(), later.first);
             if is_same && later.last > one.last {
                 std::mem::swap(one, later);
             }
@@ -94,7 +143,10 @@ impl Scalar {
 
     fn of(mut more: More) -> Self {
         let write = more.writes.pop();
-        let mut scalar = Self { write, more: Some(Box::new(more)) };
+        let mut scalar = Self {
+            write,
+            more: Some(Box::new(more)),
+        };
         scalar.tidy();
         scalar.drop_replaced();
         scalar
@@ -114,8 +166,16 @@ impl Increments {
             }
             return (!known.has(self.last)).then(|| self.clone());
         };
-        let removed = if same.removed.0 > self.removed.0 { &same.removed } else { &self.removed };
-        Some(Self { removed: removed.clone(), ..self.clone() }).filter(Self::is_alive)
+        let removed = if same.removed.0 > self.removed.0 {
+            &same.removed
+        } else {
+            &self.removed
+        };
+        Some(Self {
+            removed: removed.clone(),
+            ..self.clone()
+        })
+        .filter(Self::is_alive)
     }
 }
 
@@ -124,6 +184,9 @@ impl Folded {
     fn survives(&self, other: &Scalar, known: &Known) -> bool {
         !known.has(self.last)
             || other.folded().iter().any(|same| same.last == self.last)
-            || other.increments().iter().any(|sum| sum.last == self.last && sum.is_alive())
+            || other
+                .increments()
+                .iter()
+                .any(|sum| sum.last == self.last && sum.is_alive())
     }
 }

@@ -119,11 +119,20 @@ impl From<PartialSum> for Increments {
 
 impl Increments {
     fn partial(&self) -> Option<PartialSum> {
-        Some(PartialSum { first: self.first, last: self.last, total: self.total.as_integer()? })
+        Some(PartialSum {
+            first: self.first,
+            last: self.last,
+            total: self.total.as_integer()?,
+        })
     }
 
     const fn new(first: u64, last: Dot, total: Number) -> Self {
-        Self { first, last, total, removed: (0, Number::ZERO) }
+        Self {
+            first,
+            last,
+            total,
+            removed: (0, Number::ZERO),
+        }
     }
 
     const fn is_alive(&self) -> bool {
@@ -143,16 +152,29 @@ impl Increments {
 
 impl Scalar {
     pub(crate) const fn of_write(write: ScalarWrite) -> Self {
-        Self { write: Some(write), more: None }
+        Self {
+            write: Some(write),
+            more: None,
+        }
     }
 
     pub(crate) fn of_partials(partials: &[PackedSum]) -> Self {
         let (folded, increments): (PartialSums, PartialSums) =
             partials.iter().copied().partition(PackedSum::is_folded);
-        let folded = folded.iter().map(|sum| Folded { last: sum.last(), total: sum.total().into() });
+        let folded = folded.iter().map(|sum| Folded {
+            last: sum.last(),
+            total: sum.total().into(),
+        });
         let increments = increments.iter().map(|partial| partial.partial().into());
-        let more = More { increments: increments.collect(), folded: folded.collect(), ..More::default() };
-        Self { write: None, more: Some(Box::new(more)) }
+        let more = More {
+            increments: increments.collect(),
+            folded: folded.collect(),
+            ..More::default()
+        };
+        Self {
+            write: None,
+            more: Some(Box::new(more)),
+        }
     }
 
     /// Returns the compact form of a counter. Returns `None` if there is more, such as a removed prefix.
@@ -161,27 +183,46 @@ impl Scalar {
             .more
             .as_deref()
             .filter(|more| self.write.is_none() && more.bits.is_none() && more.edits.is_none());
-        let More { writes, increments, folded, .. } = more?;
-        let is_twice =
-            increments.windows(2).any(|pair| pair[0].last.incarnation() == pair[1].last.incarnation());
+        let More {
+            writes,
+            increments,
+            folded,
+            ..
+        } = more?;
+        let is_twice = increments
+            .windows(2)
+            .any(|pair| pair[0].last.incarnation() == pair[1].last.incarnation());
         if !writes.is_empty() || is_twice || increments.iter().any(|sum| sum.removed.0 > 0) {
             return None;
         }
-        let folded = folded.iter().map(|sum| PackedSum::folded(sum.last, sum.total.as_integer()?));
-        let partials = increments.iter().map(|sum| PackedSum::new(sum.partial()?)).chain(folded);
-        partials.collect::<Option<PartialSums>>().filter(|partials| !partials.is_empty())
+        let folded = folded
+            .iter()
+            .map(|sum| PackedSum::folded(sum.last, sum.total.as_integer()?));
+        let partials = increments
+            .iter()
+            .map(|sum| PackedSum::new(sum.partial()?))
+            .chain(folded);
+        partials
+            .collect::<Option<PartialSums>>()
+            .filter(|partials| !partials.is_empty())
     }
 
     #[inline]
     pub(crate) fn is_alive(&self) -> bool {
         let has_bits = || self.bits().is_some_and(Bits::is_alive) || self.is_edited();
-        self.only_write().is_some() || self.has_sums() || self.present().next().is_some() || has_bits()
+        self.only_write().is_some()
+            || self.has_sums()
+            || self.present().next().is_some()
+            || has_bits()
     }
 
     /// Reads the first byte of the written value, and the first increments.
     #[inline]
     pub(crate) fn touch(&self) -> u64 {
-        let byte = self.write.as_ref().and_then(|write| write.value.bytes().first());
+        let byte = self
+            .write
+            .as_ref()
+            .and_then(|write| write.value.bytes().first());
         byte.map_or(0, |byte| (*byte).into()) ^ self.increments().first().map_or(0, |sum| sum.first)
     }
 
@@ -191,7 +232,10 @@ impl Scalar {
 
     /// Returns the approximate size in a snapshot, in bytes.
     pub(crate) fn size(&self) -> usize {
-        let values: usize = self.writes().map(|write| PART + write.value.bytes().len()).sum();
+        let values: usize = self
+            .writes()
+            .map(|write| PART + write.value.bytes().len())
+            .sum();
         let changes = self.bits().map_or(0, Bits::size) + self.edits().map_or(0, EditLog::size);
         values + PART * (self.increments().len() + self.folded().len()) + changes
     }
@@ -203,8 +247,14 @@ impl Scalar {
     /// Replaces everything that the author had seen with a value.
     pub(crate) fn write(&mut self, author: &Author<'_>, at: u64, value: &[u8], seen: &[SeenSum]) {
         self.clear(author, seen);
-        self.edits_mut().into_iter().for_each(|edits| edits.yield_to(at));
-        self.insert(ScalarWrite { dot: author.dot, at, value: Value::new(value) });
+        self.edits_mut()
+            .into_iter()
+            .for_each(|edits| edits.yield_to(at));
+        self.insert(ScalarWrite {
+            dot: author.dot,
+            at,
+            value: Value::new(value),
+        });
     }
 
     /// Replaces all that the author had seen by the value of `base`, or an empty one, with `bytes` at `from`.
@@ -220,17 +270,28 @@ impl Scalar {
             // A snapshot already had the result.
             (Some(known), _) if !known.value.is_missing() => known.value,
             (_, None) => Value::Whole(Box::default()).patched(from, bytes),
-            (_, Some(base)) => {
-                self.take(base).map_or_else(Value::missing, |base| base.value).patched(from, bytes)
-            }
+            (_, Some(base)) => self
+                .take(base)
+                .map_or_else(Value::missing, |base| base.value)
+                .patched(from, bytes),
         };
         // Readers would otherwise find nothing until the value arrives, and write on top of that.
-        let kept =
-            if value.is_missing() { self.take_all(|write| is_seen(author, write.dot)) } else { Vec::new() };
+        let kept = if value.is_missing() {
+            self.take_all(|write| is_seen(author, write.dot))
+        } else {
+            Vec::new()
+        };
         self.clear(author, seen);
-        self.insert(ScalarWrite { dot: author.dot, at, value });
+        self.insert(ScalarWrite {
+            dot: author.dot,
+            at,
+            value,
+        });
         for write in kept.into_iter().filter(|write| !write.value.is_missing()) {
-            self.insert(ScalarWrite { value: write.value.replaced(), ..write });
+            self.insert(ScalarWrite {
+                value: write.value.replaced(),
+                ..write
+            });
         }
     }
 
@@ -238,14 +299,20 @@ impl Scalar {
     pub(crate) fn state(&mut self, dot: Dot, value: &[u8]) {
         if let Some(write) = self.take(dot) {
             self.edits_mut().into_iter().for_each(EditLog::rewind);
-            self.insert(ScalarWrite { value: write.value.stated(value), ..write });
+            self.insert(ScalarWrite {
+                value: write.value.stated(value),
+                ..write
+            });
             self.drop_replaced();
         }
     }
 
     /// Sets the value of a write, if it is missing. No frame has the value.
     pub(crate) fn supply(&mut self, dot: Dot, value: Vec<u8>) {
-        let mut writes = self.write.iter_mut().chain(self.more.iter_mut().flat_map(|more| &mut more.writes));
+        let mut writes = self
+            .write
+            .iter_mut()
+            .chain(self.more.iter_mut().flat_map(|more| &mut more.writes));
         if let Some(write) = writes.find(|write| write.dot == dot && write.value.is_missing()) {
             write.value = Value::in_state(ValueState::Patched, value);
             self.edits_mut().into_iter().for_each(EditLog::rewind);
@@ -266,7 +333,11 @@ impl Scalar {
     }
 
     fn take_all(&mut self, is_wanted: impl Fn(&ScalarWrite) -> bool) -> Vec<ScalarWrite> {
-        let mut taken: Vec<ScalarWrite> = self.write.take_if(|write| is_wanted(write)).into_iter().collect();
+        let mut taken: Vec<ScalarWrite> = self
+            .write
+            .take_if(|write| is_wanted(write))
+            .into_iter()
+            .collect();
         if let Some(more) = &mut self.more {
             taken.extend(more.writes.extract_if(.., |write| is_wanted(write)));
             self.write = self.write.take().or_else(|| more.writes.pop());
@@ -287,7 +358,8 @@ impl Scalar {
         self.write.take_if(|write| is_seen(author, write.dot));
         let Some(more) = &mut self.more else { return };
         more.writes.retain(|write| !is_seen(author, write.dot));
-        more.increments.retain(|sum| sum.last.incarnation() != author.dot.incarnation());
+        more.increments
+            .retain(|sum| sum.last.incarnation() != author.dot.incarnation());
         more.folded.retain(|folded| !author.has_seen(folded.last));
         more.remove(author, seen);
         if self.write.is_none() {
@@ -314,18 +386,22 @@ impl Scalar {
         seen: &[SeenSum],
         history: &History,
     ) {
-        let is_of_site = |dot: Dot| history.are_of_one_site(dot.incarnation(), author.dot.incarnation());
+        let is_of_site =
+            |dot: Dot| history.are_of_one_site(dot.incarnation(), author.dot.incarnation());
         let more = self.more.get_or_insert_default();
         let same = more.folded.iter().find(|folded| folded.last == last);
-        let mut increments =
-            more.increments.iter().filter(|sum| sum.last.incarnation() == last.incarnation());
+        let mut increments = more
+            .increments
+            .iter()
+            .filter(|sum| sum.last.incarnation() == last.incarnation());
         let is_alive = same.is_some() || increments.any(|sum| sum.removed.0 < last.number());
         if let Some(same) = same {
             // Two copies of the site have done this. All sites must choose the same sum.
             total = total.min(same.total.clone());
         }
         more.remove(author, seen);
-        more.folded.retain(|folded| !(author.has_seen(folded.last) && is_of_site(folded.last)));
+        more.folded
+            .retain(|folded| !(author.has_seen(folded.last) && is_of_site(folded.last)));
         if is_alive {
             more.folded.push(Folded { last, total });
         }
@@ -336,7 +412,9 @@ impl Scalar {
     /// the growth since the previous increment. If the entry has no increment after `mark`, a new one begins.
     pub(crate) fn increment(&mut self, dot: Dot, total: Number, by: &Number, mark: u64) {
         let increments = &mut self.more.get_or_insert_default().increments;
-        let latest = increments.iter_mut().rfind(|sum| sum.last.incarnation() == dot.incarnation());
+        let latest = increments
+            .iter_mut()
+            .rfind(|sum| sum.last.incarnation() == dot.incarnation());
         match latest {
             Some(entry) if entry.last.number() > dot.number() => {}
             Some(entry) if entry.last == dot || !entry.is_closed(&total, by, mark) => {
@@ -370,14 +448,27 @@ impl Scalar {
 
     /// Returns the increments of other incarnations that a removal by `incarnation` takes, latest first.
     pub(crate) fn seen_sums(&self, incarnation: Incarnation) -> impl Iterator<Item = SeenSum> + '_ {
-        let others = self.increments().iter().rev().filter(move |sum| sum.last.incarnation() != incarnation);
-        others.map(|sum| SeenSum { incarnation: sum.last.incarnation(), total: sum.total.clone() })
+        let others = self
+            .increments()
+            .iter()
+            .rev()
+            .filter(move |sum| sum.last.incarnation() != incarnation);
+        others.map(|sum| SeenSum {
+            incarnation: sum.last.incarnation(),
+            total: sum.total.clone(),
+        })
     }
 
     /// Returns the last increment and the remaining sum of each entry and of each folded sum.
     pub(crate) fn parts(&self) -> impl Iterator<Item = (Dot, Number)> + '_ {
-        let folded = self.folded().iter().map(|folded| (folded.last, folded.total.clone()));
-        self.increments().iter().map(|sum| (sum.last, sum.remaining())).chain(folded)
+        let folded = self
+            .folded()
+            .iter()
+            .map(|folded| (folded.last, folded.total.clone()));
+        self.increments()
+            .iter()
+            .map(|sum| (sum.last, sum.remaining()))
+            .chain(folded)
     }
 
     /// Returns the first number of the sum that contains an increment, if that is not removed.
@@ -385,7 +476,9 @@ impl Scalar {
         let has_it = |sum: &&Increments| {
             (sum.first..=sum.last.number()).contains(&dot.number()) && sum.removed.0 < dot.number()
         };
-        self.entries_of(dot.incarnation()).find(has_it).map(|sum| sum.first)
+        self.entries_of(dot.incarnation())
+            .find(has_it)
+            .map(|sum| sum.first)
     }
 
     pub(crate) fn has_increments(&self) -> bool {
@@ -398,7 +491,9 @@ impl Scalar {
 
     /// Returns the entries of one incarnation, the oldest first.
     fn entries_of(&self, incarnation: Incarnation) -> impl DoubleEndedIterator<Item = &Increments> {
-        self.increments().iter().filter(move |sum| sum.last.incarnation() == incarnation)
+        self.increments()
+            .iter()
+            .filter(move |sum| sum.last.incarnation() == incarnation)
     }
 
     fn folded(&self) -> &[Folded] {
@@ -406,7 +501,9 @@ impl Scalar {
     }
 
     fn writes(&self) -> impl Iterator<Item = &ScalarWrite> {
-        self.write.iter().chain(self.more.iter().flat_map(|more| &more.writes))
+        self.write
+            .iter()
+            .chain(self.more.iter().flat_map(|more| &more.writes))
     }
 
     /// Returns the writes whose value this store has.
@@ -417,7 +514,11 @@ impl Scalar {
     /// Returns the written value, if there is nothing else. Most strings are like that.
     #[inline]
     fn only_write(&self) -> Option<&ScalarWrite> {
-        if self.more.is_none() { self.write.as_ref().filter(|write| write.value.is_present()) } else { None }
+        if self.more.is_none() {
+            self.write.as_ref().filter(|write| write.value.is_present())
+        } else {
+            None
+        }
     }
 
     fn latest(&self, history: &History) -> Option<&ScalarWrite> {
@@ -426,7 +527,9 @@ impl Scalar {
 
     /// Returns the time and the value of a write whose dot passes a test, even if another write has won.
     pub(crate) fn write_by(&self, test: impl Fn(Dot) -> bool) -> Option<(u64, &[u8])> {
-        self.present().find(|write| test(write.dot)).map(|write| (write.at, write.value.bytes()))
+        self.present()
+            .find(|write| test(write.dot))
+            .map(|write| (write.at, write.value.bytes()))
     }
 
     /// Returns the write that readers see, unless they see a number or edits.
@@ -437,12 +540,16 @@ impl Scalar {
 
     /// Returns the writes whose value this store lacks.
     pub(crate) fn missing(&self) -> impl Iterator<Item = Dot> {
-        self.writes().filter(|write| write.value.is_missing()).map(|write| write.dot)
+        self.writes()
+            .filter(|write| write.value.is_missing())
+            .map(|write| write.dot)
     }
 
     /// Returns the writes with a value that no frame has.
     pub(crate) fn patched(&self) -> impl Iterator<Item = (Dot, &[u8])> {
-        let patched = self.writes().filter(|write| write.value.state() == Some(ValueState::Patched));
+        let patched = self
+            .writes()
+            .filter(|write| write.value.state() == Some(ValueState::Patched));
         patched.map(|write| (write.dot, write.value.bytes()))
     }
 
@@ -451,12 +558,29 @@ impl Scalar {
     pub(crate) fn dump(&self, history: &History) -> String {
         let name = |dot| history.wire_id(dot);
         // Sites forget times at different moments.
-        let writes = self.writes().filter(|write| expiry::note_of(write) != Some(expiry::NoteKind::Time));
-        let writes = writes.map(|write| (name(write.dot), write.at, write.value.bytes(), is_replaced(write)));
-        let increments = self.increments().iter().filter(|entry| entry.last.number() != Dot::PENDING);
-        let increments =
-            super::sorted(increments.map(|entry| (name(entry.last), &entry.total, &entry.removed.1)));
-        let folded = super::sorted(self.folded().iter().map(|folded| (name(folded.last), &folded.total)));
+        let writes = self
+            .writes()
+            .filter(|write| expiry::note_of(write) != Some(expiry::NoteKind::Time));
+        let writes = writes.map(|write| {
+            (
+                name(write.dot),
+                write.at,
+                write.value.bytes(),
+                is_replaced(write),
+            )
+        });
+        let increments = self
+            .increments()
+            .iter()
+            .filter(|entry| entry.last.number() != Dot::PENDING);
+        let increments = super::sorted(
+            increments.map(|entry| (name(entry.last), &entry.total, &entry.removed.1)),
+        );
+        let folded = super::sorted(
+            self.folded()
+                .iter()
+                .map(|folded| (name(folded.last), &folded.total)),
+        );
         if self.is_edited() {
             // Each site folds edits when it learns that they are stable.
             return format!(
@@ -466,13 +590,25 @@ impl Scalar {
         }
         if let Some(bits) = self.bits() {
             // Sites store old changes of bits when they learn that they are old.
-            return format!("{:?} {increments:?} {folded:?}", bits.on(self.latest(history)));
+            return format!(
+                "{:?} {increments:?} {folded:?}",
+                bits.on(self.latest(history))
+            );
         }
         format!("{:?} {increments:?} {folded:?}", super::sorted(writes))
     }
 
     fn tidy(&mut self) {
-        let Some(More { writes, increments, folded, bits, edits }) = self.more.as_deref_mut() else { return };
+        let Some(More {
+            writes,
+            increments,
+            folded,
+            bits,
+            edits,
+        }) = self.more.as_deref_mut()
+        else {
+            return;
+        };
         edits.take_if(|edits| edits.is_empty());
         bits.take_if(|bits| bits.is_empty());
         if writes.is_empty()
@@ -486,14 +622,26 @@ impl Scalar {
     }
 
     /// Applies a change of this scalar. The author's increments up to `mark` belong to an earlier sum.
-    pub(crate) fn apply(&mut self, change: &Change<'_>, author: &Author<'_>, history: &History, mark: u64) {
+    pub(crate) fn apply(
+        &mut self,
+        change: &Change<'_>,
+        author: &Author<'_>,
+        history: &History,
+        mark: u64,
+    ) {
         let own = |seen| own_sums(&known_sums(seen, history));
         match change {
-            Change::Increment { total, by, .. } => self.increment(author.dot, total.clone(), by, mark),
-            Change::Fold { last, total, seen, .. } if let Some(last) = history.known_dot(*last) => {
+            Change::Increment { total, by, .. } => {
+                self.increment(author.dot, total.clone(), by, mark)
+            }
+            Change::Fold {
+                last, total, seen, ..
+            } if let Some(last) = history.known_dot(*last) => {
                 self.fold(author, last, total.clone(), &own(seen), history);
             }
-            Change::Write { time, value, seen, .. } => self.write(author, *time & !RANKED, value, &own(seen)),
+            Change::Write {
+                time, value, seen, ..
+            } => self.write(author, *time & !RANKED, value, &own(seen)),
             Change::Clear { seen, .. } => self.clear(author, &own(seen)),
             _ => {}
         }
@@ -514,8 +662,12 @@ impl Scalar {
         if !self.has_sums() {
             return string;
         }
-        let sum = self.parts().fold(Number::ZERO, |sum, (_, part)| sum.plus(&part));
-        string.to_number().map_or(string, |base| Visible::Sum(base.plus(&sum)))
+        let sum = self
+            .parts()
+            .fold(Number::ZERO, |sum, (_, part)| sum.plus(&part));
+        string
+            .to_number()
+            .map_or(string, |base| Visible::Sum(base.plus(&sum)))
     }
 
     /// Returns a write with the bits and the edits, but without the increments.
@@ -528,9 +680,14 @@ impl Scalar {
 
     /// Returns a write with the bits.
     fn unedited<'a>(&'a self, latest: Option<&'a ScalarWrite>) -> Visible<'a> {
-        match self.bits().filter(|bits| latest.is_some() || bits.is_alive()) {
+        match self
+            .bits()
+            .filter(|bits| latest.is_some() || bits.is_alive())
+        {
             Some(bits) => bits.on(latest).into(),
-            None => latest.map_or(Visible::Nothing, |write| Visible::Bytes(write.value.bytes())),
+            None => latest.map_or(Visible::Nothing, |write| {
+                Visible::Bytes(write.value.bytes())
+            }),
         }
     }
 
@@ -541,8 +698,15 @@ impl Scalar {
         if self.is_edited() {
             writes.truncate(1);
         }
-        let latest = if writes.is_empty() { vec![None] } else { writes.into_iter().map(Some).collect() };
-        latest.into_iter().map(|write| self.visible_on(write)).collect()
+        let latest = if writes.is_empty() {
+            vec![None]
+        } else {
+            writes.into_iter().map(Some).collect()
+        };
+        latest
+            .into_iter()
+            .map(|write| self.visible_on(write))
+            .collect()
     }
 
     /// Returns true if there is one written value without increments.
@@ -553,7 +717,9 @@ impl Scalar {
     /// Returns the first written value, if some frame has the whole of it.
     #[inline]
     pub(crate) fn whole_mut(&mut self) -> Option<&mut ScalarWrite> {
-        self.write.as_mut().filter(|write| write.value.state().is_none())
+        self.write
+            .as_mut()
+            .filter(|write| write.value.state().is_none())
     }
 
     /// Returns true if `test` is true for one of the changes that wrote the content.
@@ -566,7 +732,9 @@ impl Scalar {
     }
 
     pub(crate) fn time_of(&self, dot: Dot) -> Option<u64> {
-        self.writes().find(|write| write.dot == dot).map(|write| clock(write.at))
+        self.writes()
+            .find(|write| write.dot == dot)
+            .map(|write| clock(write.at))
     }
 
     /// Returns the write that readers see and the epoch of the home that has decided it, if one has.
@@ -576,17 +744,30 @@ impl Scalar {
     }
 
     pub(crate) fn rename(&mut self, name: &impl Fn(Dot) -> Dot) {
-        self.write.iter_mut().for_each(|write| write.dot = name(write.dot));
+        self.write
+            .iter_mut()
+            .for_each(|write| write.dot = name(write.dot));
         let Some(more) = &mut self.more else { return };
-        more.writes.iter_mut().for_each(|write| write.dot = name(write.dot));
-        more.increments.iter_mut().for_each(|sum| sum.last = name(sum.last));
-        more.folded.iter_mut().for_each(|sum| sum.last = name(sum.last));
+        more.writes
+            .iter_mut()
+            .for_each(|write| write.dot = name(write.dot));
+        more.increments
+            .iter_mut()
+            .for_each(|sum| sum.last = name(sum.last));
+        more.folded
+            .iter_mut()
+            .for_each(|sum| sum.last = name(sum.last));
         more.bits.iter_mut().for_each(|bits| bits.rename(name));
         more.edits.iter_mut().for_each(|edits| edits.rename(name));
     }
 
     /// Removes an incarnation's increments up to the number `last`, with this sum.
-    pub(crate) fn remove_increments(&mut self, incarnation: Incarnation, last: u64, total: &Number) {
+    pub(crate) fn remove_increments(
+        &mut self,
+        incarnation: Incarnation,
+        last: u64,
+        total: &Number,
+    ) {
         if let Some(more) = &mut self.more {
             more.remove_prefix(incarnation, last, total);
             more.increments.retain(|sum| sum.is_alive());
@@ -600,8 +781,10 @@ impl Scalar {
         me: Incarnation,
         test: impl Fn(Dot) -> bool,
     ) -> impl Iterator<Item = (Dot, Number)> {
-        let others =
-            self.increments().iter().filter(move |sum| sum.last.incarnation() != me && test(sum.last));
+        let others = self
+            .increments()
+            .iter()
+            .filter(move |sum| sum.last.incarnation() != me && test(sum.last));
         others.map(|sum| (sum.last, sum.total.clone()))
     }
 }
@@ -627,7 +810,10 @@ impl More {
     }
 
     fn remove_prefix(&mut self, incarnation: Incarnation, until: u64, total: &Number) {
-        let entries = self.increments.iter_mut().filter(|sum| sum.last.incarnation() == incarnation);
+        let entries = self
+            .increments
+            .iter_mut()
+            .filter(|sum| sum.last.incarnation() == incarnation);
         for entry in entries.filter(|entry| entry.first <= until && entry.removed.0 < until) {
             entry.removed = (until, total.clone());
         }

@@ -38,7 +38,10 @@ impl Packed for Scalar {
         let sums = increments.chain(self.folded().iter().map(|sum| sum.last));
         let write = self.present().next();
         let dot = write.iter().map(|write| write.dot).chain(sums).next();
-        Origin { dot: dot.unwrap_or(Dot::MIN), time: write.map_or(0, |write| write.at) }
+        Origin {
+            dot: dot.unwrap_or(Dot::MIN),
+            time: write.map_or(0, |write| write.at),
+        }
     }
 
     fn is_vacant(&self) -> bool {
@@ -50,16 +53,24 @@ impl Packed for Scalar {
     }
 
     fn pack(&self, origin: &Origin, bytes: &mut Vec<u8>) -> Option<u8> {
-        if self.writes().any(|write| write.value.state().is_some() || write.value.bytes().len() > BYTES) {
+        if self
+            .writes()
+            .any(|write| write.value.state().is_some() || write.value.bytes().len() > BYTES)
+        {
             return pack_noted(self, origin, bytes);
         }
-        let written = self.write.as_ref().map(|write| (write.dot, write.at, write.value.bytes()));
+        let written = self
+            .write
+            .as_ref()
+            .map(|write| (write.dot, write.at, write.value.bytes()));
         match (&self.more, written) {
             (None, written) => pack_value(written?, true, origin, bytes).into(),
             (Some(more), _) if !more.writes.is_empty() || more.bits.is_some() => None,
             (Some(more), written) => {
                 write(bytes, (more.increments.len() + more.folded.len()) as u64);
-                more.increments.iter().for_each(|sum| sum.pack(false, origin, bytes));
+                more.increments
+                    .iter()
+                    .for_each(|sum| sum.pack(false, origin, bytes));
                 for Folded { last, total } in &more.folded {
                     Increments::new(last.number(), *last, total.clone()).pack(true, origin, bytes);
                 }
@@ -77,14 +88,20 @@ impl Packed for Scalar {
             for _ in 0..take(&mut bytes) {
                 match Increments::unpack(origin, &mut bytes) {
                     (false, increments) => more.increments.push(increments),
-                    (true, Increments { last, total, .. }) => more.folded.push(Folded { last, total }),
+                    (true, Increments { last, total, .. }) => {
+                        more.folded.push(Folded { last, total })
+                    }
                 }
             }
             more
         });
         let write = (form != 2).then(|| {
             let (dot, at) = take_change(form, origin, &mut bytes);
-            ScalarWrite { dot, at, value: Value::Whole(bytes.into()) }
+            ScalarWrite {
+                dot,
+                at,
+                value: Value::Whole(bytes.into()),
+            }
         });
         Self { write, more }
     }
@@ -107,18 +124,30 @@ impl<'a> Noted<'a> {
         let length = usize::try_from(take(&mut bytes)).ok()?;
         let (notes, rest) = bytes.split_at_checked(length)?;
         let (form, value) = rest.split_first()?;
-        Some(Self { until, notes, form: *form, value })
+        Some(Self {
+            until,
+            notes,
+            form: *form,
+            value,
+        })
     }
 
     fn unpack(mut self, origin: &Origin) -> Scalar {
         let has_value = self.form != NO_VALUE;
-        let mut field =
-            if has_value { Scalar::unpack(self.form, self.value, origin) } else { Scalar::default() };
+        let mut field = if has_value {
+            Scalar::unpack(self.form, self.value, origin)
+        } else {
+            Scalar::default()
+        };
         while !self.notes.is_empty() {
             let (dot, at) = (origin.take(&mut self.notes), take(&mut self.notes));
             let length = usize::try_from(take(&mut self.notes)).unwrap_or(usize::MAX);
             let bytes = self.notes.split_off(..length).unwrap_or_default();
-            field.insert(ScalarWrite { dot, at, value: Value::in_state(ValueState::Expiry, bytes.to_vec()) });
+            field.insert(ScalarWrite {
+                dot,
+                at,
+                value: Value::in_state(ValueState::Expiry, bytes.to_vec()),
+            });
         }
         field
     }
@@ -177,7 +206,8 @@ fn pack_value(
     origin: &Origin,
     bytes: &mut Vec<u8>,
 ) -> u8 {
-    let is_short = may_be_short && dot.incarnation() == origin.dot.incarnation() && at == origin.time;
+    let is_short =
+        may_be_short && dot.incarnation() == origin.dot.incarnation() && at == origin.time;
     if is_short {
         origin.pack_number(dot, bytes);
     } else {
@@ -193,17 +223,31 @@ fn take_change(form: u8, origin: &Origin, bytes: &mut &[u8]) -> (Dot, u64) {
     if form == 0 {
         return (origin.take_number(bytes), origin.time);
     }
-    (origin.take(bytes), origin.time.wrapping_add_signed(unzigzag(take(bytes))))
+    (
+        origin.take(bytes),
+        origin.time.wrapping_add_signed(unzigzag(take(bytes))),
+    )
 }
 
 impl Increments {
     fn pack(&self, is_folded: bool, origin: &Origin, bytes: &mut Vec<u8>) {
         let whole = self.total.as_integer();
         let is_removed = self.removed.0 > 0;
-        let flags = [(is_folded, FOLDED), (is_removed, REMOVED), (whole.is_some(), WHOLE)];
-        let flags: u64 = flags.iter().filter(|(is_set, _)| *is_set).map(|(_, flag)| flag).sum();
+        let flags = [
+            (is_folded, FOLDED),
+            (is_removed, REMOVED),
+            (whole.is_some(), WHOLE),
+        ];
+        let flags: u64 = flags
+            .iter()
+            .filter(|(is_set, _)| *is_set)
+            .map(|(_, flag)| flag)
+            .sum();
         origin.pack(self.last, bytes);
-        write(bytes, self.last.number().wrapping_sub(self.first) << 3 | flags);
+        write(
+            bytes,
+            self.last.number().wrapping_sub(self.first) << 3 | flags,
+        );
         match whole {
             Some(whole) => write(bytes, zigzag(whole)),
             None => self.total.pack(bytes),
@@ -218,7 +262,10 @@ impl Increments {
     fn unpack(origin: &Origin, bytes: &mut &[u8]) -> (bool, Self) {
         let last = origin.take(bytes);
         let (first, total, removed) = take_sum(bytes);
-        let increments = Self { removed, ..Self::new(last.number().wrapping_sub(first >> 3), last, total) };
+        let increments = Self {
+            removed,
+            ..Self::new(last.number().wrapping_sub(first >> 3), last, total)
+        };
         (first & FOLDED > 0, increments)
     }
 }
@@ -226,8 +273,16 @@ impl Increments {
 /// Takes a sum after its last change: the first one's distance with the bits, the total, the removed part.
 fn take_sum(bytes: &mut &[u8]) -> (u64, Number, (u64, Number)) {
     let first = take(bytes);
-    let total = if first & WHOLE > 0 { unzigzag(take(bytes)).into() } else { Number::unpack(bytes) };
-    let removed = if first & REMOVED > 0 { (take(bytes), Number::unpack(bytes)) } else { (0, Number::ZERO) };
+    let total = if first & WHOLE > 0 {
+        unzigzag(take(bytes)).into()
+    } else {
+        Number::unpack(bytes)
+    };
+    let removed = if first & REMOVED > 0 {
+        (take(bytes), Number::unpack(bytes))
+    } else {
+        (0, Number::ZERO)
+    };
     (first, total, removed)
 }
 
@@ -242,7 +297,9 @@ pub(crate) fn visible(form: u8, value: &[u8]) -> Visible<'_> {
         return Visible::Nothing;
     }
     match decode(form, value) {
-        (Some(bytes), Some(sum)) if let Some(base) = Number::parse(bytes) => Visible::Sum(base.plus(&sum)),
+        (Some(bytes), Some(sum)) if let Some(base) = Number::parse(bytes) => {
+            Visible::Sum(base.plus(&sum))
+        }
         (Some(bytes), _) => Visible::Bytes(bytes),
         (None, sum) => Visible::Sum(sum.unwrap_or(Number::ZERO)),
     }
@@ -251,7 +308,11 @@ pub(crate) fn visible(form: u8, value: &[u8]) -> Visible<'_> {
 /// Returns the field of a hash as `HGET` replies with it.
 #[inline]
 pub(crate) fn text(form: u8, value: &[u8]) -> Cow<'_, [u8]> {
-    if form < 2 { written(form, value).into() } else { visible(form, value).to_bytes().unwrap_or_default() }
+    if form < 2 {
+        written(form, value).into()
+    } else {
+        visible(form, value).to_bytes().unwrap_or_default()
+    }
 }
 
 /// Returns a written value without the change that wrote it.
@@ -310,7 +371,9 @@ pub(crate) fn apply(
 ) -> bool {
     match change {
         Change::Write { time, value, .. } => write_value(block, field, *time, value, author),
-        Change::Increment { total, by, .. } => increment(block, field, total, by, author.dot).is_some(),
+        Change::Increment { total, by, .. } => {
+            increment(block, field, total, by, author.dot).is_some()
+        }
         _ => false,
     }
 }
@@ -325,7 +388,11 @@ pub(crate) fn write_value(
 ) -> bool {
     let dot = author.dot;
     let change = Origin { dot, time };
-    let origin = if block.is_empty() { change } else { block.origin() };
+    let origin = if block.is_empty() {
+        change
+    } else {
+        block.origin()
+    };
     let place = match block.find(field) {
         Err(count) if count < ENTRIES => block.size()..block.size(),
         Ok(entry) if is_replaced(entry.form, entry.value, &origin, author) => entry.place,
@@ -354,8 +421,17 @@ pub(crate) fn write_object(
     let mut known = 0;
     let mut origin = None;
     for (name, form, value) in block.parts() {
-        let is_same = fields.get(known).is_some_and(|(field, _)| name == &field[..]);
-        if !is_same || !is_replaced(form, value, origin.get_or_insert_with(|| block.origin()), author) {
+        let is_same = fields
+            .get(known)
+            .is_some_and(|(field, _)| name == &field[..]);
+        if !is_same
+            || !is_replaced(
+                form,
+                value,
+                origin.get_or_insert_with(|| block.origin()),
+                author,
+            )
+        {
             return false;
         }
         known += 1;
@@ -364,7 +440,14 @@ pub(crate) fn write_object(
     let entries = fields.iter().map(|(field, value)| (&field[..], &value[..]));
     // The change is the origin, so the difference of its number is 0.
     !(known..fields.len()).any(is_repeated)
-        && block.replace_all(&Origin { dot: author.dot, time }, 0, entries)
+        && block.replace_all(
+            &Origin {
+                dot: author.dot,
+                time,
+            },
+            0,
+            entries,
+        )
 }
 
 /// Returns true if an entry has only a written value, which the author had seen.
@@ -405,8 +488,12 @@ pub(crate) fn increment(
 /// Compares all fields to a change of the last one, if it has written the first field, too. Whoever writes
 /// several fields often writes all, and then they take less memory.
 fn renew(block: &mut Block<Scalar>, origin: Origin, change: &Origin) {
-    let is_same = |dot: Dot, time| (dot.incarnation(), time) == (change.dot.incarnation(), change.time);
-    let first = block.entries().next().filter(|first| first.form == 1 && first.place.end < block.size());
+    let is_same =
+        |dot: Dot, time| (dot.incarnation(), time) == (change.dot.incarnation(), change.time);
+    let first = block
+        .entries()
+        .next()
+        .filter(|first| first.form == 1 && first.place.end < block.size());
     let is_written = |mut first: BlockEntry<'_>| {
         let (dot, time) = take_change(1, &origin, &mut first.value);
         is_same(dot, time)
@@ -416,7 +503,9 @@ fn renew(block: &mut Block<Scalar>, origin: Origin, change: &Origin) {
     }
     block.compare_to(change, |entry, bytes| {
         if entry.form > 1 {
-            return Scalar::unpack(entry.form, entry.value, &origin).pack(change, bytes).unwrap_or_default();
+            return Scalar::unpack(entry.form, entry.value, &origin)
+                .pack(change, bytes)
+                .unwrap_or_default();
         }
         let mut value = entry.value;
         let (dot, at) = take_change(entry.form, &origin, &mut value);

@@ -46,7 +46,10 @@ impl Written {
     /// at the end. Most scores have few digits, and then few bytes.
     pub(crate) fn to_bytes(self) -> SmallVec<[u8; 16]> {
         let score = self.score.to_be_bytes();
-        let length = score.iter().rposition(|byte| *byte != 0).map_or(0, |last| last + 1);
+        let length = score
+            .iter()
+            .rposition(|byte| *byte != 0)
+            .map_or(0, |last| last + 1);
         let mut bytes = SmallVec::from_buf_and_len([self.rule as u8; 16], 1 + length);
         bytes[1..].copy_from_slice(&score[..length]);
         bytes
@@ -55,22 +58,34 @@ impl Written {
     /// Returns the score that [`Written::to_bytes`] encoded. Damaged bytes are read as 0.
     fn from_bytes(bytes: &[u8]) -> Self {
         let (rule, digits) = bytes.split_first().unwrap_or((&0, &[]));
-        let bits = (1..=8).zip(digits).fold(0, |bits, (at, byte)| bits | u64::from(*byte) << (64 - 8 * at));
+        let bits = (1..=8).zip(digits).fold(0, |bits, (at, byte)| {
+            bits | u64::from(*byte) << (64 - 8 * at)
+        });
         let score = f64::from_bits(bits);
-        Self { rule: Rule::of(*rule), score: if score.is_nan() { 0.0 } else { score } }
+        Self {
+            rule: Rule::of(*rule),
+            score: if score.is_nan() { 0.0 } else { score },
+        }
     }
 }
 
 impl Scalar {
     pub(crate) fn of_score(dot: Dot, at: u64, written: Written) -> Self {
         let value = Value::Whole(written.to_bytes()[..].into());
-        Self { write: Some(ScalarWrite { dot, at, value }), more: None }
+        Self {
+            write: Some(ScalarWrite { dot, at, value }),
+            more: None,
+        }
     }
 
     /// Returns the written score, with its dot and time, if there is one and nothing else.
     pub(crate) fn one_score(&self) -> Option<(Dot, u64, Written)> {
         let write = self.write.as_ref().filter(|_| self.more.is_none())?;
-        Some((write.dot, write.at, Written::from_bytes(write.value.bytes())))
+        Some((
+            write.dot,
+            write.at,
+            Written::from_bytes(write.value.bytes()),
+        ))
     }
 
     /// Returns the score that readers see: that of the writes, plus the sum of all increments.
@@ -78,10 +93,14 @@ impl Scalar {
         if !self.is_alive() {
             return None;
         }
-        let mut writes: SmallVec<[_; 2]> =
-            self.writes().map(|write| (write.at, write.value.bytes())).collect();
+        let mut writes: SmallVec<[_; 2]> = self
+            .writes()
+            .map(|write| (write.at, write.value.bytes()))
+            .collect();
         writes.sort();
-        let writes = writes.into_iter().map(|(_, bytes)| Written::from_bytes(bytes));
+        let writes = writes
+            .into_iter()
+            .map(|(_, bytes)| Written::from_bytes(bytes));
         let written = writes.reduce(|earlier, Written { rule, score }| {
             let score = match rule {
                 Rule::Set => score,
@@ -91,7 +110,11 @@ impl Scalar {
             };
             Written { rule, score }
         });
-        let increments = || self.parts().fold(Number::ZERO, |sum, (_, part)| sum.plus(&part)).to_float();
+        let increments = || {
+            self.parts()
+                .fold(Number::ZERO, |sum, (_, part)| sum.plus(&part))
+                .to_float()
+        };
         match written {
             Some(written) if self.has_sums() => Some(written.score + increments()),
             Some(written) => Some(written.score),

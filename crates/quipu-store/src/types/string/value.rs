@@ -62,7 +62,12 @@ impl Serialize for ScalarWrite {
             Some(state) => state as u64,
         } << TIME_BITS;
         let value = Bytes::new(self.value.bytes());
-        EncodedWrite { dot: self.dot, at: self.at | state, value }.serialize(serializer)
+        EncodedWrite {
+            dot: self.dot,
+            at: self.at | state,
+            value,
+        }
+        .serialize(serializer)
     }
 }
 
@@ -77,7 +82,11 @@ impl<'de> Deserialize<'de> for ScalarWrite {
             2 => other(ValueState::Expiry),
             _ => other(ValueState::Replaced),
         };
-        Ok(Self { dot, at: at & ((1 << TIME_BITS) - 1), value })
+        Ok(Self {
+            dot,
+            at: at & ((1 << TIME_BITS) - 1),
+            value,
+        })
     }
 }
 
@@ -114,7 +123,11 @@ impl Value {
     /// Creates a whole value.
     #[inline]
     pub(crate) fn new(bytes: &[u8]) -> Self {
-        if bytes.len() < SharedBytes::MIN { Self::Whole(bytes.into()) } else { Self::large(bytes) }
+        if bytes.len() < SharedBytes::MIN {
+            Self::Whole(bytes.into())
+        } else {
+            Self::large(bytes)
+        }
     }
 
     pub(crate) fn in_state(state: ValueState, bytes: Vec<u8>) -> Self {
@@ -186,7 +199,9 @@ impl Value {
             return self;
         }
         let mut value = self.into_vec();
-        let end = from.checked_add(bytes.len()).filter(|end| *end <= LONGEST && from <= value.len() + GAP);
+        let end = from
+            .checked_add(bytes.len())
+            .filter(|end| *end <= LONGEST && from <= value.len() + GAP);
         // Otherwise the bytes are damaged.
         if let Some(end) = end {
             grow(&mut value, end);
@@ -243,10 +258,18 @@ mod tests {
             ("hi", 4, "!", "hi\0\0!"),
             ("", 0, "x", "x"),
         ] {
-            assert_eq!(value(before.as_bytes()).patched(from, bytes.as_bytes()).bytes(), after.as_bytes());
+            assert_eq!(
+                value(before.as_bytes())
+                    .patched(from, bytes.as_bytes())
+                    .bytes(),
+                after.as_bytes()
+            );
         }
         assert!(Value::missing().patched(0, b"x").is_missing());
-        assert_eq!(value(b"as it was").patched(usize::MAX, b"x").bytes(), b"as it was");
+        assert_eq!(
+            value(b"as it was").patched(usize::MAX, b"x").bytes(),
+            b"as it was"
+        );
         assert_eq!(size_of::<Value>(), 16);
     }
 
@@ -261,6 +284,9 @@ mod tests {
         }
         let bytes = value.into_vec();
         let capacity = bytes.capacity();
-        assert!(moves < 150 && capacity < bytes.len() * 9 / 8 + SPARE, "{moves} {capacity}");
+        assert!(
+            moves < 150 && capacity < bytes.len() * 9 / 8 + SPARE,
+            "{moves} {capacity}"
+        );
     }
 }

@@ -31,8 +31,16 @@ pub(crate) fn write_string(store: &mut Store, key: &[u8], value: &[u8], keeps_ex
     let hides = !is_plain && store.passed(key) > 0;
     let rank = store.rank(key);
     // The expiry of a decided value needs the epoch, or that of a later plain value would overrule it.
-    let flag = if rank > 0 && store.format() >= RANKED_EXPIRIES { RANKED } else { 0 };
-    let increments = if is_plain { Vec::new() } else { store.increments_under(key) };
+    let flag = if rank > 0 && store.format() >= RANKED_EXPIRIES {
+        RANKED
+    } else {
+        0
+    };
+    let increments = if is_plain {
+        Vec::new()
+    } else {
+        store.increments_under(key)
+    };
     store.change(&Change::Write {
         at: Target::key(key),
         time: store.now() + rank + flag,
@@ -46,7 +54,13 @@ pub(crate) fn write_string(store: &mut Store, key: &[u8], value: &[u8], keeps_ex
 }
 
 /// Changes a bit, now `old`, of a string of `length` bytes. Sites can change other bits concurrently.
-pub(crate) fn set_bit(store: &mut Store, key: &[u8], at: u32, is_one: bool, (old, length): (bool, usize)) {
+pub(crate) fn set_bit(
+    store: &mut Store,
+    key: &[u8],
+    at: u32,
+    is_one: bool,
+    (old, length): (bool, usize),
+) {
     let byte = (at / 8) as usize;
     // Sums and edits lie on top of the bits, and would hide this one.
     let is_covered = store.get(key).is_some_and(|content| match content {
@@ -73,7 +87,11 @@ pub(crate) fn set_bit(store: &mut Store, key: &[u8], at: u32, is_one: bool, (old
     if is_one || changes {
         drop_expired_string(store, key);
         store.refresh(key);
-        store.make(&Change::Bit { key: Bytes::new(key), at, digit });
+        store.make(&Change::Bit {
+            key: Bytes::new(key),
+            at,
+            digit,
+        });
     }
     if changes {
         store.notify(key);
@@ -83,7 +101,10 @@ pub(crate) fn set_bit(store: &mut Store, key: &[u8], at: u32, is_one: bool, (old
 /// Removes an expired string. All its bits are as old as the last, so a new one would bring them back.
 fn drop_expired_string(store: &mut Store, key: &[u8]) {
     let has_string = |object: &Object| object.strings().any(|string| !string.is_empty());
-    if store.passed(key) > 0 && store.get(key).is_none() && store.keys.object(key).is_some_and(has_string) {
+    if store.passed(key) > 0
+        && store.get(key).is_none()
+        && store.keys.object(key).is_some_and(has_string)
+    {
         store.clear(key);
     }
 }
@@ -96,7 +117,9 @@ pub fn merges_edits(store: &Store) -> bool {
 /// Applies the logged edits of a string, so that the reads of a command need no copy of it.
 pub(crate) fn redo_edits(store: &mut Store, key: &[u8]) {
     if store.keys.has_edits() {
-        store.keys.with_edits(key, &|scalar| scalar.redo_edits(&store.history));
+        store
+            .keys
+            .with_edits(key, &|scalar| scalar.redo_edits(&store.history));
     }
 }
 
@@ -104,15 +127,31 @@ pub(crate) fn redo_edits(store: &mut Store, key: &[u8]) {
 pub(crate) fn edit(store: &mut Store, key: &[u8], edit: Edit<&Bytes>) {
     drop_expired_string(store, key);
     store.refresh(key);
-    if store.get(key).is_some_and(|content| content.object().is_none_or(|object| object.scalar.has_sums())) {
+    if store.get(key).is_some_and(|content| {
+        content
+            .object()
+            .is_none_or(|object| object.scalar.has_sums())
+    }) {
         // Increments lie on top of edits, so the number becomes a written value first.
-        let number = store.string(key).ok().flatten().unwrap_or_default().into_owned();
+        let number = store
+            .string(key)
+            .ok()
+            .flatten()
+            .unwrap_or_default()
+            .into_owned();
         write_string(store, key, &number, true);
     }
 
-    let log = store.keys.object(key).and_then(|object| object.scalar.edits());
+    let log = store
+        .keys
+        .object(key)
+        .and_then(|object| object.scalar.edits());
     let time = log.map_or(store.now(), |log| log.next_time(store.id(), store.now()));
-    store.change(&Change::Edit { key: Bytes::new(key), time, edit });
+    store.change(&Change::Edit {
+        key: Bytes::new(key),
+        time,
+        edit,
+    });
 }
 
 /// Writes bytes at an offset. Zeros fill a gap, and the expiry stays. The result replaces concurrent values.
@@ -122,7 +161,11 @@ pub(crate) fn write_part(store: &mut Store, key: &[u8], from: usize, bytes: &[u8
     let may_patch = store.format() >= PATCHES && !store.draft.is_on();
     if may_patch && from > GAP && base_of(store, key).is_none() {
         // A counter or a short bitmap becomes a written value first, so that no frame holds the gap's zeros.
-        let before = store.string(key).ok().flatten().filter(|before| before.len() < from - GAP);
+        let before = store
+            .string(key)
+            .ok()
+            .flatten()
+            .filter(|before| before.len() < from - GAP);
         if let Some(before) = before.map(Cow::into_owned) {
             write_string(store, key, &before, true);
         }
@@ -143,17 +186,28 @@ pub(crate) fn write_part(store: &mut Store, key: &[u8], from: usize, bytes: &[u8
 }
 
 fn patch(store: &mut Store, key: &[u8], from: usize, bytes: &[u8]) {
-    let Some(base) = base_of(store, key) else { return };
+    let Some(base) = base_of(store, key) else {
+        return;
+    };
     let increments = store.increments_under(key);
     let key = Bytes::new(key);
     let from = from as u64;
     let bytes = Bytes::new(bytes);
-    store.change(&Change::Patch { key, base, time: store.now(), from, bytes, seen: borrowed(&increments) });
+    store.change(&Change::Patch {
+        key,
+        base,
+        time: store.now(),
+        from,
+        bytes,
+        seen: borrowed(&increments),
+    });
 }
 
 /// Returns the value that readers of a string see. Returns `None` for a counter.
 fn base_of(store: &Store, key: &[u8]) -> Option<Base> {
-    let Some(content) = store.get(key) else { return Some(Base::Empty) };
+    let Some(content) = store.get(key) else {
+        return Some(Base::Empty);
+    };
     let dot = content.object()?.scalar.base(&store.history)?;
     Some(match dot.incarnation() {
         incarnation if incarnation == store.me() => Base::Own(dot.number()),
@@ -170,7 +224,9 @@ pub(crate) fn claim(store: &mut Store, key: &[u8], value: &[u8], keeps_expiry: b
 
 /// Returns the string under a key, for readers of its length or of a part.
 pub(crate) fn string_text<'a>(store: &'a Store, key: &[u8]) -> Result<Option<Text<'a>>> {
-    Ok(store.of_kind(key, Kind::String)?.and_then(|content| content.text(&store.history)))
+    Ok(store
+        .of_kind(key, Kind::String)?
+        .and_then(|content| content.text(&store.history)))
 }
 
 #[cfg(test)]
@@ -182,13 +238,29 @@ mod tests {
     fn an_overwritten_string_is_the_same_as_at_sites_that_receive_the_change() {
         let [mut paris, mut tokyo] = ["paris", "tokyo"].map(|name| store(name, 1));
         paris.set_time(1_000_000);
-        for before in
-            ["SET k a", "INCR k", "SADD k a", "SET k a EX 1", "SET k a EX 100", "HSET k a b", "DEL k"]
-        {
-            for command in ["SET k long", "SET k b", "SET k c", "SET k d EX 100", "SET k e"] {
+        for before in [
+            "SET k a",
+            "INCR k",
+            "SADD k a",
+            "SET k a EX 1",
+            "SET k a EX 100",
+            "HSET k a b",
+            "DEL k",
+        ] {
+            for command in [
+                "SET k long",
+                "SET k b",
+                "SET k c",
+                "SET k d EX 100",
+                "SET k e",
+            ] {
                 say(&mut paris, before);
                 say(&mut paris, command);
-                assert!(pass(&mut paris, &mut tokyo).iter().all(|receipt| *receipt == Receipt::Applied));
+                assert!(
+                    pass(&mut paris, &mut tokyo)
+                        .iter()
+                        .all(|receipt| *receipt == Receipt::Applied)
+                );
                 assert_eq!(paris.dump(), tokyo.dump(), "after {before} and {command}");
             }
             paris.set_time(paris.now() + 2000);

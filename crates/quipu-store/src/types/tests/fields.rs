@@ -64,23 +64,43 @@ struct Cluster {
 
 impl Cluster {
     fn new(is_field: bool, format: u8, leads: [u64; 3]) -> Self {
-        let mut sites: Vec<_> = SITES.iter().map(|name| Store::new(id(name, 1), 7)).collect();
+        let mut sites: Vec<_> = SITES
+            .iter()
+            .map(|name| Store::new(id(name, 1), 7))
+            .collect();
         for site in &mut sites {
             site.write_format(format);
         }
 
-        let mut cluster = Self { sites, logs: Default::default(), leads, now: START, is_field };
+        let mut cluster = Self {
+            sites,
+            logs: Default::default(),
+            leads,
+            now: START,
+            is_field,
+        };
         cluster.run(&Step::Wait(0));
         cluster
     }
 
     fn run(&mut self, step: &Step) {
         match *step {
-            Step::Command { site, command, number, ttl } => {
-                let line = if self.is_field { COMMANDS[command].1 } else { COMMANDS[command].0 };
+            Step::Command {
+                site,
+                command,
+                number,
+                ttl,
+            } => {
+                let line = if self.is_field {
+                    COMMANDS[command].1
+                } else {
+                    COMMANDS[command].0
+                };
                 say(
                     &mut self.sites[site],
-                    &line.replace('#', &number.to_string()).replace('~', &ttl.to_string()),
+                    &line
+                        .replace('#', &number.to_string())
+                        .replace('~', &ttl.to_string()),
                 );
             }
             Step::Pass { from, to } => self.pass(from, to),
@@ -114,7 +134,11 @@ impl Cluster {
 
     /// Exchanges frames until all sites have the same. Receiving one can make a site remove its leftovers.
     fn heal(&mut self) {
-        while self.sites.iter().any(|site| site.version() != self.sites[0].version()) {
+        while self
+            .sites
+            .iter()
+            .any(|site| site.version() != self.sites[0].version())
+        {
             (0..3).for_each(|from| self.pass(from, (from + 1) % 3));
         }
     }
@@ -124,10 +148,17 @@ impl Cluster {
         let is_field = self.is_field;
         let read = |site: &mut Store| {
             if !is_field {
-                return (say(site, "GET k"), Reply::Array(vec![say(site, "PEXPIRETIME k")]));
+                return (
+                    say(site, "GET k"),
+                    Reply::Array(vec![say(site, "PEXPIRETIME k")]),
+                );
             }
             let value = say(site, "HGET h f");
-            let values = if value == Reply::Null { Vec::new() } else { vec![value.clone()] };
+            let values = if value == Reply::Null {
+                Vec::new()
+            } else {
+                vec![value.clone()]
+            };
             assert_eq!(say(site, "HVALS h"), Reply::Array(values));
             (value, say(site, "HPEXPIRETIME h FIELDS 1 f"))
         };
@@ -147,9 +178,17 @@ fn history(seed: u64) -> (Vec<Step>, [u64; 3]) {
         match rng.u8(..24) {
             0..11 => {
                 let (command, ttl) = (rng.usize(..COMMANDS.len()), rng.u64(1..3 * scale));
-                Step::Command { site, command, number: 1 << (number % 40), ttl }
+                Step::Command {
+                    site,
+                    command,
+                    number: 1 << (number % 40),
+                    ttl,
+                }
             }
-            11..15 => Step::Pass { from: site, to: (site + rng.usize(1..3)) % 3 },
+            11..15 => Step::Pass {
+                from: site,
+                to: (site + rng.usize(1..3)) % 3,
+            },
             15 => Step::Restart(site),
             16 => Step::Collect(site),
             _ => Step::Wait(rng.u64(..scale)),
@@ -167,8 +206,15 @@ fn seeds() -> Range<u64> {
 
 /// Runs a history on the key and on the field. Describes the first difference, if there is one.
 fn difference(steps: &[Step], leads: [u64; 3]) -> Option<String> {
-    let [mut keys, mut fields] = [false, true].map(|is_field| Cluster::new(is_field, FORMAT, leads));
-    let end = [Step::Collect(0), Step::Wait(20_000), Step::Collect(1), Step::Collect(2), Step::Collect(0)];
+    let [mut keys, mut fields] =
+        [false, true].map(|is_field| Cluster::new(is_field, FORMAT, leads));
+    let end = [
+        Step::Collect(0),
+        Step::Wait(20_000),
+        Step::Collect(1),
+        Step::Collect(2),
+        Step::Collect(0),
+    ];
     for (at, step) in steps.iter().chain(&end).enumerate() {
         keys.run(step);
         fields.run(step);
@@ -176,9 +222,15 @@ fn difference(steps: &[Step], leads: [u64; 3]) -> Option<String> {
         let (key, field) = (keys.shown(), fields.shown());
         if let Some(site) = (0..3).find(|site| key[*site] != field[*site]) {
             let [key, field] = [(&key, &keys), (&field, &fields)].map(|(shown, cluster)| {
-                format!("{:?} from {:?}", shown[site], cluster.sites[site].dump().into_values().next())
+                format!(
+                    "{:?} from {:?}",
+                    shown[site],
+                    cluster.sites[site].dump().into_values().next()
+                )
             });
-            return Some(format!("after step {at}, site {site} shows\n{key}\n{field}"));
+            return Some(format!(
+                "after step {at}, site {site} shows\n{key}\n{field}"
+            ));
         }
     }
 
@@ -190,7 +242,9 @@ fn difference(steps: &[Step], leads: [u64; 3]) -> Option<String> {
 fn a_field_has_the_value_and_the_ttl_that_a_key_has_after_the_same_history() {
     for seed in seeds() {
         let (mut steps, leads) = history(seed);
-        let Some(mut problem) = difference(&steps, leads) else { continue };
+        let Some(mut problem) = difference(&steps, leads) else {
+            continue;
+        };
 
         for at in (0..steps.len()).rev() {
             let step = steps.remove(at);
@@ -214,14 +268,21 @@ fn sites_agree_on_keys_and_fields_across_the_upgrade_from_format_6() {
         for step in &steps {
             let before = cluster.shown();
             cluster.run(step);
-            let is_kept = !matches!(step, Step::Upgrade(_) | Step::Restart(_)) || cluster.shown() == before;
+            let is_kept =
+                !matches!(step, Step::Upgrade(_) | Step::Restart(_)) || cluster.shown() == before;
             assert!(is_kept, "seed {seed}: {step:?} has changed a value");
         }
 
         // A merge of snapshots is not exact, but must give content that survives a restart.
         let mut merged = restored(&cluster.sites[0], "copy", 1);
-        cluster.sites[1..].iter().for_each(|site| merged.merge(site.snapshot()).unwrap());
-        assert_eq!(restored(&merged, "copy", 2).dump(), merged.dump(), "seed {seed}");
+        cluster.sites[1..]
+            .iter()
+            .for_each(|site| merged.merge(site.snapshot()).unwrap());
+        assert_eq!(
+            restored(&merged, "copy", 2).dump(),
+            merged.dump(),
+            "seed {seed}"
+        );
 
         cluster.heal();
         cluster.now += leads.iter().max().unwrap();
@@ -252,12 +313,17 @@ fn a_snapshot_whose_chunks_are_newer_than_its_head_has_the_same_field() {
         for step in rest {
             cluster.run(step);
         }
-        cluster.sites[0].chunks(1000).for_each(|chunk| copy.add_chunk(&chunk).unwrap());
+        cluster.sites[0]
+            .chunks(1000)
+            .for_each(|chunk| copy.add_chunk(&chunk).unwrap());
         receive_all(&mut copy, &cluster.logs[0]);
         copy.set_time(cluster.sites[0].now());
 
         cluster.sites[1] = copy;
         let shown = cluster.shown();
-        assert_eq!(shown[1], shown[0], "seed {seed}, leads {leads:?}: {steps:?}");
+        assert_eq!(
+            shown[1], shown[0],
+            "seed {seed}, leads {leads:?}: {steps:?}"
+        );
     }
 }

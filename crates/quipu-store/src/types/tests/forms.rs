@@ -25,7 +25,12 @@ fn store(site: usize, incarnation: u64, format: u8) -> Store {
 impl Cluster {
     fn new(format: u8, has_tables: bool) -> Self {
         let stores = (0..SITES).map(|site| store(site, 1, format)).collect();
-        Self { stores, logs: vec![Vec::new(); SITES], read: Default::default(), has_tables }
+        Self {
+            stores,
+            logs: vec![Vec::new(); SITES],
+            read: Default::default(),
+            has_tables,
+        }
     }
 
     fn call(&mut self, site: usize, line: &str) -> Reply {
@@ -43,7 +48,9 @@ impl Cluster {
     }
 
     fn deliver(&mut self, from: usize, to: usize) -> bool {
-        let Some(frame) = self.logs[from].get(self.read[to][from]) else { return false };
+        let Some(frame) = self.logs[from].get(self.read[to][from]) else {
+            return false;
+        };
         let receipt = self.stores[to].receive(&frame.bytes).unwrap();
         self.read[to][from] += usize::from(receipt != Receipt::Early);
         self.settle(to);
@@ -57,7 +64,11 @@ impl Cluster {
         new.set_time(old.now());
         let mut rest: Vec<_> = (0..SITES)
             .flat_map(|from| {
-                let until = if from == site { self.logs[from].len() } else { self.read[site][from] };
+                let until = if from == site {
+                    self.logs[from].len()
+                } else {
+                    self.read[site][from]
+                };
                 self.logs[from][..until].to_vec()
             })
             .collect();
@@ -72,7 +83,9 @@ impl Cluster {
 
 /// Sorts lists. A table puts new entries in place of removed ones, and a block puts them to the end.
 fn sorted(reply: Reply) -> Reply {
-    let Reply::Array(parts) = reply else { return reply };
+    let Reply::Array(parts) = reply else {
+        return reply;
+    };
     Reply::Array(crate::types::sorted(parts.into_iter().map(sorted)))
 }
 
@@ -91,30 +104,57 @@ fn command(rng: &mut fastrand::Rng) -> String {
         13 => format!("SMOVE s{key} s{other} m{part}"),
         14 => format!("DEL h{key} s{other} z{other}"),
         15 => format!("SADD h{key} m{part}"),
-        16 => format!("PEXPIRE {}{key} {}", if rng.bool() { "h" } else { "z" }, 100 * number),
+        16 => format!(
+            "PEXPIRE {}{key} {}",
+            if rng.bool() { "h" } else { "z" },
+            100 * number
+        ),
         17 => format!("SINTER s{key} s{other}"),
         18 => format!("SUNIONSTORE s{key} s{other} s{key}"),
         19 => format!("HGETALL h{key}"),
         20 => format!("HSCAN h{key} 0 MATCH f* COUNT 1000"),
         21 => {
             let many = usize::from(rng.u8(..)) % (ENTRIES + 20);
-            let pairs: Vec<_> = (0..=many).map(|field| format!("n{field} {number}")).collect();
-            format!("{} h{key} {}", if rng.bool() { "HSET" } else { "HMGET" }, pairs.join(" "))
+            let pairs: Vec<_> = (0..=many)
+                .map(|field| format!("n{field} {number}"))
+                .collect();
+            format!(
+                "{} h{key} {}",
+                if rng.bool() { "HSET" } else { "HMGET" },
+                pairs.join(" ")
+            )
         }
         22 => {
-            let members: Vec<_> = (0..=rng.u8(..100)).map(|member| format!("n{member}")).collect();
-            format!("{} s{key} {}", if rng.bool() { "SADD" } else { "SREM" }, members.join(" "))
+            let members: Vec<_> = (0..=rng.u8(..100))
+                .map(|member| format!("n{member}"))
+                .collect();
+            format!(
+                "{} s{key} {}",
+                if rng.bool() { "SADD" } else { "SREM" },
+                members.join(" ")
+            )
         }
-        23 => format!("HSET h{key} f{part} {}", "long".repeat(rng.usize(..BYTES / 2))),
+        23 => format!(
+            "HSET h{key} f{part} {}",
+            "long".repeat(rng.usize(..BYTES / 2))
+        ),
         24..=26 => format!("ZADD z{key} {number} m{part} {other}.5 m{other}"),
-        27 => format!("ZADD z{key} {} {number} m{part}", ["NX", "XX", "GT", "LT"][rng.usize(..4)]),
+        27 => format!(
+            "ZADD z{key} {} {number} m{part}",
+            ["NX", "XX", "GT", "LT"][rng.usize(..4)]
+        ),
         28..=30 => format!("ZINCRBY z{key} {number} m{part}"),
-        31 => format!("ZINCRBY z{key} {} m{part}", ["0.1", "1e300", "inf"][rng.usize(..3)]),
+        31 => format!(
+            "ZINCRBY z{key} {} m{part}",
+            ["0.1", "1e300", "inf"][rng.usize(..3)]
+        ),
         32 => format!("ZREM z{key} m{part} m{other}"),
         33 => format!("ZRANGE z{key} {} {number} WITHSCORES", number / 3),
         34 => format!("ZUNIONSTORE z{key} 2 z{other} s{other}"),
         _ => {
-            let pairs: Vec<_> = (0..=rng.u8(..100)).map(|member| format!("{number} n{member}")).collect();
+            let pairs: Vec<_> = (0..=rng.u8(..100))
+                .map(|member| format!("{number} n{member}"))
+                .collect();
             format!("ZADD z{key} {}", pairs.join(" "))
         }
     }
@@ -125,7 +165,11 @@ fn blocks_do_what_tables_do() {
     let mut blocks = [0; 3];
     for seed in 0..150 {
         let mut rng = fastrand::Rng::with_seed(seed);
-        let format = if seed.is_multiple_of(4) { OLDEST } else { FORMAT };
+        let format = if seed.is_multiple_of(4) {
+            OLDEST
+        } else {
+            FORMAT
+        };
         let mut both = [false, true].map(|has_tables| Cluster::new(format, has_tables));
         let mut story = Vec::new();
         for step in 0..rng.u64(10..80) {
@@ -134,7 +178,8 @@ fn blocks_do_what_tables_do() {
             let results = match rng.u8(..12) {
                 0..=3 => {
                     story.push(format!("s{site} reads s{from}"));
-                    both.each_mut().map(|cluster| Reply::Integer(cluster.deliver(from, site).into()))
+                    both.each_mut()
+                        .map(|cluster| Reply::Integer(cluster.deliver(from, site).into()))
                 }
                 4 if rng.u8(..4) == 0 => {
                     story.push(format!("s{site} starts again"));
@@ -161,18 +206,39 @@ fn blocks_do_what_tables_do() {
             let story = || format!("seed {seed}\n{}", story.join("\n"));
             assert_eq!(results[0], results[1], "{}", story());
             let [few, many] = &both;
-            assert_eq!(few.stores[site].dump(), many.stores[site].dump(), "{}", story());
-            let sizes = [few, many]
-                .map(|cluster| cluster.logs[site].last().map(|frame| (frame.last, frame.bytes.len())));
+            assert_eq!(
+                few.stores[site].dump(),
+                many.stores[site].dump(),
+                "{}",
+                story()
+            );
+            let sizes = [few, many].map(|cluster| {
+                cluster.logs[site]
+                    .last()
+                    .map(|frame| (frame.last, frame.bytes.len()))
+            });
             assert_eq!(sizes[0], sizes[1], "{}", story());
         }
         for store in &both[0].stores {
-            blocks.iter_mut().zip(store.keys.blocks()).for_each(|(all, blocks)| *all += blocks);
+            blocks
+                .iter_mut()
+                .zip(store.keys.blocks())
+                .for_each(|(all, blocks)| *all += blocks);
         }
-        assert!(both[1].stores.iter().all(|store| store.keys.blocks() == [0; 3]));
+        assert!(
+            both[1]
+                .stores
+                .iter()
+                .all(|store| store.keys.blocks() == [0; 3])
+        );
         for cluster in &both {
             let (snapshot, _) = super::restored(&cluster.stores[0], rng.usize(1..3000));
-            assert_eq!(snapshot.dump(), cluster.stores[0].dump(), "seed {seed}\n{}", story.join("\n"));
+            assert_eq!(
+                snapshot.dump(),
+                cluster.stores[0].dump(),
+                "seed {seed}\n{}",
+                story.join("\n")
+            );
         }
     }
     assert!(blocks.iter().all(|blocks| *blocks > 100), "{blocks:?}");

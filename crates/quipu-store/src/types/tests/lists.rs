@@ -17,7 +17,12 @@ fn bulk(value: Option<&Vec<u8>>) -> Reply {
 }
 
 fn array(values: &[Vec<u8>]) -> Reply {
-    Reply::Array(values.iter().map(|value| Reply::Bulk(value.clone())).collect())
+    Reply::Array(
+        values
+            .iter()
+            .map(|value| Reply::Bulk(value.clone()))
+            .collect(),
+    )
 }
 
 fn integer(number: usize) -> Reply {
@@ -27,17 +32,30 @@ fn integer(number: usize) -> Reply {
 impl Pair {
     fn value(&mut self) -> Vec<u8> {
         let number = self.rng.u16(..self.values.0);
-        format!("{number}").repeat(usize::from(number) % self.values.1 + 1).into_bytes()
+        format!("{number}")
+            .repeat(usize::from(number) % self.values.1 + 1)
+            .into_bytes()
     }
 
     fn index(&mut self) -> (usize, String) {
         let len = self.list.len();
         let index = self.rng.usize(..len.max(1));
-        (index, if self.rng.bool() || len == 0 { index.to_string() } else { format!("-{}", len - index) })
+        (
+            index,
+            if self.rng.bool() || len == 0 {
+                index.to_string()
+            } else {
+                format!("-{}", len - index)
+            },
+        )
     }
 
     fn expect(&mut self, args: &[&[u8]], reply: &Reply) {
-        let line = args.iter().map(|arg| String::from_utf8_lossy(arg)).collect::<Vec<_>>().join(" ");
+        let line = args
+            .iter()
+            .map(|arg| String::from_utf8_lossy(arg))
+            .collect::<Vec<_>>()
+            .join(" ");
         assert_eq!(&call(&mut self.store, args), reply, "{line}");
     }
 
@@ -51,7 +69,10 @@ impl Pair {
             self.list.extend(values.iter().cloned());
         }
         let name: &[u8] = if is_head { b"LPUSH" } else { b"RPUSH" };
-        let args: Vec<&[u8]> = [name, b"l"].into_iter().chain(values.iter().map(Vec::as_slice)).collect();
+        let args: Vec<&[u8]> = [name, b"l"]
+            .into_iter()
+            .chain(values.iter().map(Vec::as_slice))
+            .collect();
         self.expect(&args, &integer(self.list.len()));
     }
 
@@ -60,11 +81,18 @@ impl Pair {
         let count = self.rng.usize(1..4).min(self.list.len());
         let name: &[u8] = if is_head { b"LPOP" } else { b"RPOP" };
         if self.rng.bool() || count == 0 {
-            let value = if is_head && count > 0 { Some(self.list.remove(0)) } else { self.list.pop() };
+            let value = if is_head && count > 0 {
+                Some(self.list.remove(0))
+            } else {
+                self.list.pop()
+            };
             return self.expect(&[name, b"l"], &bulk(value.as_ref()));
         }
         let len = self.list.len();
-        let mut taken: Vec<_> = self.list.drain(if is_head { 0..count } else { len - count..len }).collect();
+        let mut taken: Vec<_> = self
+            .list
+            .drain(if is_head { 0..count } else { len - count..len })
+            .collect();
         if !is_head {
             taken.reverse();
         }
@@ -74,14 +102,23 @@ impl Pair {
     fn remove(&mut self) {
         let value = self.value();
         let count = self.rng.i64(-2..3);
-        let mut found: Vec<usize> = (0..self.list.len()).filter(|at| self.list[*at] == value).collect();
+        let mut found: Vec<usize> = (0..self.list.len())
+            .filter(|at| self.list[*at] == value)
+            .collect();
         if count < 0 {
             found.reverse();
         }
-        found.truncate(if count == 0 { usize::MAX } else { usize::try_from(count.abs()).unwrap() });
+        found.truncate(if count == 0 {
+            usize::MAX
+        } else {
+            usize::try_from(count.abs()).unwrap()
+        });
         found.sort_unstable();
         found.iter().rev().for_each(|at| _ = self.list.remove(*at));
-        self.expect(&[b"LREM", b"l", count.to_string().as_bytes(), &value], &integer(found.len()));
+        self.expect(
+            &[b"LREM", b"l", count.to_string().as_bytes(), &value],
+            &integer(found.len()),
+        );
     }
 
     fn insert(&mut self) {
@@ -109,7 +146,10 @@ impl Pair {
                 let ((index, number), value) = (self.index(), self.value());
                 if let Some(known) = self.list.get_mut(index) {
                     known.clone_from(&value);
-                    self.expect(&[b"LSET", b"l", number.as_bytes(), &value], &Reply::Status("OK".into()));
+                    self.expect(
+                        &[b"LSET", b"l", number.as_bytes(), &value],
+                        &Reply::Status("OK".into()),
+                    );
                 }
             }
             7 => self.remove(),
@@ -126,7 +166,10 @@ impl Pair {
                 let ((from, first), (until, last)) = (self.index(), self.index());
                 let until = (until + 1).clamp(from, self.list.len().max(from));
                 let range = self.list.get(from..until).unwrap_or_default().to_vec();
-                self.expect(&[b"LRANGE", b"l", first.as_bytes(), last.as_bytes()], &array(&range));
+                self.expect(
+                    &[b"LRANGE", b"l", first.as_bytes(), last.as_bytes()],
+                    &array(&range),
+                );
             }
             10 => {
                 let (index, number) = self.index();
@@ -147,16 +190,27 @@ impl Pair {
 fn a_list_does_what_a_vec_does() {
     for (seed, values) in (0..45).zip([(5, 1), (500, 3), (900, 200)].into_iter().cycle()) {
         let rng = fastrand::Rng::with_seed(seed);
-        let mut pair = Pair { store: store("paris", 1), list: Vec::new(), rng, values };
+        let mut pair = Pair {
+            store: store("paris", 1),
+            list: Vec::new(),
+            rng,
+            values,
+        };
         let mut other = store("tokyo", 1);
         for step in 0..600 {
             pair.step(step / 150 % 2 == 0);
             if pair.rng.u8(..8) == 0 {
                 pair.store.set_time(1_000_000 + pair.rng.u64(..2000));
-                assert!(pass(&mut pair.store, &mut other).iter().all(|receipt| *receipt == Receipt::Applied));
+                assert!(
+                    pass(&mut pair.store, &mut other)
+                        .iter()
+                        .all(|receipt| *receipt == Receipt::Applied)
+                );
             }
         }
-        pair.store.take_frames().for_each(|frame| _ = other.receive(&frame.bytes));
+        pair.store
+            .take_frames()
+            .for_each(|frame| _ = other.receive(&frame.bytes));
         assert_eq!(pair.store.dump(), other.dump(), "seed {seed}");
         pair.expect(&[b"LRANGE", b"l", b"0", b"-1"], &array(&pair.list));
         pair.store.take_frames().for_each(drop);

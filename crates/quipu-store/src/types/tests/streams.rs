@@ -9,7 +9,11 @@ use crate::testing::{pass, say, store};
 use crate::{Cursor, Database, Receipt, Replies, Reply, Store};
 
 fn parts(reply: Reply) -> Vec<Reply> {
-    if let Reply::Array(parts) = reply { parts } else { Vec::new() }
+    if let Reply::Array(parts) = reply {
+        parts
+    } else {
+        Vec::new()
+    }
 }
 
 fn ids(entries: Reply) -> Vec<String> {
@@ -22,12 +26,18 @@ fn ids(entries: Reply) -> Vec<String> {
 
 /// Reads what arrived after an id.
 fn read(store: &mut Store, after: &str, count: usize) -> Vec<String> {
-    ids_read(say(store, &format!("XREAD COUNT {count} STREAMS x {after}")))
+    ids_read(say(
+        store,
+        &format!("XREAD COUNT {count} STREAMS x {after}"),
+    ))
 }
 
 /// Returns the ids in a reply of `XREAD` or `XREADGROUP`.
 fn ids_read(streams: Reply) -> Vec<String> {
-    parts(streams).into_iter().flat_map(|stream| ids(parts(stream).swap_remove(1))).collect()
+    parts(streams)
+        .into_iter()
+        .flat_map(|stream| ids(parts(stream).swap_remove(1)))
+        .collect()
 }
 
 struct Site {
@@ -82,7 +92,10 @@ impl Cluster {
             rng: fastrand::Rng::with_seed(seed),
         };
         let place = if seed.is_multiple_of(2) { "0" } else { "$" };
-        say(&mut cluster.sites[0].store, &format!("XGROUP CREATE x g {place} MKSTREAM"));
+        say(
+            &mut cluster.sites[0].store,
+            &format!("XGROUP CREATE x g {place} MKSTREAM"),
+        );
         cluster.receive_all();
         cluster
     }
@@ -93,7 +106,10 @@ impl Cluster {
 
     fn give(&mut self, count: usize) {
         let store = &mut self.sites[self.home].store;
-        let reply = say(store, &format!("XREADGROUP GROUP g c{count} COUNT {count} STREAMS x >"));
+        let reply = say(
+            store,
+            &format!("XREADGROUP GROUP g c{count} COUNT {count} STREAMS x >"),
+        );
         self.given.extend(ids_read(reply));
     }
 
@@ -102,7 +118,8 @@ impl Cluster {
         say(&mut self.sites[self.home].store, "INCR moves");
         while !is_forced && self.receive(to, self.home) {}
         self.seal(self.home);
-        let has_all = self.home == to || self.sites[to].received[self.home] == self.made[self.home].len();
+        let has_all =
+            self.home == to || self.sites[to].received[self.home] == self.made[self.home].len();
         if has_all || is_forced {
             self.is_forced |= !has_all;
             self.home = to;
@@ -112,7 +129,9 @@ impl Cluster {
     /// Acknowledges or claims a pending entry.
     fn settle_pending(&mut self, at: usize) {
         let store = &mut self.sites[at].store;
-        let Some(id) = ids(say(store, "XPENDING x g - + 3")).pop() else { return };
+        let Some(id) = ids(say(store, "XPENDING x g - + 3")).pop() else {
+            return;
+        };
         let command = match self.rng.u8(..4) {
             0 if at == self.home => format!("XCLAIM x g other 0 {id}"),
             1 if at == self.home => "XAUTOCLAIM x g c1 0 0 COUNT 2".to_owned(),
@@ -134,7 +153,10 @@ impl Cluster {
         self.seal(from);
         self.seal(at);
         let site = &mut self.sites[at];
-        let Some(frame) = self.made[from].get(site.received[from]).filter(|_| at != from) else {
+        let Some(frame) = self.made[from]
+            .get(site.received[from])
+            .filter(|_| at != from)
+        else {
             return false;
         };
         if site.store.receive(frame).unwrap() == Receipt::Early {
@@ -150,7 +172,11 @@ impl Cluster {
         self.seal(at);
         let site = &mut self.sites[at];
         let (snapshot, _, next) = site.snapshot.get_or_insert_with(|| {
-            (vec![site.store.snapshot_head()], site.log.len(), Some(Cursor::default()))
+            (
+                vec![site.store.snapshot_head()],
+                site.log.len(),
+                Some(Cursor::default()),
+            )
         });
         if let Some(from) = *next {
             let (chunk, after) = site.store.snapshot_chunk(from, 1);
@@ -163,16 +189,24 @@ impl Cluster {
     fn restart(&mut self, at: usize) {
         self.seal(at);
         let site = &mut self.sites[at];
-        let Some((snapshot, begin, None)) = site.snapshot.take() else { return };
+        let Some((snapshot, begin, None)) = site.snapshot.take() else {
+            return;
+        };
         site.incarnations += 1;
         let me = ReplicaId::new(site.store.id().node, site.incarnations);
         let mut new = Store::restore(me, 7, &snapshot[0]).unwrap();
-        snapshot[1..].iter().for_each(|chunk| new.add_chunk(chunk).unwrap());
+        snapshot[1..]
+            .iter()
+            .for_each(|chunk| new.add_chunk(chunk).unwrap());
         for frame in &site.log[begin..] {
             assert_eq!(new.receive(frame), Ok(Receipt::Applied));
         }
         assert_eq!(new.dump(), site.store.dump());
-        assert_eq!(read(&mut new, "0", 1000), read(&mut site.store, "0", 1000), "the order of arrival");
+        assert_eq!(
+            read(&mut new, "0", 1000),
+            read(&mut site.store, "0", 1000),
+            "the order of arrival"
+        );
         new.set_time(site.store.now());
         site.store = new;
     }
@@ -214,16 +248,34 @@ fn readers_and_groups_miss_nothing_and_repeat_nothing() {
         let all = ids(say(&mut cluster.sites[0].store, "XRANGE x - +"));
         for site in &mut cluster.sites {
             site.read(10_000);
-            assert_eq!(ids(say(&mut site.store, "XRANGE x - +")), all, "seed {seed}");
+            assert_eq!(
+                ids(say(&mut site.store, "XRANGE x - +")),
+                all,
+                "seed {seed}"
+            );
             let read: BTreeSet<_> = site.read.iter().collect();
-            assert_eq!((read.len(), site.read.len()), (all.len(), all.len()), "seed {seed}");
+            assert_eq!(
+                (read.len(), site.read.len()),
+                (all.len(), all.len()),
+                "seed {seed}"
+            );
         }
         let dumps = [0, 1, 2].map(|at| cluster.sites[at].store.dump());
-        assert!(dumps[0] == dumps[1] && dumps[1] == dumps[2], "seed {seed}: {dumps:#?}");
+        assert!(
+            dumps[0] == dumps[1] && dumps[1] == dumps[2],
+            "seed {seed}: {dumps:#?}"
+        );
         let given: BTreeSet<_> = cluster.given.iter().cloned().collect();
-        assert_eq!(given, all.iter().cloned().collect(), "seed {seed}: the group gets every entry");
+        assert_eq!(
+            given,
+            all.iter().cloned().collect(),
+            "seed {seed}: the group gets every entry"
+        );
         let is_given_once = given.len() == cluster.given.len();
-        assert!(cluster.is_forced || is_given_once, "seed {seed}: an entry was given twice");
+        assert!(
+            cluster.is_forced || is_given_once,
+            "seed {seed}: an entry was given twice"
+        );
     }
 }
 
@@ -232,7 +284,10 @@ fn damaged_snapshots_do_no_harm() {
     let mut store = store("paris", 1);
     for number in 0..200 {
         store.set_time(1_000_000 + number);
-        say(&mut store, &format!("XADD x {}-* f{} {number}", number / 3, number % 5));
+        say(
+            &mut store,
+            &format!("XADD x {}-* f{} {number}", number / 3, number % 5),
+        );
         if number == 100 {
             say(&mut store, "XGROUP CREATE x g 10");
         }
@@ -285,18 +340,27 @@ fn a_waiting_reader_begins_after_what_is_there() {
     say(&mut paris, "XADD x * f early");
     say(&mut tokyo, "XADD x * f late");
     let command = crate::CommandSpec::find(&[b"xread"]).unwrap();
-    let args =
-        crate::with_places(&tokyo, Database::STORED, command, &[b"BLOCK", b"0", b"STREAMS", b"x", b"$"])
-            .unwrap();
+    let args = crate::with_places(
+        &tokyo,
+        Database::STORED,
+        command,
+        &[b"BLOCK", b"0", b"STREAMS", b"x", b"$"],
+    )
+    .unwrap();
     let args: Vec<&[u8]> = args.iter().map(Vec::as_slice).collect();
-    let wanted = crate::Wanted::of(&tokyo, Database::STORED, command, &args).remove(0).1;
+    let wanted = crate::Wanted::of(&tokyo, Database::STORED, command, &args)
+        .remove(0)
+        .1;
     assert!(!wanted.is_offered(&tokyo, b"x"));
     assert_eq!(pass(&mut paris, &mut tokyo), [Receipt::Applied]);
     assert!(wanted.is_offered(&tokyo, b"x"));
     let mut replies = Replies::default();
     crate::run(&mut tokyo, Database::STORED, command, &args, &mut replies);
     let found = ids_read(replies.take().remove(0));
-    assert!(found.len() == 1 && found[0].starts_with("1000-"), "{found:?}");
+    assert!(
+        found.len() == 1 && found[0].starts_with("1000-"),
+        "{found:?}"
+    );
 }
 
 #[test]
@@ -309,10 +373,16 @@ fn a_group_that_has_read_late_entries_lacks_nothing() {
     say(&mut tokyo, "XADD x * a 2");
     assert_eq!(pass(&mut tokyo, &mut paris), [Receipt::Applied]);
     for (count, lag) in [(1, 1), (1, 0)] {
-        say(&mut paris, &format!("XREADGROUP GROUP g c COUNT {count} STREAMS x >"));
+        say(
+            &mut paris,
+            &format!("XREADGROUP GROUP g c COUNT {count} STREAMS x >"),
+        );
         let group = parts(parts(say(&mut paris, "XINFO GROUPS x")).swap_remove(0));
         let [read, name] = ["entries-read", "lag"].map(|name| Reply::Bulk(name.into()));
-        assert_eq!(group[8..], [read, Reply::Integer(2 - lag), name, Reply::Integer(lag)]);
+        assert_eq!(
+            group[8..],
+            [read, Reply::Integer(2 - lag), name, Reply::Integer(lag)]
+        );
     }
 }
 
@@ -333,7 +403,10 @@ fn two_sites_can_empty_a_long_stream_and_its_pending_entries_at_once() {
     say(&mut stores[0], "XREADGROUP GROUP g c STREAMS x >");
     exchange(&mut stores);
     for store in &mut stores {
-        assert_eq!(say(store, &format!("XACK x g {}", all.join(" "))), Reply::Integer(199));
+        assert_eq!(
+            say(store, &format!("XACK x g {}", all.join(" "))),
+            Reply::Integer(199)
+        );
         assert_eq!(say(store, "XTRIM x MAXLEN 0"), Reply::Integer(199));
     }
     exchange(&mut stores);
@@ -351,7 +424,10 @@ fn indexes_agree_with_the_entries_of_a_long_stream() {
             let consumer = rng.u8(..3);
             let ms = rng.u32(..step) + 1;
             let command = match rng.u8(..40) {
-                0 | 1 => format!("XREADGROUP GROUP g c{consumer} COUNT {} STREAMS x >", rng.u8(1..9)),
+                0 | 1 => format!(
+                    "XREADGROUP GROUP g c{consumer} COUNT {} STREAMS x >",
+                    rng.u8(1..9)
+                ),
                 2 => format!("XAUTOCLAIM x g c{consumer} 0 {ms} COUNT 5"),
                 3 => format!("XCLAIM x g c{consumer} 0 {ms}-0 {ms}-1 FORCE"),
                 4 => format!("XACK x g {ms}-0 {ms}-1"),
@@ -360,12 +436,20 @@ fn indexes_agree_with_the_entries_of_a_long_stream() {
                 7 if step % 4 == 0 => format!("XTRIM x MINID {}", ms / 4),
                 8 if step % 4 == 0 => format!("XGROUP SETID x g {}-0", ms + step / 8),
                 // Both sites choose some ids.
-                _ => format!("XADD x {}-{} f v", step / 2 + 1, site * usize::from(step % 16 > 1)),
+                _ => format!(
+                    "XADD x {}-{} f v",
+                    step / 2 + 1,
+                    site * usize::from(step % 16 > 1)
+                ),
             };
             say(&mut stores[site], &command);
             if step % 25 == 0 {
                 exchange(&mut stores);
-                assert_eq!(stores[0].dump(), stores[1].dump(), "seed {seed}, step {step}");
+                assert_eq!(
+                    stores[0].dump(),
+                    stores[1].dump(),
+                    "seed {seed}, step {step}"
+                );
             }
         }
     }
@@ -386,7 +470,10 @@ fn a_group_begins_with_what_arrived_after_its_id() {
     for (ms, site) in (1..190).zip([0, 1].into_iter().cycle()) {
         let store = &mut stores[site];
         say(store, &format!("XGROUP CREATE x g{ms} {ms}-1"));
-        let given = ids_read(say(store, &format!("XREADGROUP GROUP g{ms} c NOACK STREAMS x >")));
+        let given = ids_read(say(
+            store,
+            &format!("XREADGROUP GROUP g{ms} c NOACK STREAMS x >"),
+        ));
         assert_eq!(given, read(store, &format!("{ms}-1"), 1000), "after {ms}");
     }
 }

@@ -15,8 +15,9 @@ use crate::database::key_at;
 use crate::format::SCORES;
 use crate::number::Number;
 use crate::protocol::{
-    Args, ErrorReply, Null, NullArray, Output, Random, Result, Scan, Scanned, ToReply, choice, float, is,
-    keys_and_end, keys_before_timeout, optional_count, pop_count, reply, seconds, text_of, write_entries,
+    Args, ErrorReply, Null, NullArray, Output, Random, Result, Scan, Scanned, ToReply, choice,
+    float, is, keys_and_end, keys_before_timeout, optional_count, pop_count, reply, seconds,
+    text_of, write_entries,
 };
 use crate::store::{Store, races};
 use crate::types::string::Rule;
@@ -36,7 +37,10 @@ pub(crate) fn keep_scores(
         store.clear(key);
     }
     if !members.is_empty() {
-        let members: Vec<_> = members.iter().map(|(member, score)| (&member[..], *score)).collect();
+        let members: Vec<_> = members
+            .iter()
+            .map(|(member, score)| (&member[..], *score))
+            .collect();
         store.refresh(key);
         write_scores(store, key, Rule::Set, &members);
     }
@@ -89,11 +93,17 @@ impl ZaddOptions {
 
     /// Returns the new score of a member, or `None` if it keeps what it has.
     fn apply(&self, known: Option<f64>, score: f64) -> Result<Option<f64>> {
-        let Some(known) = known else { return Ok(Some(score).filter(|_| !self.only_known)) };
+        let Some(known) = known else {
+            return Ok(Some(score).filter(|_| !self.only_known));
+        };
         if self.only_new {
             return Ok(None);
         }
-        let new = if self.increments { known + score } else { score };
+        let new = if self.increments {
+            known + score
+        } else {
+            score
+        };
         if new.is_nan() {
             return Err(NOT_A_NUMBER);
         }
@@ -126,7 +136,14 @@ pub(crate) fn zadd(store: &mut Store, args: Args<'_>, out: &mut dyn Output) -> R
         return increment(store, args[0], scores[0], &options, out);
     }
     let (added, changed) = add(store, args[0], &scores, &options)?;
-    reply(out, if options.counts_changes { added + changed } else { added })
+    reply(
+        out,
+        if options.counts_changes {
+            added + changed
+        } else {
+            added
+        },
+    )
 }
 
 /// Writes scores, and returns how many members are new and how many have another score.
@@ -143,7 +160,9 @@ fn add(
     let mut written = Few::with_capacity(scores.len());
     for (member, score) in scores {
         let known = latest.get(member).copied().or_else(|| set?.score(member));
-        let Some(new) = options.apply(known, *score)? else { continue };
+        let Some(new) = options.apply(known, *score)? else {
+            continue;
+        };
         if known.is_none() {
             added.push(member);
         }
@@ -164,7 +183,10 @@ fn add(
 
 pub(crate) fn zincrby(store: &mut Store, args: Args<'_>, out: &mut dyn Output) -> Result {
     let by = float(args[1]).ok_or(ErrorReply::NOT_FLOAT)?;
-    let options = ZaddOptions { increments: true, ..ZaddOptions::default() };
+    let options = ZaddOptions {
+        increments: true,
+        ..ZaddOptions::default()
+    };
     increment(store, args[0], (args[2], by), &options, out)
 }
 
@@ -176,10 +198,14 @@ fn increment(
     options: &ZaddOptions,
     out: &mut dyn Output,
 ) -> Result {
-    let known = store.part::<SortedSet>(key)?.and_then(|set| set.score(member));
+    let known = store
+        .part::<SortedSet>(key)?
+        .and_then(|set| set.score(member));
     let new = options.apply(known, by)?;
     store.require(SCORES, "sorted sets")?;
-    let Some(new) = new else { return reply(out, Null) };
+    let Some(new) = new else {
+        return reply(out, Null);
+    };
     if by != 0.0 || known.is_none() {
         store.refresh(key);
         match Number::of_float(by).filter(|_| new.is_finite()) {
@@ -187,12 +213,20 @@ fn increment(
             None => write_scores(store, key, Rule::Set, &[(member, new)]),
         }
     }
-    reply(out, store.part::<SortedSet>(key)?.and_then(|set| set.score(member)).unwrap_or(new))
+    reply(
+        out,
+        store
+            .part::<SortedSet>(key)?
+            .and_then(|set| set.score(member))
+            .unwrap_or(new),
+    )
 }
 
 pub(crate) fn zrem(store: &mut Store, args: Args<'_>, out: &mut dyn Output) -> Result {
     let set = store.part::<SortedSet>(args[0])?;
-    let there = args[1..].iter().filter(|member| set.is_some_and(|set| set.score(member).is_some()));
+    let there = args[1..]
+        .iter()
+        .filter(|member| set.is_some_and(|set| set.score(member).is_some()));
     let there = distinct_names(there.copied());
     remove_scores(store, args[0], &there);
     races::note_removed(store, args[0], &there);
@@ -201,22 +235,37 @@ pub(crate) fn zrem(store: &mut Store, args: Args<'_>, out: &mut dyn Output) -> R
 
 pub(crate) fn zcard(store: &mut Store, args: Args<'_>, out: &mut dyn Output) -> Result {
     races::note_counted(store, args[0]);
-    reply(out, store.part::<SortedSet>(args[0])?.map_or(0, SortedSet::len))
+    reply(
+        out,
+        store.part::<SortedSet>(args[0])?.map_or(0, SortedSet::len),
+    )
 }
 
 pub(crate) fn zscore(store: &mut Store, args: Args<'_>, out: &mut dyn Output) -> Result {
-    reply(out, store.part::<SortedSet>(args[0])?.and_then(|set| set.score(args[1])))
+    reply(
+        out,
+        store
+            .part::<SortedSet>(args[0])?
+            .and_then(|set| set.score(args[1])),
+    )
 }
 
 pub(crate) fn zmscore(store: &mut Store, args: Args<'_>, out: &mut dyn Output) -> Result {
     let set = store.part::<SortedSet>(args[0])?;
     out.array(args.len() - 1);
-    args[1..].iter().for_each(|member| set.and_then(|set| set.score(member)).write_to(out));
+    args[1..]
+        .iter()
+        .for_each(|member| set.and_then(|set| set.score(member)).write_to(out));
     Ok(())
 }
 
 /// `ZRANK key member [WITHSCORE]`, or `ZREVRANK` if `is_reversed`.
-pub(crate) fn zrank(store: &Store, args: Args<'_>, is_reversed: bool, out: &mut dyn Output) -> Result {
+pub(crate) fn zrank(
+    store: &Store,
+    args: Args<'_>,
+    is_reversed: bool,
+    out: &mut dyn Output,
+) -> Result {
     let with_score = match args[2..] {
         [] => false,
         [option] if is(option, "withscore") => true,
@@ -224,8 +273,15 @@ pub(crate) fn zrank(store: &Store, args: Args<'_>, is_reversed: bool, out: &mut 
         _ => return Err(ErrorReply::MISUSE),
     };
     let set = store.part::<SortedSet>(args[0])?;
-    let rank =
-        |set: &SortedSet| set.rank(args[1]).map(|rank| if is_reversed { set.len() - 1 - rank } else { rank });
+    let rank = |set: &SortedSet| {
+        set.rank(args[1]).map(|rank| {
+            if is_reversed {
+                set.len() - 1 - rank
+            } else {
+                rank
+            }
+        })
+    };
     match set.and_then(rank) {
         rank if !with_score => reply(out, rank),
         Some(rank) => reply(out, (rank, set.and_then(|set| set.score(args[1])))),
@@ -250,37 +306,63 @@ pub(crate) fn zscan(store: &mut Store, args: Args<'_>, out: &mut dyn Output) -> 
         None => (0, Vec::new()),
         Some((set, None)) => (0, scan.all(set.range(0..usize::MAX), |(member, _)| member)),
         // The table can have many members without a score. A scan begun on a large set gets all members, too.
-        Some((set, Some(_))) if set.is_small() => {
-            (0, scan.restarted().all(set.range(0..usize::MAX), |(member, _)| member))
-        }
+        Some((set, Some(_))) if set.is_small() => (
+            0,
+            scan.restarted()
+                .all(set.range(0..usize::MAX), |(member, _)| member),
+        ),
         Some((_, Some(table))) => {
             let (next, found) = scan.page(table, table.cells(), |_, entry| entry.score().is_some());
-            let found = found.into_iter().filter_map(|(member, entry)| Some((member, entry.score()?)));
+            let found = found
+                .into_iter()
+                .filter_map(|(member, entry)| Some((member, entry.score()?)));
             (next, found.collect())
         }
     };
-    let found =
-        found.iter().flat_map(|(member, score)| [Cow::from(*member), text_of(*score).into_bytes().into()]);
+    let found = found
+        .iter()
+        .flat_map(|(member, score)| [Cow::from(*member), text_of(*score).into_bytes().into()]);
     reply(out, (next.to_string(), found.collect::<Vec<_>>()))
 }
 
 /// `ZPOPMIN` and `ZPOPMAX`.
-pub(crate) fn pop(store: &mut Store, args: Args<'_>, is_last: bool, out: &mut dyn Output) -> Result {
+pub(crate) fn pop(
+    store: &mut Store,
+    args: Args<'_>,
+    is_last: bool,
+    out: &mut dyn Output,
+) -> Result {
     let count = optional_count(&args[1..])?;
     store.part::<SortedSet>(args[0])?;
     let taken = take(store, args[0], count.unwrap_or(1), is_last);
     match (count, &taken[..]) {
         (None, [member]) => member.write_to(out),
-        _ => write_entries(taken.len(), taken.iter().map(|(member, score)| (&member[..], *score)), true, out),
+        _ => write_entries(
+            taken.len(),
+            taken.iter().map(|(member, score)| (&member[..], *score)),
+            true,
+            out,
+        ),
     }
     Ok(())
 }
 
 /// Removes the first or last members of a sorted set, and returns them in this order.
-pub(crate) fn take(store: &mut Store, key: &[u8], count: usize, is_last: bool) -> Vec<(Vec<u8>, f64)> {
-    let Ok(Some(set)) = store.part::<SortedSet>(key) else { return Vec::new() };
+pub(crate) fn take(
+    store: &mut Store,
+    key: &[u8],
+    count: usize,
+    is_last: bool,
+) -> Vec<(Vec<u8>, f64)> {
+    let Ok(Some(set)) = store.part::<SortedSet>(key) else {
+        return Vec::new();
+    };
     let count = count.min(set.len());
-    let ranks = if is_last { set.len() - count..set.len() } else { 0..count };
+    let ranks = if is_last {
+        set.len() - count..set.len()
+    } else {
+        0..count
+    };
     let mut taken = owned(set.range(ranks));
     if is_last {
         taken.reverse();
@@ -292,11 +374,21 @@ pub(crate) fn take(store: &mut Store, key: &[u8], count: usize, is_last: bool) -
 
 /// Copies members, so that the store can change.
 fn owned<'a>(members: impl IntoIterator<Item = (&'a [u8], f64)>) -> Vec<(Vec<u8>, f64)> {
-    members.into_iter().map(|(member, score)| (member.to_vec(), score)).collect()
+    members
+        .into_iter()
+        .map(|(member, score)| (member.to_vec(), score))
+        .collect()
 }
 
 fn remove(store: &mut Store, key: &[u8], members: &[(Vec<u8>, f64)]) {
-    remove_scores(store, key, &members.iter().map(|(member, _)| &member[..]).collect::<Vec<_>>());
+    remove_scores(
+        store,
+        key,
+        &members
+            .iter()
+            .map(|(member, _)| &member[..])
+            .collect::<Vec<_>>(),
+    );
 }
 
 /// `ZMPOP numkeys key ... MIN|MAX [COUNT count]`.
@@ -313,7 +405,12 @@ pub(crate) fn zmpop(store: &mut Store, args: Args<'_>, out: &mut dyn Output) -> 
 }
 
 /// `BZPOPMIN key ... timeout` and `BZPOPMAX`.
-pub(crate) fn blocking_pop(store: &mut Store, args: Args<'_>, is_last: bool, out: &mut dyn Output) -> Result {
+pub(crate) fn blocking_pop(
+    store: &mut Store,
+    args: Args<'_>,
+    is_last: bool,
+    out: &mut dyn Output,
+) -> Result {
     for key in keys_before_timeout(args)? {
         store.part::<SortedSet>(key)?;
         if let Some((member, score)) = take(store, key, 1, is_last).pop() {

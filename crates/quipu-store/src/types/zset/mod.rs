@@ -49,11 +49,20 @@ pub(crate) enum ScoreChange<'a> {
     /// Removes what the author had seen, except the increments of other incarnations.
     Remove(#[serde(borrow, deserialize_with = "super::small_vec")] Few<&'a Bytes>),
     /// The sum of the author's increments is now `total`. It has grown by `by` since its previous one.
-    Increment { member: &'a Bytes, total: Number, by: Number },
+    Increment {
+        member: &'a Bytes,
+        total: Number,
+        by: Number,
+    },
     /// Removes increments of other incarnations. Each has the last of these increments, and their sum.
     Free(#[serde(borrow)] Vec<(&'a Bytes, (ReplicaId, u64), Number)>),
     /// Folds the increments of the author's earlier incarnations into a sum. `last` had seen all of them.
-    Fold { member: &'a Bytes, last: (ReplicaId, u64), total: Number, seen: Vec<SeenSum<ReplicaId>> },
+    Fold {
+        member: &'a Bytes,
+        last: (ReplicaId, u64),
+        total: Number,
+        seen: Vec<SeenSum<ReplicaId>>,
+    },
 }
 
 impl ScoreChange<'_> {
@@ -78,7 +87,10 @@ impl SortedSet {
 
     pub(crate) fn score(&self, member: &[u8]) -> Option<f64> {
         match self {
-            Self::Small(block) => block.find(member).ok().map(|entry| score_in(entry.form, entry.value)),
+            Self::Small(block) => block
+                .find(member)
+                .ok()
+                .map(|entry| score_in(entry.form, entry.value)),
             Self::Large(large) => large.score(member),
         }
     }
@@ -95,14 +107,18 @@ impl SortedSet {
     /// Returns the number of members for which `is_before` is true. They must come before all others.
     pub(crate) fn count(&self, is_before: impl Fn(&[u8], f64) -> bool) -> usize {
         match self {
-            Self::Small(block) => {
-                block.parts().filter(|(name, form, value)| is_before(name, score_in(*form, value))).count()
-            }
+            Self::Small(block) => block
+                .parts()
+                .filter(|(name, form, value)| is_before(name, score_in(*form, value)))
+                .count(),
             Self::Large(large) => large.count(&is_before),
         }
     }
 
-    pub(crate) fn range(&self, ranks: Range<usize>) -> impl DoubleEndedIterator<Item = (&[u8], f64)> {
+    pub(crate) fn range(
+        &self,
+        ranks: Range<usize>,
+    ) -> impl DoubleEndedIterator<Item = (&[u8], f64)> {
         match self {
             Self::Small(block) => Either::Small(sorted(block, ranks).into_iter()),
             Self::Large(large) => Either::Large(large.range(ranks)),
@@ -112,21 +128,29 @@ impl SortedSet {
     /// Returns a member and its score by an index. The order is unspecified.
     pub(crate) fn nth(&self, index: usize) -> Option<(&[u8], f64)> {
         match self {
-            Self::Small(block) => {
-                block.parts().nth(index).map(|(name, form, value)| (name, score_in(form, value)))
-            }
+            Self::Small(block) => block
+                .parts()
+                .nth(index)
+                .map(|(name, form, value)| (name, score_in(form, value))),
             Self::Large(large) => large.range(index..index + 1).next(),
         }
     }
 
     pub(crate) fn scalar(&self, member: &[u8]) -> Option<Cow<'_, Scalar>> {
         match self {
-            Self::Small(block) => block.find(member).ok().map(|entry| Cow::Owned(block.value(&entry))),
+            Self::Small(block) => block
+                .find(member)
+                .ok()
+                .map(|entry| Cow::Owned(block.value(&entry))),
             Self::Large(large) => large.scalar_at(large.table().find(member)?),
         }
     }
 
-    pub(crate) fn increments_of(&self, member: &[u8], incarnation: Incarnation) -> Option<Increments> {
+    pub(crate) fn increments_of(
+        &self,
+        member: &[u8],
+        incarnation: Incarnation,
+    ) -> Option<Increments> {
         match self {
             Self::Small(block) => packed::increments_of(block, member, incarnation),
             Self::Large(large) => large.increments_of(member, incarnation),
@@ -147,7 +171,11 @@ impl SortedSet {
 
     /// The members with increments, and others that have no compact form.
     pub(crate) fn incremented(&self) -> impl Iterator<Item = (&[u8], Cow<'_, Scalar>)> {
-        let members = self.has_increments().then(|| self.iter()).into_iter().flatten();
+        let members = self
+            .has_increments()
+            .then(|| self.iter())
+            .into_iter()
+            .flatten();
         members.filter(|(_, scalar)| scalar.one_score().is_none())
     }
 
@@ -168,10 +196,17 @@ fn sorted(block: &Block<Scalar>, ranks: Range<usize>) -> Vec<(&[u8], f64)> {
         return Vec::new();
     }
     let mut members = Vec::with_capacity(ENTRIES);
-    members.extend(block.parts().map(|(name, form, value)| (name, score_in(form, value))));
+    members.extend(
+        block
+            .parts()
+            .map(|(name, form, value)| (name, score_in(form, value))),
+    );
     let ranks = ranks.start.min(members.len())..ranks.end.min(members.len());
     let compare = |one: &(&[u8], f64), other: &(&[u8], f64)| {
-        one.1.partial_cmp(&other.1).unwrap_or(Ordering::Equal).then_with(|| one.0.cmp(other.0))
+        one.1
+            .partial_cmp(&other.1)
+            .unwrap_or(Ordering::Equal)
+            .then_with(|| one.0.cmp(other.0))
     };
     // Only the wanted members are sorted. Selecting the first or the last one takes a single pass.
     if (1..members.len()).contains(&ranks.end) {
@@ -214,11 +249,21 @@ impl SortedSet {
         change: &ScoreChange<'_>,
         cx: &ApplyContext<'_>,
     ) {
-        let ApplyContext { author, history, mark, seed } = *cx;
+        let ApplyContext {
+            author,
+            history,
+            mark,
+            seed,
+        } = *cx;
         let is_whole = older.is_none();
         let mut edit = |set: &mut Self, member: &[u8], change: &dyn Fn(&mut Scalar)| {
-            let Some((older, is_old)) = &mut older else { return set.change(member, seed, change) };
-            let mut old = older.scalar(member).map(Cow::into_owned).unwrap_or_default();
+            let Some((older, is_old)) = &mut older else {
+                return set.change(member, seed, change);
+            };
+            let mut old = older
+                .scalar(member)
+                .map(Cow::into_owned)
+                .unwrap_or_default();
             set.change(member, seed, |scalar| {
                 scalar.join(std::mem::take(&mut old));
                 change(scalar);
@@ -232,10 +277,15 @@ impl SortedSet {
                     self.expand(seed);
                 }
                 for (member, score) in scores.iter().filter(|(_, score)| !score.is_nan()) {
-                    let written = Written { rule: *rule, score: *score };
+                    let written = Written {
+                        rule: *rule,
+                        score: *score,
+                    };
                     let is_written = is_whole && self.write(author, *time, written, member);
                     if !is_written {
-                        edit(self, member, &|scalar| scalar.write(author, *time, &written.to_bytes(), &[]));
+                        edit(self, member, &|scalar| {
+                            scalar.write(author, *time, &written.to_bytes(), &[])
+                        });
                     }
                 }
             }
@@ -248,25 +298,42 @@ impl SortedSet {
                 }
             }
             ScoreChange::Increment { member, total, by } => {
-                let is_done = is_whole && mark == 0 && self.increment(member, total, by, author.dot);
+                let is_done =
+                    is_whole && mark == 0 && self.increment(member, total, by, author.dot);
                 if !is_done {
-                    edit(self, member, &|scalar| scalar.increment(author.dot, total.clone(), by, mark));
+                    edit(self, member, &|scalar| {
+                        scalar.increment(author.dot, total.clone(), by, mark)
+                    });
                 }
             }
             ScoreChange::Free(increments) => {
                 for (member, (incarnation, last), total) in increments {
                     if let Some(incarnation) = history.find(*incarnation) {
-                        edit(self, member, &|scalar| scalar.remove_increments(incarnation, *last, total));
+                        edit(self, member, &|scalar| {
+                            scalar.remove_increments(incarnation, *last, total)
+                        });
                     }
                 }
             }
-            ScoreChange::Fold { member, last, total, seen } => {
-                let Some(last) = history.known_dot(*last) else { return };
+            ScoreChange::Fold {
+                member,
+                last,
+                total,
+                seen,
+            } => {
+                let Some(last) = history.known_dot(*last) else {
+                    return;
+                };
                 let sums = seen.iter().filter_map(|SeenSum { incarnation, total }| {
-                    Some(SeenSum { incarnation: history.find(*incarnation)?, total: total.clone() })
+                    Some(SeenSum {
+                        incarnation: history.find(*incarnation)?,
+                        total: total.clone(),
+                    })
                 });
                 let sums: SmallVec<[SeenSum; 1]> = sums.collect();
-                edit(self, member, &|scalar| scalar.fold(author, last, total.clone(), &sums, history));
+                edit(self, member, &|scalar| {
+                    scalar.fold(author, last, total.clone(), &sums, history)
+                });
             }
         }
     }
@@ -279,12 +346,20 @@ impl Part for SortedSet {
         self.apply_to(None, change, cx);
     }
 
-    fn apply_beside(&mut self, older: Older<'_, Self>, change: &ScoreChange<'_>, cx: &ApplyContext<'_>) {
+    fn apply_beside(
+        &mut self,
+        older: Older<'_, Self>,
+        change: &ScoreChange<'_>,
+        cx: &ApplyContext<'_>,
+    ) {
         self.apply_to(Some(older), change, cx);
     }
 
     fn adds(change: &ScoreChange<'_>) -> bool {
-        matches!(change, ScoreChange::Write { .. } | ScoreChange::Increment { .. })
+        matches!(
+            change,
+            ScoreChange::Write { .. } | ScoreChange::Increment { .. }
+        )
     }
 
     fn clear(&mut self, author: &Author<'_>, _: &[FieldSum<'_>]) {
@@ -295,7 +370,11 @@ impl Part for SortedSet {
     }
 
     fn encoding(&self, _: &History) -> &'static str {
-        if self.is_small() { "listpack" } else { "skiplist" }
+        if self.is_small() {
+            "listpack"
+        } else {
+            "skiplist"
+        }
     }
 
     fn put_rdb(&self, bytes: &mut Vec<u8>, _: &History) -> u8 {
@@ -309,13 +388,19 @@ impl Part for SortedSet {
     }
 
     fn memory(&self, _: &History, samples: usize) -> usize {
-        extrapolate(self.len(), self.range(0..samples).map(|(name, _)| 2 * ENTRY + name.len()))
+        extrapolate(
+            self.len(),
+            self.range(0..samples)
+                .map(|(name, _)| 2 * ENTRY + name.len()),
+        )
     }
 
     #[cfg(test)]
     fn dump(&self, history: &History) -> String {
         let order: Vec<_> = self.range(0..usize::MAX).collect();
-        assert!(order.is_sorted_by(|one, next| one.1 < next.1 || one.1 == next.1 && one.0 < next.0));
+        assert!(
+            order.is_sorted_by(|one, next| one.1 < next.1 || one.1 == next.1 && one.0 < next.0)
+        );
         format!("{order:?} {}", self.dump_scalars(history))
     }
 }

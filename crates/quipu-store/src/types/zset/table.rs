@@ -51,18 +51,26 @@ impl Stamp {
     fn new(dot: Dot, time: u64) -> Option<Self> {
         let incarnation = u128::from(dot.incarnation()) << (NUMBER + TIME);
         let all = incarnation | u128::from(dot.number()) << TIME | u128::from(time);
-        let [bytes @ .., 0, 0, 0, 0] = all.to_le_bytes() else { return None };
+        let [bytes @ .., 0, 0, 0, 0] = all.to_le_bytes() else {
+            return None;
+        };
         (dot.number() >> NUMBER == 0 && time >> TIME == 0).then_some(Self(bytes))
     }
 
-    #[expect(clippy::cast_possible_truncation, reason = "each part is masked or has the last bits")]
+    #[expect(
+        clippy::cast_possible_truncation,
+        reason = "each part is masked or has the last bits"
+    )]
     fn parts(self) -> (Dot, u64) {
         let mut bytes = [0; 16];
         bytes[..12].copy_from_slice(&self.0);
         let all = u128::from_le_bytes(bytes);
         let (low, high) = (all as u64, (all >> TIME) as u64);
         let number = high & ((1 << NUMBER) - 1);
-        (Dot::new((high >> NUMBER) as Incarnation, number), low & ((1 << TIME) - 1))
+        (
+            Dot::new((high >> NUMBER) as Incarnation, number),
+            low & ((1 << TIME) - 1),
+        )
     }
 
     fn dot(self) -> Dot {
@@ -73,14 +81,28 @@ impl Stamp {
 impl ScoreEntry {
     /// Returns the compact form of a member's content, if it has one.
     fn of(scalar: &Scalar) -> Self {
-        let written = scalar.one_score().and_then(|(dot, at, written)| Self::of_score(dot, at, written));
-        let increments =
-            || Some(Self::Increments(*scalar.partials()?.first().filter(|_| scalar.parts().count() == 1)?));
-        written.or_else(increments).unwrap_or_else(|| Self::Other(scalar.score().map(f64::to_le_bytes)))
+        let written = scalar
+            .one_score()
+            .and_then(|(dot, at, written)| Self::of_score(dot, at, written));
+        let increments = || {
+            Some(Self::Increments(
+                *scalar
+                    .partials()?
+                    .first()
+                    .filter(|_| scalar.parts().count() == 1)?,
+            ))
+        };
+        written
+            .or_else(increments)
+            .unwrap_or_else(|| Self::Other(scalar.score().map(f64::to_le_bytes)))
     }
 
     fn of_score(dot: Dot, at: u64, Written { rule, score }: Written) -> Option<Self> {
-        Some(Self::Written(rule, Stamp::new(dot, at)?, score.to_le_bytes()))
+        Some(Self::Written(
+            rule,
+            Stamp::new(dot, at)?,
+            score.to_le_bytes(),
+        ))
     }
 
     /// Returns the content of a member that has a compact form.
@@ -88,7 +110,14 @@ impl ScoreEntry {
         match self {
             Self::Written(rule, stamp, score) => {
                 let (dot, at) = stamp.parts();
-                Some(Scalar::of_score(dot, at, Written { rule, score: f64::from_le_bytes(score) }))
+                Some(Scalar::of_score(
+                    dot,
+                    at,
+                    Written {
+                        rule,
+                        score: f64::from_le_bytes(score),
+                    },
+                ))
             }
             Self::Increments(increments) => Some(Scalar::of_partials(&[increments])),
             Self::Other(_) => None,
@@ -109,7 +138,9 @@ impl ScoreEntry {
 impl Scores for Table<ScoreEntry> {
     #[inline]
     fn score_at(&self, cell: u32) -> f64 {
-        self.value_at(cell).and_then(ScoreEntry::score).unwrap_or_default()
+        self.value_at(cell)
+            .and_then(ScoreEntry::score)
+            .unwrap_or_default()
     }
 
     #[inline]
@@ -136,10 +167,16 @@ impl ScoreTable {
     /// Returns the number of members before one, if it has a score.
     pub(super) fn rank(&self, member: &[u8]) -> Option<usize> {
         let cell = self.table.find(member)?;
-        self.table.value_at(cell)?.score().map(|_| self.order.rank(cell, &self.table))
+        self.table
+            .value_at(cell)?
+            .score()
+            .map(|_| self.order.rank(cell, &self.table))
     }
 
-    pub(super) fn range(&self, ranks: Range<usize>) -> impl DoubleEndedIterator<Item = (&[u8], f64)> {
+    pub(super) fn range(
+        &self,
+        ranks: Range<usize>,
+    ) -> impl DoubleEndedIterator<Item = (&[u8], f64)> {
         self.order.range(ranks).filter_map(|cell| self.member(cell))
     }
 
@@ -151,14 +188,23 @@ impl ScoreTable {
 
     pub(super) fn scalar_at(&self, cell: u32) -> Option<Cow<'_, Scalar>> {
         let own = self.table.at(cell)?.1.to_scalar();
-        own.map(Cow::Owned).or_else(|| self.others.get(&cell).map(Cow::Borrowed))
+        own.map(Cow::Owned)
+            .or_else(|| self.others.get(&cell).map(Cow::Borrowed))
     }
 
     /// Returns a member that has something else than one written score.
     pub(super) fn incremented_at(&self, member: &[u8]) -> Option<(&[u8], Cow<'_, Scalar>)> {
-        let cell = if self.incremented > 0 { self.table.find(member)? } else { return None };
+        let cell = if self.incremented > 0 {
+            self.table.find(member)?
+        } else {
+            return None;
+        };
         let (name, entry) = self.table.at(cell)?;
-        if matches!(entry, ScoreEntry::Written(..)) { None } else { Some((name, self.scalar_at(cell)?)) }
+        if matches!(entry, ScoreEntry::Written(..)) {
+            None
+        } else {
+            Some((name, self.scalar_at(cell)?))
+        }
     }
 
     /// Returns true if a member has no compact form.
@@ -166,7 +212,11 @@ impl ScoreTable {
         !self.others.is_empty() && matches!(self.table.get(member), Some(ScoreEntry::Other(_)))
     }
 
-    pub(super) fn increments_of(&self, member: &[u8], incarnation: Incarnation) -> Option<Increments> {
+    pub(super) fn increments_of(
+        &self,
+        member: &[u8],
+        incarnation: Incarnation,
+    ) -> Option<Increments> {
         let cell = self.table.find(member)?;
         match self.table.value_at(cell)? {
             ScoreEntry::Written(..) => None,
@@ -182,7 +232,9 @@ impl ScoreTable {
 impl ScoreTable {
     /// Replaces an entry, and moves the member to its place in the order.
     fn set(&mut self, cell: u32, new: ScoreEntry) {
-        let Some(old) = self.table.value_at(cell) else { return };
+        let Some(old) = self.table.value_at(cell) else {
+            return;
+        };
         let (old_score, new_score) = (old.score(), new.score());
         let moves = old_score != new_score;
         if moves && old_score.is_some() {
@@ -198,7 +250,13 @@ impl ScoreTable {
 
     /// Sets the author's sum of increments, if the member is new or has nothing else, and the sum is a small
     /// integer. Otherwise returns `None` and changes nothing.
-    pub(super) fn increment(&mut self, member: &[u8], total: &Number, by: &Number, dot: Dot) -> Option<()> {
+    pub(super) fn increment(
+        &mut self,
+        member: &[u8],
+        total: &Number,
+        by: &Number,
+        dot: Dot,
+    ) -> Option<()> {
         let (total, by) = (total.as_integer()?, by.as_integer()?);
         let cell = self.table.find(member);
         let first = match cell.and_then(|cell| self.table.value_at(cell)) {
@@ -213,7 +271,11 @@ impl ScoreTable {
             }
             _ => return None,
         };
-        let entry = ScoreEntry::Increments(PackedSum::new(PartialSum { first, last: dot, total })?);
+        let entry = ScoreEntry::Increments(PackedSum::new(PartialSum {
+            first,
+            last: dot,
+            total,
+        })?);
         self.incremented += usize::from(cell.is_none());
         let cell = cell.unwrap_or_else(|| self.table.insert(member, ScoreEntry::Other(None)));
         self.set(cell, entry);
@@ -221,8 +283,16 @@ impl ScoreTable {
     }
 
     /// Writes a score. Most often it replaces one that the author had seen, or there is none.
-    pub(super) fn write(&mut self, author: &Author<'_>, time: u64, written: Written, member: &[u8]) {
-        let cell = self.table.find_or_insert(member, || ScoreEntry::Other(None));
+    pub(super) fn write(
+        &mut self,
+        author: &Author<'_>,
+        time: u64,
+        written: Written,
+        member: &[u8],
+    ) {
+        let cell = self
+            .table
+            .find_or_insert(member, || ScoreEntry::Other(None));
         let is_simple = match self.table.value_at(cell) {
             Some(ScoreEntry::Written(_, stamp, _)) => is_seen(author, stamp.dot()),
             Some(ScoreEntry::Other(None)) => !self.others.contains_key(&cell),
@@ -230,13 +300,17 @@ impl ScoreTable {
         };
         match ScoreEntry::of_score(author.dot, time, written).filter(|_| is_simple) {
             Some(entry) => self.set(cell, entry),
-            None => self.change_at(cell, |scalar| scalar.write(author, time, &written.to_bytes(), &[])),
+            None => self.change_at(cell, |scalar| {
+                scalar.write(author, time, &written.to_bytes(), &[])
+            }),
         }
     }
 
     /// Removes what the author had seen of a member. Most often that is one written score, and all.
     pub(super) fn remove(&mut self, author: &Author<'_>, member: &[u8]) {
-        let Some(cell) = self.table.find(member) else { return };
+        let Some(cell) = self.table.find(member) else {
+            return;
+        };
         match self.table.value_at(cell) {
             Some(ScoreEntry::Written(_, stamp, _)) if is_seen(author, stamp.dot()) => {
                 self.set(cell, ScoreEntry::Other(None));
@@ -279,11 +353,18 @@ impl ScalarTable for ScoreTable {
     }
 
     fn new(seed: u64) -> Self {
-        Self { table: Table::new(seed), others: BTreeMap::new(), order: Order::default(), incremented: 0 }
+        Self {
+            table: Table::new(seed),
+            others: BTreeMap::new(),
+            order: Order::default(),
+            incremented: 0,
+        }
     }
 
     fn scalars(&self, cells: Range<u32>) -> impl Iterator<Item = (&[u8], Cow<'_, Scalar>)> {
-        self.table.range(cells).filter_map(|(cell, name, _)| Some((name, self.scalar_at(cell)?)))
+        self.table
+            .range(cells)
+            .filter_map(|(cell, name, _)| Some((name, self.scalar_at(cell)?)))
     }
 
     fn has(&self, test: &dyn Fn(Dot) -> bool) -> bool {
@@ -292,22 +373,32 @@ impl ScalarTable for ScoreTable {
             ScoreEntry::Increments(increments) => test(increments.last()),
             ScoreEntry::Other(_) => false,
         };
-        self.table.iter().any(|(_, entry)| has(entry)) || self.others.values().any(|scalar| scalar.has(test))
+        self.table.iter().any(|(_, entry)| has(entry))
+            || self.others.values().any(|scalar| scalar.has(test))
     }
 
     fn size_at(&self, cell: u32) -> usize {
         let size = self.others.get(&cell).map_or(OVERHEAD, Scalar::size);
-        self.table.at(cell).map_or(0, |(name, _)| OVERHEAD + name.len() + size)
+        self.table
+            .at(cell)
+            .map_or(0, |(name, _)| OVERHEAD + name.len() + size)
     }
 
     fn change(&mut self, member: &[u8], change: impl FnOnce(&mut Scalar)) {
-        let cell = self.table.find_or_insert(member, || ScoreEntry::Other(None));
+        let cell = self
+            .table
+            .find_or_insert(member, || ScoreEntry::Other(None));
         self.change_at(cell, change);
     }
 
     fn change_at(&mut self, cell: u32, change: impl FnOnce(&mut Scalar)) {
-        let Some((_, entry)) = self.table.at(cell) else { return };
-        let mut scalar = entry.to_scalar().or_else(|| self.others.remove(&cell)).unwrap_or_default();
+        let Some((_, entry)) = self.table.at(cell) else {
+            return;
+        };
+        let mut scalar = entry
+            .to_scalar()
+            .or_else(|| self.others.remove(&cell))
+            .unwrap_or_default();
         let had_increments = scalar.has_increments();
         change(&mut scalar);
         self.incremented =
@@ -328,13 +419,22 @@ mod tests {
 
     #[test]
     fn written_scores_are_small_and_come_back_as_they_were() {
-        let written = Written { rule: Rule::Greater, score: -0.1 };
-        for (incarnation, number, time) in [(0, 1, 0), ((1 << 14) - 1, (1 << NUMBER) - 1, (1 << TIME) - 1)] {
+        let written = Written {
+            rule: Rule::Greater,
+            score: -0.1,
+        };
+        for (incarnation, number, time) in [
+            (0, 1, 0),
+            ((1 << 14) - 1, (1 << NUMBER) - 1, (1 << TIME) - 1),
+        ] {
             let dot = Dot::new(incarnation, number);
-            let scalar = ScoreEntry::of_score(dot, time, written).and_then(ScoreEntry::to_scalar).unwrap();
+            let scalar = ScoreEntry::of_score(dot, time, written)
+                .and_then(ScoreEntry::to_scalar)
+                .unwrap();
             assert_eq!(scalar.one_score(), Some((dot, time, written)));
         }
-        for (incarnation, number, time) in [(1 << 14, 1, 0), (0, 1 << NUMBER, 0), (0, 1, 1 << TIME)] {
+        for (incarnation, number, time) in [(1 << 14, 1, 0), (0, 1 << NUMBER, 0), (0, 1, 1 << TIME)]
+        {
             assert!(ScoreEntry::of_score(Dot::new(incarnation, number), time, written).is_none());
         }
         assert_eq!(size_of::<ScoreEntry>(), 21);

@@ -17,14 +17,31 @@ use crate::types::{AnyChange, Change, as_bytes};
 
 /// Writes scores. Repeating one protects its member from concurrent removals, and wakes no watcher.
 pub(crate) fn write_scores(store: &mut Store, key: &[u8], rule: Rule, scores: &[(&[u8], f64)]) {
-    let set = if store.is_observed() { store.get(key) } else { None };
+    let set = if store.is_observed() {
+        store.get(key)
+    } else {
+        None
+    };
     let set = set.and_then(Content::part::<SortedSet>);
-    let are_known =
-        set.is_some_and(|set| scores.iter().all(|(member, score)| set.score(member) == Some(*score)));
+    let are_known = set.is_some_and(|set| {
+        scores
+            .iter()
+            .all(|(member, score)| set.score(member) == Some(*score))
+    });
     free_members(store, key, scores.iter().map(|(member, _)| *member));
     // Redis does not show the sign of a zero in small sets.
-    let scores = scores.iter().map(|(member, score)| (Bytes::new(member), *score + 0.0)).collect();
-    store.make(&part(key, ScoreChange::Write { time: store.now(), rule, scores }));
+    let scores = scores
+        .iter()
+        .map(|(member, score)| (Bytes::new(member), *score + 0.0))
+        .collect();
+    store.make(&part(
+        key,
+        ScoreChange::Write {
+            time: store.now(),
+            rule,
+            scores,
+        },
+    ));
     if !are_known {
         store.notify(key);
     }
@@ -42,16 +59,30 @@ pub(crate) fn increment_score(store: &mut Store, key: &[u8], member: &[u8], by: 
     fold_score(store, key, member);
     let content = store.keys.content(key);
     let total = content.and_then(|content| {
-        let increments = content.part::<SortedSet>()?.increments_of(member, store.me())?;
-        let mark = content.object().map_or(0, |object| object.expiries.mark_of(store.me()));
+        let increments = content
+            .part::<SortedSet>()?
+            .increments_of(member, store.me())?;
+        let mark = content
+            .object()
+            .map_or(0, |object| object.expiries.mark_of(store.me()));
         (increments.last.number() > mark).then(|| increments.total.plus(&by))
     });
     let total = total.unwrap_or_else(|| by.clone());
-    store.change(&part(key, ScoreChange::Increment { member: Bytes::new(member), total, by }));
+    store.change(&part(
+        key,
+        ScoreChange::Increment {
+            member: Bytes::new(member),
+            total,
+            by,
+        },
+    ));
 }
 
 fn part<'a>(key: &'a [u8], change: ScoreChange<'a>) -> Change<'a> {
-    Change::Part { key: Bytes::new(key), change: AnyChange::SortedSet(change) }
+    Change::Part {
+        key: Bytes::new(key),
+        change: AnyChange::SortedSet(change),
+    }
 }
 
 /// Prepares a score's increment: folds the increments of earlier incarnations, if there are several sums.
@@ -60,39 +91,70 @@ fn fold_score(store: &mut Store, key: &[u8], member: &[u8]) {
         return;
     }
     let content = store.keys.get(key, store.now());
-    let content = content.filter(|content| content.object().is_none_or(|all| all.expired.is_none()));
-    let set = content.and_then(Content::part::<SortedSet>).filter(|set| set.has_several_sums(member));
+    let content =
+        content.filter(|content| content.object().is_none_or(|all| all.expired.is_none()));
+    let set = content
+        .and_then(Content::part::<SortedSet>)
+        .filter(|set| set.has_several_sums(member));
     let scalar = set.and_then(|set| set.scalar(member));
     if let Some(FoldedSum { last, total, seen }) =
         scalar.and_then(|scalar| store.sums().folded(&scalar, store.format()))
     {
-        let change = ScoreChange::Fold { member: Bytes::new(member), last, total, seen };
+        let change = ScoreChange::Fold {
+            member: Bytes::new(member),
+            last,
+            total,
+            seen,
+        };
         store.change(&part(key, change));
     }
 }
 
 /// Removes the increments of other incarnations in some members.
 fn free_members<'a>(store: &mut Store, key: &[u8], members: impl Iterator<Item = &'a [u8]>) {
-    let Some(content) = store.keys.content(key) else { return };
+    let Some(content) = store.keys.content(key) else {
+        return;
+    };
     if matches!(content, Content::SortedSet(set) if !set.may_have_increments()) {
         return;
     }
-    let increments = store.sums().in_members(content, members.map(|member| -> &[u8] { member }));
+    let increments = store
+        .sums()
+        .in_members(content, members.map(|member| -> &[u8] { member }));
     store.free_scores(key, &increments);
 }
 
 impl Portable for SortedSet {
     fn copy_to(&self, store: &mut Store, key: &[u8]) {
-        write_scores(store, key, Rule::Set, &self.range(0..usize::MAX).collect::<Vec<_>>());
+        write_scores(
+            store,
+            key,
+            Rule::Set,
+            &self.range(0..usize::MAX).collect::<Vec<_>>(),
+        );
     }
 
     fn check_dump(store: &Store, value: &Value) -> Result {
-        if matches!(value, Value::SortedSet(..)) { store.require(SCORES, "sorted sets") } else { Ok(()) }
+        if matches!(value, Value::SortedSet(..)) {
+            store.require(SCORES, "sorted sets")
+        } else {
+            Ok(())
+        }
     }
 
     fn write_dump(store: &mut Store, key: &[u8], value: &Value) -> Option<()> {
-        let Value::SortedSet(members, scores) = value else { return None };
-        write_scores(store, key, Rule::Set, &members.iter().zip(scores.iter().copied()).collect::<Vec<_>>());
+        let Value::SortedSet(members, scores) = value else {
+            return None;
+        };
+        write_scores(
+            store,
+            key,
+            Rule::Set,
+            &members
+                .iter()
+                .zip(scores.iter().copied())
+                .collect::<Vec<_>>(),
+        );
         Some(())
     }
 }

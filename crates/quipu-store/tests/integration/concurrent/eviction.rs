@@ -14,7 +14,11 @@ fn case(before: &str, line: &str, question: &str, answer: &str) {
     sites.call(1, line);
     sites.heal();
     for site in 0..2 {
-        assert_eq!(show(&sites.call(site, question)), answer, "{before} | eviction || {line}, site {site}");
+        assert_eq!(
+            show(&sites.call(site, question)),
+            answer,
+            "{before} | eviction || {line}, site {site}"
+        );
     }
 }
 
@@ -36,12 +40,19 @@ fn keys_that_another_site_uses_are_not_taken_first() {
         ("allkeys-lfu", "GET KEY"),
     ] {
         let mut sites = Sites::of(FORMAT);
-        sites.stores.iter_mut().for_each(|store| store.set_policy(policy.parse().unwrap(), 10));
+        sites
+            .stores
+            .iter_mut()
+            .for_each(|store| store.set_policy(policy.parse().unwrap(), 10));
         (0..100).for_each(|key| _ = sites.call(0, &format!("SET {key} v")));
         sites.heal();
         for minute in 1..20 {
-            sites.stores.iter_mut().for_each(|store| store.set_time(BEGIN + minute * 60_000));
-            (0..20).for_each(|key| _ = sites.call(1, &line.replace("KEY", &(key % 10).to_string())));
+            sites
+                .stores
+                .iter_mut()
+                .for_each(|store| store.set_time(BEGIN + minute * 60_000));
+            (0..20)
+                .for_each(|key| _ = sites.call(1, &line.replace("KEY", &(key % 10).to_string())));
             let read = sites.stores[1].keys.take_read();
             // Each key is told once a minute.
             assert_eq!(read.len(), if line.starts_with("GET") { 10 } else { 0 });
@@ -50,7 +61,9 @@ fn keys_that_another_site_uses_are_not_taken_first() {
         }
         (0..80).for_each(|_| _ = sites.stores[0].evict());
         sites.heal();
-        let kept = (0..10).filter(|key| show(&sites.call(1, &format!("EXISTS {key}"))) == "1").count();
+        let kept = (0..10)
+            .filter(|key| show(&sites.call(1, &format!("EXISTS {key}"))) == "1")
+            .count();
         assert!(kept >= 9, "{policy}, {line}: {kept}");
     }
 }

@@ -42,10 +42,16 @@ fn remove_expired(sites: &mut Sites, since: u64, until: u64) {
 fn check(before: &str, apart: &[At<'_>], question: &str, answer: &str) {
     for removes in [false, true] {
         for sites in [[0, 1], [1, 0]] {
-            let apart: Vec<At<'_>> =
-                apart.iter().map(|(site, at, line)| (sites[*site], *at, *line)).collect();
+            let apart: Vec<At<'_>> = apart
+                .iter()
+                .map(|(site, at, line)| (sites[*site], *at, *line))
+                .collect();
             let shown = run(before, &apart, question, removes);
-            assert_eq!(shown, [answer, answer], "{before} | {apart:?}, removes: {removes}");
+            assert_eq!(
+                shown,
+                [answer, answer],
+                "{before} | {apart:?}, removes: {removes}"
+            );
         }
     }
 }
@@ -53,25 +59,74 @@ fn check(before: &str, apart: &[At<'_>], question: &str, answer: &str) {
 #[test]
 fn what_has_expired_at_both_sites_stays_away() {
     let apart = |old, new| [(1, 1, old), (0, 10, new)];
-    check("SADD k x; EXPIRE k 5", &apart("SADD k old", "SADD k new"), "SMEMBERS k", "{new}");
-    check("INCR k; EXPIRE k 5", &apart("INCRBY k 50", "INCR k"), "GET k", "1");
-    check("HSET k f 1; EXPIRE k 5", &apart("HINCRBY k f 50", "HINCRBY k f 2"), "HGETALL k", "{2 f}");
-    for before in ["SETBIT k 1 1; EXPIRE k 5", "SET k x EX 5", "SET k x EX 5; SETBIT k 20 1"] {
+    check(
+        "SADD k x; EXPIRE k 5",
+        &apart("SADD k old", "SADD k new"),
+        "SMEMBERS k",
+        "{new}",
+    );
+    check(
+        "INCR k; EXPIRE k 5",
+        &apart("INCRBY k 50", "INCR k"),
+        "GET k",
+        "1",
+    );
+    check(
+        "HSET k f 1; EXPIRE k 5",
+        &apart("HINCRBY k f 50", "HINCRBY k f 2"),
+        "HGETALL k",
+        "{2 f}",
+    );
+    for before in [
+        "SETBIT k 1 1; EXPIRE k 5",
+        "SET k x EX 5",
+        "SET k x EX 5; SETBIT k 20 1",
+    ] {
         check(before, &apart("", "SETBIT k 3 1"), "BITCOUNT k", "1");
         check(before, &apart("", "SETBIT k 3 1"), "TTL k", "-1");
-        check(before, &[(1, 9, "SETBIT k 6 1"), (0, 10, "SETBIT k 3 1")], "BITCOUNT k", "2");
+        check(
+            before,
+            &[(1, 9, "SETBIT k 6 1"), (0, 10, "SETBIT k 3 1")],
+            "BITCOUNT k",
+            "2",
+        );
     }
-    check("PFADD k x; EXPIRE k 5", &apart("PFADD k a b c", "PFADD k new"), "PFCOUNT k", "1");
-    check("SET k x; EXPIRE k 5", &apart("SET k old KEEPTTL", "SADD k new"), "SMEMBERS k", "{new}");
+    check(
+        "PFADD k x; EXPIRE k 5",
+        &apart("PFADD k a b c", "PFADD k new"),
+        "PFCOUNT k",
+        "1",
+    );
+    check(
+        "SET k x; EXPIRE k 5",
+        &apart("SET k old KEEPTTL", "SADD k new"),
+        "SMEMBERS k",
+        "{new}",
+    );
     check(
         "SADD k x; EXPIRE k 5",
         &apart("SADD k old", "SET k new"),
         "QUIPU.EXPLAIN k",
         "{types values {new} {string}}",
     );
-    check("SADD k x; EXPIRE k 5", &apart("SADD k old", "SADD k new; DEL k"), "EXISTS k", "0");
-    check("SADD k x; EXPIRE k 5", &apart("SADD k old", "SADD k new; EXPIRE k 60"), "SMEMBERS k", "{new}");
-    check("SADD k x; EXPIRE k 5", &apart("SADD k old", "SADD k new; EXPIRE k 60"), "TTL k", "60");
+    check(
+        "SADD k x; EXPIRE k 5",
+        &apart("SADD k old", "SADD k new; DEL k"),
+        "EXISTS k",
+        "0",
+    );
+    check(
+        "SADD k x; EXPIRE k 5",
+        &apart("SADD k old", "SADD k new; EXPIRE k 60"),
+        "SMEMBERS k",
+        "{new}",
+    );
+    check(
+        "SADD k x; EXPIRE k 5",
+        &apart("SADD k old", "SADD k new; EXPIRE k 60"),
+        "TTL k",
+        "60",
+    );
 }
 
 #[test]
@@ -83,7 +138,12 @@ fn what_is_written_after_a_expiry_is_kept() {
     check("SET k x", &apart("SET k new"), "GET k", "new");
     // All increments of a site are as old as the last one, and so is what it adds to a sketch.
     let run = |before, site, new, question| {
-        run(before, &[(1 - site, 0, "EXPIRE k 5"), (site, 20, new)], question, false)
+        run(
+            before,
+            &[(1 - site, 0, "EXPIRE k 5"), (site, 20, new)],
+            question,
+            false,
+        )
     };
     assert_eq!(run("INCRBY k 10", 1, "INCR k", "GET k"), ["1", "1"]);
     assert_eq!(run("INCRBY k 10", 0, "INCR k", "GET k"), ["11", "11"]);
@@ -97,11 +157,36 @@ fn what_is_written_after_a_expiry_is_kept() {
 #[test]
 fn what_was_prolonged_in_time_is_kept_although_another_site_began_anew() {
     let apart = |prolongs, new| [(1, 1, prolongs), (0, 10, new)];
-    check("SADD k x; EXPIRE k 5", &apart("EXPIRE k 500", "SADD k new"), "SMEMBERS k", "{new x}");
-    check("SADD k x; EXPIRE k 5", &apart("PERSIST k", "SADD k new"), "TTL k", "-1");
-    check("HSET k f 1 g 2; EXPIRE k 5", &apart("EXPIRE k 500", "HSET k f 3"), "HGETALL k", "{2 3 f g}");
-    check("INCRBY k 10; EXPIRE k 5", &apart("EXPIRE k 500; INCR k", "INCRBY k 5; INCR k"), "GET k", "17");
-    check("SET k x; EXPIRE k 5", &apart("PERSIST k", "SADD k new"), "GET k", "x");
+    check(
+        "SADD k x; EXPIRE k 5",
+        &apart("EXPIRE k 500", "SADD k new"),
+        "SMEMBERS k",
+        "{new x}",
+    );
+    check(
+        "SADD k x; EXPIRE k 5",
+        &apart("PERSIST k", "SADD k new"),
+        "TTL k",
+        "-1",
+    );
+    check(
+        "HSET k f 1 g 2; EXPIRE k 5",
+        &apart("EXPIRE k 500", "HSET k f 3"),
+        "HGETALL k",
+        "{2 3 f g}",
+    );
+    check(
+        "INCRBY k 10; EXPIRE k 5",
+        &apart("EXPIRE k 500; INCR k", "INCRBY k 5; INCR k"),
+        "GET k",
+        "17",
+    );
+    check(
+        "SET k x; EXPIRE k 5",
+        &apart("PERSIST k", "SADD k new"),
+        "GET k",
+        "x",
+    );
 }
 
 #[test]
@@ -115,18 +200,30 @@ fn nothing_is_left_of_what_has_expired() {
         }
     }
     sites.heal();
-    sites.stores.iter_mut().for_each(|store| store.set_time(BEGIN + 10_000));
+    sites
+        .stores
+        .iter_mut()
+        .for_each(|store| store.set_time(BEGIN + 10_000));
     // One key begins anew, and expires again.
     sites.call(0, "SADD s new");
     sites.heal();
     sites.call(1, "EXPIRE s 5");
     sites.heal();
     remove_expired(&mut sites, 0, BEGIN + 10_000);
-    assert_eq!(sites.stores.each_ref().map(|store| store.keys.remembered()), [1, 1]);
+    assert_eq!(
+        sites.stores.each_ref().map(|store| store.keys.remembered()),
+        [1, 1]
+    );
     assert_eq!(show(&sites.call(1, "SMEMBERS s")), "{new}");
-    sites.stores.iter_mut().for_each(|store| store.set_time(BEGIN + 20_000));
+    sites
+        .stores
+        .iter_mut()
+        .for_each(|store| store.set_time(BEGIN + 20_000));
     remove_expired(&mut sites, 0, BEGIN + 20_000);
-    assert_eq!(sites.stores.each_ref().map(|store| store.keys.remembered()), [0, 0]);
+    assert_eq!(
+        sites.stores.each_ref().map(|store| store.keys.remembered()),
+        [0, 0]
+    );
 }
 
 #[test]
@@ -156,7 +253,10 @@ fn only_what_an_absent_site_can_know_is_kept_for_it() {
     sites.call(1, "EXPIRE old 500");
     sites.stores[1].set_time(BEGIN + 100_000);
     sites.heal();
-    assert_eq!([0, 1].map(|site| show(&sites.call(site, "SMEMBERS old"))), ["{x}", "{x}"]);
+    assert_eq!(
+        [0, 1].map(|site| show(&sites.call(site, "SMEMBERS old"))),
+        ["{x}", "{x}"]
+    );
 }
 
 #[test]
@@ -186,8 +286,14 @@ fn a_snapshot_has_the_hidden_values_and_the_times() {
     sites.call(1, "EXPIRE k 500");
     sites.call(1, "PERSIST k2");
     sites.heal();
-    assert_eq!([0, 1].map(|site| show(&sites.call(site, "SMEMBERS k"))), ["{new newer x}", "{new newer x}"]);
-    assert_eq!([0, 1].map(|site| show(&sites.call(site, "GET k2"))), ["8", "8"]);
+    assert_eq!(
+        [0, 1].map(|site| show(&sites.call(site, "SMEMBERS k"))),
+        ["{new newer x}", "{new newer x}"]
+    );
+    assert_eq!(
+        [0, 1].map(|site| show(&sites.call(site, "GET k2"))),
+        ["8", "8"]
+    );
 }
 
 /// Copies a key in which the other site's old values come after newer ones. After `before` chunks, an expiry of that site sets them
@@ -204,7 +310,11 @@ fn snapshot_while_values_move(add: &str, before: usize) -> Option<Sites> {
         sites.stores[1].take_frames().collect::<Vec<_>>()
     });
     let receive = |store: &mut Store, frames: &[Frame]| {
-        assert!(frames.iter().all(|frame| store.receive(&frame.bytes) == Ok(Receipt::Applied)));
+        assert!(
+            frames
+                .iter()
+                .all(|frame| store.receive(&frame.bytes) == Ok(Receipt::Applied))
+        );
     };
     let source = &mut sites.stores[0];
     let me = ReplicaId::new(NodeName::new("c"), 1);
@@ -267,8 +377,8 @@ fn a_flush_of_each_key_removes_a_persist_whose_value_is_gone() {
 
 #[test]
 fn what_a_site_has_hidden_stays_hidden_if_its_clock_is_set_back_before_the_next_start() {
-    let [mut first, mut second] =
-        [1, 2].map(|incarnation| Store::new(ReplicaId::new(NodeName::new("paris"), incarnation), 7));
+    let [mut first, mut second] = [1, 2]
+        .map(|incarnation| Store::new(ReplicaId::new(NodeName::new("paris"), incarnation), 7));
     for (seconds, line) in [(0, "SET k v PX 1000"), (5, "SET other v")] {
         first.set_time(BEGIN + 1000 * seconds);
         let args: Vec<_> = line.split(' ').map(str::as_bytes).collect();

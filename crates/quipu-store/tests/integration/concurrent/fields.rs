@@ -10,7 +10,10 @@ fn answers(sites: &mut Sites, question: &str) -> [String; 2] {
 }
 
 fn pass(sites: &mut Sites, seconds: u64) {
-    sites.stores.iter_mut().for_each(|store| store.set_time(BEGIN + 1000 * seconds));
+    sites
+        .stores
+        .iter_mut()
+        .for_each(|store| store.set_time(BEGIN + 1000 * seconds));
 }
 
 fn known(commands: &str) -> Sites {
@@ -29,12 +32,30 @@ fn remove_expired(sites: &mut Sites, since: u64) -> usize {
 fn concurrent_commands_on_a_field_with_a_ttl_have_the_documented_results() {
     // The second command runs later by the clock: after this many seconds.
     for (one, other, seconds, value, ttl) in [
-        ("HEXPIRE h 500 FIELDS 1 f", "HEXPIRE h 100 FIELDS 1 f", 1, "10", "499"),
-        ("HPERSIST h FIELDS 1 f", "HEXPIRE h 100 FIELDS 1 f", 1, "10", "-1"),
+        (
+            "HEXPIRE h 500 FIELDS 1 f",
+            "HEXPIRE h 100 FIELDS 1 f",
+            1,
+            "10",
+            "499",
+        ),
+        (
+            "HPERSIST h FIELDS 1 f",
+            "HEXPIRE h 100 FIELDS 1 f",
+            1,
+            "10",
+            "-1",
+        ),
         ("HSET h f 2", "HEXPIRE h 100 FIELDS 1 f", 1, "2", "-1"),
         ("HSETEX h EX 100 FIELDS 1 f 2", "HSET h f 3", 1, "3", "-1"),
         ("HSET h f 2", "HSETEX h EX 100 FIELDS 1 f 3", 1, "3", "100"),
-        ("HSETEX h EX 500 FIELDS 1 f 2", "HSETEX h EX 100 FIELDS 1 f 3", 1, "3", "100"),
+        (
+            "HSETEX h EX 500 FIELDS 1 f 2",
+            "HSETEX h EX 100 FIELDS 1 f 3",
+            1,
+            "3",
+            "100",
+        ),
         ("HSETEX h EX 100 FIELDS 1 f 2", "HSET h f 2", 0, "2", "-1"),
         ("HINCRBY h f 1", "HEXPIRE h 5 FIELDS 1 f", 1, "11", "5"),
         ("HINCRBY h f 1", "HPERSIST h FIELDS 1 f", 1, "11", "-1"),
@@ -43,24 +64,55 @@ fn concurrent_commands_on_a_field_with_a_ttl_have_the_documented_results() {
         ("HINCRBY h f 1", "DEL h", 1, "1", "59"),
         ("HINCRBY h f 1", "FLUSHALL", 1, "1", "59"),
         ("HSETEX h KEEPTTL FIELDS 1 f 2", "HDEL h f", 1, "2", "59"),
-        ("HSETEX h KEEPTTL FIELDS 1 f 2", "HEXPIRE h 500 FIELDS 1 f", 1, "2", "500"),
-        ("HSETEX h KEEPTTL FIELDS 1 f 2", "HPERSIST h FIELDS 1 f", 1, "2", "-1"),
+        (
+            "HSETEX h KEEPTTL FIELDS 1 f 2",
+            "HEXPIRE h 500 FIELDS 1 f",
+            1,
+            "2",
+            "500",
+        ),
+        (
+            "HSETEX h KEEPTTL FIELDS 1 f 2",
+            "HPERSIST h FIELDS 1 f",
+            1,
+            "2",
+            "-1",
+        ),
         ("HEXPIRE h 500 FIELDS 1 f", "HDEL h f", 1, "nothing", "-2"),
         ("HSETEX h FXX FIELDS 1 f 2", "HDEL h f", 1, "nothing", "-2"),
         // The second site sees the field expire.
         ("HEXPIRE h 500 FIELDS 1 f", "", 100, "10", "400"),
         ("HINCRBY h f 1", "", 100, "nothing", "-2"),
         ("HINCRBY h f 1", "HINCRBY h f 5", 100, "5", "-1"),
-        ("HINCRBY h f 1", "HSETEX h KEEPTTL FIELDS 1 f 5", 100, "5", "-1"),
+        (
+            "HINCRBY h f 1",
+            "HSETEX h KEEPTTL FIELDS 1 f 5",
+            100,
+            "5",
+            "-1",
+        ),
     ] {
-        for before in ["SET k v; HSETEX h EX 60 FIELDS 1 f 10", "HINCRBY h f 10; HEXPIRE h 60 FIELDS 1 f"] {
+        for before in [
+            "SET k v; HSETEX h EX 60 FIELDS 1 f 10",
+            "HINCRBY h f 10; HEXPIRE h 60 FIELDS 1 f",
+        ] {
             for (first, second) in [(0, 1), (1, 0)] {
-                let mut sites = Sites::apart(FORMAT, before, (first, one), (second, other), 1000 * seconds);
+                let mut sites = Sites::apart(
+                    FORMAT,
+                    before,
+                    (first, one),
+                    (second, other),
+                    1000 * seconds,
+                );
                 pass(&mut sites, seconds);
                 let ttl = format!("{{{ttl}}}");
                 let case = format!("{before} | {one} || {other}");
                 assert_eq!(answers(&mut sites, "HGET h f"), [value, value], "{case}");
-                assert_eq!(answers(&mut sites, "HTTL h FIELDS 1 f"), [&*ttl, &*ttl], "{case}");
+                assert_eq!(
+                    answers(&mut sites, "HTTL h FIELDS 1 f"),
+                    [&*ttl, &*ttl],
+                    "{case}"
+                );
             }
         }
     }
@@ -80,7 +132,13 @@ fn an_increment_after_an_expiry_that_its_site_did_not_know_begins_anew() {
 
 #[test]
 fn a_ttl_covers_all_values_that_its_author_had_seen() {
-    let mut sites = Sites::apart(FORMAT, "SET other 1", (0, "HSET h f a"), (1, "HSET h f b"), 0);
+    let mut sites = Sites::apart(
+        FORMAT,
+        "SET other 1",
+        (0, "HSET h f a"),
+        (1, "HSET h f b"),
+        0,
+    );
     sites.call(0, "HEXPIRE h 5 FIELDS 1 f");
     sites.heal();
     assert_eq!(answers(&mut sites, "HTTL h FIELDS 1 f"), ["{5}", "{5}"]);
@@ -88,7 +146,8 @@ fn a_ttl_covers_all_values_that_its_author_had_seen() {
 
 #[test]
 fn no_command_shows_an_expired_field() {
-    let mut sites = known("HSET h goes 1 stays 2; HEXPIRE h 5 FIELDS 1 goes; HSETEX all EX 5 FIELDS 1 a 1");
+    let mut sites =
+        known("HSET h goes 1 stays 2; HEXPIRE h 5 FIELDS 1 goes; HSETEX all EX 5 FIELDS 1 a 1");
     pass(&mut sites, 5);
     lines("COPY h copy; EXPIRE all 100").for_each(|line| _ = sites.call(0, line));
     sites.heal();
@@ -107,7 +166,11 @@ fn no_command_shows_an_expired_field() {
         ("HSETNX h goes 3", "1"),
         ("SADD all x", "1"),
     ] {
-        assert_eq!(answers(&mut sites, question), [answer, answer], "{question}");
+        assert_eq!(
+            answers(&mut sites, question),
+            [answer, answer],
+            "{question}"
+        );
     }
 }
 
@@ -123,12 +186,20 @@ fn a_field_appears_again_if_a_wrong_clock_is_set_back() {
 #[test]
 fn nothing_is_left_of_expired_fields_or_of_a_ttl_without_a_value() {
     let before = "HSETEX h EX 5 FIELDS 2 a 1 b 2; HINCRBY h a 1; HSETEX i EX 60 FIELDS 1 f 1";
-    let mut sites =
-        Sites::apart(FORMAT, before, (0, "HDEL i f"), (1, "HPERSIST i FIELDS 1 f; HINCRBY h b 1"), 0);
+    let mut sites = Sites::apart(
+        FORMAT,
+        before,
+        (0, "HDEL i f"),
+        (1, "HPERSIST i FIELDS 1 f; HINCRBY h b 1"),
+        0,
+    );
     pass(&mut sites, 10);
     // The site of the `HPERSIST` has removed its TTL when the `HDEL` arrived.
     assert_eq!(remove_expired(&mut sites, 0), 2);
-    assert_eq!(sites.stores.each_ref().map(|store| store.keys.remembered()), [0, 0]);
+    assert_eq!(
+        sites.stores.each_ref().map(|store| store.keys.remembered()),
+        [0, 0]
+    );
 }
 
 #[test]
@@ -159,7 +230,10 @@ fn only_the_fields_that_an_absent_site_can_know_are_kept_for_it() {
     pass(&mut sites, 30);
     sites.call(0, "HSETEX h EX 5 FIELDS 1 new 1");
     pass(&mut sites, 100);
-    assert_eq!([BEGIN + 20_000, BEGIN + 20_000, 0].map(|since| remove_expired(&mut sites, since)), [1, 0, 1]);
+    assert_eq!(
+        [BEGIN + 20_000, BEGIN + 20_000, 0].map(|since| remove_expired(&mut sites, since)),
+        [1, 0, 1]
+    );
 }
 
 #[test]
@@ -179,27 +253,51 @@ fn a_snapshot_has_the_expiries_and_the_hidden_fields() {
     sites.call(1, "HEXPIRE h 30 FIELDS 1 a");
     pass(&mut sites, 10);
     sites.heal();
-    assert_eq!(answers(&mut sites, "HTTL h FIELDS 3 a b c"), ["{-2 20 50}", "{-2 20 50}"]);
+    assert_eq!(
+        answers(&mut sites, "HTTL h FIELDS 3 a b c"),
+        ["{-2 20 50}", "{-2 20 50}"]
+    );
 }
 
 #[test]
 fn each_site_reports_expired_fields_to_its_own_clients() {
     let mut sites = known("HSETEX h EX 5 FIELDS 2 a 1 b 2; HSETEX h EX 9 FIELDS 1 c 3");
     let store = &mut sites.stores[1];
-    store.events.set_filter(EventFilter { classes: "hg".into(), has_remote_writes: false });
+    store.events.set_filter(EventFilter {
+        classes: "hg".into(),
+        has_remote_writes: false,
+    });
     let changes = store.watches.watch(b"h");
     for (seconds, wanted) in [(4, &[][..]), (5, &["hexpired"]), (9, &["hexpired", "del"])] {
         store.set_time(BEGIN + 1000 * seconds);
-        assert_eq!(store.events.take().into_iter().map(|event| event.name).collect::<Vec<_>>(), wanted);
+        assert_eq!(
+            store
+                .events
+                .take()
+                .into_iter()
+                .map(|event| event.name)
+                .collect::<Vec<_>>(),
+            wanted
+        );
     }
-    assert_eq!((store.watches.changes_of(b"h"), store.lookups().expired_fields), (changes + 2, 3));
+    assert_eq!(
+        (
+            store.watches.changes_of(b"h"),
+            store.lookups().expired_fields
+        ),
+        (changes + 2, 3)
+    );
 }
 
 #[test]
 fn fields_get_no_ttl_while_a_site_runs_an_older_release() {
     let mut sites = Sites::of(5);
     sites.call(0, "HSETEX h KEEPTTL FIELDS 1 f 1");
-    for line in ["HEXPIRE h 5 FIELDS 1 f", "HSETEX h EX 5 FIELDS 1 f 2", "HGETEX h EX 5 FIELDS 1 f"] {
+    for line in [
+        "HEXPIRE h 5 FIELDS 1 f",
+        "HSETEX h EX 5 FIELDS 1 f 2",
+        "HGETEX h EX 5 FIELDS 1 f",
+    ] {
         let mut replies = Replies::default();
         let args: Vec<_> = line.split(' ').map(str::as_bytes).collect();
         execute(&mut sites.stores[0], Database::STORED, &args, &mut replies);
@@ -211,17 +309,38 @@ fn fields_get_no_ttl_while_a_site_runs_an_older_release() {
 #[test]
 fn one_change_for_several_fields_merges_like_one_for_each() {
     for (before, first, later, values) in [
-        ("HSET h a 0 b 0", "HSET h a 1 b 1", "HSET h b 2 c 2", "1 2 2"),
-        ("HSET h a 0 b 0", "HSET h a 1 b 1 c 1", "HSET h a 2 b 2", "2 2 1"),
-        ("HSET h a 0 b 0", "HSET h a 1 b 1", "HDEL h a b; HSET h c 2 c 3", "1 1 3"),
-        ("HSET h a 0 b 0 c 0", "HSET h a 1 b 1 a 2; HSET h c 1", "DEL h", "2 1 1"),
+        (
+            "HSET h a 0 b 0",
+            "HSET h a 1 b 1",
+            "HSET h b 2 c 2",
+            "1 2 2",
+        ),
+        (
+            "HSET h a 0 b 0",
+            "HSET h a 1 b 1 c 1",
+            "HSET h a 2 b 2",
+            "2 2 1",
+        ),
+        (
+            "HSET h a 0 b 0",
+            "HSET h a 1 b 1",
+            "HDEL h a b; HSET h c 2 c 3",
+            "1 1 3",
+        ),
+        (
+            "HSET h a 0 b 0 c 0",
+            "HSET h a 1 b 1 a 2; HSET h c 1",
+            "DEL h",
+            "2 1 1",
+        ),
         ("", "HSET h a 1 b 1 c 1 a 2", "HINCRBY h b 5", "2 6 1"),
         ("HINCRBY h b 5", "HSET h c 1", "HSET h a 2 b 2", "2 2 1"),
     ] {
         // Format 4 has a change for each field.
         for (format, site) in [(OLDEST, 0), (OLDEST, 1), (FORMAT, 0), (FORMAT, 1)] {
             let mut sites = Sites::apart(format, before, (site, first), (1 - site, later), 1);
-            let shown = ["a", "b", "c"].map(|field| answers(&mut sites, &format!("HGET h {field}")));
+            let shown =
+                ["a", "b", "c"].map(|field| answers(&mut sites, &format!("HGET h {field}")));
             for site in 0..2 {
                 let shown = shown.each_ref().map(|both| &both[site][..]).join(" ");
                 assert_eq!(shown, values, "{first} and {later} in format {format}");

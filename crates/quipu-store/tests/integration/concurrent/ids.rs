@@ -21,7 +21,12 @@ fn an_id_counts_once_wherever_it_is_repeated() {
     case("", once, once, "5");
     case("INCRBY k 10", once, once, "15");
     case(once, once, once, "5");
-    case("", &format!("{once}; {once}"), &format!("{once}; INCR k"), "6");
+    case(
+        "",
+        &format!("{once}; {once}"),
+        &format!("{once}; INCR k"),
+        "6",
+    );
     case("", once, "QUIPU.INCRBY k 7 ID y", "12");
     case("SET k 100", once, "SET k 200; QUIPU.INCRBY k 5 ID x", "205");
     case(
@@ -36,14 +41,26 @@ fn an_id_counts_once_wherever_it_is_repeated() {
 fn a_removal_takes_the_event_and_not_the_id() {
     let once = "QUIPU.INCRBY k 5 ID x";
     // The event was in the counter that was removed, and the repetition adds nothing to the next one.
-    case("", &format!("{once}; DEL k"), &format!("{once}; INCR k"), "1");
+    case(
+        "",
+        &format!("{once}; DEL k"),
+        &format!("{once}; INCR k"),
+        "1",
+    );
     case(once, "DEL k", &format!("{once}; INCR k"), "1");
     case(once, &format!("DEL k; {once}; INCR k"), "INCR k", "2");
     case("", &format!("{once}; SET k 100"), once, "100");
     // The removal had not seen it.
     case("INCRBY k 10", "DEL k", once, "5");
     let mut sites = Sites::of(FORMAT);
-    for (line, sum) in [(once, 5), ("DEL k", 1), (once, 0), ("EXISTS k", 0), ("INCR k", 1), (once, 1)] {
+    for (line, sum) in [
+        (once, 5),
+        ("DEL k", 1),
+        (once, 0),
+        ("EXISTS k", 0),
+        ("INCR k", 1),
+        (once, 1),
+    ] {
         assert_eq!(sites.call(0, line), Reply::Integer(sum), "{line}");
     }
 }
@@ -63,10 +80,22 @@ fn an_id_belongs_to_one_counter_and_one_number() {
         ("QUIPU.INCRBY other 6 ID x", "6"),
         ("QUIPU.INCRBY k 6 ID x", "ERR this id was counted with 5"),
         ("QUIPU.INCRBY k 5 id x", "5"),
-        ("QUIPU.INCRBY k 5 AS x", "ERR QUIPU.INCRBY is called with key n ID id"),
-        ("QUIPU.INCRBY k five ID y", "ERR value is not an integer or out of range"),
-        ("QUIPU.INCRBY set 5 ID x", "WRONGTYPE Operation against a key holding the wrong kind of value"),
-        ("QUIPU.INCRBY k 9223372036854775807 ID y", "ERR increment or decrement would overflow"),
+        (
+            "QUIPU.INCRBY k 5 AS x",
+            "ERR QUIPU.INCRBY is called with key n ID id",
+        ),
+        (
+            "QUIPU.INCRBY k five ID y",
+            "ERR value is not an integer or out of range",
+        ),
+        (
+            "QUIPU.INCRBY set 5 ID x",
+            "WRONGTYPE Operation against a key holding the wrong kind of value",
+        ),
+        (
+            "QUIPU.INCRBY k 9223372036854775807 ID y",
+            "ERR increment or decrement would overflow",
+        ),
         ("GET k", "5"),
     ] {
         assert_eq!(ask(line), reply, "{line}");
@@ -81,14 +110,25 @@ fn an_expired_counter_begins_anew_without_the_events_that_it_had() {
             sites.call(0, line);
         }
         sites.heal();
-        sites.stores.iter_mut().for_each(|store| store.set_time(super::BEGIN + 10_000));
+        sites
+            .stores
+            .iter_mut()
+            .for_each(|store| store.set_time(super::BEGIN + 10_000));
         if removes {
             let version = sites.stores[0].version();
             sites.stores[0].expire(0, super::BEGIN + 10_000, &version, 100);
             sites.heal();
         }
-        for (line, sum) in [("QUIPU.INCRBY k 5 ID x", 0), ("QUIPU.INCRBY k 2 ID y", 2), ("INCR k", 3)] {
-            assert_eq!(sites.call(1, line), Reply::Integer(sum), "{line}, removes: {removes}");
+        for (line, sum) in [
+            ("QUIPU.INCRBY k 5 ID x", 0),
+            ("QUIPU.INCRBY k 2 ID y", 2),
+            ("INCR k", 3),
+        ] {
+            assert_eq!(
+                sites.call(1, line),
+                Reply::Integer(sum),
+                "{line}, removes: {removes}"
+            );
         }
         sites.heal();
         assert_eq!(show(&sites.call(0, "GET k")), "3");
@@ -105,6 +145,11 @@ fn ids_need_the_newest_release_at_every_site() {
         &[b"QUIPU.INCRBY", b"k", b"1", b"ID", b"x"],
         &mut replies,
     );
-    assert!(show(&replies.take()[0]).starts_with("ERR some sites of the cluster run an older Quipu"));
-    assert_eq!(sites.stores.each_ref().map(|store| store.keys.remembered()), [0, 0]);
+    assert!(
+        show(&replies.take()[0]).starts_with("ERR some sites of the cluster run an older Quipu")
+    );
+    assert_eq!(
+        sites.stores.each_ref().map(|store| store.keys.remembered()),
+        [0, 0]
+    );
 }

@@ -37,7 +37,12 @@ fn the_elements_of_one_push_stay_together() {
     case("RPUSH l x", "LPUSH l a b", "LPUSH l c d", "d c b a x");
     case_of_both("RPUSH l x", "LPUSH l a", "RPUSH l b", "a x b");
     // Three pushes within a millisecond.
-    case("", "RPUSH l a; RPUSH l b; RPUSH l c", "RPUSH l d; RPUSH l e", "a b c d e");
+    case(
+        "",
+        "RPUSH l a; RPUSH l b; RPUSH l c",
+        "RPUSH l d; RPUSH l e",
+        "a b c d e",
+    );
 }
 
 #[test]
@@ -46,7 +51,12 @@ fn a_removal_of_elements_takes_what_it_had_seen() {
         case_of_both("RPUSH l x x x", removal, "RPUSH l x y", "x y");
     }
     case_of_both("RPUSH l 0 1 2 3 4", "LTRIM l 0 2", "RPUSH l 5", "0 1 2 5");
-    case_of_both("RPUSH l 0 1 2 3 4 5 6 7 8 9 10 11", "LTRIM l 0 9", "LTRIM l 5 -1", "5 6 7 8 9");
+    case_of_both(
+        "RPUSH l 0 1 2 3 4 5 6 7 8 9 10 11",
+        "LTRIM l 0 9",
+        "LTRIM l 5 -1",
+        "5 6 7 8 9",
+    );
 }
 
 #[test]
@@ -60,8 +70,18 @@ fn of_two_elements_at_one_index_the_later_stays() {
 
 #[test]
 fn inserted_elements_stay_at_their_place() {
-    case_of_both("RPUSH l 1 x 2", "LINSERT l BEFORE x a", "LREM l 0 x", "1 a 2");
-    case_of_both("RPUSH l 1 x 2", "LINSERT l BEFORE x a; LREM l 0 x", "RPUSH l 3", "1 a 2 3");
+    case_of_both(
+        "RPUSH l 1 x 2",
+        "LINSERT l BEFORE x a",
+        "LREM l 0 x",
+        "1 a 2",
+    );
+    case_of_both(
+        "RPUSH l 1 x 2",
+        "LINSERT l BEFORE x a; LREM l 0 x",
+        "RPUSH l 3",
+        "1 a 2 3",
+    );
     for (one, other) in [("BEFORE x", "AFTER 1"), ("BEFORE x", "BEFORE x")] {
         let mut sites = Sites::of(FORMAT);
         sites.call(0, "RPUSH l 1 x 2");
@@ -71,7 +91,10 @@ fn inserted_elements_stay_at_their_place() {
         sites.heal();
         let shown = [0, 1].map(|site| in_order(&sites.call(site, "LRANGE l 0 -1")));
         assert_eq!(shown[0], shown[1]);
-        assert!(["1 a b x 2", "1 b a x 2"].contains(&&*shown[0]), "{shown:?}");
+        assert!(
+            ["1 a b x 2", "1 b a x 2"].contains(&&*shown[0]),
+            "{shown:?}"
+        );
     }
 }
 
@@ -85,7 +108,12 @@ fn a_renamed_list_has_what_its_author_had_seen() {
 #[test]
 fn an_element_that_both_sites_take_is_removed_once() {
     case_of_both("RPUSH l a b", "LPOP l", "LPOP l", "b");
-    case_of_both("RPUSH k a b", "LMOVE k l LEFT RIGHT", "LMOVE k l LEFT RIGHT", "a a");
+    case_of_both(
+        "RPUSH k a b",
+        "LMOVE k l LEFT RIGHT",
+        "LMOVE k l LEFT RIGHT",
+        "a a",
+    );
 }
 
 #[test]
@@ -95,15 +123,25 @@ fn a_list_whose_only_element_goes_round_keeps_its_expiry() {
         sites.call(0, line);
     }
     sites.heal();
-    assert_eq!([0, 1].map(|site| show(&sites.call(site, "TTL l"))), ["1000", "1000"]);
+    assert_eq!(
+        [0, 1].map(|site| show(&sites.call(site, "TTL l"))),
+        ["1000", "1000"]
+    );
 }
 
 #[test]
 fn a_removal_of_many_elements_is_a_small_change() {
     let mut sites = Sites::of(FORMAT);
-    let elements = (0..5000).map(|number| number.to_string()).collect::<Vec<_>>().join(" ");
-    for (removal, left) in [("LPOP l 4000", 1000), ("LTRIM l -10 -2", 9), ("LREM l 0 x", 5000), ("DEL l", 0)]
-    {
+    let elements = (0..5000)
+        .map(|number| number.to_string())
+        .collect::<Vec<_>>()
+        .join(" ");
+    for (removal, left) in [
+        ("LPOP l 4000", 1000),
+        ("LTRIM l -10 -2", 9),
+        ("LREM l 0 x", 5000),
+        ("DEL l", 0),
+    ] {
         sites.call(0, "DEL l");
         sites.call(0, &format!("RPUSH l {elements}"));
         if removal.starts_with("LREM") {
@@ -123,9 +161,15 @@ fn a_removal_of_many_elements_is_a_small_change() {
 
 #[test]
 fn nothing_is_left_of_a_removed_list() {
-    for removal in
-        ["DEL l", "LPOP l 9", "LTRIM l 1 0", "LREM l 0 a", "RENAME l k; DEL k", "FLUSHALL", "EXPIRE l -1"]
-    {
+    for removal in [
+        "DEL l",
+        "LPOP l 9",
+        "LTRIM l 1 0",
+        "LREM l 0 a",
+        "RENAME l k; DEL k",
+        "FLUSHALL",
+        "EXPIRE l -1",
+    ] {
         let mut sites = Sites::of(FORMAT);
         for site in 0..2 {
             sites.call(site, "RPUSH l a a");
@@ -134,7 +178,11 @@ fn nothing_is_left_of_a_removed_list() {
         sites.heal();
         lines(removal).for_each(|line| _ = sites.call(0, line));
         sites.heal();
-        assert_eq!(sites.stores.each_ref().map(|store| store.keys.remembered()), [0, 0], "{removal}");
+        assert_eq!(
+            sites.stores.each_ref().map(|store| store.keys.remembered()),
+            [0, 0],
+            "{removal}"
+        );
     }
 }
 

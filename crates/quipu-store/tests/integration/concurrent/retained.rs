@@ -26,24 +26,43 @@ fn answers(sites: &mut Sites, question: &str) -> [String; 2] {
 }
 
 fn pass(sites: &mut Sites, seconds: u64) {
-    sites.stores.iter_mut().for_each(|store| store.set_time(BEGIN + 1000 * seconds));
+    sites
+        .stores
+        .iter_mut()
+        .for_each(|store| store.set_time(BEGIN + 1000 * seconds));
 }
 
 /// Checks the TTL after two concurrent commands on a key that had a TTL of 600 seconds.
 fn check(first: &str, write: &str, other: &str, ttl: &str) {
     for (one, two) in [(0, 1), (1, 0)] {
-        let mut sites =
-            Sites::apart(FORMAT, &format!("{first}; EXPIRE k 600"), (one, write), (two, other), 0);
-        assert_eq!(answers(&mut sites, "TTL k"), [ttl, ttl], "{first} | {write} || {other}");
+        let mut sites = Sites::apart(
+            FORMAT,
+            &format!("{first}; EXPIRE k 600"),
+            (one, write),
+            (two, other),
+            0,
+        );
+        assert_eq!(
+            answers(&mut sites, "TTL k"),
+            [ttl, ttl],
+            "{first} | {write} || {other}"
+        );
     }
 }
 
 #[test]
 fn every_write_keeps_its_ttl_against_every_removal() {
     for [first, write, last] in TYPES {
-        for removal in
-            ["DEL k", "UNLINK k", "FLUSHALL", "FLUSHDB", "RENAME k l", "MOVE k 1", "EXPIRE k 0", last]
-        {
+        for removal in [
+            "DEL k",
+            "UNLINK k",
+            "FLUSHALL",
+            "FLUSHDB",
+            "RENAME k l",
+            "MOVE k 1",
+            "EXPIRE k 0",
+            last,
+        ] {
             check(first, write, removal, "600");
         }
         check(first, write, "PERSIST k; DEL k", "600");
@@ -84,7 +103,13 @@ fn a_write_does_not_undo_a_concurrent_change_of_the_ttl() {
 #[test]
 fn a_shorter_ttl_ends_the_earlier_writes_and_leaves_later_ones_their_ttl() {
     let before = "SADD k x; EXPIRE k 600";
-    let mut sites = Sites::apart(FORMAT, before, (0, "EXPIRE k 10"), (1, "SADD k late"), 20_000);
+    let mut sites = Sites::apart(
+        FORMAT,
+        before,
+        (0, "EXPIRE k 10"),
+        (1, "SADD k late"),
+        20_000,
+    );
     pass(&mut sites, 20);
     assert_eq!(answers(&mut sites, "TTL k"), ["580", "580"]);
     sites.call(0, "EXPIRE k 900");
@@ -103,10 +128,16 @@ fn a_shorter_ttl_ends_the_earlier_writes_and_leaves_later_ones_their_ttl() {
 fn a_snapshot_tells_a_retained_ttl_from_one_that_was_set() {
     let mut sites = Sites::apart(FORMAT, "INCR k; EXPIRE k 600", (0, "INCR k"), (1, ""), 0);
     sites.call(0, "INCR k");
-    sites.on_the_way[1].extend(sites.stores[0].take_frames().map(|frame| frame.bytes.into_vec()));
+    sites.on_the_way[1].extend(
+        sites.stores[0]
+            .take_frames()
+            .map(|frame| frame.bytes.into_vec()),
+    );
     let me = ReplicaId::new(NodeName::new("a"), 2);
     let mut restored = Store::restore(me, 3, &sites.stores[0].snapshot_head()).unwrap();
-    restored.add_chunk(&sites.stores[0].snapshot_chunk(Cursor::default(), 1 << 20).0).unwrap();
+    restored
+        .add_chunk(&sites.stores[0].snapshot_chunk(Cursor::default(), 1 << 20).0)
+        .unwrap();
     sites.stores[0] = restored;
     sites.call(1, "EXPIRE k 10");
     sites.heal();
@@ -121,9 +152,15 @@ fn nothing_is_left_after_the_ttl_or_once_the_write_is_removed() {
     let version = sites.stores[0].version();
     sites.stores[0].expire(0, BEGIN + 700_000, &version, 10);
     sites.heal();
-    assert_eq!(sites.stores.each_ref().map(|store| store.keys.remembered()), [0, 0]);
+    assert_eq!(
+        sites.stores.each_ref().map(|store| store.keys.remembered()),
+        [0, 0]
+    );
     let sites = Sites::apart(FORMAT, before, (0, "DEL k"), (1, "SADD k y; SREM k y"), 0);
-    assert_eq!(sites.stores.each_ref().map(|store| store.keys.remembered()), [0, 0]);
+    assert_eq!(
+        sites.stores.each_ref().map(|store| store.keys.remembered()),
+        [0, 0]
+    );
 }
 
 #[test]
@@ -136,13 +173,21 @@ fn a_frame_repeats_a_ttl_once_and_only_if_it_must() {
         (FORMAT, true, "INCR k", 1),
         (5, false, "INCR k", 1),
     ] {
-        let mut sites =
-            Sites::apart(format, "INCR k; EXPIRE k 600; SADD s x; EXPIRE s 600", (0, ""), (1, ""), 0);
+        let mut sites = Sites::apart(
+            format,
+            "INCR k; EXPIRE k 600; SADD s x; EXPIRE s 600",
+            (0, ""),
+            (1, ""),
+            0,
+        );
         if is_alone {
             sites.stores[0].settle(&[]);
         }
         lines(commands).for_each(|line| _ = sites.call(0, line));
-        let count: usize = sites.stores[0].take_frames().map(|frame| keys_of(&frame.bytes).0.len()).sum();
+        let count: usize = sites.stores[0]
+            .take_frames()
+            .map(|frame| keys_of(&frame.bytes).0.len())
+            .sum();
         assert_eq!(count, changes, "{commands}");
     }
 }

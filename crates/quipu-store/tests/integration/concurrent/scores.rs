@@ -26,47 +26,161 @@ fn case_of_both(before: &str, one: &str, other: &str, question: &str, answer: &s
 fn written_scores_are_applied_in_the_order_of_the_clocks() {
     case("ZADD z 1 x", "ZADD z 5 x", "ZADD z 7 x", "ZSCORE z x", "7");
     case("ZADD z 1 x", "ZADD z 7 x", "ZADD z 5 x", "ZSCORE z x", "5");
-    case_of_both("ZADD z 1 x", "ZADD z GT 7 x", "ZADD z GT 5 x", "ZSCORE z x", "7");
-    case_of_both("ZADD z 9 x", "ZADD z LT 7 x", "ZADD z LT 5 x", "ZSCORE z x", "5");
-    case("ZADD z 1 x", "ZADD z 5 x", "ZADD z GT 7 x", "ZSCORE z x", "7");
-    case("ZADD z 1 x", "ZADD z 9 x", "ZADD z GT 7 x", "ZSCORE z x", "9");
-    case("ZADD z 1 x", "ZADD z GT 7 x", "ZADD z 5 x", "ZSCORE z x", "5");
+    case_of_both(
+        "ZADD z 1 x",
+        "ZADD z GT 7 x",
+        "ZADD z GT 5 x",
+        "ZSCORE z x",
+        "7",
+    );
+    case_of_both(
+        "ZADD z 9 x",
+        "ZADD z LT 7 x",
+        "ZADD z LT 5 x",
+        "ZSCORE z x",
+        "5",
+    );
+    case(
+        "ZADD z 1 x",
+        "ZADD z 5 x",
+        "ZADD z GT 7 x",
+        "ZSCORE z x",
+        "7",
+    );
+    case(
+        "ZADD z 1 x",
+        "ZADD z 9 x",
+        "ZADD z GT 7 x",
+        "ZSCORE z x",
+        "9",
+    );
+    case(
+        "ZADD z 1 x",
+        "ZADD z GT 7 x",
+        "ZADD z 5 x",
+        "ZSCORE z x",
+        "5",
+    );
     case("", "ZADD z NX 7 x", "ZADD z NX 5 x", "ZSCORE z x", "7");
 }
 
 #[test]
 fn increments_of_scores_add_up() {
-    case_of_both("ZADD z 1 x", "ZINCRBY z 2 x", "ZINCRBY z 3 x", "ZSCORE z x", "6");
-    case_of_both("", "ZINCRBY z .1 x", "ZINCRBY z .2 x; ZINCRBY z 1 x", "ZSCORE z x", "1.3");
-    case_of_both("ZADD z 4 x", "ZADD z 10 x", "ZINCRBY z 2 x", "ZSCORE z x", "12");
+    case_of_both(
+        "ZADD z 1 x",
+        "ZINCRBY z 2 x",
+        "ZINCRBY z 3 x",
+        "ZSCORE z x",
+        "6",
+    );
+    case_of_both(
+        "",
+        "ZINCRBY z .1 x",
+        "ZINCRBY z .2 x; ZINCRBY z 1 x",
+        "ZSCORE z x",
+        "1.3",
+    );
+    case_of_both(
+        "ZADD z 4 x",
+        "ZADD z 10 x",
+        "ZINCRBY z 2 x",
+        "ZSCORE z x",
+        "12",
+    );
     // An increment with an infinite result is a write, and so is one with too many decimal places.
-    case("ZADD z 1 x", "ZINCRBY z +inf x", "ZINCRBY z -inf x", "ZSCORE z x", "-inf");
-    case("ZADD z 0 x", "ZINCRBY z 1e-30 x", "ZINCRBY z 2e-30 x", "ZRANGEBYSCORE z 2e-30 2e-30", "{x}");
+    case(
+        "ZADD z 1 x",
+        "ZINCRBY z +inf x",
+        "ZINCRBY z -inf x",
+        "ZSCORE z x",
+        "-inf",
+    );
+    case(
+        "ZADD z 0 x",
+        "ZINCRBY z 1e-30 x",
+        "ZINCRBY z 2e-30 x",
+        "ZRANGEBYSCORE z 2e-30 2e-30",
+        "{x}",
+    );
 }
 
 #[test]
 fn removals_of_members_take_what_they_had_seen() {
-    case_of_both("ZADD z 4.1 x", "ZREM z x", "ZINCRBY z 2 x", "ZSCORE z x", "2");
-    case_of_both("ZADD z 4.1 x", "ZREMRANGEBYSCORE z 0 10", "ZINCRBY z 2 x", "ZSCORE z x", "2");
-    case_of_both("ZINCRBY z 4 x", "ZREM z x", "ZINCRBY z 2 x", "ZSCORE z x", "2");
-    case_of_both("ZADD z 5 x", "ZREMRANGEBYSCORE z 0 10", "ZADD z 20 x", "ZSCORE z x", "20");
-    case_of_both("ZADD z 1 a 2 b", "ZREMRANGEBYRANK z 0 -2", "ZADD z 1 y", "ZRANGE z 0 -1", "{b y}");
-    case_of_both("ZADD z 1 a 2 b", "DEL z", "ZADD z 1 y", "ZRANGE z 0 -1", "{y}");
+    case_of_both(
+        "ZADD z 4.1 x",
+        "ZREM z x",
+        "ZINCRBY z 2 x",
+        "ZSCORE z x",
+        "2",
+    );
+    case_of_both(
+        "ZADD z 4.1 x",
+        "ZREMRANGEBYSCORE z 0 10",
+        "ZINCRBY z 2 x",
+        "ZSCORE z x",
+        "2",
+    );
+    case_of_both(
+        "ZINCRBY z 4 x",
+        "ZREM z x",
+        "ZINCRBY z 2 x",
+        "ZSCORE z x",
+        "2",
+    );
+    case_of_both(
+        "ZADD z 5 x",
+        "ZREMRANGEBYSCORE z 0 10",
+        "ZADD z 20 x",
+        "ZSCORE z x",
+        "20",
+    );
+    case_of_both(
+        "ZADD z 1 a 2 b",
+        "ZREMRANGEBYRANK z 0 -2",
+        "ZADD z 1 y",
+        "ZRANGE z 0 -1",
+        "{b y}",
+    );
+    case_of_both(
+        "ZADD z 1 a 2 b",
+        "DEL z",
+        "ZADD z 1 y",
+        "ZRANGE z 0 -1",
+        "{y}",
+    );
     case_of_both("ZINCRBY z 4 x", "DEL z", "ZINCRBY z 2 x", "ZSCORE z x", "2");
-    case_of_both("ZINCRBY z 4 x", "SET z v; DEL z", "ZINCRBY z 2 x", "ZSCORE z x", "2");
+    case_of_both(
+        "ZINCRBY z 4 x",
+        "SET z v; DEL z",
+        "ZINCRBY z 2 x",
+        "ZSCORE z x",
+        "2",
+    );
     case_of_both("ZADD z 5 x", "ZREM z x", "ZADD z 5 x", "ZSCORE z x", "5");
 }
 
 /// Without a home, both sites take the same member.
 #[test]
 fn a_member_that_both_sites_take_is_removed_once() {
-    case_of_both("ZADD z 1 a 2 b", "ZPOPMIN z", "ZPOPMIN z", "ZRANGE z 0 -1", "{b}");
+    case_of_both(
+        "ZADD z 1 a 2 b",
+        "ZPOPMIN z",
+        "ZPOPMIN z",
+        "ZRANGE z 0 -1",
+        "{b}",
+    );
 }
 
 #[test]
 fn nothing_is_left_of_a_removed_sorted_set() {
-    for removal in ["DEL z", "ZREM z a b", "ZREMRANGEBYRANK z 0 -1", "ZPOPMIN z 2", "FLUSHALL", "EXPIRE z -1"]
-    {
+    for removal in [
+        "DEL z",
+        "ZREM z a b",
+        "ZREMRANGEBYRANK z 0 -1",
+        "ZPOPMIN z 2",
+        "FLUSHALL",
+        "EXPIRE z -1",
+    ] {
         let mut sites = Sites::of(FORMAT);
         for site in 0..2 {
             sites.call(site, "ZINCRBY z 3 a");
@@ -75,7 +189,11 @@ fn nothing_is_left_of_a_removed_sorted_set() {
         sites.heal();
         sites.call(0, removal);
         sites.heal();
-        assert_eq!(sites.stores.each_ref().map(|store| store.keys.remembered()), [0, 0], "{removal}");
+        assert_eq!(
+            sites.stores.each_ref().map(|store| store.keys.remembered()),
+            [0, 0],
+            "{removal}"
+        );
     }
 }
 
@@ -83,7 +201,12 @@ fn nothing_is_left_of_a_removed_sorted_set() {
 fn sorted_sets_need_the_newest_release_at_every_site() {
     let mut sites = Sites::new();
     let mut replies = Replies::default();
-    for line in ["ZADD z 1 a", "ZINCRBY z 1 a", "ZUNIONSTORE z 1 y", "ZRANGESTORE z y 0 1"] {
+    for line in [
+        "ZADD z 1 a",
+        "ZINCRBY z 1 a",
+        "ZUNIONSTORE z 1 y",
+        "ZRANGESTORE z y 0 1",
+    ] {
         let args: Vec<&[u8]> = line.split(' ').map(str::as_bytes).collect();
         execute(&mut sites.stores[0], Database::STORED, &args, &mut replies);
         let text = "ERR some sites of the cluster run an older Quipu, which has no sorted sets";

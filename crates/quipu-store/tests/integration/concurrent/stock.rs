@@ -11,9 +11,13 @@ fn shops() -> Sites {
 fn shops_of(format: u8) -> Sites {
     let mut sites = Sites::of(format);
     for (site, other) in [(0, "b"), (1, "a")] {
-        sites.stores[site].directories.set_own(vec![site as u64 + 1]);
+        sites.stores[site]
+            .directories
+            .set_own(vec![site as u64 + 1]);
         sites.stores[site].peers.note_linked(other, true);
-        sites.stores[site].directories.note_other(other, 2 - site as u64);
+        sites.stores[site]
+            .directories
+            .note_other(other, 2 - site as u64);
     }
     sites.call(0, "QUIPU.STOCK ADD k 10");
     sites.heal();
@@ -34,7 +38,11 @@ fn sales_gifts_and_additions_add_up() {
     let mut sites = shops();
     assert_eq!(sites.call(0, "QUIPU.STOCK GIVE k 4 b"), Reply::Integer(6));
     assert_eq!(sites.call(0, "QUIPU.STOCK TAKE k 1"), Reply::Integer(9));
-    assert_eq!(sites.call(1, "QUIPU.STOCK TAKE k 1"), Reply::Null, "the gift has not arrived");
+    assert_eq!(
+        sites.call(1, "QUIPU.STOCK TAKE k 1"),
+        Reply::Null,
+        "the gift has not arrived"
+    );
     sites.call(1, "QUIPU.STOCK ADD k 5");
     assert_eq!(shown(&mut sites), [(5, 14), (9, 14)]);
 }
@@ -55,11 +63,17 @@ fn a_repeated_sale_counts_once() {
     sites.call(0, "QUIPU.STOCK GIVE k 5 b");
     sites.heal();
     for _ in 0..2 {
-        assert_eq!(sites.call(0, "QUIPU.STOCK TAKE k 2 ID order:7"), Reply::Integer(8));
+        assert_eq!(
+            sites.call(0, "QUIPU.STOCK TAKE k 2 ID order:7"),
+            Reply::Integer(8)
+        );
     }
     sites.heal();
     // The client repeats it at the other site, which has not sold anything.
-    assert_eq!(sites.call(1, "QUIPU.STOCK TAKE k 2 ID order:7"), Reply::Integer(8));
+    assert_eq!(
+        sites.call(1, "QUIPU.STOCK TAKE k 2 ID order:7"),
+        Reply::Integer(8)
+    );
     assert_eq!(sites.call(1, "GET k:sold"), Reply::Bulk(b"2".to_vec()));
     assert_eq!(shown(&mut sites), [(3, 8), (5, 8)]);
 }
@@ -133,10 +147,17 @@ fn a_refund_stays_in_the_generation_from_which_it_is_sold() {
 fn a_dump_has_the_refunds() {
     let mut sites = sold_twice();
     sites.heal();
-    let Reply::Bulk(dump) = sites.call(0, "DUMP k") else { panic!("the key exists") };
+    let Reply::Bulk(dump) = sites.call(0, "DUMP k") else {
+        panic!("the key exists")
+    };
 
     let restore = [b"RESTORE".as_slice(), b"copy", b"0", &dump];
-    execute(&mut sites.stores[0], Database::STORED, &restore, &mut Replies::default());
+    execute(
+        &mut sites.stores[0],
+        Database::STORED,
+        &restore,
+        &mut Replies::default(),
+    );
 
     assert_eq!(quipu_store::stock_of(&sites.stores[0], b"copy").left(), 8);
 }
@@ -154,7 +175,10 @@ fn the_next_stock_gets_no_refund_of_a_removed_one() {
 #[test]
 fn a_gift_does_not_outlive_the_removal_of_a_stock_from_before_generations() {
     let mut sites = shops_of(5);
-    sites.stores.iter_mut().for_each(|store| store.write_format(FORMAT));
+    sites
+        .stores
+        .iter_mut()
+        .for_each(|store| store.write_format(FORMAT));
 
     sites.call(0, "QUIPU.STOCK GIVE k 5 b");
     sites.call(1, "DEL k");
@@ -225,7 +249,10 @@ fn an_addition_beside_a_removal_is_shown_as_lost() {
 fn a_sale_after_an_unknown_expiry_brings_no_units_back() {
     let mut sites = shops();
     sites.call(1, "PEXPIRE k 1000");
-    sites.stores.iter_mut().for_each(|store| store.set_time(BEGIN + 2000));
+    sites
+        .stores
+        .iter_mut()
+        .for_each(|store| store.set_time(BEGIN + 2000));
     sites.call(0, "QUIPU.STOCK TAKE k 1");
     sites.call(1, "QUIPU.STOCK ADD k 3");
     assert_eq!(shown(&mut sites), [(0, 3), (3, 3)]);
@@ -249,10 +276,21 @@ fn a_site_whose_clock_is_behind_waits_for_the_beginning_of_a_stock() {
 #[test]
 fn a_stock_gets_another_name_only_at_a_site_that_has_all_of_it() {
     let mut sites = shops();
-    for args in [["RENAME", "k", "j"], ["RENAMENX", "k", "j"], ["MOVE", "k", "1"]] {
+    for args in [
+        ["RENAME", "k", "j"],
+        ["RENAMENX", "k", "j"],
+        ["MOVE", "k", "1"],
+    ] {
         let mut replies = Replies::default();
-        execute(&mut sites.stores[1], Database::STORED, &args.map(str::as_bytes), &mut replies);
-        assert!(matches!(&replies.take()[..], [Reply::Error(error)] if error.starts_with("ERR a has units")));
+        execute(
+            &mut sites.stores[1],
+            Database::STORED,
+            &args.map(str::as_bytes),
+            &mut replies,
+        );
+        assert!(
+            matches!(&replies.take()[..], [Reply::Error(error)] if error.starts_with("ERR a has units"))
+        );
     }
     sites.call(0, "RENAME k j");
     sites.call(0, "RENAME j k");
@@ -263,7 +301,9 @@ fn a_stock_gets_another_name_only_at_a_site_that_has_all_of_it() {
 fn a_gift_beside_a_restore_is_no_part_of_the_restored_stock() {
     for is_dump in [false, true] {
         let mut sites = shops();
-        let Reply::Bulk(dump) = sites.call(1, "DUMP k") else { panic!("the key exists") };
+        let Reply::Bulk(dump) = sites.call(1, "DUMP k") else {
+            panic!("the key exists")
+        };
         sites.call(1, "COPY k saved");
         sites.call(0, "QUIPU.STOCK GIVE k 7 b");
         if is_dump {
@@ -283,9 +323,14 @@ fn a_gift_beside_a_restore_is_no_part_of_the_restored_stock() {
 #[test]
 fn a_stock_of_format_5_is_sold_until_it_is_replaced() {
     let mut sites = shops_of(5);
-    let Reply::Array(fields) = sites.call(0, "HKEYS k") else { panic!("a stock is a hash") };
+    let Reply::Array(fields) = sites.call(0, "HKEYS k") else {
+        panic!("a stock is a hash")
+    };
     assert_eq!(fields, [Reply::Bulk(b"a:0000000000000001".to_vec())]);
-    sites.stores.iter_mut().for_each(|store| store.write_format(FORMAT));
+    sites
+        .stores
+        .iter_mut()
+        .for_each(|store| store.write_format(FORMAT));
     sites.call(1, "QUIPU.STOCK ADD k 2");
     assert_eq!(shown(&mut sites), [(10, 12), (2, 12)]);
     sites.call(0, "QUIPU.STOCK GIVE k 7 b");
@@ -343,10 +388,18 @@ fn no_mix_of_removals_and_expiries_makes_units() {
                 _ => {}
             }
         }
-        sites.stores.iter_mut().for_each(|store| store.set_time(now + 1500));
+        sites
+            .stores
+            .iter_mut()
+            .for_each(|store| store.set_time(now + 1500));
         let left: i64 = shown(&mut sites).iter().map(|(here, _)| here).sum();
-        let sum =
-            |all: bool| added.iter().filter(|(.., is_removed)| all || !is_removed).map(|one| one.0).sum();
+        let sum = |all: bool| {
+            added
+                .iter()
+                .filter(|(.., is_removed)| all || !is_removed)
+                .map(|one| one.0)
+                .sum()
+        };
         assert!(
             left <= sum(false) && sold + left <= sum(true),
             "seed {seed}: {sold} sold, {left} left of {added:?}"
@@ -364,8 +417,15 @@ fn a_sale_stays_while_an_absent_site_can_prolong_the_stock() {
     let id = ReplicaId::new(NodeName::new("c"), 1);
     let source = &sites.stores[0];
     let mut absent = Store::restore(id, 7, &source.snapshot_head()).unwrap();
-    absent.add_chunk(&source.snapshot_chunk(Cursor::default(), 1000).0).unwrap();
-    execute(&mut absent, Database::STORED, &[b"PERSIST", b"k"], &mut Replies::default());
+    absent
+        .add_chunk(&source.snapshot_chunk(Cursor::default(), 1000).0)
+        .unwrap();
+    execute(
+        &mut absent,
+        Database::STORED,
+        &[b"PERSIST", b"k"],
+        &mut Replies::default(),
+    );
     sites.stores[1].set_time(BEGIN + 2000);
     sites.call(1, "QUIPU.STOCK TAKE k 5");
     sites.heal();
@@ -374,7 +434,10 @@ fn a_sale_stays_while_an_absent_site_can_prolong_the_stock() {
         store.expire(BEGIN + 1000, BEGIN + 9000, &store.version(), 10);
     }
     for frame in absent.take_frames() {
-        sites.on_the_way.iter_mut().for_each(|frames| frames.push(frame.bytes.to_vec()));
+        sites
+            .on_the_way
+            .iter_mut()
+            .for_each(|frames| frames.push(frame.bytes.to_vec()));
     }
     assert_eq!(shown(&mut sites), [(5, 5), (0, 5)]);
 }

@@ -10,11 +10,21 @@ fn entries(sites: &mut Sites, site: usize) -> String {
         Reply::Bulk(text) => String::from_utf8_lossy(text).into_owned(),
         other => format!("{other:?}"),
     };
-    let Reply::Array(entries) = sites.call(site, "XRANGE x - +") else { panic!("a range is a list") };
+    let Reply::Array(entries) = sites.call(site, "XRANGE x - +") else {
+        panic!("a range is a list")
+    };
     let entry = |entry: &Reply| {
-        let Reply::Array(parts) = entry else { panic!("an entry has two parts") };
-        let Reply::Array(texts) = &parts[1] else { panic!("an entry has texts") };
-        format!("{}:{}", text(&parts[0]), texts.iter().map(text).collect::<Vec<_>>().join(" "))
+        let Reply::Array(parts) = entry else {
+            panic!("an entry has two parts")
+        };
+        let Reply::Array(texts) = &parts[1] else {
+            panic!("an entry has texts")
+        };
+        format!(
+            "{}:{}",
+            text(&parts[0]),
+            texts.iter().map(text).collect::<Vec<_>>().join(" ")
+        )
     };
     entries.iter().map(entry).collect::<Vec<_>>().join(", ")
 }
@@ -24,14 +34,23 @@ fn case(before: &str, one: &str, other: &str, after: &str) {
     for (first, second) in [(0, 1), (1, 0)] {
         let mut sites = Sites::apart(FORMAT, before, (first, one), (second, other), 1);
         for site in 0..2 {
-            assert_eq!(entries(&mut sites, site), after, "{before} | {one} || {other}, site {site}");
+            assert_eq!(
+                entries(&mut sites, site),
+                after,
+                "{before} | {one} || {other}, site {site}"
+            );
         }
     }
 }
 
 #[test]
 fn entries_of_both_sites_stay() {
-    case("XADD x 1-1 f a", "XADD x 5-1 f b", "XADD x 3-1 f c", "1-1:f a, 3-1:f c, 5-1:f b");
+    case(
+        "XADD x 1-1 f a",
+        "XADD x 5-1 f b",
+        "XADD x 3-1 f c",
+        "1-1:f a, 3-1:f c, 5-1:f b",
+    );
     // Both are under one id. If they are the same, there is one.
     case("", "XADD x 5-1 f b", "XADD x 5-1 f c", "5-1:f b f c");
     case("", "XADD x 5-1 f b", "XADD x 5-1 f b", "5-1:f b");
@@ -39,11 +58,31 @@ fn entries_of_both_sites_stay() {
 
 #[test]
 fn a_removal_takes_the_entries_that_it_had_seen() {
-    for removal in ["XTRIM x MAXLEN 0", "XDEL x 1-1 2-1", "DEL x", "XTRIM x MINID 9"] {
-        case("XADD x 1-1 f a; XADD x 2-1 f b", removal, "XADD x 3-1 f c", "3-1:f c");
+    for removal in [
+        "XTRIM x MAXLEN 0",
+        "XDEL x 1-1 2-1",
+        "DEL x",
+        "XTRIM x MINID 9",
+    ] {
+        case(
+            "XADD x 1-1 f a; XADD x 2-1 f b",
+            removal,
+            "XADD x 3-1 f c",
+            "3-1:f c",
+        );
     }
-    case("XADD x 1-1 f a", "XADD x MAXLEN 1 2-1 f b", "XADD x MAXLEN 1 3-1 f c", "2-1:f b, 3-1:f c");
-    case("XADD x 1-1 f a; XADD x 1-2 f a", "XDEL x 1-1", "XTRIM x MAXLEN 1", "1-2:f a");
+    case(
+        "XADD x 1-1 f a",
+        "XADD x MAXLEN 1 2-1 f b",
+        "XADD x MAXLEN 1 3-1 f c",
+        "2-1:f b, 3-1:f c",
+    );
+    case(
+        "XADD x 1-1 f a; XADD x 1-2 f a",
+        "XDEL x 1-1",
+        "XTRIM x MAXLEN 1",
+        "1-2:f a",
+    );
 }
 
 #[test]
@@ -55,22 +94,34 @@ fn sites_never_choose_the_same_id() {
     sites.heal();
     for _ in 0..3 {
         for site in [0, 1, 0, 1] {
-            let Reply::Bulk(id) = sites.call(site, "XADD x * f v") else { panic!("there is an id") };
+            let Reply::Bulk(id) = sites.call(site, "XADD x * f v") else {
+                panic!("there is an id")
+            };
             known.push(String::from_utf8(id).unwrap());
         }
         sites.heal();
     }
     // The first site counted as Redis does until it knew the other one.
-    assert_eq!((&*known[0], &*known[2]), (&*format!("{BEGIN}-0"), &*format!("{BEGIN}-1")));
+    assert_eq!(
+        (&*known[0], &*known[2]),
+        (&*format!("{BEGIN}-0"), &*format!("{BEGIN}-1"))
+    );
     known.sort_unstable();
     known.dedup();
     assert_eq!(known.len(), 12);
-    assert_eq!([0, 1].map(|site| sites.call(site, "XLEN x")), [Reply::Integer(12), Reply::Integer(12)]);
+    assert_eq!(
+        [0, 1].map(|site| sites.call(site, "XLEN x")),
+        [Reply::Integer(12), Reply::Integer(12)]
+    );
 }
 
 #[test]
 fn a_trim_is_a_small_change() {
-    for trim in ["XTRIM x MAXLEN 1000", "XTRIM x MAXLEN ~ 1000 LIMIT 0", "DEL x"] {
+    for trim in [
+        "XTRIM x MAXLEN 1000",
+        "XTRIM x MAXLEN ~ 1000 LIMIT 0",
+        "DEL x",
+    ] {
         let mut sites = Sites::of(FORMAT);
         (0..5000).for_each(|_| _ = sites.call(0, "XADD x * f v"));
         sites.heal();
@@ -99,7 +150,11 @@ fn an_empty_stream_exists_until_it_is_removed() {
         assert_eq!(sites.call(1, "EXISTS x"), Reply::Integer(1));
         lines(removal).for_each(|line| _ = sites.call(0, line));
         sites.heal();
-        assert_eq!(sites.stores.each_ref().map(|store| store.keys.remembered()), [0, 0], "{removal}");
+        assert_eq!(
+            sites.stores.each_ref().map(|store| store.keys.remembered()),
+            [0, 0],
+            "{removal}"
+        );
     }
 }
 
@@ -119,7 +174,11 @@ fn case_of_group(before: &str, one: &str, other: &str, after: Option<&str>) {
                 Reply::Array(parts) => &parts[..2],
                 _ => &[],
             });
-            assert_eq!(texts.map(show).collect::<Vec<_>>().join(" "), after, "{one} || {other}, site {site}");
+            assert_eq!(
+                texts.map(show).collect::<Vec<_>>().join(" "),
+                after,
+                "{one} || {other}, site {site}"
+            );
         }
     }
 }
@@ -129,13 +188,35 @@ fn entries_of_a_group_belong_to_the_last_who_took_them() {
     let before = "XADD x 1-1 f a; XADD x 1-2 f b; XGROUP CREATE x g 0";
     let taken = format!("{before}; XREADGROUP GROUP g c STREAMS x >");
     // Without a home, both consumers get the entries.
-    let read = ["XREADGROUP GROUP g d STREAMS x >", "XREADGROUP GROUP g e STREAMS x >"];
+    let read = [
+        "XREADGROUP GROUP g d STREAMS x >",
+        "XREADGROUP GROUP g e STREAMS x >",
+    ];
     case_of_group(before, read[0], read[1], Some("1-1 e 1-2 e"));
-    case_of_group(&taken, "XCLAIM x g d 0 1-1", "XCLAIM x g e 0 1-1", Some("1-1 e 1-2 c"));
-    case_of_group(&taken, "XACK x g 1-1 1-2", "XCLAIM x g d 0 1-1", Some("1-1 d"));
-    case_of_group(&taken, "XGROUP DELCONSUMER x g c", "XCLAIM x g d 0 1-1", Some("1-1 d"));
+    case_of_group(
+        &taken,
+        "XCLAIM x g d 0 1-1",
+        "XCLAIM x g e 0 1-1",
+        Some("1-1 e 1-2 c"),
+    );
+    case_of_group(
+        &taken,
+        "XACK x g 1-1 1-2",
+        "XCLAIM x g d 0 1-1",
+        Some("1-1 d"),
+    );
+    case_of_group(
+        &taken,
+        "XGROUP DELCONSUMER x g c",
+        "XCLAIM x g d 0 1-1",
+        Some("1-1 d"),
+    );
     for removal in ["DEL x; XADD x 9-1 f v", "XGROUP DESTROY x g"] {
-        for command in ["XACK x g 1-1", "XREADGROUP GROUP g d STREAMS x 0", "XGROUP SETID x g 0"] {
+        for command in [
+            "XACK x g 1-1",
+            "XREADGROUP GROUP g d STREAMS x 0",
+            "XGROUP SETID x g 0",
+        ] {
             case_of_group(&taken, removal, command, None);
         }
     }
@@ -144,10 +225,19 @@ fn entries_of_a_group_belong_to_the_last_who_took_them() {
 #[test]
 fn a_late_entry_is_kept_until_the_group_has_read_it() {
     let read = "XADD s 5-1 a 1; XREADGROUP GROUP g c STREAMS s >";
-    let mut sites = Sites::apart(FORMAT, "XGROUP CREATE s g 0 MKSTREAM", (0, read), (1, "XADD s 2-1 a 2"), 0);
+    let mut sites = Sites::apart(
+        FORMAT,
+        "XGROUP CREATE s g 0 MKSTREAM",
+        (0, read),
+        (1, "XADD s 2-1 a 2"),
+        0,
+    );
     assert_eq!(show(&sites.call(0, "XDELEX s ACKED IDS 1 2-1")), "{2}");
     sites.call(0, "XREADGROUP GROUP g c STREAMS s >");
-    assert_eq!(show(&sites.call(0, "XACKDEL s g ACKED IDS 2 2-1 5-1")), "{1 1}");
+    assert_eq!(
+        show(&sites.call(0, "XACKDEL s g ACKED IDS 2 2-1 5-1")),
+        "{1 1}"
+    );
     sites.heal();
     assert_eq!(show(&sites.call(1, "XLEN s")), "0");
 }

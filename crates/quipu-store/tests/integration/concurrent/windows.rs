@@ -9,7 +9,10 @@ const NOW: u64 = 1_700_000_040_000;
 
 fn sites(format: u8) -> Sites {
     let mut sites = Sites::of(format);
-    sites.stores.iter_mut().for_each(|store| store.set_time(NOW));
+    sites
+        .stores
+        .iter_mut()
+        .for_each(|store| store.set_time(NOW));
     sites
 }
 
@@ -23,15 +26,30 @@ fn the_events_of_both_sites_add_up_also_late_ones() {
         assert_eq!(sites.call(1, &late), Reply::Integer(7));
         // An hour has passed, and a clock is ahead.
         assert_eq!(
-            sites.call(1, &format!("QUIPU.WINDOW ADD views 50 AT {}", NOW - 3_600_000)),
+            sites.call(
+                1,
+                &format!("QUIPU.WINDOW ADD views 50 AT {}", NOW - 3_600_000)
+            ),
             Reply::Integer(7)
         );
-        assert_eq!(sites.call(1, &format!("QUIPU.WINDOW ADD views 1 AT {}", NOW + 5_000)), Reply::Integer(8));
+        assert_eq!(
+            sites.call(1, &format!("QUIPU.WINDOW ADD views 1 AT {}", NOW + 5_000)),
+            Reply::Integer(8)
+        );
         sites.heal();
         for site in 0..2 {
-            assert_eq!(sites.call(site, "QUIPU.WINDOW COUNT views"), Reply::Integer(10));
-            assert_eq!(sites.call(site, "QUIPU.WINDOW COUNT views LAST 60"), Reply::Integer(6));
-            assert_eq!(sites.call(site, "QUIPU.WINDOW COUNT other"), Reply::Integer(0));
+            assert_eq!(
+                sites.call(site, "QUIPU.WINDOW COUNT views"),
+                Reply::Integer(10)
+            );
+            assert_eq!(
+                sites.call(site, "QUIPU.WINDOW COUNT views LAST 60"),
+                Reply::Integer(6)
+            );
+            assert_eq!(
+                sites.call(site, "QUIPU.WINDOW COUNT other"),
+                Reply::Integer(0)
+            );
         }
     }
 }
@@ -48,7 +66,11 @@ fn a_wrong_option_is_refused() {
             &line.split(' ').map(str::as_bytes).collect::<Vec<_>>(),
             &mut replies,
         );
-        assert_eq!(replies.take(), [Reply::Error(expected.to_owned())], "{option}");
+        assert_eq!(
+            replies.take(),
+            [Reply::Error(expected.to_owned())],
+            "{option}"
+        );
     };
     for time in [NOW / 1000, NOW * 1000, 0] {
         let unit = "ERR AT takes milliseconds since 1970, such as 1700000000000, not seconds or microseconds";
@@ -58,7 +80,10 @@ fn a_wrong_option_is_refused() {
     let ahead = "ERR AT is more than ten minutes ahead of the server's clock";
     refused(&format!("AT {}", NOW + 3_600_000), ahead);
     for length in ["0", "-5", "316224001"] {
-        refused(&format!("LAST {length}"), "ERR LAST takes 1 to 316224000 seconds (ten years)");
+        refused(
+            &format!("LAST {length}"),
+            "ERR LAST takes 1 to 316224000 seconds (ten years)",
+        );
     }
     assert_eq!(sites.call(0, "QUIPU.WINDOW COUNT views"), Reply::Integer(0));
 }
@@ -72,11 +97,17 @@ fn a_window_keeps_its_length() {
         sites.heal();
         assert_eq!(sites.call(1, "QUIPU.WINDOW COUNT day"), Reply::Integer(5));
         assert_eq!(sites.call(1, "QUIPU.WINDOW ADD day 1"), Reply::Integer(6));
-        assert_eq!(sites.call(1, "QUIPU.WINDOW COUNT day LAST 3600"), Reply::Integer(1));
+        assert_eq!(
+            sites.call(1, "QUIPU.WINDOW COUNT day LAST 3600"),
+            Reply::Integer(1)
+        );
         sites.heal();
         // Another site removes the window. The next bucket brings its length again.
         sites.call(0, "DEL day");
-        sites.stores.iter_mut().for_each(|store| store.set_time(NOW + 3_600_000));
+        sites
+            .stores
+            .iter_mut()
+            .for_each(|store| store.set_time(NOW + 3_600_000));
         assert_eq!(sites.call(1, "QUIPU.WINDOW ADD day 2"), Reply::Integer(8));
         sites.heal();
         sites.stores[0].set_time(NOW + 10_800_000);
@@ -89,13 +120,21 @@ fn old_buckets_go_by_themselves() {
     let mut sites = sites(FORMAT);
     for minute in 0..300 {
         let site = minute % 2;
-        sites.stores.iter_mut().for_each(|store| store.set_time(NOW + 60_000 * minute as u64));
+        sites
+            .stores
+            .iter_mut()
+            .for_each(|store| store.set_time(NOW + 60_000 * minute as u64));
         sites.call(site, "QUIPU.WINDOW ADD views 1");
         sites.heal();
-        let Reply::Integer(buckets) = sites.call(site, "HLEN views") else { panic!("a number") };
+        let Reply::Integer(buckets) = sites.call(site, "HLEN views") else {
+            panic!("a number")
+        };
         assert!(buckets <= 62, "{buckets} buckets");
     }
-    assert_eq!(sites.call(0, "QUIPU.WINDOW COUNT views"), Reply::Integer(60));
+    assert_eq!(
+        sites.call(0, "QUIPU.WINDOW COUNT views"),
+        Reply::Integer(60)
+    );
     sites.stores[0].set_time(NOW + 60_000 * 361);
     assert_eq!(sites.call(0, "EXISTS views"), Reply::Integer(0));
 }
@@ -107,7 +146,10 @@ fn a_window_can_have_any_length() {
         sites.stores[0].set_time(BEGIN + 1000 * second);
         sites.call(0, "QUIPU.WINDOW ADD calls 1 LAST 10");
     }
-    assert_eq!(sites.call(0, "QUIPU.WINDOW COUNT calls LAST 10"), Reply::Integer(10));
+    assert_eq!(
+        sites.call(0, "QUIPU.WINDOW COUNT calls LAST 10"),
+        Reply::Integer(10)
+    );
 }
 
 #[test]
@@ -115,7 +157,10 @@ fn another_hash_is_no_window() {
     let mut sites = sites(FORMAT);
     for (key, field) in [("user", "name"), ("ids", "42")] {
         sites.call(0, &format!("HSET {key} {field} 1"));
-        for line in [format!("QUIPU.WINDOW ADD {key} 1"), format!("QUIPU.WINDOW COUNT {key}")] {
+        for line in [
+            format!("QUIPU.WINDOW ADD {key} 1"),
+            format!("QUIPU.WINDOW COUNT {key}"),
+        ] {
             let args: Vec<&[u8]> = line.split(' ').map(str::as_bytes).collect();
             let mut replies = Replies::default();
             execute(&mut sites.stores[0], Database::STORED, &args, &mut replies);

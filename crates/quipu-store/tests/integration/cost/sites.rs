@@ -27,12 +27,25 @@ impl Sites {
             store.set_time(NOW);
             store
         });
-        let mut sites = Self { stores, database: Database::STORED, sizes: (size, shorter), last: Vec::new() };
-        Script::load(&mut sites.stores[0], b"return redis.call('HGET', KEYS[1], 'f1')").unwrap();
+        let mut sites = Self {
+            stores,
+            database: Database::STORED,
+            sizes: (size, shorter),
+            last: Vec::new(),
+        };
+        Script::load(
+            &mut sites.stores[0],
+            b"return redis.call('HGET', KEYS[1], 'f1')",
+        )
+        .unwrap();
         let library = "#!lua name=costs\nredis.register_function{function_name = 'field', flags = {'no-writes'}, \
             callback = function(keys) return redis.call('HGET', keys[1], 'f1') end}";
         let mut replies = Replies::default();
-        quipu_store::run_function_command(&mut sites.stores[0], &[b"LOAD", library.as_bytes()], &mut replies);
+        quipu_store::run_function_command(
+            &mut sites.stores[0],
+            &[b"LOAD", library.as_bytes()],
+            &mut replies,
+        );
         sites.check("FUNCTION LOAD", replies);
         sites
     }
@@ -48,7 +61,9 @@ impl Sites {
                     .iter_mut()
                     .for_each(|store| store.set_time(store.now() + millis.parse::<u64>().unwrap()));
             }
-            Some(("both", line)) => [0, 1].into_iter().for_each(|site| self.repeat(site, line, run)),
+            Some(("both", line)) => [0, 1]
+                .into_iter()
+                .for_each(|site| self.repeat(site, line, run)),
             _ => self.repeat(0, line, run),
         }
         for (from, to) in [(0, 1), (1, 0)] {
@@ -58,10 +73,16 @@ impl Sites {
     }
 
     /// Passes the command to `measured`, and then the application of its changes. Returns true if there are any.
-    pub(super) fn measure(&mut self, line: &str, run: usize, measured: &mut dyn FnMut(Work<'_>)) -> bool {
+    pub(super) fn measure(
+        &mut self,
+        line: &str,
+        run: usize,
+        measured: &mut dyn FnMut(Work<'_>),
+    ) -> bool {
         let args = self.args(line, run);
         let args: Vec<&[u8]> = args.iter().map(Vec::as_slice).collect();
-        let ([here, there], mut replies, mut frames) = (&mut self.stores, Replies::default(), Vec::new());
+        let ([here, there], mut replies, mut frames) =
+            (&mut self.stores, Replies::default(), Vec::new());
         measured(&mut || {
             execute(here, self.database, &args, &mut replies);
             frames.extend(here.take_frames());
@@ -73,15 +94,24 @@ impl Sites {
 
     /// Runs a command at a site, several times if the line begins with a count.
     fn repeat(&mut self, site: usize, line: &str, run: usize) {
-        let counted = line.strip_prefix('{').and_then(|rest| rest.split_once("} "));
+        let counted = line
+            .strip_prefix('{')
+            .and_then(|rest| rest.split_once("} "));
         let (count, line) = counted.map_or((1, line), |(count, line)| (self.count(count), line));
         let args = self.args(line, run);
         let mut replies = Replies::default();
         for number in 1..=count {
-            let args: Vec<_> = args.iter().map(|arg| numbered(arg, counted.map(|_| number), site)).collect();
+            let args: Vec<_> = args
+                .iter()
+                .map(|arg| numbered(arg, counted.map(|_| number), site))
+                .collect();
             execute(
                 &mut self.stores[site],
-                if site == 0 { self.database } else { Database::STORED },
+                if site == 0 {
+                    self.database
+                } else {
+                    Database::STORED
+                },
                 &args.iter().map(Vec::as_slice).collect::<Vec<_>>(),
                 &mut replies,
             );
@@ -120,16 +150,26 @@ impl Sites {
         ];
         let line = variables
             .iter()
-            .fold(line.to_owned(), |line, (name, value)| line.replace(name, &value.to_string()));
+            .fold(line.to_owned(), |line, (name, value)| {
+                line.replace(name, &value.to_string())
+            });
         let split = |text: &str| -> Vec<Vec<u8>> {
-            let arg = |arg: &str| if arg == "$REPLY" { self.last.clone() } else { arg.into() };
+            let arg = |arg: &str| {
+                if arg == "$REPLY" {
+                    self.last.clone()
+                } else {
+                    arg.into()
+                }
+            };
             text.split_whitespace().map(arg).collect()
         };
         let mut parts = line.split('{');
         let mut args = split(parts.next().unwrap());
         for part in parts {
-            let ((count, repeated), after) =
-                part.split_once('}').map(|(inner, after)| (inner.split_at(1), after)).unwrap();
+            let ((count, repeated), after) = part
+                .split_once('}')
+                .map(|(inner, after)| (inner.split_at(1), after))
+                .unwrap();
             let repeated = split(repeated);
             for number in 1..=self.count(count) {
                 args.extend(repeated.iter().map(|arg| numbered(arg, Some(number), 0)));
@@ -142,7 +182,9 @@ impl Sites {
 
 /// Replaces `#` with the number of a repetition, and `@` with that of a site.
 fn numbered(arg: &[u8], number: Option<usize>, site: usize) -> Vec<u8> {
-    let Some(number) = number else { return arg.to_vec() };
+    let Some(number) = number else {
+        return arg.to_vec();
+    };
     let mut result = Vec::with_capacity(arg.len() + 8);
     for byte in arg {
         match byte {

@@ -51,8 +51,13 @@ pub(super) struct Outcome {
 impl Attempt<'_> {
     /// Does the runs, until one crashes or is interrupted. `out` replaces the default directory.
     pub(super) fn run(&self, out: Option<&Path>, output: Output, repeat: Repeat) -> Outcome {
-        let mut outcome =
-            Outcome { code: 0, error: None, maelstrom: None, unmet: Vec::new(), results: Vec::new() };
+        let mut outcome = Outcome {
+            code: 0,
+            error: None,
+            maelstrom: None,
+            unmet: Vec::new(),
+            results: Vec::new(),
+        };
         let (mut worst, mut is_wrong) = (Validity::Valid, false);
         for (index, options) in self.runs.iter().enumerate() {
             // An extra run would show the same failure again, under a misleading name.
@@ -62,7 +67,13 @@ impl Attempt<'_> {
             let repeat = if index == 0 { repeat } else { Repeat::Once };
             let tested = match self.run_one(index, &self.directory(out, index), output, repeat) {
                 Ok(tested) => tested,
-                Err(error) => return Outcome { code: CRASH, error: Some(error), ..outcome },
+                Err(error) => {
+                    return Outcome {
+                        code: CRASH,
+                        error: Some(error),
+                        ..outcome
+                    };
+                }
             };
             outcome.note(options, &tested);
             let (code, checked) = (tested.finished(options).exit_code(), &tested.checked);
@@ -72,7 +83,10 @@ impl Attempt<'_> {
             worst = worst.max(checked.verdict);
             is_wrong |= checked.workload().validity.max(checked.maelstrom) != Validity::Valid;
         }
-        Outcome { code: worst.exit_code(), ..outcome }
+        Outcome {
+            code: worst.exit_code(),
+            ..outcome
+        }
     }
 
     /// The report of the attempt, as `--json` prints it.
@@ -109,14 +123,20 @@ impl Attempt<'_> {
         }
         match output {
             Output::Summary => {
-                say(format!("{}{}", if index > 0 { "\n" } else { "" }, Paint::of_stdout().bold(&heading)));
+                say(format!(
+                    "{}{}",
+                    if index > 0 { "\n" } else { "" },
+                    Paint::of_stdout().bold(&heading)
+                ));
                 options.extra_run.map(description).into_iter().for_each(say);
                 say("");
             }
             Output::Files => complain(heading),
             Output::Nothing => {}
         }
-        let tested = self.subject.run_as(self.command.clone(), options, Some(directory), repeat)?;
+        let tested = self
+            .subject
+            .run_as(self.command.clone(), options, Some(directory), repeat)?;
         match output {
             Output::Summary => drop(tested.finished(options).report(Style::Goals)?),
             Output::Files => drop(tested.finished(options).write()?),
@@ -136,12 +156,20 @@ impl Attempt<'_> {
             None if index > 0 => "partition",
             None => "",
         };
-        let official = self.runs.iter().filter(|run| run.extra_run.is_none()).count();
+        let official = self
+            .runs
+            .iter()
+            .filter(|run| run.extra_run.is_none())
+            .count();
         match out {
             Some(out) if options.extra_run.is_some() => out.join(variant),
             Some(out) if official == 1 => out.to_owned(),
             Some(out) => out.join((index + 1).to_string()),
-            None => place(None, options, &format!("challenge {} {variant} {}", self.challenge, self.label())),
+            None => place(
+                None,
+                options,
+                &format!("challenge {} {variant} {}", self.challenge, self.label()),
+            ),
         }
     }
 }
@@ -158,8 +186,14 @@ impl Outcome {
         };
         let mut lines = Vec::new();
         if let Some(maelstrom) = self.maelstrom.filter(|_| self.code <= 2) {
-            lines.push(format!("Maelstrom    {}, by its own checks of the official test", maelstrom.word()));
-            lines.push(format!("Quipu        {}, by all goals of the challenge", validity.word()));
+            lines.push(format!(
+                "Maelstrom    {}, by its own checks of the official test",
+                maelstrom.word()
+            ));
+            lines.push(format!(
+                "Quipu        {}, by all goals of the challenge",
+                validity.word()
+            ));
         }
         for goal in self.unmet.iter().filter(|_| self.code != INTERRUPTED) {
             let is_missed = goal.validity == Some(Validity::Invalid);
@@ -168,20 +202,40 @@ impl Outcome {
                 if is_missed { "not met" } else { "not checked" },
                 goal.quoted()
             ));
-            lines.extend(advice(goal.name).filter(|_| is_missed).map(|advice| format!("{:13}{advice}", "")));
+            lines.extend(
+                advice(goal.name)
+                    .filter(|_| is_missed)
+                    .map(|advice| format!("{:13}{advice}", "")),
+            );
         }
-        lines.push(Paint::of_stdout().coloured(validity, &format!("Challenge {challenge} {words}.")));
+        lines.push(
+            Paint::of_stdout().coloured(validity, &format!("Challenge {challenge} {words}.")),
+        );
         lines
     }
 
     /// Adds a finished run.
     fn note(&mut self, options: &Options, tested: &Tested) {
-        let Tested { labels, run, checked, folder, .. } = tested;
+        let Tested {
+            labels,
+            run,
+            checked,
+            folder,
+            ..
+        } = tested;
         if options.extra_run.is_none() {
             self.maelstrom = self.maelstrom.max(Some(checked.maelstrom));
         }
-        for goal in checked.goals.iter().filter(|goal| goal.validity > Some(Validity::Valid)) {
-            if !self.unmet.iter().any(|known| (known.name, known.validity) == (goal.name, goal.validity)) {
+        for goal in checked
+            .goals
+            .iter()
+            .filter(|goal| goal.validity > Some(Validity::Valid))
+        {
+            if !self
+                .unmet
+                .iter()
+                .any(|known| (known.name, known.validity) == (goal.name, goal.validity))
+            {
                 self.unmet.push(goal.clone());
             }
         }
@@ -191,7 +245,13 @@ impl Outcome {
             "directory": folder.path().display().to_string(),
             "goals": checked.goals.iter().map(Goal::to_json).collect::<Json>(),
         });
-        for name in ["valid?", "maelstrom-valid?", "options", "fault-counts", "failure-kinds"] {
+        for name in [
+            "valid?",
+            "maelstrom-valid?",
+            "options",
+            "fault-counts",
+            "failure-kinds",
+        ] {
             result[name] = all[name].clone();
         }
         self.results.push(result);
@@ -237,7 +297,9 @@ fn advice(goal: &str) -> Option<&'static str> {
         "fresh-reads" => {
             "seq-kv may return an old value at any time, until the node changes something in the store."
         }
-        "committed-reads" => "Send all writes of a transaction in one message, and apply them in one step.",
+        "committed-reads" => {
+            "Send all writes of a transaction in one message, and apply them in one step."
+        }
         _ => return None,
     })
 }

@@ -17,7 +17,8 @@ use crate::test_flags::program_name;
 ///
 /// A failure is only a warning, because the attempt has its verdict all the same.
 pub(super) fn save(challenge: Challenge, report: &Json) {
-    if report["built-in?"] == true && load(challenge).is_some_and(|last| last["built-in?"] == false) {
+    if report["built-in?"] == true && load(challenge).is_some_and(|last| last["built-in?"] == false)
+    {
         return;
     }
     let file = file(challenge);
@@ -48,16 +49,30 @@ pub(super) fn list(as_json: bool) {
                 "last": load(challenge),
             })
         };
-        return say(format!("{:#}", Challenge::all().map(entry).collect::<Json>()));
+        return say(format!(
+            "{:#}",
+            Challenge::all().map(entry).collect::<Json>()
+        ));
     }
     let paint = Paint::of_stdout();
     say(paint.bold(&format!("{:<3} {:<30} {}", "", "challenge", "last result")));
     for challenge in Challenge::all() {
-        let last = load(challenge).map_or_else(|| "not run".into(), |report| describe(&report, paint));
-        say(format!("{:<3} {:<30} {last}", challenge.to_string(), challenge.title()));
+        let last =
+            load(challenge).map_or_else(|| "not run".into(), |report| describe(&report, paint));
+        say(format!(
+            "{:<3} {:<30} {last}",
+            challenge.to_string(),
+            challenge.title()
+        ));
     }
-    say(format!("\nStart a solution with `{} new NUMBER --lang go|rust|python|js`.", program_name()));
-    say(format!("Test any program with `{} challenge NUMBER --bin PROGRAM`.", program_name()));
+    say(format!(
+        "\nStart a solution with `{} new NUMBER --lang go|rust|python|js`.",
+        program_name()
+    ));
+    say(format!(
+        "Test any program with `{} challenge NUMBER --bin PROGRAM`.",
+        program_name()
+    ));
     say("Without --bin, Quipu's own solution runs.");
 }
 
@@ -65,8 +80,16 @@ pub(super) fn list(as_json: bool) {
 fn describe(report: &Json, paint: Paint) -> String {
     let text = |name: &str| printable(report[name].as_str().unwrap_or("?"), 60);
     let result = text("result");
-    let validity = if result == "unknown" { Validity::Unknown } else { Validity::of(result == "passed") };
-    let origin = if report["built-in?"] == true { "built-in node " } else { "" };
+    let validity = if result == "unknown" {
+        Validity::Unknown
+    } else {
+        Validity::of(result == "passed")
+    };
+    let origin = if report["built-in?"] == true {
+        "built-in node "
+    } else {
+        ""
+    };
     format!(
         "{} {origin}{}, seed {}",
         paint.coloured(validity, &format!("{result:<8}")),

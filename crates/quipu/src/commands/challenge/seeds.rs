@@ -53,7 +53,10 @@ impl Tally {
             };
             let ends = outcome.error.is_some() || interrupt::is_asked();
             tally.note(attempt.seed, &outcome);
-            if worst.as_ref().is_none_or(|(_, worst)| severity(outcome.code) > severity(worst.code)) {
+            if worst
+                .as_ref()
+                .is_none_or(|(_, worst)| severity(outcome.code) > severity(worst.code))
+            {
                 worst = Some((attempt, outcome));
             }
             steps.tell(tally.seeds, || format!("{} passed", tally.passed));
@@ -74,13 +77,16 @@ impl Tally {
             self.passed, self.maelstrom_passed
         )];
         let unmet = self.unmet.iter();
-        lines.extend(unmet.map(|(goal, seeds)| format!("{:13}{seeds} did not meet the goal \"{goal}\"", "")));
+        lines.extend(
+            unmet.map(|(goal, seeds)| format!("{:13}{seeds} did not meet the goal \"{goal}\"", "")),
+        );
         lines
     }
 
     /// The counts in the form used in the report.
     pub(super) fn to_json(&self) -> Json {
-        let failure = |(seed, code): &(u64, u8)| json!({ "seed": seed, "result": result_word(*code) });
+        let failure =
+            |(seed, code): &(u64, u8)| json!({ "seed": seed, "result": result_word(*code) });
         json!({
             "count": self.seeds,
             "passed": self.passed,
@@ -97,7 +103,8 @@ impl Tally {
             code => self.failures.push((seed, code)),
         }
         self.seeds += 1;
-        self.maelstrom_passed += u64::from(outcome.maelstrom == Some(Validity::Valid) && outcome.code <= 2);
+        self.maelstrom_passed +=
+            u64::from(outcome.maelstrom == Some(Validity::Valid) && outcome.code <= 2);
         for goal in &outcome.unmet {
             *self.unmet.entry(goal.demand.clone()).or_default() += 1;
         }

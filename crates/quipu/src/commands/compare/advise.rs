@@ -85,8 +85,10 @@ fn tell_choice(application: &Application, advice: &Advice) {
             say(paint.bold(&format!("Recommended: {}", choice.mechanism.title())));
             say(format!("Predicted: {}.", cost(choice)));
             if application.invariant == Invariant::ReadYourWrites && choice.mechanism.is_local() {
-                say("This requires that a user always uses the same node. The search below shows a user \
-                     who does not.");
+                say(
+                    "This requires that a user always uses the same node. The search below shows a user \
+                     who does not.",
+                );
             }
         }
         (None, Some(next)) => {
@@ -102,12 +104,19 @@ fn tell_choice(application: &Application, advice: &Advice) {
         }
         (None, None) => return say(paint.bold("None of the mechanisms keeps this invariant.")),
     }
-    say("The model counts waiting for messages, disks and other clients, but no CPU time. Real nodes \
-         are slower.");
-    let taken = advice.choice.or(advice.next_best).map(|candidate| candidate.mechanism);
+    say(
+        "The model counts waiting for messages, disks and other clients, but no CPU time. Real nodes \
+         are slower.",
+    );
+    let taken = advice
+        .choice
+        .or(advice.next_best)
+        .map(|candidate| candidate.mechanism);
     if taken == Some(Mechanism::Escrow) {
-        say("The cost of escrow: a node can sell only the items that it has rights for. It refuses buyers \
-             while other nodes still have items, until rights are transferred.");
+        say(
+            "The cost of escrow: a node can sell only the items that it has rights for. It refuses buyers \
+             while other nodes still have items, until rights are transferred.",
+        );
     }
 }
 
@@ -115,8 +124,10 @@ fn tell_choice(application: &Application, advice: &Advice) {
 fn rounded(figure: f64) -> String {
     let unit = 10_f64.powf((figure.max(1.0).log10().floor() - 1.0).max(0.0));
     let mut text = format!("{:.0}", (figure / unit).round() * unit);
-    for place in
-        (1..text.len()).rev().filter(|place| (text.len() - place).is_multiple_of(3)).collect::<Vec<_>>()
+    for place in (1..text.len())
+        .rev()
+        .filter(|place| (text.len() - place).is_multiple_of(3))
+        .collect::<Vec<_>>()
     {
         text.insert(place, ',');
     }
@@ -125,10 +136,20 @@ fn rounded(figure: f64) -> String {
 
 fn tell_costs(advice: &Advice) {
     say("");
-    say("mechanism            change ms  read ms  operations /s  attempts  invariant  both sides served");
+    say(
+        "mechanism            change ms  read ms  operations /s  attempts  invariant  both sides served",
+    );
     for candidate in &advice.candidates {
-        let kept = if candidate.keeps_invariant { "kept" } else { "broken" };
-        let sides = if candidate.serves_both_sides { "yes" } else { "no" };
+        let kept = if candidate.keeps_invariant {
+            "kept"
+        } else {
+            "broken"
+        };
+        let sides = if candidate.serves_both_sides {
+            "yes"
+        } else {
+            "no"
+        };
         say(format!(
             "{:<20} {:>9.1} {:>8.1} {:>14} {:>9.2}  {kept:<9}  {sides}",
             candidate.mechanism.title(),

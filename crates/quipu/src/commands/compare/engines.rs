@@ -86,9 +86,17 @@ impl EngineFlags {
         let targets = self.targets()?;
         let started: Vec<_> = targets.iter().filter_map(Target::kind_to_start).collect();
         self.install(&started)?;
-        let span = Duration::from_secs_f64(if quick { self.seconds.min(0.3) } else { self.seconds });
+        let span = Duration::from_secs_f64(if quick {
+            self.seconds.min(0.3)
+        } else {
+            self.seconds
+        });
         let busy = load_average();
-        let mut rows = Rows { all: Vec::new(), bar: Steps::new(self.runs(&targets)), done: 0 };
+        let mut rows = Rows {
+            all: Vec::new(),
+            bar: Steps::new(self.runs(&targets)),
+            done: 0,
+        };
         for round in 0..self.rounds {
             for target in &targets {
                 for setting in self.settings(target) {
@@ -105,7 +113,9 @@ impl EngineFlags {
 
     /// Lists the packages that these engines lack, and installs them unless the user declines.
     fn install(&self, kinds: &[EngineKind]) -> Result<(), Exit> {
-        let Some(installation) = Installation::of(kinds) else { return Ok(()) };
+        let Some(installation) = Installation::of(kinds) else {
+            return Ok(());
+        };
         complain(installation.to_string());
         let is_terminal = io::stdin().is_terminal() && io::stderr().is_terminal();
         if !may_install(self.yes, is_terminal, ask) {
@@ -117,14 +127,24 @@ impl EngineFlags {
         installation.run().map_err(Exit::crash)
     }
 
-    fn tell(&self, rows: &[Row], span: Duration, busy: Option<&str>, out: Option<&Path>) -> Result<(), Exit> {
+    fn tell(
+        &self,
+        rows: &[Row],
+        span: Duration,
+        busy: Option<&str>,
+        out: Option<&Path>,
+    ) -> Result<(), Exit> {
         if let Some(folder) = out {
             let kinds: BTreeSet<EngineKind> = rows.iter().map(|row| row.setting.kind).collect();
             let versions: Vec<String> = kinds.into_iter().filter_map(version).collect();
             for (path, content) in report::files(rows, span, self.rounds, &versions, busy) {
                 write(&folder.join(path), &content)?;
             }
-            say(format!("measured {} rows; open {}", rows.len(), folder.join(report::PAGE).display()));
+            say(format!(
+                "measured {} rows; open {}",
+                rows.len(),
+                folder.join(report::PAGE).display()
+            ));
         } else if self.json {
             say(row::json(rows));
         } else if self.csv {
@@ -141,10 +161,13 @@ impl EngineFlags {
             if name == "all" {
                 targets.extend(EngineKind::REAL.map(Target::Started));
             } else if name.contains("://") {
-                EngineKind::of_url(name).map_err(|error| Exit::usage(format!("--engine: {error}")))?;
+                EngineKind::of_url(name)
+                    .map_err(|error| Exit::usage(format!("--engine: {error}")))?;
                 targets.push(Target::Own(name.clone()));
             } else {
-                let kind = name.parse().map_err(|error| Exit::usage(format!("--engine: {error}")))?;
+                let kind = name
+                    .parse()
+                    .map_err(|error| Exit::usage(format!("--engine: {error}")))?;
                 targets.push(Target::Started(kind));
             }
         }
@@ -155,16 +178,23 @@ impl EngineFlags {
     fn settings(&self, target: &Target) -> Vec<Setting> {
         let (name, kind) = match target {
             Target::Started(kind) => (kind.name().to_owned(), *kind),
-            Target::Own(url) => {
-                (without_password(url), EngineKind::of_url(url).unwrap_or(EngineKind::Memory))
-            }
+            Target::Own(url) => (
+                without_password(url),
+                EngineKind::of_url(url).unwrap_or(EngineKind::Memory),
+            ),
         };
-        let of = |fsync| Setting { name: name.clone(), kind, fsync };
+        let of = |fsync| Setting {
+            name: name.clone(),
+            kind,
+            fsync,
+        };
         match (target, self.fsync) {
             (Target::Started(kind), Fsync::Both) if obeys_fsync(*kind) => {
                 vec![of(Some(true)), of(Some(false))]
             }
-            (Target::Started(kind), fsync) if obeys_fsync(*kind) => vec![of(Some(fsync == Fsync::On))],
+            (Target::Started(kind), fsync) if obeys_fsync(*kind) => {
+                vec![of(Some(fsync == Fsync::On))]
+            }
             _ => vec![of(None)],
         }
     }
@@ -185,12 +215,17 @@ impl EngineFlags {
         round: u16,
     ) -> Result<(), Exit> {
         // Each client has its own connection, so that it waits for the engine and not for another client.
-        let client = Settings { connections: 1, seed: SEED, ..Settings::default() };
+        let client = Settings {
+            connections: 1,
+            seed: SEED,
+            ..Settings::default()
+        };
         let (url, _running) = match target {
             Target::Own(url) => (url.clone(), None),
             Target::Started(EngineKind::Memory) => ("memory://".to_owned(), None),
             Target::Started(kind) => {
-                let mut engine = Launched::start(*kind, setting.fsync != Some(false)).map_err(Exit::crash)?;
+                let mut engine =
+                    Launched::start(*kind, setting.fsync != Some(false)).map_err(Exit::crash)?;
                 wait(engine.ready(&client))?.map_err(Exit::crash)?;
                 (engine.url(), Some(engine))
             }
@@ -205,17 +240,23 @@ impl EngineFlags {
         };
         for clients in &self.clients {
             for mechanism in Mechanism::all(setting.kind.own()) {
-                rows.bar.tell(rows.done, || format!("{setting} {mechanism} {clients} clients"));
+                rows.bar.tell(rows.done, || {
+                    format!("{setting} {mechanism} {clients} clients")
+                });
                 let load = Load {
-                    key: format!("compare-{}-{round}-{mechanism}-{clients}", std::process::id()),
+                    key: format!(
+                        "compare-{}-{round}-{mechanism}-{clients}",
+                        std::process::id()
+                    ),
                     mechanism,
                     clients: usize::from(*clients),
                     span,
                     seed: SEED,
                 };
                 let measured = wait(measure(&load, connect))?;
-                let measured = measured
-                    .map_err(|error: KvError| Exit::crash(format!("{setting}, {mechanism}: {error}")))?;
+                let measured = measured.map_err(|error: KvError| {
+                    Exit::crash(format!("{setting}, {mechanism}: {error}"))
+                })?;
                 rows.add(setting, mechanism, *clients, measured);
             }
         }
@@ -233,12 +274,18 @@ struct Rows {
 impl Rows {
     fn add(&mut self, setting: &Setting, mechanism: Mechanism, clients: u16, measured: Measured) {
         self.done += 1;
-        let of_this =
-            |row: &&mut Row| row.setting == *setting && row.mechanism == mechanism && row.clients == clients;
+        let of_this = |row: &&mut Row| {
+            row.setting == *setting && row.mechanism == mechanism && row.clients == clients
+        };
         match self.all.iter_mut().find(of_this) {
             Some(row) => row.runs.push(measured),
             None => {
-                self.all.push(Row { setting: setting.clone(), mechanism, clients, runs: vec![measured] });
+                self.all.push(Row {
+                    setting: setting.clone(),
+                    mechanism,
+                    clients,
+                    runs: vec![measured],
+                });
             }
         }
     }
@@ -256,7 +303,11 @@ impl Target {
 /// Prompts on the terminal and returns the answer, which is empty if it cannot be read.
 fn ask() -> String {
     let _ = write!(io::stderr(), "Run it now? [y/N] ");
-    io::stdin().lines().next().and_then(Result::ok).unwrap_or_default()
+    io::stdin()
+        .lines()
+        .next()
+        .and_then(Result::ok)
+        .unwrap_or_default()
 }
 
 fn wait<F: Future>(future: F) -> Result<F::Output, Exit> {
@@ -283,7 +334,13 @@ mod tests {
 
     #[test]
     fn a_password_is_not_shown() {
-        assert_eq!(without_password("postgres://me:secret@db:5432/x"), "postgres://db:5432/x");
-        assert_eq!(without_password("redis://127.0.0.1:6379"), "redis://127.0.0.1:6379");
+        assert_eq!(
+            without_password("postgres://me:secret@db:5432/x"),
+            "postgres://db:5432/x"
+        );
+        assert_eq!(
+            without_password("redis://127.0.0.1:6379"),
+            "redis://127.0.0.1:6379"
+        );
     }
 }

@@ -29,12 +29,20 @@ pub(super) fn text(with_solutions: bool) -> Result<String, Exit> {
     }
     let (before, tasks, after) = split(&page)?;
     let mut course: Json = serde_json::from_str(tasks).map_err(Exit::crash)?;
-    for task in course["tasks"].as_array_mut().into_iter().flatten().filter_map(Json::as_object_mut) {
+    for task in course["tasks"]
+        .as_array_mut()
+        .into_iter()
+        .flatten()
+        .filter_map(Json::as_object_mut)
+    {
         task.remove("why");
         task.insert("solution".into(), Json::Object(serde_json::Map::new()));
         task.remove("posters");
     }
-    Ok(format!("{before}{}{after}", course.to_string().replace('<', "\\u003c")))
+    Ok(format!(
+        "{before}{}{after}",
+        course.to_string().replace('<', "\\u003c")
+    ))
 }
 
 /// Splits the page before and after the JSON of its tasks.
@@ -47,10 +55,14 @@ fn split(page: &str) -> Result<(&str, &str, &str), Exit> {
 
 /// Returns the part of an address after `#` for a link of the course, or for the name of a lesson or task.
 pub(super) fn place(page: &str, link: &str) -> Result<String, Exit> {
-    let (is_link, place) = link.split_once('#').map_or((false, link), |(_, place)| (true, place));
+    let (is_link, place) = link
+        .split_once('#')
+        .map_or((false, link), |(_, place)| (true, place));
     let is_sound = |letter: char| letter.is_ascii_alphanumeric() || "-_./?=&%~".contains(letter);
     if place.is_empty() || !place.chars().all(is_sound) {
-        return Err(Exit::usage(format!("`{link}` is not a course link; copy the whole link again")));
+        return Err(Exit::usage(format!(
+            "`{link}` is not a course link; copy the whole link again"
+        )));
     }
     let (_, tasks, _) = split(page)?;
     if !is_link && !tasks.contains(&format!("\"name\":\"{place}\"")) {
@@ -116,14 +128,20 @@ mod tests {
     #[test]
     fn the_page_without_solutions_has_all_tasks_and_no_solution() {
         let (all, some) = (text(true).unwrap(), text(false).unwrap());
-        let tasks =
-            |page: &str| serde_json::from_str::<Json>(split(page).unwrap().1).unwrap()["tasks"].clone();
+        let tasks = |page: &str| {
+            serde_json::from_str::<Json>(split(page).unwrap().1).unwrap()["tasks"].clone()
+        };
         let (all, some) = (tasks(&all), tasks(&some));
         let (all, some) = (all.as_array().unwrap(), some.as_array().unwrap());
         assert!(all.len() >= 20 && all.len() == some.len());
         for (task, without) in all.iter().zip(some) {
             let solution = task["solution"]["javascript"].as_str().unwrap();
-            assert!(!solution.is_empty() && !without.to_string().contains(&Json::from(solution).to_string()));
+            assert!(
+                !solution.is_empty()
+                    && !without
+                        .to_string()
+                        .contains(&Json::from(solution).to_string())
+            );
             assert_eq!(task["start"], without["start"]);
         }
     }
@@ -133,12 +151,24 @@ mod tests {
         let page = text(true).unwrap();
         let place = |link| place(&page, link).ok();
         let run = "#/task/locks?run=q1-_bQ";
-        for link in [run, "https://example.org/course/#/task/locks?run=q1-_bQ", "#task/locks?run=q1-_bQ"] {
+        for link in [
+            run,
+            "https://example.org/course/#/task/locks?run=q1-_bQ",
+            "#task/locks?run=q1-_bQ",
+        ] {
             assert_eq!(place(link).as_deref(), Some(run), "{link}");
         }
         assert_eq!(place("or-set").as_deref(), Some("#/or-set"));
-        assert_eq!(place("linearizability").as_deref(), Some("#/linearizability"));
-        for link in ["astrology", "#", "#/task/locks\"><script>", "https://example.org/"] {
+        assert_eq!(
+            place("linearizability").as_deref(),
+            Some("#/linearizability")
+        );
+        for link in [
+            "astrology",
+            "#",
+            "#/task/locks\"><script>",
+            "https://example.org/",
+        ] {
             assert_eq!(place(link), None, "{link}");
         }
     }

@@ -21,8 +21,7 @@ use crate::terminal::say;
 const VERSION: &str = "0.28.3";
 
 /// The digest of the package's archive. npm refuses an archive with another one.
-const INTEGRITY: &str =
-    "sha512-rtCsyTU55oNGpLzSVuAd55ZvruJDEX8o6keSdWKN9jPeBVSNlynaKFG7eRqkiIgU7i2M6HEgYtm0atCEQX3u4A==";
+const INTEGRITY: &str = "sha512-rtCsyTU55oNGpLzSVuAd55ZvruJDEX8o6keSdWKN9jPeBVSNlynaKFG7eRqkiIgU7i2M6HEgYtm0atCEQX3u4A==";
 
 /// The files that the page needs, with their sizes in bytes.
 const FILES: [(&str, usize); 5] = [
@@ -53,7 +52,8 @@ impl Pyodide {
             say(format!("downloading Pyodide {VERSION} with npm"));
             download(&cache)?;
         }
-        let incomplete = || Exit::crash(format!("the package in {} is incomplete", cache.display()));
+        let incomplete =
+            || Exit::crash(format!("the package in {} is incomplete", cache.display()));
         let pyodide = Self::read(&cache).ok_or_else(incomplete)?;
         say(format!("Pyodide {VERSION} is in {}", cache.display()));
         Ok(pyodide)
@@ -92,10 +92,14 @@ fn cache() -> Option<PathBuf> {
 fn download(cache: &Path) -> Result<(), Exit> {
     let unwritable = |error: io::Error| {
         let cache = cache.display();
-        Exit::usage(format!("cannot write {cache}: {error}; set XDG_CACHE_HOME to another directory"))
+        Exit::usage(format!(
+            "cannot write {cache}: {error}; set XDG_CACHE_HOME to another directory"
+        ))
     };
     let project = cache.with_file_name(format!("download-{}", process::id()));
-    let installed = write_project(&project).map_err(unwritable).and_then(|()| npm_ci(&project));
+    let installed = write_project(&project)
+        .map_err(unwritable)
+        .and_then(|()| npm_ci(&project));
     let moved = installed.and_then(|()| {
         // A damaged copy may be in the way. If it stays, the renaming reports that.
         let _ = fs::remove_dir_all(cache);
@@ -120,7 +124,13 @@ fn write_project(project: &Path) -> io::Result<()> {
 #[expect(clippy::disallowed_methods, reason = "it waits for a real process")]
 fn npm_ci(project: &Path) -> Result<(), Exit> {
     let mut command = Command::new("npm");
-    command.args(["ci", "--ignore-scripts", "--no-audit", "--no-fund", "--loglevel=error"]);
+    command.args([
+        "ci",
+        "--ignore-scripts",
+        "--no-audit",
+        "--no-fund",
+        "--loglevel=error",
+    ]);
     command.current_dir(project).stdout(Stdio::null());
     let deadline = Instant::now() + NPM_TIMEOUT;
     let ended = child::run(&mut command, &|| Instant::now() >= deadline).map_err(|error| {
@@ -145,7 +155,8 @@ mod tests {
 
     #[test]
     fn the_files_come_before_the_scripts_of_the_page() {
-        let page = Pyodide(vec![("a.js", b"qui".to_vec())]).embedded_in("<p><script>run()</script>");
+        let page =
+            Pyodide(vec![("a.js", b"qui".to_vec())]).embedded_in("<p><script>run()</script>");
         let file = r#"<script type="text/plain" data-pyodide="a.js">cXVp</script>"#;
         assert_eq!(page, format!("<p>{file}\n<script>run()</script>"));
     }

@@ -94,12 +94,25 @@ impl ProgramFlags {
         let mut names = Vec::new();
         if let Some(path) = &self.nodes_file {
             let text = read_text(path)?;
-            names.extend(text.lines().map(str::trim).filter(|line| !line.is_empty()).map(str::to_owned));
+            names.extend(
+                text.lines()
+                    .map(str::trim)
+                    .filter(|line| !line.is_empty())
+                    .map(str::to_owned),
+            );
             if names.is_empty() {
-                return Err(Exit::usage(format!("{} contains no node names", path.display())));
+                return Err(Exit::usage(format!(
+                    "{} contains no node names",
+                    path.display()
+                )));
             }
         }
-        names.extend(self.nodes.iter().chain(&self.another_node).map(|name| name.trim().to_owned()));
+        names.extend(
+            self.nodes
+                .iter()
+                .chain(&self.another_node)
+                .map(|name| name.trim().to_owned()),
+        );
         NodeNames::new(names).map_err(Exit::usage)
     }
 
@@ -114,7 +127,10 @@ impl ProgramFlags {
     pub(crate) fn stock(&self, stock: Stock) -> Result<Stock, Exit> {
         Ok(match self.names()?.given().len() {
             0 => stock,
-            count => Stock { node_count: u16::try_from(count).unwrap_or(u16::MAX), ..stock },
+            count => Stock {
+                node_count: u16::try_from(count).unwrap_or(u16::MAX),
+                ..stock
+            },
         })
     }
 
@@ -130,7 +146,10 @@ impl ProgramFlags {
         if let Some(project) = Project::of_entry_point(&full) {
             return Some(project.language.source_path().to_owned());
         }
-        let name = bin.file_name().or(full.file_name()).unwrap_or(bin.as_os_str());
+        let name = bin
+            .file_name()
+            .or(full.file_name())
+            .unwrap_or(bin.as_os_str());
         let mut words = vec![name.to_string_lossy().into_owned()];
         words.extend(self.args.iter().cloned());
         Some(words.join(" "))
@@ -161,12 +180,20 @@ impl ProgramFlags {
     }
 
     /// Runs a test of child processes, in real time.
-    pub(crate) fn run_real(&self, options: &Options, folder: &RunFolder) -> Result<(Run, Checked), Exit> {
+    pub(crate) fn run_real(
+        &self,
+        options: &Options,
+        folder: &RunFolder,
+    ) -> Result<(Run, Checked), Exit> {
         let launch = self.launch(self.path()?)?;
         let directories = (folder.node_logs(), folder.node_files());
         let config = self.config(launch, options, world_seed(options.seed), directories)?;
         let mut world = ProcessWorld::start(config).map_err(|error| {
-            if error.is_usage() { Exit::usage(error) } else { crash_with_logs(&error, folder) }
+            if error.is_usage() {
+                Exit::usage(error)
+            } else {
+                crash_with_logs(&error, folder)
+            }
         })?;
         let run = run_in_real_time(options, &mut world)?;
         let checked = self.judge(options, &run);
@@ -182,7 +209,11 @@ impl ProgramFlags {
         (logs, folders): (PathBuf, PathBuf),
     ) -> Result<ProcessConfig<P>, Exit> {
         // Real processes take their own time to handle a message.
-        let hop = if self.is_virtual { options.hop / 1000.0 } else { 0.0 };
+        let hop = if self.is_virtual {
+            options.hop / 1000.0
+        } else {
+            0.0
+        };
         Ok(ProcessConfig {
             launch,
             node_count: options.node_count,
@@ -209,11 +240,16 @@ impl ProgramFlags {
     }
 
     pub(super) fn path(&self) -> Result<&Path, Exit> {
-        self.bin.as_deref().ok_or_else(|| Exit::usage("--bin is missing"))
+        self.bin
+            .as_deref()
+            .ok_or_else(|| Exit::usage("--bin is missing"))
     }
 }
 
 /// A crash whose message points to the nodes' logs.
 pub(super) fn crash_with_logs(error: &dyn std::fmt::Display, folder: &RunFolder) -> Exit {
-    Exit::crash(format!("{error}\nthe stderr of the nodes is in {}/", folder.node_logs().display()))
+    Exit::crash(format!(
+        "{error}\nthe stderr of the nodes is in {}/",
+        folder.node_logs().display()
+    ))
 }

@@ -35,8 +35,21 @@ pub(crate) struct Tested {
 impl Tested {
     /// The report of the run.
     pub(crate) fn finished<'a>(&'a self, options: &'a Options) -> Finished<'a> {
-        let Self { labels, run, checked, saved, folder } = self;
-        Finished { options, labels, run, checked, saved: saved.as_ref(), folder }
+        let Self {
+            labels,
+            run,
+            checked,
+            saved,
+            folder,
+        } = self;
+        Finished {
+            options,
+            labels,
+            run,
+            checked,
+            saved: saved.as_ref(),
+            folder,
+        }
     }
 }
 
@@ -51,7 +64,12 @@ impl Subject<'_> {
     }
 
     /// Runs one test, with its results in `out` or in the default directory.
-    pub(crate) fn run(self, options: &Options, out: Option<&Path>, repeat: Repeat) -> Result<Tested, Exit> {
+    pub(crate) fn run(
+        self,
+        options: &Options,
+        out: Option<&Path>,
+        repeat: Repeat,
+    ) -> Result<Tested, Exit> {
         self.run_as(self.command("test", options), options, out, repeat)
     }
 
@@ -69,7 +87,13 @@ impl Subject<'_> {
             return self.run_saved(saved, command, folder, repeat, interrupt::flow);
         }
         let (run, checked) = self.program.run_real(options, &folder)?;
-        Ok(Tested { labels: self.labels(options, command)?, run, checked, saved: None, folder })
+        Ok(Tested {
+            labels: self.labels(options, command)?,
+            run,
+            checked,
+            saved: None,
+            folder,
+        })
     }
 
     /// Runs a test in virtual time. `command` repeats it.
@@ -92,7 +116,13 @@ impl Subject<'_> {
             })
             .map_err(Exit::crash)?
         };
-        Ok(Tested { labels: self.labels(options, command)?, run, checked, saved: Some(saved), folder })
+        Ok(Tested {
+            labels: self.labels(options, command)?,
+            run,
+            checked,
+            saved: Some(saved),
+            folder,
+        })
     }
 
     /// Describes a run of this subject in virtual time.
@@ -102,9 +132,21 @@ impl Subject<'_> {
         world_seed: u64,
         script: Option<Script>,
     ) -> Result<SavedRun, Exit> {
-        let program = self.program.bin.as_ref().map(|_| self.program.to_saved()).transpose()?;
+        let program = self
+            .program
+            .bin
+            .as_ref()
+            .map(|_| self.program.to_saved())
+            .transpose()?;
         let node_arguments = self.words(options.workload);
-        Ok(SavedRun { version: VERSION, node_arguments, options, world_seed, script, program })
+        Ok(SavedRun {
+            version: VERSION,
+            node_arguments,
+            options,
+            world_seed,
+            script,
+            program,
+        })
     }
 
     /// True for a program without `--virtual`.
@@ -114,7 +156,9 @@ impl Subject<'_> {
 
     /// A short name for the node or the program.
     pub(crate) fn label(self, workload: Workload) -> String {
-        self.program.label().unwrap_or_else(|| self.node.label(workload))
+        self.program
+            .label()
+            .unwrap_or_else(|| self.node.label(workload))
     }
 
     /// The shell command that runs this subject with the options: `quipu SUBCOMMAND ...`.
@@ -127,11 +171,18 @@ impl Subject<'_> {
 
     /// The command-line arguments that select this subject.
     pub(crate) fn words(self, workload: Workload) -> Vec<String> {
-        self.program.words().unwrap_or_else(|| self.node.words(workload))
+        self.program
+            .words()
+            .unwrap_or_else(|| self.node.words(workload))
     }
 
     fn labels(self, options: &Options, command: String) -> Result<Labels, Exit> {
-        let mut labels = Labels::new(self.label(options.workload), command, options, !self.is_real_time());
+        let mut labels = Labels::new(
+            self.label(options.workload),
+            command,
+            options,
+            !self.is_real_time(),
+        );
         labels.names = self.program.names_for(options)?.given().to_vec();
         labels.has_logs = self.program.bin.is_some();
         Ok(labels)

@@ -42,17 +42,28 @@ impl ProgramFlags {
     /// The program of a saved run. Its paths refer to the directory of the original command, if they still exist there,
     /// and otherwise to the current directory.
     pub(crate) fn from_saved(words: &[String], saved: &SavedProgram) -> Result<Self, Exit> {
-        let parsed = ProgramWords::try_parse_from(words).ok().map(|words| words.flags);
-        let mut flags = parsed.filter(|flags| flags.is_virtual && flags.bin.is_some()).ok_or_else(|| {
-            Exit::usage(format!("the saved run has an invalid program (`{}`)", words.join(" ")))
-        })?;
+        let parsed = ProgramWords::try_parse_from(words)
+            .ok()
+            .map(|words| words.flags);
+        let mut flags = parsed
+            .filter(|flags| flags.is_virtual && flags.bin.is_some())
+            .ok_or_else(|| {
+                Exit::usage(format!(
+                    "the saved run has an invalid program (`{}`)",
+                    words.join(" ")
+                ))
+            })?;
         let directory = Path::new(&saved.directory);
         if std::env::current_dir().is_ok_and(|current| current == directory) {
             return Ok(flags);
         }
         let original = |path: &Path| Some(directory.join(path)).filter(|path| path.exists());
         flags.bin = flags.bin.map(|bin| original(&bin).unwrap_or(bin));
-        for argument in flags.args.iter_mut().filter(|argument| argument.contains(['.', '/'])) {
+        for argument in flags
+            .args
+            .iter_mut()
+            .filter(|argument| argument.contains(['.', '/']))
+        {
             if let Some(path) = original(Path::new(argument)) {
                 *argument = path.display().to_string();
             }
@@ -63,7 +74,10 @@ impl ProgramFlags {
     /// The description of the program in a saved run.
     pub(crate) fn to_saved(&self) -> Result<SavedProgram, Exit> {
         Ok(SavedProgram {
-            directory: std::env::current_dir().unwrap_or_default().display().to_string(),
+            directory: std::env::current_dir()
+                .unwrap_or_default()
+                .display()
+                .to_string(),
             hash: format!("{:016x}", self.prepare()?.runtime().fingerprint()),
         })
     }
@@ -78,8 +92,15 @@ impl ProgramFlags {
     ) -> Result<(Run, Checked), Exit> {
         let options = &saved.options;
         let directories = (folder.node_logs(), folder.node_files());
-        let config = self.config(self.prepare()?.clone(), options, saved.world_seed, directories)?;
-        let result = with_progress(stop, |watch| repeat.run(options, &saved.plan(), config, watch));
+        let config = self.config(
+            self.prepare()?.clone(),
+            options,
+            saved.world_seed,
+            directories,
+        )?;
+        let result = with_progress(stop, |watch| {
+            repeat.run(options, &saved.plan(), config, watch)
+        });
         let run = result.map_err(|error| match &error {
             ProgramError::Start(start) if start.is_usage() => Exit::usage(start),
             _ => crash_with_logs(&with_remedy(&error), folder),
@@ -97,11 +118,17 @@ impl ProgramFlags {
         repeat: Repeat,
     ) -> Result<(Run, Checked), Exit> {
         let scratch = Scratch::create().map_err(|error| {
-            Exit::usage(format!("cannot write to {}: {error}; set TMPDIR", std::env::temp_dir().display()))
+            Exit::usage(format!(
+                "cannot write to {}: {error}; set TMPDIR",
+                std::env::temp_dir().display()
+            ))
         })?;
         let directories = (scratch.path().to_owned(), scratch.path().join("files"));
         let config = self.config(self.prepare()?.clone(), options, world_seed, directories)?;
-        let config = ProcessConfig { trace: false, ..config };
+        let config = ProcessConfig {
+            trace: false,
+            ..config
+        };
         let mut run = repeat
             .run(options, plan, config, &mut |_| interrupt::flow())
             .map_err(|error| Exit::crash(with_remedy(&error)))?;
@@ -117,10 +144,17 @@ impl ProgramFlags {
             return Ok(program);
         }
         let path = self.path()?;
-        let runtime = Runtime::prepare(path, &self.args, &mut |note| complain(note)).map_err(Exit::usage)?;
-        complain(format!("Running {} in virtual time ({})", path.display(), runtime.description()));
+        let runtime =
+            Runtime::prepare(path, &self.args, &mut |note| complain(note)).map_err(Exit::usage)?;
+        complain(format!(
+            "Running {} in virtual time ({})",
+            path.display(),
+            runtime.description()
+        ));
         let step_timeout = Duration::from_secs(self.step_timeout.unwrap_or(STEP_TIMEOUT));
-        Ok(self.prepared.get_or_init(|| Program::new(runtime, step_timeout)))
+        Ok(self
+            .prepared
+            .get_or_init(|| Program::new(runtime, step_timeout)))
     }
 }
 

@@ -20,9 +20,18 @@ impl Folder {
         DirBuilder::new().mode(0o700).create(&path)?;
         let mut guard = Command::new("/bin/sh");
         // The end of this process closes the pipe. The sites are killed at the same time, and may write for a moment.
-        guard.args(["-c", r#"read -r _; sleep 1; rm -rf -- "$0""#]).arg(&path).process_group(0);
-        guard.stdin(Stdio::piped()).stdout(Stdio::null()).stderr(Stdio::null());
-        Ok(Self { path, guard: guard.spawn().ok() })
+        guard
+            .args(["-c", r#"read -r _; sleep 1; rm -rf -- "$0""#])
+            .arg(&path)
+            .process_group(0);
+        guard
+            .stdin(Stdio::piped())
+            .stdout(Stdio::null())
+            .stderr(Stdio::null());
+        Ok(Self {
+            path,
+            guard: guard.spawn().ok(),
+        })
     }
 }
 

@@ -70,11 +70,16 @@ fn listen(port: Option<u16>) -> Result<TcpListener, Exit> {
     let bind = |port| TcpListener::bind((Ipv4Addr::LOCALHOST, port));
     let listener = match port {
         Some(port) => bind(port),
-        None => (PORT..PORT + MORE_PORTS).map(bind).find(Result::is_ok).unwrap_or_else(|| bind(0)),
+        None => (PORT..PORT + MORE_PORTS)
+            .map(bind)
+            .find(Result::is_ok)
+            .unwrap_or_else(|| bind(0)),
     };
     let listener = listener.and_then(|listener| listener.set_nonblocking(true).map(|()| listener));
     listener.map_err(|error| {
-        Exit::usage(format!("the dashboard cannot listen: {error}; choose another port with --port"))
+        Exit::usage(format!(
+            "the dashboard cannot listen: {error}; choose another port with --port"
+        ))
     })
 }
 
@@ -102,8 +107,15 @@ async fn admit(State(port): State<u16>, request: Request, next: Next) -> Respons
 
 /// Returns true if a request comes from this page, or asks for it. A page whose host name leads to this machine sends that name.
 fn is_own(request: &Request, port: u16) -> bool {
-    let text = |name| request.headers().get(name).and_then(|value: &HeaderValue| value.to_str().ok());
-    let Some(host) = text(header::HOST) else { return false };
+    let text = |name| {
+        request
+            .headers()
+            .get(name)
+            .and_then(|value: &HeaderValue| value.to_str().ok())
+    };
+    let Some(host) = text(header::HOST) else {
+        return false;
+    };
     let is_here = ["127.0.0.1", "localhost"].iter().any(|name| match port {
         80 => host == *name,
         _ => host == format!("{name}:{port}"),
@@ -120,14 +132,22 @@ fn protect(mut response: Response) -> Response {
     let policy = "default-src 'none'; connect-src 'self'; img-src data:; style-src 'unsafe-inline'; \
                   script-src 'unsafe-inline'; base-uri 'none'; form-action 'none'; frame-ancestors 'none'";
     let headers: &mut HeaderMap = response.headers_mut();
-    headers.insert(header::CONTENT_SECURITY_POLICY, HeaderValue::from_static(policy));
-    headers.insert(header::X_CONTENT_TYPE_OPTIONS, HeaderValue::from_static("nosniff"));
+    headers.insert(
+        header::CONTENT_SECURITY_POLICY,
+        HeaderValue::from_static(policy),
+    );
+    headers.insert(
+        header::X_CONTENT_TYPE_OPTIONS,
+        HeaderValue::from_static("nosniff"),
+    );
     headers.insert(header::CACHE_CONTROL, HeaderValue::from_static("no-store"));
     response
 }
 
 /// Sends the present state, and then each change.
-async fn events(State(sites): State<Arc<Sites>>) -> Sse<impl Stream<Item = Result<Event, Infallible>>> {
+async fn events(
+    State(sites): State<Arc<Sites>>,
+) -> Sse<impl Stream<Item = Result<Event, Infallible>>> {
     let mut news = sites.subscribe();
     news.mark_changed();
     let events = unfold(news, async |mut news| {
@@ -139,7 +159,11 @@ async fn events(State(sites): State<Arc<Sites>>) -> Sse<impl Stream<Item = Resul
 }
 
 /// Runs a command, which is the body, at a site.
-async fn command(State(sites): State<Arc<Sites>>, Path(site): Path<usize>, line: String) -> StatusCode {
+async fn command(
+    State(sites): State<Arc<Sites>>,
+    Path(site): Path<usize>,
+    line: String,
+) -> StatusCode {
     if site >= SITES {
         return StatusCode::NOT_FOUND;
     }

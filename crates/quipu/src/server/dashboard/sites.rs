@@ -43,10 +43,24 @@ const LONG_TIMEOUT: Duration = Duration::from_secs(12);
 const SHORT_TIMEOUT: Duration = Duration::from_millis(250);
 
 /// The variables that each site gets.
-const GIVEN: [&str; 5] = ["QUIPU_SITE", "QUIPU_PORT", "QUIPU_DATA", "QUIPU_PEER", "QUIPU_ANNOUNCE"];
+const GIVEN: [&str; 5] = [
+    "QUIPU_SITE",
+    "QUIPU_PORT",
+    "QUIPU_DATA",
+    "QUIPU_PEER",
+    "QUIPU_ANNOUNCE",
+];
 
 /// The commands that the page may send.
-const COMMANDS: [&str; 7] = ["INCR", "HINCRBY", "HDEL", "QUIPU.STOCK", "SET", "FCALL", "SHUTDOWN"];
+const COMMANDS: [&str; 7] = [
+    "INCR",
+    "HINCRBY",
+    "HDEL",
+    "QUIPU.STOCK",
+    "SET",
+    "FCALL",
+    "SHUTDOWN",
+];
 
 /// Releases a lock only for its holder.
 const RELEASE: &str = "#!lua name=locks
@@ -82,16 +96,31 @@ impl Sites {
     }
 
     fn launch(folder: &Folder, first_port: Option<u16>) -> Result<Self, Exit> {
-        let program = std::env::current_exe().map_err(Exit::crash)?.display().to_string();
+        let program = std::env::current_exe()
+            .map_err(Exit::crash)?
+            .display()
+            .to_string();
         // The settings of other servers of the user do not apply.
-        let is_plain =
-            |name: &str| name.chars().all(|letter| letter.is_ascii_alphanumeric() || letter == '_');
+        let is_plain = |name: &str| {
+            name.chars()
+                .all(|letter| letter.is_ascii_alphanumeric() || letter == '_')
+        };
         let others = std::env::vars_os().filter_map(|(name, _)| name.into_string().ok());
-        let others =
-            others.filter(|name| name.starts_with("QUIPU_") && is_plain(name) && !GIVEN.contains(&&**name));
-        let unset = others.fold("unset QUIPU_CONFIG".to_owned(), |line, name| line + " " + &name);
-        let command = format!("{unset}\nexec '{}' serve --failover", program.replace('\'', r"'\''"));
-        let start = Start { command, logs: folder.path.clone(), folders: folder.path.clone() };
+        let others = others.filter(|name| {
+            name.starts_with("QUIPU_") && is_plain(name) && !GIVEN.contains(&&**name)
+        });
+        let unset = others.fold("unset QUIPU_CONFIG".to_owned(), |line, name| {
+            line + " " + &name
+        });
+        let command = format!(
+            "{unset}\nexec '{}' serve --failover",
+            program.replace('\'', r"'\''")
+        );
+        let start = Start {
+            command,
+            logs: folder.path.clone(),
+            folders: folder.path.clone(),
+        };
         let names = NAMES.map(str::to_owned).to_vec();
         let cluster = Cluster::start(start, names, first_port).map_err(Exit::crash)?;
         let ports = cluster.ports().to_vec();
@@ -111,7 +140,13 @@ impl Sites {
         self.wait_until(folder, |state| state.is_settled() && state.can_fail_over())?;
         self.furnish().map_err(Exit::crash)?;
         // A share replicates only once it is on disk. An earlier partition would leave a site without lamps.
-        self.wait_until(folder, |state| state.sites.iter().map(|site| site.content.stock.1).eq([4, 3, 3]))
+        self.wait_until(folder, |state| {
+            state
+                .sites
+                .iter()
+                .map(|site| site.content.stock.1)
+                .eq([4, 3, 3])
+        })
     }
 
     #[expect(clippy::disallowed_methods, reason = "the servers run in real time")]
@@ -122,7 +157,8 @@ impl Sites {
             let state = self.board().0.clone();
             // Check the process: if a site could not bind its port, another demo may answer there.
             if let Some(site) = (0..3).find(|site| !self.cluster().is_running(number(*site))) {
-                let log = fs::read_to_string(folder.path.join(format!("n{site}.log"))).unwrap_or_default();
+                let log = fs::read_to_string(folder.path.join(format!("n{site}.log")))
+                    .unwrap_or_default();
                 let problem = format!("{} exited during startup:\n{}", NAMES[site], log.trim_end());
                 return Err(Exit::crash(problem));
             }
@@ -139,9 +175,10 @@ impl Sites {
         let mut home = self.connect(0, LONG_TIMEOUT)?;
         home.ask(&["FUNCTION", "LOAD", RELEASE])?;
         home.ask(&["QUIPU.STOCK", "ADD", "lamps", "10"])?;
-        NAMES[1..]
-            .iter()
-            .try_for_each(|name| home.ask(&["QUIPU.STOCK", "GIVE", "lamps", "3", name]).map(drop))
+        NAMES[1..].iter().try_for_each(|name| {
+            home.ask(&["QUIPU.STOCK", "GIVE", "lamps", "3", name])
+                .map(drop)
+        })
     }
 
     /// Kills the sites.
@@ -162,12 +199,20 @@ impl Sites {
         let (mut connections, mut quick_looks) = ([const { None }; 3], 0);
         loop {
             self.look(&mut connections);
-            let pause = if quick_looks > 0 { LOOK_EVERY } else { LOOK_CALMLY };
+            let pause = if quick_looks > 0 {
+                LOOK_EVERY
+            } else {
+                LOOK_CALMLY
+            };
             let is_called = match self.news.receiver_count() {
                 0 => called.recv().is_ok(),
                 _ => called.recv_timeout(pause).is_ok(),
             };
-            quick_looks = if is_called { QUICK_LOOKS } else { quick_looks.saturating_sub(1) };
+            quick_looks = if is_called {
+                QUICK_LOOKS
+            } else {
+                quick_looks.saturating_sub(1)
+            };
         }
     }
 
@@ -179,8 +224,12 @@ impl Sites {
     /// Runs a command of the page at a site. Returns false if there is no such command.
     pub(super) fn run(&self, site: usize, line: &str) -> bool {
         let words: Vec<&str> = line.split_whitespace().collect();
-        let Some(name) = words.first().filter(|name| COMMANDS.contains(name)) else { return false };
-        let reply = self.connect(site, LONG_TIMEOUT).and_then(|mut connection| connection.ask(&words));
+        let Some(name) = words.first().filter(|name| COMMANDS.contains(name)) else {
+            return false;
+        };
+        let reply = self
+            .connect(site, LONG_TIMEOUT)
+            .and_then(|mut connection| connection.ask(&words));
         let story = &mut self.board().1;
         match reply {
             Ok(_) if *name == "INCR" => story.count(site),
@@ -198,17 +247,25 @@ impl Sites {
     /// Kills a site with `SIGKILL`. If it was the home, measures how long a decision at another site waits.
     pub(super) fn kill(&self, site: usize) {
         let state = self.board().0.clone();
-        let is_survivor = |other: &usize| *other != site && state.sites[*other].phase == Phase::Running;
-        let survivor = (0..3).find(is_survivor).filter(|_| state.home() == Some(site));
+        let is_survivor =
+            |other: &usize| *other != site && state.sites[*other].phase == Phase::Running;
+        let survivor = (0..3)
+            .find(is_survivor)
+            .filter(|_| state.home() == Some(site));
         let connection = survivor.and_then(|survivor| self.connect(survivor, LONG_TIMEOUT).ok());
         self.board().1.note_kill(site);
         let killed = present();
         self.cluster().kill_site(number(site));
         self.call();
-        let Some(mut connection) = connection else { return };
+        let Some(mut connection) = connection else {
+            return;
+        };
         self.board().0.failover = None;
         // This fails if the other sites are no majority.
-        if connection.ask(&["SET", "failover", "1", "NX", "PX", "1"]).is_ok() {
+        if connection
+            .ask(&["SET", "failover", "1", "NX", "PX", "1"])
+            .is_ok()
+        {
             self.board().0.failover = Some(killed.elapsed());
         }
         self.call();
@@ -237,8 +294,10 @@ impl Sites {
 
     /// Looks at all sites and tells the page what has changed. `connections` are kept between two calls.
     fn look(&self, connections: &mut [Option<RemoteConnection>; 3]) {
-        let looks: Vec<(Phase, Option<Content>)> =
-            (0..3).zip(connections).map(|(site, connection)| self.look_at(site, connection)).collect();
+        let looks: Vec<(Phase, Option<Content>)> = (0..3)
+            .zip(connections)
+            .map(|(site, connection)| self.look_at(site, connection))
+            .collect();
         let mut seen = self.board().0.clone();
         let expiry = |state: &State| Some(state.sites[state.home()?].content.lock.as_ref()?.1);
         let old_expiry = expiry(&seen);
@@ -269,11 +328,24 @@ impl Sites {
         let home = state.home()?;
         let Content { lock, term, .. } = &state.sites[home].content;
         let (holder, _) = lock.clone()?;
-        let token = self.connect(home, SHORT_TIMEOUT).ok()?.ask(&["QUIPU.FENCE", "lock"]).ok()?.pop()?;
-        Some(Fence { holder, token, term: *term })
+        let token = self
+            .connect(home, SHORT_TIMEOUT)
+            .ok()?
+            .ask(&["QUIPU.FENCE", "lock"])
+            .ok()?
+            .pop()?;
+        Some(Fence {
+            holder,
+            token,
+            term: *term,
+        })
     }
 
-    fn look_at(&self, site: usize, connection: &mut Option<RemoteConnection>) -> (Phase, Option<Content>) {
+    fn look_at(
+        &self,
+        site: usize,
+        connection: &mut Option<RemoteConnection>,
+    ) -> (Phase, Option<Content>) {
         if connection.is_none() {
             *connection = self.connect(site, PATIENCE).ok();
         }
@@ -282,11 +354,19 @@ impl Sites {
         }
         *connection = None;
         let is_running = self.cluster().is_running(number(site));
-        (if is_running { Phase::Starting } else { Phase::Stopped }, None)
+        (
+            if is_running {
+                Phase::Starting
+            } else {
+                Phase::Stopped
+            },
+            None,
+        )
     }
 
     fn connect(&self, site: usize, timeout: Duration) -> io::Result<RemoteConnection> {
-        let mut connection = Remote::new(Location::Tcp(format!("127.0.0.1:{}", self.ports[site]))).open()?;
+        let mut connection =
+            Remote::new(Location::Tcp(format!("127.0.0.1:{}", self.ports[site]))).open()?;
         connection.set_timeout(timeout)?;
         Ok(connection)
     }
@@ -303,7 +383,12 @@ impl Sites {
 /// Reads what the page shows of a site.
 fn content(connection: &mut RemoteConnection) -> io::Result<Content> {
     let mut ask = |line: &str| connection.ask(&line.split(' ').collect::<Vec<_>>());
-    let number = |parts: &[String]| parts.first().and_then(|text| text.parse().ok()).unwrap_or(0);
+    let number = |parts: &[String]| {
+        parts
+            .first()
+            .and_then(|text| text.parse().ok())
+            .unwrap_or(0)
+    };
     let likes = number(&ask("GET likes")?);
     let mut cart = BTreeMap::new();
     for line in ask("HGETALL cart")?.chunks_exact(2) {
@@ -317,13 +402,31 @@ fn content(connection: &mut RemoteConnection) -> io::Result<Content> {
     let rest = number(&ask("PTTL lock")?);
     let lock = holder.map(|holder| (holder, u64::try_from(rest).unwrap_or(0).div_ceil(1000)));
     let info = ask("INFO replication")?.concat();
-    let field = |name: &str| info.lines().find_map(|line| line.strip_prefix(name)).unwrap_or_default();
-    let (home, term) = (field("home_leader:").to_owned(), field("home_term:").parse().unwrap_or(0));
+    let field = |name: &str| {
+        info.lines()
+            .find_map(|line| line.strip_prefix(name))
+            .unwrap_or_default()
+    };
+    let (home, term) = (
+        field("home_leader:").to_owned(),
+        field("home_term:").parse().unwrap_or(0),
+    );
     let voters = field("home_voters:").split_terminator(',').count();
-    let up_to_date = info.lines().filter(|line| line.contains(",link=up,lag_bytes=0,"));
-    let up_to_date =
-        up_to_date.filter_map(|line| Some(line.split_once("name=")?.1.split_once(',')?.0.to_owned()));
-    Ok(Content { likes, cart, stock, lock, home, term, voters, up_to_date: up_to_date.collect() })
+    let up_to_date = info
+        .lines()
+        .filter(|line| line.contains(",link=up,lag_bytes=0,"));
+    let up_to_date = up_to_date
+        .filter_map(|line| Some(line.split_once("name=")?.1.split_once(',')?.0.to_owned()));
+    Ok(Content {
+        likes,
+        cart,
+        stock,
+        lock,
+        home,
+        term,
+        voters,
+        up_to_date: up_to_date.collect(),
+    })
 }
 
 fn number(site: usize) -> u16 {

@@ -71,7 +71,9 @@ impl State {
     pub(super) fn groups(&self) -> [usize; 3] {
         let mut groups = [0, 1, 2];
         let is_open = |one: usize, other: usize| {
-            [one, other].iter().all(|site| self.sites[*site].phase == Phase::Running)
+            [one, other]
+                .iter()
+                .all(|site| self.sites[*site].phase == Phase::Running)
                 && !self.cuts.contains(&(one, other))
         };
         for _ in 0..2 {
@@ -88,30 +90,39 @@ impl State {
     /// Returns the elected home. A deposed one may not know it yet, so the highest term counts.
     pub(super) fn home(&self) -> Option<usize> {
         let leads = |site: &usize| {
-            self.sites[*site].phase == Phase::Running && self.sites[*site].content.home == NAMES[*site]
+            self.sites[*site].phase == Phase::Running
+                && self.sites[*site].content.home == NAMES[*site]
         };
-        (0..3).filter(leads).max_by_key(|site| self.sites[*site].content.term)
+        (0..3)
+            .filter(leads)
+            .max_by_key(|site| self.sites[*site].content.term)
     }
 
     /// Returns true if there is a home, and each site follows it and knows three voters.
     pub(super) fn can_fail_over(&self) -> bool {
-        let follows = |site: &Site, home: usize| site.content.home == NAMES[home] && site.content.voters == 3;
-        self.home().is_some_and(|home| self.sites.iter().all(|site| follows(site, home)))
+        let follows =
+            |site: &Site, home: usize| site.content.home == NAMES[home] && site.content.voters == 3;
+        self.home()
+            .is_some_and(|home| self.sites.iter().all(|site| follows(site, home)))
     }
 
     /// Returns the fencing token of the holder that the home knows, if this home has reported it.
     pub(super) fn current_fence(&self) -> Option<&Fence> {
         let Content { lock, term, .. } = &self.sites[self.home()?].content;
         let (holder, _) = lock.as_ref()?;
-        self.fence.as_ref().filter(|fence| fence.holder == *holder && fence.term == *term)
+        self.fence
+            .as_ref()
+            .filter(|fence| fence.holder == *holder && fence.term == *term)
     }
 
     /// Returns true if all sites run, and have exchanged everything over the links that are not cut.
     pub(super) fn is_settled(&self) -> bool {
-        let has_all = |one: usize, other: usize| self.sites[one].content.up_to_date.contains(NAMES[other]);
+        let has_all =
+            |one: usize, other: usize| self.sites[one].content.up_to_date.contains(NAMES[other]);
         self.groups() == [0; 3]
             && [(0, 1), (0, 2), (1, 2)].iter().all(|(one, other)| {
-                self.cuts.contains(&(*one, *other)) || has_all(*one, *other) && has_all(*other, *one)
+                self.cuts.contains(&(*one, *other))
+                    || has_all(*one, *other) && has_all(*other, *one)
             })
     }
 
@@ -133,7 +144,10 @@ impl State {
             })
         });
         // A token is text, because JavaScript would round it.
-        let fence = self.fence.as_ref().map(|fence| json!({"holder": fence.holder, "token": fence.token}));
+        let fence = self
+            .fence
+            .as_ref()
+            .map(|fence| json!({"holder": fence.holder, "token": fence.token}));
         json!({
             "sites": sites.collect::<Vec<_>>(), "cuts": self.cuts, "home": self.home(), "fence": fence,
             "failover": self.failover.map(|wait| wait.as_secs_f64()),
@@ -149,7 +163,10 @@ mod tests {
     fn sites_are_together_while_a_way_leads_from_one_to_the_other() {
         let mut state = State::default();
         assert_eq!(state.groups(), [0, 1, 2], "none has started");
-        state.sites.iter_mut().for_each(|site| site.phase = Phase::Running);
+        state
+            .sites
+            .iter_mut()
+            .for_each(|site| site.phase = Phase::Running);
         assert_eq!(state.groups(), [0, 0, 0]);
         state.cuts.insert((0, 1));
         assert_eq!(state.groups(), [0, 0, 0], "through Oslo");
@@ -163,8 +180,14 @@ mod tests {
     #[test]
     fn the_home_is_the_running_leader_with_the_highest_term() {
         let mut state = State::default();
-        for (site, (home, term)) in state.sites.iter_mut().zip([("Paris", 1), ("Tokyo", 2), ("Tokyo", 2)]) {
-            (site.phase, site.content.home, site.content.term) = (Phase::Running, home.into(), term);
+        for (site, (home, term)) in
+            state
+                .sites
+                .iter_mut()
+                .zip([("Paris", 1), ("Tokyo", 2), ("Tokyo", 2)])
+        {
+            (site.phase, site.content.home, site.content.term) =
+                (Phase::Running, home.into(), term);
         }
         assert_eq!(state.home(), Some(1));
         state.sites[0].content.home.clear();

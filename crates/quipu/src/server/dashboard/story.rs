@@ -55,7 +55,10 @@ impl Story {
         let (name, content) = (NAMES[site], &self.seen.sites[site].content);
         let text = match refusal {
             None => {
-                let holder = content.lock.as_ref().map_or("another client", |(holder, _)| holder);
+                let holder = content
+                    .lock
+                    .as_ref()
+                    .map_or("another client", |(holder, _)| holder);
                 format!("{name} does not get the lock, because {holder} has it.")
             }
             Some(error) if error.starts_with("LOADING") => format!(
@@ -64,7 +67,9 @@ impl Story {
             Some(error) if error.starts_with("TIMEOUT") => {
                 format!("No home has answered {name} in time. A home needs two of the three sites.")
             }
-            Some(error) if error.starts_with("SOLDOUT") => "All lamps are sold, and none twice.".into(),
+            Some(error) if error.starts_with("SOLDOUT") => {
+                "All lamps are sold, and none twice.".into()
+            }
             Some(error) if error.starts_with("UNREACHABLE") => format!(
                 "{name} has no lamp of its own left to sell. It cannot ask for more, and a site sells only its own share."
             ),
@@ -76,16 +81,29 @@ impl Story {
     /// Compares the state with the previous one, and tells what has happened.
     pub(super) fn observe(&mut self, state: &State) {
         let groups = state.groups();
-        for text in
-            [stopped(&self.seen, state, &mut self.killed), parted(&self.seen, state)].into_iter().flatten()
+        for text in [
+            stopped(&self.seen, state, &mut self.killed),
+            parted(&self.seen, state),
+        ]
+        .into_iter()
+        .flatten()
         {
             self.tell(&text, None);
         }
         let is_whole = groups == [0; 3];
         let [first, others @ ..] = &state.sites;
-        let shared = |site: &Site| (site.content.likes, site.content.cart.clone(), site.content.stock.0);
+        let shared = |site: &Site| {
+            (
+                site.content.likes,
+                site.content.cart.clone(),
+                site.content.stock.0,
+            )
+        };
         if !is_whole && state.sites.iter().all(|site| site.phase != Phase::Starting) {
-            self.apart = Some((state.sites.each_ref().map(|site| site.content.clone()), groups));
+            self.apart = Some((
+                state.sites.each_ref().map(|site| site.content.clone()),
+                groups,
+            ));
         } else if state.is_settled() && others.iter().all(|site| shared(site) == shared(first)) {
             if let Some((contents, groups)) = self.apart.take() {
                 let text = self.met(&first.content, &contents, groups);
@@ -94,23 +112,40 @@ impl Story {
             (self.common, self.counted) = (first.content.clone(), [0; 3]);
         }
         // The story of an election needs the fencing token, which a new home reports a moment later.
-        let is_ready =
-            |home: &usize| state.sites[*home].content.lock.is_none() || state.current_fence().is_some();
+        let is_ready = |home: &usize| {
+            state.sites[*home].content.lock.is_none() || state.current_fence().is_some()
+        };
         if let Some(home) = state.home().filter(is_ready) {
             let term = state.sites[home].content.term;
-            if self.home.is_some_and(|(old, old_term)| old != home && old_term < term) {
+            if self
+                .home
+                .is_some_and(|(old, old_term)| old != home && old_term < term)
+            {
                 self.tell(&self.elected(state, home, term), None);
             }
-            self.home = self.home.filter(|(_, old_term)| *old_term > term).or(Some((home, term)));
+            self.home = self
+                .home
+                .filter(|(_, old_term)| *old_term > term)
+                .or(Some((home, term)));
         }
         self.seen = state.clone();
     }
 
     /// Describes a new home, and what has become of the lock.
     fn elected(&self, state: &State, home: usize, term: u64) -> String {
-        let elected = format!("{} has been elected as the home, in term {term}.", NAMES[home]);
-        let Some(Fence { holder, token, .. }) = state.current_fence() else { return elected };
-        if self.seen.fence.as_ref().is_some_and(|old| old.token == *token) {
+        let elected = format!(
+            "{} has been elected as the home, in term {term}.",
+            NAMES[home]
+        );
+        let Some(Fence { holder, token, .. }) = state.current_fence() else {
+            return elected;
+        };
+        if self
+            .seen
+            .fence
+            .as_ref()
+            .is_some_and(|old| old.token == *token)
+        {
             format!("{elected} {holder} still holds the lock, with the same fencing token.")
         } else {
             format!("{elected} {holder} holds the lock.")
@@ -123,15 +158,22 @@ impl Story {
         if let Some(text) = self.likes(now.likes, contents, groups) {
             sentences.push(text);
         }
-        if contents.iter().any(|content| content.cart != contents[0].cart) {
+        if contents
+            .iter()
+            .any(|content| content.cart != contents[0].cart)
+        {
             sentences.push(format!("The carts have merged: {}.", cart(&now.cart)));
         }
-        if contents.iter().any(|content| content.stock.0 != now.stock.0) {
+        if contents
+            .iter()
+            .any(|content| content.stock.0 != now.stock.0)
+        {
             let left = counted(now.stock.0, "lamp");
             sentences.push(format!("No lamp was sold twice, and {left} are left."));
         }
         if sentences.is_empty() {
-            sentences.push("All sites reach each other again. There were no changes to merge.".into());
+            sentences
+                .push("All sites reach each other again. There were no changes to merge.".into());
         }
         sentences.join(" ")
     }
@@ -142,7 +184,11 @@ impl Story {
         let gain = total - before;
         // Clients other than the page may have counted, too. Then only the sum of each group is known.
         let mut parts: Vec<(String, i64)> = if self.counted.iter().sum::<i64>() == gain {
-            NAMES.iter().map(ToString::to_string).zip(self.counted).collect()
+            NAMES
+                .iter()
+                .map(ToString::to_string)
+                .zip(self.counted)
+                .collect()
         } else {
             let members = |group: usize| (0..3).filter(move |site| groups[*site] == group);
             let sum = |group: usize| {
@@ -156,15 +202,23 @@ impl Story {
         parts.retain(|(_, likes)| *likes != 0);
         let known: i64 = parts.iter().map(|(_, likes)| likes).sum();
         let all = format!("all three now show {total}");
-        let earlier =
-            if before == 0 { String::new() } else { format!(", including the {before} from before") };
+        let earlier = if before == 0 {
+            String::new()
+        } else {
+            format!(", including the {before} from before")
+        };
         Some(match &*parts {
             _ if known != gain => format!("The likes have converged: {all}."),
             [(name, likes)] => {
-                format!("{name} counted {} during the partition: {all}{earlier}.", counted(*likes, "like"))
+                format!(
+                    "{name} counted {} during the partition: {all}{earlier}.",
+                    counted(*likes, "like")
+                )
             }
             [(_, likes), ..]
-                if parts.iter().all(|(name, other)| other == likes && NAMES.contains(&&**name)) =>
+                if parts
+                    .iter()
+                    .all(|(name, other)| other == likes && NAMES.contains(&&**name)) =>
             {
                 let names: Vec<&str> = parts.iter().map(|(name, _)| &**name).collect();
                 format!(
@@ -185,7 +239,8 @@ impl Story {
 
     fn tell(&mut self, text: &str, detail: Option<&str>) {
         self.count += 1;
-        self.lines.push_front(json!({"id": self.count, "text": text, "detail": detail}));
+        self.lines
+            .push_front(json!({"id": self.count, "text": text, "detail": detail}));
         self.lines.truncate(SHOWN);
     }
 }
@@ -193,20 +248,38 @@ impl Story {
 /// Says which sites have stopped, and which ones go on. Clears their entries in `killed`.
 fn stopped(old: &State, new: &State, killed: &mut [bool; 3]) -> Option<String> {
     let names = |is_wanted: &dyn Fn(usize) -> bool| -> Vec<&str> {
-        (0..3).filter(|site| is_wanted(*site)).map(|site| NAMES[site]).collect()
+        (0..3)
+            .filter(|site| is_wanted(*site))
+            .map(|site| NAMES[site])
+            .collect()
     };
     let is_stopped = |state: &State, site: usize| state.sites[site].phase == Phase::Stopped;
     let has_stopped = |site| !is_stopped(old, site) && is_stopped(new, site);
     let stopped = names(&has_stopped);
-    let kills = (0..3).filter(|site| has_stopped(*site) && std::mem::take(&mut killed[*site])).count();
-    let how = if kills == stopped.len() { "been killed" } else { "stopped" };
-    let (have, data) = if stopped.len() == 1 { ("has", "Its data is") } else { ("have", "Their data is") };
+    let kills = (0..3)
+        .filter(|site| has_stopped(*site) && std::mem::take(&mut killed[*site]))
+        .count();
+    let how = if kills == stopped.len() {
+        "been killed"
+    } else {
+        "stopped"
+    };
+    let (have, data) = if stopped.len() == 1 {
+        ("has", "Its data is")
+    } else {
+        ("have", "Their data is")
+    };
     let others = match *names(&|site| !is_stopped(new, site)) {
         [] => "no site runs now".to_owned(),
         [other] => format!("{other} keeps running"),
         _ => "the others keep running".to_owned(),
     };
-    (!stopped.is_empty()).then(|| format!("{} {have} {how}. {data} on disk, and {others}.", list(&stopped)))
+    (!stopped.is_empty()).then(|| {
+        format!(
+            "{} {have} {how}. {data} on disk, and {others}.",
+            list(&stopped)
+        )
+    })
 }
 
 /// Says what a new cut means for the sites.
@@ -225,13 +298,20 @@ fn parted(old: &State, new: &State) -> Option<String> {
             list(&pair),
             NAMES[3 - one - other]
         ),
-        [site] => format!("{} is cut off. All three still accept every write.", NAMES[site]),
+        [site] => format!(
+            "{} is cut off. All three still accept every write.",
+            NAMES[site]
+        ),
         _ => "No site reaches another. All of them still accept every write.".into(),
     })
 }
 
 fn counted(count: i64, noun: &str) -> String {
-    if count == 1 { format!("1 {noun}") } else { format!("{count} {noun}s") }
+    if count == 1 {
+        format!("1 {noun}")
+    } else {
+        format!("{count} {noun}s")
+    }
 }
 
 /// Joins texts as in a sentence.
@@ -248,7 +328,11 @@ fn cart(lines: &BTreeMap<String, i64>) -> String {
         _ => format!("{count} {name}"),
     };
     let lines: Vec<String> = lines.iter().map(line).collect();
-    if lines.is_empty() { "empty".into() } else { lines.join(", ") }
+    if lines.is_empty() {
+        "empty".into()
+    } else {
+        lines.join(", ")
+    }
 }
 
 #[cfg(test)]
@@ -274,7 +358,10 @@ mod tests {
         let mut story = Story::default();
         story.observe(&state([before; 3], false));
         story.observe(&state([before; 3], true));
-        assert_eq!(story.json()[0]["text"], "Tokyo is cut off. All three still accept every write.");
+        assert_eq!(
+            story.json()[0]["text"],
+            "Tokyo is cut off. All three still accept every write."
+        );
         for (site, clicks) in clicks.into_iter().enumerate() {
             (0..clicks).for_each(|_| story.count(site));
         }
@@ -330,7 +417,12 @@ mod tests {
         story.observe(&state([0; 3], true));
         story.refuse(1, Some("LOADING no home can be reached"));
         let line = &story.json()[0];
-        assert!(line["text"].as_str().unwrap().contains("it reaches no home"));
+        assert!(
+            line["text"]
+                .as_str()
+                .unwrap()
+                .contains("it reaches no home")
+        );
         assert!(line["detail"].as_str().unwrap().starts_with("LOADING"));
     }
 
@@ -349,7 +441,10 @@ mod tests {
             }
             story.json()[0]["text"].as_str().unwrap().to_owned()
         };
-        assert_eq!(told(&[0]), "Paris has stopped. Its data is on disk, and the others keep running.");
+        assert_eq!(
+            told(&[0]),
+            "Paris has stopped. Its data is on disk, and the others keep running."
+        );
         assert_eq!(
             told(&[1, 2]),
             "Tokyo and Oslo have stopped. Their data is on disk, and no site runs now."
@@ -365,28 +460,46 @@ mod tests {
                     (content.home, content.term, content.lock) =
                         (home.into(), term, Some(("Oslo".into(), 30)));
                 }
-                state.fence = Some(Fence { holder: "Oslo".into(), token: token.into(), term });
+                state.fence = Some(Fence {
+                    holder: "Oslo".into(),
+                    token: token.into(),
+                    term,
+                });
             };
             elect(&mut state, "Paris", 1, "7");
             story.observe(&state);
             story.note_kill(0);
             state.sites[0].phase = Phase::Stopped;
             story.observe(&state);
-            assert!(story.json()[0]["text"].as_str().unwrap().starts_with("Paris has been killed."));
+            assert!(
+                story.json()[0]["text"]
+                    .as_str()
+                    .unwrap()
+                    .starts_with("Paris has been killed.")
+            );
             let old_fence = state.fence.clone();
             elect(&mut state, "Tokyo", 2, new_token);
-            story.observe(&State { fence: old_fence, ..state.clone() });
+            story.observe(&State {
+                fence: old_fence,
+                ..state.clone()
+            });
             story.observe(&state);
             story.json()[0]["text"].as_str().unwrap().to_owned()
         };
         let elected = "Tokyo has been elected as the home, in term 2. Oslo";
-        assert_eq!(told("7"), format!("{elected} still holds the lock, with the same fencing token."));
+        assert_eq!(
+            told("7"),
+            format!("{elected} still holds the lock, with the same fencing token.")
+        );
         assert_eq!(told("8"), format!("{elected} holds the lock."));
     }
 
     #[test]
     fn a_cart_has_apples_and_one_apple() {
         let lines = |apples| cart(&[("apples".to_owned(), apples), ("bread".to_owned(), 1)].into());
-        assert_eq!((lines(1), lines(2)), ("1 apple, 1 bread".into(), "2 apples, 1 bread".into()));
+        assert_eq!(
+            (lines(1), lines(2)),
+            ("1 apple, 1 bread".into(), "2 apples, 1 bread".into())
+        );
     }
 }

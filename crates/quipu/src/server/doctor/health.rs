@@ -18,18 +18,37 @@ const MAX_LEADER_CHANGES: u64 = 6;
 pub(super) fn check(survey: &Survey) -> Vec<Finding> {
     let mut findings = gaps(survey);
     findings.extend(homes(survey));
-    findings.extend([fixed_home(survey), unstable_leader(survey)].into_iter().flatten());
+    findings.extend(
+        [fixed_home(survey), unstable_leader(survey)]
+            .into_iter()
+            .flatten(),
+    );
     findings.extend(missing_links(survey));
     findings.extend(skew(survey));
     for site in &survey.sites {
         findings.extend(lags(site));
-        findings.extend([weakened_channels(site), migration(site)].into_iter().flatten());
         findings.extend(
-            [clock(site), disk(site), shared_log(site), memory(site), loading(site)].into_iter().flatten(),
+            [weakened_channels(site), migration(site)]
+                .into_iter()
+                .flatten(),
+        );
+        findings.extend(
+            [
+                clock(site),
+                disk(site),
+                shared_log(site),
+                memory(site),
+                loading(site),
+            ]
+            .into_iter()
+            .flatten(),
         );
     }
-    let kept_for =
-        survey.sites.iter().map(|site| site.text("format_kept_for")).find(|names| !names.is_empty());
+    let kept_for = survey
+        .sites
+        .iter()
+        .map(|site| site.text("format_kept_for"))
+        .find(|names| !names.is_empty());
     findings.extend(kept_for.map(|names| {
         let detail =
             "These sites run an older Quipu, or are not linked. Newer features are unavailable meanwhile.";
@@ -41,18 +60,29 @@ pub(super) fn check(survey: &Survey) -> Vec<Finding> {
 /// Reports the sites that have not answered, or not all questions.
 fn gaps(survey: &Survey) -> Vec<Finding> {
     let silent = survey.silent.iter().map(|site| {
-        let detail =
-            format!("{}. If it runs, check it with --server and an address that reaches it.", site.problem);
-        Finding::new(Unknown, "unchecked", format!("{} was not checked", site.name), &detail)
-    });
-    let refusing = survey.sites.iter().filter(|site| !site.refusals.is_empty()).map(|site| {
+        let detail = format!(
+            "{}. If it runs, check it with --server and an address that reaches it.",
+            site.problem
+        );
         Finding::new(
             Unknown,
             "unchecked",
-            format!("{} was checked in part", site.name()),
-            &site.refusals.join("; "),
+            format!("{} was not checked", site.name),
+            &detail,
         )
     });
+    let refusing = survey
+        .sites
+        .iter()
+        .filter(|site| !site.refusals.is_empty())
+        .map(|site| {
+            Finding::new(
+                Unknown,
+                "unchecked",
+                format!("{} was checked in part", site.name()),
+                &site.refusals.join("; "),
+            )
+        });
     silent.chain(refusing).collect()
 }
 
@@ -60,29 +90,48 @@ fn gaps(survey: &Survey) -> Vec<Finding> {
 fn homes(survey: &Survey) -> Vec<Finding> {
     let mut problems: BTreeMap<&str, Vec<&str>> = BTreeMap::new();
     for site in &survey.sites {
-        for problem in site.text("home_problem").split("; ").filter(|problem| !problem.is_empty()) {
+        for problem in site
+            .text("home_problem")
+            .split("; ")
+            .filter(|problem| !problem.is_empty())
+        {
             problems.entry(problem).or_default().push(site.name());
         }
     }
     let finding = |(problem, sites): (&str, Vec<&str>)| {
-        Finding::new(Warning, "home", problem.to_owned(), &format!("Reported by {}.", sites.join(", ")))
+        Finding::new(
+            Warning,
+            "home",
+            problem.to_owned(),
+            &format!("Reported by {}.", sites.join(", ")),
+        )
     };
     problems.into_iter().map(finding).collect()
 }
 
 /// Reports a cluster that has enough sites for an elected home, and a fixed one.
 fn fixed_home(survey: &Survey) -> Option<Finding> {
-    let site = survey.sites.iter().find(|site| site.is_set("home_electable"))?;
+    let site = survey
+        .sites
+        .iter()
+        .find(|site| site.is_set("home_electable"))?;
     let detail = "If it crashes, locks, pops and scripts fail until it restarts or an operator moves it. An \
                   elected home fails over by itself, for a round trip and an fsync in each decision:";
     let mut finding = Finding::new(Note, "failover", "the home is fixed".to_owned(), detail);
-    finding.command = Some(format!("quipu home --auto --server {}", shell_word(&site.address)));
+    finding.command = Some(format!(
+        "quipu home --auto --server {}",
+        shell_word(&site.address)
+    ));
     Some(finding)
 }
 
 /// Reports frequent elections.
 fn unstable_leader(survey: &Survey) -> Option<Finding> {
-    let changes = survey.sites.iter().map(|site| site.number("home_recent_leader_changes")).max()?;
+    let changes = survey
+        .sites
+        .iter()
+        .map(|site| site.number("home_recent_leader_changes"))
+        .max()?;
     let summary = format!("the leader has changed {changes} times in 15 minutes");
     let detail = "Decisions pause during each election. Look for a slow disk, a busy server or a failing link, \
                   and raise --failover-after at all sites if such delays are normal.";
@@ -93,7 +142,11 @@ fn unstable_leader(survey: &Survey) -> Option<Finding> {
 fn missing_links(survey: &Survey) -> Vec<Finding> {
     let mut missing: BTreeMap<&str, (BTreeSet<&str>, u64)> = BTreeMap::new();
     // A read replica needs no links.
-    for site in survey.sites.iter().filter(|site| !site.is_set("slave_read_only")) {
+    for site in survey
+        .sites
+        .iter()
+        .filter(|site| !site.is_set("slave_read_only"))
+    {
         for link in site.links().filter(|link| !link.is_up) {
             let (sites, lag) = missing.entry(link.to).or_default();
             sites.insert(site.name());
@@ -101,8 +154,15 @@ fn missing_links(survey: &Survey) -> Vec<Finding> {
         }
     }
     let finding = |(member, (sites, lag)): (&str, (BTreeSet<&str>, u64))| {
-        let summary = format!("{member} has no link to {}", Vec::from_iter(sites).join(", "));
-        let so_far = if lag > 0 { format!(" (up to {} so far)", size(lag)) } else { String::new() };
+        let summary = format!(
+            "{member} has no link to {}",
+            Vec::from_iter(sites).join(", ")
+        );
+        let so_far = if lag > 0 {
+            format!(" (up to {} so far)", size(lag))
+        } else {
+            String::new()
+        };
         let detail = format!(
             "They keep their writes for it until it returns{so_far}. Their logs have the reason. If it will \
              not return, remove it with `quipu forget`."
@@ -123,10 +183,18 @@ fn lags(site: &SiteStatus) -> impl Iterator<Item = Finding> {
 
 /// Reports the two sites whose clocks differ most. A slow answer widens the bounds, and causes no report.
 fn skew(survey: &Survey) -> Option<Finding> {
-    let clocks = || survey.sites.iter().filter_map(|site| Some((site.name(), site.clock.as_ref()?)));
+    let clocks = || {
+        survey
+            .sites
+            .iter()
+            .filter_map(|site| Some((site.name(), site.clock.as_ref()?)))
+    };
     let (ahead, latest) = clocks().max_by_key(|(_, clock)| clock.start())?;
     let (behind, earliest) = clocks().min_by_key(|(_, clock)| clock.end())?;
-    let skew = latest.start().checked_sub(*earliest.end()).filter(|skew| *skew > MAX_SKEW)?;
+    let skew = latest
+        .start()
+        .checked_sub(*earliest.end())
+        .filter(|skew| *skew > MAX_SKEW)?;
     let summary = format!("the clock of {ahead} is at least {skew} ms ahead of that of {behind}");
     let detail = "Keys expire at different times, and an earlier write can win over a later one. Synchronize \
                   the clocks with NTP.";
@@ -136,10 +204,17 @@ fn skew(survey: &Survey) -> Option<Finding> {
 fn clock(site: &SiteStatus) -> Option<Finding> {
     let name = site.name();
     let (severity, summary) = match (site.text("clock_status"), site.text("clock_wrong_at")) {
-        ("wrong", _) => (Warning, format!("the clock of {name} is off by {} ms", site.text("clock_skew_ms"))),
-        ("unverified", _) => {
-            (Warning, format!("{name} could not compare its clock with that of another site"))
-        }
+        ("wrong", _) => (
+            Warning,
+            format!(
+                "the clock of {name} is off by {} ms",
+                site.text("clock_skew_ms")
+            ),
+        ),
+        ("unverified", _) => (
+            Warning,
+            format!("{name} could not compare its clock with that of another site"),
+        ),
         (_, "") if site.number("clock_faults") == 0 => return None,
         (_, "") => (Note, format!("the clock of {name} was wrong earlier")),
         (_, others) => (Warning, format!("{name} finds the clock of {others} wrong")),
@@ -167,15 +242,27 @@ fn disk(site: &SiteStatus) -> Option<Finding> {
 fn shared_log(site: &SiteStatus) -> Option<Finding> {
     let problem = site.info.get("shared_log_problem")?;
     let detail = "The site keeps serving, but does not replicate.";
-    Some(Finding::new(Warning, "shared-log", format!("at {}, {problem}", site.name()), detail))
+    Some(Finding::new(
+        Warning,
+        "shared-log",
+        format!("at {}, {problem}", site.name()),
+        detail,
+    ))
 }
 
 fn memory(site: &SiteStatus) -> Option<Finding> {
     let (used, limit) = (site.number("used_memory"), site.number("maxmemory"));
-    let is_full = limit > 0 && used > limit / 10 * 9 && site.text("maxmemory_policy") == "noeviction";
+    let is_full =
+        limit > 0 && used > limit / 10 * 9 && site.text("maxmemory_policy") == "noeviction";
     is_full.then(|| {
-        let summary = format!("{} uses {} of its {} of memory", site.name(), size(used), size(limit));
-        let detail = "At the limit, writes fail with OOM. Raise --maxmemory, or set --maxmemory-policy.";
+        let summary = format!(
+            "{} uses {} of its {} of memory",
+            site.name(),
+            size(used),
+            size(limit)
+        );
+        let detail =
+            "At the limit, writes fail with OOM. Raise --maxmemory, or set --maxmemory-policy.";
         Finding::new(Warning, "memory", summary, detail)
     })
 }
@@ -190,15 +277,23 @@ fn weakened_channels(site: &SiteStatus) -> Option<Finding> {
 /// Reports the first thing that a running or finished replication from Redis has left out.
 fn migration(site: &SiteStatus) -> Option<Finding> {
     let ended = site.text("last_master_result").strip_prefix("OK, but ");
-    let problem = site.info.get("master_left_out0").map(String::as_str).or(ended)?;
-    let summary = format!("the data that {} has replicated from Redis is incomplete", site.name());
+    let problem = site
+        .info
+        .get("master_left_out0")
+        .map(String::as_str)
+        .or(ended)?;
+    let summary = format!(
+        "the data that {} has replicated from Redis is incomplete",
+        site.name()
+    );
     let detail = format!("Keep Redis until you have compared the keys: {problem}.");
     Some(Finding::new(Warning, "migration", summary, &detail))
 }
 
 fn loading(site: &SiteStatus) -> Option<Finding> {
     site.is_set("loading").then(|| {
-        let detail = "Commands fail with LOADING. If this lasts, the server's log says why it cannot join.";
+        let detail =
+            "Commands fail with LOADING. If this lasts, the server's log says why it cannot join.";
         Finding::new(
             Warning,
             "loading",

@@ -23,18 +23,25 @@ struct RacedPrefix<'a> {
 
 pub(super) fn check(survey: &Survey, ignored: &[String]) -> Vec<Finding> {
     let mut prefixes: BTreeMap<&str, RacedPrefix<'_>> = BTreeMap::new();
-    let Some(first) = survey.sites.first() else { return Vec::new() };
+    let Some(first) = survey.sites.first() else {
+        return Vec::new();
+    };
     for site in &survey.sites {
         for race in &site.races {
             let new = RacedPrefix::of(race, site);
-            let covers =
-                |ignored: &String| new.prefix.starts_with(ignored.strip_suffix('*').unwrap_or(ignored));
+            let covers = |ignored: &String| {
+                new.prefix
+                    .starts_with(ignored.strip_suffix('*').unwrap_or(ignored))
+            };
             if !ignored.iter().any(covers) {
                 prefixes.entry(new.prefix).or_insert(new).add(race);
             }
         }
     }
-    let mut findings: Vec<_> = prefixes.values().map(|prefix| prefix.finding(&first.address)).collect();
+    let mut findings: Vec<_> = prefixes
+        .values()
+        .map(|prefix| prefix.finding(&first.address))
+        .collect();
     let is_sampling = |site: &SiteStatus| {
         let listed: u64 = site.races.iter().map(|race| race.count).sum();
         site.number("races_unchecked_changes") > 0
@@ -55,16 +62,33 @@ impl<'a> RacedPrefix<'a> {
         // An entry with a longer prefix would override the preset, or a guessed prefix.
         let fits = |preset: &Preset| preset.owns(&race.key) && preset.prefix.len() >= chosen.len();
         let known = presets().filter(|preset| preset.mode == Mode::Strong && fits(preset));
-        let preset =
-            known.reduce(|best, next| if next.prefix.len() > best.prefix.len() { next } else { best });
-        let guessed = if chosen.len() > race.prefix.len() { chosen } else { &race.prefix };
+        let preset = known.reduce(|best, next| {
+            if next.prefix.len() > best.prefix.len() {
+                next
+            } else {
+                best
+            }
+        });
+        let guessed = if chosen.len() > race.prefix.len() {
+            chosen
+        } else {
+            &race.prefix
+        };
         let prefix = preset.map_or(guessed, |preset| preset.prefix);
-        Self { prefix, mode: (mode, !chosen.is_empty()), preset, by_kind: BTreeMap::new() }
+        Self {
+            prefix,
+            mode: (mode, !chosen.is_empty()),
+            preset,
+            by_kind: BTreeMap::new(),
+        }
     }
 
     /// Adds the count of one site, and keeps the latest example.
     fn add(&mut self, race: &RaceEntry) {
-        let entry = self.by_kind.entry(race.kind).or_insert_with(|| RaceEntry { count: 0, ..race.clone() });
+        let entry = self.by_kind.entry(race.kind).or_insert_with(|| RaceEntry {
+            count: 0,
+            ..race.clone()
+        });
         let count = entry.count.saturating_add(race.count);
         if race.age_ms < entry.age_ms {
             entry.clone_from(race);
@@ -75,19 +99,31 @@ impl<'a> RacedPrefix<'a> {
     fn finding(&self, server: &str) -> Finding {
         let is_harmless = self.by_kind.keys().all(|kind| self.is_harmless(*kind));
         let is_settled = matches!(self.mode, (Mode::Strong, _) | (Mode::Local, true));
-        let severity = if is_harmless || is_settled { Severity::Note } else { Severity::Warning };
+        let severity = if is_harmless || is_settled {
+            Severity::Note
+        } else {
+            Severity::Warning
+        };
         let keys = match self.prefix {
             "" => "keys without a recognizable prefix".to_owned(),
             prefix => format!("keys with the prefix {prefix:?}"),
         };
-        let verdict = if is_harmless { "usually harmless" } else { "often harmful" };
-        let mut finding = Finding::new(severity, "race", format!("races on {keys} ({verdict})"), "");
-        finding.details.extend(self.by_kind.values().flat_map(describe));
+        let verdict = if is_harmless {
+            "usually harmless"
+        } else {
+            "often harmful"
+        };
+        let mut finding =
+            Finding::new(severity, "race", format!("races on {keys} ({verdict})"), "");
         finding
             .details
-            .extend(self.preset.map(|preset| {
-                format!("The package {} uses this prefix: {}.", preset.package, preset.reason)
-            }));
+            .extend(self.by_kind.values().flat_map(describe));
+        finding.details.extend(self.preset.map(|preset| {
+            format!(
+                "The package {} uses this prefix: {}.",
+                preset.package, preset.reason
+            )
+        }));
         finding.details.push(self.advice(is_harmless).to_owned());
         finding.command = (self.mode.0 != Mode::Strong).then(|| self.command(server));
         let races: Vec<_> = self.by_kind.values().map(|race| self.json(race)).collect();
@@ -97,7 +133,9 @@ impl<'a> RacedPrefix<'a> {
             ("package", json!(self.preset.map(|preset| preset.package))),
             ("races", json!(races)),
         ];
-        finding.fields.extend(fields.map(|(name, value)| (name.to_owned(), value)));
+        finding
+            .fields
+            .extend(fields.map(|(name, value)| (name.to_owned(), value)));
         finding
     }
 
@@ -120,7 +158,9 @@ impl<'a> RacedPrefix<'a> {
             _ if self.prefix.is_empty() => {
                 "Give these keys a prefix, or order the commands on all keys at the home:"
             }
-            _ if is_harmless => "If it matters, order these commands at the home, for a round trip each:",
+            _ if is_harmless => {
+                "If it matters, order these commands at the home, for a round trip each:"
+            }
             _ => "Order these commands at the home, for a round trip each:",
         }
     }
@@ -152,15 +192,28 @@ impl<'a> RacedPrefix<'a> {
 
 /// Returns a paragraph about the races of one kind, and one with their example.
 fn describe(race: &RaceEntry) -> [String; 2] {
-    let member = if race.member.is_empty() { String::new() } else { format!(", member {:?}", race.member) };
+    let member = if race.member.is_empty() {
+        String::new()
+    } else {
+        format!(", member {:?}", race.member)
+    };
     let age = match race.age_ms / 1000 {
         seconds @ ..120 => format!("{seconds} s"),
         seconds @ 120..7200 => format!("{} min", seconds / 60),
         seconds => format!("{} h", seconds / 3600),
     };
     [
-        format!("{}, {}: {}", race.kind, counted(race.count, "write"), explain(race.kind)),
-        format!("Example: key {:?}{member}, at {}, {age} ago.", race.key, race.sites.join(" and ")),
+        format!(
+            "{}, {}: {}",
+            race.kind,
+            counted(race.count, "write"),
+            explain(race.kind)
+        ),
+        format!(
+            "Example: key {:?}{member}, at {}, {age} ago.",
+            race.key,
+            race.sites.join(" and ")
+        ),
     ]
 }
 

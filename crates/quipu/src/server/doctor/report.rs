@@ -45,9 +45,25 @@ pub(super) struct Finding {
 }
 
 impl Finding {
-    pub(super) fn new(severity: Severity, check: &'static str, summary: String, detail: &str) -> Self {
-        let details = if detail.is_empty() { Vec::new() } else { vec![detail.to_owned()] };
-        Self { severity, check, summary, details, command: None, fields: Map::new() }
+    pub(super) fn new(
+        severity: Severity,
+        check: &'static str,
+        summary: String,
+        detail: &str,
+    ) -> Self {
+        let details = if detail.is_empty() {
+            Vec::new()
+        } else {
+            vec![detail.to_owned()]
+        };
+        Self {
+            severity,
+            check,
+            summary,
+            details,
+            command: None,
+            fields: Map::new(),
+        }
     }
 
     fn json(&self) -> Value {
@@ -66,9 +82,16 @@ impl Finding {
 
     fn lines(&self) -> Vec<String> {
         let heading = wrapped(&format!("{}: {}", self.severity.name(), self.summary), "");
-        let mut lines: Vec<_> = heading.iter().map(|line| Paint::of_stdout().bold(line)).collect();
+        let mut lines: Vec<_> = heading
+            .iter()
+            .map(|line| Paint::of_stdout().bold(line))
+            .collect();
         lines.extend(self.details.iter().flat_map(|detail| wrapped(detail, "  ")));
-        lines.extend(self.command.iter().map(|command| format!("      {command}")));
+        lines.extend(
+            self.command
+                .iter()
+                .map(|command| format!("      {command}")),
+        );
         lines
     }
 }
@@ -108,8 +131,8 @@ impl<'a> Report<'a> {
             })
         });
         let silent = self.survey.silent.iter();
-        let silent =
-            silent.map(|site| json!({ "name": site.name, "address": site.address, "answered": false }));
+        let silent = silent
+            .map(|site| json!({ "name": site.name, "address": site.address, "answered": false }));
         json!({
             "ok": self.exit_code() == 0,
             "sites": answered.chain(silent).collect::<Vec<_>>(),
@@ -121,14 +144,32 @@ impl<'a> Report<'a> {
     pub(super) fn text(&self) -> String {
         let mut parts = vec![self.table()];
         let elections = self.survey.elections();
-        let lines: Vec<_> = elections.iter().map(|election| printable(&election.text())).collect();
+        let lines: Vec<_> = elections
+            .iter()
+            .map(|election| printable(&election.text()))
+            .collect();
         parts.extend((!lines.is_empty()).then(|| lines.join("\n")));
-        parts.extend(self.findings.iter().map(|finding| finding.lines().join("\n")));
+        parts.extend(
+            self.findings
+                .iter()
+                .map(|finding| finding.lines().join("\n")),
+        );
         let [warnings, unknown, notes] = Severity::ALL.map(|severity| {
-            self.findings.iter().filter(|finding| finding.severity == severity).count() as u64
+            self.findings
+                .iter()
+                .filter(|finding| finding.severity == severity)
+                .count() as u64
         });
-        let gaps = if unknown > 0 { ", and not everything could be checked" } else { "" };
-        parts.push(format!("{}, {}{gaps}", counted(warnings, "warning"), counted(notes, "note")));
+        let gaps = if unknown > 0 {
+            ", and not everything could be checked"
+        } else {
+            ""
+        };
+        parts.push(format!(
+            "{}, {}{gaps}",
+            counted(warnings, "warning"),
+            counted(notes, "note")
+        ));
         parts.join("\n\n")
     }
 
@@ -138,16 +179,33 @@ impl<'a> Report<'a> {
         for site in &self.survey.sites {
             let lag = size(self.lag_of(site));
             rows.push(
-                [site.name(), &site.address, site.text("clock_status"), &lag, site.text("total_races")]
-                    .map(printable),
+                [
+                    site.name(),
+                    &site.address,
+                    site.text("clock_status"),
+                    &lag,
+                    site.text("total_races"),
+                ]
+                .map(printable),
             );
         }
         rows.extend(
-            self.survey.silent.iter().map(|site| [&site.name, &site.address, "?", "?", "?"].map(printable)),
+            self.survey
+                .silent
+                .iter()
+                .map(|site| [&site.name, &site.address, "?", "?", "?"].map(printable)),
         );
-        let width = |column: usize| rows.iter().map(|row| row[column].chars().count()).max().unwrap_or(0);
+        let width = |column: usize| {
+            rows.iter()
+                .map(|row| row[column].chars().count())
+                .max()
+                .unwrap_or(0)
+        };
         let line = |row: &[String; 5]| {
-            let cells = row.iter().enumerate().map(|(column, cell)| format!("{cell:0$}", width(column)));
+            let cells = row
+                .iter()
+                .enumerate()
+                .map(|(column, cell)| format!("{cell:0$}", width(column)));
             cells.collect::<Vec<_>>().join("  ").trim_end().to_owned()
         };
         rows.iter().map(line).collect::<Vec<_>>().join("\n")
@@ -156,7 +214,11 @@ impl<'a> Report<'a> {
     /// Returns the most bytes that another site has not yet replicated to a site.
     fn lag_of(&self, site: &SiteStatus) -> u64 {
         let links = self.survey.sites.iter().flat_map(SiteStatus::links);
-        links.filter(|link| link.to == site.name()).map(|link| link.lag_bytes).max().unwrap_or(0)
+        links
+            .filter(|link| link.to == site.name())
+            .map(|link| link.lag_bytes)
+            .max()
+            .unwrap_or(0)
     }
 }
 
@@ -186,8 +248,13 @@ pub(super) fn shell_word(text: &str) -> String {
 
 /// Escapes control characters, so that a key cannot send commands to the terminal.
 fn printable(text: &str) -> String {
-    let escaped =
-        |char: char| if char.is_control() { char.escape_default().collect() } else { String::from(char) };
+    let escaped = |char: char| {
+        if char.is_control() {
+            char.escape_default().collect()
+        } else {
+            String::from(char)
+        }
+    };
     text.chars().map(escaped).collect()
 }
 
@@ -197,7 +264,9 @@ fn wrapped(paragraph: &str, indent: &str) -> Vec<String> {
     let mut lines: Vec<String> = Vec::new();
     for word in printable(paragraph).split(' ') {
         match lines.last_mut() {
-            Some(line) if line.chars().count() + word.chars().count() < width => line.extend([" ", word]),
+            Some(line) if line.chars().count() + word.chars().count() < width => {
+                line.extend([" ", word])
+            }
             Some(_) => lines.push(format!("{indent}  {word}")),
             None => lines.push(format!("{indent}{word}")),
         }

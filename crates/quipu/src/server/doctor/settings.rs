@@ -23,7 +23,8 @@ const RULES: &[SettingRule] = &[
         severity: Warning,
         check: "password",
         applies: |site, _| {
-            (is_public(site) || site.is_set("public_http")) && site.number("users_without_password") > 0
+            (is_public(site) || site.is_set("public_http"))
+                && site.number("users_without_password") > 0
         },
         summary: "other machines can log in without a password at",
         detail: "Set --requirepass, and give a password to each user that ACL LIST shows with nopass.",
@@ -42,7 +43,8 @@ const RULES: &[SettingRule] = &[
         applies: |site, _| {
             let has_plain_link = site.links().any(|link| link.is_up && link.is_plain);
             is_public(site)
-                && (!site.is_set("tls_certificate") || has_plain_link && site.text("shared_log").is_empty())
+                && (!site.is_set("tls_certificate")
+                    || has_plain_link && site.text("shared_log").is_empty())
         },
         summary: "connections from other machines are not encrypted at",
         detail: "Unless the network is private, set --tls-cert-file, --tls-key-file and --tls-cluster yes.",
@@ -58,7 +60,9 @@ const RULES: &[SettingRule] = &[
     SettingRule {
         severity: Note,
         check: "fsync",
-        applies: |site, survey| site.text("fsync") == "everysec" && is_home(site) && has_locks(survey),
+        applies: |site, survey| {
+            site.text("fsync") == "everysec" && is_home(site) && has_locks(survey)
+        },
         summary: "decisions are synced only once a second at",
         detail: "This site is a home. After a power failure, a lock or a job can be handed out again. \
                  --fsync always prevents that.",
@@ -74,9 +78,18 @@ const LOCKS_AND_QUEUES: &str = "setnx eval evalsha fcall quipu.fence lpop rpop l
 pub(super) fn check(survey: &Survey) -> Vec<Finding> {
     let apply = |rule: &SettingRule| {
         let sites = survey.names(|site| (rule.applies)(site, survey))?;
-        Some(Finding::new(rule.severity, rule.check, format!("{} {sites}", rule.summary), rule.detail))
+        Some(Finding::new(
+            rule.severity,
+            rule.check,
+            format!("{} {sites}", rule.summary),
+            rule.detail,
+        ))
     };
-    let others = [evicted_locks(survey), unequal_memory(survey), unprotected_queues(survey)];
+    let others = [
+        evicted_locks(survey),
+        unequal_memory(survey),
+        unprotected_queues(survey),
+    ];
     RULES.iter().map(apply).chain(others).flatten().collect()
 }
 
@@ -84,24 +97,39 @@ pub(super) fn check(survey: &Survey) -> Vec<Finding> {
 fn unprotected_queues(survey: &Survey) -> Option<Finding> {
     const NAMED: usize = 5;
     let mut keys = BTreeSet::new();
-    for site in survey.sites.iter().filter(|site| site.is_set("home_elected")) {
-        let queues = (0..site.info.len()).map_while(|index| site.info.get(&format!("queue{index}")));
+    for site in survey
+        .sites
+        .iter()
+        .filter(|site| site.is_set("home_elected"))
+    {
+        let queues =
+            (0..site.info.len()).map_while(|index| site.info.get(&format!("queue{index}")));
         keys.extend(
-            queues.map(|queue| part_of(queue, "key")).filter(|key| site.mode_of(key).1 == Mode::Decisions),
+            queues
+                .map(|queue| part_of(queue, "key"))
+                .filter(|key| site.mode_of(key).1 == Mode::Decisions),
         );
     }
-    let names: Vec<_> = keys.into_iter().take(NAMED).map(|key| format!("{key:?}")).collect();
+    let names: Vec<_> = keys
+        .into_iter()
+        .take(NAMED)
+        .map(|key| format!("{key:?}"))
+        .collect();
     let detail = "LPUSH and XADD are plain writes. A site that is cut off acknowledges them, and loses them with \
                   its disk. Make the queues strong, with `quipu home --for PACKAGE` or with `--prefix PREFIX \
                   --mode strong`.";
-    let summary = format!("new jobs have only one copy in queues such as {}", names.join(", "));
+    let summary = format!(
+        "new jobs have only one copy in queues such as {}",
+        names.join(", ")
+    );
     (!names.is_empty()).then(|| Finding::new(Note, "queue", summary, detail))
 }
 
 /// Reports an eviction policy in a cluster whose clients use locks or queues, at any site.
 fn evicted_locks(survey: &Survey) -> Option<Finding> {
     let sites = survey.names(evicts).filter(|_| has_locks(survey))?;
-    let evicts_all = |site: &SiteStatus| evicts(site) && site.text("maxmemory_policy").starts_with("allkeys");
+    let evicts_all =
+        |site: &SiteStatus| evicts(site) && site.text("maxmemory_policy").starts_with("allkeys");
     let (severity, detail) = if survey.sites.iter().any(evicts_all) {
         (
             Warning,
@@ -115,7 +143,12 @@ fn evicted_locks(survey: &Survey) -> Option<Finding> {
              holder. Run the cache as a separate cluster if that matters.",
         )
     };
-    Some(Finding::new(severity, "eviction", format!("locks or queues can be evicted at {sites}"), detail))
+    Some(Finding::new(
+        severity,
+        "eviction",
+        format!("locks or queues can be evicted at {sites}"),
+        detail,
+    ))
 }
 
 /// Reports sites that evict keys while others have more memory or no eviction policy.
@@ -125,9 +158,12 @@ fn unequal_memory(survey: &Survey) -> Option<Finding> {
         !site.is_set("slave_read_only") && !site.is_witness() && !site.is_set("cluster_enabled")
     };
     let sites = survey.names(|site| {
-        let keeps_more =
-            |other: &SiteStatus| !evicts(other) || other.number("maxmemory") > site.number("maxmemory");
-        evicts(site) && is_comparable(&site) && survey.sites.iter().filter(is_comparable).any(keeps_more)
+        let keeps_more = |other: &SiteStatus| {
+            !evicts(other) || other.number("maxmemory") > site.number("maxmemory")
+        };
+        evicts(site)
+            && is_comparable(&site)
+            && survey.sites.iter().filter(is_comparable).any(keeps_more)
     })?;
     let summary = format!("keys that other sites would keep are evicted at {sites}");
     let detail = "An eviction deletes the key at all sites. Give all sites the same --maxmemory and \
@@ -151,6 +187,13 @@ fn evicts(site: &SiteStatus) -> bool {
 
 /// Returns true if the clients of any site use locks or queues.
 fn has_locks(survey: &Survey) -> bool {
-    let mut fields = LOCKS_AND_QUEUES.split_whitespace().map(|command| format!("cmdstat_{command}"));
-    fields.any(|field| survey.sites.iter().any(|site| site.info.contains_key(&field)))
+    let mut fields = LOCKS_AND_QUEUES
+        .split_whitespace()
+        .map(|command| format!("cmdstat_{command}"));
+    fields.any(|field| {
+        survey
+            .sites
+            .iter()
+            .any(|site| site.info.contains_key(&field))
+    })
 }

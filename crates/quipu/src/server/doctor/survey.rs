@@ -67,38 +67,69 @@ impl Survey {
     /// answer.
     pub(super) fn take(access: &Access, resets: bool) -> Result<Self, Exit> {
         let start = present();
-        let first = Inquiry::begin(access.clone(), start, resets).finish().map_err(Exit::usage)?;
+        let first = Inquiry::begin(access.clone(), start, resets)
+            .finish()
+            .map_err(Exit::usage)?;
         let begin = |(name, address): &(String, String)| {
-            (name.clone(), Inquiry::begin(access.at(address), start, resets))
+            (
+                name.clone(),
+                Inquiry::begin(access.at(address), start, resets),
+            )
         };
         let inquiries: Vec<_> = first.others.iter().map(begin).collect();
-        let mut survey = Self { sites: vec![first], silent: Vec::new() };
+        let mut survey = Self {
+            sites: vec![first],
+            silent: Vec::new(),
+        };
         for (name, inquiry) in inquiries {
             let address = inquiry.address.clone();
             let problem = match inquiry.finish() {
                 Ok(site) if name.is_empty() || site.name() == name => {
-                    if survey.sites.iter().all(|known| known.text("run_id") != site.text("run_id")) {
+                    if survey
+                        .sites
+                        .iter()
+                        .all(|known| known.text("run_id") != site.text("run_id"))
+                    {
                         survey.sites.push(site);
                     }
                     continue;
                 }
-                Ok(site) => format!("{address} is the address of {} on this machine", site.name()),
+                Ok(site) => format!(
+                    "{address} is the address of {} on this machine",
+                    site.name()
+                ),
                 Err(problem) => problem,
             };
-            let name = if name.is_empty() { address.clone() } else { name };
-            survey.silent.push(SilentSite { name, address, problem });
+            let name = if name.is_empty() {
+                address.clone()
+            } else {
+                name
+            };
+            survey.silent.push(SilentSite {
+                name,
+                address,
+                problem,
+            });
         }
         Ok(survey)
     }
 
     /// Returns the elections as the first site sees them.
     pub(super) fn elections(&self) -> Vec<Election> {
-        self.sites.first().map(SiteStatus::elections).unwrap_or_default()
+        self.sites
+            .first()
+            .map(SiteStatus::elections)
+            .unwrap_or_default()
     }
 
     /// Returns the names of the sites that pass a test as a list in prose, or `None` if there is none.
     pub(super) fn names(&self, test: impl Fn(&SiteStatus) -> bool) -> Option<String> {
-        let names: Vec<_> = self.sites.iter().filter(|site| test(site)).map(SiteStatus::name).collect();
+        let names: Vec<_> = self
+            .sites
+            .iter()
+            .filter(|site| test(site))
+            .map(SiteStatus::name)
+            .collect();
         (!names.is_empty()).then(|| names.join(", "))
     }
 }
@@ -116,22 +147,38 @@ impl Inquiry {
         let address = access.address();
         std::thread::spawn(move || {
             // After the deadline, nobody waits for the answer.
-            let _ =
-                sender.send(SiteStatus::ask(&access, start, resets).map_err(|error| access.problem(&error)));
+            let _ = sender.send(
+                SiteStatus::ask(&access, start, resets).map_err(|error| access.problem(&error)),
+            );
         });
-        Self { address, answer, deadline: present() + TIMEOUT }
+        Self {
+            address,
+            answer,
+            deadline: present() + TIMEOUT,
+        }
     }
 
     fn finish(self) -> Result<SiteStatus, String> {
-        let answer = self.answer.recv_timeout(self.deadline.saturating_duration_since(present()));
-        answer.map_err(|_| format!("no answer from {} within {} seconds", self.address, TIMEOUT.as_secs()))?
+        let answer = self
+            .answer
+            .recv_timeout(self.deadline.saturating_duration_since(present()));
+        answer.map_err(|_| {
+            format!(
+                "no answer from {} within {} seconds",
+                self.address,
+                TIMEOUT.as_secs()
+            )
+        })?
     }
 }
 
 impl SiteStatus {
     /// Returns the mode of a key, after the prefix that has it.
     pub(super) fn mode_of(&self, key: &str) -> (&str, Mode) {
-        let entries = self.modes.iter().filter(|(prefix, _)| key.starts_with(prefix));
+        let entries = self
+            .modes
+            .iter()
+            .filter(|(prefix, _)| key.starts_with(prefix));
         let entry = entries.max_by_key(|(prefix, _)| prefix.len());
         entry.map_or(("", Mode::default()), |(prefix, mode)| (prefix, *mode))
     }
@@ -139,8 +186,12 @@ impl SiteStatus {
     /// Returns the status of a site that has only answered `INFO`.
     pub(super) fn new(address: String, info: &str) -> Self {
         let fields = info.lines().filter_map(|line| line.split_once(':'));
-        let mut site = Self { address, ..Self::default() };
-        site.info.extend(fields.map(|(name, value)| (name.to_owned(), value.to_owned())));
+        let mut site = Self {
+            address,
+            ..Self::default()
+        };
+        site.info
+            .extend(fields.map(|(name, value)| (name.to_owned(), value.to_owned())));
         site
     }
 
@@ -149,7 +200,10 @@ impl SiteStatus {
         let (sent, info, received) = (elapsed(), access.call(&["INFO", "everything"])?, elapsed());
         let mut site = Self::new(access.address(), &info.concat());
         if site.text("quipu_version").is_empty() {
-            return Err(io::Error::new(io::ErrorKind::InvalidData, "the server is not Quipu"));
+            return Err(io::Error::new(
+                io::ErrorKind::InvalidData,
+                "the server is not Quipu",
+            ));
         }
         let time = site.number("server_time_usec") / 1000;
         site.clock = (time > 0).then(|| time.saturating_sub(received)..=time.saturating_sub(sent));
@@ -173,13 +227,17 @@ impl SiteStatus {
         if site.info.contains_key("total_races") {
             let modes = site.call(access, &["QUIPU.CONSISTENCY"])?;
             let mode = |[prefix, mode]: &[String; 2]| {
-                Some((prefix.strip_suffix('*').unwrap_or(prefix).to_owned(), mode.parse().ok()?))
+                Some((
+                    prefix.strip_suffix('*').unwrap_or(prefix).to_owned(),
+                    mode.parse().ok()?,
+                ))
             };
             site.modes = modes.as_chunks().0.iter().filter_map(mode).collect();
             let races = site.call(access, &["QUIPU.RACES", "RESET"][..=usize::from(resets)])?;
             site.races = parse_races(&races, site.name());
         } else {
-            site.refusals.push("it runs an older Quipu, which does not count races".to_owned());
+            site.refusals
+                .push("it runs an older Quipu, which does not count races".to_owned());
         }
         Ok(site)
     }
@@ -190,7 +248,8 @@ impl SiteStatus {
             if error.kind() != io::ErrorKind::Other {
                 return Err(error);
             }
-            self.refusals.push(format!("{} fails with {error}", words[0]));
+            self.refusals
+                .push(format!("{} fails with {error}", words[0]));
             Ok(Vec::new())
         })
     }
@@ -225,7 +284,13 @@ impl SiteStatus {
 
     /// Returns the site's view of the elected home, in each range that has one.
     pub(super) fn elections(&self) -> Vec<Election> {
-        Election::parse(&self.info.iter().map(|(name, value)| (&**name, &**value)).collect::<Vec<_>>())
+        Election::parse(
+            &self
+                .info
+                .iter()
+                .map(|(name, value)| (&**name, &**value))
+                .collect::<Vec<_>>(),
+        )
     }
 
     /// Returns the site's view of the other members.
@@ -256,13 +321,21 @@ pub(super) struct LinkStatus<'a> {
 
 /// Returns a value in a field of `INFO` such as `name=paris,link=up`, or an empty text.
 pub(super) fn part_of<'a>(field: &'a str, name: &str) -> &'a str {
-    field.split(',').find_map(|part| part.strip_prefix(name)?.strip_prefix('=')).unwrap_or_default()
+    field
+        .split(',')
+        .find_map(|part| part.strip_prefix(name)?.strip_prefix('='))
+        .unwrap_or_default()
 }
 
 /// Reads the reply of a site to `QUIPU.RACES`. A later release can add fields and kinds, which are skipped.
 pub(super) fn parse_races(words: &[String], site: &str) -> Vec<RaceEntry> {
     let parse = |pairs: &[[String; 2]]| {
-        let field = |wanted| pairs.iter().find(|[name, _]| name == wanted).map(|[_, value]| value.clone());
+        let field = |wanted| {
+            pairs
+                .iter()
+                .find(|[name, _]| name == wanted)
+                .map(|[_, value]| value.clone())
+        };
         Some(RaceEntry {
             prefix: field("prefix")?,
             kind: field("kind")?.parse().ok()?,
@@ -273,5 +346,10 @@ pub(super) fn parse_races(words: &[String], site: &str) -> Vec<RaceEntry> {
             age_ms: field("age-ms")?.parse().ok()?,
         })
     };
-    words.as_chunks().0.chunk_by(|_, [name, _]| name != "prefix").filter_map(parse).collect()
+    words
+        .as_chunks()
+        .0
+        .chunk_by(|_, [name, _]| name != "prefix")
+        .filter_map(parse)
+        .collect()
 }

@@ -12,15 +12,28 @@ fn survey(paris: &str, tokyo: &str) -> Survey {
         let info = format!("site:{name} maxmemory_policy:noeviction {info}").replace(' ', "\r\n");
         SiteStatus::new("127.0.0.1:6379".to_owned(), &info)
     };
-    Survey { sites: vec![site("paris", paris), site("tokyo", tokyo)], silent: Vec::new() }
+    Survey {
+        sites: vec![site("paris", paris), site("tokyo", tokyo)],
+        silent: Vec::new(),
+    }
 }
 
 /// Returns a survey in which both sites report a race.
 fn with_race(prefix: &str, key: &str, kind: &str) -> Survey {
     let mut survey = survey("", "");
-    let fields = [("prefix", prefix), ("kind", kind), ("count", "2"), ("key", key), ("member", "prefix")];
-    let fields = fields.into_iter().chain([("site", "oslo"), ("age-ms", "5"), ("later", "1")]);
-    let words: Vec<_> = fields.flat_map(|(name, value)| [name.to_owned(), value.to_owned()]).collect();
+    let fields = [
+        ("prefix", prefix),
+        ("kind", kind),
+        ("count", "2"),
+        ("key", key),
+        ("member", "prefix"),
+    ];
+    let fields = fields
+        .into_iter()
+        .chain([("site", "oslo"), ("age-ms", "5"), ("later", "1")]);
+    let words: Vec<_> = fields
+        .flat_map(|(name, value)| [name.to_owned(), value.to_owned()])
+        .collect();
     for site in &mut survey.sites {
         site.races = parse_races(&words, site.name());
     }
@@ -28,13 +41,21 @@ fn with_race(prefix: &str, key: &str, kind: &str) -> Survey {
 }
 
 fn findings(survey: &Survey) -> Vec<Value> {
-    diagnose(survey, &[]).json()["findings"].as_array().unwrap().clone()
+    diagnose(survey, &[]).json()["findings"]
+        .as_array()
+        .unwrap()
+        .clone()
 }
 
 /// Returns the severity and the check of each finding.
 fn checks(survey: &Survey) -> String {
-    let name = |finding: &Value| format!("{} {}", finding["severity"], finding["check"]).replace('"', "");
-    findings(survey).iter().map(name).collect::<Vec<_>>().join(", ")
+    let name =
+        |finding: &Value| format!("{} {}", finding["severity"], finding["check"]).replace('"', "");
+    findings(survey)
+        .iter()
+        .map(name)
+        .collect::<Vec<_>>()
+        .join(", ")
 }
 
 #[test]
@@ -44,37 +65,93 @@ fn each_fault_and_unsafe_setting_has_its_finding() {
     let public = "public_address:1 cluster_secret:1 tls_certificate:1";
     let home = "fsync:everysec home0:site=paris peer0:name=tokyo,link=up";
     for (paris, tokyo, expected) in [
-        ("peer0:name=tokyo,link=up,lag_bytes=900 clock_status:ok users_without_password:1", "", ""),
-        ("peer0:name=tokyo,link=up,lag_bytes=90000000", "", "warning lag"),
-        ("peer0:name=oslo,link=down", "peer0:name=oslo,link=down", "warning link"),
+        (
+            "peer0:name=tokyo,link=up,lag_bytes=900 clock_status:ok users_without_password:1",
+            "",
+            "",
+        ),
+        (
+            "peer0:name=tokyo,link=up,lag_bytes=90000000",
+            "",
+            "warning lag",
+        ),
+        (
+            "peer0:name=oslo,link=down",
+            "peer0:name=oslo,link=down",
+            "warning link",
+        ),
         ("peer0:name=oslo,link=down slave_read_only:1", "", ""),
         ("home_problem:gone", "home_problem:gone", "warning home"),
         ("home_electable:1", "home_electable:1", "note failover"),
         ("home_recent_leader_changes:3", "", ""),
         ("", "home_recent_leader_changes:6", "warning failover"),
         (cache, "site_role:witness", ""),
-        ("pubsub_weakened:1", "pubsub_weakened:0 last_master_result:OK", "warning channel"),
+        (
+            "pubsub_weakened:1",
+            "pubsub_weakened:0 last_master_result:OK",
+            "warning channel",
+        ),
         ("master_left_out0:1", "", "warning migration"),
         ("clock_status:wrong", "", "warning clock"),
-        ("clock_wrong_at:oslo", "clock_faults:1", "warning clock, note clock"),
-        ("log_problem:full", "disk_errors:1", "warning disk, warning disk"),
-        ("shared_log_problem:down", "loading:1", "warning shared-log, warning loading"),
-        ("maxmemory:100 used_memory:95", "maxmemory:100 used_memory:80", "warning memory"),
-        ("format_kept_for:oslo", "races_unchecked_changes:1", "note format, note race-sample"),
+        (
+            "clock_wrong_at:oslo",
+            "clock_faults:1",
+            "warning clock, note clock",
+        ),
+        (
+            "log_problem:full",
+            "disk_errors:1",
+            "warning disk, warning disk",
+        ),
+        (
+            "shared_log_problem:down",
+            "loading:1",
+            "warning shared-log, warning loading",
+        ),
+        (
+            "maxmemory:100 used_memory:95",
+            "maxmemory:100 used_memory:80",
+            "warning memory",
+        ),
+        (
+            "format_kept_for:oslo",
+            "races_unchecked_changes:1",
+            "note format, note race-sample",
+        ),
         (public, "", ""),
-        (&format!("{public} users_without_password:1"), "", "warning password"),
-        (&format!("{public} peer0:name=tokyo,link=up,tls=0"), "", "note tls"),
-        ("public_http:1 users_without_password:1", "", "warning password"),
+        (
+            &format!("{public} users_without_password:1"),
+            "",
+            "warning password",
+        ),
+        (
+            &format!("{public} peer0:name=tokyo,link=up,tls=0"),
+            "",
+            "note tls",
+        ),
+        (
+            "public_http:1 users_without_password:1",
+            "",
+            "warning password",
+        ),
         ("public_address:1", "", "warning secret, note tls"),
         ("fsync:no", "fsync:no", "warning fsync"),
         (home, "", ""),
         (home, "cmdstat_blpop:calls=1", "note fsync"),
         (cache, cache, ""),
         (cache, "", "warning eviction"),
-        (cache, &format!("{cache} cmdstat_blpop:calls=1"), "warning eviction"),
+        (
+            cache,
+            &format!("{cache} cmdstat_blpop:calls=1"),
+            "warning eviction",
+        ),
         (volatile, volatile, "note eviction"),
     ] {
-        assert_eq!(checks(&survey(paris, tokyo)), expected, "{paris} and {tokyo}");
+        assert_eq!(
+            checks(&survey(paris, tokyo)),
+            expected,
+            "{paris} and {tokyo}"
+        );
     }
 }
 
@@ -92,9 +169,11 @@ fn a_queue_at_an_elected_home_has_a_note_until_its_mode_is_chosen() {
 fn clocks_differ_only_if_slow_answers_cannot_explain_it() {
     let mut survey = survey("", "");
     survey.sites[0].clock = Some(5000..=5010);
-    for (clock, expected) in
-        [(2000..=4500, ""), (2000..=2010, "warning clock"), (7000..=9000, "warning clock")]
-    {
+    for (clock, expected) in [
+        (2000..=4500, ""),
+        (2000..=2010, "warning clock"),
+        (7000..=9000, "warning clock"),
+    ] {
         survey.sites[1].clock = Some(clock);
         assert_eq!(checks(&survey), expected);
     }
@@ -102,9 +181,17 @@ fn clocks_differ_only_if_slow_answers_cannot_explain_it() {
 
 #[test]
 fn the_exit_code_is_that_of_the_worst_finding() {
-    for (info, is_silent, code) in [("clock_faults:1", false, 0), ("", true, 2), ("fsync:no", true, 1)] {
+    for (info, is_silent, code) in [
+        ("clock_faults:1", false, 0),
+        ("", true, 2),
+        ("fsync:no", true, 1),
+    ] {
         let mut survey = survey(info, "");
-        let silent = SilentSite { name: "oslo".into(), address: String::new(), problem: String::new() };
+        let silent = SilentSite {
+            name: "oslo".into(),
+            address: String::new(),
+            problem: String::new(),
+        };
         survey.silent.extend(is_silent.then_some(silent));
         assert_eq!(diagnose(&survey, &[]).exit_code(), code);
     }
@@ -113,19 +200,66 @@ fn the_exit_code_is_that_of_the_worst_finding() {
 #[test]
 fn a_race_has_the_command_that_orders_it() {
     for (prefix, key, kind, severity, choice) in [
-        ("celery-taskset-meta-", "celery-taskset-meta-1.j", "count", "warning", "--for celery"),
-        ("cron_job:default:", "cron_job:default:a:enqueued", "add", "warning", "--for sidekiq-cron"),
-        ("BID-", "BID-7", "increment", "warning", "--for sidekiq-batch"),
+        (
+            "celery-taskset-meta-",
+            "celery-taskset-meta-1.j",
+            "count",
+            "warning",
+            "--for celery",
+        ),
+        (
+            "cron_job:default:",
+            "cron_job:default:a:enqueued",
+            "add",
+            "warning",
+            "--for sidekiq-cron",
+        ),
+        (
+            "BID-",
+            "BID-7",
+            "increment",
+            "warning",
+            "--for sidekiq-batch",
+        ),
         ("schedule", "schedule", "remove", "warning", "--for sidekiq"),
-        ("group_likes:", "group_likes:7", "increment", "note", "--prefix group_likes: --mode strong"),
-        ("retry_count:", "retry_count:7", "increment", "note", "--prefix retry_count: --mode strong"),
-        ("likes:", "likes:7", "increment", "note", "--prefix likes: --mode strong"),
-        ("it's $x:", "it's $x:7", "add", "warning", r"--prefix 'it'\''s $x:' --mode strong"),
+        (
+            "group_likes:",
+            "group_likes:7",
+            "increment",
+            "note",
+            "--prefix group_likes: --mode strong",
+        ),
+        (
+            "retry_count:",
+            "retry_count:7",
+            "increment",
+            "note",
+            "--prefix retry_count: --mode strong",
+        ),
+        (
+            "likes:",
+            "likes:7",
+            "increment",
+            "note",
+            "--prefix likes: --mode strong",
+        ),
+        (
+            "it's $x:",
+            "it's $x:7",
+            "add",
+            "warning",
+            r"--prefix 'it'\''s $x:' --mode strong",
+        ),
         ("", "7", "remove", "warning", "--prefix '*' --mode strong"),
     ] {
-        let [finding] = &findings(&with_race(prefix, key, kind))[..] else { panic!("{key}") };
+        let [finding] = &findings(&with_race(prefix, key, kind))[..] else {
+            panic!("{key}")
+        };
         assert_eq!(finding["command"], format!("quipu home {choice}"));
-        assert_eq!((&finding["severity"], &finding["races"][0]["count"]), (&severity.into(), &4.into()));
+        assert_eq!(
+            (&finding["severity"], &finding["races"][0]["count"]),
+            (&severity.into(), &4.into())
+        );
     }
 }
 
@@ -138,7 +272,10 @@ fn a_race_is_no_warning_once_the_operator_has_decided() {
         ("other:", Mode::Strong, "warning race"),
     ] {
         let mut survey = with_race("job:", "job:7", "add");
-        survey.sites.iter_mut().for_each(|site| site.modes.push((prefix.to_owned(), mode)));
+        survey
+            .sites
+            .iter_mut()
+            .for_each(|site| site.modes.push((prefix.to_owned(), mode)));
         assert_eq!(checks(&survey), expected, "{prefix} {mode}");
         assert_eq!(diagnose(&survey, &["job:*".to_owned()]).exit_code(), 0);
     }
@@ -147,8 +284,15 @@ fn a_race_is_no_warning_once_the_operator_has_decided() {
 #[test]
 fn no_answer_sends_control_characters_to_the_terminal() {
     let mut survey = with_race("a:", "a:\u{1b}[2J\n", "add");
-    survey.sites[0].info.insert("site".to_owned(), "\u{7}".to_owned());
-    survey.sites[0].info.insert("log_problem".to_owned(), "\u{7}".to_owned());
+    survey.sites[0]
+        .info
+        .insert("site".to_owned(), "\u{7}".to_owned());
+    survey.sites[0]
+        .info
+        .insert("log_problem".to_owned(), "\u{7}".to_owned());
     let text = diagnose(&survey, &[]).text();
-    assert!(text.contains(r#""a:\u{1b}[2J\n""#) && !text.contains('\u{7}'), "{text}");
+    assert!(
+        text.contains(r#""a:\u{1b}[2J\n""#) && !text.contains('\u{7}'),
+        "{text}"
+    );
 }

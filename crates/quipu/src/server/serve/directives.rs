@@ -21,7 +21,10 @@ pub(super) enum Treatment {
 /// Other names of directives, each with the name that this server uses.
 const ALIASES: [(&str, &str); 8] = [
     ("appendfsync", "fsync"),
-    ("commandlog-execution-slower-than", "slowlog-log-slower-than"),
+    (
+        "commandlog-execution-slower-than",
+        "slowlog-log-slower-than",
+    ),
     ("commandlog-slow-execution-max-len", "slowlog-max-len"),
     ("lua-time-limit", "busy-reply-threshold"),
     ("min-slaves-to-write", "min-replicas-to-write"),
@@ -92,13 +95,22 @@ const IGNORED: &str = "\
 
 /// Returns the names of all directives. Some occur twice.
 pub(super) fn names() -> impl Iterator<Item = &'static str> {
-    let special = ALIASES.iter().map(|(name, _)| *name).chain(FIXED.iter().map(|(name, ..)| *name));
-    special.chain(["include", "rename-command", "user"]).chain(setting_names()).chain(IGNORED.split(' '))
+    let special = ALIASES
+        .iter()
+        .map(|(name, _)| *name)
+        .chain(FIXED.iter().map(|(name, ..)| *name));
+    special
+        .chain(["include", "rename-command", "user"])
+        .chain(setting_names())
+        .chain(IGNORED.split(' '))
 }
 
 /// Returns the name that this server uses for a directive.
 pub(super) fn canonical(name: &str) -> &str {
-    ALIASES.iter().find(|(alias, _)| *alias == name).map_or(name, |(_, name)| name)
+    ALIASES
+        .iter()
+        .find(|(alias, _)| *alias == name)
+        .map_or(name, |(_, name)| name)
 }
 
 /// Returns the value that a flag of this server has for a value of Redis, or `None` if there is none.
@@ -114,11 +126,17 @@ pub(super) fn translate(name: &str, value: &str) -> Option<String> {
 /// Returns the treatment of a directive with its [`canonical`] name, or `None` if it is unknown.
 pub(super) fn treatment(name: &str, value: &str) -> Option<Treatment> {
     if let Some((_, holds, otherwise)) = FIXED.iter().find(|(known, ..)| *known == name) {
-        let is_met = holds.is_some_and(|holds| holds.eq_ignore_ascii_case(value) || value.is_empty());
+        let is_met =
+            holds.is_some_and(|holds| holds.eq_ignore_ascii_case(value) || value.is_empty());
         return Some(if is_met { Treatment::Holds } else { *otherwise });
     }
     if setting_names().any(|known| known == name) {
-        return Some(Treatment::Setting { has_effect: !is_ignored_setting(name) });
+        return Some(Treatment::Setting {
+            has_effect: !is_ignored_setting(name),
+        });
     }
-    IGNORED.split(' ').any(|known| known == name).then_some(Treatment::Ignored)
+    IGNORED
+        .split(' ')
+        .any(|known| known == name)
+        .then_some(Treatment::Ignored)
 }

@@ -11,7 +11,12 @@ pub(super) fn decode(bytes: &[u8]) -> String {
     let mut text = String::new();
     for chunk in bytes.utf8_chunks() {
         text.push_str(chunk.valid());
-        text.extend(chunk.invalid().iter().filter_map(|byte| char::from_u32(FIRST + u32::from(*byte))));
+        text.extend(
+            chunk
+                .invalid()
+                .iter()
+                .filter_map(|byte| char::from_u32(FIRST + u32::from(*byte))),
+        );
     }
     text
 }
@@ -34,5 +39,9 @@ pub(super) fn has_raw_bytes(text: &str) -> bool {
 }
 
 fn raw_byte(character: char) -> Option<u8> {
-    u32::from(character).checked_sub(FIRST)?.try_into().ok().filter(|byte: &u8| !byte.is_ascii())
+    u32::from(character)
+        .checked_sub(FIRST)?
+        .try_into()
+        .ok()
+        .filter(|byte: &u8| !byte.is_ascii())
 }

@@ -50,8 +50,13 @@ impl FromStr for ElectionTimeout {
     type Err = &'static str;
 
     fn from_str(text: &str) -> Result<Self, Self::Err> {
-        let millis = text.parse().ok().filter(|millis| (300..=60_000).contains(millis));
-        millis.map(Self).ok_or("expected milliseconds from 300 to 60000: a heartbeat is sent every 100 ms")
+        let millis = text
+            .parse()
+            .ok()
+            .filter(|millis| (300..=60_000).contains(millis));
+        millis
+            .map(Self)
+            .ok_or("expected milliseconds from 300 to 60000: a heartbeat is sent every 100 ms")
     }
 }
 
@@ -69,7 +74,9 @@ impl FailoverFlags {
     /// Refuses settings that contradict each other.
     pub(super) fn check(&self) -> Result<(), Exit> {
         if switch(self.witness.clone()) == Some(true) && switch(self.vote.clone()) == Some(false) {
-            return Err(Exit::usage("a witness does nothing but vote: omit --vote no or --witness"));
+            return Err(Exit::usage(
+                "a witness does nothing but vote: omit --vote no or --witness",
+            ));
         }
         Ok(())
     }
@@ -79,8 +86,13 @@ impl FailoverFlags {
             (Some(true), _) => Some(Role::Witness),
             (_, vote) => vote.map(|votes| if votes { Role::Voter } else { Role::NonVoter }),
         };
-        let after = value(self.failover_after).map_or(Failover::default().after, |timeout| timeout.0);
-        Failover { elects: switch(self.failover) == Some(true), role, after }
+        let after =
+            value(self.failover_after).map_or(Failover::default().after, |timeout| timeout.0);
+        Failover {
+            elects: switch(self.failover) == Some(true),
+            role,
+            after,
+        }
     }
 }
 

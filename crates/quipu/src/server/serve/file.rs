@@ -21,8 +21,13 @@ use crate::exit::Exit;
 const LISTS: [&str; 4] = ["bind", "consistency", "http-origin", "peer"];
 
 /// Settings whose values can be any text, and are never shown.
-pub(super) const CREDENTIALS: [&str; 5] =
-    ["masterauth", "masteruser", "requirepass", "secret", "token-secret"];
+pub(super) const CREDENTIALS: [&str; 5] = [
+    "masterauth",
+    "masteruser",
+    "requirepass",
+    "secret",
+    "token-secret",
+];
 
 /// The maximum depth of `include`.
 const MAX_DEPTH: usize = 16;
@@ -43,12 +48,20 @@ pub(super) struct Line {
 
 impl Line {
     pub(super) fn of_flag(name: &str, words: &[&str]) -> Self {
-        Self { name: name.to_owned(), value: words.join(" "), ..Self::default() }
+        Self {
+            name: name.to_owned(),
+            value: words.join(" "),
+            ..Self::default()
+        }
     }
 
     /// Returns the same line with another name and value.
     pub(super) fn with(&self, name: &str, value: String) -> Self {
-        Self { name: name.to_owned(), value, ..self.clone() }
+        Self {
+            name: name.to_owned(),
+            value,
+            ..self.clone()
+        }
     }
 
     /// Returns the file and the line's number, or the flag.
@@ -66,8 +79,9 @@ impl Line {
     /// Returns a warning if Redis reads another password. Fails if there would be none here.
     pub(super) fn ambiguity(&self) -> Result<Option<String>, Exit> {
         let name = &self.name;
-        let is_other =
-            |value: &&[u8]| *value != self.value.as_bytes() && !matches!(*value, b"=" | b":" | b"#");
+        let is_other = |value: &&[u8]| {
+            *value != self.value.as_bytes() && !matches!(*value, b"=" | b":" | b"#")
+        };
         let in_redis = self.in_redis.as_deref().filter(is_other);
         let Some(in_redis) = in_redis.filter(|_| CREDENTIALS.contains(&canonical(name))) else {
             return Ok(None);
@@ -83,7 +97,10 @@ impl Line {
             _ => "quotes count only around the whole value, and curved quotes count too",
         };
         let cure = "write the exact value in single quotes";
-        Ok(Some(format!("{}: Redis reads `{name}` differently; here {difference}: {cure}", self.origin())))
+        Ok(Some(format!(
+            "{}: Redis reads `{name}` differently; here {difference}: {cure}",
+            self.origin()
+        )))
     }
 }
 
@@ -105,9 +122,14 @@ fn expand(lines: Vec<Line>, depth: usize, all: &mut Vec<Line>) -> Result<(), Exi
             all.push(line);
             continue;
         }
-        let depth = depth.checked_sub(1).ok_or_else(|| line.error("files include each other in a cycle"))?;
+        let depth = depth
+            .checked_sub(1)
+            .ok_or_else(|| line.error("files include each other in a cycle"))?;
         // Redis changes its working directory as soon as it reads `dir`.
-        let dir = all.iter().rfind(|line| line.name == "dir").map_or("", |line| &line.value);
+        let dir = all
+            .iter()
+            .rfind(|line| line.name == "dir")
+            .map_or("", |line| &line.value);
         for path in matching(&Path::new(dir).join(&line.value)) {
             if let Err(error) = fs::metadata(&path) {
                 return Err(line.error(format!("cannot include `{}`: {error}", path.display())));
@@ -125,11 +147,18 @@ fn matching(pattern: &Path) -> Vec<PathBuf> {
         if !glob.iter().any(|byte| b"*?[".contains(byte)) {
             return parents.iter().map(|parent| parent.join(part)).collect();
         }
-        let is_wanted = |name: &[u8]| fits(glob, name) && name.starts_with(b".") == glob.starts_with(b".");
+        let is_wanted =
+            |name: &[u8]| fits(glob, name) && name.starts_with(b".") == glob.starts_with(b".");
         let mut paths = Vec::new();
         for parent in parents {
-            let names = fs::read_dir(Path::new(".").join(&parent)).into_iter().flatten().flatten();
-            for name in names.map(|file| file.file_name()).filter(|name| is_wanted(name.as_bytes())) {
+            let names = fs::read_dir(Path::new(".").join(&parent))
+                .into_iter()
+                .flatten()
+                .flatten();
+            for name in names
+                .map(|file| file.file_name())
+                .filter(|name| is_wanted(name.as_bytes()))
+            {
                 let path = parent.join(name);
                 paths.insert(paths.partition_point(|earlier| *earlier < path), path);
             }
@@ -141,31 +170,61 @@ fn matching(pattern: &Path) -> Vec<PathBuf> {
 fn lines_of(path: &Path) -> Result<Vec<Line>, Exit> {
     let text = read_text(path).or_else(|error| {
         let is_other_text = |bytes: &Vec<u8>| !bytes.contains(&0) && str::from_utf8(bytes).is_err();
-        fs::read(path).ok().filter(is_other_text).map(|bytes| encoding::decode(&bytes)).ok_or(error)
+        fs::read(path)
+            .ok()
+            .filter(is_other_text)
+            .map(|bytes| encoding::decode(&bytes))
+            .ok_or(error)
     })?;
     let lines = (1..).zip(text.lines()).map(|(number, text)| {
         let file = Some(path.to_owned());
         match parse(text) {
-            Ok(Some(line)) if encoding::has_raw_bytes(&line.name) || encoding::has_raw_bytes(&line.value) => {
-                Err(Line { file, number, ..line }
-                    .error("only comments can have another encoding: save the file as UTF-8"))
+            Ok(Some(line))
+                if encoding::has_raw_bytes(&line.name) || encoding::has_raw_bytes(&line.value) =>
+            {
+                Err(Line {
+                    file,
+                    number,
+                    ..line
+                }
+                .error("only comments can have another encoding: save the file as UTF-8"))
             }
-            Ok(line) => Ok(line.map(|line| Line { file, number, ..line })),
-            Err(problem) => Err(Line { file, number, ..Line::default() }.error(problem)),
+            Ok(line) => Ok(line.map(|line| Line {
+                file,
+                number,
+                ..line
+            })),
+            Err(problem) => Err(Line {
+                file,
+                number,
+                ..Line::default()
+            }
+            .error(problem)),
         }
     });
     lines.filter_map(Result::transpose).collect()
 }
 
 /// Changes settings in a file. Its other lines and all comments stay.
-pub(super) fn write(path: &Path, settings: &[(String, String)], users: Option<&str>) -> io::Result<()> {
-    if let Some((name, _)) = settings.iter().find(|(_, value)| value.contains(['\n', '\r'])) {
-        return Err(io::Error::other(format!("the value of {name} has a line break")));
+pub(super) fn write(
+    path: &Path,
+    settings: &[(String, String)],
+    users: Option<&str>,
+) -> io::Result<()> {
+    if let Some((name, _)) = settings
+        .iter()
+        .find(|(_, value)| value.contains(['\n', '\r']))
+    {
+        return Err(io::Error::other(format!(
+            "the value of {name} has a line break"
+        )));
     }
     let path = fs::canonicalize(path)?;
     let bytes = fs::read(&path)?;
     if bytes.contains(&0) {
-        return Err(io::Error::other("only a file in UTF-8 can be rewritten, not one in UTF-16"));
+        return Err(io::Error::other(
+            "only a file in UTF-8 can be rewritten, not one in UTF-16",
+        ));
     }
     let mut text = changed(&encoding::decode(&bytes), settings);
     if let Some(users) = users {
@@ -173,7 +232,12 @@ pub(super) fn write(path: &Path, settings: &[(String, String)], users: Option<&s
     }
     let new = path.with_extension("new");
     // The file may hold passwords.
-    let mut file = OpenOptions::new().create(true).truncate(true).write(true).mode(0o600).open(&new)?;
+    let mut file = OpenOptions::new()
+        .create(true)
+        .truncate(true)
+        .write(true)
+        .mode(0o600)
+        .open(&new)?;
     file.write_all(&encoding::encode(&text))?;
     file.set_permissions(fs::metadata(&path)?.permissions())?;
     file.sync_all()?;
@@ -183,10 +247,17 @@ pub(super) fn write(path: &Path, settings: &[(String, String)], users: Option<&s
 /// Changes the last line of each setting, or appends one if an included file could override that line.
 fn changed(text: &str, settings: &[(String, String)]) -> String {
     let mut lines: Vec<String> = text.lines().map(str::to_owned).collect();
-    let parsed: Vec<_> = text.lines().map(|line| parse(line).ok().flatten()).collect();
+    let parsed: Vec<_> = text
+        .lines()
+        .map(|line| parse(line).ok().flatten())
+        .collect();
     for (name, value) in settings {
         let value = in_bytes(name, value);
-        let latest = parsed.iter().enumerate().rev().filter_map(|(at, line)| Some((at, line.as_ref()?)));
+        let latest = parsed
+            .iter()
+            .enumerate()
+            .rev()
+            .filter_map(|(at, line)| Some((at, line.as_ref()?)));
         let mut latest = latest.take_while(|(_, line)| line.name != "include");
         let new = format!("{name} {}", quoted(&value));
         match latest.find(|(_, line)| canonical(&line.name) == canonical(name)) {
@@ -200,11 +271,16 @@ fn changed(text: &str, settings: &[(String, String)]) -> String {
 
 /// Returns a value with its unit. In this file, a small size without one counts megabytes.
 fn in_bytes(name: &str, value: &str) -> String {
-    if name == "maxmemory" { format!("{value}b") } else { value.to_owned() }
+    if name == "maxmemory" {
+        format!("{value}b")
+    } else {
+        value.to_owned()
+    }
 }
 
 fn quoted(value: &str) -> String {
-    let is_plain = |character: char| character.is_ascii_alphanumeric() || "-_./".contains(character);
+    let is_plain =
+        |character: char| character.is_ascii_alphanumeric() || "-_./".contains(character);
     if !value.is_empty() && value.chars().all(is_plain) {
         return value.to_owned();
     }
@@ -213,9 +289,18 @@ fn quoted(value: &str) -> String {
 
 /// Returns the comment at the end of a line, with the space before it.
 fn comment<'a>(line: &'a str, value: &str) -> &'a str {
-    let is_value = |text: &str| parse(text).ok().flatten().is_some_and(|line| line.value == value);
-    let mut marks = line.match_indices('#').map(|(at, _)| line[..at].trim_end().len());
-    marks.find(|end| is_value(&line[..*end])).map_or("", |end| &line[end..])
+    let is_value = |text: &str| {
+        parse(text)
+            .ok()
+            .flatten()
+            .is_some_and(|line| line.value == value)
+    };
+    let mut marks = line
+        .match_indices('#')
+        .map(|(at, _)| line[..at].trim_end().len());
+    marks
+        .find(|end| is_value(&line[..*end]))
+        .map_or("", |end| &line[end..])
 }
 
 /// Parses a line such as `port 7002`, `port = 7002` or `secret "one # two"  # comment`. Returns `None` for an empty line.
@@ -226,19 +311,29 @@ fn parse(line: &str) -> Result<Option<Line>, &'static str> {
         return Ok(None);
     }
     let is_separator = |character: char| character.is_whitespace() || character == '=';
-    let end = line.find(|character| is_separator(character) || character == ':').unwrap_or(line.len());
+    let end = line
+        .find(|character| is_separator(character) || character == ':')
+        .unwrap_or(line.len());
     let (name, rest) = line.split_at(end);
     let name = name.trim_start_matches("--").to_ascii_lowercase();
-    let written = rest.strip_prefix(':').unwrap_or(rest).trim_start_matches(is_separator).to_owned();
+    let written = rest
+        .strip_prefix(':')
+        .unwrap_or(rest)
+        .trim_start_matches(is_separator)
+        .to_owned();
     // A colon between spaces separates, too. Others belong to the value, as in `bind ::1`.
-    let after_colon = written.strip_prefix(':').filter(|rest| rest.starts_with(char::is_whitespace));
+    let after_colon = written
+        .strip_prefix(':')
+        .filter(|rest| rest.starts_with(char::is_whitespace));
     let text = after_colon.map_or(&*written, str::trim_start);
     let words = split_args(line.as_bytes()).unwrap_or_default();
     let args = words
         .split_first()
         .filter(|(first, _)| first.eq_ignore_ascii_case(name.as_bytes()))
         .map(|(_, args)| args);
-    let in_redis = args.filter(|args| args.len() == 1).map(|args| args[0].clone());
+    let in_redis = args
+        .filter(|args| args.len() == 1)
+        .map(|args| args[0].clone());
     let joined = || String::from_utf8(args?.join(&b' ')).ok();
     let value = if name == "user" {
         // The hash of a password begins with `#`.
@@ -249,12 +344,20 @@ fn parse(line: &str) -> Result<Option<Line>, &'static str> {
         list(&plain(text))
     } else if text.starts_with(|first| closing(first).is_some()) && name != "rename-command" {
         unquote(text).or_else(|problem| {
-            joined().filter(|_| in_redis.is_some() || !CREDENTIALS.contains(&canonical(&name))).ok_or(problem)
+            joined()
+                .filter(|_| in_redis.is_some() || !CREDENTIALS.contains(&canonical(&name)))
+                .ok_or(problem)
         })?
     } else {
         plain(text)
     };
-    Ok(Some(Line { name, value, written, in_redis, ..Line::default() }))
+    Ok(Some(Line {
+        name,
+        value,
+        written,
+        in_redis,
+        ..Line::default()
+    }))
 }
 
 /// Returns the quotes that can end a text after this one. Word processors write the curved ones.
@@ -270,9 +373,13 @@ const fn closing(quote: char) -> Option<&'static [char]> {
 
 /// Returns the value without a comment.
 fn plain(written: &str) -> String {
-    let is_comment = |(at, _): &(usize, &str)| written[..*at].ends_with(char::is_whitespace) || *at == 0;
+    let is_comment =
+        |(at, _): &(usize, &str)| written[..*at].ends_with(char::is_whitespace) || *at == 0;
     let comment = written.match_indices('#').find(is_comment);
-    comment.map_or(written, |(at, _)| &written[..at]).trim_end().to_owned()
+    comment
+        .map_or(written, |(at, _)| &written[..at])
+        .trim_end()
+        .to_owned()
 }
 
 /// Returns the value between quotes. In double quotes, a backslash keeps the next character, as in Redis.
@@ -290,20 +397,36 @@ fn unquote(written: &str) -> Result<String, &'static str> {
         }
     }
     let rest = characters.as_str();
-    let is_over = rest.is_empty() || rest.starts_with(char::is_whitespace) && plain(rest.trim()).is_empty();
-    if is_over { Ok(value) } else { Err("text follows the closing quote") }
+    let is_over =
+        rest.is_empty() || rest.starts_with(char::is_whitespace) && plain(rest.trim()).is_empty();
+    if is_over {
+        Ok(value)
+    } else {
+        Err("text follows the closing quote")
+    }
 }
 
 /// Separates values by commas only. Each can be in quotes.
 fn list(value: &str) -> String {
-    let is_between = |character: char| character.is_whitespace() || ",\"'“”„‘’‚".contains(character);
+    let is_between =
+        |character: char| character.is_whitespace() || ",\"'“”„‘’‚".contains(character);
     let values = value.split(is_between);
-    values.filter(|value| !value.is_empty()).collect::<Vec<_>>().join(",")
+    values
+        .filter(|value| !value.is_empty())
+        .collect::<Vec<_>>()
+        .join(",")
 }
 
 fn without_users(text: &str) -> String {
-    let is_user = |line: &&str| parse(line).ok().flatten().is_some_and(|line| line.name == "user");
-    text.split_inclusive('\n').filter(|line| !is_user(line)).collect()
+    let is_user = |line: &&str| {
+        parse(line)
+            .ok()
+            .flatten()
+            .is_some_and(|line| line.name == "user")
+    };
+    text.split_inclusive('\n')
+        .filter(|line| !is_user(line))
+        .collect()
 }
 
 #[cfg(test)]
@@ -318,8 +441,12 @@ mod tests {
     #[test]
     fn only_the_changed_settings_are_written() {
         let text = "# My server\nport 7002\n\nrequirepass \"a # b\"  # for clients\nmaxclients = 5 # few\nmaxmemory 5\n";
-        let settings =
-            [("hz", "10"), ("maxclients", "6"), ("maxmemory", "1000"), ("requirepass", "one \"two\"")];
+        let settings = [
+            ("hz", "10"),
+            ("maxclients", "6"),
+            ("maxmemory", "1000"),
+            ("requirepass", "one \"two\""),
+        ];
         let settings = settings.map(|(name, value)| (name.to_owned(), value.to_owned()));
         let new = changed(text, &settings);
         assert_eq!(
@@ -334,19 +461,32 @@ mod tests {
     fn a_changed_setting_is_written_where_it_counts() {
         let settings = [("hz", "5"), ("masterauth", "new"), ("timeout", "9")];
         let settings = settings.map(|(name, value)| (name.to_owned(), value.to_owned()));
-        let new = changed("timeout 1\ninclude more.conf\nhz 1\nhz 2\nprimaryauth old\n", &settings);
-        assert_eq!(new, "timeout 1\ninclude more.conf\nhz 1\nhz 5\nmasterauth new\ntimeout 9\n");
+        let new = changed(
+            "timeout 1\ninclude more.conf\nhz 1\nhz 2\nprimaryauth old\n",
+            &settings,
+        );
+        assert_eq!(
+            new,
+            "timeout 1\ninclude more.conf\nhz 1\nhz 5\nmasterauth new\ntimeout 9\n"
+        );
     }
 
     /// Either Redis rejects a line, or both read the same password, or there is a message.
     #[test]
     fn no_password_is_misread_silently() {
         let mut random = fastrand::Rng::with_seed(1);
-        let parts = ["a", "n", "x41", " ", "#", "=", ":", "\"", "'", "\\", "“", "”", "\t", ";"];
+        let parts = [
+            "a", "n", "x41", " ", "#", "=", ":", "\"", "'", "\\", "“", "”", "\t", ";",
+        ];
         for _ in 0..20_000 {
-            let text: String = (0..random.usize(1..7)).map(|_| parts[random.usize(..parts.len())]).collect();
-            let Ok(Some(line)) = parse(&format!("requirepass {text}")) else { continue };
-            let Some([in_redis]) = split_args(text.as_bytes()).and_then(|args| <[_; 1]>::try_from(args).ok())
+            let text: String = (0..random.usize(1..7))
+                .map(|_| parts[random.usize(..parts.len())])
+                .collect();
+            let Ok(Some(line)) = parse(&format!("requirepass {text}")) else {
+                continue;
+            };
+            let Some([in_redis]) =
+                split_args(text.as_bytes()).and_then(|args| <[_; 1]>::try_from(args).ok())
             else {
                 continue;
             };
@@ -372,7 +512,11 @@ mod tests {
             ("requirepass", "requirepass", ""),
             ("site = # none", "site", ""),
             ("requirepass a#b=c d", "requirepass", "a#b=c d"),
-            (r#"requirepass "s3 # \"cret\"" # comment"#, "requirepass", r#"s3 # "cret""#),
+            (
+                r#"requirepass "s3 # \"cret\"" # comment"#,
+                "requirepass",
+                r#"s3 # "cret""#,
+            ),
             (r"secret 'back\slash'", "secret", r"back\slash"),
             (r"secret 'it\'s'", "secret", "it's"),
             ("save \"60\" \"1\"", "save", "60 1"),

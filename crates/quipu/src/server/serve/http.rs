@@ -54,8 +54,14 @@ impl HttpFlags {
         Http {
             address: value(self.http).map(|address| address.0),
             metrics: value(self.metrics).map(|address| address.0),
-            origins: values(self.http_origin).into_iter().map(|origin| origin.0).collect(),
-            token_secrets: values(self.token_secret).into_iter().map(|secret| secret.0).collect(),
+            origins: values(self.http_origin)
+                .into_iter()
+                .map(|origin| origin.0)
+                .collect(),
+            token_secrets: values(self.token_secret)
+                .into_iter()
+                .map(|secret| secret.0)
+                .collect(),
         }
     }
 }
@@ -69,7 +75,9 @@ impl FromStr for TokenSecret {
 
     fn from_str(text: &str) -> Result<Self, Self::Err> {
         if text.len() < MIN_TOKEN_SECRET {
-            return Err("a token secret needs at least 32 bytes: make one with `openssl rand -hex 32`");
+            return Err(
+                "a token secret needs at least 32 bytes: make one with `openssl rand -hex 32`",
+            );
         }
         Ok(Self(text.to_owned()))
     }
@@ -83,9 +91,16 @@ impl FromStr for Address {
     type Err = &'static str;
 
     fn from_str(text: &str) -> Result<Self, Self::Err> {
-        let port = text.strip_prefix("localhost:").unwrap_or(text).parse::<u16>();
-        let address = port.map(|port| (Ipv4Addr::LOCALHOST, port).into()).or_else(|_| text.parse());
-        address.map(Self).map_err(|_| "give a port, or ADDRESS:PORT such as 0.0.0.0:8080 or [::1]:8080")
+        let port = text
+            .strip_prefix("localhost:")
+            .unwrap_or(text)
+            .parse::<u16>();
+        let address = port
+            .map(|port| (Ipv4Addr::LOCALHOST, port).into())
+            .or_else(|_| text.parse());
+        address
+            .map(Self)
+            .map_err(|_| "give a port, or ADDRESS:PORT such as 0.0.0.0:8080 or [::1]:8080")
     }
 }
 
@@ -97,9 +112,14 @@ impl FromStr for Origin {
     type Err = &'static str;
 
     fn from_str(text: &str) -> Result<Self, Self::Err> {
-        let host = text.strip_prefix("https://").or_else(|| text.strip_prefix("http://")).unwrap_or_default();
+        let host = text
+            .strip_prefix("https://")
+            .or_else(|| text.strip_prefix("http://"))
+            .unwrap_or_default();
         if host.is_empty() || host.contains(['/', '*']) {
-            return Err("an origin is a scheme and a host without a path, such as https://shop.example");
+            return Err(
+                "an origin is a scheme and a host without a path, such as https://shop.example",
+            );
         }
         Ok(Self(text.to_owned()))
     }

@@ -24,8 +24,14 @@ pub(super) struct Introduction {
 impl Introduction {
     pub(super) fn of(config: &Config) -> Self {
         Self {
-            host: config.bind.first().map_or_else(String::new, ToString::to_string),
-            socket: config.unix_socket.as_ref().map(|socket| socket.path.clone()),
+            host: config
+                .bind
+                .first()
+                .map_or_else(String::new, ToString::to_string),
+            socket: config
+                .unix_socket
+                .as_ref()
+                .map(|socket| socket.path.clone()),
             data: config.data.clone(),
             fsync: config.fsync,
             peers: config.peers.clone(),
@@ -34,7 +40,11 @@ impl Introduction {
             } else {
                 "--peer"
             },
-            login: if config.password.is_some() { " -a PASSWORD" } else { "" },
+            login: if config.password.is_some() {
+                " -a PASSWORD"
+            } else {
+                ""
+            },
             example: if config.is_witness() {
                 "INFO replication"
             } else if config.shared_log.as_ref().is_some_and(|log| log.only_reads) {
@@ -48,13 +58,39 @@ impl Introduction {
         }
     }
 
-    pub(super) fn text(&self, Ready { site, port, others, http, .. }: &Ready) -> String {
-        let Self { host, socket, data, fsync, peers, joins, login, example, tls: (encrypted, tls) } = self;
+    pub(super) fn text(
+        &self,
+        Ready {
+            site,
+            port,
+            others,
+            http,
+            ..
+        }: &Ready,
+    ) -> String {
+        let Self {
+            host,
+            socket,
+            data,
+            fsync,
+            peers,
+            joins,
+            login,
+            example,
+            tls: (encrypted, tls),
+        } = self;
         let peers = if others.is_empty() { peers } else { others };
-        let peers =
-            if peers.is_empty() { format!("none yet; others join with {joins}") } else { peers.join(", ") };
+        let peers = if peers.is_empty() {
+            format!("none yet; others join with {joins}")
+        } else {
+            peers.join(", ")
+        };
         let http: String = http.iter().flat_map(|line| ["\n", line.as_str()]).collect();
-        let option = if *port == PORT { String::new() } else { format!(" -p {port}") };
+        let option = if *port == PORT {
+            String::new()
+        } else {
+            format!(" -p {port}")
+        };
         let (place, option) = match socket.as_ref().map(|path| path.display()) {
             Some(path) if *port == 0 => (path.to_string(), format!(" -s {path}")),
             Some(path) => (format!("{host}:{port}\nsocket {path}"), option),

@@ -44,7 +44,11 @@ impl Messages {
     /// Chooses the form. On a terminal, people read the messages as they appear, and need no times.
     pub(super) fn new(form: Option<Form>, file: Option<PathBuf>) -> Self {
         let is_read = file.is_none() && io::stderr().is_terminal();
-        Self { form: form.or((!is_read).then_some(Form::Text)), file, name: String::new() }
+        Self {
+            form: form.or((!is_read).then_some(Form::Text)),
+            file,
+            name: String::new(),
+        }
     }
 
     /// Sets the beginning of each line.
@@ -54,8 +58,11 @@ impl Messages {
 
     /// Checks that the file can be written.
     pub(super) fn check(&self) -> Result<(), String> {
-        let Some(path) = &self.file else { return Ok(()) };
-        append(path, "").map_err(|error| format!("cannot write the logfile `{}`: {error}", path.display()))
+        let Some(path) = &self.file else {
+            return Ok(());
+        };
+        append(path, "")
+            .map_err(|error| format!("cannot write the logfile `{}`: {error}", path.display()))
     }
 
     /// Writes a message. Each of its lines is one entry.
@@ -74,7 +81,11 @@ impl Messages {
 
 /// Appends to a file. It is opened each time, so that tools can move it away.
 fn append(path: &Path, text: &str) -> io::Result<()> {
-    OpenOptions::new().create(true).append(true).open(path)?.write_all(text.as_bytes())
+    OpenOptions::new()
+        .create(true)
+        .append(true)
+        .open(path)?
+        .write_all(text.as_bytes())
 }
 
 fn entry(form: Option<Form>, millis: u64, level: Level, line: &str) -> String {
@@ -82,14 +93,20 @@ fn entry(form: Option<Form>, millis: u64, level: Level, line: &str) -> String {
         None => line.to_owned(),
         Some(Form::Text) => format!("{} {level} {line}", timestamp(millis)),
         Some(Form::Json) => {
-            json!({ "time": timestamp(millis), "level": level.to_string(), "message": line }).to_string()
+            json!({ "time": timestamp(millis), "level": level.to_string(), "message": line })
+                .to_string()
         }
     }
 }
 
-#[expect(clippy::disallowed_methods, reason = "messages have the time at which they are written")]
+#[expect(
+    clippy::disallowed_methods,
+    reason = "messages have the time at which they are written"
+)]
 fn now() -> u64 {
-    let since = SystemTime::now().duration_since(UNIX_EPOCH).unwrap_or_default();
+    let since = SystemTime::now()
+        .duration_since(UNIX_EPOCH)
+        .unwrap_or_default();
     u64::try_from(since.as_millis()).unwrap_or(u64::MAX)
 }
 
@@ -113,7 +130,11 @@ const fn date(days: u64) -> (u64, u64, u64) {
     let month = (5 * of_year + 2) / 153;
     let day = of_year - (153 * month + 2) / 5 + 1;
     let is_next_year = month >= 10;
-    (era * 400 + year + is_next_year as u64, if is_next_year { month - 9 } else { month + 3 }, day)
+    (
+        era * 400 + year + is_next_year as u64,
+        if is_next_year { month - 9 } else { month + 3 },
+        day,
+    )
 }
 
 #[cfg(test)]
@@ -139,6 +160,9 @@ mod tests {
         );
         let json: serde_json::Value =
             serde_json::from_str(&entry(Some(Form::Json), 0, Level::Warning, line)).unwrap();
-        assert_eq!((&json["level"], &json["message"]), (&"warning".into(), &line.into()));
+        assert_eq!(
+            (&json["level"], &json["message"]),
+            (&"warning".into(), &line.into())
+        );
     }
 }

@@ -33,16 +33,28 @@ struct Process {
 impl Process {
     fn start(place: usize) -> io::Result<Self> {
         let mut command = Command::new(std::env::current_exe()?);
-        command.args(std::env::args_os().skip(1)).env(OWN, place.to_string());
-        let mut child = command.stdin(Stdio::null()).stdout(Stdio::piped()).spawn()?;
+        command
+            .args(std::env::args_os().skip(1))
+            .env(OWN, place.to_string());
+        let mut child = command
+            .stdin(Stdio::null())
+            .stdout(Stdio::piped())
+            .spawn()?;
         let output = child.stdout.take().map(BufReader::new);
-        Ok(Self { place, child, output })
+        Ok(Self {
+            place,
+            child,
+            output,
+        })
     }
 
     /// Waits until the process serves. Returns false if it has ended instead.
     fn is_ready(&mut self) -> bool {
         let mut line = String::new();
-        self.output.as_mut().is_some_and(|output| output.read_line(&mut line).is_ok()) && line.trim() == READY
+        self.output
+            .as_mut()
+            .is_some_and(|output| output.read_line(&mut line).is_ok())
+            && line.trim() == READY
     }
 
     /// Asks the process to end.
@@ -140,20 +152,44 @@ pub(super) fn run(
 /// Ends processes, and returns the exit code of the first that had a problem.
 fn end_all(processes: Vec<Process>) -> ExitCode {
     processes.iter().for_each(Process::stop);
-    let ended = processes.into_iter().filter_map(|mut process| process.child.wait().ok());
-    ended.collect::<Vec<_>>().into_iter().find(|status| !status.success()).map_or(ExitCode::SUCCESS, code_of)
+    let ended = processes
+        .into_iter()
+        .filter_map(|mut process| process.child.wait().ok());
+    ended
+        .collect::<Vec<_>>()
+        .into_iter()
+        .find(|status| !status.success())
+        .map_or(ExitCode::SUCCESS, code_of)
 }
 
 fn code_of(status: ExitStatus) -> ExitCode {
-    ExitCode::from(status.code().and_then(|code| u8::try_from(code).ok()).unwrap_or(u8::MAX))
+    ExitCode::from(
+        status
+            .code()
+            .and_then(|code| u8::try_from(code).ok())
+            .unwrap_or(u8::MAX),
+    )
 }
 
 fn introduction(config: &Config, plan: &Plan) -> String {
-    let host = config.bind.first().map_or_else(String::new, ToString::to_string);
-    let port = if config.has_only_tls() { config.tls.port.unwrap_or(0) } else { config.port };
+    let host = config
+        .bind
+        .first()
+        .map_or_else(String::new, ToString::to_string);
+    let port = if config.has_only_tls() {
+        config.tls.port.unwrap_or(0)
+    } else {
+        config.port
+    };
     let places = 0..u16::try_from(plan.processes.len()).unwrap_or(u16::MAX);
-    let ports: Vec<String> = places.map(|place| port.saturating_add(place).to_string()).collect();
-    let login = if config.password.is_some() { " -a PASSWORD" } else { "" };
+    let ports: Vec<String> = places
+        .map(|place| port.saturating_add(place).to_string())
+        .collect();
+    let login = if config.password.is_some() {
+        " -a PASSWORD"
+    } else {
+        ""
+    };
     format!(
         "{} processes listen on {host}, ports {}\ndata   {} (fsync {})\ntry    redis-cli -c -p {}{login} INCR likes:42",
         ports.len(),

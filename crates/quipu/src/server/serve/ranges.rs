@@ -46,7 +46,9 @@ impl FromStr for Count {
 
     fn from_str(text: &str) -> Result<Self, String> {
         let count = text.parse().ok().filter(|count| (1..=MOST).contains(count));
-        count.map(Self).ok_or_else(|| format!("give a number from 1 to {MOST}"))
+        count
+            .map(Self)
+            .ok_or_else(|| format!("give a number from 1 to {MOST}"))
     }
 }
 
@@ -58,7 +60,9 @@ impl FromStr for Numbers {
     type Err = &'static str;
 
     fn from_str(text: &str) -> Result<Self, &'static str> {
-        numbers(text).map(Self).ok_or("expected range numbers, counted from 0, such as 0-3 or 0,2,5")
+        numbers(text)
+            .map(Self)
+            .ok_or("expected range numbers, counted from 0, such as 0-3 or 0,2,5")
     }
 }
 
@@ -96,7 +100,10 @@ impl RangeFlags {
         }
         let held = wanted.map_or_else(|| (0..count).collect(), |numbers| numbers.0);
         if held.last().is_some_and(|last| *last >= count) {
-            return refuse(&format!("--hold: the ranges are numbered 0 to {}", count - 1));
+            return refuse(&format!(
+                "--hold: the ranges are numbered 0 to {}",
+                count - 1
+            ));
         }
         if held.len() < usize::from(count) && config.shared_log.is_none() {
             return refuse(
@@ -107,46 +114,76 @@ impl RangeFlags {
             return refuse("--cores and --ranges need --shared-log instead of --peer");
         }
         if usize::from(cores) > held.len() {
-            return refuse(&format!("--cores: {} ranges can use at most as many processes", held.len()));
+            return refuse(&format!(
+                "--cores: {} ranges can use at most as many processes",
+                held.len()
+            ));
         }
         if cores > 1 && config.unix_socket.is_some() {
-            return refuse("several processes cannot share a Unix socket: omit --cores or --unixsocket");
+            return refuse(
+                "several processes cannot share a Unix socket: omit --cores or --unixsocket",
+            );
         }
         if cores > 1 && config.port == 0 && !config.has_only_tls() {
             return refuse("the processes use consecutive ports: give the first one with --port");
         }
         let share = |process: usize| process * held.len() / usize::from(cores);
-        let processes =
-            (0..usize::from(cores)).map(|process| held[share(process)..share(process + 1)].to_vec());
-        Ok(Some(Plan { count, processes: processes.collect() }))
+        let processes = (0..usize::from(cores))
+            .map(|process| held[share(process)..share(process + 1)].to_vec());
+        Ok(Some(Plan {
+            count,
+            processes: processes.collect(),
+        }))
     }
 }
 
 impl Plan {
     /// Returns the place of this process among those of the plan, or `None` if it is to start them.
     pub(super) fn place(&self) -> Result<Option<usize>, Exit> {
-        let Ok(place) = std::env::var(OWN) else { return Ok((self.processes.len() == 1).then_some(0)) };
-        let place = place.parse().ok().filter(|place| *place < self.processes.len());
-        place.map(Some).ok_or_else(|| Exit::usage(format!("{OWN} is not the number of a process")))
+        let Ok(place) = std::env::var(OWN) else {
+            return Ok((self.processes.len() == 1).then_some(0));
+        };
+        let place = place
+            .parse()
+            .ok()
+            .filter(|place| *place < self.processes.len());
+        place
+            .map(Some)
+            .ok_or_else(|| Exit::usage(format!("{OWN} is not the number of a process")))
     }
 
     /// Returns the settings of a process. Each port that is given is that of the first one.
     pub(super) fn config(self, config: Config, place: usize) -> Config {
         let port = |port: u16| port.saturating_add(u16::try_from(place).unwrap_or(u16::MAX));
         let address = |address: String| {
-            let parts = address.rsplit_once(':').and_then(|(host, last)| Some((host, last.parse().ok()?)));
-            parts.map_or(address.clone(), |(host, last)| format!("{host}:{}", port(last)))
+            let parts = address
+                .rsplit_once(':')
+                .and_then(|(host, last)| Some((host, last.parse().ok()?)));
+            parts.map_or(address.clone(), |(host, last)| {
+                format!("{host}:{}", port(last))
+            })
         };
         let mut changed = Config {
-            port: if config.port == 0 { 0 } else { port(config.port) },
+            port: if config.port == 0 {
+                0
+            } else {
+                port(config.port)
+            },
             or_next_port: false,
             announce: config.announce.map(address),
             max_memory: config.max_memory.div_ceil(self.processes.len() as u64),
-            ranges: Some(Holding { count: self.count, processes: self.processes, place }),
+            ranges: Some(Holding {
+                count: self.count,
+                processes: self.processes,
+                place,
+            }),
             ..config
         };
         changed.tls.port = changed.tls.port.map(port);
-        for address in [&mut changed.http.address, &mut changed.http.metrics].into_iter().flatten() {
+        for address in [&mut changed.http.address, &mut changed.http.metrics]
+            .into_iter()
+            .flatten()
+        {
             address.set_port(port(address.port()));
         }
         changed
@@ -155,13 +192,18 @@ impl Plan {
 
 /// Refuses a data directory that was begun with another number of ranges.
 pub(super) fn check_directory(data: &Path, count: u16) -> Result<(), Exit> {
-    let Ok(files) = fs::read_dir(data) else { return Ok(()) };
+    let Ok(files) = fs::read_dir(data) else {
+        return Ok(());
+    };
     let names = files.filter_map(|file| file.ok()?.file_name().into_string().ok());
     let begun = |name: &str| match name.strip_prefix("range-") {
         Some(rest) => rest.split_once("-of-")?.1.parse::<u16>().ok(),
         None => (name == "site").then_some(0),
     };
-    let Some(other) = names.filter_map(|name| begun(&name)).find(|other| *other != count) else {
+    let Some(other) = names
+        .filter_map(|name| begun(&name))
+        .find(|other| *other != count)
+    else {
         return Ok(());
     };
     let held = match other {

@@ -26,13 +26,22 @@ impl Args for RedisFlags {
         directives::names().fold(command, |command, name| {
             let has_name = |arg: &Arg| {
                 arg.get_long() == Some(name)
-                    || arg.get_all_aliases().is_some_and(|aliases| aliases.contains(&name))
+                    || arg
+                        .get_all_aliases()
+                        .is_some_and(|aliases| aliases.contains(&name))
             };
             if command.get_arguments().any(has_name) {
                 return command;
             }
-            let flag = Arg::new(name).long(name).hide(true).action(ArgAction::Append);
-            command.arg(flag.num_args(0..).allow_negative_numbers(true).value_parser(value_parser!(Word)))
+            let flag = Arg::new(name)
+                .long(name)
+                .hide(true)
+                .action(ArgAction::Append);
+            command.arg(
+                flag.num_args(0..)
+                    .allow_negative_numbers(true)
+                    .value_parser(value_parser!(Word)),
+            )
         })
     }
 
@@ -44,11 +53,21 @@ impl Args for RedisFlags {
 impl FromArgMatches for RedisFlags {
     fn from_arg_matches(matches: &ArgMatches) -> Result<Self, Error> {
         let mut lines = Vec::new();
-        for name in
-            matches.ids().map(clap::Id::as_str).filter(|id| directives::names().any(|name| name == *id))
+        for name in matches
+            .ids()
+            .map(clap::Id::as_str)
+            .filter(|id| directives::names().any(|name| name == *id))
         {
-            for words in matches.try_get_occurrences::<Word>(name).into_iter().flatten().flatten() {
-                lines.push(Line::of_flag(name, &words.map(|word| &*word.0).collect::<Vec<_>>()));
+            for words in matches
+                .try_get_occurrences::<Word>(name)
+                .into_iter()
+                .flatten()
+                .flatten()
+            {
+                lines.push(Line::of_flag(
+                    name,
+                    &words.map(|word| &*word.0).collect::<Vec<_>>(),
+                ));
             }
         }
         Ok(Self { lines })

@@ -41,7 +41,11 @@ impl ServiceFlags {
 
     pub(super) fn service(self) -> Service {
         let notifies = value(self.supervised).is_some_and(|supervised| supervised.0);
-        Service { pidfile: value(self.pidfile), notifies, has_pidfile: Cell::new(false) }
+        Service {
+            pidfile: value(self.pidfile),
+            notifies,
+            has_pidfile: Cell::new(false),
+        }
     }
 }
 
@@ -69,8 +73,11 @@ impl FromStr for Permissions {
     type Err = &'static str;
 
     fn from_str(text: &str) -> Result<Self, Self::Err> {
-        let mode = u32::from_str_radix(text, 8).ok().filter(|mode| *mode <= 0o777);
-        mode.map(Self).ok_or("expected an octal number up to 777, such as 770")
+        let mode = u32::from_str_radix(text, 8)
+            .ok()
+            .filter(|mode| *mode <= 0o777);
+        mode.map(Self)
+            .ok_or("expected an octal number up to 777, such as 770")
     }
 }
 
@@ -113,12 +120,16 @@ impl Drop for Service {
 
 /// Sends `READY=1` to the socket that systemd has named, if it has started this process.
 fn notify_systemd() -> io::Result<()> {
-    let Some(socket) = env::var_os("NOTIFY_SOCKET") else { return Ok(()) };
+    let Some(socket) = env::var_os("NOTIFY_SOCKET") else {
+        return Ok(());
+    };
     let address = match socket.as_bytes().strip_prefix(b"@") {
         #[cfg(target_os = "linux")]
         Some(name) => SocketAddr::from_abstract_name(name),
         #[cfg(not(target_os = "linux"))]
-        Some(_) => Err(io::Error::other("NOTIFY_SOCKET names an abstract socket, which only Linux has")),
+        Some(_) => Err(io::Error::other(
+            "NOTIFY_SOCKET names an abstract socket, which only Linux has",
+        )),
         None => SocketAddr::from_pathname(&socket),
     };
     let sender = UnixDatagram::unbound()?;

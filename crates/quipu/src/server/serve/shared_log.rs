@@ -67,9 +67,9 @@ impl FromStr for StreamSize {
 
     fn from_str(text: &str) -> Result<Self, Self::Err> {
         let bytes = size(text).filter(|bytes| *bytes >= 128 << 20);
-        bytes
-            .map(Self)
-            .ok_or("expected a size of at least 128mb: the log grows by 64mb before it is compacted")
+        bytes.map(Self).ok_or(
+            "expected a size of at least 128mb: the log grows by 64mb before it is compacted",
+        )
     }
 }
 
@@ -82,11 +82,17 @@ impl FromStr for LogAddress {
 
     fn from_str(text: &str) -> Result<Self, Self::Err> {
         let is_valid = |server: &str| {
-            let rest = server.trim().strip_prefix("nats://").or_else(|| server.trim().strip_prefix("tls://"));
-            let (host, name) =
-                rest.map(|rest| rest.split_once('/').unwrap_or((rest, ""))).unwrap_or_default();
+            let rest = server
+                .trim()
+                .strip_prefix("nats://")
+                .or_else(|| server.trim().strip_prefix("tls://"));
+            let (host, name) = rest
+                .map(|rest| rest.split_once('/').unwrap_or((rest, "")))
+                .unwrap_or_default();
             !host.is_empty()
-                && name.chars().all(|one| one.is_ascii_alphanumeric() || matches!(one, '-' | '_'))
+                && name
+                    .chars()
+                    .all(|one| one.is_ascii_alphanumeric() || matches!(one, '-' | '_'))
         };
         if text.split(',').all(is_valid) {
             Ok(Self(text.to_owned()))
@@ -111,7 +117,13 @@ impl LogFlags {
 
     /// Refuses settings that have no effect without a log.
     pub(super) fn check(&self) -> Result<(), Exit> {
-        let Self { log, log_credentials, shared_log_domain, shared_log_max_bytes, read_only } = self.clone();
+        let Self {
+            log,
+            log_credentials,
+            shared_log_domain,
+            shared_log_max_bytes,
+            read_only,
+        } = self.clone();
         let only_reads = value(read_only) == Some(YesNo(true));
         let flag = match (value(log), value(log_credentials)) {
             (None, _) if only_reads => "--read-only",
@@ -120,7 +132,9 @@ impl LogFlags {
             (None, _) if value(shared_log_max_bytes).is_some() => "--shared-log-max-bytes",
             _ => return Ok(()),
         };
-        Err(Exit::usage(format!("{flag} requires a shared log: set --shared-log nats://HOST:PORT")))
+        Err(Exit::usage(format!(
+            "{flag} requires a shared log: set --shared-log nats://HOST:PORT"
+        )))
     }
 
     pub(super) fn settings(self) -> Option<SharedLog> {
@@ -153,7 +167,10 @@ mod tests {
         for (flags, is_valid) in [
             ("", true),
             ("--log nats://h --log-credentials f --read-only", true),
-            ("--shared-log nats://h --shared-log-credentials f --read-only", true),
+            (
+                "--shared-log nats://h --shared-log-credentials f --read-only",
+                true,
+            ),
             ("--log-credentials f", false),
             ("--read-only", false),
             ("--read-only=no", true),

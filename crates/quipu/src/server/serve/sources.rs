@@ -29,12 +29,18 @@ pub(super) fn combine(
     path: Option<PathBuf>,
 ) -> Result<Combined, Exit> {
     let flag_dir = last(&redis.lines, "dir").map(PathBuf::from);
-    let mut lines = path.as_deref().map(file::read).transpose()?.unwrap_or_default();
+    let mut lines = path
+        .as_deref()
+        .map(file::read)
+        .transpose()?
+        .unwrap_or_default();
     let is_empty = lines.is_empty();
     lines.extend(file::with_includes(redis.lines)?);
     let mut sorted = Sorted::of(&lines)?;
     if let Some(path) = path.as_ref().filter(|_| is_empty) {
-        sorted.warnings.push(format!("`{}` has no settings", path.display()));
+        sorted
+            .warnings
+            .push(format!("`{}` has no settings", path.display()));
     }
     let mut others = sorted.settings()?;
     if let Some(dir) = last(&lines, "dir").map(Path::new) {
@@ -49,8 +55,12 @@ pub(super) fn combine(
         others.data = Some(Given(value(others.data).or_else(|| Some(dir.to_owned()))));
     }
     let legacy = LegacyCredentials {
-        password: sorted.as_written("requirepass").filter(|_| value(flags.requirepass.clone()).is_none()),
-        secret: sorted.as_written("secret").filter(|_| value(flags.secret.clone()).is_none()),
+        password: sorted
+            .as_written("requirepass")
+            .filter(|_| value(flags.requirepass.clone()).is_none()),
+        secret: sorted
+            .as_written("secret")
+            .filter(|_| value(flags.secret.clone()).is_none()),
     };
     let image = image_defaults()?;
     if let (Some(volume), Some(chosen)) = (value(image.data.clone()), value(others.data.clone()))
@@ -60,7 +70,9 @@ pub(super) fn combine(
     {
         // Earlier images overrode the file, so the site's data is in the volume.
         let (kept, ignored) = (volume.display(), chosen.display());
-        sorted.warnings.push(format!("the data stays in `{kept}`: to use `{ignored}`, move it there"));
+        sorted.warnings.push(format!(
+            "the data stays in `{kept}`: to use `{ignored}`, move it there"
+        ));
         others.data = None;
     }
     let mut settings = flags.or(others).or(image);
@@ -69,27 +81,51 @@ pub(super) fn combine(
         settings.tls.require_for_links()?;
     }
     if peers.iter().any(|peer| !peer.0.password.is_empty()) {
-        sorted
-            .warnings
-            .push("the password in --peer is not used: sites authenticate with --secret".to_owned());
+        sorted.warnings.push(
+            "the password in --peer is not used: sites authenticate with --secret".to_owned(),
+        );
     }
-    let has_all_users = lines.iter().all(|line| line.name != "user" || line.file == path);
-    let file = path.map(|path| SettingsFile { path, write: file::write, has_all_users });
-    let mut config = Config { legacy, file, users: sorted.users, ..settings.clone().config() };
+    let has_all_users = lines
+        .iter()
+        .all(|line| line.name != "user" || line.file == path);
+    let file = path.map(|path| SettingsFile {
+        path,
+        write: file::write,
+        has_all_users,
+    });
+    let mut config = Config {
+        legacy,
+        file,
+        users: sorted.users,
+        ..settings.clone().config()
+    };
     config.more.append(&mut sorted.more);
     config.renamed_commands = sorted.renamed;
     if last(&lines, "dir").is_some_and(|dir| config.data == Path::new(dir)) {
-        fs::create_dir_all(&config.data)
-            .map_err(|error| Exit::usage(format!("cannot use `{}`: {error}", config.data.display())))?;
+        fs::create_dir_all(&config.data).map_err(|error| {
+            Exit::usage(format!("cannot use `{}`: {error}", config.data.display()))
+        })?;
     }
     refuse_redis_data(&config.data, &lines)?;
     let mut warnings = sorted.warnings;
     warnings.extend(value(settings.maxmemory.clone()).and_then(Memory::warning));
-    warnings.extend(config.modes.iter().filter_map(|(prefix, _)| prefix_warning(prefix)));
+    warnings.extend(
+        config
+            .modes
+            .iter()
+            .filter_map(|(prefix, _)| prefix_warning(prefix)),
+    );
     if !sorted.ignored.is_empty() {
-        warnings.push(format!("these settings have no effect on this server: {}", sorted.ignored.join(", ")));
+        warnings.push(format!(
+            "these settings have no effect on this server: {}",
+            sorted.ignored.join(", ")
+        ));
     }
-    Ok(Combined { settings, config, warnings })
+    Ok(Combined {
+        settings,
+        config,
+        warnings,
+    })
 }
 
 /// Returns the settings of `QUIPU_DEFAULT_BIND` and the like. An image must not override the file of its operator.
@@ -98,19 +134,30 @@ fn image_defaults() -> Result<Settings, Exit> {
         let value = env::var(format!("QUIPU_DEFAULT_{}", name.to_uppercase())).ok()?;
         Some(Line::of_flag(name, &[&value]))
     };
-    let lines: Vec<_> = ["bind", "port", "data"].into_iter().filter_map(line).collect();
+    let lines: Vec<_> = ["bind", "port", "data"]
+        .into_iter()
+        .filter_map(line)
+        .collect();
     Sorted::of(&lines)?.settings()
 }
 
 /// Returns true if a directory has the data of a site.
 fn has_site(dir: &Path) -> bool {
     let is_ours = |name: &str| name == "site" || name.starts_with("range-");
-    fs::read_dir(dir).into_iter().flatten().flatten().any(|file| is_ours(&file.file_name().to_string_lossy()))
+    fs::read_dir(dir)
+        .into_iter()
+        .flatten()
+        .flatten()
+        .any(|file| is_ours(&file.file_name().to_string_lossy()))
 }
 
 /// Returns the value that counts for a directive, unless it is empty.
 fn last<'a>(lines: &'a [Line], name: &str) -> Option<&'a str> {
-    lines.iter().rfind(|line| line.name == name).map(|line| &*line.value).filter(|value| !value.is_empty())
+    lines
+        .iter()
+        .rfind(|line| line.name == name)
+        .map(|line| &*line.value)
+        .filter(|value| !value.is_empty())
 }
 
 /// Refuses a new data directory with data of Redis: the server would start empty, and `SAVE` overwrite it.
@@ -123,8 +170,12 @@ fn refuse_redis_data(dir: &Path, lines: &[Line]) -> Result<(), Exit> {
         ("appendfilename", "appendonly.aof"),
         ("dbfilename", "dump.rdb"),
     ];
-    let mut paths = defaults.iter().map(|(name, default)| dir.join(last(lines, name).unwrap_or(default)));
-    let Some(data) = paths.find(|path| path.exists()) else { return Ok(()) };
+    let mut paths = defaults
+        .iter()
+        .map(|(name, default)| dir.join(last(lines, name).unwrap_or(default)));
+    let Some(data) = paths.find(|path| path.exists()) else {
+        return Ok(());
+    };
     Err(Exit::usage(format!(
         "`{}` has data of Redis, which this server does not load at its start: choose an empty directory with --data, and then run `quipu import {}`",
         dir.display(),
@@ -173,14 +224,17 @@ impl Sorted {
         let mut sorted = Self::default();
         for (at, line) in lines.iter().enumerate() {
             let name = directives::canonical(&line.name);
-            let is_last = !lines[at + 1..].iter().any(|later| directives::canonical(&later.name) == name);
+            let is_last = !lines[at + 1..]
+                .iter()
+                .any(|later| directives::canonical(&later.name) == name);
             if is_last {
                 sorted.warnings.extend(line.ambiguity()?);
             }
             let mut flags = command.get_arguments();
-            match flags
-                .find(|flag| flag.get_long_and_visible_aliases().is_some_and(|names| names.contains(&name)))
-            {
+            match flags.find(|flag| {
+                flag.get_long_and_visible_aliases()
+                    .is_some_and(|names| names.contains(&name))
+            }) {
                 Some(flag) => {
                     let repeats = matches!(flag.get_action(), ArgAction::Append);
                     sorted.add_flag(flag.get_long().unwrap_or(name), line, repeats);
@@ -205,15 +259,20 @@ impl Sorted {
     /// Returns true if a `bind` line replaces the earlier ones, as in Redis. Lines with which earlier releases
     /// started still add up: those of one file that have only distinct, specific IP addresses.
     fn replaces_addresses(&mut self, line: &Line) -> bool {
-        let earlier = self.flags.iter().filter(|earlier| earlier.name == "bind" && !earlier.value.is_empty());
-        let is_specific = |host: &str| host.parse().is_ok_and(|ip: std::net::IpAddr| !ip.is_unspecified());
+        let earlier = self
+            .flags
+            .iter()
+            .filter(|earlier| earlier.name == "bind" && !earlier.value.is_empty());
+        let is_specific = |host: &str| {
+            host.parse()
+                .is_ok_and(|ip: std::net::IpAddr| !ip.is_unspecified())
+        };
         let adds_to = |earlier: &Line| {
             earlier.file == line.file
                 && earlier.value.split(',').all(is_specific)
-                && line
-                    .value
-                    .split(',')
-                    .all(|host| is_specific(host) && !earlier.value.split(',').any(|old| old == host))
+                && line.value.split(',').all(|host| {
+                    is_specific(host) && !earlier.value.split(',').any(|old| old == host)
+                })
         };
         if line.value.is_empty() || earlier.clone().next().is_none() {
             return false;
@@ -221,8 +280,10 @@ impl Sorted {
         let adds = earlier.into_iter().all(adds_to);
         if adds {
             let cure = "Redis uses only the last line: write all addresses on one line";
-            self.warnings
-                .push(format!("{}: `bind` adds to the earlier addresses, but {cure}", line.origin()));
+            self.warnings.push(format!(
+                "{}: `bind` adds to the earlier addresses, but {cure}",
+                line.origin()
+            ));
         }
         !adds
     }
@@ -233,7 +294,11 @@ impl Sorted {
             _ if name == "dir" => {}
             _ if name == "user" => self.users.extend(["user ", &line.value, "\n"]),
             _ if name == "rename-command" => self.renamed.extend(renaming(line)?),
-            None => return Err(line.error(format!("there is no setting `{name}`; see `quipu serve --help`"))),
+            None => {
+                return Err(line.error(format!(
+                    "there is no setting `{name}`; see `quipu serve --help`"
+                )));
+            }
             Some(Treatment::Setting { has_effect }) => {
                 self.more.push((name.to_owned(), line.value.clone()));
                 if !has_effect {
@@ -257,15 +322,29 @@ impl Sorted {
 
     fn settings(&self) -> Result<Settings, Exit> {
         let parse = |lines: &[Line]| {
-            let flags = lines.iter().map(|Line { name, value, .. }| format!("--{name}={value}"));
-            let parsed = FromFile::try_parse_from(std::iter::once("settings".to_owned()).chain(flags));
-            parsed
-                .map_err(|error| error.to_string().lines().next().unwrap_or_default().replace("error: ", ""))
+            let flags = lines
+                .iter()
+                .map(|Line { name, value, .. }| format!("--{name}={value}"));
+            let parsed =
+                FromFile::try_parse_from(std::iter::once("settings".to_owned()).chain(flags));
+            parsed.map_err(|error| {
+                error
+                    .to_string()
+                    .lines()
+                    .next()
+                    .unwrap_or_default()
+                    .replace("error: ", "")
+            })
         };
-        parse(&self.flags).map(|parsed| parsed.settings).map_err(|problem| {
-            let located = self.flags.chunks(1).find_map(|line| Some(line[0].error(parse(line).err()?)));
-            located.unwrap_or_else(|| Exit::usage(problem))
-        })
+        parse(&self.flags)
+            .map(|parsed| parsed.settings)
+            .map_err(|problem| {
+                let located = self
+                    .flags
+                    .chunks(1)
+                    .find_map(|line| Some(line[0].error(parse(line).err()?)));
+                located.unwrap_or_else(|| Exit::usage(problem))
+            })
     }
 
     /// Returns the text after a flag's name as releases with format 4 read it, if that is not its value.

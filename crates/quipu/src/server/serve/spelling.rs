@@ -12,7 +12,10 @@ use super::file::CREDENTIALS;
 
 /// Returns a command line with the flags of `serve` in clap's spelling. Other subcommands stay unchanged.
 pub(crate) fn respell(arguments: Vec<OsString>) -> Vec<OsString> {
-    if arguments.get(1).is_none_or(|subcommand| subcommand != "serve") {
+    if arguments
+        .get(1)
+        .is_none_or(|subcommand| subcommand != "serve")
+    {
         return arguments;
     }
     let mut respelled = Vec::new();
@@ -26,8 +29,10 @@ pub(crate) fn respell(arguments: Vec<OsString>) -> Vec<OsString> {
             respelled.push(argument);
             continue;
         };
-        let is_value =
-            |next: &OsString| next.to_str().is_some_and(|next| !next.starts_with("--") && next != "-h");
+        let is_value = |next: &OsString| {
+            next.to_str()
+                .is_some_and(|next| !next.starts_with("--") && next != "-h")
+        };
         while let Some(value) = rest.next_if(is_value) {
             values.extend(value.into_string());
         }
@@ -41,8 +46,15 @@ pub(crate) fn respell(arguments: Vec<OsString>) -> Vec<OsString> {
 fn split_flag(argument: &str) -> Option<(String, Vec<String>)> {
     let flag = argument.strip_prefix("--")?;
     let (name, rest) = flag.split_once(char::is_whitespace).unwrap_or((flag, ""));
-    let as_text = |words: Vec<Vec<u8>>| words.into_iter().map(|word| String::from_utf8(word).ok()).collect();
-    let values = split_args(rest.as_bytes()).and_then(as_text).unwrap_or_else(|| vec![rest.to_owned()]);
+    let as_text = |words: Vec<Vec<u8>>| {
+        words
+            .into_iter()
+            .map(|word| String::from_utf8(word).ok())
+            .collect()
+    };
+    let values = split_args(rest.as_bytes())
+        .and_then(as_text)
+        .unwrap_or_else(|| vec![rest.to_owned()]);
     (!name.contains('=')).then(|| (name.to_ascii_lowercase(), values))
 }
 
@@ -51,7 +63,9 @@ fn spell(name: &str, mut values: Vec<String>) -> Vec<String> {
     let flag = match (canonical(name), &values[..]) {
         (_, []) => format!("--{name}"),
         ("bind" | "user", _) => format!("--{name}={}", std::mem::take(&mut values).join(" ")),
-        (directive, _) if CREDENTIALS.contains(&directive) => format!("--{name}={}", values.remove(0)),
+        (directive, _) if CREDENTIALS.contains(&directive) => {
+            format!("--{name}={}", values.remove(0))
+        }
         (directive, [first, ..]) => {
             values[0] = translate(directive, first).unwrap_or_else(|| first.clone());
             format!("--{name}")
@@ -66,18 +80,38 @@ mod tests {
     use super::*;
 
     fn respelled(line: &str) -> String {
-        let arguments = respell(format!("quipu|{line}").split('|').map(OsString::from).collect());
+        let arguments = respell(
+            format!("quipu|{line}")
+                .split('|')
+                .map(OsString::from)
+                .collect(),
+        );
         arguments[1..].join("|".as_ref()).into_string().unwrap()
     }
 
     #[test]
     fn the_spellings_of_redis_become_those_of_clap() {
         for (line, wanted) in [
-            ("serve|--appendonly yes|--save 60 1|--save \"\"", "serve|--appendonly|yes|--save|60|1|--save|"),
-            ("serve|--MaxMemory|1GB|--appendfsync|Always", "serve|--maxmemory|1GB|--appendfsync|always"),
-            ("serve|--bind|*|-::*|--user|ann|-@all", "serve|--bind=* -::*|--user=ann -@all"),
-            ("serve|--requirepass|-a b|a.conf", "serve|--requirepass=-a b|a.conf"),
-            ("serve|--requirepass 'a b'|--secret it's", "serve|--requirepass=a b|--secret=it's"),
+            (
+                "serve|--appendonly yes|--save 60 1|--save \"\"",
+                "serve|--appendonly|yes|--save|60|1|--save|",
+            ),
+            (
+                "serve|--MaxMemory|1GB|--appendfsync|Always",
+                "serve|--maxmemory|1GB|--appendfsync|always",
+            ),
+            (
+                "serve|--bind|*|-::*|--user|ann|-@all",
+                "serve|--bind=* -::*|--user=ann -@all",
+            ),
+            (
+                "serve|--requirepass|-a b|a.conf",
+                "serve|--requirepass=-a b|a.conf",
+            ),
+            (
+                "serve|--requirepass 'a b'|--secret it's",
+                "serve|--requirepass=a b|--secret=it's",
+            ),
         ] {
             assert_eq!(respelled(line), wanted);
         }

@@ -11,7 +11,10 @@ use super::{Given, first, resolve, value, values};
 use crate::exit::Exit;
 
 #[derive(Args, Clone, Debug)]
-#[expect(clippy::struct_field_names, reason = "these are the names of the flags")]
+#[expect(
+    clippy::struct_field_names,
+    reason = "these are the names of the flags"
+)]
 pub(super) struct TlsFlags {
     /// Port that accepts only TLS; with --port 0, the only port. Without this flag, --port also accepts TLS
     #[arg(long, value_name = "PORT", env = "QUIPU_TLS_PORT", value_parser = values::port, help_heading = SECURITY)]
@@ -70,7 +73,9 @@ impl TlsFlags {
     pub(super) fn require_for_links(&mut self) -> Result<(), Exit> {
         match value(self.tls_cluster.replace(Given(Some(TlsRule::Yes)))) {
             None | Some(TlsRule::Yes) => Ok(()),
-            Some(_) => Err(Exit::usage("a rediss:// address in --peer needs --tls-cluster yes")),
+            Some(_) => Err(Exit::usage(
+                "a rediss:// address in --peer needs --tls-cluster yes",
+            )),
         }
     }
 
@@ -108,9 +113,10 @@ impl TlsFlags {
 /// Returns the line about encrypted connections, and the options with which `redis-cli` needs them.
 pub(super) fn hints(tls: &Tls, has_only_tls: bool) -> (String, &'static str) {
     match tls.port {
-        Some(_) if has_only_tls && tls.auth_clients() == TlsRule::Yes => {
-            ("\ntls    required".to_owned(), " --tls --cacert CA_FILE --cert CERT_FILE --key KEY_FILE")
-        }
+        Some(_) if has_only_tls && tls.auth_clients() == TlsRule::Yes => (
+            "\ntls    required".to_owned(),
+            " --tls --cacert CA_FILE --cert CERT_FILE --key KEY_FILE",
+        ),
         Some(_) if has_only_tls => ("\ntls    required".to_owned(), " --tls --cacert CA_FILE"),
         Some(port) => (format!("\ntls    port {port}"), ""),
         None if tls.cert_file.is_some() => ("\ntls    accepted".to_owned(), ""),

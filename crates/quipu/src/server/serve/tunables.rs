@@ -30,7 +30,10 @@ impl TunableFlags {
     pub(super) fn or(self, other: Self) -> Self {
         Self {
             timeout: first(self.timeout, other.timeout),
-            notify_keyspace_events: first(self.notify_keyspace_events, other.notify_keyspace_events),
+            notify_keyspace_events: first(
+                self.notify_keyspace_events,
+                other.notify_keyspace_events,
+            ),
             notify_remote_writes: first(self.notify_remote_writes, other.notify_remote_writes),
         }
     }
@@ -42,6 +45,8 @@ impl TunableFlags {
             ("notify-keyspace-events", self.notify_keyspace_events),
             ("notify-remote-writes", self.notify_remote_writes),
         ];
-        all.into_iter().filter_map(|(name, given)| Some((name.to_owned(), value(given)?))).collect()
+        all.into_iter()
+            .filter_map(|(name, given)| Some((name.to_owned(), value(given)?)))
+            .collect()
     }
 }

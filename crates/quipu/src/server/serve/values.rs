@@ -16,7 +16,11 @@ impl<T: FromStr> FromStr for Given<T> {
     type Err = T::Err;
 
     fn from_str(text: &str) -> Result<Self, T::Err> {
-        if text.is_empty() { Ok(Self(None)) } else { text.parse().map(|value| Self(Some(value))) }
+        if text.is_empty() {
+            Ok(Self(None))
+        } else {
+            text.parse().map(|value| Self(Some(value)))
+        }
     }
 }
 
@@ -27,7 +31,11 @@ pub(super) fn first<T>(one: Option<Given<T>>, other: Option<Given<T>>) -> Option
 
 /// Returns the first list that is not empty.
 pub(super) fn first_list<T>(one: Vec<Given<T>>, other: Vec<Given<T>>) -> Vec<Given<T>> {
-    if one.iter().any(|given| given.0.is_some()) { one } else { other }
+    if one.iter().any(|given| given.0.is_some()) {
+        one
+    } else {
+        other
+    }
 }
 
 pub(super) fn value<T>(given: Option<Given<T>>) -> Option<T> {
@@ -47,7 +55,9 @@ impl FromStr for SiteName {
 
     fn from_str(text: &str) -> Result<Self, Self::Err> {
         if text.contains(char::is_control) {
-            return Err("a site name must not contain line breaks, tabs or other control characters");
+            return Err(
+                "a site name must not contain line breaks, tabs or other control characters",
+            );
         }
         if text == ELECTED {
             return Err("this name is reserved for the elected home: choose another one");
@@ -65,8 +75,13 @@ impl FromStr for Address {
 
     fn from_str(text: &str) -> Result<Self, Self::Err> {
         let (host, port) = text.rsplit_once(':').unwrap_or_default();
-        let is_valid = !host.is_empty() && !host.contains(['/', '@']) && port.parse::<u16>().is_ok();
-        if is_valid { Ok(Self(text.to_owned())) } else { Err("expected HOST:PORT, such as 127.0.0.1:6379") }
+        let is_valid =
+            !host.is_empty() && !host.contains(['/', '@']) && port.parse::<u16>().is_ok();
+        if is_valid {
+            Ok(Self(text.to_owned()))
+        } else {
+            Err("expected HOST:PORT, such as 127.0.0.1:6379")
+        }
     }
 }
 
@@ -96,10 +111,9 @@ impl FromStr for PrefixMode {
 
     fn from_str(text: &str) -> Result<Self, Self::Err> {
         let (prefix, mode) = text.rsplit_once('=').unwrap_or(("", text));
-        let mode = mode
-            .trim()
-            .parse()
-            .map_err(|_| "expected local, decisions or strong, or PREFIX=MODE such as cart:=local")?;
+        let mode = mode.trim().parse().map_err(
+            |_| "expected local, decisions or strong, or PREFIX=MODE such as cart:=local",
+        )?;
         Ok(Self(prefix_of(prefix.trim().as_bytes()).to_vec(), mode))
     }
 }
@@ -113,8 +127,13 @@ pub(super) fn resolve(path: &mut Option<Given<PathBuf>>, directory: &Path) {
 
 /// Parses a port. For a service `quipu`, Kubernetes sets `QUIPU_PORT=tcp://HOST:PORT`, which counts as unset.
 pub(super) fn port(text: &str) -> Result<Given<u16>, ParseIntError> {
-    let is_injected = text.starts_with("tcp://") && std::env::vars_os().any(|(_, value)| value == text);
-    if is_injected { Ok(Given(None)) } else { text.parse() }
+    let is_injected =
+        text.starts_with("tcp://") && std::env::vars_os().any(|(_, value)| value == text);
+    if is_injected {
+        Ok(Given(None))
+    } else {
+        text.parse()
+    }
 }
 
 /// A setting that is on or off.
@@ -143,12 +162,18 @@ impl FromStr for Interfaces {
     fn from_str(text: &str) -> Result<Self, String> {
         let mut addresses = Vec::new();
         for word in text.split_whitespace() {
-            let (host, is_optional) = word.strip_prefix('-').map_or((word, false), |host| (host, true));
+            let (host, is_optional) = word
+                .strip_prefix('-')
+                .map_or((word, false), |host| (host, true));
             match interface(host) {
                 Some(address) if is_optional && TcpListener::bind((address, 0)).is_err() => {}
                 Some(address) => addresses.push(address),
                 None if is_optional => {}
-                None => return Err(format!("`{host}` is neither an IP address nor a known host name")),
+                None => {
+                    return Err(format!(
+                        "`{host}` is neither an IP address nor a known host name"
+                    ));
+                }
             }
         }
         Ok(Self(addresses))
@@ -161,7 +186,11 @@ fn interface(host: &str) -> Option<IpAddr> {
         "::*" => Some(Ipv6Addr::UNSPECIFIED.into()),
         // The resolver would read `10.1` and `6379` as addresses.
         _ if !host.contains(char::is_alphabetic) => host.parse().ok(),
-        _ => (host, 0).to_socket_addrs().ok()?.map(|address| address.ip()).min_by_key(IpAddr::is_ipv6),
+        _ => (host, 0)
+            .to_socket_addrs()
+            .ok()?
+            .map(|address| address.ip())
+            .min_by_key(IpAddr::is_ipv6),
     }
 }
 
@@ -188,10 +217,17 @@ impl Memory {
 
     /// Returns a warning if Redis or an earlier release reads another plausible limit.
     pub(super) fn warning(self) -> Option<String> {
-        let Self::WithoutUnit(number @ Self::AMBIGUOUS..) = self else { return None };
-        let unit =
-            if number < Self::IN_BYTES { "megabytes, but Redis reads bytes" } else { "bytes, as in Redis" };
-        Some(format!("maxmemory {number} has no unit, and is read as {unit}: write {number}b or {number}mb"))
+        let Self::WithoutUnit(number @ Self::AMBIGUOUS..) = self else {
+            return None;
+        };
+        let unit = if number < Self::IN_BYTES {
+            "megabytes, but Redis reads bytes"
+        } else {
+            "bytes, as in Redis"
+        };
+        Some(format!(
+            "maxmemory {number} has no unit, and is read as {unit}: write {number}b or {number}mb"
+        ))
     }
 }
 
@@ -200,7 +236,11 @@ impl FromStr for Memory {
 
     fn from_str(text: &str) -> Result<Self, Self::Err> {
         let has_unit = !text.ends_with(|last: char| last.is_ascii_digit());
-        let memory = size(text).map(if has_unit { Self::Bytes } else { Self::WithoutUnit });
+        let memory = size(text).map(if has_unit {
+            Self::Bytes
+        } else {
+            Self::WithoutUnit
+        });
         memory.ok_or("expected a size with a unit, such as 500mb or 2gb")
     }
 }
@@ -220,15 +260,25 @@ mod tests {
             ("2GB", 2 << 30, false),
         ] {
             let memory: Memory = text.parse().unwrap();
-            assert_eq!((memory.bytes(), memory.warning().is_some()), (bytes, warns), "{text}");
+            assert_eq!(
+                (memory.bytes(), memory.warning().is_some()),
+                (bytes, warns),
+                "{text}"
+            );
         }
     }
 
     #[test]
     fn addresses_have_the_notation_of_redis() {
-        let read = |text: &str| text.parse::<Interfaces>().map(|read| format!("{:?}", read.0));
+        let read = |text: &str| {
+            text.parse::<Interfaces>()
+                .map(|read| format!("{:?}", read.0))
+        };
         assert_eq!(read("* ::*").unwrap(), "[0.0.0.0, ::]");
-        assert_eq!(read("localhost -192.0.2.1 -127.0.0.2").unwrap(), "[127.0.0.1, 127.0.0.2]");
+        assert_eq!(
+            read("localhost -192.0.2.1 -127.0.0.2").unwrap(),
+            "[127.0.0.1, 127.0.0.2]"
+        );
         assert!(read("6379").is_err());
     }
 }

@@ -37,22 +37,43 @@ impl Election {
     pub(in crate::server) fn parse(fields: &[(&str, &str)]) -> Vec<Self> {
         let of_range = |(name, line): &(&str, &str)| {
             let range = name.strip_prefix("home_range")?.parse().ok()?;
-            let parts: Vec<_> = line.split(',').filter_map(|part| part.split_once('=')).collect();
+            let parts: Vec<_> = line
+                .split(',')
+                .filter_map(|part| part.split_once('='))
+                .collect();
             Self::of(Some(range), &parts, "", '|')
         };
         let ranges: Vec<Self> = fields.iter().filter_map(of_range).collect();
-        if ranges.is_empty() { Self::of(None, fields, "home_", ',').into_iter().collect() } else { ranges }
+        if ranges.is_empty() {
+            Self::of(None, fields, "home_", ',').into_iter().collect()
+        } else {
+            ranges
+        }
     }
 
     /// Reads the fields whose names begin with `prefix`. `separator` divides lists of sites.
-    fn of(range: Option<u16>, fields: &[(&str, &str)], prefix: &str, separator: char) -> Option<Self> {
+    fn of(
+        range: Option<u16>,
+        fields: &[(&str, &str)],
+        prefix: &str,
+        separator: char,
+    ) -> Option<Self> {
         let field = |wanted| {
-            fields.iter().find(|(name, _)| name.strip_prefix(prefix) == Some(wanted)).map(|field| field.1)
+            fields
+                .iter()
+                .find(|(name, _)| name.strip_prefix(prefix) == Some(wanted))
+                .map(|field| field.1)
         };
-        let names = |list: &str| list.split_terminator(separator).map(str::to_owned).collect();
+        let names = |list: &str| {
+            list.split_terminator(separator)
+                .map(str::to_owned)
+                .collect()
+        };
         Some(Self {
             range,
-            leader: field("leader").filter(|name| !name.is_empty()).map(str::to_owned),
+            leader: field("leader")
+                .filter(|name| !name.is_empty())
+                .map(str::to_owned),
             term: field("term")?.parse().ok()?,
             voters: names(field("voters")?),
             witnesses: names(field("witnesses")?),
@@ -72,7 +93,13 @@ impl Election {
     pub(super) fn role_of(&self, site: &str) -> &'static str {
         match self.leader.as_deref() {
             Some(leader) if is_same_site(leader, site) => "leader",
-            _ if self.witnesses.iter().any(|witness| is_same_site(witness, site)) => "witness",
+            _ if self
+                .witnesses
+                .iter()
+                .any(|witness| is_same_site(witness, site)) =>
+            {
+                "witness"
+            }
             _ if self.has_voter(site) => "voter",
             _ => "non-voter",
         }
@@ -80,29 +107,49 @@ impl Election {
 
     /// Returns one line with the leader, the term and the voters.
     pub(in crate::server) fn text(&self) -> String {
-        let range = self.range.map(|range| format!("range {range}: ")).unwrap_or_default();
+        let range = self
+            .range
+            .map(|range| format!("range {range}: "))
+            .unwrap_or_default();
         let voter = |name: &String| {
-            if self.witnesses.contains(name) { format!("{name} (witness)") } else { name.clone() }
+            if self.witnesses.contains(name) {
+                format!("{name} (witness)")
+            } else {
+                name.clone()
+            }
         };
         let voters = self.voters.iter().map(voter).collect::<Vec<_>>().join(", ");
         let leader = self.leader.as_deref().unwrap_or("nobody");
-        format!("{range}{leader} leads in term {}; voters: {voters}", self.term)
+        format!(
+            "{range}{leader} leads in term {}; voters: {voters}",
+            self.term
+        )
     }
 
     pub(in crate::server) fn json(&self) -> Value {
-        let Self { range, leader, term, voters, witnesses } = self;
+        let Self {
+            range,
+            leader,
+            term,
+            voters,
+            witnesses,
+        } = self;
         json!({ "range": range, "leader": leader, "term": term, "voters": voters, "witnesses": witnesses })
     }
 }
 
 /// Returns the fields of `INFO`.
 pub(super) fn fields_of(info: &str) -> Vec<(&str, &str)> {
-    info.lines().filter_map(|line| line.split_once(':')).collect()
+    info.lines()
+        .filter_map(|line| line.split_once(':'))
+        .collect()
 }
 
 /// Returns the elections of the ranges that a server holds.
 pub(super) fn elections(server: &Access) -> Result<Vec<Election>, Exit> {
-    Ok(Election::parse(&fields_of(&server.ask(&["INFO", "replication"])?.concat())))
+    Ok(Election::parse(&fields_of(
+        &server.ask(&["INFO", "replication"])?.concat(),
+    )))
 }
 
 /// Waits until all elections of a server pass a test. After the timeout, `failure` begins the message.
@@ -115,10 +162,14 @@ pub(super) fn wait_for_elections(
     let begin = present();
     loop {
         let all = elections(server)?;
-        let Some(pending) = all.iter().find(|election| !is_done(election)) else { return Ok(all) };
+        let Some(pending) = all.iter().find(|election| !is_done(election)) else {
+            return Ok(all);
+        };
         if begin.elapsed() > TIMEOUT {
             let state = pending.text();
-            return Err(Exit::crash(format!("{failure} ({state}): `quipu doctor` checks the voters")));
+            return Err(Exit::crash(format!(
+                "{failure} ({state}): `quipu doctor` checks the voters"
+            )));
         }
         sleep(POLL_INTERVAL);
     }
@@ -129,15 +180,28 @@ mod tests {
     use super::*;
 
     fn texts(info: &str) -> Vec<String> {
-        Election::parse(&fields_of(&info.replace(' ', "\r\n"))).iter().map(Election::text).collect()
+        Election::parse(&fields_of(&info.replace(' ', "\r\n")))
+            .iter()
+            .map(Election::text)
+            .collect()
     }
 
     #[test]
     fn ranges_take_the_place_of_the_single_election() {
         let single = "home_leader: home_term:4 home_voters:ann,bob,cem home_witnesses:cem";
-        assert_eq!(texts(single), ["nobody leads in term 4; voters: ann, bob, cem (witness)"]);
-        let sharded = format!("{single} home_range7:leader=bob,term=2,voters=ann|bob,witnesses=,later=1");
-        assert_eq!(texts(&sharded), ["range 7: bob leads in term 2; voters: ann, bob"]);
-        assert_eq!(texts("home_elected:0 home0:site=ann,status=up home_rangex:term=1"), [""; 0]);
+        assert_eq!(
+            texts(single),
+            ["nobody leads in term 4; voters: ann, bob, cem (witness)"]
+        );
+        let sharded =
+            format!("{single} home_range7:leader=bob,term=2,voters=ann|bob,witnesses=,later=1");
+        assert_eq!(
+            texts(&sharded),
+            ["range 7: bob leads in term 2; voters: ann, bob"]
+        );
+        assert_eq!(
+            texts("home_elected:0 home0:site=ann,status=up home_rangex:term=1"),
+            [""; 0]
+        );
     }
 }

@@ -84,13 +84,25 @@ impl HomeCommand {
         let chosen = chosen_presets(&self.packages)?;
         let all = ["*".to_owned()];
         let mut changes = Vec::new();
-        for prefix in if self.prefix.is_empty() { &all[..] } else { &self.prefix } {
+        for prefix in if self.prefix.is_empty() {
+            &all[..]
+        } else {
+            &self.prefix
+        } {
             let name = String::from_utf8_lossy(prefix_of(prefix.as_bytes()));
             if name.contains(',') {
-                complain(format!("`{name}` is one prefix: repeat --prefix for several"));
+                complain(format!(
+                    "`{name}` is one prefix: repeat --prefix for several"
+                ));
             }
-            prefix_warning(name.as_bytes()).into_iter().for_each(complain);
-            let keys = if name.is_empty() { "all other keys".to_owned() } else { format!("{name}*") };
+            prefix_warning(name.as_bytes())
+                .into_iter()
+                .for_each(complain);
+            let keys = if name.is_empty() {
+                "all other keys".to_owned()
+            } else {
+                format!("{name}*")
+            };
             changes.extend(self.change_home(if name.is_empty() { "*" } else { &name }, &keys)?);
             if let Some(mode) = self.mode.as_deref().map(str::to_ascii_lowercase) {
                 self.set_modes(&[(prefix, &mode)])?;
@@ -101,10 +113,21 @@ impl HomeCommand {
                 });
             }
         }
-        self.set_modes(&chosen.iter().map(|preset| (preset.prefix, preset.mode.name())).collect::<Vec<_>>())?;
-        changes.extend(chosen.iter().map(|Preset { package, prefix, mode, reason, .. }| {
-            format!("{prefix}*: {mode} ({package}: {reason})")
-        }));
+        self.set_modes(
+            &chosen
+                .iter()
+                .map(|preset| (preset.prefix, preset.mode.name()))
+                .collect::<Vec<_>>(),
+        )?;
+        changes.extend(chosen.iter().map(
+            |Preset {
+                 package,
+                 prefix,
+                 mode,
+                 reason,
+                 ..
+             }| { format!("{prefix}*: {mode} ({package}: {reason})") },
+        ));
         if changes.is_empty() || self.json {
             self.show()?;
         } else {
@@ -115,22 +138,54 @@ impl HomeCommand {
 
     /// Applies SITE and `--auto` to a prefix, which `keys` describes. Returns the lines of the report.
     fn change_home(&self, prefix: &str, keys: &str) -> Result<Vec<String>, Exit> {
-        let of_keys = if prefix == "*" { String::new() } else { format!(" of {keys}") };
-        let is = |word| self.site.as_ref().is_some_and(|site| site.eq_ignore_ascii_case(word));
+        let of_keys = if prefix == "*" {
+            String::new()
+        } else {
+            format!(" of {keys}")
+        };
+        let is = |word| {
+            self.site
+                .as_ref()
+                .is_some_and(|site| site.eq_ignore_ascii_case(word))
+        };
         let mut report = Vec::new();
         if self.auto {
             let elections = self.elect(prefix)?;
             report.push(format!("the home{of_keys} is elected"));
-            report.extend(elections.iter().filter(|_| self.site.is_none()).map(Election::text));
+            report.extend(
+                elections
+                    .iter()
+                    .filter(|_| self.site.is_none())
+                    .map(Election::text),
+            );
         }
-        let Some(site) = &self.site else { return Ok(report) };
-        if is("auto") && self.access.ask(&["QUIPU.MEMBERS"])?.iter().all(|word| word != site) {
-            return Err(Exit::usage(format!("there is no site `{site}`; did you mean --auto?")));
+        let Some(site) = &self.site else {
+            return Ok(report);
+        };
+        if is("auto")
+            && self
+                .access
+                .ask(&["QUIPU.MEMBERS"])?
+                .iter()
+                .all(|word| word != site)
+        {
+            return Err(Exit::usage(format!(
+                "there is no site `{site}`; did you mean --auto?"
+            )));
         }
         let was_elected = self.is_elected(prefix)?;
-        let before = if was_elected { elections(&self.access)? } else { Vec::new() };
-        if before.iter().any(|election| election.role_of(site) == "witness") {
-            return Err(Exit::usage(format!("{site} is a witness, which has no data and cannot lead")));
+        let before = if was_elected {
+            elections(&self.access)?
+        } else {
+            Vec::new()
+        };
+        if before
+            .iter()
+            .any(|election| election.role_of(site) == "witness")
+        {
+            return Err(Exit::usage(format!(
+                "{site} is a witness, which has no data and cannot lead"
+            )));
         }
         if was_elected && !(self.fixed || self.force || is("none") || is("remove")) {
             report.extend(self.hand_over(prefix, site)?.iter().map(Election::text));
@@ -138,11 +193,18 @@ impl HomeCommand {
         }
         // `FIXED` ends the wait for voters. Earlier releases refuse it, and a plain move has the better messages.
         let cancels = self.fixed && !self.force && !was_elected;
-        if !(cancels && self.access.call(&["QUIPU.HOME", prefix, site, "FIXED"]).is_ok()) {
+        if !(cancels
+            && self
+                .access
+                .call(&["QUIPU.HOME", prefix, site, "FIXED"])
+                .is_ok())
+        {
             self.move_home(prefix, site)?;
         }
-        if let Some(leader) =
-            before.first().and_then(|election| election.leader.as_ref()).filter(|_| self.force)
+        if let Some(leader) = before
+            .first()
+            .and_then(|election| election.leader.as_ref())
+            .filter(|_| self.force)
         {
             complain(format!(
                 "{leader} was leading, so --force may not have been needed: `quipu home --auto` restores the failover"
@@ -164,7 +226,11 @@ impl HomeCommand {
     fn is_elected(&self, prefix: &str) -> Result<bool, Exit> {
         // A site that is loading refuses the list, and a move has the better message.
         let homes = self.access.call(&["QUIPU.HOME"]).unwrap_or_default();
-        let is_listed = homes.as_chunks::<2>().0.iter().any(|[of, home]| of == prefix && home == AUTO);
+        let is_listed = homes
+            .as_chunks::<2>()
+            .0
+            .iter()
+            .any(|[of, home]| of == prefix && home == AUTO);
         Ok(is_listed && !elections(&self.access)?.is_empty())
     }
 
@@ -172,9 +238,13 @@ impl HomeCommand {
     fn elect(&self, prefix: &str) -> Result<Vec<Election>, Exit> {
         let mut all = Vec::new();
         for server in self.holders_of_ranges() {
-            server.call(&["QUIPU.HOME", prefix, AUTO]).map_err(|error| refusal(&server, &error, AUTO))?;
+            server
+                .call(&["QUIPU.HOME", prefix, AUTO])
+                .map_err(|error| refusal(&server, &error, AUTO))?;
             let has_leader = |election: &Election| election.leader.is_some();
-            for election in wait_for_elections(&server, "the voters have elected no leader", &has_leader)? {
+            for election in
+                wait_for_elections(&server, "the voters have elected no leader", &has_leader)?
+            {
                 // Several servers can hold a range.
                 if !all.contains(&election) {
                     all.push(election);
@@ -187,7 +257,9 @@ impl HomeCommand {
     /// Asks the leader to hand over to a voter, and waits until that one leads.
     fn hand_over(&self, prefix: &str, site: &str) -> Result<Vec<Election>, Exit> {
         let server = &self.access;
-        server.call(&["QUIPU.HOME", prefix, AUTO, site]).map_err(|error| refusal(server, &error, site))?;
+        server
+            .call(&["QUIPU.HOME", prefix, AUTO, site])
+            .map_err(|error| refusal(server, &error, site))?;
         let leads = |election: &Election| election.role_of(site) == "leader";
         wait_for_elections(server, &format!("{site} has not taken over"), &leads)
     }
@@ -195,10 +267,12 @@ impl HomeCommand {
     fn move_home(&self, prefix: &str, site: &str) -> Result<(), Exit> {
         let args = ["QUIPU.HOME", prefix, site, "FORCE"];
         let args = &args[..if self.force { 4 } else { 3 }];
-        let Err(error) = self.access.call(args) else { return Ok(()) };
+        let Err(error) = self.access.call(args) else {
+            return Ok(());
+        };
         let text = error.to_string();
-        let is_silent =
-            text.starts_with("TIMEOUT") || text.contains("cannot be reached") && text.starts_with("LOADING");
+        let is_silent = text.starts_with("TIMEOUT")
+            || text.contains("cannot be reached") && text.starts_with("LOADING");
         if !is_silent {
             return Err(refusal(&self.access, &error, site));
         }
@@ -214,10 +288,16 @@ impl HomeCommand {
 
     /// Returns the access to the home of all keys, if that is another site and has a link to the server.
     fn at_home(&self) -> Result<Option<Access>, Exit> {
-        let (homes, members) = (self.access.ask(&["QUIPU.HOME"])?, self.access.ask(&["QUIPU.MEMBERS"])?);
-        let [prefix, home, ..] = &homes[..] else { return Ok(None) };
+        let (homes, members) = (
+            self.access.ask(&["QUIPU.HOME"])?,
+            self.access.ask(&["QUIPU.MEMBERS"])?,
+        );
+        let [prefix, home, ..] = &homes[..] else {
+            return Ok(None);
+        };
         let mut members = members.as_chunks::<3>().0.iter();
-        let member = members.find(|[name, _, state]| prefix == "*" && name == home && state == "linked");
+        let member =
+            members.find(|[name, _, state]| prefix == "*" && name == home && state == "linked");
         Ok(member.map(|[_, address, _]| self.access.at(address)))
     }
 
@@ -229,18 +309,31 @@ impl HomeCommand {
         for (index, server) in self.holders_of_ranges().iter().enumerate() {
             for (prefix, mode) in modes {
                 // A range that two servers hold has its removal already.
-                server.ask(&["QUIPU.CONSISTENCY", prefix, mode]).or_else(|error| {
-                    if index > 0 && *mode == "remove" { Ok(Vec::new()) } else { Err(error) }
-                })?;
+                server
+                    .ask(&["QUIPU.CONSISTENCY", prefix, mode])
+                    .or_else(|error| {
+                        if index > 0 && *mode == "remove" {
+                            Ok(Vec::new())
+                        } else {
+                            Err(error)
+                        }
+                    })?;
             }
         }
         // A server with several ranges has no token. Its sites follow within a round trip.
-        let Ok(token) = self.access.call(&["QUIPU.TOKEN"]) else { return Ok(()) };
+        let Ok(token) = self.access.call(&["QUIPU.TOKEN"]) else {
+            return Ok(());
+        };
         for [name, address, state] in self.access.ask(&["QUIPU.MEMBERS"])?.as_chunks::<3>().0 {
             if state == "away" {
-                complain(format!("{name} has no link now, and uses the old modes until it is back"));
+                complain(format!(
+                    "{name} has no link now, and uses the old modes until it is back"
+                ));
             } else if state == "linked" {
-                let _ = self.access.at(address).call(&["QUIPU.READ-AFTER", &token.concat(), WAIT]);
+                let _ = self
+                    .access
+                    .at(address)
+                    .call(&["QUIPU.READ-AFTER", &token.concat(), WAIT]);
             }
         }
         Ok(())
@@ -248,11 +341,21 @@ impl HomeCommand {
 
     /// Returns the server, and a further one for the ranges that it does not hold.
     fn holders_of_ranges(&self) -> Vec<Access> {
-        let nodes = self.access.call(&["CLUSTER", "NODES"]).unwrap_or_default().concat();
-        let others = nodes.lines().filter_map(|line| match line.split(' ').collect::<Vec<_>>()[..] {
-            [_, address, "master", ..] => address.split('@').next().map(|address| self.access.at(address)),
-            _ => None,
-        });
+        let nodes = self
+            .access
+            .call(&["CLUSTER", "NODES"])
+            .unwrap_or_default()
+            .concat();
+        let others =
+            nodes
+                .lines()
+                .filter_map(|line| match line.split(' ').collect::<Vec<_>>()[..] {
+                    [_, address, "master", ..] => address
+                        .split('@')
+                        .next()
+                        .map(|address| self.access.at(address)),
+                    _ => None,
+                });
         std::iter::once(self.access.clone()).chain(others).collect()
     }
 
@@ -271,8 +374,16 @@ impl HomeCommand {
             .0
             .iter()
             .map(|[prefix, mode]| (prefix, mode, home_of(prefix), packages_of(prefix)));
-        let has_elected = homes.as_chunks::<2>().0.iter().any(|[_, home]| home == AUTO);
-        let elections = if has_elected { elections(&self.access)? } else { Vec::new() };
+        let has_elected = homes
+            .as_chunks::<2>()
+            .0
+            .iter()
+            .any(|[_, home]| home == AUTO);
+        let elections = if has_elected {
+            elections(&self.access)?
+        } else {
+            Vec::new()
+        };
         let election_of = |home| elections.first().filter(|_| home == Some(AUTO));
         if self.json {
             let rows = rows.map(|(prefix, mode, home, packages)| {
@@ -289,7 +400,12 @@ impl HomeCommand {
         } else {
             let rows = rows.map(|(prefix, mode, home, packages)| {
                 let home = election_of(home).map_or(home.unwrap_or("-"), |_| "elected");
-                [prefix.escape_debug().to_string(), mode.clone(), home.to_owned(), packages.join(", ")]
+                [
+                    prefix.escape_debug().to_string(),
+                    mode.clone(),
+                    home.to_owned(),
+                    packages.join(", "),
+                ]
             });
             print_table(["prefix", "mode", "home", "packages"], rows.collect());
             elections.iter().map(Election::text).for_each(say);
@@ -303,10 +419,22 @@ impl HomeCommand {
             return say(json!(presets().map(entry).collect::<Vec<_>>()).to_string());
         }
         let row = |preset: Preset| {
-            let mode = format!("{}{}", preset.mode, if preset.is_default { " (default)" } else { "" });
-            [preset.package.to_owned(), preset.prefix.to_owned(), mode, preset.reason.to_owned()]
+            let mode = format!(
+                "{}{}",
+                preset.mode,
+                if preset.is_default { " (default)" } else { "" }
+            );
+            [
+                preset.package.to_owned(),
+                preset.prefix.to_owned(),
+                mode,
+                preset.reason.to_owned(),
+            ]
         };
-        print_table(["package", "prefix", "mode", "reason"], presets().map(row).collect());
+        print_table(
+            ["package", "prefix", "mode", "reason"],
+            presets().map(row).collect(),
+        );
     }
 }
 
@@ -323,7 +451,8 @@ fn refusal(server: &Access, error: &io::Error, site: &str) -> Exit {
         return Exit::usage(server.problem(error));
     }
     Exit::usage(match site {
-        AUTO => "the home runs an older Quipu, which has no elections: upgrade all sites first".to_owned(),
+        AUTO => "the home runs an older Quipu, which has no elections: upgrade all sites first"
+            .to_owned(),
         _ if site.parse::<Mode>().is_ok() => {
             format!("there is no site `{site}`; did you mean --mode {site}?")
         }
@@ -354,13 +483,20 @@ fn chosen_presets(packages: &[String]) -> Result<Vec<Preset>, Exit> {
 }
 
 fn packages_of(prefix: &str) -> Vec<&'static str> {
-    presets().filter(|preset| preset.prefix == prefix).map(|preset| preset.package).collect()
+    presets()
+        .filter(|preset| preset.prefix == prefix)
+        .map(|preset| preset.package)
+        .collect()
 }
 
 fn print_table(head: [&str; 4], mut rows: Vec<[String; 4]>) {
     rows.insert(0, head.map(str::to_owned));
-    let [first, second, third] =
-        [0, 1, 2].map(|column| rows.iter().map(|row| row[column].chars().count()).max().unwrap_or(0));
+    let [first, second, third] = [0, 1, 2].map(|column| {
+        rows.iter()
+            .map(|row| row[column].chars().count())
+            .max()
+            .unwrap_or(0)
+    });
     for [a, b, c, d] in rows {
         say(format!("{a:first$}  {b:second$}  {c:third$}  {d}").trim_end());
     }

@@ -32,9 +32,11 @@ fn reason(exercise: Exercise) -> Reason {
         "maximum" => Says(&["Cause: Maximum of totals"]),
         "g-counter" => Says(&["adds up the numbers it receives"]),
         "implement" => Says(&["`counts` is not commutative"]),
-        "laws" => {
-            Says(&["`likes` is not idempotent", "`title` is not commutative", "`status` is not associative"])
-        }
+        "laws" => Says(&[
+            "`likes` is not idempotent",
+            "`title` is not commutative",
+            "`status` is not associative",
+        ]),
         // The maximum undoes decrements.
         "pn-counter" => Reads(|reads, sum| reads.iter().all(|read| *read > sum)),
         // An update stops at the next of six nodes, which have two readers each.
@@ -68,10 +70,12 @@ impl Reason {
     fn is_in(&self, verdict: &str) -> bool {
         match self {
             Self::Says(phrases) => phrases.iter().all(|phrase| verdict.contains(phrase)),
-            Self::Misses(goal) => {
-                verdict.lines().any(|line| line.starts_with("missed ") && line.contains(goal))
+            Self::Misses(goal) => verdict
+                .lines()
+                .any(|line| line.starts_with("missed ") && line.contains(goal)),
+            Self::Reads(holds) => {
+                wrong_reads(verdict).is_some_and(|(reads, sum)| holds(&reads, sum))
             }
-            Self::Reads(holds) => wrong_reads(verdict).is_some_and(|(reads, sum)| holds(&reads, sum)),
         }
     }
 }
@@ -79,25 +83,39 @@ impl Reason {
 /// Reads the numbers in `final reads are wrong: n0 read 3, n1 read 3; acceptable: 6.`
 fn wrong_reads(verdict: &str) -> Option<(Vec<i64>, i64)> {
     let line = verdict.lines().find(|line| line.contains(" final read"))?;
-    let (reads, sum) = line.split_once(" wrong: ")?.1.split_once("; acceptable: ")?;
-    let reads: Option<_> = reads.split(", ").map(|read| read.rsplit(' ').next()?.parse().ok()).collect();
+    let (reads, sum) = line
+        .split_once(" wrong: ")?
+        .1
+        .split_once("; acceptable: ")?;
+    let reads: Option<_> = reads
+        .split(", ")
+        .map(|read| read.rsplit(' ').next()?.parse().ok())
+        .collect();
     Some((reads?, sum.trim_end_matches('.').parse().ok()?))
 }
 
 /// Checks that the starter fails for its reason, and that the solution passes `seeds` runs.
 fn take(exercise: Exercise, language: Language, seeds: u64) -> Result<(), String> {
     let folder = Folder::new();
-    let created = quipu(&folder, &format!("new {} --lang {} p", exercise.id(), language.name()));
+    let created = quipu(
+        &folder,
+        &format!("new {} --lang {} p", exercise.id(), language.name()),
+    );
     if created.code != Some(0) || !created.stdout.contains("\nMessages\n") {
         return Err(format!("no project: {created:?}"));
     }
     let start = quipu(&folder, "check p --no-shrink");
     if start.code != Some(1) || !reason(exercise).is_in(&start.stdout) {
-        return Err(format!("the starter does not fail for its reason:\n{}{}", start.stdout, start.stderr));
+        return Err(format!(
+            "the starter does not fail for its reason:\n{}{}",
+            start.stdout, start.stderr
+        ));
     }
 
     let (flags, result) = match exercise {
-        Exercise::Task(_) if seeds < PROGRAM_RUNS => (format!("--json --seeds {seeds}"), "unconfirmed"),
+        Exercise::Task(_) if seeds < PROGRAM_RUNS => {
+            (format!("--json --seeds {seeds}"), "unconfirmed")
+        }
         Exercise::Task(_) => (format!("--json --seeds {seeds}"), "solved"),
         Exercise::Challenge(_) if exercise.id() == "4" => ("--json".to_owned(), "solved"),
         Exercise::Challenge(_) => return Ok(()),
@@ -106,24 +124,40 @@ fn take(exercise: Exercise, language: Language, seeds: u64) -> Result<(), String
     fs::write(folder.path("p").join(language.source_path()), solution).unwrap();
     let solved = quipu(&folder, &format!("check p {flags}"));
     // No compiler may warn about a solution.
-    if solved.stdout.is_empty() || solved.json()["result"] != result || solved.stderr.contains("warning") {
-        return Err(format!("the solution does not pass:\n{}{}", solved.stdout, solved.stderr));
+    if solved.stdout.is_empty()
+        || solved.json()["result"] != result
+        || solved.stderr.contains("warning")
+    {
+        return Err(format!(
+            "the solution does not pass:\n{}{}",
+            solved.stdout, solved.stderr
+        ));
     }
     Ok(())
 }
 
 /// Takes all exercises. The parts of a challenge share their starter, so only Rust, the fastest, takes every part.
-#[expect(clippy::print_stdout, reason = "the step takes long, so it shows its progress")]
+#[expect(
+    clippy::print_stdout,
+    reason = "the step takes long, so it shows its progress"
+)]
 fn take_all(language: Language) {
-    let seeds = env::var("QUIPU_PROJECT_SEEDS").map_or(PROGRAM_RUNS, |seeds| seeds.parse().unwrap());
+    let seeds =
+        env::var("QUIPU_PROJECT_SEEDS").map_or(PROGRAM_RUNS, |seeds| seeds.parse().unwrap());
     let chosen: Vec<_> = match env::var("QUIPU_PROJECTS") {
-        Ok(names) => names.split(',').map(|name| Exercise::find(name).expect(name)).collect(),
+        Ok(names) => names
+            .split(',')
+            .map(|name| Exercise::find(name).expect(name))
+            .collect(),
         Err(_) => Exercise::all().collect(),
     };
 
     let (mut failed, mut previous) = (Vec::new(), None);
     for exercise in chosen {
-        if previous.replace(exercise).is_some_and(|one| exercise.continues(one)) && language != Language::Rust
+        if previous
+            .replace(exercise)
+            .is_some_and(|one| exercise.continues(one))
+            && language != Language::Rust
         {
             continue;
         }
@@ -144,11 +178,18 @@ fn a_rust_project_is_never_judged_by_the_binary_of_another() {
     let folder = Folder::new();
     quipu(&folder, "new lost-update --lang rust wrong");
     quipu(&folder, "new lost-update --lang rust right");
-    fs::write(folder.path("right/src/main.rs"), quipu(&folder, "check right --solution").stdout).unwrap();
+    fs::write(
+        folder.path("right/src/main.rs"),
+        quipu(&folder, "check right --solution").stdout,
+    )
+    .unwrap();
 
     // Both sources are older than the first build.
     let code = |name| quipu(&folder, &format!("check {name} --seeds 1 --no-shrink")).code;
-    assert_eq!(["right", "wrong", "right"].map(code), [Some(2), Some(1), Some(2)]);
+    assert_eq!(
+        ["right", "wrong", "right"].map(code),
+        [Some(2), Some(1), Some(2)]
+    );
 }
 
 #[test]

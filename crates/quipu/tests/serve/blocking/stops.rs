@@ -12,7 +12,10 @@ fn far_apart() -> (Site, Site, Proxy) {
     let paris = Site::start("paris", &format!("--announce 127.0.0.1:{}", proxy.port));
     proxy.lead_to(paris.port);
     // Paris must not reach tokyo past the proxy.
-    let tokyo = Site::start("tokyo", &format!("--announce 127.0.0.1:0 --peer 127.0.0.1:{}", proxy.port));
+    let tokyo = Site::start(
+        "tokyo",
+        &format!("--announce 127.0.0.1:0 --peer 127.0.0.1:{}", proxy.port),
+    );
     tokyo.client().until("LPOP none", |reply| reply == "$-1");
     (paris, tokyo, proxy)
 }
@@ -28,20 +31,30 @@ const WAITS: [(&str, &str); 4] = [
     ("BLPOP list 0", "RPUSH list job"),
     ("BLMOVE source active LEFT LEFT 0", "RPUSH source job"),
     ("BZPOPMIN scores 0", "ZADD scores 1 job"),
-    ("XREADGROUP GROUP g c BLOCK 0 STREAMS stream >", "XADD stream * a job"),
+    (
+        "XREADGROUP GROUP g c BLOCK 0 STREAMS stream >",
+        "XADD stream * a job",
+    ),
 ];
 
 #[test]
 fn jobs_in_transit_reach_their_clients_when_these_clients_site_stops() {
     let (paris, mut tokyo, proxy) = far_apart();
     let mut producer = paris.client();
-    producer.expect(&[("XGROUP CREATE stream g $ MKSTREAM", "+OK"), ("RPUSH ready job job", ":2")]);
+    producer.expect(&[
+        ("XGROUP CREATE stream g $ MKSTREAM", "+OK"),
+        ("RPUSH ready job job", ":2"),
+    ]);
     producer.expect(&[("SADD set job", ":1")]);
     let mut workers = Vec::from(WAITS.map(|(line, _)| send(&tokyo, line)));
     let idle = send(&tokyo, "BLPOP later 0");
     until_waiting(&paris, 5);
     proxy.shape(250, None);
-    let takes = ["LPOP ready", "SPOP set", "EVAL \"return redis.call('LPOP', KEYS[1])\" 1 ready"];
+    let takes = [
+        "LPOP ready",
+        "SPOP set",
+        "EVAL \"return redis.call('LPOP', KEYS[1])\" 1 ready",
+    ];
     workers.extend(takes.map(|line| send(&tokyo, line)));
     producer.until("EXISTS ready set", |reply| reply == ":0");
     producer.pipeline(&WAITS.map(|(_, line)| line.to_owned()));
@@ -52,7 +65,10 @@ fn jobs_in_transit_reach_their_clients_when_these_clients_site_stops() {
     }
     // As in Redis, a client without a job loses its connection and gets no reply.
     assert_eq!(idle.rest(), "");
-    producer.expect(&[("RPUSH later job", ":1"), ("EXISTS later list source scores", ":1")]);
+    producer.expect(&[
+        ("RPUSH later job", ":1"),
+        ("EXISTS later list source scores", ":1"),
+    ]);
 }
 
 #[test]
@@ -61,9 +77,13 @@ fn a_job_for_a_client_that_has_gone_returns_to_the_home_before_its_site_stops() 
     let worker = send(&tokyo, "BLPOP jobs 0");
     until_waiting(&paris, 1);
     proxy.shape(250, None);
-    paris.client().expect(&[("RPUSH jobs a", ":1"), ("LLEN jobs", ":0")]);
+    paris
+        .client()
+        .expect(&[("RPUSH jobs a", ":1"), ("LLEN jobs", ":0")]);
     drop(worker);
-    tokyo.client().until("INFO clients", |info| info.contains("blocked_clients:0"));
+    tokyo
+        .client()
+        .until("INFO clients", |info| info.contains("blocked_clients:0"));
     assert_eq!(tokyo.stop(), Some(0));
     paris.client().expect(&[("LRANGE jobs 0 -1", "*[\"a\"]")]);
 }
@@ -71,12 +91,19 @@ fn a_job_for_a_client_that_has_gone_returns_to_the_home_before_its_site_stops() 
 #[test]
 fn a_home_that_stops_sends_its_results_over_a_slow_link() {
     let (mut paris, tokyo, proxy) = far_apart();
-    let [mut served, mut waiting] = ["BLPOP jobs 0", "BLPOP later 0"].map(|line| send(&tokyo, line));
+    let [mut served, mut waiting] =
+        ["BLPOP jobs 0", "BLPOP later 0"].map(|line| send(&tokyo, line));
     until_waiting(&paris, 2);
     proxy.shape(20, Some(2_000_000));
     let job = "x".repeat(1_500_000);
     let mut producer = paris.client();
-    producer.send(format!("*3\r\n$5\r\nRPUSH\r\n$4\r\njobs\r\n${}\r\n{job}\r\n", job.len()).as_bytes());
+    producer.send(
+        format!(
+            "*3\r\n$5\r\nRPUSH\r\n$4\r\njobs\r\n${}\r\n{job}\r\n",
+            job.len()
+        )
+        .as_bytes(),
+    );
     assert_eq!(producer.reply(), ":1");
     assert_eq!(paris.stop(), Some(0));
     assert!(served.reply().contains(&job));
@@ -130,24 +157,34 @@ fn a_job_that_a_stop_cannot_drain_returns_once_after_the_next_start() {
 fn jobs_in_transit_reach_their_clients_when_their_range_moves_away() {
     let nats = Nats::start();
     let proxy = Proxy::slow(nats.port, 0, u32::MAX);
-    let start =
-        |name, held, port| Site::start(name, &format!("--ranges 2 --hold {held} {}", Nats::option_at(port)));
+    let start = |name, held, port| {
+        Site::start(
+            name,
+            &format!("--ranges 2 --hold {held} {}", Nats::option_at(port)),
+        )
+    };
     let paris = start("paris", "0,1", nats.port);
     let mut producer = paris.client();
     producer.until("RPUSH {foo}ready job", |reply| reply == ":1");
     let tokyo = start("tokyo", "0,1", proxy.port);
     let mut operator = tokyo.client();
-    operator.until("CLUSTER NODES", |nodes| nodes.contains(&format!(":{}@", paris.port)));
+    operator.until("CLUSTER NODES", |nodes| {
+        nodes.contains(&format!(":{}@", paris.port))
+    });
     // Once tokyo knows of paris, it redirects clients until it has announced the range itself.
     operator.until("LPOP {foo}none", |reply| reply == "$-1");
-    let [mut blocked, mut idle] = ["BLPOP {foo}jobs 0", "BLPOP {foo}later 0"].map(|line| send(&tokyo, line));
+    let [mut blocked, mut idle] =
+        ["BLPOP {foo}jobs 0", "BLPOP {foo}later 0"].map(|line| send(&tokyo, line));
     until_waiting(&paris, 2);
     proxy.shape(200, None);
     let mut popping = send(&tokyo, "LPOP {foo}ready");
     producer.until("LLEN {foo}ready", |reply| reply == ":0");
     producer.expect(&[("RPUSH {foo}jobs job", ":1")]);
     operator.expect(&[("CONFIG SET hold 0", "+OK")]);
-    assert_eq!([blocked.reply(), popping.reply()], ["*[\"{foo}jobs\" \"job\"]", "\"job\""]);
+    assert_eq!(
+        [blocked.reply(), popping.reply()],
+        ["*[\"{foo}jobs\" \"job\"]", "\"job\""]
+    );
     assert!(idle.reply().starts_with("-MOVED "));
     tokyo.until_reported("this server has released it");
     producer.expect(&[("RPUSH {foo}later job", ":1"), ("LLEN {foo}later", ":1")]);

@@ -10,15 +10,28 @@ fn sentinel_clients_follow_the_leader() {
     let address = |at: usize| format!("127.0.0.1 {}", voters.proxies[at].port);
     let [mut client, mut subscriber] = [(); 2].map(|()| voters.sites[one].client());
     let is_named = |reply: &str, at| reply.replace('"', "") == format!("*[{}]", address(at));
-    client.until("SENTINEL GET-MASTER-ADDR-BY-NAME mymaster", |reply| is_named(reply, leader));
-    assert!(client.call("SENTINEL CKQUORUM mymaster").starts_with("+OK 3 usable"));
+    client.until("SENTINEL GET-MASTER-ADDR-BY-NAME mymaster", |reply| {
+        is_named(reply, leader)
+    });
+    assert!(
+        client
+            .call("SENTINEL CKQUORUM mymaster")
+            .starts_with("+OK 3 usable")
+    );
     subscriber.call("SUBSCRIBE +switch-master");
     voters.sites[leader].kill();
     let message = subscriber.reply();
-    let is_next =
-        |at: &usize| message.ends_with(&format!("mymaster {} {}\"]", address(leader), address(*at)));
-    let next = [one, other].into_iter().find(is_next).unwrap_or_else(|| panic!("{message}"));
-    assert_eq!(field(&voters.sites[one], "home_leader"), voters.sites[next].name);
+    let is_next = |at: &usize| {
+        message.ends_with(&format!("mymaster {} {}\"]", address(leader), address(*at)))
+    };
+    let next = [one, other]
+        .into_iter()
+        .find(is_next)
+        .unwrap_or_else(|| panic!("{message}"));
+    assert_eq!(
+        field(&voters.sites[one], "home_leader"),
+        voters.sites[next].name
+    );
 }
 
 #[test]
@@ -30,8 +43,12 @@ fn a_site_without_a_leader_names_no_healthy_master_and_takes_local_writes() {
         voters.sites[roles[1]].kill();
         voters.sites[roles[2]].kill();
         let mut client = voters.sites[roles[0]].client();
-        client.until("SENTINEL MASTERS", |reply| !reply.contains("\"flags\" \"master\""));
-        client.until("SENTINEL GET-MASTER-ADDR-BY-NAME mymaster", |reply| reply == "*-1");
+        client.until("SENTINEL MASTERS", |reply| {
+            !reply.contains("\"flags\" \"master\"")
+        });
+        client.until("SENTINEL GET-MASTER-ADDR-BY-NAME mymaster", |reply| {
+            reply == "*-1"
+        });
         client.expect(&[("SENTINEL MASTERS", "*[]"), ("INCR likes", ":1")]);
     }
 }
@@ -68,7 +85,11 @@ fn a_blocked_client_and_the_waits_for_replicas_outlast_a_change_of_the_leader() 
     assert_eq!(blocked.reply(), "*[\"jobs\" \"a\"]");
     for (site, key) in [(leader, "a"), (one, "b")] {
         let lock = format!("SETNX {key} 1");
-        site.client().expect(&[(&lock, ":1"), ("WAIT 2 0", ":2"), ("WAITAOF 1 2 0", "*[:1 :2]")]);
+        site.client().expect(&[
+            (&lock, ":1"),
+            ("WAIT 2 0", ":2"),
+            ("WAITAOF 1 2 0", "*[:1 :2]"),
+        ]);
     }
 }
 
@@ -96,7 +117,10 @@ fn a_paused_script_causes_no_election() {
     let term = field(leader, "home_term");
     let [mut script, mut waiting] = [leader.client(), other.client()];
     let mut operator = leader.client();
-    operator.expect(&[("CONFIG SET busy-reply-threshold 1", "+OK"), ("SETBIT bits 8000000 1", ":0")]);
+    operator.expect(&[
+        ("CONFIG SET busy-reply-threshold 1", "+OK"),
+        ("SETBIT bits 8000000 1", ":0"),
+    ]);
     // Without slow commands, the script would reach its limit of instructions too soon.
     script.send(b"EVAL_RO \"while true do redis.call('bitcount', 'bits') end\" 0\r\n");
     operator.until("GET k", |reply| reply.starts_with("-BUSY"));

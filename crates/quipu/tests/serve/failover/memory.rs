@@ -18,7 +18,10 @@ fn a_decision_that_copies_a_large_key_neither_evicts_keys_nor_fills_the_memory()
         client.expect(&[
             (&format!("CONFIG SET maxmemory-policy {policy}"), "+OK"),
             (&format!("CONFIG SET maxmemory {limit}"), "+OK"),
-            ("EVAL \"return redis.call('LREM',KEYS[1],0,'mark')\" 1 jobs", ":300"),
+            (
+                "EVAL \"return redis.call('LREM',KEYS[1],0,'mark')\" 1 jobs",
+                ":300",
+            ),
             ("SET lock me NX", "+OK"),
             ("DBSIZE", ":3"),
             ("LLEN jobs", ":15000"),

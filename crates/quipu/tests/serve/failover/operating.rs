@@ -7,8 +7,8 @@ use std::time::Duration;
 use serde_json::{Value, json};
 
 use super::{
-    NAMES, Voters, add_jobs, decided, field, quipu, signal, try_quipu, until_field, until_logged, wait_for,
-    with_workers,
+    NAMES, Voters, add_jobs, decided, field, quipu, signal, try_quipu, until_field, until_logged,
+    wait_for, with_workers,
 };
 use crate::process::Process;
 use crate::settings::refusal;
@@ -19,7 +19,10 @@ fn the_operator_sees_the_leader_the_term_and_the_voters() {
     let voters = Voters::start();
     let [leader, other, _] = voters.roles().map(|at| &voters.sites[at]);
     let term = other.info("home_term");
-    let line = format!("{} leads in term {term}; voters: oslo, paris, tokyo\n", leader.name);
+    let line = format!(
+        "{} leads in term {term}; voters: oslo, paris, tokyo\n",
+        leader.name
+    );
     for command in ["home", "members"] {
         assert!(quipu(other, command).ends_with(&line), "{command}");
     }
@@ -27,21 +30,52 @@ fn the_operator_sees_the_leader_the_term_and_the_voters() {
     assert!(quipu(other, "doctor").contains(&line));
     let read = |command| serde_json::from_str::<Value>(&quipu(other, command)).unwrap();
     let election = &read("members --json")["elections"][0];
-    assert_eq!((&election["leader"], &election["term"]), (&json!(leader.name), &json!(term)));
+    assert_eq!(
+        (&election["leader"], &election["term"]),
+        (&json!(leader.name), &json!(term))
+    );
     assert_eq!(&read("home --json")[0]["election"], election);
-    for (name, value) in [("has_leader", 1), ("is_leader", 0), ("term", term), ("spare_voters", 1)] {
-        assert_eq!(other.metric(&format!("quipu_election_{name}")), value, "{name}");
+    for (name, value) in [
+        ("has_leader", 1),
+        ("is_leader", 0),
+        ("term", term),
+        ("spare_voters", 1),
+    ] {
+        assert_eq!(
+            other.metric(&format!("quipu_election_{name}")),
+            value,
+            "{name}"
+        );
     }
     assert_eq!(leader.metric("quipu_election_is_leader"), 1);
-    until_logged(other, &format!("{} is the leader in term {term}", leader.name));
+    until_logged(
+        other,
+        &format!("{} is the leader in term {term}", leader.name),
+    );
     until_logged(other, "the voters are oslo, paris, tokyo");
 
     // A prefix has a home of its own, fixed or elected.
-    assert_eq!(quipu(other, "home oslo --prefix ids:"), "oslo is the home of ids:*\n");
-    assert!(quipu(other, "home --auto --prefix ids:").starts_with("the home of ids:* is elected\n"));
-    other.client().expect(&[("INCR ids:next", ":1"), ("QUIPU.HOME", r#"*[*["*" "AUTO"] *["ids:" "AUTO"]]"#)]);
-    assert!(try_quipu(other, "home rome").1.contains("there is no site `rome`"));
-    assert!(try_quipu(other, "home auto").1.contains("did you mean --auto?"));
+    assert_eq!(
+        quipu(other, "home oslo --prefix ids:"),
+        "oslo is the home of ids:*\n"
+    );
+    assert!(
+        quipu(other, "home --auto --prefix ids:").starts_with("the home of ids:* is elected\n")
+    );
+    other.client().expect(&[
+        ("INCR ids:next", ":1"),
+        ("QUIPU.HOME", r#"*[*["*" "AUTO"] *["ids:" "AUTO"]]"#),
+    ]);
+    assert!(
+        try_quipu(other, "home rome")
+            .1
+            .contains("there is no site `rome`")
+    );
+    assert!(
+        try_quipu(other, "home auto")
+            .1
+            .contains("did you mean --auto?")
+    );
 }
 
 #[test]
@@ -86,16 +120,25 @@ fn without_a_majority_only_plain_commands_work_until_the_home_is_forced() {
     until_logged(oslo, "the elected home has no leader");
     let mut client = oslo.client();
     wait_for("the error", || {
-        client.call("LPOP none").starts_with("-LOADING the elected home has no leader").then_some(())
+        client
+            .call("LPOP none")
+            .starts_with("-LOADING the elected home has no leader")
+            .then_some(())
     });
     client.expect(&[("INCR plain", ":1")]);
     assert_eq!(oslo.metric("quipu_election_has_leader"), 0);
     assert!(quipu(oslo, "members").contains("paris, tokyo cannot be reached"));
     for command in ["home oslo", "home oslo --fixed", "forget paris"] {
         let (code, output) = try_quipu(oslo, command);
-        assert!(code == Some(254) && output.contains("--force"), "{command}: {output}");
+        assert!(
+            code == Some(254) && output.contains("--force"),
+            "{command}: {output}"
+        );
     }
-    assert_eq!(quipu(oslo, "home oslo --force"), "oslo is the fixed home, without failover\n");
+    assert_eq!(
+        quipu(oslo, "home oslo --force"),
+        "oslo is the fixed home, without failover\n"
+    );
     assert_eq!(decided(&mut client, "LPOP jobs"), "\"1\"");
     assert!(!oslo.log.lock().unwrap().contains("(elected)"));
 }
@@ -104,8 +147,13 @@ fn without_a_majority_only_plain_commands_work_until_the_home_is_forced() {
 fn a_restored_or_repaired_directory_has_no_vote_and_a_moved_one_has() {
     let mut voters = Voters::start();
     add_jobs(&voters.sites[0], 2);
-    assert_eq!(Process::run(&voters.sites[1].dir, "backup backup --data data").0, Some(0));
-    voters.sites[0].client().expect(&[("LPOP jobs", "\"0\""), ("WAIT 2 0", ":2")]);
+    assert_eq!(
+        Process::run(&voters.sites[1].dir, "backup backup --data data").0,
+        Some(0)
+    );
+    voters.sites[0]
+        .client()
+        .expect(&[("LPOP jobs", "\"0\""), ("WAIT 2 0", ":2")]);
     voters.sites.iter_mut().for_each(Site::kill);
     let dir = voters.sites[1].dir.0.clone();
     for line in ["repair data --to repaired", "backup moved --data data"] {
@@ -120,11 +168,21 @@ fn a_restored_or_repaired_directory_has_no_vote_and_a_moved_one_has() {
         if option.is_empty() {
             let paris = &voters.sites[0];
             wait_for(name, || {
-                field(paris, "home_problem").contains("tokyo has another data directory").then_some(())
+                field(paris, "home_problem")
+                    .contains("tokyo has another data directory")
+                    .then_some(())
             });
-            assert_eq!([field(paris, "home_leader"), field(paris, "home_spare_voters")], ["", "-1"]);
+            assert_eq!(
+                [
+                    field(paris, "home_leader"),
+                    field(paris, "home_spare_voters")
+                ],
+                ["", "-1"]
+            );
             voters.sites[1].kill();
-            wait_for(name, || (!field(&voters.sites[0], "home_problem").contains("directory")).then_some(()));
+            wait_for(name, || {
+                (!field(&voters.sites[0], "home_problem").contains("directory")).then_some(())
+            });
         }
     }
     assert_eq!(decided(&mut voters.sites[1].client(), "LPOP jobs"), "\"1\"");
@@ -145,7 +203,10 @@ fn a_voter_that_has_lost_entries_in_place_has_no_vote_until_a_leader_adds_it() {
         let mut voters = Voters::start();
         add_jobs(&voters.sites[1], 2);
         let dir = voters.sites[1].dir.0.clone();
-        assert_eq!(Process::run(&voters.sites[1].dir, "backup backup --data data").0, Some(0));
+        assert_eq!(
+            Process::run(&voters.sites[1].dir, "backup backup --data data").0,
+            Some(0)
+        );
         signal(&voters.sites[1], "-STOP");
         copy_files(&dir.join("data"), &dir.join("copy"));
         // The file that reveals a rollback keeps each name for a moment.
@@ -164,7 +225,11 @@ fn a_voter_that_has_lost_entries_in_place_has_no_vote_until_a_leader_adds_it() {
 
         (1..3).for_each(|at| voters.restart(at));
         let problem = || field(&voters.sites[2], "home_problem");
-        wait_for("the problem", || problem().contains("tokyo has another data directory").then_some(()));
+        wait_for("the problem", || {
+            problem()
+                .contains("tokyo has another data directory")
+                .then_some(())
+        });
         assert_eq!(field(&voters.sites[2], "home_leader"), "");
         voters.restart(0);
         voters.until_whole();
@@ -185,7 +250,11 @@ fn the_leader_adds_a_new_directory_and_removes_a_forgotten_voter() {
     voters.until_whole();
 
     let rome = Site::join("rome", &voters.sites[leader]);
-    assert!(try_quipu(&rome, "home rome").1.contains("rome is not a voter"));
+    assert!(
+        try_quipu(&rome, "home rome")
+            .1
+            .contains("rome is not a voter")
+    );
     voters.sites[lost].kill();
     let (leader, lost) = (&voters.sites[leader], &voters.sites[lost].name);
     until_field(leader, "home_spare_voters", "0");
@@ -207,7 +276,11 @@ fn two_sites_that_remain_have_a_fixed_home_until_a_third_one_joins() {
     until_field(other, "home0", &format!("site={},status=up", leader.name));
     other.client().expect(&[("LPOP jobs", "\"0\"")]);
     assert_eq!(other.metric("quipu_election_awaits_voters"), 1);
-    assert!(try_quipu(other, "doctor").1.contains("failover is suspended"));
+    assert!(
+        try_quipu(other, "doctor")
+            .1
+            .contains("failover is suspended")
+    );
 
     let mut rome = Site::join("rome", leader);
     until_field(other, "home_spare_voters", "1");
@@ -234,7 +307,9 @@ fn a_backup_starts_as_a_new_cluster_with_a_fixed_home() {
     let alone = Site::start_in(dir, "tokyo", "--alone");
     assert_eq!(decided(&mut alone.client(), "LPOP jobs"), "\"1\"");
     let _others = ["lima", "rome"].map(|name| Site::join(name, &alone));
-    wait_for("the election", || (try_quipu(&alone, "home --auto").0 == Some(0)).then_some(()));
+    wait_for("the election", || {
+        (try_quipu(&alone, "home --auto").0 == Some(0)).then_some(())
+    });
     assert_eq!(field(&alone, "home_voters"), "lima,rome,tokyo");
     alone.client().expect(&[("LPOP jobs", "$-1")]);
 }
@@ -242,10 +317,16 @@ fn a_backup_starts_as_a_new_cluster_with_a_fixed_home() {
 #[test]
 fn a_cluster_with_a_fixed_home_names_the_command() {
     let mut voters = Voters::launch(["", "--failover", "--vote no"]);
-    voters.sites[1].until_reported("--failover has no effect, because this cluster exists with a fixed home");
-    voters.sites[0].client().until("INFO replication", |info| info.matches("link=up").count() == 2);
+    voters.sites[1]
+        .until_reported("--failover has no effect, because this cluster exists with a fixed home");
+    voters.sites[0].client().until("INFO replication", |info| {
+        info.matches("link=up").count() == 2
+    });
     let (code, output) = try_quipu(&voters.sites[0], "home --auto");
-    assert!(code == Some(254) && output.contains("needs three linked sites that vote"), "{output}");
+    assert!(
+        code == Some(254) && output.contains("needs three linked sites that vote"),
+        "{output}"
+    );
     voters.sites[2].stop();
     voters.sites[2].options = voters.sites[2].options.replace("--vote no", "");
     voters.restart(2);
@@ -256,17 +337,31 @@ fn a_cluster_with_a_fixed_home_names_the_command() {
 #[test]
 fn the_settings_come_from_files_too_and_contradictions_are_refused() {
     let dir = TempDir::new();
-    fs::write(dir.0.join("quipu.conf"), "failover yes\nfailover-after 2500\nvote no\n").unwrap();
+    fs::write(
+        dir.0.join("quipu.conf"),
+        "failover yes\nfailover-after 2500\nvote no\n",
+    )
+    .unwrap();
     let site = Site::start_in(dir, "paris", "--config quipu.conf");
-    for (name, value) in [("failover", "yes"), ("failover-after", "2500"), ("vote", "no"), ("witness", "no")]
-    {
-        site.client().expect(&[(&format!("CONFIG GET {name}"), &format!("*[\"{name}\" \"{value}\"]"))]);
+    for (name, value) in [
+        ("failover", "yes"),
+        ("failover-after", "2500"),
+        ("vote", "no"),
+        ("witness", "no"),
+    ] {
+        site.client().expect(&[(
+            &format!("CONFIG GET {name}"),
+            &format!("*[\"{name}\" \"{value}\"]"),
+        )]);
     }
     for (options, problem) in [
         ("--witness --vote no", "omit --vote no or --witness"),
         ("--witness", "needs --peer"),
         ("--failover-after 1", "from 300 to 60000"),
-        ("--vote yes --fsync log --log nats://127.0.0.1:0", "must keep its data directory"),
+        (
+            "--vote yes --fsync log --log nats://127.0.0.1:0",
+            "must keep its data directory",
+        ),
         ("--site (elected)", "reserved"),
     ] {
         let message = refusal(&site.dir, &format!("--data other {options}"));
@@ -281,7 +376,9 @@ fn a_list_of_two_voters_is_reported() {
     voters.sites[2].options.push_str(" --vote no");
     voters.restart(2);
     let problem = || field(&voters.sites[0], "home_problem");
-    wait_for("the problem", || problem().contains("fewer than three voters").then_some(()));
+    wait_for("the problem", || {
+        problem().contains("fewer than three voters").then_some(())
+    });
 }
 
 #[test]
@@ -289,7 +386,10 @@ fn the_debug_log_tells_each_step_of_a_failover() {
     let mut voters = Voters::start();
     let [leader, first, second] = voters.roles();
     for at in [first, second] {
-        assert_eq!(voters.sites[at].client().call("CONFIG SET loglevel debug"), "+OK");
+        assert_eq!(
+            voters.sites[at].client().call("CONFIG SET loglevel debug"),
+            "+OK"
+        );
     }
 
     voters.sites[leader].child.kill().unwrap();
@@ -297,15 +397,45 @@ fn the_debug_log_tells_each_step_of_a_failover() {
         let name = field(&voters.sites[first], "home_leader");
         [first, second].into_iter().find(|at| NAMES[*at] == name)
     });
-    let (new, voter) = (&voters.sites[winner], &voters.sites[first + second - winner]);
+    let (new, voter) = (
+        &voters.sites[winner],
+        &voters.sites[first + second - winner],
+    );
     let term = field(new, "home_term");
 
-    until_logged(new, &format!("site: the link has ended site={}", NAMES[leader]));
+    until_logged(
+        new,
+        &format!("site: the link has ended site={}", NAMES[leader]),
+    );
     until_logged(new, &format!("consensus: starting a pre-vote term={term}"));
-    until_logged(new, &format!("consensus: standing for election term={term}"));
-    until_logged(voter, &format!("consensus: granting a vote term={term} candidate={}", new.name));
+    until_logged(
+        new,
+        &format!("consensus: standing for election term={term}"),
+    );
+    until_logged(
+        voter,
+        &format!(
+            "consensus: granting a vote term={term} candidate={}",
+            new.name
+        ),
+    );
     until_logged(new, &format!("consensus: leading term={term}"));
-    until_logged(voter, &format!("consensus: following a leader term={term} leader={}", new.name));
-    until_logged(voter, &format!("consensus: applied the first entry of a term term={term}"));
-    assert!(!voters.sites[leader].log.lock().unwrap().contains("consensus:"));
+    until_logged(
+        voter,
+        &format!(
+            "consensus: following a leader term={term} leader={}",
+            new.name
+        ),
+    );
+    until_logged(
+        voter,
+        &format!("consensus: applied the first entry of a term term={term}"),
+    );
+    assert!(
+        !voters.sites[leader]
+            .log
+            .lock()
+            .unwrap()
+            .contains("consensus:")
+    );
 }

@@ -3,7 +3,9 @@
 use std::time::{Duration, Instant};
 
 use super::clients::check_long_script;
-use super::{add_jobs, check_time, decided, field, quipu, signal, try_quipu, until_field, wait_for};
+use super::{
+    add_jobs, check_time, decided, field, quipu, signal, try_quipu, until_field, wait_for,
+};
 use crate::nats::Nats;
 use crate::{Client, Site};
 
@@ -16,7 +18,8 @@ fn sites_that_share_a_log_elect_and_those_without_a_disk_do_not_vote() {
     let nats = Nats::start();
     let start = |name, options| {
         let site = Site::start(name, &format!("{} {options}", nats.option()));
-        site.client().until("EXISTS k", |reply| reply.starts_with(':'));
+        site.client()
+            .until("EXISTS k", |reply| reply.starts_with(':'));
         site
     };
     let mut paris = start("paris", "--failover");
@@ -33,7 +36,11 @@ fn sites_that_share_a_log_elect_and_those_without_a_disk_do_not_vote() {
     replica.client().until("EXISTS jobs", |reply| reply == ":0");
     assert_eq!(field(&replica, "home_problem"), "");
     drop(nats);
-    wait_for("the problem", || field(&tokyo, "home_problem").contains("restore NATS").then_some(()));
+    wait_for("the problem", || {
+        field(&tokyo, "home_problem")
+            .contains("restore NATS")
+            .then_some(())
+    });
 }
 
 #[test]
@@ -42,7 +49,8 @@ fn a_long_script_causes_no_election_over_nats() {
     let nats = Nats::start();
     let sites = ["paris", "tokyo", "oslo"].map(|name| {
         let site = Site::start(name, &format!("{} --failover", nats.option()));
-        site.client().until("EXISTS k", |reply| reply.starts_with(':'));
+        site.client()
+            .until("EXISTS k", |reply| reply.starts_with(':'));
         site
     });
     for site in &sites {
@@ -55,31 +63,52 @@ fn a_long_script_causes_no_election_over_nats() {
 #[ignore = "needs nats-server"]
 fn each_range_elects_and_one_witness_serves_all() {
     let nats = Nats::start();
-    let start = |name, options| Site::start(name, &format!("{} --ranges 3 {options}", nats.option()));
+    let start =
+        |name, options| Site::start(name, &format!("{} --ranges 3 {options}", nats.option()));
     let mut ann = start("ann", "");
-    ann.client().until("CLUSTER SLOTS", |reply| reply.matches("127.0.0.1").count() == 3);
+    ann.client().until("CLUSTER SLOTS", |reply| {
+        reply.matches("127.0.0.1").count() == 3
+    });
     let [bob, witness] = [start("bob", ""), start("cem", "--witness")];
     // The command goes to the homes of all ranges, which are at another server.
-    wait_for("the elections", || (try_quipu(&bob, "home --auto").0 == Some(0)).then_some(()));
+    wait_for("the elections", || {
+        (try_quipu(&bob, "home --auto").0 == Some(0)).then_some(())
+    });
     let whole = |site: &Site| {
-        site.client().until("INFO replication", |info| info.matches("spare_voters=1").count() == 3)
+        site.client().until("INFO replication", |info| {
+            info.matches("spare_voters=1").count() == 3
+        })
     };
     whole(&bob);
     assert_eq!(quipu(&bob, "home ann").matches(": ann leads").count(), 3);
     assert_eq!(ann.metric("quipu_election_is_leader{range=\"2\"}"), 1);
-    assert!(!bob.client().call("CLUSTER NODES").contains(&format!(":{}@", witness.port)));
+    assert!(
+        !bob.client()
+            .call("CLUSTER NODES")
+            .contains(&format!(":{}@", witness.port))
+    );
 
     let library = r##""#!lua name=l\nredis.register_function('take', function(k) return redis.call('SETNX', k[1], 1) end)""##;
-    bob.client().expect(&[(&format!("FUNCTION LOAD {library}"), "\"l\"")]);
-    assert!(bob.client().call(&format!("FUNCTION LOAD {library}")).contains("already exists"));
+    bob.client()
+        .expect(&[(&format!("FUNCTION LOAD {library}"), "\"l\"")]);
+    assert!(
+        bob.client()
+            .call(&format!("FUNCTION LOAD {library}"))
+            .contains("already exists")
+    );
     for key in KEYS {
         // A new server redirects clients until it has announced its ranges.
-        bob.client().until(&format!("EXISTS {key}"), |reply| reply == ":0");
-        bob.client().expect(&[(&format!("FCALL take 1 {key}"), ":1")]);
+        bob.client()
+            .until(&format!("EXISTS {key}"), |reply| reply == ":0");
+        bob.client()
+            .expect(&[(&format!("FCALL take 1 {key}"), ":1")]);
     }
     ann.kill();
     for key in KEYS {
-        assert_eq!(decided(&mut bob.client(), &format!("FCALL take 1 {key}")), ":0");
+        assert_eq!(
+            decided(&mut bob.client(), &format!("FCALL take 1 {key}")),
+            ":0"
+        );
     }
     quipu(&bob, "home bob --fixed");
     until_field(&bob, "home_elected", "0");
@@ -90,18 +119,24 @@ fn each_range_elects_and_one_witness_serves_all() {
 fn the_former_holder_of_a_range_is_no_missing_peer() {
     let nats = Nats::start();
     let start = |name, hold| {
-        let site = Site::start(name, &format!("{} --ranges 2 --failover --hold {hold}", nats.option()));
-        site.client().until("CLUSTER SLOTS", |reply| reply.contains(&format!(":{}", site.port)));
+        let site = Site::start(
+            name,
+            &format!("{} --ranges 2 --failover --hold {hold}", nats.option()),
+        );
+        site.client().until("CLUSTER SLOTS", |reply| {
+            reply.contains(&format!(":{}", site.port))
+        });
         site
     };
-    let [ann, bob, cem, dan] =
-        [("ann", "0-1"), ("bob", "0-1"), ("cem", "0-1"), ("dan", "1")].map(|(name, hold)| start(name, hold));
+    let [ann, bob, cem, dan] = [("ann", "0-1"), ("bob", "0-1"), ("cem", "0-1"), ("dan", "1")]
+        .map(|(name, hold)| start(name, hold));
     until_field(&bob, "home_spare_voters", "1");
 
     quipu(&ann, &format!("move 0 --to 127.0.0.1:{}", dan.port));
     for site in [&bob, &cem] {
-        site.client()
-            .until("INFO replication", |info| !info.contains("name=ann,") && info.contains("name=dan,"));
+        site.client().until("INFO replication", |info| {
+            !info.contains("name=ann,") && info.contains("name=dan,")
+        });
     }
 }
 
@@ -112,28 +147,39 @@ fn lose_master() -> Duration {
     let nats = Nats::start();
     let mut sites = ["ann", "bob", "cem"].map(|name| {
         let site = Site::start(name, &format!("{} --ranges 3 --failover", nats.option()));
-        site.client().until("CLUSTER SLOTS", |reply| reply.matches(&format!(":{}", site.port)).count() == 3);
+        site.client().until("CLUSTER SLOTS", |reply| {
+            reply.matches(&format!(":{}", site.port)).count() == 3
+        });
         site
     });
     // The holders on one machine are in the order of their addresses.
     sites.sort_by_key(|site| site.port.to_string());
     let [lost, next, _] = &sites;
     let mut client = next.client();
-    client.until("INFO replication", |info| info.matches("spare_voters=1").count() == 3);
+    client.until("INFO replication", |info| {
+        info.matches("spare_voters=1").count() == 3
+    });
     quipu(next, &format!("home {}", lost.name));
     let is_master = |nodes: &str, site: &Site| {
         let address = format!(":{}@", site.port);
-        nodes.split("\\n").any(|line| line.contains(&address) && line.contains("master"))
+        nodes
+            .split("\\n")
+            .any(|line| line.contains(&address) && line.contains("master"))
     };
     // A new server redirects clients until it has announced its ranges.
-    let decide = |client: &mut Client, line: String| client.until(&line, |reply| !reply.starts_with('-'));
+    let decide =
+        |client: &mut Client, line: String| client.until(&line, |reply| !reply.starts_with('-'));
     for key in KEYS {
         assert_eq!(decide(&mut client, format!("SET {key} one NX")), "+OK");
     }
-    client.until("CLUSTER NODES", |nodes| is_master(nodes, lost) && !is_master(nodes, next));
+    client.until("CLUSTER NODES", |nodes| {
+        is_master(nodes, lost) && !is_master(nodes, next)
+    });
     let begin = Instant::now();
     signal(lost, "-STOP");
-    client.until("CLUSTER NODES", |nodes| is_master(nodes, next) && !is_master(nodes, lost));
+    client.until("CLUSTER NODES", |nodes| {
+        is_master(nodes, next) && !is_master(nodes, lost)
+    });
     let time = begin.elapsed();
     for key in KEYS {
         assert_eq!(decide(&mut client, format!("SET {key} other NX")), "$-1");

@@ -7,7 +7,9 @@ use crate::formats::copy_directory;
 use crate::{Site, TempDir, program};
 
 fn elect(site: &Site) {
-    wait_for("the election", || (try_quipu(site, "home --auto").0 == Some(0)).then_some(()));
+    wait_for("the election", || {
+        (try_quipu(site, "home --auto").0 == Some(0)).then_some(())
+    });
 }
 
 #[test]
@@ -25,7 +27,9 @@ fn a_directory_of_format_5_opens_and_elects() {
     let tags = tokyo.client().call("SCARD tags");
     tokyo.client().expect(&[("SET new-lock me NX", "+OK")]);
     tokyo.kill();
-    others[0].client().expect(&[("SET new-lock other NX", "$-1"), ("SCARD tags", &tags)]);
+    others[0]
+        .client()
+        .expect(&[("SET new-lock other NX", "$-1"), ("SCARD tags", &tags)]);
 }
 
 /// `cargo xtask test upgrade` names a release in `QUIPU_PREVIOUS`. Without it, all sites are new.
@@ -38,7 +42,8 @@ fn sites_of_the_previous_release_link_until_the_home_is_elected() {
     add_jobs(&others[0], 3);
     assert_eq!(decided(&mut others[1].client(), "LPOP jobs"), "\"0\"");
     let is_older = field(&paris, "format") == "5";
-    let refuses = |site: &Site| !is_older || try_quipu(site, "home --auto").1.contains("older Quipu");
+    let refuses =
+        |site: &Site| !is_older || try_quipu(site, "home --auto").1.contains("older Quipu");
     assert!(refuses(&paris) && refuses(&others[0]));
     quipu(&others[0], "home tokyo");
     assert!(refuses(&others[0]));
@@ -59,7 +64,11 @@ fn sites_of_the_previous_release_link_until_the_home_is_elected() {
     elect(&others[1]);
     until_field(&paris, "home_spare_voters", "1");
     if is_older {
-        let old = Site::start_as(&previous, "rome", &format!("--peer 127.0.0.1:{}", paris.port));
+        let old = Site::start_as(
+            &previous,
+            "rome",
+            &format!("--peer 127.0.0.1:{}", paris.port),
+        );
         old.until_reported("install the newer Quipu for rome");
     }
     quipu(&paris, "home tokyo");

@@ -14,11 +14,19 @@ fn either_site_can_fail() {
     // The leader fails first, and then the other site.
     for (job, is_leader) in [(0, true), (1, false)] {
         let leader = voters.until_whole();
-        let [lost, left] = if is_leader { [leader, 1 - leader] } else { [1 - leader, leader] };
+        let [lost, left] = if is_leader {
+            [leader, 1 - leader]
+        } else {
+            [1 - leader, leader]
+        };
         // The witness elects only a site that has all decisions.
-        voters.sites[lost].client().expect(&[("LPOP none", "$-1"), ("WAIT 1 0", ":1")]);
+        voters.sites[lost]
+            .client()
+            .expect(&[("LPOP none", "$-1"), ("WAIT 1 0", ":1")]);
         voters.sites[lost].kill();
-        voters.sites[left].client().expect(&[("LPOP jobs", &format!("\"{job}\""))]);
+        voters.sites[left]
+            .client()
+            .expect(&[("LPOP jobs", &format!("\"{job}\""))]);
         voters.restart(lost);
     }
 }
@@ -28,13 +36,23 @@ fn a_stale_site_is_not_elected_and_names_the_one_that_has_the_decisions() {
     let mut voters = start();
     let leader = voters.until_whole();
     voters.sites[1 - leader].kill();
-    assert_eq!(decided(&mut voters.sites[leader].client(), "SETNX lock a"), ":1");
+    assert_eq!(
+        decided(&mut voters.sites[leader].client(), "SETNX lock a"),
+        ":1"
+    );
     voters.sites[leader].kill();
     voters.restart(1 - leader);
     let problem = || field(&voters.sites[1 - leader], "home_problem");
-    wait_for("the problem", || problem().contains("may alone have the latest decisions").then_some(()));
+    wait_for("the problem", || {
+        problem()
+            .contains("may alone have the latest decisions")
+            .then_some(())
+    });
     voters.restart(leader);
-    assert_eq!(decided(&mut voters.sites[1 - leader].client(), "SETNX lock b"), ":0");
+    assert_eq!(
+        decided(&mut voters.sites[1 - leader].client(), "SETNX lock b"),
+        ":0"
+    );
 }
 
 #[test]
@@ -43,38 +61,71 @@ fn a_witness_has_no_content_and_is_offered_to_no_client() {
     let [paris, _, witness] = &voters.sites;
     let mut client = paris.client();
     client.expect(&[("SETNX password sesame", ":1"), ("WAIT 2 100", ":1")]);
-    for line in ["SENTINEL REPLICAS mymaster", "SENTINEL SENTINELS mymaster", "QUIPU.MEMBERS"] {
+    for line in [
+        "SENTINEL REPLICAS mymaster",
+        "SENTINEL SENTINELS mymaster",
+        "QUIPU.MEMBERS",
+    ] {
         assert!(!client.call(line).contains("oslo"), "{line}");
     }
     assert!(quipu(paris, "members").contains("linked  witness"));
     assert!(quipu(paris, "doctor").contains("oslo (witness)"));
     for command in ["home oslo", "home oslo --fixed"] {
-        assert!(try_quipu(paris, command).1.contains("is a witness"), "{command}");
+        assert!(
+            try_quipu(paris, command).1.contains("is a witness"),
+            "{command}"
+        );
     }
     assert!(!try_quipu(witness, "doctor").1.contains("could not compare"));
 
     let mut client = witness.client();
-    for line in ["GET password", "SET k v", "PUBLISH news hello", "WAIT 1 0", "SAVE", "REPLICAOF 127.0.0.1 0"]
-    {
-        assert!(client.call(line).starts_with("-ERR this server is a witness"), "{line}");
+    for line in [
+        "GET password",
+        "SET k v",
+        "PUBLISH news hello",
+        "WAIT 1 0",
+        "SAVE",
+        "REPLICAOF 127.0.0.1 0",
+    ] {
+        assert!(
+            client
+                .call(line)
+                .starts_with("-ERR this server is a witness"),
+            "{line}"
+        );
     }
     client.expect(&[
         ("PING", "+PONG"),
         ("SENTINEL GET-MASTER-ADDR-BY-NAME mymaster", "*-1"),
         ("SENTINEL REPLICAS mymaster", "*[]"),
     ]);
-    assert_eq!((field(witness, "site_role"), witness.metric("quipu_ready")), ("witness".to_owned(), 1));
+    assert_eq!(
+        (field(witness, "site_role"), witness.metric("quipu_ready")),
+        ("witness".to_owned(), 1)
+    );
     for name in witness.files() {
         let bytes = std::fs::read(witness.dir.0.join("data").join(&name)).unwrap();
-        assert!(!bytes.windows(6).any(|window| window == b"sesame"), "{name}");
+        assert!(
+            !bytes.windows(6).any(|window| window == b"sesame"),
+            "{name}"
+        );
     }
 
     // The roles of directories cannot be swapped.
     voters.sites[1..].iter_mut().for_each(crate::Site::kill);
-    assert!(refusal(&voters.sites[1].dir, "--data data --witness").contains("has the data of a site"));
+    assert!(
+        refusal(&voters.sites[1].dir, "--data data --witness").contains("has the data of a site")
+    );
     assert!(refusal(&voters.sites[2].dir, "--data data").contains("add --witness"));
     voters.restart(1);
-    assert_eq!(decided(&mut voters.sites[0].client(), "SETNX password other"), ":0");
+    assert_eq!(
+        decided(&mut voters.sites[0].client(), "SETNX password other"),
+        ":0"
+    );
     until_field(&voters.sites[0], "home_spare_voters", "0");
-    wait_for("the problem", || field(&voters.sites[0], "home_problem").contains("oslo").then_some(()));
+    wait_for("the problem", || {
+        field(&voters.sites[0], "home_problem")
+            .contains("oslo")
+            .then_some(())
+    });
 }

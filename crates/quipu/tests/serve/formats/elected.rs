@@ -13,7 +13,11 @@ use crate::process::Process;
 use crate::{Site, TempDir, wait_for};
 
 /// The names of the sites, and their own options.
-const VOTERS: [(&str, &str); 3] = [("paris", "--failover"), ("tokyo", ""), ("oslo", "--witness")];
+const VOTERS: [(&str, &str); 3] = [
+    ("paris", "--failover"),
+    ("tokyo", ""),
+    ("oslo", "--witness"),
+];
 
 /// Records the directories of all voters, and the fencing token of the lock.
 pub(super) fn record(set: &Path) {
@@ -23,7 +27,9 @@ pub(super) fn record(set: &Path) {
 
     fill(paris, 0);
     fill_log(tokyo);
-    tokyo.client().expect(&[("SET account:1 100", "+OK"), ("DECRBY account:1 30", ":70")]);
+    tokyo
+        .client()
+        .expect(&[("SET account:1 100", "+OK"), ("DECRBY account:1 30", ":70")]);
     assert_eq!(send_outbox(tokyo), json!([{ "result": 1 }]));
     let token = fencing_token(paris);
     until_equal([paris, tokyo]);
@@ -52,13 +58,19 @@ pub(super) fn check(set: &Path) {
     until_elected(&sites);
 
     for site in [paris, tokyo] {
-        site.client().until("SET lock other NX", |reply| reply == "$-1");
+        site.client()
+            .until("SET lock other NX", |reply| reply == "$-1");
         expect_replies(site, &fixture.join("replies"));
     }
     assert_eq!(send_outbox(paris), json!([{ "repeated": true }]));
 
-    let recorded: u64 = fs::read_to_string(fixture.join("fencing-token")).unwrap().parse().unwrap();
-    tokyo.client().expect(&[("DEL lock", ":1"), ("SET lock other NX", "+OK")]);
+    let recorded: u64 = fs::read_to_string(fixture.join("fencing-token"))
+        .unwrap()
+        .parse()
+        .unwrap();
+    tokyo
+        .client()
+        .expect(&[("DEL lock", ":1"), ("SET lock other NX", "+OK")]);
     assert!(fencing_token(tokyo) > recorded);
 }
 
@@ -78,7 +90,11 @@ fn start_voters(fixture: Option<&Path>) -> [Site; 3] {
             copy_directory(&fixture.join(name), &dir.0.join("data"));
         }
         let http = if role == "--witness" { "" } else { "--http 0" };
-        let site = Site::start_in(dir, name, &format!("{NOWHERE} {KEEP_IDS} {http} {role} {peers}"));
+        let site = Site::start_in(
+            dir,
+            name,
+            &format!("{NOWHERE} {KEEP_IDS} {http} {role} {peers}"),
+        );
         peers = format!("{peers} --peer 127.0.0.1:{}", site.port);
         site
     })
@@ -86,13 +102,18 @@ fn start_voters(fixture: Option<&Path>) -> [Site; 3] {
 
 fn until_succeeds(site: &Site, command: &str) {
     let line = format!("{command} --server 127.0.0.1:{}", site.port);
-    wait_for(command, || (Process::run(&site.dir, &line).0 == Some(0)).then_some(()));
+    wait_for(command, || {
+        (Process::run(&site.dir, &line).0 == Some(0)).then_some(())
+    });
 }
 
 fn until_elected(sites: &[Site]) {
     for site in sites {
         wait_for("all voters", || {
-            site.client().call("INFO replication").contains("home_spare_voters:1").then_some(())
+            site.client()
+                .call("INFO replication")
+                .contains("home_spare_voters:1")
+                .then_some(())
         });
     }
 }
@@ -100,10 +121,18 @@ fn until_elected(sites: &[Site]) {
 /// Sends the first command of a client's outbox, and returns its results.
 fn send_outbox(site: &Site) -> Value {
     let outbox = json!({ "first": 1, "commands": [["INCR", "outbox-likes"]] });
-    site.ask("POST /v1/sources/source-0123456789", &outbox.to_string(), 200)["results"].take()
+    site.ask(
+        "POST /v1/sources/source-0123456789",
+        &outbox.to_string(),
+        200,
+    )["results"]
+        .take()
 }
 
 fn fencing_token(site: &Site) -> u64 {
     let reply = site.client().call("QUIPU.FENCE lock");
-    reply.strip_prefix(':').and_then(|token| token.parse().ok()).unwrap_or_else(|| panic!("{reply}"))
+    reply
+        .strip_prefix(':')
+        .and_then(|token| token.parse().ok())
+        .unwrap_or_else(|| panic!("{reply}"))
 }

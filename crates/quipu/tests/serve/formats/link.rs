@@ -41,8 +41,14 @@ fn with_proof(mut hello: Vec<u8>, proof: &[u8]) -> Vec<u8> {
 /// Splits the command with which a link begins from what follows it. Returns the first message in it, too.
 fn split_command(bytes: &[u8]) -> (&[u8], &[u8], &[u8]) {
     let begin = b"*2\r\n$10\r\nQUIPU.LINK\r\n$".len();
-    let digits = bytes[begin..].iter().position(|byte| *byte == b'\r').unwrap();
-    let length: usize = std::str::from_utf8(&bytes[begin..begin + digits]).unwrap().parse().unwrap();
+    let digits = bytes[begin..]
+        .iter()
+        .position(|byte| *byte == b'\r')
+        .unwrap();
+    let length: usize = std::str::from_utf8(&bytes[begin..begin + digits])
+        .unwrap()
+        .parse()
+        .unwrap();
     let hello = begin + digits + 2;
     let (command, rest) = bytes.split_at(hello + length + 2);
     (command, &command[hello..hello + length], rest)
@@ -58,7 +64,9 @@ pub(super) fn play_accepted(stream: &TcpStream, recorded: &[u8]) -> TcpStream {
     let ours = with_proof(read_message(&mut rest), &proof(theirs));
     // The message keeps its length.
     let head = recorded.len() - rest.len() - ours.len();
-    stream.write_all(&[&recorded[..head], &ours, rest].concat()).unwrap();
+    stream
+        .write_all(&[&recorded[..head], &ours, rest].concat())
+        .unwrap();
     drain(&stream);
     repeat_last(stream.try_clone().unwrap(), rest);
     stream
@@ -73,7 +81,9 @@ pub(super) fn play_dialled(port: u16, recorded: &[u8]) -> TcpStream {
     let answer = proof(&read_message(&mut stream));
     let (all, length) = (rest, read_message(&mut rest).len());
     let head = all.len() - rest.len() - length;
-    stream.write_all(&[&all[..head], &answer, rest].concat()).unwrap();
+    stream
+        .write_all(&[&all[..head], &answer, rest].concat())
+        .unwrap();
     drain(&stream);
     stream
 }

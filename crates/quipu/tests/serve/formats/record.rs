@@ -18,7 +18,13 @@ const QUESTIONS: &str = include_str!("../../formats/questions");
 
 /// Commands for two sites while they are linked. The pop at the second site is forwarded to the home.
 const LINKED: [[&str; 5]; 2] = [
-    ["INCRBY likes 1000", "SADD tags linked", "HINCRBY cart apples 3", "SET city paris", "ZADD board 1 fay"],
+    [
+        "INCRBY likes 1000",
+        "SADD tags linked",
+        "HINCRBY cart apples 3",
+        "SET city paris",
+        "ZADD board 1 fay",
+    ],
     [
         "INCRBY likes 20000",
         "SREM tags old",
@@ -79,7 +85,11 @@ fn reads() -> impl Iterator<Item = &'static str> {
 
 /// The same questions for database 0, whose content is in a snapshot, and for the one that [`fill_log`] writes.
 pub(super) fn reads_of_both_databases() -> impl Iterator<Item = &'static str> {
-    ["SELECT 2"].into_iter().chain(reads()).chain(["SELECT 0"]).chain(reads())
+    ["SELECT 2"]
+        .into_iter()
+        .chain(reads())
+        .chain(["SELECT 0"])
+        .chain(reads())
 }
 
 /// Writes the content, and checks that the server accepts every command.
@@ -105,7 +115,9 @@ fn linked_sites(set: &Path) -> u8 {
     fill(&paris, 0);
     let (port, link) = record_link(paris.port);
     let mut tokyo = Site::start("tokyo", &format!("{NOWHERE} --peer 127.0.0.1:{port}"));
-    tokyo.client().until("EXISTS k", |reply| reply.starts_with(':'));
+    tokyo
+        .client()
+        .until("EXISTS k", |reply| reply.starts_with(':'));
     fill_log(&paris);
     replies(&paris, LINKED[0].into_iter());
     replies(&tokyo, LINKED[1].into_iter());
@@ -132,9 +144,18 @@ fn linked_sites(set: &Path) -> u8 {
     log.set_len(log.metadata().unwrap().len() - 3).unwrap();
 
     copy_directory(&tokyo.dir.0.join("data"), &set.join("folder"));
-    let writes = QUESTIONS.lines().skip_while(|line| !line.is_empty()).skip(1);
-    let replies = replies(&open(&set.join("folder"), ""), reads_of_both_databases().chain(writes));
-    assert!(!replies.contains("EXISTS torn\t:1"), "the end of the log is not torn:\n{replies}");
+    let writes = QUESTIONS
+        .lines()
+        .skip_while(|line| !line.is_empty())
+        .skip(1);
+    let replies = replies(
+        &open(&set.join("folder"), ""),
+        reads_of_both_databases().chain(writes),
+    );
+    assert!(
+        !replies.contains("EXISTS torn\t:1"),
+        "the end of the log is not torn:\n{replies}"
+    );
     fs::write(set.join("replies"), replies).unwrap();
     fs::write(set.join("link-replies"), after_link).unwrap();
     fs::write(set.join("link-accepted"), accepted).unwrap();
@@ -150,17 +171,26 @@ fn linked_sites(set: &Path) -> u8 {
 pub(super) fn until_equal(sites: [&Site; 2]) {
     for (from, to) in [(0, 1), (1, 0)] {
         let token = sites[from].client().call("QUIPU.TOKEN").replace('"', "");
-        assert_eq!(sites[to].client().call(&format!("QUIPU.READ-AFTER {token} 30000")), "+OK");
+        assert_eq!(
+            sites[to]
+                .client()
+                .call(&format!("QUIPU.READ-AFTER {token} 30000")),
+            "+OK"
+        );
     }
 }
 
 /// Records what `quipu backup` makes of a running site. Its log begins with a `FLUSHALL`.
 fn backup(set: &Path) {
     let site = Site::start("tokyo", NOWHERE);
-    site.client().expect(&[("SET flushed yes", "+OK"), ("FLUSHALL", "+OK")]);
+    site.client()
+        .expect(&[("SET flushed yes", "+OK"), ("FLUSHALL", "+OK")]);
     fill(&site, 0);
     let mut backup = Command::new(program());
-    let backup = backup.arg("backup").arg(set.join("backup")).current_dir(&site.dir.0);
+    let backup = backup
+        .arg("backup")
+        .arg(set.join("backup"))
+        .current_dir(&site.dir.0);
     let output = backup.args(["--data", "data"]).output().unwrap();
     assert!(output.status.success(), "{output:?}");
     fs::write(set.join("backup-replies"), replies(&site, reads())).unwrap();
@@ -171,7 +201,10 @@ fn ranges(set: &Path) {
     let mut site = Site::start("tokyo", &format!("{NOWHERE} --ranges 3"));
     replies(&site, CONTENT.lines());
     let replies = replies(&site, reads());
-    let answered: Vec<&str> = replies.split_inclusive('\n').filter(|line| !line.contains("\t-")).collect();
+    let answered: Vec<&str> = replies
+        .split_inclusive('\n')
+        .filter(|line| !line.contains("\t-"))
+        .collect();
     assert_eq!(site.stop(), Some(0));
     copy_directory(&site.dir.0.join("data"), &set.join("ranges"));
     fs::write(set.join("ranges-replies"), answered.concat()).unwrap();
@@ -182,7 +215,9 @@ fn shared_log(set: &Path) {
     let mut nats = Nats::start();
     let mut paris = Site::start("paris", NOWHERE);
     // Messages cannot carry this FLUSHALL, so the site starts the shared log with a snapshot.
-    paris.client().expect(&[("SET flushed yes", "+OK"), ("FLUSHALL", "+OK")]);
+    paris
+        .client()
+        .expect(&[("SET flushed yes", "+OK"), ("FLUSHALL", "+OK")]);
     fill(&paris, 0);
     paris.stop();
     paris.options = format!("{NOWHERE} {}", nats.option());
@@ -196,7 +231,13 @@ fn shared_log(set: &Path) {
     let expected = replies(&paris, reads_of_both_databases());
     drop((paris, tokyo));
     nats.stop();
-    assert!(fs::metadata(nats.messages("OBJ_shop").join("1.blk")).unwrap().len() > 10_000, "no snapshot");
+    assert!(
+        fs::metadata(nats.messages("OBJ_shop").join("1.blk"))
+            .unwrap()
+            .len()
+            > 10_000,
+        "no snapshot"
+    );
     copy_directory(&nats.dir.0.join("jetstream"), &set.join("shared-log"));
     fs::write(set.join("shared-log-replies"), expected).unwrap();
 }

@@ -36,17 +36,32 @@ fn random_pipelines_get_the_replies_of_redis_in_strong_mode() {
 fn a_forwarded_write_of_the_same_value_aborts_the_transaction_of_its_own_connection() {
     let far = near("--consistency strong");
     let lines = ["SET k 1", "WATCH k", "SET k 1", "MULTI", "GET k", "EXEC"].map(str::to_owned);
-    assert_eq!(far.tokyo.client().pipeline(&lines), ["+OK", "+OK", "+OK", "+OK", "+QUEUED", "*-1"]);
+    assert_eq!(
+        far.tokyo.client().pipeline(&lines),
+        ["+OK", "+OK", "+OK", "+OK", "+QUEUED", "*-1"]
+    );
 }
 
 #[test]
 fn a_script_that_ran_at_the_home_is_known_at_the_site_of_its_client_until_a_flush() {
     let far = near("");
-    let (exists, call) = (format!("SCRIPT EXISTS {HASH}"), format!("EVALSHA {HASH} 1 l"));
-    far.tokyo.client().expect(&[(&format!("EVAL {SCRIPT} 1 l"), ":1"), (&exists, "*[:1]")]);
+    let (exists, call) = (
+        format!("SCRIPT EXISTS {HASH}"),
+        format!("EVALSHA {HASH} 1 l"),
+    );
+    far.tokyo
+        .client()
+        .expect(&[(&format!("EVAL {SCRIPT} 1 l"), ":1"), (&exists, "*[:1]")]);
     far.paris.client().expect(&[("SCRIPT FLUSH", "+OK")]);
-    far.tokyo.client().expect(&[("QUIPU.CONSISTENCY * STRONG", "+OK")]);
-    assert_eq!(far.tokyo.client().pipeline(&[call, "SCRIPT FLUSH".into(), exists]), [":2", "+OK", "*[:0]"]);
+    far.tokyo
+        .client()
+        .expect(&[("QUIPU.CONSISTENCY * STRONG", "+OK")]);
+    assert_eq!(
+        far.tokyo
+            .client()
+            .pipeline(&[call, "SCRIPT FLUSH".into(), exists]),
+        [":2", "+OK", "*[:0]"]
+    );
 }
 
 /// Starts two sites with a delay that is just long enough for commands to wait behind each other.
@@ -62,10 +77,15 @@ fn compare_random_pipelines(options: &str) {
     let (redis, far) = (Redis::start(), near(options));
     for seed in 0..SEEDS {
         let pipeline = random_pipeline(&mut fastrand::Rng::with_seed(seed));
-        let [expected, replies] = [redis.port, far.tokyo.port].map(|port| replies(port, seed, &pipeline));
+        let [expected, replies] =
+            [redis.port, far.tokyo.port].map(|port| replies(port, seed, &pipeline));
         let turns = expected.iter().zip(&replies).enumerate();
         for (number, (expected, reply)) in turns {
-            assert_eq!(parts(reply), parts(expected), "seed {seed}, reply {number} to {pipeline:.80?}");
+            assert_eq!(
+                parts(reply),
+                parts(expected),
+                "seed {seed}, reply {number} to {pipeline:.80?}"
+            );
         }
     }
 }
@@ -82,7 +102,8 @@ fn replies(port: u16, seed: u64, pipeline: &[String]) -> Vec<String> {
 
 fn random_pipeline(rng: &mut fastrand::Rng) -> Vec<String> {
     let is_single = |form: &&str| !["MULTI", "EXEC", "DISCARD"].contains(form);
-    let forms = [FORMS, MIXED, MIXED].map(|forms| forms.split('|').filter(is_single).collect::<Vec<_>>());
+    let forms =
+        [FORMS, MIXED, MIXED].map(|forms| forms.split('|').filter(is_single).collect::<Vec<_>>());
     let command = |rng: &mut fastrand::Rng| {
         let kind = rng.usize(..forms.len());
         random_command(rng, &forms[kind])
@@ -95,10 +116,17 @@ fn random_pipeline(rng: &mut fastrand::Rng) -> Vec<String> {
                 (0..rng.u8(..6)).for_each(|_| lines.push(command(rng)));
                 lines.push("EXEC".to_owned());
             }
-            3 => lines.extend([format!("SCRIPT LOAD {SCRIPT}"), format!("EVALSHA {HASH} 1 q")]),
+            3 => lines.extend([
+                format!("SCRIPT LOAD {SCRIPT}"),
+                format!("EVALSHA {HASH} 1 q"),
+            ]),
             4 => lines.extend(["CLIENT REPLY SKIP".to_owned(), command(rng)]),
             5 if rng.bool() => {
-                lines.extend(["CLIENT REPLY OFF".to_owned(), command(rng), "CLIENT REPLY ON".to_owned()]);
+                lines.extend([
+                    "CLIENT REPLY OFF".to_owned(),
+                    command(rng),
+                    "CLIENT REPLY ON".to_owned(),
+                ]);
             }
             // Two such values fill a request.
             5 => lines.push(format!("SET large {} NX GET", "v".repeat(40_000))),

@@ -10,16 +10,24 @@ use crate::proxy::Proxy;
 /// Runs `quipu home`, and returns its exit code and what it has printed.
 fn home(site: &Site, options: &str) -> (Option<i32>, String) {
     let mut command = Command::new(env!("CARGO_BIN_EXE_quipu"));
-    command.args(["home", "--server", &format!("127.0.0.1:{}", site.port)]).args(options.split_whitespace());
+    command
+        .args(["home", "--server", &format!("127.0.0.1:{}", site.port)])
+        .args(options.split_whitespace());
     let output = command.output().unwrap();
-    (output.status.code(), String::from_utf8([output.stdout, output.stderr].concat()).unwrap())
+    (
+        output.status.code(),
+        String::from_utf8([output.stdout, output.stderr].concat()).unwrap(),
+    )
 }
 
 /// Returns the words of the line for a prefix in the table of `quipu home`.
 fn row(site: &Site, prefix: &str) -> String {
     let table = home(site, "").1;
-    let mut rows = table.lines().map(|line| line.split_whitespace().collect::<Vec<_>>());
-    rows.find(|words| words[0] == prefix).map_or_else(String::new, |words| words[1..3].join(" "))
+    let mut rows = table
+        .lines()
+        .map(|line| line.split_whitespace().collect::<Vec<_>>());
+    rows.find(|words| words[0] == prefix)
+        .map_or_else(String::new, |words| words[1..3].join(" "))
 }
 
 #[test]
@@ -30,9 +38,20 @@ fn strong_sites_behave_as_one_redis_except_for_local_prefixes() {
     tokyo.expect(&[("GET k", "\"1\""), ("INCR k", ":2")]);
     paris.expect(&[("INCR k", ":3")]);
     // The write before `WATCH` is still on its way, and must not abort the transaction.
-    tokyo.expect(&[("WATCH k", "+OK"), ("MULTI", "+OK"), ("INCR k", "+QUEUED"), ("EXEC", "*[:4]")]);
-    let hash = paris.call("SCRIPT LOAD return(7)").trim_matches('"').to_owned();
-    tokyo.expect(&[(&format!("SCRIPT EXISTS {hash}"), "*[:1]"), (&format!("EVALSHA {hash} 0"), ":7")]);
+    tokyo.expect(&[
+        ("WATCH k", "+OK"),
+        ("MULTI", "+OK"),
+        ("INCR k", "+QUEUED"),
+        ("EXEC", "*[:4]"),
+    ]);
+    let hash = paris
+        .call("SCRIPT LOAD return(7)")
+        .trim_matches('"')
+        .to_owned();
+    tokyo.expect(&[
+        (&format!("SCRIPT EXISTS {hash}"), "*[:1]"),
+        (&format!("EVALSHA {hash} 0"), ":7"),
+    ]);
     paris.expect(&[("SET other 1", "+OK")]);
     tokyo.expect(&[("DBSIZE", ":2")]);
     let mut firsts = at_once(&mut [paris, tokyo], |client| client.call("SADD s m"));
@@ -42,7 +61,11 @@ fn strong_sites_behave_as_one_redis_except_for_local_prefixes() {
     far.proxies.iter().for_each(Proxy::cut);
     let mut tokyo = far.tokyo.client();
     tokyo.until("GET k", |reply| reply == UNREACHABLE);
-    tokyo.expect(&[("WATCH k", UNREACHABLE), ("RPUSH cart:1 a", ":1"), ("LPOP cart:1", "\"a\"")]);
+    tokyo.expect(&[
+        ("WATCH k", UNREACHABLE),
+        ("RPUSH cart:1 a", ":1"),
+        ("LPOP cart:1", "\"a\""),
+    ]);
     move_home(&far.tokyo, &["tokyo", "--force"]);
     tokyo.until("GET k", |reply| reply == "\"4\"");
 }
@@ -71,17 +94,28 @@ fn modes_follow_the_home_and_outlast_restarts_and_snapshots() {
     paris.kill();
     paris.restart();
     let tokyo = Site::join("tokyo", &paris);
-    paris.client().until("QUIPU.HOME * tokyo", |reply| reply == "+OK");
-    tokyo.client().until("QUIPU.HOME", |reply| reply.contains("tokyo"));
+    paris
+        .client()
+        .until("QUIPU.HOME * tokyo", |reply| reply == "+OK");
+    tokyo
+        .client()
+        .until("QUIPU.HOME", |reply| reply.contains("tokyo"));
     assert_eq!(
         ["bull:", ":1:", "cron_job:"].map(|prefix| row(&tokyo, prefix)),
         ["strong tokyo", "local tokyo", ""]
     );
 
     let (code, message) = home(&tokyo, "--for celery,unheard-of");
-    assert!(code == Some(254) && message.contains("`unheard-of`"), "{message}");
+    assert!(
+        code == Some(254) && message.contains("`unheard-of`"),
+        "{message}"
+    );
     assert_eq!(home(&tokyo, "--prefix a").0, Some(254));
-    assert!(home(&tokyo, "--prefix user:*:id --mode strong").1.contains("is a prefix, not a pattern"));
+    assert!(
+        home(&tokyo, "--prefix user:*:id --mode strong")
+            .1
+            .contains("is a prefix, not a pattern")
+    );
 }
 
 #[test]
@@ -92,10 +126,21 @@ fn the_longest_prefix_decides_whether_it_has_a_mode_or_a_home() {
         ("QUIPU.HOME a paris", "+OK"),
         ("QUIPU.CONSISTENCY ab DECISIONS", "+OK"),
         ("QUIPU.HOME abc NONE", "+OK"),
-        ("QUIPU.CONSISTENCY", r#"*[*["*" "local"] *["a" "strong"] *["ab" "decisions"] *["abc" "local"]]"#),
+        (
+            "QUIPU.CONSISTENCY",
+            r#"*[*["*" "local"] *["a" "strong"] *["ab" "decisions"] *["abc" "local"]]"#,
+        ),
         ("QUIPU.HOME ab paris", "+OK"),
     ]);
     assert_eq!(row(&paris, "ab"), "strong paris");
-    assert!(client.call("QUIPU.CONSISTENCY abcd STRONG").starts_with("-ERR these keys have no home"));
-    assert!(client.call("QUIPU.CONSISTENCY a QUICK").contains("LOCAL|DECISIONS|STRONG"));
+    assert!(
+        client
+            .call("QUIPU.CONSISTENCY abcd STRONG")
+            .starts_with("-ERR these keys have no home")
+    );
+    assert!(
+        client
+            .call("QUIPU.CONSISTENCY a QUICK")
+            .contains("LOCAL|DECISIONS|STRONG")
+    );
 }

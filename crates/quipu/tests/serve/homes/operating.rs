@@ -18,25 +18,39 @@ use crate::{Site, wait_for};
 /// Runs `quipu` in a site's directory. Returns true if it succeeds, and all its output.
 fn quipu(site: &Site, arguments: &str) -> (bool, String) {
     let mut command = Command::new(env!("CARGO_BIN_EXE_quipu"));
-    let output = command.args(arguments.split(' ')).current_dir(&site.dir.0).output().unwrap();
-    (output.status.success(), String::from_utf8([output.stdout, output.stderr].concat()).unwrap())
+    let output = command
+        .args(arguments.split(' '))
+        .current_dir(&site.dir.0)
+        .output()
+        .unwrap();
+    (
+        output.status.success(),
+        String::from_utf8([output.stdout, output.stderr].concat()).unwrap(),
+    )
 }
 
 fn get(port: u16, path: &str) -> String {
-    let (mut stream, mut text) = (TcpStream::connect(("127.0.0.1", port)).unwrap(), String::new());
-    stream.write_all(format!("GET {path} HTTP/1.0\r\nHost: localhost\r\n\r\n").as_bytes()).unwrap();
+    let (mut stream, mut text) = (
+        TcpStream::connect(("127.0.0.1", port)).unwrap(),
+        String::new(),
+    );
+    stream
+        .write_all(format!("GET {path} HTTP/1.0\r\nHost: localhost\r\n\r\n").as_bytes())
+        .unwrap();
     stream.read_to_string(&mut text).unwrap();
     text
 }
 
 fn until_info(site: &Site, text: &str) {
-    site.client().until("INFO replication", |info| info.contains(text));
+    site.client()
+        .until("INFO replication", |info| info.contains(text));
 }
 
 /// Waits until the other site has everything of the first one.
 fn sync(from: &Site, to: &Site) {
     let token = from.client().call("QUIPU.TOKEN");
-    to.client().expect(&[(&format!("QUIPU.READ-AFTER {token} 30000"), "+OK")]);
+    to.client()
+        .expect(&[(&format!("QUIPU.READ-AFTER {token} 30000"), "+OK")]);
 }
 
 fn restore(site: &Site) {
@@ -47,7 +61,10 @@ fn restore(site: &Site) {
 /// Starts paris and tokyo, which paris reaches only through the proxy. Tokyo does not find paris after a restart.
 fn behind_proxy(options: &str) -> (Site, Site, Proxy) {
     let (paris, proxy) = (Site::start("paris", ""), Proxy::start());
-    let options = format!("--peer 127.0.0.1:{} --announce 127.0.0.1:{} {options}", paris.port, proxy.port);
+    let options = format!(
+        "--peer 127.0.0.1:{} --announce 127.0.0.1:{} {options}",
+        paris.port, proxy.port
+    );
     let tokyo = Site::start("tokyo", &options);
     proxy.lead_to(tokyo.port);
     until_info(&tokyo, "site=paris,status=up");
@@ -60,7 +77,10 @@ fn a_restored_home_waits_for_a_site_that_links_late_also_after_a_restart() {
     let (mut paris, tokyo, proxy) = behind_proxy("");
     paris.client().expect(&[("RPUSH jobs a b", ":2")]);
     assert!(quipu(&paris, "backup backup --data data").0);
-    paris.client().expect(&[(&format!("SET large {}", "x".repeat(30_000)), "+OK"), ("LPOP jobs", "\"a\"")]);
+    paris.client().expect(&[
+        (&format!("SET large {}", "x".repeat(30_000)), "+OK"),
+        ("LPOP jobs", "\"a\""),
+    ]);
     sync(&paris, &tokyo);
     paris.kill();
     proxy.cut();
@@ -70,15 +90,23 @@ fn a_restored_home_waits_for_a_site_that_links_late_also_after_a_restart() {
     paris.restart();
     let mut client = paris.client();
     client.send(b"LPOP jobs\r\n");
-    paris.until_reported("waits for tokyo: to go on without, run `quipu home paris --force` at this site");
+    paris.until_reported(
+        "waits for tokyo: to go on without, run `quipu home paris --force` at this site",
+    );
     until_info(&paris, "site=paris,status=catching_up");
     paris.client().expect(&[("SET local write", "+OK")]);
     proxy.shape(20, Some(100_000));
     proxy.heal();
     let reply = client.reply();
-    let job = if reply.starts_with("-LOADING") { decided(&mut client, "LPOP jobs") } else { reply };
+    let job = if reply.starts_with("-LOADING") {
+        decided(&mut client, "LPOP jobs")
+    } else {
+        reply
+    };
     assert_eq!(job, "\"b\"");
-    wait_for("the end of the mark", || paris.files().all(|name| name != "behind").then_some(()));
+    wait_for("the end of the mark", || {
+        paris.files().all(|name| name != "behind").then_some(())
+    });
 }
 
 #[test]
@@ -106,10 +134,26 @@ fn an_unreachable_home_is_shown_everywhere() {
     paris.kill();
     until_info(&tokyo, "home0:site=paris,status=unreachable");
     assert!(get(tokyo.port, "/metrics").contains("quipu_home_up{site=\"paris\"} 0\n"));
-    let (ready, problem) = (get(tokyo.http_port("openapi.json"), "/ready"), "the home paris is unreachable");
-    assert!(ready.contains(" 200 OK") && ready.contains(problem), "{ready}");
-    assert!(quipu(&tokyo, &format!("members --server 127.0.0.1:{}", tokyo.port)).1.contains(problem));
-    let (is_moved, text) = quipu(&tokyo, &format!("home tokyo --server 127.0.0.1:{}", tokyo.port));
+    let (ready, problem) = (
+        get(tokyo.http_port("openapi.json"), "/ready"),
+        "the home paris is unreachable",
+    );
+    assert!(
+        ready.contains(" 200 OK") && ready.contains(problem),
+        "{ready}"
+    );
+    assert!(
+        quipu(
+            &tokyo,
+            &format!("members --server 127.0.0.1:{}", tokyo.port)
+        )
+        .1
+        .contains(problem)
+    );
+    let (is_moved, text) = quipu(
+        &tokyo,
+        &format!("home tokyo --server 127.0.0.1:{}", tokyo.port),
+    );
     assert!(!is_moved && text.contains("--force"), "{text}");
     tokyo.until_reported(problem);
     move_home(&tokyo, &["tokyo", "--force"]);
@@ -142,9 +186,15 @@ fn the_home_of_a_prefix_is_removed_from_any_site() {
     let (paris, tokyo, _proxy) = behind_proxy("");
     assert_eq!(decided(&mut paris.client(), "QUIPU.HOME ids: tokyo"), "+OK");
     assert_eq!(decided(&mut paris.client(), "SETNX ids:lock 1"), ":1");
-    paris.client().expect(&[("QUIPU.HOME ids: REMOVE", "+OK"), ("SETNX ids:lock 2", ":0")]);
+    paris.client().expect(&[
+        ("QUIPU.HOME ids: REMOVE", "+OK"),
+        ("SETNX ids:lock 2", ":0"),
+    ]);
     drop(tokyo);
-    paris.client().expect(&[("QUIPU.HOME", "*[*[\"*\" \"paris\"]]"), ("INCR ids:next", ":1")]);
+    paris.client().expect(&[
+        ("QUIPU.HOME", "*[*[\"*\" \"paris\"]]"),
+        ("INCR ids:next", ":1"),
+    ]);
 }
 
 #[cfg(target_os = "linux")]
@@ -196,7 +246,8 @@ fn a_home_whose_log_is_torn_waits_for_every_member() {
     paris.kill();
     proxy.cut();
     let log = paris.newest("log-");
-    log.write_all_at(&[9, 0, 0], log.metadata().unwrap().len()).unwrap();
+    log.write_all_at(&[9, 0, 0], log.metadata().unwrap().len())
+        .unwrap();
     paris.restart();
     paris.until_reported("may lack earlier decisions, and waits for tokyo");
     move_home(&paris, &["paris", "--force"]);
@@ -209,7 +260,10 @@ fn a_directory_without_its_manifest_must_be_repaired() {
     site.client().expect(&[("SET k v", "+OK")]);
     site.stop();
     fs::remove_file(site.dir.0.join("data/folder")).unwrap();
-    assert!(refusal(&site.dir, "--data data").contains("`folder` is missing; recover it with `quipu repair"));
+    assert!(
+        refusal(&site.dir, "--data data")
+            .contains("`folder` is missing; recover it with `quipu repair")
+    );
     assert!(site.files().all(|name| name != "open-metrics"));
     assert!(
         quipu(&site, "repair data --to backup")

@@ -22,18 +22,28 @@ impl Far {
     /// Starts both sites. The options are those of paris.
     pub(super) fn start(options: &str) -> Self {
         let proxies = [Proxy::start(), Proxy::start()];
-        let paris = Site::start("paris", &format!("--announce 127.0.0.1:{} {options}", proxies[0].port));
+        let paris = Site::start(
+            "paris",
+            &format!("--announce 127.0.0.1:{} {options}", proxies[0].port),
+        );
         proxies[0].lead_to(paris.port);
         let tokyo = Site::start(
             "tokyo",
-            &format!("--announce 127.0.0.1:{} --peer 127.0.0.1:{}", proxies[1].port, proxies[0].port),
+            &format!(
+                "--announce 127.0.0.1:{} --peer 127.0.0.1:{}",
+                proxies[1].port, proxies[0].port
+            ),
         );
         proxies[1].lead_to(tokyo.port);
         decided(&mut tokyo.client(), "LPOP none");
         for proxy in &proxies {
             proxy.shape(DELAY_MS, None);
         }
-        Self { paris, tokyo, proxies }
+        Self {
+            paris,
+            tokyo,
+            proxies,
+        }
     }
 }
 
@@ -44,7 +54,10 @@ fn expect_pipeline(site: &Site, commands: &[(String, String)]) {
 }
 
 fn owned(commands: &[(&str, &str)]) -> Vec<(String, String)> {
-    commands.iter().map(|(line, reply)| ((*line).to_owned(), (*reply).to_owned())).collect()
+    commands
+        .iter()
+        .map(|(line, reply)| ((*line).to_owned(), (*reply).to_owned()))
+        .collect()
 }
 
 #[test]
@@ -63,7 +76,10 @@ fn a_pipeline_shares_round_trips_and_keeps_its_order() {
             ("MULTI", "+OK"),
             ("INCR m", "+QUEUED"),
             ("EXEC", &format!("*[{number}]")),
-            ("NONSENSE", "-ERR unknown command 'NONSENSE', with args beginning with: "),
+            (
+                "NONSENSE",
+                "-ERR unknown command 'NONSENSE', with args beginning with: ",
+            ),
             ("MULTI", "+OK"),
             ("SETNX n 0", "+QUEUED"),
             ("GET m", "+QUEUED"),
@@ -75,13 +91,22 @@ fn a_pipeline_shares_round_trips_and_keeps_its_order() {
     let commands: Vec<_> = (1..=100).flat_map(round).collect();
     let begin = Instant::now();
     expect_pipeline(&far.tokyo, &commands);
-    assert!(begin.elapsed() < Duration::from_millis(2 * DELAY_MS) * 30, "{:?}", begin.elapsed());
+    assert!(
+        begin.elapsed() < Duration::from_millis(2 * DELAY_MS) * 30,
+        "{:?}",
+        begin.elapsed()
+    );
 }
 
 #[test]
 fn a_transaction_at_the_home_can_have_commands_about_the_connection() {
     let far = Far::start("");
-    let hash = far.paris.client().call("SCRIPT LOAD return(7)").trim_matches('"').to_owned();
+    let hash = far
+        .paris
+        .client()
+        .call("SCRIPT LOAD return(7)")
+        .trim_matches('"')
+        .to_owned();
     far.paris.client().expect(&[("SCRIPT FLUSH", "+OK")]);
     let queue = [
         "SETNX k zero",
@@ -115,18 +140,28 @@ fn the_commands_of_a_client_that_has_left_still_run_but_take_no_element() {
         stream.read_to_string(&mut replies).unwrap();
         replies
     };
-    assert_eq!(send_and_leave("SETNX k v\r\nLPOP l\r\nRPUSH l a b\r\n"), ":1\r\n$-1\r\n:2\r\n");
+    assert_eq!(
+        send_and_leave("SETNX k v\r\nLPOP l\r\nRPUSH l a b\r\n"),
+        ":1\r\n$-1\r\n:2\r\n"
+    );
     assert_eq!(send_and_leave("LPOP l\r\nLPOP l\r\nDEL k\r\n"), "");
-    far.tokyo.client().expect(&[("LPOP l 2", "*[\"a\" \"b\"]"), ("GET k", NOTHING)]);
+    far.tokyo
+        .client()
+        .expect(&[("LPOP l 2", "*[\"a\" \"b\"]"), ("GET k", NOTHING)]);
 }
 
 #[test]
 fn local_commands_behind_a_lost_home_still_run() {
     let far = Far::start("");
     far.proxies.iter().for_each(Proxy::cut);
-    far.tokyo.client().until("LPOP l", |reply| reply == super::UNREACHABLE);
+    far.tokyo
+        .client()
+        .until("LPOP l", |reply| reply == super::UNREACHABLE);
     let lost = ("LPOP l", super::UNREACHABLE);
-    expect_pipeline(&far.tokyo, &owned(&[lost, ("INCR n", ":1"), lost, ("GET n", "\"1\"")]));
+    expect_pipeline(
+        &far.tokyo,
+        &owned(&[lost, ("INCR n", ":1"), lost, ("GET n", "\"1\"")]),
+    );
 }
 
 #[test]
@@ -136,7 +171,10 @@ fn large_strings_are_read_locally_or_in_batches_of_their_own() {
     paris.expect(&[
         ("SETRANGE big 99999 x", ":100000"),
         ("SETRANGE local 99999 x", ":100000"),
-        ("CONFIG SET client-output-buffer-limit 'normal 1mb 0 0'", "+OK"),
+        (
+            "CONFIG SET client-output-buffer-limit 'normal 1mb 0 0'",
+            "+OK",
+        ),
     ]);
     let mut tokyo = far.tokyo.client();
     let sent = || far.paris.info("total_net_repl_output_bytes");

@@ -24,21 +24,38 @@ fn replacing_changes_only_the_keys_that_the_file_ends_with() {
     let mut client = site.client();
     client.expect(&[("MSET other 1 gone 1 n 100", "+OK")]);
     let lines = "SET old 1; FLUSHALL; SET gone 2; DEL gone; FLUSHDB; SELECT 1; INCR n; PEXPIREAT n 5; PERSIST n; SWAPDB 0 1";
-    assert_eq!(import(&file(&dir, "a.aof", lines), &site, &["--replace"]).0, 0);
+    assert_eq!(
+        import(&file(&dir, "a.aof", lines), &site, &["--replace"]).0,
+        0
+    );
     client.expect(&[("MGET other gone n old", "*[\"1\" \"1\" \"1\" $-1]")]);
     // An incremental file continues an earlier import.
-    let (code, output) = import(&file(&dir, "a.1.incr.aof", "FLUSHALL; INCR n"), &site, &["--replace"]);
-    assert!(code == 1 && output.contains("the server's other keys): FLUSHALL"), "{code}: {output}");
+    let (code, output) = import(
+        &file(&dir, "a.1.incr.aof", "FLUSHALL; INCR n"),
+        &site,
+        &["--replace"],
+    );
+    assert!(
+        code == 1 && output.contains("the server's other keys): FLUSHALL"),
+        "{code}: {output}"
+    );
     client.expect(&[("MGET other n", "*[\"1\" \"2\"]")]);
 }
 
 #[test]
 fn commands_of_a_file_combine_keys_of_several_shards() {
     let (machine, dir) = (Machine::start("--cores 2"), TempDir::new());
-    let path = file(&dir, "a.aof", "MSET a 1 b 2 d 4; DEL a b; RENAME d c; SADD b x; SUNIONSTORE a b");
+    let path = file(
+        &dir,
+        "a.aof",
+        "MSET a 1 b 2 d 4; DEL a b; RENAME d c; SADD b x; SUNIONSTORE a b",
+    );
     let server = format!("127.0.0.1:{}", machine.port);
     let (code, output) = run(&["import", path.to_str().unwrap(), "--server", &server]);
-    assert!(code == 0 && output.contains("imported 3 keys, 5 commands"), "{code}: {output}");
+    assert!(
+        code == 0 && output.contains("imported 3 keys, 5 commands"),
+        "{code}: {output}"
+    );
     machine.client(0).expect(&[("GET c", "\"4\"")]);
     machine.client(1).expect(&[("SMEMBERS a", "*[\"x\"]")]);
 }
@@ -48,19 +65,45 @@ fn keys_expire_after_an_import_that_a_signal_has_ended() {
     for (signal, code) in [("-TERM", Some(143)), ("-KILL", None)] {
         let (site, dir) = (Site::start("paris", ""), TempDir::new());
         let path = dir.0.join("a.aof");
-        assert!(Command::new("mkfifo").arg(&path).status().unwrap().success());
+        assert!(
+            Command::new("mkfifo")
+                .arg(&path)
+                .status()
+                .unwrap()
+                .success()
+        );
         let mut command = Command::new(program());
-        command.arg("import").arg(&path).args(["--server", &format!("127.0.0.1:{}", site.port)]);
-        let mut child = command.stdout(Stdio::null()).stderr(Stdio::null()).spawn().unwrap();
-        let mut pipe = File::options().write(true).open(path).unwrap();
-        pipe.write_all(["SET old 1 PXAT 5", "SET k 1 PXAT 9000000000000"].map(request).concat().as_bytes())
+        command
+            .arg("import")
+            .arg(&path)
+            .args(["--server", &format!("127.0.0.1:{}", site.port)]);
+        let mut child = command
+            .stdout(Stdio::null())
+            .stderr(Stdio::null())
+            .spawn()
             .unwrap();
+        let mut pipe = File::options().write(true).open(path).unwrap();
+        pipe.write_all(
+            ["SET old 1 PXAT 5", "SET k 1 PXAT 9000000000000"]
+                .map(request)
+                .concat()
+                .as_bytes(),
+        )
+        .unwrap();
         // The file has no end.
         let writer =
-            std::thread::spawn(move || while pipe.write_all(request("INCR n").as_bytes()).is_ok() {});
+            std::thread::spawn(
+                move || while pipe.write_all(request("INCR n").as_bytes()).is_ok() {},
+            );
         let mut client = site.client();
         client.until("EXISTS old k", |reply| reply == ":2");
-        assert!(Command::new("kill").args([signal, &child.id().to_string()]).status().unwrap().success());
+        assert!(
+            Command::new("kill")
+                .args([signal, &child.id().to_string()])
+                .status()
+                .unwrap()
+                .success()
+        );
         assert_eq!(child.wait().unwrap().code(), code);
         client.until("EXISTS old", |reply| reply == ":0");
         client.expect(&[("PEXPIRETIME k", ":9000000000000")]);
@@ -83,44 +126,75 @@ fn damage_and_evicted_keys_are_reported() {
     }
     site.client().expect(&[("DBSIZE", ":0")]);
     let site = Site::start("tokyo", "--maxmemory 8 --maxmemory-policy allkeys-lru");
-    let lines: Vec<_> = (0..160).map(|n| format!("SET k{n} {}", "x".repeat(100_000))).collect();
+    let lines: Vec<_> = (0..160)
+        .map(|n| format!("SET k{n} {}", "x".repeat(100_000)))
+        .collect();
     let (code, output) = import(&file(&dir, "a.aof", &lines.join("; ")), &site, &[]);
-    assert!(code == 1 && output.contains("has evicted keys"), "{code}: {output}");
+    assert!(
+        code == 1 && output.contains("has evicted keys"),
+        "{code}: {output}"
+    );
 }
 
 #[test]
 fn keys_that_another_site_evicts_are_reported() {
     let (paris, dir) = (Site::start("paris", ""), TempDir::new());
     let tokyo = Site::join("tokyo", &paris);
-    tokyo.client().expect(&[("CONFIG SET maxmemory 8mb maxmemory-policy allkeys-lru", "+OK")]);
-    paris.client().until("INFO replication", |info| info.contains("evicting_peers:1"));
-    let lines: Vec<_> = (0..160).map(|n| format!("SET k{n} {}", "x".repeat(100_000))).collect();
+    tokyo.client().expect(&[(
+        "CONFIG SET maxmemory 8mb maxmemory-policy allkeys-lru",
+        "+OK",
+    )]);
+    paris
+        .client()
+        .until("INFO replication", |info| info.contains("evicting_peers:1"));
+    let lines: Vec<_> = (0..160)
+        .map(|n| format!("SET k{n} {}", "x".repeat(100_000)))
+        .collect();
     let (code, output) = import(&file(&dir, "a.aof", &lines.join("; ")), &paris, &[]);
-    assert!(code == 1 && output.contains("another site has evicted"), "{code}: {output}");
+    assert!(
+        code == 1 && output.contains("another site has evicted"),
+        "{code}: {output}"
+    );
 }
 
 #[test]
 #[ignore = "needs redis-server"]
 fn random_commands_have_the_same_result_after_a_slow_link_or_a_file() {
     let redis = Redis::start_with(&["--appendonly", "yes", "--repl-diskless-sync-delay", "0"]);
-    let (site, proxy) = (Site::start("paris", ""), Proxy::slow(redis.port, 20, 200_000));
-    let (mut source, mut client, mut rng) =
-        (Client::connect(redis.port), site.client(), fastrand::Rng::with_seed(1));
+    let (site, proxy) = (
+        Site::start("paris", ""),
+        Proxy::slow(redis.port, 20, 200_000),
+    );
+    let (mut source, mut client, mut rng) = (
+        Client::connect(redis.port),
+        site.client(),
+        fastrand::Rng::with_seed(1),
+    );
     // The bytes of a `HyperLogLog` differ, and `content` tells them by the name of the key.
-    let forms: Vec<&str> = FORMS.split('|').filter(|form| !form.starts_with("PF")).collect();
+    let forms: Vec<&str> = FORMS
+        .split('|')
+        .filter(|form| !form.starts_with("PF"))
+        .collect();
     for round in 0..4 {
-        let lines: Vec<_> = (0..1000).map(|_| random_command(&mut rng, &forms)).collect();
+        let lines: Vec<_> = (0..1000)
+            .map(|_| random_command(&mut rng, &forms))
+            .collect();
         source.pipeline(&[&lines[..], &["EXEC".to_owned(), format!("SELECT {round}")]].concat());
         if round == 0 {
             client.expect(&[(&format!("REPLICAOF 127.0.0.1 {}", proxy.port), "+OK")]);
-            client.until("INFO replication", |info| info.contains("master_link_status:up"));
+            client.until("INFO replication", |info| {
+                info.contains("master_link_status:up")
+            });
         }
     }
     client.expect(&[("REPLICAOF NO ONE", "+OK")]);
     let (other, wanted) = (Site::start("tokyo", ""), content(redis.port));
     assert_eq!(content(site.port), wanted);
     for options in [&[][..], &["--replace"]] {
-        assert_eq!(import(&redis.dir.0.join("appendonlydir"), &other, options).0, 0);
+        assert_eq!(
+            import(&redis.dir.0.join("appendonlydir"), &other, options).0,
+            0
+        );
         assert_eq!(content(other.port), wanted);
     }
 }

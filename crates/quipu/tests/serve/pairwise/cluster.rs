@@ -30,7 +30,10 @@ impl Server {
     }
 
     pub(super) fn log(&self) -> String {
-        self.process.as_ref().map(Process::output).unwrap_or_default()
+        self.process
+            .as_ref()
+            .map(Process::output)
+            .unwrap_or_default()
     }
 
     pub(super) fn kill(&mut self) {
@@ -55,7 +58,13 @@ impl Cluster {
             certificates(&dir.0, &["site"]);
         }
         let nats = (features.topology != Topology::Links).then(Nats::start);
-        let mut cluster = Self { features, sites: Vec::new(), witness: None, nats, dir };
+        let mut cluster = Self {
+            features,
+            sites: Vec::new(),
+            witness: None,
+            nats,
+            dir,
+        };
 
         cluster.add_site("paris", "");
         cluster.add_site("tokyo", "");
@@ -69,7 +78,12 @@ impl Cluster {
 
     /// Starts another site, and waits until it serves clients.
     pub(super) fn add_site(&mut self, name: &'static str, options: &str) {
-        let Combination { mode, policy, has_http, .. } = self.features;
+        let Combination {
+            mode,
+            policy,
+            has_http,
+            ..
+        } = self.features;
         let options = format!("--consistency {mode} --maxmemory-policy {policy} {options}");
         let mut site = self.new_server(name, &options);
         if has_http {
@@ -99,14 +113,31 @@ impl Cluster {
 
     fn launch_new(&self, name: &'static str, options: &str) -> Server {
         let server = self.new_server(name, options);
-        Server { process: Some(self.launch(&server)), ..server }
+        Server {
+            process: Some(self.launch(&server)),
+            ..server
+        }
     }
 
     fn new_server(&self, name: &'static str, options: &str) -> Server {
-        let Combination { home, topology, has_acl, has_tls, .. } = self.features;
+        let Combination {
+            home,
+            topology,
+            has_acl,
+            has_tls,
+            ..
+        } = self.features;
         let port = free_ports();
-        let peer = self.sites.first().map(|first| format!("--peer 127.0.0.1:{}", first.port));
-        let replication = self.nats.as_ref().map(Nats::option).or(peer).unwrap_or_default();
+        let peer = self
+            .sites
+            .first()
+            .map(|first| format!("--peer 127.0.0.1:{}", first.port));
+        let replication = self
+            .nats
+            .as_ref()
+            .map(Nats::option)
+            .or(peer)
+            .unwrap_or_default();
         let flags = [
             (home != Home::Fixed, "--failover"),
             (topology == Topology::Shards, "--ranges 2"),
@@ -116,14 +147,27 @@ impl Cluster {
                 "--tls-cert-file site.crt --tls-key-file site.key --tls-ca-cert-file ca.crt --tls-cluster yes",
             ),
         ];
-        let flags: Vec<_> = flags.into_iter().filter_map(|(is_on, flag)| is_on.then_some(flag)).collect();
-        let options =
-            format!("--site {name} --port {port} --data {name} {replication} {} {options}", flags.join(" "));
-        Server { name, port, options, process: None }
+        let flags: Vec<_> = flags
+            .into_iter()
+            .filter_map(|(is_on, flag)| is_on.then_some(flag))
+            .collect();
+        let options = format!(
+            "--site {name} --port {port} --data {name} {replication} {} {options}",
+            flags.join(" ")
+        );
+        Server {
+            name,
+            port,
+            options,
+            process: None,
+        }
     }
 
     fn launch(&self, server: &Server) -> Process {
-        let arguments: Vec<_> = ["serve"].into_iter().chain(server.options.split_whitespace()).collect();
+        let arguments: Vec<_> = ["serve"]
+            .into_iter()
+            .chain(server.options.split_whitespace())
+            .collect();
         let mut process = Process::spawn(&self.dir, server.name, &arguments, &[]);
         process.client(server.port);
         process
@@ -137,7 +181,11 @@ impl Cluster {
 
     /// Does the same against a site.
     pub(super) fn quipu_at(&self, site: &Server, line: &str) {
-        let login = if self.features.has_acl { "--user admin --requirepass secret" } else { "" };
+        let login = if self.features.has_acl {
+            "--user admin --requirepass secret"
+        } else {
+            ""
+        };
         self.quipu(&format!("{line} --server 127.0.0.1:{} {login}", site.port));
     }
 
@@ -145,15 +193,25 @@ impl Cluster {
     pub(super) fn client(&self, port: u16) -> Client {
         let mut client = Client::connect(port);
         if self.features.has_acl {
-            assert_eq!(client.until("AUTH admin secret", |reply| !reply.starts_with("-LOADING")), "+OK");
+            assert_eq!(
+                client.until("AUTH admin secret", |reply| !reply.starts_with("-LOADING")),
+                "+OK"
+            );
         }
         client
     }
 
     /// Returns the header with which that client's user logs in over HTTP.
     pub(super) fn authorization(&self) -> String {
-        let header = format!("Authorization: Basic {}\r\n", BASE64_STANDARD.encode("admin:secret"));
-        if self.features.has_acl { header } else { String::new() }
+        let header = format!(
+            "Authorization: Basic {}\r\n",
+            BASE64_STANDARD.encode("admin:secret")
+        );
+        if self.features.has_acl {
+            header
+        } else {
+            String::new()
+        }
     }
 
     /// Calls a command at a server, or where that redirects it.
@@ -161,9 +219,12 @@ impl Cluster {
         let mut port = first;
         wait_for(&format!("{command:.40} at {first}"), || {
             let reply = self.client(port).call(command);
-            let moved = reply.strip_prefix("-MOVED ").and_then(|rest| rest.rsplit_once(':'));
+            let moved = reply
+                .strip_prefix("-MOVED ")
+                .and_then(|rest| rest.rsplit_once(':'));
             port = moved.map_or(first, |(_, port)| port.parse().unwrap());
-            let is_final = moved.is_none() && !TRANSIENT.iter().any(|error| reply.starts_with(error));
+            let is_final =
+                moved.is_none() && !TRANSIENT.iter().any(|error| reply.starts_with(error));
             is_final.then_some(reply)
         })
     }
@@ -172,7 +233,9 @@ impl Cluster {
     pub(super) fn until_everywhere(&self, command: &str, expected: &str) {
         for site in &self.sites {
             let what = format!("{expected} for {command} at {}", site.name);
-            wait_for(&what, || (self.call(site.port, command) == expected).then_some(()));
+            wait_for(&what, || {
+                (self.call(site.port, command) == expected).then_some(())
+            });
         }
     }
 }

@@ -29,7 +29,10 @@ pub(super) enum Operation {
 
 /// One cluster, and what an operator does to it.
 #[derive(Clone, Copy, Debug)]
-#[expect(clippy::struct_excessive_bools, reason = "the features are independent")]
+#[expect(
+    clippy::struct_excessive_bools,
+    reason = "the features are independent"
+)]
 pub(super) struct Combination {
     pub(super) operation: Operation,
     pub(super) home: Home,
@@ -42,8 +45,13 @@ pub(super) struct Combination {
     pub(super) has_http: bool,
 }
 
-const OPERATIONS: [Operation; 5] =
-    [Operation::Restart, Operation::Restore, Operation::Move, Operation::Forget, Operation::Flush];
+const OPERATIONS: [Operation; 5] = [
+    Operation::Restart,
+    Operation::Restore,
+    Operation::Move,
+    Operation::Forget,
+    Operation::Flush,
+];
 
 /// The number of values of each dimension, in the order of the fields of [`Combination`].
 const SIZES: [usize; 9] = [OPERATIONS.len(), 3, 3, 3, 3, 2, 2, 2, 2];
@@ -56,7 +64,17 @@ type Pair = [(usize, usize); 2];
 
 impl Combination {
     fn of(row: Row) -> Self {
-        let [operation, home, mode, policy, topology, acl, tls, tracking, http] = row;
+        let [
+            operation,
+            home,
+            mode,
+            policy,
+            topology,
+            acl,
+            tls,
+            tracking,
+            http,
+        ] = row;
         Self {
             operation: OPERATIONS[operation],
             home: [Home::Fixed, Home::Elected, Home::Witness][home],
@@ -102,5 +120,6 @@ fn all_rows() -> Vec<Row> {
 }
 
 fn pairs(row: &Row) -> impl Iterator<Item = Pair> {
-    (0..row.len()).flat_map(move |other| (0..other).map(move |one| [(one, row[one]), (other, row[other])]))
+    (0..row.len())
+        .flat_map(move |other| (0..other).map(move |one| [(one, row[one]), (other, row[other])]))
 }

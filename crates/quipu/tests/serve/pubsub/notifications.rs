@@ -23,8 +23,15 @@ fn listen<const N: usize>(cluster: &Cluster<N>, settings: [&str; N]) -> [Client;
 fn events<const N: usize>(subscribers: &mut [Client; N], last: &mut Client) -> [String; N] {
     last.call("PUBLISH __keyevent@end x");
     subscribers.each_mut().map(|subscriber| {
-        let events =
-            std::iter::from_fn(|| Some(subscriber.reply().split_once("__:")?.1.replace(['"', ']'], "")));
+        let events = std::iter::from_fn(|| {
+            Some(
+                subscriber
+                    .reply()
+                    .split_once("__:")?
+                    .1
+                    .replace(['"', ']'], ""),
+            )
+        });
         events.collect::<Vec<_>>().join(", ")
     })
 }
@@ -38,16 +45,26 @@ fn forwarded_commands_raise_events_once_at_the_home_and_at_their_client() {
     let [mut paris, mut tokyo, _] = cluster.clients();
     for (lines, expected) in [
         ("SET lock a NX PX 60000", "set lock, expire lock"),
-        ("EVAL \"redis.call('hset', KEYS[1], 'f', 1) redis.call('del', 'lock')\" 1 h", "hset h, del lock"),
+        (
+            "EVAL \"redis.call('hset', KEYS[1], 'f', 1) redis.call('del', 'lock')\" 1 h",
+            "hset h, del lock",
+        ),
         ("MULTI; RPUSH q a; LPOP q; EXEC", "rpush q, lpop q, del q"),
     ] {
         send_all(&mut tokyo, lines);
-        assert_eq!(events(&mut subscribers, &mut tokyo), [expected, expected, ""], "{lines}");
+        assert_eq!(
+            events(&mut subscribers, &mut tokyo),
+            [expected, expected, ""],
+            "{lines}"
+        );
     }
     tokyo.send(b"BLPOP q 0\r\n");
     paris.call("RPUSH q a b");
     tokyo.reply();
-    assert_eq!(events(&mut subscribers, &mut tokyo), ["rpush q, lpop q", "lpop q", ""]);
+    assert_eq!(
+        events(&mut subscribers, &mut tokyo),
+        ["rpush q, lpop q", "lpop q", ""]
+    );
 }
 
 #[test]
@@ -58,9 +75,15 @@ fn strong_keys_raise_events_at_all_sites_and_a_setting_includes_the_other_keys()
     let [mut paris, mut tokyo, _] = cluster.clients();
     send_all(&mut paris, "INCR order:1; SADD cart a; RENAME cart old");
     let everything = "incrby order:1, sadd cart, rename_from cart, rename_to old";
-    assert_eq!(events(&mut subscribers, &mut paris), ["", "incrby order:1", everything]);
+    assert_eq!(
+        events(&mut subscribers, &mut paris),
+        ["", "incrby order:1", everything]
+    );
     tokyo.call("DEL order:1");
-    assert_eq!(events(&mut subscribers, &mut tokyo), ["", "del order:1", "del order:1"]);
+    assert_eq!(
+        events(&mut subscribers, &mut tokyo),
+        ["", "del order:1", "del order:1"]
+    );
 }
 
 #[test]
@@ -79,7 +102,10 @@ fn the_events_of_a_partition_arrive_once_when_it_ends() {
 #[ignore = "needs nats-server"]
 fn a_read_replica_raises_the_events_in_the_shared_log() {
     let nats = Nats::start();
-    let options = format!("{} --notify-keyspace-events EA --notify-remote-writes yes", nats.option());
+    let options = format!(
+        "{} --notify-keyspace-events EA --notify-remote-writes yes",
+        nats.option()
+    );
     let paris = Site::start("paris", &options);
     let mut writer = paris.client();
     writer.until("SET k v", |reply| reply == "+OK");

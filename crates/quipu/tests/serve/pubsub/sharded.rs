@@ -19,7 +19,10 @@ fn shard_channels_reach_all_sites_and_are_apart_from_other_channels() {
     cluster.sites[1].client().expect(&[
         ("PUBSUB SHARDCHANNELS", "*[\"news\"]"),
         ("PUBSUB CHANNELS", "*[]"),
-        ("EVAL \"return redis.call('SPUBLISH', 'news', 'c')\" 0", ":1"),
+        (
+            "EVAL \"return redis.call('SPUBLISH', 'news', 'c')\" 0",
+            ":1",
+        ),
     ]);
     assert_eq!(subscriber.reply(), "*[\"smessage\" \"news\" \"c\"]");
     subscriber.expect(&[("SUNSUBSCRIBE", "*[\"sunsubscribe\" \"news\" :0]")]);
@@ -31,7 +34,11 @@ fn a_shard_channel_and_the_keys_of_a_slot_are_at_the_server_of_their_range() {
     let [mut other, mut client, mut subscriber] = [0, 2, 2].map(|range| machine.client(range));
     other.until("SSUBSCRIBE foo", |reply| reply.starts_with("-MOVED 12182 "));
     assert!(other.call("SPUBLISH foo x").starts_with("-MOVED 12182 "));
-    assert!(subscriber.call("SSUBSCRIBE foo bar").starts_with("-CROSSSLOT"));
+    assert!(
+        subscriber
+            .call("SSUBSCRIBE foo bar")
+            .starts_with("-CROSSSLOT")
+    );
     subscriber.call("SSUBSCRIBE foo");
     client.until("MSET {foo}1 1 {foo}2 2", |reply| reply == "+OK");
     client.expect(&[
@@ -42,7 +49,10 @@ fn a_shard_channel_and_the_keys_of_a_slot_are_at_the_server_of_their_range() {
         ("CLUSTER GETKEYSINSLOT 15495 9", "*[\"a\"]"),
         ("CLUSTER GETKEYSINSLOT 12182 0", "*[]"),
         ("CLUSTER COUNTKEYSINSLOT 16384", "-ERR Invalid slot"),
-        ("CLUSTER GETKEYSINSLOT 1 -1", "-ERR Invalid slot or number of keys"),
+        (
+            "CLUSTER GETKEYSINSLOT 1 -1",
+            "-ERR Invalid slot or number of keys",
+        ),
     ]);
     assert_eq!(subscriber.reply(), "*[\"smessage\" \"foo\" \"x\"]");
     other.expect(&[("CLUSTER COUNTKEYSINSLOT 12182", ":0")]);

@@ -13,15 +13,24 @@ fn a_forwarded_publish_counts_the_receivers_at_all_sites() {
     subscribers[2].call("PSUBSCRIBE w*");
     paris.until("PUBLISH w x", |reply| reply == ":1");
     paris.until("PUBSUB NUMSUB wake", |reply| reply.ends_with(":3]"));
-    tokyo.expect(&[("EVAL \"return redis.call('PUBLISH', 'wake', 'up')\" 0", ":4")]);
-    assert_eq!(send_all(&mut tokyo, "MULTI; LPOP jobs; PUBLISH wake up; EXEC")[3], "*[$-1 :4]");
+    tokyo.expect(&[(
+        "EVAL \"return redis.call('PUBLISH', 'wake', 'up')\" 0",
+        ":4",
+    )]);
+    assert_eq!(
+        send_all(&mut tokyo, "MULTI; LPOP jobs; PUBLISH wake up; EXEC")[3],
+        "*[$-1 :4]"
+    );
 }
 
 #[test]
 fn a_subscription_is_confirmed_once_the_home_counts_it() {
     let cluster = Cluster::<2>::start(STRONG);
     let [mut paris, mut subscriber] = cluster.clients();
-    for (join, leave) in [("SUBSCRIBE lock:1", "UNSUBSCRIBE"), ("PSUBSCRIBE lo*", "PUNSUBSCRIBE")] {
+    for (join, leave) in [
+        ("SUBSCRIBE lock:1", "UNSUBSCRIBE"),
+        ("PSUBSCRIBE lo*", "PUNSUBSCRIBE"),
+    ] {
         // The first message is still on its way when the client subscribes, and the second when it leaves.
         paris.expect(&[("PUBLISH lock:1 early", ":0")]);
         assert!(subscriber.call(join).contains("subscribe"));
@@ -62,16 +71,26 @@ fn all_subscribers_see_one_order_and_all_sites_one_count() {
     }
     subscribers[2].call("PSUBSCRIBE x*");
     subscribers[2].call("SUBSCRIBE other");
-    assert_eq!(send_all(&mut tokyo, "PUBSUB NUMPAT; PUBSUB CHANNELS o*"), [":1", "*[\"other\"]"]);
+    assert_eq!(
+        send_all(&mut tokyo, "PUBSUB NUMPAT; PUBSUB CHANNELS o*"),
+        [":1", "*[\"other\"]"]
+    );
     for (name, publisher) in [("p", &mut paris), ("t", &mut tokyo), ("o", &mut oslo)] {
         publisher.send(format!("PUBLISH news {name}1\r\nPUBLISH news {name}2\r\n").as_bytes());
     }
     assert!(
-        [&mut paris, &mut tokyo, &mut oslo].iter_mut().all(|one| [one.reply(), one.reply()] == [":3"; 2])
+        [&mut paris, &mut tokyo, &mut oslo]
+            .iter_mut()
+            .all(|one| [one.reply(), one.reply()] == [":3"; 2])
     );
-    let orders = subscribers.each_mut().map(|subscriber| [(); 6].map(|()| subscriber.reply()));
+    let orders = subscribers
+        .each_mut()
+        .map(|subscriber| [(); 6].map(|()| subscriber.reply()));
     assert!(orders.iter().all(|order| *order == orders[0]), "{orders:?}");
-    assert_eq!(send_all(&mut oslo, "MULTI; PUBLISH news last; EXEC")[2], "*[:3]");
+    assert_eq!(
+        send_all(&mut oslo, "MULTI; PUBLISH news last; EXEC")[2],
+        "*[:3]"
+    );
     assert_eq!(subscribers[2].reply(), message("news", "last"));
 }
 
@@ -86,12 +105,17 @@ fn of_two_clients_that_subscribe_and_count_one_sees_both_in_the_default_mode() {
             counter.send(format!("PUBSUB NUMSUB {channel}\r\n").as_bytes());
         }
         let counts = counters.each_mut().map(Client::reply);
-        assert!(counts.iter().any(|count| count.ends_with(":2]")), "{counts:?}");
+        assert!(
+            counts.iter().any(|count| count.ends_with(":2]")),
+            "{counts:?}"
+        );
     }
 
     let _subscriber = cluster.subscribe(1, "alone");
     cluster.proxies.iter().for_each(crate::proxy::Proxy::cut);
-    cluster.sites[1].client().until("PUBSUB NUMSUB alone", |reply| reply.ends_with(":1]"));
+    cluster.sites[1]
+        .client()
+        .until("PUBSUB NUMSUB alone", |reply| reply.ends_with(":1]"));
 }
 
 #[test]

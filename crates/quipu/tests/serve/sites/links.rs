@@ -14,17 +14,27 @@ struct Pair {
 impl Pair {
     fn start(options: &str) -> Self {
         let proxies = [Proxy::start(), Proxy::start()];
-        let [one, two] = proxies.each_ref().map(|proxy| format!("127.0.0.1:{}", proxy.port));
+        let [one, two] = proxies
+            .each_ref()
+            .map(|proxy| format!("127.0.0.1:{}", proxy.port));
         let paris = Site::start("paris", &format!("{options} --announce {one}"));
         proxies[0].lead_to(paris.port);
         let tokyo = Site::start("tokyo", &format!("{options} --announce {two} --peer {one}"));
         proxies[1].lead_to(tokyo.port);
-        tokyo.client().until("SETNX ready 1", |reply| reply.starts_with(':'));
-        Self { paris, tokyo, proxies }
+        tokyo
+            .client()
+            .until("SETNX ready 1", |reply| reply.starts_with(':'));
+        Self {
+            paris,
+            tokyo,
+            proxies,
+        }
     }
 
     fn limit(&self, bytes_per_second: u32) {
-        self.proxies.iter().for_each(|proxy| proxy.shape(5, Some(bytes_per_second)));
+        self.proxies
+            .iter()
+            .for_each(|proxy| proxy.shape(5, Some(bytes_per_second)));
     }
 
     fn cut(&self) {
@@ -47,13 +57,20 @@ impl Pair {
     fn subscribe(&self, channel: &str) -> Client {
         let mut subscriber = self.tokyo.client();
         subscriber.call(&format!("SUBSCRIBE {channel}"));
-        self.paris.client().until(&format!("PUBSUB NUMSUB {channel}"), |reply| reply.ends_with(":1]"));
+        self.paris
+            .client()
+            .until(&format!("PUBSUB NUMSUB {channel}"), |reply| {
+                reply.ends_with(":1]")
+            });
         subscriber
     }
 }
 
 fn command(words: &[&str]) -> Vec<u8> {
-    let bulks: Vec<String> = words.iter().map(|word| format!("${}\r\n{word}\r\n", word.len())).collect();
+    let bulks: Vec<String> = words
+        .iter()
+        .map(|word| format!("${}\r\n{word}\r\n", word.len()))
+        .collect();
     format!("*{}\r\n{}", words.len(), bulks.concat()).into_bytes()
 }
 
@@ -61,10 +78,21 @@ fn command(words: &[&str]) -> Vec<u8> {
 fn a_burst_of_messages_arrives_completely_and_in_order() {
     let pair = Pair::start("");
     let mut subscriber = pair.subscribe("news");
-    let burst: Vec<String> = (0..20_000).map(|number| format!("PUBLISH news {number}")).collect();
-    assert!(pair.paris.client().pipeline(&burst).iter().all(|reply| reply == ":1"));
+    let burst: Vec<String> = (0..20_000)
+        .map(|number| format!("PUBLISH news {number}"))
+        .collect();
+    assert!(
+        pair.paris
+            .client()
+            .pipeline(&burst)
+            .iter()
+            .all(|reply| reply == ":1")
+    );
     for number in 0..burst.len() {
-        assert_eq!(subscriber.reply(), format!("*[\"message\" \"news\" \"{number}\"]"));
+        assert_eq!(
+            subscriber.reply(),
+            format!("*[\"message\" \"news\" \"{number}\"]")
+        );
     }
 }
 
@@ -75,17 +103,31 @@ fn publishers_wait_for_a_slow_link_while_writes_and_requests_pass() {
     pair.limit(200_000);
     let [mut paris, mut first, mut plain, mut script, mut transaction] =
         [(); 5].map(|()| pair.paris.client());
-    first.call("EVAL \"for i = 1, 150 do redis.call('publish', 'news', string.rep('x', 100000)) end\" 0");
+    first.call(
+        "EVAL \"for i = 1, 150 do redis.call('publish', 'news', string.rep('x', 100000)) end\" 0",
+    );
     plain.send(b"PUBLISH news x\r\n");
     script.send(b"EVAL \"return redis.call('PUBLISH', 'news', 'x')\" 0\r\n");
     transaction.expect(&[("MULTI", "+OK"), ("PUBLISH news x", "+QUEUED")]);
     transaction.send(b"EXEC\r\n");
-    paris.expect(&[("PUBLISH nobody x", ":0"), ("EVAL \"return 1\" 0", ":1"), ("RPUSH q job", ":1")]);
-    pair.tokyo.client().until("LPOP q", |reply| reply == "\"job\"");
+    paris.expect(&[
+        ("PUBLISH nobody x", ":0"),
+        ("EVAL \"return 1\" 0", ":1"),
+        ("RPUSH q job", ":1"),
+    ]);
+    pair.tokyo
+        .client()
+        .until("LPOP q", |reply| reply == "\"job\"");
     let calls = paris.call("INFO commandstats");
-    assert!(calls.contains("cmdstat_eval:calls=2,") && calls.contains("cmdstat_publish:calls=1,"), "{calls}");
+    assert!(
+        calls.contains("cmdstat_eval:calls=2,") && calls.contains("cmdstat_publish:calls=1,"),
+        "{calls}"
+    );
     pair.limit(u32::MAX);
-    assert_eq!([plain.reply(), script.reply(), transaction.reply()], [":1", ":1", "*[:1]"]);
+    assert_eq!(
+        [plain.reply(), script.reply(), transaction.reply()],
+        [":1", ":1", "*[:1]"]
+    );
     assert_eq!(pair.paris.metric("quipu_keys_evicted_total"), 0);
     assert_eq!(pair.paris.metric("quipu_pubsub_dropped_total"), 0);
 }
@@ -93,7 +135,8 @@ fn publishers_wait_for_a_slow_link_while_writes_and_requests_pass() {
 #[test]
 fn subscribers_that_can_have_missed_a_message_are_disconnected() {
     let pair = Pair::start("");
-    let [mut served, missing, mut idle] = ["served", "missing", "idle"].map(|name| pair.subscribe(name));
+    let [mut served, missing, mut idle] =
+        ["served", "missing", "idle"].map(|name| pair.subscribe(name));
     let mut paris = pair.paris.client();
     paris.call("PUBLISH served 1");
     served.reply();
@@ -128,8 +171,10 @@ fn a_loss_is_reported_after_the_publishing_site_has_restarted() {
             "new directory" => {
                 pair.paris.kill();
                 pair.paris.dir = TempDir::new();
-                pair.paris.options =
-                    format!("{} --peer 127.0.0.1:{}", pair.paris.options, pair.proxies[1].port);
+                pair.paris.options = format!(
+                    "{} --peer 127.0.0.1:{}",
+                    pair.paris.options, pair.proxies[1].port
+                );
             }
             _ => {}
         }
@@ -155,7 +200,9 @@ fn a_restart_without_a_loss_disconnects_nobody() {
             pair.paris.stop();
         }
         pair.restart_paris();
-        pair.paris.client().until("PUBSUB NUMSUB news", |reply| reply.ends_with(":1]"));
+        pair.paris
+            .client()
+            .until("PUBSUB NUMSUB news", |reply| reply.ends_with(":1]"));
         pair.paris.client().call("PUBLISH news next");
         assert!(subscriber.reply().contains("next"));
     }
@@ -166,7 +213,9 @@ fn a_clean_stop_delivers_its_messages_and_disconnects_nobody() {
     let mut pair = Pair::start("");
     let mut subscriber = pair.subscribe("news");
     pair.limit(2_000_000);
-    pair.paris.client().pipeline(&vec![format!("PUBLISH news {}", "x".repeat(10_000)); 50]);
+    pair.paris
+        .client()
+        .pipeline(&vec![format!("PUBLISH news {}", "x".repeat(10_000)); 50]);
     assert_eq!(pair.paris.stop(), Some(0));
     super::until_linked(&pair.tokyo, 0);
     assert!((0..50).all(|_| subscriber.reply().starts_with("*[\"message\"")));
@@ -181,7 +230,9 @@ fn a_large_value_crosses_a_link_that_keeps_breaking() {
     paris.send(&command(&["SET", "large", &"x".repeat(1_500_000)]));
     assert_eq!(paris.reply(), "+OK");
     let has_arrived = || pair.tokyo.client().call("STRLEN large") == ":1500000";
-    wait_for("the first chunk", || (pair.tokyo.info("mem_clients_slaves") > 1_000_000).then_some(()));
+    wait_for("the first chunk", || {
+        (pair.tokyo.info("mem_clients_slaves") > 1_000_000).then_some(())
+    });
     assert!(!has_arrived());
     wait_for("the value", || {
         pair.cut();

@@ -22,21 +22,30 @@ fn is_packed(bytes: &[u8]) -> bool {
 fn a_column_is_packed_if_that_is_shorter_and_can_be_believed() {
     let (mut just_believed, mut just_as_long) = (0, 0);
     for len in (0..100).chain((100..600).step_by(7)) {
-        let some_numbers: Vec<u8> = (0..len).map(|at| [0, 3, 1, 4, 1, 5, 9][at * at % 7]).collect();
+        let some_numbers: Vec<u8> = (0..len)
+            .map(|at| [0, 3, 1, 4, 1, 5, 9][at * at % 7])
+            .collect();
         let no_repetition: Vec<u8> = (0..=u8::MAX).cycle().take(len).collect();
         for column in [vec![0; len], some_numbers, no_repetition] {
             let packed = compress_to_vec(&column, LEVEL).len();
             for most_ratio in [1, 2, 3, NUMBERS, 5, TEXT] {
                 let bytes = written(&column, most_ratio);
                 let shorter = packed < len && len <= most_ratio * packed;
-                assert_eq!(is_packed(&bytes), shorter, "{len} bytes, {packed} packed, {most_ratio}");
+                assert_eq!(
+                    is_packed(&bytes),
+                    shorter,
+                    "{len} bytes, {packed} packed, {most_ratio}"
+                );
                 assert_eq!(read_all(&bytes, most_ratio), Ok(column.clone()));
                 just_believed += u32::from(shorter && len == most_ratio * packed);
                 just_as_long += u32::from(len == packed);
             }
         }
     }
-    assert!(just_believed > 0 && just_as_long > 0, "the limits were tried");
+    assert!(
+        just_believed > 0 && just_as_long > 0,
+        "the limits were tried"
+    );
 }
 
 #[test]
@@ -62,12 +71,20 @@ fn a_packed_column_is_refused_if_anything_is_wrong_with_it() {
     let with_more = [&packed[..], &[0]].concat();
     let cut = &packed[..packed.len() - 1];
     for (what, bytes, most_ratio) in [
-        ("it expands more than may be", form(2000, &packed), enough / 2),
+        (
+            "it expands more than may be",
+            form(2000, &packed),
+            enough / 2,
+        ),
         ("it expands to less", form(2001, &packed), enough),
         ("it expands to more", form(1999, &packed), enough),
         ("something comes after it", form(2000, &with_more), enough),
         ("its end is missing", form(2000, cut), enough),
     ] {
-        assert_eq!(read_all(&bytes, most_ratio), Err(Malformed::Compressed), "{what}");
+        assert_eq!(
+            read_all(&bytes, most_ratio),
+            Err(Malformed::Compressed),
+            "{what}"
+        );
     }
 }

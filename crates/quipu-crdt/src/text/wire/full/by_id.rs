@@ -26,8 +26,14 @@ pub(super) struct ById {
 impl ById {
     /// Sorts the pieces, and checks that no character occurs twice.
     pub(super) fn of(pieces: &[Piece]) -> Result<Self, Malformed> {
-        let entries = (0..).zip(pieces).skip(1).map(|(number, piece)| Entry { id: piece.id, number });
-        let mut by_id = Self { entries: entries.collect(), next: vec![0; pieces.len()] };
+        let entries = (0..).zip(pieces).skip(1).map(|(number, piece)| Entry {
+            id: piece.id,
+            number,
+        });
+        let mut by_id = Self {
+            entries: entries.collect(),
+            next: vec![0; pieces.len()],
+        };
         sort(&mut by_id.entries);
         for pair in by_id.entries.windows(2) {
             let (end, start) = (pieces[pair[0].number as usize].end(), pair[1].id);
@@ -56,7 +62,11 @@ impl ById {
                 Holder::Any => self.holder(piece.right, &pieces.all)?,
             };
             if right <= number {
-                return Err(if right == 0 { Malformed::NoOrigin } else { Malformed::Misplaced });
+                return Err(if right == 0 {
+                    Malformed::NoOrigin
+                } else {
+                    Malformed::Misplaced
+                });
             }
         }
         Ok(pieces.all)
@@ -65,23 +75,42 @@ impl ById {
     /// The number of the piece that contains a character.
     fn holder(&self, id: Local, pieces: &[Piece]) -> Result<u32, Malformed> {
         let key = |id: Local| (id.replica, id.seq);
-        let after = self.entries.partition_point(|entry| key(entry.id) <= key(id));
-        let number = self.entries[..after].last().ok_or(Malformed::NoOrigin)?.number;
+        let after = self
+            .entries
+            .partition_point(|entry| key(entry.id) <= key(id));
+        let number = self.entries[..after]
+            .last()
+            .ok_or(Malformed::NoOrigin)?
+            .number;
         let end = pieces[number as usize].end();
-        if end.replica == id.replica && end.seq > id.seq { Ok(number) } else { Err(Malformed::NoOrigin) }
+        if end.replica == id.replica && end.seq > id.seq {
+            Ok(number)
+        } else {
+            Err(Malformed::NoOrigin)
+        }
     }
 
     /// Records the leaf of every character. `leaves` has the leaf in which each piece begins.
-    pub(super) fn note_leaves(&self, pieces: &[Piece], leaves: &[u32], tree: &Tree, replicas: &mut Replicas) {
+    pub(super) fn note_leaves(
+        &self,
+        pieces: &[Piece],
+        leaves: &[u32],
+        tree: &Tree,
+        replicas: &mut Replicas,
+    ) {
         for Entry { id, number } in &self.entries {
             let replica = replicas.get_mut(id.replica);
-            let (end, mut start, mut leaf) =
-                (pieces[*number as usize].end().seq, id.seq, leaves[*number as usize]);
+            let (end, mut start, mut leaf) = (
+                pieces[*number as usize].end().seq,
+                id.seq,
+                leaves[*number as usize],
+            );
             while start < end {
                 // A piece that goes on in the next leaf has the last span of this one.
                 let last = tree.leaf(leaf).spans.last();
-                let last =
-                    last.filter(|last| last.id.replica == id.replica && (start..end).contains(&last.id.seq));
+                let last = last.filter(|last| {
+                    last.id.replica == id.replica && (start..end).contains(&last.id.seq)
+                });
                 let until = last.map_or(end, Span::end);
                 replica.leaves.set(start, until, leaf);
                 (start, leaf) = (until, leaf + 1);
@@ -95,9 +124,14 @@ impl ById {
 fn sort(entries: &mut Vec<Entry>) {
     let key = |entry: &Entry| u64::from(entry.id.replica) << 32 | u64::from(entry.id.seq);
     let first = entries.first().map_or(0, key);
-    let varied = entries.iter().fold(0, |varied, entry| varied | (key(entry) ^ first));
+    let varied = entries
+        .iter()
+        .fold(0, |varied, entry| varied | (key(entry) ^ first));
     let mut sorted = entries.clone();
-    for shift in (0..64).step_by(8).filter(|shift| varied >> shift & 0xff != 0) {
+    for shift in (0..64)
+        .step_by(8)
+        .filter(|shift| varied >> shift & 0xff != 0)
+    {
         let digit = |entry: &Entry| (key(entry) >> shift & 0xff) as usize;
         let mut places = [0; 256];
         for entry in &*entries {

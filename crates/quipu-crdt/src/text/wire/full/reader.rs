@@ -23,8 +23,19 @@ pub(in super::super) fn read(first: u8, input: &mut Input<'_>) -> Result<Sequenc
     for (column, (_, most_ratio)) in all.iter_mut().zip(Columns::default().in_order()) {
         *column = columns::read(most_ratio, input)?;
     }
-    let [kinds, pops, lengths, numbers, rights, named, visible, kept, text, deleted_text, pending] =
-        all.each_ref().map(|column| &**column);
+    let [
+        kinds,
+        pops,
+        lengths,
+        numbers,
+        rights,
+        named,
+        visible,
+        kept,
+        text,
+        deleted_text,
+        pending,
+    ] = all.each_ref().map(|column| &**column);
     let inputs = [pops, lengths, numbers, rights, named].map(Input::new);
     let pieces = read_pieces(kinds, inputs, ids.len())?;
     let by_id = ById::of(&pieces.all)?;
@@ -78,16 +89,38 @@ fn read_pieces(kinds: &[u8], inputs: [Input<'_>; 5], replicas: usize) -> Result<
     };
     pieces.all.push(Piece::START);
     pieces.rights.push(Holder::None);
-    let mut reader =
-        Reader { pops, lengths, numbers, rights, named, replicas, stack: Vec::from([0]), pieces };
+    let mut reader = Reader {
+        pops,
+        lengths,
+        numbers,
+        rights,
+        named,
+        replicas,
+        stack: Vec::from([0]),
+        pieces,
+    };
     for (here, kind) in (1..=u32::MAX).zip(kinds) {
         reader.read(*kind, here)?;
     }
-    let Reader { pops, lengths, numbers, rights, named, mut pieces, .. } = reader;
-    [pops, lengths, numbers, rights, named].iter().try_for_each(Input::finish)?;
+    let Reader {
+        pops,
+        lengths,
+        numbers,
+        rights,
+        named,
+        mut pieces,
+        ..
+    } = reader;
+    [pops, lengths, numbers, rights, named]
+        .iter()
+        .try_for_each(Input::finish)?;
     for (index, right) in pieces.rights.iter().enumerate() {
         if let Holder::Ahead(ahead) = right {
-            pieces.all[index].right = pieces.all.get(*ahead as usize).ok_or(Malformed::NoOrigin)?.id;
+            pieces.all[index].right = pieces
+                .all
+                .get(*ahead as usize)
+                .ok_or(Malformed::NoOrigin)?
+                .id;
         }
     }
     Ok(pieces)
@@ -113,8 +146,16 @@ impl Reader<'_> {
         let mut left = None;
         if continues || kind & kind::LEFT_NAMED == 0 {
             let few = kind >> 4;
-            let count = if few == kind::MANY_POPS { self.pops.size()? } else { usize::from(few) };
-            let depth = self.stack.len().checked_sub(count).filter(|depth| *depth > 0);
+            let count = if few == kind::MANY_POPS {
+                self.pops.size()?
+            } else {
+                usize::from(few)
+            };
+            let depth = self
+                .stack
+                .len()
+                .checked_sub(count)
+                .filter(|depth| *depth > 0);
             self.stack.truncate(depth.ok_or(Malformed::NoOrigin)?);
         } else {
             if kind >> 4 != 0 || kind & kind::RIGHT == kind::RIGHT_SAME {
@@ -125,7 +166,12 @@ impl Reader<'_> {
         }
         let number = self.stack[self.stack.len() - 1] as usize;
         let (top, mut holder) = (self.pieces.all[number], self.pieces.rights[number]);
-        let mut piece = Piece { id: top.end(), chars, left: left.unwrap_or(top.last()), right: top.right };
+        let mut piece = Piece {
+            id: top.end(),
+            chars,
+            left: left.unwrap_or(top.last()),
+            right: top.right,
+        };
         if continues {
             if top.id.is_edge() {
                 return Err(Malformed::NoOrigin);
@@ -157,30 +203,50 @@ impl Reader<'_> {
     fn right(&mut self, kind: u8, here: u32) -> Result<(Local, Holder), Malformed> {
         match kind & kind::RIGHT {
             kind::RIGHT_BELOW => {
-                let below = self.stack.iter().nth_back(self.rights.size()?).filter(|below| **below > 0);
+                let below = self
+                    .stack
+                    .iter()
+                    .nth_back(self.rights.size()?)
+                    .filter(|below| **below > 0);
                 let below = *below.ok_or(Malformed::NoOrigin)?;
                 Ok((self.pieces.all[below as usize].end(), Holder::Next(below)))
             }
             kind::RIGHT_AHEAD => {
-                let ahead = here.checked_add(self.rights.small()?).ok_or(Malformed::NoOrigin)?;
+                let ahead = here
+                    .checked_add(self.rights.small()?)
+                    .ok_or(Malformed::NoOrigin)?;
                 Ok((Local::EDGE, Holder::Ahead(ahead)))
             }
             _ => {
                 let name = self.name()?;
-                Ok((name, if name.is_edge() { Holder::None } else { Holder::Any }))
+                Ok((
+                    name,
+                    if name.is_edge() {
+                        Holder::None
+                    } else {
+                        Holder::Any
+                    },
+                ))
             }
         }
     }
 
     fn name(&mut self) -> Result<Local, Malformed> {
         match self.named.small()?.checked_sub(1) {
-            Some(number) => Ok(Local { replica: self.replica(number)?, seq: self.named.small()? }),
+            Some(number) => Ok(Local {
+                replica: self.replica(number)?,
+                seq: self.named.small()?,
+            }),
             None => Ok(Local::EDGE),
         }
     }
 
     fn replica(&self, number: u32) -> Result<u32, Malformed> {
-        if (number as usize) < self.replicas { Ok(number) } else { Err(Malformed::NoSuchReplica) }
+        if (number as usize) < self.replicas {
+            Ok(number)
+        } else {
+            Err(Malformed::NoSuchReplica)
+        }
     }
 }
 
@@ -194,7 +260,11 @@ struct Contents<'a> {
 
 impl Contents<'_> {
     /// Builds the tree. Also returns the leaf in which each piece begins.
-    fn fill(mut self, pieces: &[Piece], replicas: &mut Replicas) -> Result<(Tree, Vec<u32>), Malformed> {
+    fn fill(
+        mut self,
+        pieces: &[Piece],
+        replicas: &mut Replicas,
+    ) -> Result<(Tree, Vec<u32>), Malformed> {
         let mut tree = Builder::default();
         let mut leaves = Vec::with_capacity(pieces.len());
         leaves.push(0);
@@ -202,12 +272,17 @@ impl Contents<'_> {
         for piece in &pieces[1..] {
             let mut from = 0;
             while from < piece.chars {
-                let (is_visible, mut count) = self.visible.take((piece.chars - from).min(MOST_CHARS))?;
+                let (is_visible, mut count) =
+                    self.visible.take((piece.chars - from).min(MOST_CHARS))?;
                 let mut has_text = true;
                 if !is_visible {
                     (has_text, count) = self.kept.take_again(&mut self.visible, count)?;
                 }
-                let column = if is_visible { &mut self.text } else { &mut self.deleted_text };
+                let column = if is_visible {
+                    &mut self.text
+                } else {
+                    &mut self.deleted_text
+                };
                 let bytes = match (has_text, ascii) {
                     (false, _) => 0,
                     (true, true) => count as usize,
@@ -215,17 +290,38 @@ impl Contents<'_> {
                 };
                 let (slice, rest) = column.split_at_checked(bytes).ok_or(Malformed::BadText)?;
                 *column = rest;
-                let size =
-                    if ascii { Measure { chars: bytes, utf16: bytes, bytes } } else { Measure::of(slice) };
+                let size = if ascii {
+                    Measure {
+                        chars: bytes,
+                        utf16: bytes,
+                        bytes,
+                    }
+                } else {
+                    Measure::of(slice)
+                };
                 if has_text && size.chars != count as usize {
                     return Err(Malformed::BadText);
                 }
-                let id = Local { seq: piece.id.seq + from, ..piece.id };
+                let id = Local {
+                    seq: piece.id.seq + from,
+                    ..piece.id
+                };
                 let leaf = tree.push(Span {
                     id,
-                    left: if from == 0 { piece.left } else { Local { seq: id.seq - 1, ..id } },
+                    left: if from == 0 {
+                        piece.left
+                    } else {
+                        Local {
+                            seq: id.seq - 1,
+                            ..id
+                        }
+                    },
                     right: piece.right,
-                    text: if has_text { replicas.keep(id.replica, slice) } else { Span::DROPPED },
+                    text: if has_text {
+                        replicas.keep(id.replica, slice)
+                    } else {
+                        Span::DROPPED
+                    },
                     chars: count,
                     utf16: narrow(size.utf16),
                     bytes: narrow(size.bytes),
@@ -261,7 +357,12 @@ struct Alternating<'a> {
 
 impl<'a> Alternating<'a> {
     fn new(column: &'a [u8]) -> Self {
-        Self { input: Input::new(column), is: false, left: 0, all: column.is_empty() }
+        Self {
+            input: Input::new(column),
+            is: false,
+            left: 0,
+            all: column.is_empty(),
+        }
     }
 
     /// Returns whether the next characters have the property, and their number, at most `most`.
@@ -287,19 +388,37 @@ impl<'a> Alternating<'a> {
     }
 
     fn finish(&self) -> Result<(), Malformed> {
-        if self.left == 0 { self.input.finish() } else { Err(Malformed::BadRange) }
+        if self.left == 0 {
+            self.input.finish()
+        } else {
+            Err(Malformed::BadRange)
+        }
     }
 }
 
-fn read_pending(sequence: &mut Sequence, ids: &[ReplicaId], input: &mut Input<'_>) -> Result<(), Malformed> {
+fn read_pending(
+    sequence: &mut Sequence,
+    ids: &[ReplicaId],
+    input: &mut Input<'_>,
+) -> Result<(), Malformed> {
     if input.is_empty() {
         return Ok(());
     }
     let mut deleted = Vec::new();
     for _ in 0..input.number()? {
-        let Id { replica, seq: start } = read_id(ids, input)?;
-        let end = start.checked_add(input.small()?).filter(|end| *end > start).ok_or(Malformed::BadRange)?;
-        deleted.push(IdRange { replica, start, end });
+        let Id {
+            replica,
+            seq: start,
+        } = read_id(ids, input)?;
+        let end = start
+            .checked_add(input.small()?)
+            .filter(|end| *end > start)
+            .ok_or(Malformed::BadRange)?;
+        deleted.push(IdRange {
+            replica,
+            start,
+            end,
+        });
     }
     let mut log = Log::default();
     for range in in_order(deleted)?.as_slice() {
@@ -310,7 +429,11 @@ fn read_pending(sequence: &mut Sequence, ids: &[ReplicaId], input: &mut Input<'_
         if sequence.knows(run.id, run.end()) != (false, run.end()) {
             return Err(Malformed::Twice);
         }
-        let range = IdRange { replica: run.id.replica, start: run.id.seq, end: run.end() };
+        let range = IdRange {
+            replica: run.id.replica,
+            start: run.id.seq,
+            end: run.end(),
+        };
         if run.text.is_none() && !sequence.deletes_all(range) {
             return Err(Malformed::TextLost);
         }
@@ -325,8 +448,16 @@ fn read_run(ids: &[ReplicaId], input: &mut Input<'_>) -> Result<Run, Malformed> 
         return Err(Malformed::UnknownForm);
     }
     let id = read_id(ids, input)?;
-    let left = if flags & 1 == 0 { None } else { Some(read_id(ids, input)?) };
-    let right = if flags & 2 == 0 { None } else { Some(read_id(ids, input)?) };
+    let left = if flags & 1 == 0 {
+        None
+    } else {
+        Some(read_id(ids, input)?)
+    };
+    let right = if flags & 2 == 0 {
+        None
+    } else {
+        Some(read_id(ids, input)?)
+    };
     let size = input.small()?;
     let (mut text, mut chars) = (None, size);
     if flags & 4 == 0 {
@@ -337,12 +468,22 @@ fn read_run(ids: &[ReplicaId], input: &mut Input<'_>) -> Result<Run, Malformed> 
         chars = narrow(Measure::of(slice).chars);
         text = Some(slice);
     }
-    little::check_run(Part { id, left, right, chars, text })
+    little::check_run(Part {
+        id,
+        left,
+        right,
+        chars,
+        text,
+    })
 }
 
 /// Reads an id. The replica is an index into the list.
 fn read_id(ids: &[ReplicaId], input: &mut Input<'_>) -> Result<Id, Malformed> {
     let replica = *ids.get(input.size()?).ok_or(Malformed::NoSuchReplica)?;
     let seq = input.small()?;
-    if seq == 0 { Err(Malformed::BadNumber) } else { Ok(Id { replica, seq }) }
+    if seq == 0 {
+        Err(Malformed::BadNumber)
+    } else {
+        Ok(Id { replica, seq })
+    }
 }

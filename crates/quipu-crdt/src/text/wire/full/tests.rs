@@ -31,7 +31,14 @@ impl Form {
     /// The text "ab" typed by m, with "x" typed in between by n.
     fn simple() -> Self {
         Self::default()
-            .with(KINDS, &[kind::REPLICA, kind::REPLICA | kind::RIGHT_BELOW, 1 << 4 | kind::CONTINUES])
+            .with(
+                KINDS,
+                &[
+                    kind::REPLICA,
+                    kind::REPLICA | kind::RIGHT_BELOW,
+                    1 << 4 | kind::CONTINUES,
+                ],
+            )
             .with(LENGTHS, &[1, 1, 1])
             .with(NUMBERS, &[0, 1])
             .with(RIGHTS, &[0])
@@ -41,8 +48,13 @@ impl Form {
 
     /// The text "abcd" typed by m and deleted.
     fn deleted() -> Self {
-        let form = Self::default().with(KINDS, &[kind::REPLICA]).with(LENGTHS, &[4]).with(NUMBERS, &[0]);
-        form.with(NAMED, &[0]).with(VISIBLE, &[0, 4]).with(DELETED_TEXT, b"abcd")
+        let form = Self::default()
+            .with(KINDS, &[kind::REPLICA])
+            .with(LENGTHS, &[4])
+            .with(NUMBERS, &[0]);
+        form.with(NAMED, &[0])
+            .with(VISIBLE, &[0, 4])
+            .with(DELETED_TEXT, b"abcd")
     }
 
     fn with(mut self, column: usize, bytes: &[u8]) -> Self {
@@ -73,35 +85,77 @@ fn shown(sequence: &Sequence) -> String {
 
 /// Each span: its characters, and whether it is visible and has a text.
 fn spans(sequence: &Sequence) -> Vec<(u32, bool, bool)> {
-    sequence.tree.iter().map(|span| (span.chars, !span.deleted, span.text != Span::DROPPED)).collect()
+    sequence
+        .tree
+        .iter()
+        .map(|span| (span.chars, !span.deleted, span.text != Span::DROPPED))
+        .collect()
 }
 
 #[test]
 fn a_document_is_these_columns() {
     let deleted = Form::deleted;
-    let waiting = [1, 0, 9, 2, 2, 1, 1, 5, 1, 4, 1, b'y', 3, 1, 7, 0, 7, 1, 4, 1, b'z'];
+    let waiting = [
+        1, 0, 9, 2, 2, 1, 1, 5, 1, 4, 1, b'y', 3, 1, 7, 0, 7, 1, 4, 1, b'z',
+    ];
     let dropped = [1, 1, 5, 2, 1, 7, 1, 5, 1, 4, 0, 2, 2];
     for (form, text) in [
         (Form::simple(), "axb"),
         (Form::simple().with(TEXT, "éx日".as_bytes()), "éx日"),
-        (Form::simple().with(VISIBLE, &[1, 1, 1]).with(TEXT, b"ab").with(DELETED_TEXT, b"x"), "ab"),
-        (Form::simple().with(VISIBLE, &[1, 1, 1]).with(TEXT, b"ab").with(DELETED_TEXT, "é".as_bytes()), "ab"),
+        (
+            Form::simple()
+                .with(VISIBLE, &[1, 1, 1])
+                .with(TEXT, b"ab")
+                .with(DELETED_TEXT, b"x"),
+            "ab",
+        ),
+        (
+            Form::simple()
+                .with(VISIBLE, &[1, 1, 1])
+                .with(TEXT, b"ab")
+                .with(DELETED_TEXT, "é".as_bytes()),
+            "ab",
+        ),
         (Form::simple().with(PENDING, &waiting), "axb"),
         (Form::simple().with(PENDING, &dropped), "axb"),
         (deleted(), ""),
-        (deleted().with(KEPT, &[1, 2, 1]).with(DELETED_TEXT, b"ad"), ""),
+        (
+            deleted().with(KEPT, &[1, 2, 1]).with(DELETED_TEXT, b"ad"),
+            "",
+        ),
         (deleted().with(KEPT, &[0, 4]).with(DELETED_TEXT, b""), ""),
-        (deleted().with(VISIBLE, &[1, 2, 1]).with(TEXT, b"ad").with(DELETED_TEXT, b"bc"), "ad"),
-        (deleted().with(VISIBLE, &[0, 2, 2]).with(TEXT, b"cd").with(DELETED_TEXT, b"ab"), "cd"),
+        (
+            deleted()
+                .with(VISIBLE, &[1, 2, 1])
+                .with(TEXT, b"ad")
+                .with(DELETED_TEXT, b"bc"),
+            "ad",
+        ),
+        (
+            deleted()
+                .with(VISIBLE, &[0, 2, 2])
+                .with(TEXT, b"cd")
+                .with(DELETED_TEXT, b"ab"),
+            "cd",
+        ),
     ] {
-        let sequence = form.read().unwrap_or_else(|error| panic!("{:?}: {error}", form.0));
+        let sequence = form
+            .read()
+            .unwrap_or_else(|error| panic!("{:?}: {error}", form.0));
         assert_eq!(shown(&sequence), text);
         let mut written = Vec::new();
         write(&sequence, columns::write, &mut written);
         assert_eq!(written, form.bytes());
     }
-    let kept = deleted().with(KEPT, &[1, 2, 1]).with(DELETED_TEXT, b"ad").read().expect("well formed");
-    assert_eq!(spans(&kept), [(1, false, true), (2, false, false), (1, false, true)]);
+    let kept = deleted()
+        .with(KEPT, &[1, 2, 1])
+        .with(DELETED_TEXT, b"ad")
+        .read()
+        .expect("well formed");
+    assert_eq!(
+        spans(&kept),
+        [(1, false, true), (2, false, false), (1, false, true)]
+    );
 }
 
 /// The same document may have longer encodings.
@@ -113,11 +167,23 @@ fn what_follows_may_be_named() {
     let all_named = named | kind::LEFT_NAMED;
     let last = 1 << 4 | kind::CONTINUES;
     for form in [
-        Form::simple().with(KINDS, &[1, between, last]).with(RIGHTS, &[1]),
-        Form::simple().with(KINDS, &[1, named, last]).with(RIGHTS, &[]).with(NAMED, &[0, 1, 1, 2]),
-        Form::simple().with(KINDS, &[1, all_named, last]).with(RIGHTS, &[]).with(NAMED, &[0, 1, 1, 1, 1, 2]),
-        Form::simple().with(KINDS, &[1, 5, 1 << 4]).with(NUMBERS, &[0, 1, 0]),
-        Form::simple().with(KINDS, &[1, 5, kind::MANY_POPS << 4 | kind::CONTINUES]).with(POPS, &[1]),
+        Form::simple()
+            .with(KINDS, &[1, between, last])
+            .with(RIGHTS, &[1]),
+        Form::simple()
+            .with(KINDS, &[1, named, last])
+            .with(RIGHTS, &[])
+            .with(NAMED, &[0, 1, 1, 2]),
+        Form::simple()
+            .with(KINDS, &[1, all_named, last])
+            .with(RIGHTS, &[])
+            .with(NAMED, &[0, 1, 1, 1, 1, 2]),
+        Form::simple()
+            .with(KINDS, &[1, 5, 1 << 4])
+            .with(NUMBERS, &[0, 1, 0]),
+        Form::simple()
+            .with(KINDS, &[1, 5, kind::MANY_POPS << 4 | kind::CONTINUES])
+            .with(POPS, &[1]),
     ] {
         assert_eq!(form.read().as_ref(), Ok(&simple), "{:?}", form.0);
     }
@@ -126,18 +192,31 @@ fn what_follows_may_be_named() {
 #[test]
 fn pieces_are_refused_for_what_is_wrong_with_them() {
     let simple = Form::simple;
-    let kinds = |first: u8, second: u8| simple().with(KINDS, &[first, second, 1 << 4 | kind::CONTINUES]);
+    let kinds =
+        |first: u8, second: u8| simple().with(KINDS, &[first, second, 1 << 4 | kind::CONTINUES]);
     let named = |names: &[u8]| {
-        kinds(1, kind::REPLICA | kind::RIGHT_NAMED).with(RIGHTS, &[]).with(NAMED, &[&[0, 1], names].concat())
+        kinds(1, kind::REPLICA | kind::RIGHT_NAMED)
+            .with(RIGHTS, &[])
+            .with(NAMED, &[&[0, 1], names].concat())
     };
     let both_named = |left: &[u8], right: &[u8]| {
         let kind = kind::REPLICA | kind::LEFT_NAMED | kind::RIGHT_NAMED;
-        kinds(1, kind).with(RIGHTS, &[]).with(NAMED, &[&[0], left, &[1], right].concat())
+        kinds(1, kind)
+            .with(RIGHTS, &[])
+            .with(NAMED, &[&[0], left, &[1], right].concat())
     };
     let ahead = |by: &[u8]| kinds(1, kind::REPLICA | kind::RIGHT_AHEAD).with(RIGHTS, by);
     // "a", "x" before "c", "c", and "y" with the right origin of "x", but after "c".
     let inherited = Form::default()
-        .with(KINDS, &[1, kind::REPLICA | kind::RIGHT_AHEAD, kind::RIGHT_NAMED, 1 << 4])
+        .with(
+            KINDS,
+            &[
+                1,
+                kind::REPLICA | kind::RIGHT_AHEAD,
+                kind::RIGHT_NAMED,
+                1 << 4,
+            ],
+        )
         .with(LENGTHS, &[1, 1, 1, 1])
         .with(NUMBERS, &[0, 1, 0, 2])
         .with(RIGHTS, &[1])
@@ -150,17 +229,26 @@ fn pieces_are_refused_for_what_is_wrong_with_them() {
         (kinds(0xf1, 5), Malformed::Truncated),
         (kinds(0xf1, 5).with(POPS, &[1]), Malformed::NoOrigin),
         (simple().with(POPS, &[1]), Malformed::Trailing),
-        (kinds(1, 0x10 | kind::LEFT_NAMED | kind::RIGHT_BELOW), Malformed::UnknownForm),
+        (
+            kinds(1, 0x10 | kind::LEFT_NAMED | kind::RIGHT_BELOW),
+            Malformed::UnknownForm,
+        ),
         (kinds(1, kind::LEFT_NAMED), Malformed::UnknownForm),
         (kinds(kind::CONTINUES, 5), Malformed::NoOrigin),
         (kinds(0, 5), Malformed::NoSuchReplica),
         (simple().with(NAMED, &[0, 2]), Malformed::NoSuchReplica),
-        (simple().with(NAMED, &[&[0], &most[..]].concat()), Malformed::NoSuchReplica),
+        (
+            simple().with(NAMED, &[&[0], &most[..]].concat()),
+            Malformed::NoSuchReplica,
+        ),
         (simple().with(NAMED, &[0, 1, 1]), Malformed::Trailing),
         (simple().with(LENGTHS, &[1, 0, 1]), Malformed::BadRange),
         (simple().with(LENGTHS, &[1, 1]), Malformed::Truncated),
         (simple().with(LENGTHS, &[1, 1, 1, 1]), Malformed::Trailing),
-        (simple().with(LENGTHS, &[&[1], &most[..], &[1]].concat()), Malformed::BadRange),
+        (
+            simple().with(LENGTHS, &[&[1], &most[..], &[1]].concat()),
+            Malformed::BadRange,
+        ),
         (simple().with(NUMBERS, &[1, 1]), Malformed::BadRange),
         (simple().with(NUMBERS, &[0, 1, 1]), Malformed::Trailing),
         (simple().with(RIGHTS, &[1]), Malformed::NoOrigin),
@@ -181,22 +269,38 @@ fn pieces_are_refused_for_what_is_wrong_with_them() {
         (both_named(&[2, 1], &[1, 2]), Malformed::Misplaced),
         (both_named(&[2, 2], &[1, 2]), Malformed::NoOrigin),
         (both_named(&[3, 1], &[1, 2]), Malformed::NoSuchReplica),
-        (simple().with(KINDS, &[1, 5, 1 << 4]).with(NUMBERS, &[0, 1, 1]), Malformed::Twice),
         (
-            simple().with(LENGTHS, &[2, 1, 1]).with(KINDS, &[1, 5, 1 << 4]).with(NUMBERS, &[0, 1, 1]),
+            simple()
+                .with(KINDS, &[1, 5, 1 << 4])
+                .with(NUMBERS, &[0, 1, 1]),
+            Malformed::Twice,
+        ),
+        (
+            simple()
+                .with(LENGTHS, &[2, 1, 1])
+                .with(KINDS, &[1, 5, 1 << 4])
+                .with(NUMBERS, &[0, 1, 1]),
             Malformed::Twice,
         ),
     ] {
         assert_eq!(form.read().err(), Some(error), "{:?}", form.0);
     }
     let bytes = simple().bytes();
-    assert_eq!(read(little::FULL | 2, &mut Input::new(&bytes[1..])).err(), Some(Malformed::UnknownForm));
+    assert_eq!(
+        read(little::FULL | 2, &mut Input::new(&bytes[1..])).err(),
+        Some(Malformed::UnknownForm)
+    );
 }
 
 #[test]
 fn contents_are_refused_that_are_not_those_of_the_pieces() {
     let simple = Form::simple;
-    let deleted = || simple().with(VISIBLE, &[0, 3]).with(TEXT, b"").with(DELETED_TEXT, b"axb");
+    let deleted = || {
+        simple()
+            .with(VISIBLE, &[0, 3])
+            .with(TEXT, b"")
+            .with(DELETED_TEXT, b"axb")
+    };
     assert!(deleted().read().is_ok());
     for (form, error) in [
         (simple().with(TEXT, b"ax"), Malformed::BadText),
@@ -209,7 +313,10 @@ fn contents_are_refused_that_are_not_those_of_the_pieces() {
         (simple().with(VISIBLE, &[4]), Malformed::BadRange),
         (simple().with(VISIBLE, &[3, 0]), Malformed::Trailing),
         (simple().with(KEPT, &[1]), Malformed::Trailing),
-        (deleted().with(KEPT, &[1, 1]).with(DELETED_TEXT, b"a"), Malformed::Truncated),
+        (
+            deleted().with(KEPT, &[1, 1]).with(DELETED_TEXT, b"a"),
+            Malformed::Truncated,
+        ),
         (deleted().with(KEPT, &[4]), Malformed::BadRange),
         (deleted().with(DELETED_TEXT, b"ax"), Malformed::BadText),
         (deleted().with(DELETED_TEXT, b"axbc"), Malformed::BadText),
@@ -232,16 +339,34 @@ fn what_waits_is_refused_for_what_is_wrong_with_it() {
         (pending(&[&[2, 0, 9, 2, 0, 11, 1, 0]]), Malformed::Twice),
         (pending(&[&[1, 0, 9, 1]]), Malformed::Truncated),
         (pending(&[&[1, 0, 9, 1, 0, 0]]), Malformed::Trailing),
-        (pending(&[&[0, 1, 8, 1, 5, 1, b'y']]), Malformed::UnknownForm),
+        (
+            pending(&[&[0, 1, 8, 1, 5, 1, b'y']]),
+            Malformed::UnknownForm,
+        ),
         (pending(&[&[0, 1, 0, 0, 1, 1, b'y']]), Malformed::Twice),
         (pending(&[&[0, 2], &run, &run]), Malformed::Twice),
-        (pending(&[&[0, 2], &run, &[1, 1, 6, 1, 4, 1, b'y']]), Malformed::Twice),
-        (pending(&[&[0, 2], &run, &[1, 1, 3, 1, 2, 3, b'a', b'b', b'c']]), Malformed::Twice),
+        (
+            pending(&[&[0, 2], &run, &[1, 1, 6, 1, 4, 1, b'y']]),
+            Malformed::Twice,
+        ),
+        (
+            pending(&[&[0, 2], &run, &[1, 1, 3, 1, 2, 3, b'a', b'b', b'c']]),
+            Malformed::Twice,
+        ),
         (pending(&[&[0, 1, 5, 1, 5, 1, 4, 2]]), Malformed::TextLost),
-        (pending(&[&[1, 1, 5, 1, 1, 5, 1, 5, 1, 4, 2]]), Malformed::TextLost),
+        (
+            pending(&[&[1, 1, 5, 1, 1, 5, 1, 5, 1, 4, 2]]),
+            Malformed::TextLost,
+        ),
         (pending(&[&[0, 1, 1, 1, 5, 1, 4, 0]]), Malformed::BadRange),
-        (pending(&[&[0, 1, 1, 1, 5, 1, 4, 1, 0xff]]), Malformed::BadText),
-        (pending(&[&[0, 1, 1, 1, 5, 1, 5, 1, b'y']]), Malformed::Misplaced),
+        (
+            pending(&[&[0, 1, 1, 1, 5, 1, 4, 1, 0xff]]),
+            Malformed::BadText,
+        ),
+        (
+            pending(&[&[0, 1, 1, 1, 5, 1, 5, 1, b'y']]),
+            Malformed::Misplaced,
+        ),
     ] {
         assert_eq!(form.read().err(), Some(error), "{:?}", form.0[PENDING]);
     }
@@ -259,20 +384,27 @@ fn what_waits_is_not_longer_than_a_span() {
     // Zeros take no memory until they are written to.
     let mut much = vec![0; bytes.len() + size];
     much[..bytes.len()].copy_from_slice(&bytes);
-    assert_eq!(read(much[0], &mut Input::new(&much[1..])).err(), Some(Malformed::BadText));
+    assert_eq!(
+        read(much[0], &mut Input::new(&much[1..])).err(),
+        Some(Malformed::BadText)
+    );
 }
 
 /// Two replicas type in turns. A third one, which has seen only the first character, types after it.
 fn after_a_tower(pops: usize) -> Text {
     let who = |name| ReplicaId::new(NodeName::new(name), 1);
     let mut text = Text::default();
-    text.insert(who("m"), Offset::Chars(0), "a").expect("at the start");
+    text.insert(who("m"), Offset::Chars(0), "a")
+        .expect("at the start");
     let mut early = text.clone();
     for number in 0..pops {
         let name = ["n", "m"][number % 2];
-        text.insert(who(name), Offset::Chars(number + 1), "b").expect("at the end");
+        text.insert(who(name), Offset::Chars(number + 1), "b")
+            .expect("at the end");
     }
-    let late = early.insert(who("o"), Offset::Chars(1), "c").expect("at the end");
+    let late = early
+        .insert(who("o"), Offset::Chars(1), "c")
+        .expect("at the end");
     text.joined(&late)
 }
 
@@ -283,7 +415,11 @@ fn far_down_the_stack_is_a_number_and_farther_is_a_name() {
         (15, 15 << 4 | kind::REPLICA, vec![15]),
         (16, 15 << 4 | kind::REPLICA, vec![16]),
         (199, 15 << 4 | kind::REPLICA, vec![0xc7, 1]),
-        (200, kind::LEFT_NAMED | kind::REPLICA | kind::RIGHT_NAMED, vec![]),
+        (
+            200,
+            kind::LEFT_NAMED | kind::REPLICA | kind::RIGHT_NAMED,
+            vec![],
+        ),
     ] {
         let text = after_a_tower(pops);
         let mut bytes = Vec::new();
@@ -291,8 +427,16 @@ fn far_down_the_stack_is_a_number_and_farther_is_a_name() {
         let mut input = Input::new(&bytes[1..]);
         input.replicas().expect("well formed");
         let columns = [(); COLUMNS].map(|()| columns::read(16, &mut input).expect("well formed"));
-        assert_eq!((columns[KINDS].last(), &*columns[POPS]), (Some(&kind), &column[..]), "{pops}");
+        assert_eq!(
+            (columns[KINDS].last(), &*columns[POPS]),
+            (Some(&kind), &column[..]),
+            "{pops}"
+        );
         let back = read(bytes[0], &mut Input::new(&bytes[1..])).expect("well formed");
-        assert!(Text { known: Known::Much(back.into()) } == text);
+        assert!(
+            Text {
+                known: Known::Much(back.into())
+            } == text
+        );
     }
 }

@@ -34,12 +34,19 @@ pub(in super::super) fn write(
         // A reader accepts only pieces that are between their origins. These are written as unplaced runs,
         // which find their places anew.
         let deleted = Ranges::of(sequence.deleted().collect());
-        write_unplaced(deleted.as_slice(), &sequence.runs(), &replicas, &mut columns.pending);
+        write_unplaced(
+            deleted.as_slice(),
+            &sequence.runs(),
+            &replicas,
+            &mut columns.pending,
+        );
     } else {
         write_pieces(&Pieces::of(sequence, &places), &mut columns);
         write_contents(sequence, &mut columns);
-        let (deleted, runs): (Vec<_>, Vec<_>) =
-            (sequence.pending.deleted().collect(), sequence.pending.runs().cloned().collect());
+        let (deleted, runs): (Vec<_>, Vec<_>) = (
+            sequence.pending.deleted().collect(),
+            sequence.pending.runs().cloned().collect(),
+        );
         write_unplaced(&deleted, &runs, &replicas, &mut columns.pending);
     }
     for (column, most_ratio) in columns.in_order() {
@@ -52,7 +59,12 @@ fn replicas(sequence: &Sequence) -> Vec<ReplicaId> {
     let mut all: BTreeSet<ReplicaId> = BTreeSet::new();
     all.extend(sequence.replicas.in_order().map(|(_, replica)| replica.id));
     for run in sequence.pending.runs() {
-        all.extend([run.left(), run.right()].into_iter().flatten().map(|id| id.replica));
+        all.extend(
+            [run.left(), run.right()]
+                .into_iter()
+                .flatten()
+                .map(|id| id.replica),
+        );
     }
     all.into_iter().collect()
 }
@@ -71,21 +83,37 @@ impl<'a> Pieces<'a> {
     /// Collects the pieces. `places` is the place of each replica in the list.
     fn of(sequence: &'a Sequence, places: &[u32]) -> Self {
         let renumbered = |id: Local| {
-            if id.is_edge() { id } else { Local { replica: places[id.replica as usize], seq: id.seq } }
+            if id.is_edge() {
+                id
+            } else {
+                Local {
+                    replica: places[id.replica as usize],
+                    seq: id.seq,
+                }
+            }
         };
         let mut numbers = vec![0; places.iter().max().map_or(0, |last| *last as usize + 1)];
         for (number, place) in (0..).zip(places) {
             numbers[*place as usize] = number;
         }
-        let mut pieces = Self { sequence, all: Vec::new(), before_leaf: Vec::new(), numbers };
+        let mut pieces = Self {
+            sequence,
+            all: Vec::new(),
+            before_leaf: Vec::new(),
+            numbers,
+        };
         let mut before: Option<&Span> = None;
         for leaf in sequence.tree.leaves_in_order() {
             let at = leaf as usize;
-            pieces.before_leaf.resize(pieces.before_leaf.len().max(at + 1), 0);
+            pieces
+                .before_leaf
+                .resize(pieces.before_leaf.len().max(at + 1), 0);
             pieces.before_leaf[at] = pieces.all.len();
             for span in &sequence.tree.leaf(leaf).spans {
                 match (before, pieces.all.last_mut()) {
-                    (Some(before), Some(piece)) if before.runs_on_in(span) => piece.chars += span.chars,
+                    (Some(before), Some(piece)) if before.runs_on_in(span) => {
+                        piece.chars += span.chars
+                    }
                     _ => pieces.all.push(Piece {
                         id: renumbered(span.id),
                         chars: span.chars,
@@ -106,7 +134,10 @@ impl<'a> Pieces<'a> {
             return Some(near);
         }
         let number = *self.numbers.get(id.replica as usize)?;
-        let leaf = self.sequence.replicas.leaf_of(Local { replica: number, seq: id.seq })?;
+        let leaf = self.sequence.replicas.leaf_of(Local {
+            replica: number,
+            seq: id.seq,
+        })?;
         let first = self.before_leaf[leaf as usize];
         let within = self.all[first..].iter().take(LEAF).position(begins)?;
         (first + within).checked_sub(here)
@@ -120,7 +151,11 @@ fn write_pieces(pieces: &Pieces<'_>, to: &mut Columns) {
         let below = if piece.left.is_edge() {
             Some(stack.len() - 1)
         } else {
-            stack.iter().rev().take(REACH).position(|below| below.last() == piece.left)
+            stack
+                .iter()
+                .rev()
+                .take(REACH)
+                .position(|below| below.last() == piece.left)
         };
         let mut kind = kind::LEFT_NAMED;
         if let Some(pops) = below {
@@ -144,7 +179,13 @@ fn write_pieces(pieces: &Pieces<'_>, to: &mut Columns) {
             number(u64::from(piece.id.replica), &mut to.named);
         }
         write_near(piece.id.seq, top.end().seq, &mut to.numbers);
-        let depth = || stack.iter().rev().take(REACH).position(|below| below.end() == piece.right);
+        let depth = || {
+            stack
+                .iter()
+                .rev()
+                .take(REACH)
+                .position(|below| below.end() == piece.right)
+        };
         kind |= if below.is_some() && top.right == piece.right {
             kind::RIGHT_SAME
         } else if let Some(depth) = depth() {
@@ -184,7 +225,11 @@ fn write_contents(sequence: &Sequence, to: &mut Columns) {
         if span.deleted {
             kept.add(span.text != Span::DROPPED, span.chars, &mut to.kept);
         }
-        let column = if span.deleted { &mut to.deleted_text } else { &mut to.text };
+        let column = if span.deleted {
+            &mut to.deleted_text
+        } else {
+            &mut to.text
+        };
         column.extend_from_slice(sequence.replicas.text(span).as_bytes());
     }
     visible.finish(&mut to.visible);
@@ -223,7 +268,10 @@ fn write_unplaced(deleted: &[IdRange], runs: &[Run], replicas: &[ReplicaId], to:
     }
     number(deleted.len() as u64, to);
     for range in deleted {
-        let start = Id { replica: range.replica, seq: range.start };
+        let start = Id {
+            replica: range.replica,
+            seq: range.start,
+        };
         name_id(start, replicas, to);
         number(u64::from(range.end - range.start), to);
     }

@@ -11,12 +11,22 @@ const M: [u8; 4] = [1, 1, b'm', 1];
 const MN: [u8; 7] = [2, 1, b'm', 1, 1, b'n', 1];
 
 fn id(name: &str, seq: u32) -> Id {
-    Id { replica: ReplicaId::new(NodeName::new(name), 1), seq }
+    Id {
+        replica: ReplicaId::new(NodeName::new(name), 1),
+        seq,
+    }
 }
 
 fn run(id: Id, left: Option<Id>, right: Option<Id>, text: &str) -> Run {
     let chars = u32::try_from(text.chars().count()).unwrap();
-    Part { id, left, right, chars, text: Some(text) }.to_run()
+    Part {
+        id,
+        left,
+        right,
+        chars,
+        text: Some(text),
+    }
+    .to_run()
 }
 
 fn insertion(run: Run) -> Change {
@@ -24,7 +34,11 @@ fn insertion(run: Run) -> Change {
 }
 
 fn range(name: &str, start: u32, end: u32) -> IdRange {
-    IdRange { replica: id(name, 1).replica, start, end }
+    IdRange {
+        replica: id(name, 1).replica,
+        start,
+        end,
+    }
 }
 
 fn bytes(flags: u8, replicas: &[u8], rest: &[u8]) -> Vec<u8> {
@@ -40,16 +54,38 @@ fn read_all(bytes: &[u8]) -> Result<Change, Malformed> {
 #[test]
 fn each_change_is_these_bytes() {
     let m = |seq| Some(id("m", seq));
-    let dropped = Run { text: None, chars: 3, ..run(id("m", 1), None, None, "") };
+    let dropped = Run {
+        text: None,
+        chars: 3,
+        ..run(id("m", 1), None, None, "")
+    };
     let deletions = |ranges| Change::Delete(Ranges::of(ranges));
     for (change, form) in [
         (Change::default(), bytes(0, &[0], &[])),
-        (insertion(run(id("m", 1), None, None, "ab")), bytes(RUN, &M, &[2, 2, b'a', b'b'])),
-        (insertion(run(id("m", 3), m(2), None, "c")), bytes(RUN | LEFT_OWN, &M, &[6, 1, b'c'])),
-        (insertion(run(id("m", 2), m(1), None, "c")), bytes(RUN | LEFT_OWN, &M, &[4, 1, b'c'])),
-        (insertion(run(id("m", 5), m(2), m(3), "x")), bytes(RUN | LEFT | RIGHT_NEXT, &M, &[10, 5, 1, b'x'])),
-        (insertion(run(id("m", 5), m(6), m(2), "x")), bytes(RUN | LEFT | RIGHT, &M, &[10, 2, 5, 1, b'x'])),
-        (insertion(run(id("m", 5), None, m(1), "x")), bytes(RUN | RIGHT, &M, &[10, 7, 1, b'x'])),
+        (
+            insertion(run(id("m", 1), None, None, "ab")),
+            bytes(RUN, &M, &[2, 2, b'a', b'b']),
+        ),
+        (
+            insertion(run(id("m", 3), m(2), None, "c")),
+            bytes(RUN | LEFT_OWN, &M, &[6, 1, b'c']),
+        ),
+        (
+            insertion(run(id("m", 2), m(1), None, "c")),
+            bytes(RUN | LEFT_OWN, &M, &[4, 1, b'c']),
+        ),
+        (
+            insertion(run(id("m", 5), m(2), m(3), "x")),
+            bytes(RUN | LEFT | RIGHT_NEXT, &M, &[10, 5, 1, b'x']),
+        ),
+        (
+            insertion(run(id("m", 5), m(6), m(2), "x")),
+            bytes(RUN | LEFT | RIGHT, &M, &[10, 2, 5, 1, b'x']),
+        ),
+        (
+            insertion(run(id("m", 5), None, m(1), "x")),
+            bytes(RUN | RIGHT, &M, &[10, 7, 1, b'x']),
+        ),
         (
             insertion(run(id("n", 3), m(2), m(3), "x")),
             bytes(RUN | LEFT | RIGHT_NEXT, &MN, &[1, 6, 0, 1, 1, b'x']),
@@ -63,12 +99,24 @@ fn each_change_is_these_bytes() {
             bytes(RUN | DROPPED | DELETED, &M, &[2, 3, 1, 0, 3]),
         ),
         (
-            Change::new(Some(run(id("m", 4), None, None, "é")), Ranges::One(range("m", 4, 5))),
+            Change::new(
+                Some(run(id("m", 4), None, None, "é")),
+                Ranges::One(range("m", 4, 5)),
+            ),
             bytes(RUN | DELETED, &M, &[8, 2, 0xc3, 0xa9, 1, 0, 1]),
         ),
-        (deletions(vec![range("m", 2, 5)]), bytes(DELETED, &M, &[1, 4, 3])),
-        (deletions(vec![range("m", 2, 5), range("m", 8, 9)]), bytes(DELETED, &M, &[2, 4, 3, 6, 1])),
-        (deletions(vec![range("m", 2, 5), range("n", 5, 6)]), bytes(DELETED, &MN, &[2, 0, 4, 3, 1, 0, 1])),
+        (
+            deletions(vec![range("m", 2, 5)]),
+            bytes(DELETED, &M, &[1, 4, 3]),
+        ),
+        (
+            deletions(vec![range("m", 2, 5), range("m", 8, 9)]),
+            bytes(DELETED, &M, &[2, 4, 3, 6, 1]),
+        ),
+        (
+            deletions(vec![range("m", 2, 5), range("n", 5, 6)]),
+            bytes(DELETED, &MN, &[2, 0, 4, 3, 1, 0, 1]),
+        ),
     ] {
         let mut written = Vec::new();
         write(&change, &mut written);
@@ -92,7 +140,11 @@ fn flags_that_contradict_each_other_are_no_form() {
         LEFT | DELETED,
         DROPPED | DELETED,
     ] {
-        assert_eq!(read_all(&bytes(flags, &M, &rest)), Err(Malformed::UnknownForm), "{flags:x}");
+        assert_eq!(
+            read_all(&bytes(flags, &M, &rest)),
+            Err(Malformed::UnknownForm),
+            "{flags:x}"
+        );
     }
 }
 
@@ -103,7 +155,10 @@ fn a_little_form_is_refused_for_what_is_wrong_with_it() {
     for (form, error) in [
         (bytes(DELETED, &M, &[0]), Malformed::BadRange),
         (bytes(DELETED, &M, &[1, 4, 0]), Malformed::BadRange),
-        (bytes(DELETED, &M, &[&[1], &most[..], &[1]].concat()), Malformed::BadRange),
+        (
+            bytes(DELETED, &M, &[&[1], &most[..], &[1]].concat()),
+            Malformed::BadRange,
+        ),
         (bytes(DELETED, &M, &[2, 4, 3, 0, 1]), Malformed::Twice),
         (bytes(DELETED, &M, &[2, 4, 3, 1, 1]), Malformed::Twice),
         (bytes(DELETED, &M, &[1, 0, 1]), Malformed::BadNumber),
@@ -115,21 +170,63 @@ fn a_little_form_is_refused_for_what_is_wrong_with_it() {
         (bytes(RUN, &M, &[2, 0]), Malformed::BadRange),
         (bytes(RUN, &M, &[2, 1, 0xff]), Malformed::BadText),
         (bytes(RUN, &M, &[2, 2, b'x']), Malformed::Truncated),
-        (bytes(RUN, &M, &[&most[..], &[1, b'x']].concat()), Malformed::BadRange),
-        (bytes(RUN, &M, &[&next_to_most[..], &[2, b'x', b'y']].concat()), Malformed::BadRange),
-        (bytes(RUN, &M, &[&[2, 0x81, 2], &[b'x'; 257][..]].concat()), Malformed::BadText),
+        (
+            bytes(RUN, &M, &[&most[..], &[1, b'x']].concat()),
+            Malformed::BadRange,
+        ),
+        (
+            bytes(RUN, &M, &[&next_to_most[..], &[2, b'x', b'y']].concat()),
+            Malformed::BadRange,
+        ),
+        (
+            bytes(RUN, &M, &[&[2, 0x81, 2], &[b'x'; 257][..]].concat()),
+            Malformed::BadText,
+        ),
         (bytes(RUN | DROPPED, &M, &[2, 3]), Malformed::TextLost),
-        (bytes(RUN | DROPPED | DELETED, &M, &[2, 3, 1, 0, 2]), Malformed::TextLost),
-        (bytes(RUN | DROPPED | DELETED, &M, &[4, 3, 1, 1, 2]), Malformed::TextLost),
-        (bytes(RUN | DROPPED | DELETED, &M, &[2, 3, 1, 2, 4]), Malformed::TextLost),
-        (bytes(RUN | DROPPED | DELETED, &MN, &[0, 2, 3, 1, 1, 0, 3]), Malformed::TextLost),
-        (bytes(RUN | LEFT_OWN, &M, &[2, 1, b'x']), Malformed::BadRange),
-        (bytes(RUN | RIGHT_NEXT, &M, &[2, 1, b'x']), Malformed::NoOrigin),
-        (bytes(RUN | LEFT, &M, &[10, 0, 2, b'x', b'y']), Malformed::Misplaced),
-        (bytes(RUN | LEFT, &M, &[10, 2, 2, b'x', b'y']), Malformed::Misplaced),
-        (bytes(RUN | RIGHT, &M, &[10, 0, 2, b'x', b'y']), Malformed::Misplaced),
-        (bytes(RUN | RIGHT, &M, &[10, 2, 2, b'x', b'y']), Malformed::Misplaced),
-        (bytes(RUN | LEFT | RIGHT, &M, &[10, 5, 5, 2, b'x', b'y']), Malformed::Misplaced),
+        (
+            bytes(RUN | DROPPED | DELETED, &M, &[2, 3, 1, 0, 2]),
+            Malformed::TextLost,
+        ),
+        (
+            bytes(RUN | DROPPED | DELETED, &M, &[4, 3, 1, 1, 2]),
+            Malformed::TextLost,
+        ),
+        (
+            bytes(RUN | DROPPED | DELETED, &M, &[2, 3, 1, 2, 4]),
+            Malformed::TextLost,
+        ),
+        (
+            bytes(RUN | DROPPED | DELETED, &MN, &[0, 2, 3, 1, 1, 0, 3]),
+            Malformed::TextLost,
+        ),
+        (
+            bytes(RUN | LEFT_OWN, &M, &[2, 1, b'x']),
+            Malformed::BadRange,
+        ),
+        (
+            bytes(RUN | RIGHT_NEXT, &M, &[2, 1, b'x']),
+            Malformed::NoOrigin,
+        ),
+        (
+            bytes(RUN | LEFT, &M, &[10, 0, 2, b'x', b'y']),
+            Malformed::Misplaced,
+        ),
+        (
+            bytes(RUN | LEFT, &M, &[10, 2, 2, b'x', b'y']),
+            Malformed::Misplaced,
+        ),
+        (
+            bytes(RUN | RIGHT, &M, &[10, 0, 2, b'x', b'y']),
+            Malformed::Misplaced,
+        ),
+        (
+            bytes(RUN | RIGHT, &M, &[10, 2, 2, b'x', b'y']),
+            Malformed::Misplaced,
+        ),
+        (
+            bytes(RUN | LEFT | RIGHT, &M, &[10, 5, 5, 2, b'x', b'y']),
+            Malformed::Misplaced,
+        ),
     ] {
         assert_eq!(read_all(&form), Err(error), "{form:?}");
     }

@@ -26,8 +26,14 @@ fn a_number_has_one_form_and_no_other() {
         assert_eq!(written(value), form);
         assert_eq!(Input::new(&form).number(), Ok(value));
         let (small, size) = (u32::try_from(value), usize::try_from(value));
-        assert_eq!(Input::new(&form).small(), small.map_err(|_| Malformed::BadNumber));
-        assert_eq!(Input::new(&form).size(), size.map_err(|_| Malformed::BadNumber));
+        assert_eq!(
+            Input::new(&form).small(),
+            small.map_err(|_| Malformed::BadNumber)
+        );
+        assert_eq!(
+            Input::new(&form).size(),
+            size.map_err(|_| Malformed::BadNumber)
+        );
     }
     for (bytes, error) in [
         (vec![], Malformed::Truncated),
@@ -58,8 +64,17 @@ fn a_number_near_another_is_a_small_one() {
         assert_eq!(bytes, written(folded));
         assert_eq!(Input::new(&bytes).near(base), Ok(value));
     }
-    for (folded, base) in [(1, 0), (2, u32::MAX), (13, 6), (u64::MAX, 7), (u64::MAX - 1, u32::MAX)] {
-        assert_eq!(Input::new(&written(folded)).near(base), Err(Malformed::BadNumber));
+    for (folded, base) in [
+        (1, 0),
+        (2, u32::MAX),
+        (13, 6),
+        (u64::MAX, 7),
+        (u64::MAX - 1, u32::MAX),
+    ] {
+        assert_eq!(
+            Input::new(&written(folded)).near(base),
+            Err(Malformed::BadNumber)
+        );
     }
 }
 
@@ -70,19 +85,28 @@ fn bytes_are_taken_as_far_as_they_go() {
         (input.byte(), input.take(1), input.take(2)),
         (Ok(7), Ok(&[8][..]), Err(Malformed::Truncated))
     );
-    assert_eq!((input.is_empty(), input.finish()), (false, Err(Malformed::Trailing)));
+    assert_eq!(
+        (input.is_empty(), input.finish()),
+        (false, Err(Malformed::Trailing))
+    );
     assert_eq!(input.take(1), Ok(&[9][..]));
-    assert_eq!((input.is_empty(), input.finish(), input.byte()), (true, Ok(()), Err(Malformed::Truncated)));
+    assert_eq!(
+        (input.is_empty(), input.finish(), input.byte()),
+        (true, Ok(()), Err(Malformed::Truncated))
+    );
 }
 
 #[test]
 fn replicas_stand_in_order_and_each_once() {
-    let [m, n, again] =
-        [("m", 1), ("n", 1), ("n", 300)].map(|(name, life)| ReplicaId::new(NodeName::new(name), life));
+    let [m, n, again] = [("m", 1), ("n", 1), ("n", 300)]
+        .map(|(name, life)| ReplicaId::new(NodeName::new(name), life));
     let mut bytes = Vec::new();
     write_replicas(&[m, n, again], &mut bytes);
     assert_eq!(bytes, [3, 1, b'm', 1, 1, b'n', 1, 1, b'n', 0xac, 2]);
-    assert_eq!(Input::new(&bytes).replicas().expect("in order").as_slice(), [m, n, again]);
+    assert_eq!(
+        Input::new(&bytes).replicas().expect("in order").as_slice(),
+        [m, n, again]
+    );
     let at = |replica| place(&[m, n, again], Id { replica, seq: 1 });
     assert_eq!([at(m), at(n), at(again)], [0, 1, 2]);
     let long = [1, 40].into_iter().chain([b'a'; 40]).chain([1]).collect();

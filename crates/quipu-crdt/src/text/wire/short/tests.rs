@@ -10,7 +10,10 @@ use crate::{GCounter, Lattice, NodeName, ReplicaId, Text};
 
 /// The deltas of edits by nodes with and without names: insertions, deletions, both at once, and a text that is too long.
 fn deltas() -> Vec<Text> {
-    let writers = [ReplicaId::from_random(u64::MAX), ReplicaId::new(NodeName::new("phone"), 7)];
+    let writers = [
+        ReplicaId::from_random(u64::MAX),
+        ReplicaId::new(NodeName::new("phone"), 7),
+    ];
     let mut text = Text::default();
     let mut random = fastrand::Rng::with_seed(21);
     let edit = |_| {
@@ -22,7 +25,11 @@ fn deltas() -> Vec<Text> {
         [inserted.clone().joined(&deleted), inserted, deleted]
     };
     let mut all: Vec<_> = (0..300).flat_map(edit).collect();
-    all.extend([text.insert(writers[0], Offset::Chars(0), &"x".repeat(300)).unwrap(), text]);
+    all.extend([
+        text.insert(writers[0], Offset::Chars(0), &"x".repeat(300))
+            .unwrap(),
+        text,
+    ]);
     all
 }
 
@@ -35,7 +42,10 @@ fn it_says_the_same_in_fewer_bytes() {
     for delta in deltas() {
         let (short, long) = (delta.encode_short(), encode(&delta));
         assert_eq!(decode::<Text>(&short).as_ref(), Ok(&delta), "{short:?}");
-        assert!(short == long || short.len() + 4 <= long.len(), "{short:?}, {long:?}");
+        assert!(
+            short == long || short.len() + 4 <= long.len(),
+            "{short:?}, {long:?}"
+        );
     }
 }
 
@@ -64,8 +74,17 @@ fn damaged_bytes_are_refused_or_another_change() {
 #[test]
 fn other_types_have_no_such_form() {
     let short = deltas()[1].encode_short();
-    assert_eq!(decode::<GCounter>(&short), Err(DecodeError::Version { found: short[0] }));
-    assert_eq!(decode::<Text>(&[3, 15]), Err(DecodeError::Version { found: 3 }));
+    assert_eq!(
+        decode::<GCounter>(&short),
+        Err(DecodeError::Version { found: short[0] })
+    );
+    assert_eq!(
+        decode::<Text>(&[3, 15]),
+        Err(DecodeError::Version { found: 3 })
+    );
     let unfinished: String = decode::<Text>(&short[..3]).unwrap_err().to_string();
-    assert_eq!(unfinished, "truncated, or not a state that a replica can have, at byte 3");
+    assert_eq!(
+        unfinished,
+        "truncated, or not a state that a replica can have, at byte 3"
+    );
 }

@@ -11,8 +11,14 @@ use super::RuntimeError;
 
 /// Returns `$XDG_CACHE_HOME/quipu` or `~/.cache/quipu`.
 pub fn user_cache() -> Option<PathBuf> {
-    let configured = env::var_os("XDG_CACHE_HOME").map(PathBuf::from).filter(|path| path.is_absolute());
-    Some(configured.or_else(|| Some(env::home_dir()?.join(".cache")))?.join("quipu"))
+    let configured = env::var_os("XDG_CACHE_HOME")
+        .map(PathBuf::from)
+        .filter(|path| path.is_absolute());
+    Some(
+        configured
+            .or_else(|| Some(env::home_dir()?.join(".cache")))?
+            .join("quipu"),
+    )
 }
 
 /// The cache directory.
@@ -26,15 +32,23 @@ impl Cache {
 
     /// Creates the subdirectory for a key, and returns its path.
     pub(super) fn directory(&self, kind: &str, key: u64) -> Result<PathBuf, RuntimeError> {
-        let missing = || RuntimeError("there is no home directory for a cache; set XDG_CACHE_HOME".into());
-        let directory = self.0.as_ref().ok_or_else(missing)?.join(kind).join(format!("{key:016x}"));
+        let missing =
+            || RuntimeError("there is no home directory for a cache; set XDG_CACHE_HOME".into());
+        let directory = self
+            .0
+            .as_ref()
+            .ok_or_else(missing)?
+            .join(kind)
+            .join(format!("{key:016x}"));
         fs::create_dir_all(&directory).map_err(|error| unwritable(&directory, &error))?;
         Ok(directory)
     }
 
     /// Writes files, given by name and text, to a directory of their own. Returns the directory.
     pub(super) fn unpack(&self, files: &[(&str, &str)]) -> Result<PathBuf, RuntimeError> {
-        let key = files.iter().fold(0_u64, |key, (_, text)| key.rotate_left(7) ^ hash(text.as_bytes()));
+        let key = files.iter().fold(0_u64, |key, (_, text)| {
+            key.rotate_left(7) ^ hash(text.as_bytes())
+        });
         let directory = self.directory("hosts", key)?;
         for (name, text) in files {
             let path = directory.join(name);
@@ -56,7 +70,11 @@ pub(super) fn write(path: &Path, bytes: &[u8]) -> Result<(), RuntimeError> {
 /// Returns a name beside `path` that no other thread or process uses.
 pub(super) fn temporary(path: &Path) -> PathBuf {
     static NAMES: AtomicU64 = AtomicU64::new(0);
-    path.with_extension(format!("{}-{}", process::id(), NAMES.fetch_add(1, Ordering::Relaxed)))
+    path.with_extension(format!(
+        "{}-{}",
+        process::id(),
+        NAMES.fetch_add(1, Ordering::Relaxed)
+    ))
 }
 
 /// Gives a finished file its final name.
@@ -73,7 +91,7 @@ fn unwritable(path: &Path, error: &io::Error) -> RuntimeError {
 
 /// 64-bit FNV-1a. Saved runs contain this hash, so it must not change.
 pub(super) fn hash(bytes: &[u8]) -> u64 {
-    bytes
-        .iter()
-        .fold(0xcbf2_9ce4_8422_2325, |hash, byte| (hash ^ u64::from(*byte)).wrapping_mul(0x100_0000_01b3))
+    bytes.iter().fold(0xcbf2_9ce4_8422_2325, |hash, byte| {
+        (hash ^ u64::from(*byte)).wrapping_mul(0x100_0000_01b3)
+    })
 }

@@ -17,11 +17,18 @@ const WASM_HEADER: &[u8] = b"\0asm\x01\0\0\0";
 #[derive(Debug)]
 pub(super) enum Kind {
     /// Go source, and the arguments for the program.
-    Go { source: Source, arguments: Vec<String> },
+    Go {
+        source: Source,
+        arguments: Vec<String>,
+    },
     /// A WebAssembly module, by its full path.
     Wasi(PathBuf),
     /// A command that starts an interpreter. `main` is the script, if the command names one.
-    Script { language: Language, launch: Launch, main: Option<PathBuf> },
+    Script {
+        language: Language,
+        launch: Launch,
+        main: Option<PathBuf>,
+    },
     /// A binary that speaks the protocol itself.
     Host(Launch),
     /// Any other binary, into which the shim can be loaded.
@@ -37,7 +44,10 @@ pub(super) fn detect(
     if let Some(kind) = interpreter_command(program, arguments)? {
         return Ok(kind);
     }
-    let go = |source| Kind::Go { source, arguments: arguments.to_vec() };
+    let go = |source| Kind::Go {
+        source,
+        arguments: arguments.to_vec(),
+    };
     let launch = Launch::new(program, arguments.to_vec());
     let path = match &launch {
         _ if program.is_file() => {
@@ -55,7 +65,11 @@ pub(super) fn detect(
         return Ok(Kind::Wasi(path));
     }
     if bytes.starts_with(&WASM_HEADER[..4]) {
-        return Err(unsupported(program, "it is not a module for WASI preview 1", "Build it for wasip1"));
+        return Err(unsupported(
+            program,
+            "it is not a module for WASI preview 1",
+            "Build it for wasip1",
+        ));
     }
     if is_text(&bytes) {
         return script(program, path, &String::from_utf8_lossy(&bytes), arguments);
@@ -66,7 +80,8 @@ pub(super) fn detect(
     if let Some(source) = Source::of_binary(&path, &bytes, note) {
         return source.map(go);
     }
-    native::check(&bytes).map_err(|obstacle| unsupported(program, obstacle.cause, obstacle.remedy))?;
+    native::check(&bytes)
+        .map_err(|obstacle| unsupported(program, obstacle.cause, obstacle.remedy))?;
     Ok(Kind::Native(launch?))
 }
 
@@ -86,23 +101,38 @@ fn interpreter_command(program: &Path, arguments: &[String]) -> Result<Option<Ki
     if let ("go", [run, package, rest @ ..]) = (file_name(&name), arguments)
         && run == "run"
     {
-        return Ok(Some(Kind::Go { source: Source::of_path(Path::new(package))?, arguments: rest.to_vec() }));
+        return Ok(Some(Kind::Go {
+            source: Source::of_path(Path::new(package))?,
+            arguments: rest.to_vec(),
+        }));
     }
-    let Some(language) = Language::of_interpreter(&name) else { return Ok(None) };
+    let Some(language) = Language::of_interpreter(&name) else {
+        return Ok(None);
+    };
     let is_script = |path: &PathBuf| path.is_file() || Language::of_extension(path).is_some();
     let main = arguments.iter().map(PathBuf::from).find(is_script);
     // The user's own program may be called `node` too.
     let is_in_current_directory = program.is_relative() && program.is_file();
-    if main.is_none() && (arguments.is_empty() || is_in_current_directory && language == Language::JavaScript)
+    if main.is_none()
+        && (arguments.is_empty() || is_in_current_directory && language == Language::JavaScript)
     {
         return Ok(None);
     }
     check_options(program, language, &mut arguments.iter().map(String::as_str))?;
-    Ok(Some(Kind::Script { language, launch: Launch::new(program, arguments.to_vec())?, main }))
+    Ok(Some(Kind::Script {
+        language,
+        launch: Launch::new(program, arguments.to_vec())?,
+        main,
+    }))
 }
 
 /// Recognizes a text file by its shebang, or else by its extension.
-fn script(program: &Path, path: PathBuf, text: &str, arguments: &[String]) -> Result<Kind, RuntimeError> {
+fn script(
+    program: &Path,
+    path: PathBuf,
+    text: &str,
+    arguments: &[String],
+) -> Result<Kind, RuntimeError> {
     let language = match shebang(text).map(|shebang| interpreter_line(shebang, text)) {
         Some(line) => {
             let mut words = command_words(line);
@@ -114,18 +144,28 @@ fn script(program: &Path, path: PathBuf, text: &str, arguments: &[String]) -> Re
             language
         }
         None => Language::of_extension(&path).ok_or_else(|| {
-            unsupported(program, "its name and first line show no known language", SUPPORTED)
+            unsupported(
+                program,
+                "its name and first line show no known language",
+                SUPPORTED,
+            )
         })?,
     };
     let launch = Launch::new(&path, arguments.to_vec())?;
-    Ok(Kind::Script { language, launch, main: Some(path) })
+    Ok(Kind::Script {
+        language,
+        launch,
+        main: Some(path),
+    })
 }
 
 /// Returns the line that starts the interpreter: the shebang, or the last command of a shell script.
 fn interpreter_line<'a>(shebang: &'a str, text: &'a str) -> &'a str {
     let is_command = |line: &&str| !line.is_empty() && !line.starts_with('#');
     let last_command = text.lines().map(str::trim).rfind(is_command);
-    last_command.filter(|_| is_shell(shebang)).unwrap_or(shebang)
+    last_command
+        .filter(|_| is_shell(shebang))
+        .unwrap_or(shebang)
 }
 
 fn is_shell(shebang: &str) -> bool {
@@ -142,7 +182,10 @@ fn check_options(
 ) -> Result<(), RuntimeError> {
     let mut options = words.take_while(|word| word.starts_with('-'));
     let isolates = |option: &&str| {
-        let flags = option.split(['W', 'X', 'c', 'm']).next().unwrap_or_default();
+        let flags = option
+            .split(['W', 'X', 'c', 'm'])
+            .next()
+            .unwrap_or_default();
         !option.starts_with("--") && flags.contains(['I', 'E', 'S'])
     };
     match options.find(isolates) {
@@ -156,5 +199,7 @@ fn check_options(
 
 /// Returns the position of the first occurrence of `needle`, which must not be empty.
 pub(super) fn find(bytes: &[u8], needle: &[u8]) -> Option<usize> {
-    bytes.windows(needle.len()).position(|window| window[0] == needle[0] && window == needle)
+    bytes
+        .windows(needle.len())
+        .position(|window| window[0] == needle[0] && window == needle)
 }

@@ -32,26 +32,37 @@ pub(super) struct Source {
 impl Source {
     /// Finds the program in a Go file, or in a directory and its subdirectories.
     pub(super) fn of_path(path: &Path) -> Result<Self, RuntimeError> {
-        let full = fs::canonicalize(path).map_err(|error| RuntimeError::io("find", path, &error))?;
+        let full =
+            fs::canonicalize(path).map_err(|error| RuntimeError::io("find", path, &error))?;
         let mut mains = Vec::new();
         if full.is_file() && is_main(&full) {
             mains.push(full.clone());
         } else {
-            find_mains(if full.is_dir() { &full } else { parent(&full) }, 3, &mut mains);
+            find_mains(
+                if full.is_dir() { &full } else { parent(&full) },
+                3,
+                &mut mains,
+            );
         }
         let shown = path.display();
         match &mains[..] {
-            [main] => Ok(Self { main: main.clone(), tags: String::new() }),
+            [main] => Ok(Self {
+                main: main.clone(),
+                tags: String::new(),
+            }),
             [] => Err(RuntimeError(format!(
                 "`{shown}` contains no Go program (no `func main`). For another language, name the program's file."
             ))),
             _ => {
                 let base = if full.is_dir() { path } else { parent(path) };
                 let root = if full.is_dir() { &full } else { parent(&full) };
-                let mut message = format!("`{shown}` contains several Go programs. Name one of them:");
+                let mut message =
+                    format!("`{shown}` contains several Go programs. Name one of them:");
                 for main in &mains {
                     message += "\n    ";
-                    message += &base.join(main.strip_prefix(root).unwrap_or(main)).to_string_lossy();
+                    message += &base
+                        .join(main.strip_prefix(root).unwrap_or(main))
+                        .to_string_lossy();
                 }
                 Err(RuntimeError(message))
             }
@@ -66,10 +77,13 @@ impl Source {
         note: &mut dyn FnMut(&str),
     ) -> Option<Result<Self, RuntimeError>> {
         let build_info = &bytes[find(bytes, BUILD_INFO)?..];
-        let names =
-            bytes.split(|byte| *byte == 0).filter(|name| name.starts_with(b"/") && name.ends_with(b".go"));
-        let Some(main) =
-            names.filter_map(|name| str::from_utf8(name).ok()).map(Path::new).find(|file| is_main(file))
+        let names = bytes
+            .split(|byte| *byte == 0)
+            .filter(|name| name.starts_with(b"/") && name.ends_with(b".go"));
+        let Some(main) = names
+            .filter_map(|name| str::from_utf8(name).ok())
+            .map(Path::new)
+            .find(|file| is_main(file))
         else {
             return Some(Err(RuntimeError(format!(
                 "`{}` is a native Go binary, and its source was not found (moved, or built with -trimpath).\n\
@@ -79,10 +93,15 @@ impl Source {
         };
         if modified(main) > modified(path) {
             let (main, path) = (main.display(), path.display());
-            note(&format!("warning: {main} is newer than {path}; virtual time runs the source"));
+            note(&format!(
+                "warning: {main} is newer than {path}; virtual time runs the source"
+            ));
         }
         let tags = build_setting(build_info, b"\nbuild\t-tags=").unwrap_or_default();
-        Some(Ok(Self { main: main.to_path_buf(), tags: tags.to_owned() }))
+        Some(Ok(Self {
+            main: main.to_path_buf(),
+            tags: tags.to_owned(),
+        }))
     }
 
     /// Returns the arguments of `go build` that may name the program, best first.
@@ -92,7 +111,10 @@ impl Source {
         let mut files = go_files(parent(&self.main));
         let count = files.len();
         files.retain(|file| *file == self.main || !is_main(file));
-        let is_in_module = self.main.ancestors().any(|directory| directory.join("go.mod").is_file());
+        let is_in_module = self
+            .main
+            .ancestors()
+            .any(|directory| directory.join("go.mod").is_file());
         let mut targets = Vec::new();
         if is_in_module && files.len() == count {
             targets.push(vec![PathBuf::from(".")]);
@@ -117,7 +139,9 @@ fn find_mains(directory: &Path, depth: u32, mains: &mut Vec<PathBuf>) {
     if mains.len() == before && depth > 0 {
         for child in entries(directory) {
             if child.is_dir()
-                && !["vendor", "testdata", "node_modules"].iter().any(|name| child.ends_with(name))
+                && !["vendor", "testdata", "node_modules"]
+                    .iter()
+                    .any(|name| child.ends_with(name))
             {
                 find_mains(&child, depth - 1, mains);
             }
@@ -149,7 +173,11 @@ fn entries(directory: &Path) -> Vec<PathBuf> {
 fn is_main(file: &Path) -> bool {
     let text = fs::read_to_string(file).unwrap_or_default();
     let has = |start: &str| {
-        text.lines().any(|line| line.trim_start_matches('\u{feff}').trim_start().starts_with(start))
+        text.lines().any(|line| {
+            line.trim_start_matches('\u{feff}')
+                .trim_start()
+                .starts_with(start)
+        })
     };
     has("package main") && (has("func main(") || has("func main ("))
 }
@@ -159,7 +187,9 @@ fn parent(path: &Path) -> &Path {
 }
 
 fn modified(path: &Path) -> Option<SystemTime> {
-    fs::metadata(path).and_then(|metadata| metadata.modified()).ok()
+    fs::metadata(path)
+        .and_then(|metadata| metadata.modified())
+        .ok()
 }
 
 /// Builds a program. Returns the module's path and Go's version.
@@ -170,10 +200,20 @@ pub(super) fn build(
 ) -> Result<(PathBuf, String), RuntimeError> {
     let toolchain = Toolchain::find(cache, parent(&source.main))?;
     let overlay = go_overlay::write(cache, &toolchain.root, &toolchain.version, note)?;
-    let directory = cache.directory("go", cache::hash(source.main.as_os_str().as_encoded_bytes()))?;
+    let directory = cache.directory(
+        "go",
+        cache::hash(source.main.as_os_str().as_encoded_bytes()),
+    )?;
     let output = directory.join("latest");
-    let remark = if output.exists() { "" } else { " (the first build can take a minute)" };
-    note(&format!("Building {} for WASI{remark}", source.main.display()));
+    let remark = if output.exists() {
+        ""
+    } else {
+        " (the first build can take a minute)"
+    };
+    note(&format!(
+        "Building {} for WASI{remark}",
+        source.main.display()
+    ));
 
     // The tag `appengine` selects portable code in libraries such as logrus, which do not know WASI.
     let tags = format!("-tags=appengine,{},{}", toolchain.tags, source.tags);
@@ -181,7 +221,9 @@ pub(super) fn build(
     for target in source.targets() {
         let mut command = toolchain.command(parent(&source.main));
         // Without paths and commit ids, the same source gives the same module everywhere.
-        command.args(["build", "-trimpath", "-buildvcs=false", &tags, "-overlay"]).arg(&overlay);
+        command
+            .args(["build", "-trimpath", "-buildvcs=false", &tags, "-overlay"])
+            .arg(&overlay);
         match run(command.arg("-o").arg(&output).args(target)) {
             Ok(_) => return Ok((keep(&output)?, toolchain.version)),
             Err(printed) => first_error = first_error.or(Some(printed)),
@@ -201,7 +243,10 @@ fn keep(output: &Path) -> Result<PathBuf, RuntimeError> {
     let module = output.with_file_name(format!("{:016x}.wasm", cache::hash(&bytes)));
     cache::write(&module, &bytes)?;
     let expiry = modified(&module).and_then(|now| now.checked_sub(UNUSED_BUILD_LIFETIME));
-    for old in entries(parent(output)).iter().filter(|file| *file != output && modified(file) < expiry) {
+    for old in entries(parent(output))
+        .iter()
+        .filter(|file| *file != output && modified(file) < expiry)
+    {
         // A file that remains only takes space.
         let _ = fs::remove_file(old);
     }
@@ -221,27 +266,58 @@ struct Toolchain {
 
 impl Toolchain {
     fn find(cache: &Cache, directory: &Path) -> Result<Self, RuntimeError> {
-        let go = tool("go", "Go 1.21 or later, which builds the program for WASI", &[])?.into_parts().0;
+        let go = tool(
+            "go",
+            "Go 1.21 or later, which builds the program for WASI",
+            &[],
+        )?
+        .into_parts()
+        .0;
         let mut command = Command::new(&go);
-        command.current_dir(directory).args(["env", "GOFLAGS", "GOMODCACHE", "GOROOT", "GOVERSION"]);
-        let printed =
-            run(&mut command).map_err(|printed| RuntimeError(format!("`go env` failed:\n{printed}")))?;
+        command.current_dir(directory).args([
+            "env",
+            "GOFLAGS",
+            "GOMODCACHE",
+            "GOROOT",
+            "GOVERSION",
+        ]);
+        let printed = run(&mut command)
+            .map_err(|printed| RuntimeError(format!("`go env` failed:\n{printed}")))?;
         let mut lines = printed.lines();
         let [flags, modules, root, version] = [(); 4].map(|()| lines.next().unwrap_or_default());
-        let version = version.split(' ').next().unwrap_or_default().trim_start_matches("go");
-        let minor = version.split(|letter: char| !letter.is_ascii_digit()).nth(1);
-        if minor.and_then(|minor| minor.parse::<u32>().ok()).is_some_and(|minor| minor < MINOR_VERSION_MIN) {
+        let version = version
+            .split(' ')
+            .next()
+            .unwrap_or_default()
+            .trim_start_matches("go");
+        let minor = version
+            .split(|letter: char| !letter.is_ascii_digit())
+            .nth(1);
+        if minor
+            .and_then(|minor| minor.parse::<u32>().ok())
+            .is_some_and(|minor| minor < MINOR_VERSION_MIN)
+        {
             return Err(RuntimeError(format!(
                 "Go {version} cannot build for WASI; install Go 1.21 or later"
             )));
         }
-        let tags = flags.split(' ').find_map(|flag| flag.strip_prefix("-tags=")).unwrap_or_default();
+        let tags = flags
+            .split(' ')
+            .find_map(|flag| flag.strip_prefix("-tags="))
+            .unwrap_or_default();
         let is_downloaded = !modules.is_empty() && Path::new(root).starts_with(modules);
-        let mut toolchain =
-            Self { go, root: root.into(), version: version.into(), tags: tags.into(), is_downloaded };
+        let mut toolchain = Self {
+            go,
+            root: root.into(),
+            version: version.into(),
+            tags: tags.into(),
+            is_downloaded,
+        };
         if is_downloaded {
             // Go refuses overlays for files in its module cache, so use the toolchain under another name.
-            toolchain.root = cache.directory("toolchains", cache::hash(root.as_bytes()))?.join("go");
+            toolchain.root = cache
+                .directory("toolchains", cache::hash(root.as_bytes()))?
+                .join("go");
             toolchain.go = toolchain.root.join("bin/go");
             if let Err(error) = std::os::unix::fs::symlink(root, &toolchain.root)
                 && !toolchain.root.exists()
@@ -254,9 +330,15 @@ impl Toolchain {
 
     fn command(&self, directory: &Path) -> Command {
         let mut command = Command::new(&self.go);
-        command.current_dir(directory).env("GOOS", "wasip1").env("GOARCH", "wasm").env("CGO_ENABLED", "0");
+        command
+            .current_dir(directory)
+            .env("GOOS", "wasip1")
+            .env("GOARCH", "wasm")
+            .env("CGO_ENABLED", "0");
         if self.is_downloaded {
-            command.env("GOROOT", &self.root).env("GOTOOLCHAIN", "local");
+            command
+                .env("GOROOT", &self.root)
+                .env("GOTOOLCHAIN", "local");
         }
         command
     }

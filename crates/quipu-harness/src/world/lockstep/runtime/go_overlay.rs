@@ -55,13 +55,19 @@ const PATCHES: [Patch; 6] = [
     Patch {
         file: "net/net_fake.go",
         line: "func socket(",
-        change: Change::CallHost("hostSocket()", "//go:wasmimport quipu socket\nfunc hostSocket()"),
+        change: Change::CallHost(
+            "hostSocket()",
+            "//go:wasmimport quipu socket\nfunc hostSocket()",
+        ),
         loss: Some("the use of sockets is not reported"),
     },
     Patch {
         file: "os/exec/exec.go",
         line: "func (c *Cmd) Start(",
-        change: Change::CallHost("hostSpawn()", "//go:wasmimport quipu spawn\nfunc hostSpawn()"),
+        change: Change::CallHost(
+            "hostSpawn()",
+            "//go:wasmimport quipu spawn\nfunc hostSpawn()",
+        ),
         loss: Some("child processes are not reported"),
     },
     Patch {
@@ -83,9 +89,9 @@ impl Patch {
         let (before, line, after) = (&text[..start], &text[start..end], &text[end..]);
         match self.change {
             Change::Replace(new) => Some(format!("{before}{new}{after}")),
-            Change::CallHost(statement, import) => {
-                line.ends_with('{').then(|| format!("{before}{line} {statement};{after}\n{import}\n"))
-            }
+            Change::CallHost(statement, import) => line
+                .ends_with('{')
+                .then(|| format!("{before}{line} {statement};{after}\n{import}\n")),
         }
     }
 }
@@ -105,16 +111,24 @@ pub(super) fn write(
             match (patch.apply(&text), patch.loss) {
                 (Some(patched), _) => text = patched,
                 (None, Some(loss)) => {
-                    note(&format!("warning: cannot patch {} of Go {version}, so {loss}", patch.file));
+                    note(&format!(
+                        "warning: cannot patch {} of Go {version}, so {loss}",
+                        patch.file
+                    ));
                 }
                 (None, None) => {}
             }
         }
         if !text.is_empty() {
             let patched = cache.unpack(&[("patched.go", &text)])?.join("patched.go");
-            replacements.insert(original.to_string_lossy().into(), patched.to_string_lossy().as_ref().into());
+            replacements.insert(
+                original.to_string_lossy().into(),
+                patched.to_string_lossy().as_ref().into(),
+            );
         }
     }
     let overlay = format!("{{\"Replace\":{}}}", Value::Object(replacements));
-    Ok(cache.unpack(&[("overlay.json", &overlay)])?.join("overlay.json"))
+    Ok(cache
+        .unpack(&[("overlay.json", &overlay)])?
+        .join("overlay.json"))
 }

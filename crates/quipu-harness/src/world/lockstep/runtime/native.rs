@@ -60,16 +60,29 @@ fn check_on(system: &str, processor: &str, binary: &[u8]) -> Result<(), Obstacle
         }
     };
     if !binary.starts_with(ELF_HEADER) || number(binary, 18, 2) != Some(machine) {
-        return refuse("it is not a native binary for this machine", "Build it here");
+        return refuse(
+            "it is not a native binary for this machine",
+            "Build it here",
+        );
     }
     let dynamically = "Link it dynamically with glibc (no -static, crt-static or musl target)";
     match dynamic_linker(binary) {
-        None => refuse("it is linked statically, so Quipu cannot replace its clock and threads", dynamically),
+        None => refuse(
+            "it is linked statically, so Quipu cannot replace its clock and threads",
+            dynamically,
+        ),
         Some(linker) if find(linker, b"ld-linux").is_none() => {
             refuse("it uses another C library than glibc", dynamically)
         }
-        Some(_) if [b"__asan_init", b"__tsan_init"].iter().any(|name| find(binary, *name).is_some()) => {
-            refuse("its sanitizer replaces the same functions as Quipu", "Build it without -fsanitize")
+        Some(_)
+            if [b"__asan_init", b"__tsan_init"]
+                .iter()
+                .any(|name| find(binary, *name).is_some()) =>
+        {
+            refuse(
+                "its sanitizer replaces the same functions as Quipu",
+                "Build it without -fsanitize",
+            )
         }
         Some(_) => Ok(()),
     }
@@ -77,7 +90,11 @@ fn check_on(system: &str, processor: &str, binary: &[u8]) -> Result<(), Obstacle
 
 /// Returns the path of the dynamic linker that a 64-bit ELF file names.
 fn dynamic_linker(binary: &[u8]) -> Option<&[u8]> {
-    let (table, entry_size, count) = (number(binary, 32, 8)?, number(binary, 54, 2)?, number(binary, 56, 2)?);
+    let (table, entry_size, count) = (
+        number(binary, 32, 8)?,
+        number(binary, 54, 2)?,
+        number(binary, 56, 2)?,
+    );
     let mut headers = (0..count).filter_map(|index| binary.get(table..)?.get(index * entry_size..));
     let header = headers.find(|header| number(header, 0, 4) == Some(PT_INTERP))?;
     let (offset, size) = (number(header, 8, 8)?, number(header, 32, 8)?);
@@ -116,8 +133,17 @@ pub(super) fn build(cache: &Cache, note: &mut dyn FnMut(&str)) -> Result<Shim, R
     let mut command = Command::new(tool("cc", what, &[])?.into_parts().0);
     note("Compiling the shim for native programs (only once)");
     let output = cache::temporary(&library);
-    let sources = FILES.iter().map(|(name, _)| *name).filter(|name| *name != "shim.h");
-    command.current_dir(&directory).args(OPTIONS).args(sources).arg("-ldl").arg("-o").arg(&output);
+    let sources = FILES
+        .iter()
+        .map(|(name, _)| *name)
+        .filter(|name| *name != "shim.h");
+    command
+        .current_dir(&directory)
+        .args(OPTIONS)
+        .args(sources)
+        .arg("-ldl")
+        .arg("-o")
+        .arg(&output);
     run(&mut command).map_err(|printed| {
         RuntimeError(format!(
             "`cc` cannot compile the shim for native programs:\n{printed}\n\
@@ -138,9 +164,15 @@ mod tests {
     fn elf(header_type: u8, linker: &str) -> Vec<u8> {
         let mut file = [ELF_HEADER, &[0; 114], linker.as_bytes()].concat();
         let size = u8::try_from(linker.len()).unwrap();
-        for (offset, byte) in
-            [(18, 62), (32, 64), (54, 56), (56, 1), (64, header_type), (72, 120), (96, size)]
-        {
+        for (offset, byte) in [
+            (18, 62),
+            (32, 64),
+            (54, 56),
+            (56, 1),
+            (64, header_type),
+            (72, 120),
+            (96, size),
+        ] {
             file[offset] = byte;
         }
         file
@@ -153,10 +185,25 @@ mod tests {
         let cases = [
             ("macos", "aarch64", glibc.clone(), "only on Linux"),
             ("linux", "riscv64", glibc.clone(), "only on Linux"),
-            ("linux", "aarch64", glibc.clone(), "not a native binary for this machine"),
+            (
+                "linux",
+                "aarch64",
+                glibc.clone(),
+                "not a native binary for this machine",
+            ),
             ("linux", "x86_64", elf(1, ""), "linked statically"),
-            ("linux", "x86_64", elf(3, "/lib/ld-musl-x86_64.so.1"), "another C library"),
-            ("linux", "x86_64", [&glibc[..], b"__asan_init"].concat(), "sanitizer"),
+            (
+                "linux",
+                "x86_64",
+                elf(3, "/lib/ld-musl-x86_64.so.1"),
+                "another C library",
+            ),
+            (
+                "linux",
+                "x86_64",
+                [&glibc[..], b"__asan_init"].concat(),
+                "sanitizer",
+            ),
         ];
         for (system, processor, binary, expected) in cases {
             let obstacle = check_on(system, processor, &binary).unwrap_err();

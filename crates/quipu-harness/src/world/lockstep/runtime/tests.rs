@@ -21,7 +21,8 @@ struct Project(PathBuf);
 impl Project {
     fn new(test: &str) -> Self {
         // The space and the quote must survive every command line and variable.
-        let directory = env::temp_dir().join(format!("quipu runtime\"{test}-{}", std::process::id()));
+        let directory =
+            env::temp_dir().join(format!("quipu runtime\"{test}-{}", std::process::id()));
         fs::create_dir_all(&directory).unwrap();
         Self(directory)
     }
@@ -40,15 +41,27 @@ impl Project {
     }
 
     fn prepare(&self, program: &Path, arguments: &[String]) -> Result<Runtime, RuntimeError> {
-        Runtime::prepare_in(&Cache(Some(self.0.join("cache"))), program, arguments, &mut |_| {})
+        Runtime::prepare_in(
+            &Cache(Some(self.0.join("cache"))),
+            program,
+            arguments,
+            &mut |_| {},
+        )
     }
 
     fn host(&self, program: &Path, seed: u64) -> Host {
         let (ours, theirs) = UnixStream::pair().unwrap();
         ours.set_read_timeout(Some(Duration::from_mins(1))).unwrap();
         let mut command = self.prepare(program, &[]).unwrap().command(seed);
-        command.env_remove("PYTHONUNBUFFERED").stdin(Stdio::piped()).stdout(OwnedFd::from(theirs));
-        Host { child: command.spawn().unwrap(), answers: BufReader::new(ours), directory: self.0.clone() }
+        command
+            .env_remove("PYTHONUNBUFFERED")
+            .stdin(Stdio::piped())
+            .stdout(OwnedFd::from(theirs));
+        Host {
+            child: command.spawn().unwrap(),
+            answers: BufReader::new(ours),
+            directory: self.0.clone(),
+        }
     }
 
     /// Runs a program in a new host. See [`Host::run`].
@@ -91,7 +104,10 @@ impl Host {
                     return transcript;
                 }
             };
-            assert!(deadline.is_none_or(|deadline| deadline > now), "seed {seed}: {transcript}");
+            assert!(
+                deadline.is_none_or(|deadline| deadline > now),
+                "seed {seed}: {transcript}"
+            );
             match deadline.into_iter().chain(input_at).min() {
                 Some(next) if next <= 3600 * SECOND => now = next,
                 _ => return transcript,
@@ -116,7 +132,10 @@ fn check_seeds(mut run: impl FnMut(u64) -> String) -> String {
     let (random, fixed): (Vec<_>, Vec<_>) = first.lines().partition(|line| line.contains("random"));
     assert!(random.len() >= 3, "{first}");
     for line in random {
-        assert!(!other.lines().any(|other| other == line), "seeds 1 and 2 both print: {line}");
+        assert!(
+            !other.lines().any(|other| other == line),
+            "seeds 1 and 2 both print: {line}"
+        );
     }
     fixed.join("\n")
 }
@@ -136,11 +155,26 @@ fn a_program_that_cannot_be_simulated_gets_cause_and_cure() {
             project.executable("moved", b"\0/gone/main.go\0\xff Go buildinf:"),
             "give --bin the source directory",
         ),
-        (project.executable("node.rb", "#!/usr/bin/env ruby\n"), "runs `ruby`"),
-        (project.executable("deno.js", "#!/usr/bin/env -S deno run\n"), "runs `deno`"),
-        (project.executable("run.sh", "#!/bin/sh\nexec java -jar node.jar\n"), "runs `java`"),
-        (project.executable("isolated", "#!/usr/bin/python3 -uI\n"), "option -uI"),
-        (project.file("component.wasm", b"\0asm\x0d\0\x01\0"), "wasip1"),
+        (
+            project.executable("node.rb", "#!/usr/bin/env ruby\n"),
+            "runs `ruby`",
+        ),
+        (
+            project.executable("deno.js", "#!/usr/bin/env -S deno run\n"),
+            "runs `deno`",
+        ),
+        (
+            project.executable("run.sh", "#!/bin/sh\nexec java -jar node.jar\n"),
+            "runs `java`",
+        ),
+        (
+            project.executable("isolated", "#!/usr/bin/python3 -uI\n"),
+            "option -uI",
+        ),
+        (
+            project.file("component.wasm", b"\0asm\x0d\0\x01\0"),
+            "wasip1",
+        ),
         (project.file("notes.txt", "hello"), "no known language"),
     ];
     for (program, expected) in cases {
@@ -153,24 +187,53 @@ fn a_program_that_cannot_be_simulated_gets_cause_and_cure() {
 fn programs_are_recognized_however_they_are_named() {
     let project = Project::new("named");
     let main =
-        fs::canonicalize(project.file("go/cmd/counter/main.go", "package main\nfunc main() {}\n")).unwrap();
-    let binary = [b"\0", main.as_os_str().as_encoded_bytes(), b"\0\xff Go buildinf:"].concat();
+        fs::canonicalize(project.file("go/cmd/counter/main.go", "package main\nfunc main() {}\n"))
+            .unwrap();
+    let binary = [
+        b"\0",
+        main.as_os_str().as_encoded_bytes(),
+        b"\0\xff Go buildinf:",
+    ]
+    .concat();
     let script = project.file("node.py", "").to_string_lossy().into_owned();
     let python = project.executable("python3.12", b"\0");
     let cases = [
         (project.0.join("go"), vec![], "cmd/counter/main.go"),
         (project.file("go/go.mod", ""), vec![], "cmd/counter/main.go"),
-        (project.executable("node", binary), vec![], "cmd/counter/main.go"),
-        (project.executable("rust", b"\0QUIPU_LOCK_STEP"), vec![], "Host"),
+        (
+            project.executable("node", binary),
+            vec![],
+            "cmd/counter/main.go",
+        ),
+        (
+            project.executable("rust", b"\0QUIPU_LOCK_STEP"),
+            vec![],
+            "Host",
+        ),
         (project.file("module", b"\0asm\x01\0\0\0"), vec![], "Wasi"),
-        (project.executable("plain", "#!/usr/bin/env -S node --no-warnings\n"), vec![], "JavaScript"),
-        (project.executable("run", "#!/bin/bash\ncd x\nA=1 exec python3 -u n.py\n# end\n"), vec![], "Python"),
+        (
+            project.executable("plain", "#!/usr/bin/env -S node --no-warnings\n"),
+            vec![],
+            "JavaScript",
+        ),
+        (
+            project.executable(
+                "run",
+                "#!/bin/bash\ncd x\nA=1 exec python3 -u n.py\n# end\n",
+            ),
+            vec![],
+            "Python",
+        ),
         (python.clone(), vec!["-u".to_owned(), script], "Python"),
         (python, vec!["-m".to_owned(), "Echo".to_owned()], "Python"),
     ];
     for (program, arguments, expected) in cases {
         let kind = format!("{:?}", detect::detect(&program, &arguments, &mut |_| {}));
-        assert!(kind.starts_with("Ok") && kind.contains(expected), "{}: {kind}", program.display());
+        assert!(
+            kind.starts_with("Ok") && kind.contains(expected),
+            "{}: {kind}",
+            program.display()
+        );
     }
 }
 
@@ -193,22 +256,36 @@ fn arbitrary_files_are_recognized_or_refused_without_a_panic() {
     ];
     for seed in 0..300 {
         let mut rng = Rng::new(seed);
-        let bytes: Vec<u8> =
-            (0..rng.below(9)).flat_map(|_| pieces[rng.index(pieces.len())]).copied().collect();
+        let bytes: Vec<u8> = (0..rng.below(9))
+            .flat_map(|_| pieces[rng.index(pieces.len())])
+            .copied()
+            .collect();
         let outcome = detect::detect(&project.executable("program", bytes), &[], &mut |_| {});
-        assert!(matches!(outcome, Ok(Kind::Script { .. }) | Err(_)), "seed {seed}: {outcome:?}");
+        assert!(
+            matches!(outcome, Ok(Kind::Script { .. }) | Err(_)),
+            "seed {seed}: {outcome:?}"
+        );
     }
 }
 
 #[test]
 fn an_unknown_version_of_go_loses_patches_with_a_warning() {
     let project = Project::new("overlay");
-    project.file("src/runtime/proc.go", "package runtime\nconst randomizeScheduler = renamed\n");
-    project.file("src/net/net_fake.go", "package net\nfunc socket(family int) error {\n}\n");
+    project.file(
+        "src/runtime/proc.go",
+        "package runtime\nconst randomizeScheduler = renamed\n",
+    );
+    project.file(
+        "src/net/net_fake.go",
+        "package net\nfunc socket(family int) error {\n}\n",
+    );
     let mut notes = String::new();
     let cache = Cache(Some(project.0.join("cache")));
     let overlay = go_overlay::write(&cache, &project.0, "1.99", &mut |note| notes += note).unwrap();
-    assert!(notes.contains("Go 1.99, so all seeds run goroutines in the same order"), "{notes}");
+    assert!(
+        notes.contains("Go 1.99, so all seeds run goroutines in the same order"),
+        "{notes}"
+    );
     assert!(!notes.contains("sockets"), "{notes}");
     assert!(fs::read_to_string(overlay).unwrap().contains("net_fake.go"));
 }
@@ -240,9 +317,14 @@ fn a_wasi_host_runs_one_instance_after_another() {
     let project = Project::new("wasi");
     let mut host = project.host(&project.file("echo.wasm", echo_module()), 1);
     for seed in 1..=2 {
-        assert_eq!(host.run(seed), "1 out hello\n1 log RuntimeError: unreachable\n1 exit 134\n");
+        assert_eq!(
+            host.run(seed),
+            "1 out hello\n1 log RuntimeError: unreachable\n1 exit 134\n"
+        );
     }
-    let truncated = project.host(&project.file("cut.wasm", &echo_module()[..40]), 1).run(1);
+    let truncated = project
+        .host(&project.file("cut.wasm", &echo_module()[..40]), 1)
+        .run(1);
     assert!(truncated.contains("cannot load its module"), "{truncated}");
 }
 
@@ -253,7 +335,10 @@ fn javascript_runs_on_the_virtual_clock_with_seeded_randomness() {
     let program = project.file("node.mjs", include_str!("tests/clocks.mjs"));
     let expected = "0 out 2023-11-14T22:13:20\n1 out got hello\n2 out tick\n4 out tick\n\
                     61 out 61 61 61\n71 log TimeoutError\n71 exit 3";
-    assert_eq!(check_seeds(|seed| project.host(&program, seed).run(seed)), expected);
+    assert_eq!(
+        check_seeds(|seed| project.host(&program, seed).run(seed)),
+        expected
+    );
 }
 
 #[test]
@@ -286,7 +371,10 @@ fn python_runs_threads_and_asyncio_on_the_virtual_clock() {
     let program = project.file("node.py", include_str!("tests/clocks.py"));
     let expected = "0 out 2023-11-14 22:13:20\n1 out got hello\n3 out queue timed out\n\
                     63 out task timed out\n63 out 63 63\n68 log last thread\n68 exit 3";
-    assert_eq!(check_seeds(|seed| project.host(&program, seed).run(seed)), expected);
+    assert_eq!(
+        check_seeds(|seed| project.host(&program, seed).run(seed)),
+        expected
+    );
 }
 
 #[test]
@@ -303,10 +391,16 @@ fn python_can_poll_and_its_escapes_are_named() {
             "import socket; socket.socket().bind(('127.0.0.1', 0))",
             "0 escape it opened a socket (socket.bind)\n",
         ),
-        ("import os; os.system('true')", "0 escape it started a child process (os.system)\n"),
+        (
+            "import os; os.system('true')",
+            "0 escape it started a child process (os.system)\n",
+        ),
     ];
     if cfg!(target_os = "linux") {
-        cases.push(("bytes(1 << 30)", "0 escape it needs more than 512 MiB of memory\n"));
+        cases.push((
+            "bytes(1 << 30)",
+            "0 escape it needs more than 512 MiB of memory\n",
+        ));
     }
     for (source, expected) in cases {
         assert_eq!(project.run("node.py", source, 1), expected, "{source}");

@@ -17,27 +17,45 @@ pub(super) fn document(specs: Vec<&'static CommandSpec>) -> Response {
             let arguments = if is_list { all.parts } else { vec![all] };
             (!arguments.is_empty()).then(|| ("arguments", describe(&arguments, spec, &mut 0)))
         };
-        (spec.name, map!("summary" => spec.summary, "group" => spec.group.name).and(details))
+        (
+            spec.name,
+            map!("summary" => spec.summary, "group" => spec.group.name).and(details),
+        )
     }))
 }
 
 /// Describes arguments of a command. `keys` counts the keys among all arguments so far.
 fn describe(arguments: &[Argument], spec: &CommandSpec, keys: &mut usize) -> Response {
-    Response::array(arguments.iter().map(|&Argument { name, kind, ref parts, is_optional, is_repeated }| {
-        let (kind, details) = match (kind, spec.key_specs().count().checked_sub(1)) {
-            ("string", Some(last)) if KEYS.contains(&name) => {
-                let index = if *keys > 0 && name == "destination" { last } else { last.min(*keys) };
-                *keys += 1;
-                ("key", Some(("key_spec_index", index.into())))
-            }
-            ("string", _) => (kind, None),
-            ("pure-token", _) => (kind, Some(("token", name.into()))),
-            _ => (kind, Some(("arguments", describe(parts, spec, keys)))),
-        };
-        let flags = [is_optional.then_some("optional"), is_repeated.then_some("multiple")];
-        let flags = Response::set(flags.into_iter().flatten().map(Response::status));
-        map!("name" => name.to_ascii_lowercase(), "type" => kind, "flags" => flags).and(details)
-    }))
+    Response::array(arguments.iter().map(
+        |&Argument {
+             name,
+             kind,
+             ref parts,
+             is_optional,
+             is_repeated,
+         }| {
+            let (kind, details) = match (kind, spec.key_specs().count().checked_sub(1)) {
+                ("string", Some(last)) if KEYS.contains(&name) => {
+                    let index = if *keys > 0 && name == "destination" {
+                        last
+                    } else {
+                        last.min(*keys)
+                    };
+                    *keys += 1;
+                    ("key", Some(("key_spec_index", index.into())))
+                }
+                ("string", _) => (kind, None),
+                ("pure-token", _) => (kind, Some(("token", name.into()))),
+                _ => (kind, Some(("arguments", describe(parts, spec, keys)))),
+            };
+            let flags = [
+                is_optional.then_some("optional"),
+                is_repeated.then_some("multiple"),
+            ];
+            let flags = Response::set(flags.into_iter().flatten().map(Response::status));
+            map!("name" => name.to_ascii_lowercase(), "type" => kind, "flags" => flags).and(details)
+        },
+    ))
 }
 
 /// A part of a [usage](CommandSpec::usage).
@@ -53,17 +71,28 @@ struct Argument {
 
 impl Argument {
     fn word(name: &'static str) -> Self {
-        let kind = if name.contains(char::is_lowercase) { "string" } else { "pure-token" };
-        Self { name, kind, ..Self::default() }
+        let kind = if name.contains(char::is_lowercase) {
+            "string"
+        } else {
+            "pure-token"
+        };
+        Self {
+            name,
+            kind,
+            ..Self::default()
+        }
     }
 
     /// Joins parts under the name of the first. A single part stays as it is.
     fn joined(kind: &'static str, parts: Vec<Self>) -> Self {
         match <[Self; 1]>::try_from(parts) {
             Ok([part]) => part,
-            Err(parts) => {
-                Self { name: parts.first().map_or("", |part| part.name), kind, parts, ..Self::default() }
-            }
+            Err(parts) => Self {
+                name: parts.first().map_or("", |part| part.name),
+                kind,
+                parts,
+                ..Self::default()
+            },
         }
     }
 }
@@ -92,8 +121,14 @@ fn item(text: &mut &'static str) -> Argument {
     } else {
         let words;
         (words, *text) = text.split_at(text.find([' ', ']', ')']).unwrap_or(text.len()));
-        item =
-            Argument::joined("oneof", words.trim_end_matches('.').split('|').map(Argument::word).collect());
+        item = Argument::joined(
+            "oneof",
+            words
+                .trim_end_matches('.')
+                .split('|')
+                .map(Argument::word)
+                .collect(),
+        );
         item.is_repeated = words.ends_with("...");
     }
     item.is_optional |= is_optional;

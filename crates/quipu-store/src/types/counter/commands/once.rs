@@ -41,12 +41,22 @@ pub(crate) fn look(store: &Store, key: &[u8], by: i64, id: &[u8]) -> Result<(i64
         return Err("ERR the id is empty, so it cannot tell one event from another".into());
     }
     let id = digest(id);
-    let known = store.keys.object(key).and_then(Object::ids).and_then(|ids| ids.get(&id));
+    let known = store
+        .keys
+        .object(key)
+        .and_then(Object::ids)
+        .and_then(|ids| ids.get(&id));
     if let Some(known) = known.filter(|known| *known != by) {
         return Err(format!("ERR this id was counted with {known}").into());
     }
-    let visible = store.of_kind(key, Kind::String)?.map(|content| content.visible(&store.history));
-    let sum = whole_sum(visible.as_ref(), if known.is_some() { 0 } else { by }, ErrorReply::NOT_INTEGER)?;
+    let visible = store
+        .of_kind(key, Kind::String)?
+        .map(|content| content.visible(&store.history));
+    let sum = whole_sum(
+        visible.as_ref(),
+        if known.is_some() { 0 } else { by },
+        ErrorReply::NOT_INTEGER,
+    )?;
     Ok((sum, Some(id).filter(|_| known.is_none())))
 }
 
@@ -60,7 +70,10 @@ fn digest(id: &[u8]) -> Digest {
 pub(crate) fn count_once(store: &mut Store, key: &[u8], id: Digest, by: i64) {
     let total = total_after(store, Target::key(key), &by.into());
     let change = AnyChange::Ids(IdChange { id, total, by });
-    store.change(&Change::Part { key: Bytes::new(key), change });
+    store.change(&Change::Part {
+        key: Bytes::new(key),
+        change,
+    });
 }
 
 /// A position in a source of events: a number, or two with a hyphen, as the ids of streams.
@@ -86,7 +99,10 @@ pub(crate) fn from(store: &mut Store, args: Args<'_>, out: &mut dyn Output) -> R
     store.refresh(key);
     claim(store, key, position, false);
     if store.format() >= SOURCE_MARKS && !is_of_outbox(key) {
-        store.make(&Change::Part { key: Bytes::new(key), change: AnyChange::Source(MarkSource) });
+        store.make(&Change::Part {
+            key: Bytes::new(key),
+            change: AnyChange::Source(MarkSource),
+        });
     }
     reply(out, OK)
 }
@@ -95,8 +111,9 @@ fn parse_position(text: &[u8]) -> Result<SourcePosition> {
     let number = |text| parse_integer(text).and_then(|number| u64::try_from(number).ok());
     let mut parts = text.splitn(2, |byte| *byte == b'-').map(number);
     let position = parts.next().flatten().zip(parts.next().unwrap_or(Some(0)));
-    position
-        .ok_or(ErrorReply::new("ERR a position is a number, or two with a hyphen, such as 1700000000000-0"))
+    position.ok_or(ErrorReply::new(
+        "ERR a position is a number, or two with a hyphen, such as 1700000000000-0",
+    ))
 }
 
 impl Portable for Ids {

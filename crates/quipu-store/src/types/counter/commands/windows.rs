@@ -40,8 +40,13 @@ struct WindowOptions {
 
 impl WindowOptions {
     fn parse(args: &[&[u8]], now: u64, window: &TimeWindow) -> Result<Self> {
-        let (pairs, []) = args.as_chunks::<2>() else { return Err(ErrorReply::MISUSE) };
-        let mut options = Self { at: now, seconds: window.seconds };
+        let (pairs, []) = args.as_chunks::<2>() else {
+            return Err(ErrorReply::MISUSE);
+        };
+        let mut options = Self {
+            at: now,
+            seconds: window.seconds,
+        };
         for [option, value] in pairs {
             match integer(value)? {
                 time if is(option, "at") => options.at = millis(time, now)?,
@@ -68,9 +73,12 @@ impl WindowOptions {
 
 /// Returns an event's time. A wrong unit would make it too old for every window, or one of today.
 fn millis(time: i64, now: u64) -> Result<u64> {
-    let known = u64::try_from(time).ok().filter(|time| MILLIS.contains(time));
-    let time = known
-        .ok_or("ERR AT takes milliseconds since 1970, such as 1700000000000, not seconds or microseconds")?;
+    let known = u64::try_from(time)
+        .ok()
+        .filter(|time| MILLIS.contains(time));
+    let time = known.ok_or(
+        "ERR AT takes milliseconds since 1970, such as 1700000000000, not seconds or microseconds",
+    )?;
     if time > now + AHEAD {
         return Err("ERR AT is more than ten minutes ahead of the server's clock".into());
     }
@@ -114,10 +122,20 @@ fn add(store: &mut Store, args: Args<'_>, out: &mut dyn Output) -> Result {
 }
 
 /// Removes the buckets that are over, and prolongs the key until the new one is.
-fn begin_bucket(store: &mut Store, key: &[u8], window: &TimeWindow, begin: u64, options: &WindowOptions) {
+fn begin_bucket(
+    store: &mut Store,
+    key: &[u8],
+    window: &TimeWindow,
+    begin: u64,
+    options: &WindowOptions,
+) {
     let time = options.length() + options.width();
     let now = store.now();
-    for (begin, _) in window.buckets.iter().filter(|(begin, _)| begin + time <= now) {
+    for (begin, _) in window
+        .buckets
+        .iter()
+        .filter(|(begin, _)| begin + time <= now)
+    {
         store.clear_field(key, begin.to_string().as_bytes());
     }
     let expiry = store.get(key).map_or(NEVER, Content::expiry);
@@ -146,11 +164,16 @@ impl TimeWindow {
     /// Reads a hash. One with anything else is no window, and must not be changed like one.
     fn read(store: &Store, key: &[u8]) -> Result<Self> {
         let earliest = store.now().saturating_sub(2000 * LONGEST.unsigned_abs());
-        let mut window = Self { buckets: Vec::new(), seconds: SECONDS };
+        let mut window = Self {
+            buckets: Vec::new(),
+            seconds: SECONDS,
+        };
         for (name, value) in pairs(store, key)? {
             let begin = parse_integer(name).and_then(|begin| u64::try_from(begin).ok());
             match (begin, parse_integer(&value)) {
-                (Some(begin), Some(count)) if begin >= earliest => window.buckets.push((begin, count)),
+                (Some(begin), Some(count)) if begin >= earliest => {
+                    window.buckets.push((begin, count))
+                }
                 (None, Some(seconds @ 1..=LONGEST)) if name == LENGTH => window.seconds = seconds,
                 _ => return Err(ErrorReply::WRONG_TYPE),
             }
@@ -160,7 +183,11 @@ impl TimeWindow {
 
     /// Returns the sum of the buckets that began after a time.
     fn sum(&self, since: u64) -> i64 {
-        let counts = self.buckets.iter().filter(|(begin, _)| *begin > since).map(|(_, count)| count);
+        let counts = self
+            .buckets
+            .iter()
+            .filter(|(begin, _)| *begin > since)
+            .map(|(_, count)| count);
         counts.fold(0, |sum, count| sum.saturating_add(*count))
     }
 }

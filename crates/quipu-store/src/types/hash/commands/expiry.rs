@@ -7,8 +7,8 @@ use std::borrow::Cow;
 use crate::causal::{NEVER, real_expiry};
 use crate::format::FIELD_EXPIRIES;
 use crate::protocol::{
-    Args, ErrorReply, MILLIS, MILLIS_AT, Output, Result, SECONDS, SECONDS_AT, ToReply, Unit, at_least,
-    choice, integer, is, reply,
+    Args, ErrorReply, MILLIS, MILLIS_AT, Output, Result, SECONDS, SECONDS_AT, ToReply, Unit,
+    at_least, choice, integer, is, reply,
 };
 use crate::store::Store;
 use crate::store::fields::{self, Lifetime};
@@ -69,15 +69,30 @@ pub(crate) fn httl(store: &Store, args: Args<'_>, unit: Unit, out: &mut dyn Outp
     let ttl = |field: &&[u8]| match expiry(store, args[0], field) {
         None => NO_FIELD,
         Some(NEVER) => NO_EXPIRY,
-        Some(until) => until.saturating_sub(from).div_ceil(unit.millis.unsigned_abs()).cast_signed(),
+        Some(until) => until
+            .saturating_sub(from)
+            .div_ceil(unit.millis.unsigned_abs())
+            .cast_signed(),
     };
-    reply(out, listed_fields(store, args)?.iter().map(ttl).collect::<Vec<_>>())
+    reply(
+        out,
+        listed_fields(store, args)?
+            .iter()
+            .map(ttl)
+            .collect::<Vec<_>>(),
+    )
 }
 
 /// `HPERSIST key FIELDS count field...`.
 pub(crate) fn hpersist(store: &mut Store, args: Args<'_>, out: &mut dyn Output) -> Result {
     let fields = listed_fields(store, args)?;
-    reply(out, fields.iter().map(|field| set_expiry(store, args[0], field, NEVER)).collect::<Vec<_>>())
+    reply(
+        out,
+        fields
+            .iter()
+            .map(|field| set_expiry(store, args[0], field, NEVER))
+            .collect::<Vec<_>>(),
+    )
 }
 
 /// `HGETDEL key FIELDS count field...`.
@@ -118,22 +133,37 @@ pub(crate) fn hgetex(store: &mut Store, args: Args<'_>, out: &mut dyn Output) ->
 /// `HSETEX key [FNX|FXX] [EX seconds | PX ms | EXAT time | PXAT time-ms | KEEPTTL] FIELDS count (field value)...`.
 pub(crate) fn hsetex(store: &mut Store, args: Args<'_>, out: &mut dyn Output) -> Result {
     let key = args[0];
-    let FieldOptions { lifetime, must_exist, list } = FieldOptions::parse(store, &args[1..], true)?;
+    let FieldOptions {
+        lifetime,
+        must_exist,
+        list,
+    } = FieldOptions::parse(store, &args[1..], true)?;
     store.part::<Fields>(key)?;
     let (pairs, _) = list.as_chunks::<2>();
-    if must_exist
-        .is_some_and(|wanted| pairs.iter().any(|[field, _]| expiry(store, key, field).is_some() != wanted))
-    {
+    if must_exist.is_some_and(|wanted| {
+        pairs
+            .iter()
+            .any(|[field, _]| expiry(store, key, field).is_some() != wanted)
+    }) {
         return reply(out, false);
     }
     store.refresh(key);
     let mut results = Vec::new();
     for [field, value] in pairs {
         let set = |store: &mut Store| {
-            fields::set(store, key, field, value, lifetime.unwrap_or(Lifetime::Until(NEVER)))
+            fields::set(
+                store,
+                key,
+                field,
+                value,
+                lifetime.unwrap_or(Lifetime::Until(NEVER)),
+            )
         };
-        let stays =
-            if must_exist == Some(true) { update(store, Target::field(key, field), set) } else { set(store) };
+        let stays = if must_exist == Some(true) {
+            update(store, Target::field(key, field), set)
+        } else {
+            set(store)
+        };
         results.push(if stays { CHANGED } else { REMOVED });
     }
     store.raise('h', "hset", key);
@@ -152,7 +182,13 @@ pub(super) fn require_format(store: &Store) -> Result {
 fn expiry(store: &Store, key: &[u8], field: &[u8]) -> Option<u64> {
     // Removing the last field can reveal another type under the key, and then reading a field fails.
     store.field(key, field).ok()??;
-    Some(store.part::<Fields>(key).ok()??.expiry(field).map_or(NEVER, real_expiry))
+    Some(
+        store
+            .part::<Fields>(key)
+            .ok()??
+            .expiry(field)
+            .map_or(NEVER, real_expiry),
+    )
 }
 
 fn value<'a>(store: &'a Store, key: &[u8], field: &[u8]) -> Option<Cow<'a, [u8]>> {
@@ -172,7 +208,15 @@ fn set_expiry(store: &mut Store, key: &[u8], field: &[u8], until: u64) -> i64 {
 /// Raises the keyspace events for new expiries of fields, from the replies for them.
 fn raise_events(store: &mut Store, key: &[u8], until: u64, results: &[i64]) {
     if results.contains(&CHANGED) {
-        store.raise('h', if until == NEVER { "hpersist" } else { "hexpire" }, key);
+        store.raise(
+            'h',
+            if until == NEVER {
+                "hpersist"
+            } else {
+                "hexpire"
+            },
+            key,
+        );
     }
     if results.contains(&REMOVED) {
         store.raise('h', "hdel", key);
@@ -192,8 +236,17 @@ struct FieldOptions<'a> {
 impl<'a> FieldOptions<'a> {
     /// Parses the arguments of `HSETEX`, or those of `HGETEX` if `is_set` is false.
     fn parse(store: &Store, mut args: Args<'a>, is_set: bool) -> Result<Self> {
-        let (command, last_option) = if is_set { ("hsetex", "KEEPTTL") } else { ("hgetex", "PERSIST") };
-        let units = [("ex", SECONDS), ("px", MILLIS), ("exat", SECONDS_AT), ("pxat", MILLIS_AT)];
+        let (command, last_option) = if is_set {
+            ("hsetex", "KEEPTTL")
+        } else {
+            ("hgetex", "PERSIST")
+        };
+        let units = [
+            ("ex", SECONDS),
+            ("px", MILLIS),
+            ("exat", SECONDS_AT),
+            ("pxat", MILLIS_AT),
+        ];
         let mut parsed = Self::default();
         while let [option, rest @ ..] = args {
             args = rest;
@@ -203,7 +256,9 @@ impl<'a> FieldOptions<'a> {
                 let (count, rest) = rest.split_first().ok_or(ErrorReply::MISUSE)?;
                 let length = at_least(1, count, "ERR invalid number of fields")?
                     .saturating_mul(1 + usize::from(is_set));
-                (parsed.list, args) = rest.split_at_checked(length).ok_or("ERR wrong number of arguments")?;
+                (parsed.list, args) = rest
+                    .split_at_checked(length)
+                    .ok_or("ERR wrong number of arguments")?;
             } else if let Some(must_exist) =
                 choice(option, &[("fnx", false), ("fxx", true)]).filter(|_| is_set)
             {
@@ -220,13 +275,26 @@ impl<'a> FieldOptions<'a> {
             } else if let Some(unit) = unit {
                 let time;
                 (time, args) = rest.split_first().ok_or("ERR missing expire time")?;
-                parsed.lifetime = Some(Lifetime::Until(parse_time(time, unit, store.now(), command)?));
+                parsed.lifetime = Some(Lifetime::Until(parse_time(
+                    time,
+                    unit,
+                    store.now(),
+                    command,
+                )?));
                 require_format(store)?;
             } else {
-                parsed.lifetime = Some(if is_set { Lifetime::Kept } else { Lifetime::Until(NEVER) });
+                parsed.lifetime = Some(if is_set {
+                    Lifetime::Kept
+                } else {
+                    Lifetime::Until(NEVER)
+                });
             }
         }
-        if parsed.list.is_empty() { Err(NO_LIST) } else { Ok(parsed) }
+        if parsed.list.is_empty() {
+            Err(NO_LIST)
+        } else {
+            Ok(parsed)
+        }
     }
 }
 
@@ -237,32 +305,52 @@ fn parse_condition(mut args: Args<'_>) -> Result<(Condition, Args<'_>)> {
         args = rest;
         if is(option, "fields") {
             let (count, rest) = rest.split_first().ok_or(WRONG_COUNT)?;
-            let count = at_least(1, count, "ERR Parameter `numFields` should be greater than 0")?;
+            let count = at_least(
+                1,
+                count,
+                "ERR Parameter `numFields` should be greater than 0",
+            )?;
             let list;
             (list, args) = rest.split_at_checked(count).ok_or(WRONG_COUNT)?;
             if fields.replace(list).is_some() {
                 return Err(TWO_LISTS);
             }
         } else if let Some(&(name, allows)) = CONDITIONS.iter().find(|(name, _)| is(option, name)) {
-            if condition.replace((name, allows)).is_some_and(|(other, _)| other != name) {
+            if condition
+                .replace((name, allows))
+                .is_some_and(|(other, _)| other != name)
+            {
                 return Err("ERR Multiple condition flags specified".into());
             }
         } else {
-            return Err(if fields.is_some() { WRONG_COUNT } else { unknown(option) });
+            return Err(if fields.is_some() {
+                WRONG_COUNT
+            } else {
+                unknown(option)
+            });
         }
     }
-    Ok((condition.map_or(|_, _| true, |(_, allows)| allows), fields.ok_or(NO_LIST)?))
+    Ok((
+        condition.map_or(|_, _| true, |(_, allows)| allows),
+        fields.ok_or(NO_LIST)?,
+    ))
 }
 
 /// Parses `key FIELDS count field...`, and returns the fields. Fails if readers see another type under the key.
 fn listed_fields<'a>(store: &Store, args: Args<'a>) -> Result<Args<'a>> {
-    let [key, keyword, count, fields @ ..] = args else { return Err(ErrorReply::MISUSE) };
+    let [key, keyword, count, fields @ ..] = args else {
+        return Err(ErrorReply::MISUSE);
+    };
     store.part::<Fields>(key)?;
     if !is(keyword, "fields") {
         return Err("ERR Mandatory argument FIELDS is missing or not at the right position".into());
     }
     let count = at_least(1, count, "ERR Number of fields must be a positive integer")?;
-    if count == fields.len() { Ok(fields) } else { Err(WRONG_COUNT) }
+    if count == fields.len() {
+        Ok(fields)
+    } else {
+        Err(WRONG_COUNT)
+    }
 }
 
 /// Parses a time, and returns the expiry in milliseconds since 1970.
@@ -272,9 +360,17 @@ fn parse_time(time: &[u8], unit: Unit, now: u64, command: &str) -> Result<u64> {
         return Err("ERR invalid expire time, must be >= 0".into());
     }
     let until = unit.expiry(time, now, command)?;
-    if until <= LATEST { Ok(until) } else { Err(ErrorReply::expire_time(command)) }
+    if until <= LATEST {
+        Ok(until)
+    } else {
+        Err(ErrorReply::expire_time(command))
+    }
 }
 
 fn unknown(option: &[u8]) -> ErrorReply {
-    format!("ERR unknown argument: {}", option[..option.len().min(128)].escape_ascii()).into()
+    format!(
+        "ERR unknown argument: {}",
+        option[..option.len().min(128)].escape_ascii()
+    )
+    .into()
 }

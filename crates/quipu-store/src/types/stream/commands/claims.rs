@@ -4,7 +4,9 @@ use serde_bytes::Bytes;
 
 use super::groups::{find_group, progress_with, write_delivered};
 use super::{end, id};
-use crate::protocol::{Args, ErrorReply, OptionParser, Output, Result, ToReply, integer, saturating};
+use crate::protocol::{
+    Args, ErrorReply, OptionParser, Output, Result, ToReply, integer, saturating,
+};
 use crate::store::Store;
 use crate::types::stream::Stream;
 use crate::types::stream::groups::{GroupChange, GroupProgress};
@@ -45,11 +47,21 @@ impl Claimed {
         progress: Option<GroupProgress>,
     ) {
         if !self.removed.is_empty() {
-            change_group(store, args[0], args[1], 0, GroupChange::Acknowledge(self.removed));
+            change_group(
+                store,
+                args[0],
+                args[1],
+                0,
+                GroupChange::Acknowledge(self.removed),
+            );
         }
         if !self.taken.is_empty() || progress.is_some() {
-            let take =
-                GroupChange::Take { consumer: Bytes::new(args[2]), time, entries: self.taken, progress };
+            let take = GroupChange::Take {
+                consumer: Bytes::new(args[2]),
+                time,
+                entries: self.taken,
+                progress,
+            };
             change_group(store, args[0], args[1], birth, take);
         }
     }
@@ -57,7 +69,8 @@ impl Claimed {
 
 /// Parses the least time for which an entry must be pending.
 fn least_idle(text: &[u8], command: &str) -> Result<u64> {
-    let time = integer(text).map_err(|_| format!("ERR Invalid min-idle-time argument for {command}"))?;
+    let time =
+        integer(text).map_err(|_| format!("ERR Invalid min-idle-time argument for {command}"))?;
     Ok(u64::try_from(time).unwrap_or(0))
 }
 
@@ -85,7 +98,9 @@ impl XclaimOptions {
                 () if let Some(time) = options.value("idle") => {
                     parsed.time = Some(now.saturating_sub(number(time, "IDLE")?));
                 }
-                () if let Some(time) = options.value("time") => parsed.time = Some(number(time, "TIME")?),
+                () if let Some(time) = options.value("time") => {
+                    parsed.time = Some(number(time, "TIME")?)
+                }
                 () if let Some(count) = options.value("retrycount") => {
                     parsed.count = u64::try_from(number(count, "RETRYCOUNT")?).ok();
                 }
@@ -99,7 +114,9 @@ impl XclaimOptions {
 
 /// `XCLAIM key group consumer min-idle id... [IDLE time] [TIME time] [RETRYCOUNT count] [FORCE] [JUSTID]`.
 pub(crate) fn xclaim(store: &mut Store, args: Args<'_>, out: &mut dyn Output) -> Result {
-    let [key, name, consumer, idle, rest @ ..] = args else { return Err(ErrorReply::SYNTAX) };
+    let [key, name, consumer, idle, rest @ ..] = args else {
+        return Err(ErrorReply::SYNTAX);
+    };
     let (stream, group) = find_group(store, key, name, "")?;
     let idle = least_idle(idle, "XCLAIM")?;
     let now = store.now();
@@ -115,16 +132,27 @@ pub(crate) fn xclaim(store: &mut Store, args: Args<'_>, out: &mut dyn Output) ->
             || pending.is_none() && options.forces
         {
             let before = pending.map_or(1, |pending| pending.count);
-            let count = options.count.unwrap_or(before + u64::from(!options.only_ids));
+            let count = options
+                .count
+                .unwrap_or(before + u64::from(!options.only_ids));
             claimed.taken.push((id, count));
         }
     }
     // A Redis that this site replicates announces its deliveries in this way.
     let progress = (options.last > group.last).then(|| {
-        let new: Vec<_> = stream.undelivered(group).take_while(|(id, _)| *id <= options.last).collect();
-        GroupProgress { last: options.last, ..progress_with(store, stream, group, &new) }
+        let new: Vec<_> = stream
+            .undelivered(group)
+            .take_while(|(id, _)| *id <= options.last)
+            .collect();
+        GroupProgress {
+            last: options.last,
+            ..progress_with(store, stream, group, &new)
+        }
     });
-    let time = options.time.and_then(|time| u64::try_from(time).ok()).filter(|time| *time <= now);
+    let time = options
+        .time
+        .and_then(|time| u64::try_from(time).ok())
+        .filter(|time| *time <= now);
     claimed.write(stream, options.only_ids, out);
     claimed.apply(store, args, group.birth, time.unwrap_or(now), progress);
     Ok(())
@@ -132,7 +160,9 @@ pub(crate) fn xclaim(store: &mut Store, args: Args<'_>, out: &mut dyn Output) ->
 
 /// `XAUTOCLAIM key group consumer min-idle-time start [COUNT count] [JUSTID]`.
 pub(crate) fn xautoclaim(store: &mut Store, args: Args<'_>, out: &mut dyn Output) -> Result {
-    let [key, name, consumer, idle, first, options @ ..] = args else { return Err(ErrorReply::SYNTAX) };
+    let [key, name, consumer, idle, first, options @ ..] = args else {
+        return Err(ErrorReply::SYNTAX);
+    };
     let idle = least_idle(idle, "XAUTOCLAIM")?;
     let first = end(first, false)?;
     let now = store.now();
@@ -155,7 +185,9 @@ pub(crate) fn xautoclaim(store: &mut Store, args: Args<'_>, out: &mut dyn Output
     let mut looks = count.saturating_mul(LOOKS);
     let mut pending = group.pending.from(first);
     let next = loop {
-        let Some(pending) = pending.next() else { break Id::MIN };
+        let Some(pending) = pending.next() else {
+            break Id::MIN;
+        };
         if looks == 0 || claimed.taken.len() + claimed.removed.len() == count {
             break pending.id;
         }
@@ -163,7 +195,9 @@ pub(crate) fn xautoclaim(store: &mut Store, args: Args<'_>, out: &mut dyn Output
         if !stream.has_entry(pending.id) {
             claimed.removed.push(pending.id);
         } else if now.saturating_sub(pending.time) >= idle {
-            claimed.taken.push((pending.id, pending.count + u64::from(!only_ids)));
+            claimed
+                .taken
+                .push((pending.id, pending.count + u64::from(!only_ids)));
         }
     };
     drop(pending);

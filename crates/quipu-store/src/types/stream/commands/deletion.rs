@@ -27,7 +27,14 @@ pub(crate) enum References {
 
 impl References {
     pub(crate) fn parse(arg: &[u8]) -> Option<Self> {
-        choice(arg, &[("keepref", Self::Keep), ("delref", Self::Delete), ("acked", Self::Acked)])
+        choice(
+            arg,
+            &[
+                ("keepref", Self::Keep),
+                ("delref", Self::Delete),
+                ("acked", Self::Acked),
+            ],
+        )
     }
 }
 
@@ -51,28 +58,46 @@ fn delete(
 ) -> Result {
     let stream = store.part::<Stream>(key)?;
     let (references, ids) = parse(options)?;
-    let Some(before) = stream.filter(|stream| group.is_none_or(|name| stream.group(name).is_some())) else {
+    let Some(before) =
+        stream.filter(|stream| group.is_none_or(|name| stream.group(name).is_some()))
+    else {
         return reply(out, vec![NOT_FOUND; ids.len()]);
     };
     let length = before.len();
-    let ids = ids.iter().map(|text| id(text, 0)).collect::<Result<Vec<_>>>()?;
-    let results: Vec<_> = ids.into_iter().map(|id| delete_one(store, key, group, references, id)).collect();
+    let ids = ids
+        .iter()
+        .map(|text| id(text, 0))
+        .collect::<Result<Vec<_>>>()?;
+    let results: Vec<_> = ids
+        .into_iter()
+        .map(|id| delete_one(store, key, group, references, id))
+        .collect();
     if store.stream_counts(key).0 < length {
         store.raise('t', "xdel", key);
     }
     reply(out, results)
 }
 
-fn delete_one(store: &mut Store, key: &[u8], group: Option<&[u8]>, references: References, id: Id) -> i64 {
+fn delete_one(
+    store: &mut Store,
+    key: &[u8],
+    group: Option<&[u8]>,
+    references: References,
+    id: Id,
+) -> i64 {
     if group.is_some_and(|name| !acknowledge(store, key, name, id)) {
         return NOT_FOUND;
     }
-    let Ok(Some(stream)) = store.part::<Stream>(key) else { return NOT_FOUND };
+    let Ok(Some(stream)) = store.part::<Stream>(key) else {
+        return NOT_FOUND;
+    };
     let exists = stream.has_entry(id);
     match references {
         References::Acked if stream.is_referenced(id) => return STILL_REFERENCED,
         References::Delete => {
-            let pending = stream.groups().filter(|group| group.pending.at(id).is_some());
+            let pending = stream
+                .groups()
+                .filter(|group| group.pending.at(id).is_some());
             for name in pending.map(|group| group.name.clone()).collect::<Vec<_>>() {
                 acknowledge(store, key, &name, id);
             }
@@ -82,12 +107,20 @@ fn delete_one(store: &mut Store, key: &[u8], group: Option<&[u8]>, references: R
     if exists {
         cut_entries(store, key, vec![(id, None)]);
     }
-    if exists || group.is_some() { REMOVED } else { NOT_FOUND }
+    if exists || group.is_some() {
+        REMOVED
+    } else {
+        NOT_FOUND
+    }
 }
 
 /// Acknowledges an entry for a group. Returns false if it is not pending there.
 fn acknowledge(store: &mut Store, key: &[u8], name: &[u8], id: Id) -> bool {
-    let group = store.part::<Stream>(key).ok().flatten().and_then(|stream| stream.group(name));
+    let group = store
+        .part::<Stream>(key)
+        .ok()
+        .flatten()
+        .and_then(|stream| stream.group(name));
     let is_pending = group.is_some_and(|group| group.pending.at(id).is_some());
     if is_pending {
         change_group(store, key, name, 0, GroupChange::Acknowledge(vec![id]));
@@ -106,10 +139,16 @@ fn parse(args: Args<'_>) -> Result<(References, Args<'_>)> {
             let (listed, rest) = options.0.split_at_checked(count).ok_or(too_few)?;
             (ids, options.0) = (Some(listed), rest);
         } else {
-            references =
-                Some(References::parse(option).filter(|_| references.is_none()).ok_or(ErrorReply::SYNTAX)?);
+            references = Some(
+                References::parse(option)
+                    .filter(|_| references.is_none())
+                    .ok_or(ErrorReply::SYNTAX)?,
+            );
             options.0 = rest;
         }
     }
-    Ok((references.unwrap_or_default(), ids.ok_or(ErrorReply::SYNTAX)?))
+    Ok((
+        references.unwrap_or_default(),
+        ids.ok_or(ErrorReply::SYNTAX)?,
+    ))
 }

@@ -11,8 +11,8 @@ use crate::causal::{Dot, Incarnation};
 use crate::database::key_at;
 use crate::format::STREAMS;
 use crate::protocol::{
-    Args, ErrorReply, Null, NullArray, OK, OptionParser, Output, Result, ToReply, integer, reply, saturating,
-    unlimited,
+    Args, ErrorReply, Null, NullArray, OK, OptionParser, Output, Result, ToReply, integer, reply,
+    saturating, unlimited,
 };
 use crate::store::Store;
 use crate::types::stream::Stream;
@@ -34,10 +34,14 @@ pub(crate) fn find_group<'a>(
     name: &[u8],
     place: &str,
 ) -> Result<(&'a Stream, &'a Group)> {
-    let found = store.part::<Stream>(key)?.and_then(|stream| Some((stream, stream.group(name)?)));
+    let found = store
+        .part::<Stream>(key)?
+        .and_then(|stream| Some((stream, stream.group(name)?)));
     found.ok_or_else(|| {
         let [key, name] = [key, name].map(text);
-        ErrorReply::no_group(format_args!("No such key '{key}' or consumer group '{name}'{place}"))
+        ErrorReply::no_group(format_args!(
+            "No such key '{key}' or consumer group '{name}'{place}"
+        ))
     })
 }
 
@@ -64,7 +68,10 @@ pub(super) fn progress_with(
 
 /// Replaces the indexes of incarnations by their ids, which all sites share.
 fn with_ids(store: &Store, numbers: BTreeMap<Incarnation, u64>) -> Vec<(ReplicaId, u64)> {
-    numbers.into_iter().map(|(incarnation, number)| (store.history.id(incarnation), number)).collect()
+    numbers
+        .into_iter()
+        .map(|(incarnation, number)| (store.history.id(incarnation), number))
+        .collect()
 }
 
 pub(crate) fn text(name: &[u8]) -> String {
@@ -87,7 +94,12 @@ pub(crate) fn create_consumer(store: &mut Store, args: Args<'_>, out: &mut dyn O
     let is_new = !group.has_consumer(args[2]);
     if is_new {
         let consumer = Bytes::new(args[2]);
-        let take = GroupChange::Take { consumer, time: store.now(), entries: Vec::new(), progress: None };
+        let take = GroupChange::Take {
+            consumer,
+            time: store.now(),
+            entries: Vec::new(),
+            progress: None,
+        };
         change_group(store, args[0], args[1], group.birth, take);
     }
     reply(out, is_new)
@@ -98,7 +110,13 @@ pub(crate) fn delete_consumer(store: &mut Store, args: Args<'_>, out: &mut dyn O
     let group = existing(store, args)?;
     let pending = group.pending.count_of(args[2]);
     if group.has_consumer(args[2]) {
-        change_group(store, args[0], args[1], 0, GroupChange::Leave(Bytes::new(args[2])));
+        change_group(
+            store,
+            args[0],
+            args[1],
+            0,
+            GroupChange::Leave(Bytes::new(args[2])),
+        );
     }
     reply(out, pending)
 }
@@ -106,12 +124,16 @@ pub(crate) fn delete_consumer(store: &mut Store, args: Args<'_>, out: &mut dyn O
 /// Returns the group that a subcommand needs.
 fn existing<'a>(store: &'a Store, args: Args<'_>) -> Result<&'a Group> {
     let stream = store.part::<Stream>(args[0])?.ok_or(NO_STREAM)?;
-    stream.group(args[1]).ok_or_else(|| no_such_group(args[0], args[1]))
+    stream
+        .group(args[1])
+        .ok_or_else(|| no_such_group(args[0], args[1]))
 }
 
 pub(crate) fn no_such_group(key: &[u8], group: &[u8]) -> ErrorReply {
     let [key, group] = [key, group].map(text);
-    ErrorReply::no_group(format_args!("No such consumer group '{group}' for key name '{key}'"))
+    ErrorReply::no_group(format_args!(
+        "No such consumer group '{group}' for key name '{key}'"
+    ))
 }
 
 /// The options of `XGROUP CREATE` and `SETID`: whether the stream can be new, and the number of entries read.
@@ -124,8 +146,9 @@ fn options(args: Args<'_>, name: &[u8], creates: bool) -> Result<(bool, Option<u
             makes_stream = true;
             continue;
         }
-        let number =
-            options.value("entriesread").ok_or_else(|| ErrorReply::wrong_subcommand("XGROUP", name))?;
+        let number = options
+            .value("entriesread")
+            .ok_or_else(|| ErrorReply::wrong_subcommand("XGROUP", name))?;
         read = match integer(number)? {
             ..-1 => return Err("ERR value for ENTRIESREAD must be positive or -1".into()),
             number => u64::try_from(number).ok(),
@@ -136,7 +159,9 @@ fn options(args: Args<'_>, name: &[u8], creates: bool) -> Result<(bool, Option<u
 
 /// `XGROUP CREATE key group id|$ [MKSTREAM] [ENTRIESREAD number]`.
 pub(crate) fn create(store: &mut Store, args: Args<'_>, out: &mut dyn Output) -> Result {
-    let [key, name, start, rest @ ..] = args else { return Err(ErrorReply::SYNTAX) };
+    let [key, name, start, rest @ ..] = args else {
+        return Err(ErrorReply::SYNTAX);
+    };
     let (makes_stream, read) = options(rest, b"CREATE", true)?;
     store.require(STREAMS, "streams")?;
     let stream = store.part::<Stream>(key)?;
@@ -187,7 +212,9 @@ fn begin(
     (turn, read): (u64, Option<u64>),
 ) {
     let stream = store.part::<Stream>(key).ok().flatten();
-    let last = place.or_else(|| stream.map(Stream::last_id)).unwrap_or_default();
+    let last = place
+        .or_else(|| stream.map(Stream::last_id))
+        .unwrap_or_default();
     // Everything comes after an id before the first one.
     let first = stream.and_then(Stream::first_id);
     let is_new = place.is_some_and(|id| first.is_none_or(|first| id < first));
@@ -195,9 +222,26 @@ fn begin(
         (Some(id), Some(stream)) if !is_new => stream.numbers_before(id),
         _ => BTreeMap::new(),
     };
-    let progress = GroupProgress { turn, numbers: with_ids(store, numbers), last, read };
-    let first = place.filter(|id| stream.is_some_and(|stream| *id > stream.last_id())).unwrap_or_default();
-    change_group(store, key, name, birth, GroupChange::Begin { is_new, first, progress });
+    let progress = GroupProgress {
+        turn,
+        numbers: with_ids(store, numbers),
+        last,
+        read,
+    };
+    let first = place
+        .filter(|id| stream.is_some_and(|stream| *id > stream.last_id()))
+        .unwrap_or_default();
+    change_group(
+        store,
+        key,
+        name,
+        birth,
+        GroupChange::Begin {
+            is_new,
+            first,
+            progress,
+        },
+    );
 }
 
 /// The entries of a stream for a consumer.
@@ -219,7 +263,12 @@ pub(crate) fn xreadgroup(store: &mut Store, args: Args<'_>, out: &mut dyn Output
         let (stream, group) = find_group(store, key, name, " in XREADGROUP with GROUP option")?;
         group.note_attempt(consumer, store.now());
         match *after {
-            b">" => found.extend(stream.undelivered(group).next().map(|_| (*key, ReadKind::New))),
+            b">" => found.extend(
+                stream
+                    .undelivered(group)
+                    .next()
+                    .map(|_| (*key, ReadKind::New)),
+            ),
             b"$" => return Err(NO_LAST_ID),
             _ => found.push((*key, ReadKind::Known(id(after, 0)?))),
         }
@@ -234,7 +283,14 @@ pub(crate) fn xreadgroup(store: &mut Store, args: Args<'_>, out: &mut dyn Output
         }
         out.stream();
         out.bulk(key_at(key));
-        hand_out(store, key, (name, consumer), (found, max), !reading.acknowledges, out)?;
+        hand_out(
+            store,
+            key,
+            (name, consumer),
+            (found, max),
+            !reading.acknowledges,
+            out,
+        )?;
     }
     Ok(())
 }
@@ -254,19 +310,37 @@ fn hand_out(
             let new: Vec<_> = stream.undelivered(group).take(max).collect();
             write_delivered(stream, &new, out);
             let progress = progress_with(store, stream, group, &new);
-            let entries = if keeps { new.into_iter().map(|(id, _)| (id, 1)).collect() } else { Vec::new() };
+            let entries = if keeps {
+                new.into_iter().map(|(id, _)| (id, 1)).collect()
+            } else {
+                Vec::new()
+            };
             (entries, Some(progress))
         }
         ReadKind::Known(after) => {
-            let known = after.next().into_iter().flat_map(|from| group.pending.of(consumer, from));
-            let known: Vec<_> = known.take(max).map(|pending| (pending.id, pending.count)).collect();
+            let known = after
+                .next()
+                .into_iter()
+                .flat_map(|from| group.pending.of(consumer, from));
+            let known: Vec<_> = known
+                .take(max)
+                .map(|pending| (pending.id, pending.count))
+                .collect();
             write_delivered(stream, &known, out);
             let left = known.into_iter().filter(|(id, _)| stream.has_entry(*id));
-            (left.map(|(id, count)| (id, count + 1)).collect::<Vec<_>>(), None)
+            (
+                left.map(|(id, count)| (id, count + 1)).collect::<Vec<_>>(),
+                None,
+            )
         }
     };
     if progress.is_some() || !entries.is_empty() || !group.has_consumer(consumer) {
-        let take = GroupChange::Take { consumer: Bytes::new(consumer), time: store.now(), entries, progress };
+        let take = GroupChange::Take {
+            consumer: Bytes::new(consumer),
+            time: store.now(),
+            entries,
+            progress,
+        };
         change_group(store, key, name, group.birth, take);
     }
     Ok(())
@@ -285,8 +359,12 @@ pub(super) fn write_delivered<T>(stream: &Stream, ids: &[(Id, T)], out: &mut dyn
 
 /// `XACK key group id [id ...]`.
 pub(crate) fn xack(store: &mut Store, args: Args<'_>, out: &mut dyn Output) -> Result {
-    let group = store.part::<Stream>(args[0])?.and_then(|stream| stream.group(args[1]));
-    let Some(group) = group else { return reply(out, 0_i64) };
+    let group = store
+        .part::<Stream>(args[0])?
+        .and_then(|stream| stream.group(args[1]));
+    let Some(group) = group else {
+        return reply(out, 0_i64);
+    };
     let mut ids = distinct_ids(&args[2..])?;
     ids.retain(|id| group.pending.at(*id).is_some());
     let count = ids.len();
@@ -298,7 +376,9 @@ pub(crate) fn xack(store: &mut Store, args: Args<'_>, out: &mut dyn Output) -> R
 
 /// `XPENDING key group [[IDLE time] start end count [consumer]]`.
 pub(crate) fn xpending(store: &mut Store, args: Args<'_>, out: &mut dyn Output) -> Result {
-    let [key, name, options @ ..] = args else { return Err(ErrorReply::SYNTAX) };
+    let [key, name, options @ ..] = args else {
+        return Err(ErrorReply::SYNTAX);
+    };
     let mut options = OptionParser(options);
     if !options.has_more() {
         return summarize(find_group(store, key, name, "")?.1, out);
@@ -319,14 +399,26 @@ pub(crate) fn xpending(store: &mut Store, args: Args<'_>, out: &mut dyn Output) 
     };
     let pending = pending.take_while(|pending| pending.id <= last);
     let pending = pending.filter(|pending| now.saturating_sub(pending.time) >= idle);
-    let rows = pending.map(|one| (one.id, one.consumer, now.saturating_sub(one.time), one.count));
+    let rows = pending.map(|one| {
+        (
+            one.id,
+            one.consumer,
+            now.saturating_sub(one.time),
+            one.count,
+        )
+    });
     reply(out, rows.take(count).collect::<Vec<_>>())
 }
 
 /// Replies with the number of pending entries, their ends, and the number of each consumer.
 fn summarize(group: &Group, out: &mut dyn Output) -> Result {
     let len = group.pending.len();
-    let Some((first, last)) = group.pending.ends() else { return reply(out, (len, Null, Null, NullArray)) };
-    let counts = group.pending.counts().map(|(consumer, count)| (consumer, count.to_string()));
+    let Some((first, last)) = group.pending.ends() else {
+        return reply(out, (len, Null, Null, NullArray));
+    };
+    let counts = group
+        .pending
+        .counts()
+        .map(|(consumer, count)| (consumer, count.to_string()));
     reply(out, (len, first, last, counts.collect::<Vec<_>>()))
 }

@@ -11,12 +11,18 @@ use crate::types::stream::{STREAM_NODE, Stream};
 
 /// `XINFO STREAM key [FULL [COUNT count]]`.
 pub(crate) fn xinfo_stream(store: &mut Store, args: Args<'_>, out: &mut dyn Output) -> Result {
-    let stream = store.part::<Stream>(args[0])?.ok_or(ErrorReply::NO_SUCH_KEY)?;
+    let stream = store
+        .part::<Stream>(args[0])?
+        .ok_or(ErrorReply::NO_SUCH_KEY)?;
     match args[1..] {
         [] => describe(stream, out),
         [full] if is(full, "full") => describe_all(stream, 10, out),
         [full, count, number] if is(full, "full") && is(count, "count") => {
-            describe_all(stream, unlimited(usize::try_from(integer(number)?).unwrap_or(10)), out);
+            describe_all(
+                stream,
+                unlimited(usize::try_from(integer(number)?).unwrap_or(10)),
+                out,
+            );
         }
         _ => return Err(ErrorReply::MISUSE),
     }
@@ -24,11 +30,19 @@ pub(crate) fn xinfo_stream(store: &mut Store, args: Args<'_>, out: &mut dyn Outp
 }
 
 pub(crate) fn xinfo_groups(store: &mut Store, args: Args<'_>, out: &mut dyn Output) -> Result {
-    let stream = store.part::<Stream>(args[0])?.ok_or(ErrorReply::NO_SUCH_KEY)?;
+    let stream = store
+        .part::<Stream>(args[0])?
+        .ok_or(ErrorReply::NO_SUCH_KEY)?;
     out.array(stream.count_groups());
     for group in stream.groups() {
         out.map(6);
-        write_fields(out, &[("name", &group.name), ("consumers", &group.consumers().len())]);
+        write_fields(
+            out,
+            &[
+                ("name", &group.name),
+                ("consumers", &group.consumers().len()),
+            ],
+        );
         write_fields(out, &[("pending", &group.pending.len())]);
         write_progress(stream, group, out);
     }
@@ -36,14 +50,26 @@ pub(crate) fn xinfo_groups(store: &mut Store, args: Args<'_>, out: &mut dyn Outp
 }
 
 pub(crate) fn xinfo_consumers(store: &mut Store, args: Args<'_>, out: &mut dyn Output) -> Result {
-    let stream = store.part::<Stream>(args[0])?.ok_or(ErrorReply::NO_SUCH_KEY)?;
-    let group = stream.group(args[1]).ok_or_else(|| no_such_group(args[0], args[1]))?;
+    let stream = store
+        .part::<Stream>(args[0])?
+        .ok_or(ErrorReply::NO_SUCH_KEY)?;
+    let group = stream
+        .group(args[1])
+        .ok_or_else(|| no_such_group(args[0], args[1]))?;
     out.array(group.consumers().len());
     for (name, active) in group.consumers() {
         let inactive = store.now().saturating_sub(active);
         let idle = inactive.min(store.now().saturating_sub(group.attempt_of(name)));
         let pending = group.pending.count_of(name);
-        write_map(out, &[("name", &name), ("pending", &pending), ("idle", &idle), ("inactive", &inactive)]);
+        write_map(
+            out,
+            &[
+                ("name", &name),
+                ("pending", &pending),
+                ("idle", &idle),
+                ("inactive", &inactive),
+            ],
+        );
     }
     Ok(())
 }
@@ -58,7 +84,10 @@ fn write_head(stream: &Stream, out: &mut dyn Output) {
         ("last-generated-id", &stream.last_id()),
         ("max-deleted-entry-id", &stream.removed),
         ("entries-added", &stream.added),
-        ("recorded-first-entry-id", &stream.first_id().unwrap_or_default()),
+        (
+            "recorded-first-entry-id",
+            &stream.first_id().unwrap_or_default(),
+        ),
     ];
     write_fields(out, &fields);
 }
@@ -68,14 +97,27 @@ fn describe(stream: &Stream, out: &mut dyn Output) {
     write_head(stream, out);
     let first = stream.range(Id::MIN, Id::MAX).next();
     let last = stream.range_back(Id::MIN, Id::MAX).next();
-    write_fields(out, &[("groups", &stream.count_groups()), ("first-entry", &first), ("last-entry", &last)]);
+    write_fields(
+        out,
+        &[
+            ("groups", &stream.count_groups()),
+            ("first-entry", &first),
+            ("last-entry", &last),
+        ],
+    );
 }
 
 /// Writes the reply of `XINFO STREAM FULL`. Each list of entries has at most `max`.
 fn describe_all(stream: &Stream, max: usize, out: &mut dyn Output) {
     out.map(9);
     write_head(stream, out);
-    write_fields(out, &[("entries", &stream.range(Id::MIN, Id::MAX).take(max).collect::<Vec<_>>())]);
+    write_fields(
+        out,
+        &[(
+            "entries",
+            &stream.range(Id::MIN, Id::MAX).take(max).collect::<Vec<_>>(),
+        )],
+    );
     out.bulk(b"groups");
     out.array(stream.count_groups());
     for group in stream.groups() {
@@ -83,8 +125,13 @@ fn describe_all(stream: &Stream, max: usize, out: &mut dyn Output) {
         write_fields(out, &[("name", &group.name)]);
         write_progress(stream, group, out);
         let pending = group.pending.from(Id::MIN).take(max);
-        let pending: Vec<_> = pending.map(|one| (one.id, one.consumer, one.time, one.count)).collect();
-        write_fields(out, &[("pel-count", &group.pending.len()), ("pending", &pending)]);
+        let pending: Vec<_> = pending
+            .map(|one| (one.id, one.consumer, one.time, one.count))
+            .collect();
+        write_fields(
+            out,
+            &[("pel-count", &group.pending.len()), ("pending", &pending)],
+        );
         out.bulk(b"consumers");
         out.array(group.consumers().len());
         for (name, active) in group.consumers() {
@@ -92,8 +139,21 @@ fn describe_all(stream: &Stream, max: usize, out: &mut dyn Output) {
             let own = group.pending.of(name, Id::MIN).take(max);
             let own: Vec<_> = own.map(|one| (one.id, one.time, one.count)).collect();
             out.map(5);
-            write_fields(out, &[("name", &name), ("seen-time", &seen), ("active-time", &active)]);
-            write_fields(out, &[("pel-count", &group.pending.count_of(name)), ("pending", &own)]);
+            write_fields(
+                out,
+                &[
+                    ("name", &name),
+                    ("seen-time", &seen),
+                    ("active-time", &active),
+                ],
+            );
+            write_fields(
+                out,
+                &[
+                    ("pel-count", &group.pending.count_of(name)),
+                    ("pending", &own),
+                ],
+            );
         }
     }
 }
@@ -101,5 +161,12 @@ fn describe_all(stream: &Stream, max: usize, out: &mut dyn Output) {
 /// Writes three fields: the place of a group, how much of the stream it has read, and how much is left.
 fn write_progress(stream: &Stream, group: &Group, out: &mut dyn Output) {
     let [read, lag] = stream.reading(group);
-    write_fields(out, &[("last-delivered-id", &group.last), ("entries-read", &read), ("lag", &lag)]);
+    write_fields(
+        out,
+        &[
+            ("last-delivered-id", &group.last),
+            ("entries-read", &read),
+            ("lag", &lag),
+        ],
+    );
 }

@@ -3,8 +3,8 @@
 use super::{INVALID_ID, id};
 use crate::database::key_at;
 use crate::protocol::{
-    Args, ErrorReply, NullArray, OptionParser, Output, Result, ToReply, milliseconds, reply, saturating,
-    unlimited,
+    Args, ErrorReply, NullArray, OptionParser, Output, Result, ToReply, milliseconds, reply,
+    saturating, unlimited,
 };
 use crate::store::Store;
 use crate::types::StreamEntry;
@@ -37,7 +37,13 @@ pub(crate) struct ReadOptions<'a> {
 
 impl<'a> ReadOptions<'a> {
     pub(crate) fn parse(args: Args<'a>, of_group: bool) -> Result<Self> {
-        let needs_group = |option| if of_group { Ok(()) } else { Err(only_for_groups(option)) };
+        let needs_group = |option| {
+            if of_group {
+                Ok(())
+            } else {
+                Err(only_for_groups(option))
+            }
+        };
         let mut reading = Self::default();
         let mut options = OptionParser(args);
         while !options.flag("streams") {
@@ -69,11 +75,16 @@ impl<'a> ReadOptions<'a> {
 }
 
 fn only_for_groups(option: &str) -> ErrorReply {
-    format!("ERR The {option} option is only supported by XREADGROUP. You called XREAD instead.").into()
+    format!("ERR The {option} option is only supported by XREADGROUP. You called XREAD instead.")
+        .into()
 }
 
 pub(crate) fn last_entry<'a>(store: &'a Store, key: &[u8]) -> Option<StreamEntry<'a>> {
-    store.part::<Stream>(key).ok()??.range_back(Id::MIN, Id::MAX).next()
+    store
+        .part::<Stream>(key)
+        .ok()??
+        .range_back(Id::MIN, Id::MAX)
+        .next()
 }
 
 /// Returns the place after which `XREAD` reads: that of an id, or what arrived last for `$`.
@@ -87,23 +98,47 @@ pub(crate) fn place_after(store: &Store, key: &[u8], text: &[u8]) -> Result<Arri
             "ERR The > ID can be specified only when calling XREADGROUP using the GROUP <group> <consumer> option.",
         ));
     }
-    if let Some((top, number)) = std::str::from_utf8(text).ok().and_then(|text| text.split_once(SEPARATOR)) {
+    if let Some((top, number)) = std::str::from_utf8(text)
+        .ok()
+        .and_then(|text| text.split_once(SEPARATOR))
+    {
         let number = number.parse().map_err(|_| INVALID_ID)?;
-        return Ok(Arrival { top: id(top.as_bytes(), 0)?, number });
+        return Ok(Arrival {
+            top: id(top.as_bytes(), 0)?,
+            number,
+        });
     }
     let id = id(text, 0)?;
-    Ok(stream.map_or(Arrival { top: id, number: 0 }, |stream| stream.arrival_of(id)))
+    Ok(stream.map_or(Arrival { top: id, number: 0 }, |stream| {
+        stream.arrival_of(id)
+    }))
 }
 
 /// `XREAD [COUNT count] [BLOCK milliseconds] STREAMS key [key ...] id [id ...]`.
 pub(crate) fn xread(store: &mut Store, args: Args<'_>, out: &mut dyn Output) -> Result {
     let reading = ReadOptions::parse(args, false)?;
-    let has_waited = args.last().is_some_and(|id| id.contains(&(SEPARATOR as u8)));
-    let max = if has_waited && reading.count == 0 { MAX_ENTRIES } else { unlimited(reading.count) };
+    let has_waited = args
+        .last()
+        .is_some_and(|id| id.contains(&(SEPARATOR as u8)));
+    let max = if has_waited && reading.count == 0 {
+        MAX_ENTRIES
+    } else {
+        unlimited(reading.count)
+    };
     let entries = |key: &[u8], is_last: bool, place| {
-        let last = if is_last { last_entry(store, key) } else { None };
-        let stream = store.part::<Stream>(key).ok().flatten().filter(|_| last.is_none()).into_iter();
-        last.into_iter().chain(stream.flat_map(move |stream| stream.arrived_after(place)))
+        let last = if is_last {
+            last_entry(store, key)
+        } else {
+            None
+        };
+        let stream = store
+            .part::<Stream>(key)
+            .ok()
+            .flatten()
+            .filter(|_| last.is_none())
+            .into_iter();
+        last.into_iter()
+            .chain(stream.flat_map(move |stream| stream.arrived_after(place)))
     };
     let mut found = Vec::new();
     for (key, id) in reading.keys.iter().zip(reading.ids) {
@@ -124,7 +159,10 @@ pub(crate) fn xread(store: &mut Store, args: Args<'_>, out: &mut dyn Output) -> 
         }
         out.stream();
         out.bulk(key_at(key));
-        entries(key, is_last, place).take(max).collect::<Vec<_>>().write_to(out);
+        entries(key, is_last, place)
+            .take(max)
+            .collect::<Vec<_>>()
+            .write_to(out);
     }
     Ok(())
 }

@@ -24,7 +24,10 @@ const MAX_GAP: usize = 1024;
 const BAD_OFFSET: ErrorReply = ErrorReply::new("ERR bit offset is not an integer or out of range");
 
 fn position(text: &[u8]) -> Result<u32> {
-    integer(text).ok().and_then(|at| u32::try_from(at).ok()).ok_or(BAD_OFFSET)
+    integer(text)
+        .ok()
+        .and_then(|at| u32::try_from(at).ok())
+        .ok_or(BAD_OFFSET)
 }
 
 fn as_bit(number: i64) -> Option<bool> {
@@ -43,7 +46,10 @@ fn bit_of(store: &Store, key: &[u8], at: u32) -> Result<(bool, usize)> {
 
 pub(crate) fn setbit(store: &mut Store, args: Args<'_>, out: &mut dyn Output) -> Result {
     let at = position(args[1])?;
-    let is_one = integer(args[2]).ok().and_then(as_bit).ok_or("ERR bit is not an integer or out of range")?;
+    let is_one = integer(args[2])
+        .ok()
+        .and_then(as_bit)
+        .ok_or("ERR bit is not an integer or out of range")?;
     store.require(BITS, "bitmaps")?;
     redo_edits(store, args[0]);
     let before = bit_of(store, args[0], at)?;
@@ -78,16 +84,26 @@ fn width_of(unit: &[&[u8]]) -> Result<usize> {
 pub(crate) fn bitcount(store: &mut Store, args: Args<'_>, out: &mut dyn Output) -> Result {
     let (ends, width) = match &args[1..] {
         [] => ([0, -1], 8),
-        [start, end, unit @ ..] if unit.len() <= 1 => ([integer(start)?, integer(end)?], width_of(unit)?),
+        [start, end, unit @ ..] if unit.len() <= 1 => {
+            ([integer(start)?, integer(end)?], width_of(unit)?)
+        }
         _ => return Err(ErrorReply::SYNTAX),
     };
-    let Some(string) = string_text(store, args[0])? else { return reply(out, 0_i64) };
+    let Some(string) = string_text(store, args[0])? else {
+        return reply(out, 0_i64);
+    };
     let is_reversed = ends[0] < 0 && ends[1] < 0 && ends[0] > ends[1];
-    let bits = if is_reversed { 0..0 } else { range(ends, width, string.len()) };
+    let bits = if is_reversed {
+        0..0
+    } else {
+        range(ends, width, string.len())
+    };
     let bytes = string.get(bits.start / 8..bits.end.div_ceil(8));
     let all: u64 = bytes.iter().map(|byte| u64::from(byte.count_ones())).sum();
     // The first and the last byte can have bits outside of the range.
-    let before = bytes.first().map_or(0, |byte| (byte & !(0xff >> (bits.start % 8))).count_ones());
+    let before = bytes
+        .first()
+        .map_or(0, |byte| (byte & !(0xff >> (bits.start % 8))).count_ones());
     let after = bytes.last().filter(|_| bits.end % 8 > 0);
     let after = after.map_or(0, |byte| (byte & 0xff >> (bits.end % 8)).count_ones());
     reply(out, all - u64::from(before + after))
@@ -98,20 +114,30 @@ pub(crate) fn bitpos(store: &mut Store, args: Args<'_>, out: &mut dyn Output) ->
     let (start, width, end) = match &args[2..] {
         [] => (0, 8, None),
         [start] => (integer(start)?, 8, None),
-        [start, end, unit @ ..] if unit.len() <= 1 => (integer(start)?, width_of(unit)?, Some(integer(end)?)),
+        [start, end, unit @ ..] if unit.len() <= 1 => {
+            (integer(start)?, width_of(unit)?, Some(integer(end)?))
+        }
         _ => return Err(ErrorReply::SYNTAX),
     };
-    let Some(string) = string_text(store, args[0])? else { return reply(out, -i64::from(is_one)) };
+    let Some(string) = string_text(store, args[0])? else {
+        return reply(out, -i64::from(is_one));
+    };
     let bits = range([start, end.unwrap_or(-1)], width, string.len());
-    let found = (bits.start / 8..bits.end.div_ceil(8)).step_by(SEARCHED).find_map(|from| {
-        let part = string.get(from..bits.end.div_ceil(8).min(from + SEARCHED));
-        let before = 8 * from;
-        let bits = bits.start.saturating_sub(before)..(bits.end - before).min(8 * part.len());
-        find(&part, &bits, is_one).map(|at| before + at)
-    });
+    let found = (bits.start / 8..bits.end.div_ceil(8))
+        .step_by(SEARCHED)
+        .find_map(|from| {
+            let part = string.get(from..bits.end.div_ceil(8).min(from + SEARCHED));
+            let before = 8 * from;
+            let bits = bits.start.saturating_sub(before)..(bits.end - before).min(8 * part.len());
+            find(&part, &bits, is_one).map(|at| before + at)
+        });
     // The string goes on with zeros, unless the client has named its end.
-    let found = found.or_else(|| (!is_one && end.is_none() && !bits.is_empty()).then_some(bits.end));
-    reply(out, found.and_then(|at| i64::try_from(at).ok()).unwrap_or(-1))
+    let found =
+        found.or_else(|| (!is_one && end.is_none() && !bits.is_empty()).then_some(bits.end));
+    reply(
+        out,
+        found.and_then(|at| i64::try_from(at).ok()).unwrap_or(-1),
+    )
 }
 
 /// Returns the first bit of a range that has this value.
@@ -123,8 +149,16 @@ fn find(string: &[u8], bits: &Range<usize>, is_one: bool) -> Option<usize> {
         at += string[at..end].iter().position(|byte| *byte != other)?;
         let mut byte = string[at] ^ other;
         // The first and the last byte can have bits outside of the range.
-        byte &= if at == bits.start / 8 { 0xff >> (bits.start % 8) } else { 0xff };
-        byte &= if at == bits.end / 8 { !(0xff >> (bits.end % 8)) } else { 0xff };
+        byte &= if at == bits.start / 8 {
+            0xff >> (bits.start % 8)
+        } else {
+            0xff
+        };
+        byte &= if at == bits.end / 8 {
+            !(0xff >> (bits.end % 8))
+        } else {
+            0xff
+        };
         if byte != 0 {
             return Some(8 * at + byte.leading_zeros() as usize);
         }
@@ -134,7 +168,9 @@ fn find(string: &[u8], bits: &Range<usize>, is_one: bool) -> Option<usize> {
 }
 
 pub(crate) fn bitop(store: &mut Store, args: Args<'_>, out: &mut dyn Output) -> Result {
-    let [operation, target, keys @ ..] = args else { return Err(ErrorReply::SYNTAX) };
+    let [operation, target, keys @ ..] = args else {
+        return Err(ErrorReply::SYNTAX);
+    };
     let result = joined(store, operation, keys)?;
     if !result.is_empty() {
         set_string(store, target, &result);
@@ -164,7 +200,10 @@ fn joined(store: &Store, operation: &[u8], keys: &[&[u8]]) -> Result<Vec<u8>> {
     for key in &keys[1..] {
         let string = store.string(key)?.unwrap_or_default();
         result.resize(result.len().max(string.len()), 0);
-        result.iter_mut().zip(&*string).for_each(|(byte, other)| *byte = join(*byte, *other));
+        result
+            .iter_mut()
+            .zip(&*string)
+            .for_each(|(byte, other)| *byte = join(*byte, *other));
         if is(operation, "and") {
             result[string.len()..].fill(0);
         }
@@ -188,15 +227,25 @@ fn parse_field(name: &[u8], args: &[&[u8]], overflow: Overflow) -> Result<BitFie
     let width = width.ok_or(
         "ERR Invalid bitfield type. Use something like i16 u8. Note that u64 is not supported but i64 is.",
     )?;
-    let (text, factor) = args[1].strip_prefix(b"#").map_or((args[1], 1), |text| (text, width));
-    let from = integer(text).ok().and_then(|at| u32::try_from(at.checked_mul(factor.into())?).ok());
+    let (text, factor) = args[1]
+        .strip_prefix(b"#")
+        .map_or((args[1], 1), |text| (text, width));
+    let from = integer(text)
+        .ok()
+        .and_then(|at| u32::try_from(at.checked_mul(factor.into())?).ok());
     let from = from.ok_or(BAD_OFFSET)?;
     let action = match args.get(2) {
         None => FieldAction::Get,
         Some(value) if is(name, "set") => FieldAction::Set(integer(value)?),
         Some(value) => FieldAction::Add(integer(value)?),
     };
-    Ok(BitField { action, overflow, is_signed, from, width })
+    Ok(BitField {
+        action,
+        overflow,
+        is_signed,
+        from,
+        width,
+    })
 }
 
 fn fields(mut args: &[&[u8]]) -> Result<Vec<BitField>> {
@@ -207,7 +256,11 @@ fn fields(mut args: &[&[u8]]) -> Result<Vec<BitField>> {
             [_, _, ..] if is(name, "get") => 2,
             [_, _, _, ..] if is(name, "set") || is(name, "incrby") => 3,
             [kind, ..] if is(name, "overflow") => {
-                let kinds = [("wrap", Overflow::Wrap), ("sat", Overflow::Saturate), ("fail", Overflow::Fail)];
+                let kinds = [
+                    ("wrap", Overflow::Wrap),
+                    ("sat", Overflow::Saturate),
+                    ("fail", Overflow::Fail),
+                ];
                 overflow = choice(kind, &kinds).ok_or("ERR Invalid OVERFLOW type specified")?;
                 args = &rest[1..];
                 continue;
@@ -225,14 +278,19 @@ pub(crate) fn bitfield(store: &mut Store, args: Args<'_>, out: &mut dyn Output) 
     redo_edits(store, args[0]);
     string_text(store, args[0])?;
     if merges_edits(store) {
-        let replies: Result<Vec<_>> = fields.iter().map(|field| edit_field(store, args[0], *field)).collect();
+        let replies: Result<Vec<_>> = fields
+            .iter()
+            .map(|field| edit_field(store, args[0], *field))
+            .collect();
         return reply(out, replies?);
     }
 
     let mut replies = vec![None; fields.len()];
     let mut order: Vec<_> = fields.iter().enumerate().collect();
     order.sort_by_key(|(_, field)| field.from);
-    for near in order.chunk_by_mut(|(_, one), (_, next)| next.bytes().start - one.bytes().start <= MAX_GAP) {
+    for near in
+        order.chunk_by_mut(|(_, one), (_, next)| next.bytes().start - one.bytes().start <= MAX_GAP)
+    {
         near.sort_by_key(|(index, _)| *index);
         run_fields(store, args[0], near, &mut replies)?;
     }
@@ -251,7 +309,11 @@ fn edit_field(store: &mut Store, key: &[u8], field: BitField) -> Result<Option<i
     let result = field.run(&mut part);
     if part != before || grows {
         // The string grows even if the number did not fit. The client knows that its operation had no effect.
-        let action = if result.is_some() { field.action } else { FieldAction::Add(0) };
+        let action = if result.is_some() {
+            field.action
+        } else {
+            FieldAction::Add(0)
+        };
         edit(store, key, Edit::Field(BitField { action, ..field }));
     }
     Ok(result)
@@ -266,7 +328,10 @@ fn run_fields(
 ) -> Result {
     let fields = || near.iter().map(|(_, field)| *field);
     let is_written = |field: &&BitField| field.action != FieldAction::Get;
-    let written = fields().filter(is_written).map(|field| field.bytes().end).max();
+    let written = fields()
+        .filter(is_written)
+        .map(|field| field.bytes().end)
+        .max();
     // The part of the string with all numbers that are written, or not behind its end.
     let from = fields().map(|field| field.bytes().start).min().unwrap_or(0);
     let read = fields().map(|field| field.bytes().end).max().unwrap_or(0);
@@ -276,20 +341,28 @@ fn run_fields(
     part.resize(part.len().max(written.unwrap_or(0).saturating_sub(from)), 0);
     let before = part.clone();
     for (index, field) in near {
-        replies[*index] = field.run(part.get_mut(field.bytes().start - from..).unwrap_or_default());
+        replies[*index] = field.run(
+            part.get_mut(field.bytes().start - from..)
+                .unwrap_or_default(),
+        );
     }
     let differs = |at: &usize| part[*at] != before[*at];
     let last = (0..part.len()).rfind(differs).map(|at| from + at + 1);
     // The string grows even if a number did not fit.
     if let Some(end) = last.max(written.filter(|end| *end > length)) {
-        let first = (0..part.len()).find(differs).map_or(end - 1, |at| from + at);
+        let first = (0..part.len())
+            .find(differs)
+            .map_or(end - 1, |at| from + at);
         write_part(store, key, first, &part[first - from..end - from]);
     }
     Ok(())
 }
 
 pub(crate) fn bitfield_ro(store: &mut Store, args: Args<'_>, out: &mut dyn Output) -> Result {
-    if fields(&args[1..])?.iter().any(|field| field.action != FieldAction::Get) {
+    if fields(&args[1..])?
+        .iter()
+        .any(|field| field.action != FieldAction::Get)
+    {
         return Err("ERR BITFIELD_RO only supports the GET subcommand".into());
     }
     bitfield(store, args, out)

@@ -26,7 +26,10 @@ impl Comparison {
             ("ifdeq", (true, true)),
             ("ifdne", (false, true)),
         ];
-        choice(option, &names).map(|(wants_equal, by_digest)| Self { wants_equal, by_digest })
+        choice(option, &names).map(|(wants_equal, by_digest)| Self {
+            wants_equal,
+            by_digest,
+        })
     }
 
     /// Returns true if the condition holds. A missing value equals nothing.
@@ -47,9 +50,13 @@ pub(crate) fn delex(store: &mut Store, args: Args<'_>, out: &mut dyn Output) -> 
         [key] => store.has(key),
         [key, option, expected] => {
             let value = string_or_hll(store, key);
-            let value = value.map_err(|_| "ERR Key should be of string type if conditions are specified")?;
+            let value = value
+                .map_err(|_| "ERR Key should be of string type if conditions are specified")?;
             let invalid = "ERR Invalid condition. Use IFEQ, IFNE, IFDEQ, or IFDNE";
-            value.is_some() && Comparison::parse(option).ok_or(invalid)?.holds(value.as_deref(), expected)?
+            value.is_some()
+                && Comparison::parse(option)
+                    .ok_or(invalid)?
+                    .holds(value.as_deref(), expected)?
         }
         _ => return Err(ErrorReply::MISUSE),
     };
@@ -69,7 +76,10 @@ pub(crate) fn delifeq(store: &mut Store, args: Args<'_>, out: &mut dyn Output) -
 }
 
 pub(crate) fn digest(store: &mut Store, args: Args<'_>, out: &mut dyn Output) -> Result {
-    reply(out, string_or_hll(store, args[0])?.as_deref().map(digest_of))
+    reply(
+        out,
+        string_or_hll(store, args[0])?.as_deref().map(digest_of),
+    )
 }
 
 fn digest_of(value: &[u8]) -> String {

@@ -1,6 +1,8 @@
 //! `LCS`: the longest text whose bytes are in two strings, in the same order.
 
-use crate::protocol::{Args, ErrorReply, OptionParser, Output, Result, ToReply, saturating, write_fields};
+use crate::protocol::{
+    Args, ErrorReply, OptionParser, Output, Result, ToReply, saturating, write_fields,
+};
 use crate::store::Store;
 use crate::types::string::value::LONGEST;
 
@@ -34,7 +36,9 @@ pub(crate) fn lcs(store: &mut Store, args: Args<'_>, out: &mut dyn Output) -> Re
         return Err("ERR If you want both the length and indexes, please just use IDX.".into());
     }
     if (one.len() + 1).saturating_mul(other.len() + 1) > LONGEST / 4 {
-        return Err("ERR Insufficient memory, transient memory for LCS exceeds proto-max-bulk-len".into());
+        return Err(
+            "ERR Insufficient memory, transient memory for LCS exceeds proto-max-bulk-len".into(),
+        );
     }
     let mut common = Common::of(&one, &other);
     if with_matches {
@@ -60,7 +64,11 @@ impl Common {
             let mut before = 0;
             for (j, same) in other.iter().enumerate() {
                 let (above, left) = (lengths[j + 1], lengths[j]);
-                lengths[j + 1] = if byte == same { before + 1 } else { above.max(left) };
+                lengths[j + 1] = if byte == same {
+                    before + 1
+                } else {
+                    above.max(left)
+                };
                 bits[(i * width + j) / 64] |= u64::from(above > left) << ((i * width + j) % 64);
                 before = above;
             }
@@ -68,14 +76,21 @@ impl Common {
         let mut i = one.len();
         let mut j = width;
         let mut continues = false;
-        let mut common = Self { text: Vec::new(), matches: Vec::new() };
+        let mut common = Self {
+            text: Vec::new(),
+            matches: Vec::new(),
+        };
         while i > 0 && j > 0 {
             let at = (i - 1) * width + j - 1;
             let is_same = one[i - 1] == other[j - 1];
             if is_same {
                 (i, j) = (i - 1, j - 1);
                 common.text.push(one[i]);
-                let length = if continues { common.matches.pop().map_or(0, |(_, length)| length) } else { 0 };
+                let length = if continues {
+                    common.matches.pop().map_or(0, |(_, length)| length)
+                } else {
+                    0
+                };
                 common.matches.push(([i, j], length + 1));
             } else if bits[at / 64] >> (at % 64) & 1 == 1 {
                 i -= 1;

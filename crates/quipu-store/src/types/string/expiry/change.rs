@@ -37,17 +37,40 @@ pub(crate) enum FieldChange<'a> {
     },
     /// Removes expired values, and the expiries that the author had seen. `increments` has the sum up to each
     /// of the `values` that is an increment.
-    Free { values: Vec<WireId>, increments: Vec<(WireId, Number)>, keeps: Vec<u64> },
+    Free {
+        values: Vec<WireId>,
+        increments: Vec<(WireId, Number)>,
+        keeps: Vec<u64>,
+    },
 }
 
 impl FieldChange<'_> {
     /// Returns the change that removes the values which were written before `passed`.
-    pub(crate) fn freeing(field: &TimedField<'_>, passed: u64, keeps: Vec<u64>, history: &History) -> Self {
+    pub(crate) fn freeing(
+        field: &TimedField<'_>,
+        passed: u64,
+        keeps: Vec<u64>,
+        history: &History,
+    ) -> Self {
         let is_old = |dot: &Dot| field.written_at(*dot) < passed;
-        let values = field.values().filter(is_old).map(|dot| history.wire_id(dot)).collect();
-        let increments = field.scalar.increments().iter().filter(|sum| is_old(&sum.last));
-        let increments = increments.map(|sum| (history.wire_id(sum.last), sum.total.clone())).collect();
-        Self::Free { values, increments, keeps }
+        let values = field
+            .values()
+            .filter(is_old)
+            .map(|dot| history.wire_id(dot))
+            .collect();
+        let increments = field
+            .scalar
+            .increments()
+            .iter()
+            .filter(|sum| is_old(&sum.last));
+        let increments = increments
+            .map(|sum| (history.wire_id(sum.last), sum.total.clone()))
+            .collect();
+        Self::Free {
+            values,
+            increments,
+            keeps,
+        }
     }
 
     pub(crate) fn apply_to(&self, field: &mut Scalar, author: &Author<'_>, history: &History) {
@@ -56,8 +79,20 @@ impl FieldChange<'_> {
         let own = |seen| own_sums(&known_sums(seen, history));
 
         match self {
-            Self::Expiry(NewExpiry { since, until, keeps }) => {
-                expiries.replace(author, Expiry { dot: author.dot, since: *since, until: *until }, keeps);
+            Self::Expiry(NewExpiry {
+                since,
+                until,
+                keeps,
+            }) => {
+                expiries.replace(
+                    author,
+                    Expiry {
+                        dot: author.dot,
+                        since: *since,
+                        until: *until,
+                    },
+                    keeps,
+                );
             }
             Self::Retain { since, until } => expiries.retain(author, *since, *until),
             Self::Write { time, value, seen } => field.write(author, *time, value, &own(seen)),
@@ -65,7 +100,11 @@ impl FieldChange<'_> {
                 field.clear(author, &own(seen));
                 expiries.clear(author, keeps);
             }
-            Self::Free { values, increments, keeps } => {
+            Self::Free {
+                values,
+                increments,
+                keeps,
+            } => {
                 free(field, values, increments, history);
                 expiries.clear(author, keeps);
             }
@@ -80,7 +119,10 @@ impl FieldChange<'_> {
 fn free(field: &mut Scalar, values: &[WireId], increments: &[(WireId, Number)], history: &History) {
     let is_listed = |dot: Dot| values.contains(&history.wire_id(dot));
     field.take_all(|write| is_listed(write.dot));
-    field.more.iter_mut().for_each(|more| more.folded.retain(|sum| !is_listed(sum.last)));
+    field
+        .more
+        .iter_mut()
+        .for_each(|more| more.folded.retain(|sum| !is_listed(sum.last)));
 
     for ((incarnation, last), total) in increments {
         if let Some(incarnation) = history.find(*incarnation) {
@@ -101,7 +143,11 @@ fn store_expiries(field: &mut Scalar, expiries: &Expiries, mut before: Vec<Scala
     let written: Vec<Dot> = field.present().map(|write| write.dot).collect();
     let is_stored = |dot: Dot| written.contains(&dot) || before.iter().any(|note| note.dot == dot);
     for expiry in expiries.iter().filter(|expiry| !is_stored(expiry.dot)) {
-        field.insert(encode(NoteKind::Expiry, expiry.dot, &[expiry.since, expiry.until]));
+        field.insert(encode(
+            NoteKind::Expiry,
+            expiry.dot,
+            &[expiry.since, expiry.until],
+        ));
     }
     for dot in written.iter().filter(|dot| !has_expiry(**dot)) {
         field.insert(encode(NoteKind::Detached, *dot, &[0]));

@@ -28,21 +28,35 @@ pub(crate) struct UntimedExpiry {
 impl UntimedExpiry {
     /// Returns an expiry for the current content of a field.
     pub(crate) fn new(field: Option<&Scalar>, until: u64, is_retained: bool) -> Self {
-        Self { until, is_retained, writes: field.into_iter().flat_map(Scalar::present).map(tag).collect() }
+        Self {
+            until,
+            is_retained,
+            writes: field
+                .into_iter()
+                .flat_map(Scalar::present)
+                .map(tag)
+                .collect(),
+        }
     }
 
     /// Adds the expiry to a field. It replaces those that its author had seen; a retained one only its own kind.
     pub(crate) fn add_to(&self, field: &mut Scalar, author: &Author<'_>) {
         let is_replaced = |old: &ScalarWrite| match note_of(old) {
-            Some(NoteKind::Untimed) => !self.is_retained || decode(old).is_some_and(|old| old.is_retained),
+            Some(NoteKind::Untimed) => {
+                !self.is_retained || decode(old).is_some_and(|old| old.is_retained)
+            }
             Some(NoteKind::Expiry) => !self.is_retained,
             _ => false,
         };
         field.take_all(|write| is_seen(author, write.dot) && is_replaced(write));
 
-        let bytes = postcard::to_allocvec(self).expect("an expiry has no part that cannot be encoded");
+        let bytes =
+            postcard::to_allocvec(self).expect("an expiry has no part that cannot be encoded");
         field.insert(new_note(NoteKind::Untimed, author.dot, bytes));
-        field.more.iter_mut().for_each(|more| more.writes.shrink_to_fit());
+        field
+            .more
+            .iter_mut()
+            .for_each(|more| more.writes.shrink_to_fit());
         field.tidy();
     }
 
@@ -51,8 +65,17 @@ impl UntimedExpiry {
         if self.is_retained {
             return Expiry::retained(dot, 0, self.until);
         }
-        let written = self.writes.iter().map(|(at, _)| *at).max().filter(|at| *at < self.until);
-        Expiry { dot, since: written.map_or(0, |at| at | RANKED), until: self.until }
+        let written = self
+            .writes
+            .iter()
+            .map(|(at, _)| *at)
+            .max()
+            .filter(|at| *at < self.until);
+        Expiry {
+            dot,
+            since: written.map_or(0, |at| at | RANKED),
+            until: self.until,
+        }
     }
 
     /// Returns true if a client has set this expiry for a written value.
@@ -64,12 +87,19 @@ impl UntimedExpiry {
 /// Returns the time from which a field with a value is hidden, or [`NEVER`] if none of its expiries counts.
 pub(super) fn counting(field: &Scalar) -> u64 {
     let of = |write: Option<&ScalarWrite>| {
-        let belongs = |expiry: &UntimedExpiry| write.is_none_or(|write| expiry.writes.contains(&tag(write)));
+        let belongs =
+            |expiry: &UntimedExpiry| write.is_none_or(|write| expiry.writes.contains(&tag(write)));
         let expiries = field.writes().filter_map(decode).filter(belongs);
-        expiries.map(|expiry| (!expiry.is_retained, expiry.until)).max().map_or(NEVER, |(_, until)| until)
+        expiries
+            .map(|expiry| (!expiry.is_retained, expiry.until))
+            .max()
+            .map_or(NEVER, |(_, until)| until)
     };
     // Of values from the same millisecond, readers see any. It stays as long as the longest of them.
-    let latest = field.present().map(|write| (write.at, of(Some(write)))).max();
+    let latest = field
+        .present()
+        .map(|write| (write.at, of(Some(write))))
+        .max();
     latest.map_or_else(|| of(None), |(_, until)| until)
 }
 

@@ -13,7 +13,9 @@ fn parse_point(longitude: &[u8], latitude: &[u8]) -> Result<Point> {
     let [longitude, latitude] = [parse(longitude)?, parse(latitude)?];
     let point = Point([longitude, latitude]);
     if !point.is_on_map() {
-        return Err(format!("ERR invalid longitude,latitude pair {longitude:.6},{latitude:.6}").into());
+        return Err(
+            format!("ERR invalid longitude,latitude pair {longitude:.6},{latitude:.6}").into(),
+        );
     }
     Ok(point)
 }
@@ -41,7 +43,12 @@ pub(crate) fn geoadd(store: &mut Store, args: Args<'_>, out: &mut dyn Output) ->
     });
     let scores = scores.collect::<Result<Vec<String>>>()?;
     let mut args = options.to_vec();
-    args.extend(scores.iter().zip(places).flat_map(|(score, [.., member])| [score.as_bytes(), member]));
+    args.extend(
+        scores
+            .iter()
+            .zip(places)
+            .flat_map(|(score, [.., member])| [score.as_bytes(), member]),
+    );
     zadd(store, &args, out)
 }
 
@@ -65,7 +72,9 @@ pub(crate) fn geohash(store: &mut Store, args: Args<'_>, out: &mut dyn Output) -
     let set = store.part::<SortedSet>(args[0])?;
     out.array(args.len() - 1);
     for member in &args[1..] {
-        point_of(set, member).map(|point| point.name().to_vec()).write_to(out);
+        point_of(set, member)
+            .map(|point| point.name().to_vec())
+            .write_to(out);
     }
     Ok(())
 }
@@ -73,10 +82,16 @@ pub(crate) fn geohash(store: &mut Store, args: Args<'_>, out: &mut dyn Output) -
 /// Returns a unit of length in metres.
 fn unit(arg: &[u8]) -> Result<f64> {
     let units = [("m", 1.0), ("km", 1000.0), ("ft", 0.3048), ("mi", 1609.34)];
-    choice(arg, &units).ok_or(ErrorReply::new("ERR unsupported unit provided. please use M, KM, FT, MI"))
+    choice(arg, &units).ok_or(ErrorReply::new(
+        "ERR unsupported unit provided. please use M, KM, FT, MI",
+    ))
 }
 
-#[expect(clippy::cast_possible_truncation, clippy::cast_sign_loss, reason = "the Earth is small enough")]
+#[expect(
+    clippy::cast_possible_truncation,
+    clippy::cast_sign_loss,
+    reason = "the Earth is small enough"
+)]
 fn write_distance(distance: f64, out: &mut dyn Output) {
     let parts = (distance * 10_000.0).round_ties_even() as u64;
     out.bulk(format!("{}.{:04}", parts / 10_000, parts % 10_000).as_bytes());
@@ -145,7 +160,11 @@ impl<'a, 'b> Search<'a, 'b> {
             Form::SearchStore => (Some(args[0]), &args[1..]),
             _ => (None, args),
         };
-        let mut search = Self { set: store.part::<SortedSet>(args[0])?, target, ..Self::default() };
+        let mut search = Self {
+            set: store.part::<SortedSet>(args[0])?,
+            target,
+            ..Self::default()
+        };
         let is_search = matches!(form, Form::Search | Form::SearchStore);
         let mut args = match form {
             Form::Radius => {
@@ -163,11 +182,18 @@ impl<'a, 'b> Search<'a, 'b> {
             Form::Search | Form::SearchStore => &args[1..],
         };
         while let Some((option, rest)) = args.split_first() {
-            let mut used = if is_search { search.parse_area(option, rest)? } else { 0 };
+            let mut used = if is_search {
+                search.parse_area(option, rest)?
+            } else {
+                0
+            };
             let stores_distance = is(option, "storedist");
             if form == Form::SearchStore && stores_distance {
                 search.stores_distance = true;
-            } else if can_store && !is_search && !rest.is_empty() && (stores_distance || is(option, "store"))
+            } else if can_store
+                && !is_search
+                && !rest.is_empty()
+                && (stores_distance || is(option, "store"))
             {
                 (search.target, search.stores_distance, used) = (Some(rest[0]), stores_distance, 1);
             } else if used == 0 {
@@ -175,7 +201,11 @@ impl<'a, 'b> Search<'a, 'b> {
             }
             args = &rest[used..];
         }
-        search.check(is_search.then_some(if target.is_some() { "GEOSEARCHSTORE" } else { "GEOSEARCH" }))?;
+        search.check(is_search.then_some(if target.is_some() {
+            "GEOSEARCHSTORE"
+        } else {
+            "GEOSEARCH"
+        }))?;
         Ok(search)
     }
 
@@ -185,10 +215,15 @@ impl<'a, 'b> Search<'a, 'b> {
             float(text).ok_or_else(|| ErrorReply::from(format!("ERR need numeric {name}")))
         };
         Ok(match (rest, self.shape) {
-            ([member, ..], _) if is(option, "frommember") && (self.by_member || self.centre.is_none()) => {
+            ([member, ..], _)
+                if is(option, "frommember") && (self.by_member || self.centre.is_none()) =>
+            {
                 // Nothing is found in a missing set, so any point will do there.
-                let point =
-                    if self.set.is_some() { point_of(self.set, member) } else { Some(Point([0.0; 2])) };
+                let point = if self.set.is_some() {
+                    point_of(self.set, member)
+                } else {
+                    Some(Point([0.0; 2]))
+                };
                 self.centre = Some(point.ok_or("ERR could not decode requested zset member")?);
                 self.by_member = true;
                 1
@@ -203,7 +238,9 @@ impl<'a, 'b> Search<'a, 'b> {
                     return Err("ERR radius cannot be negative".into());
                 }
                 self.unit = unit(arg)?;
-                self.shape = Some(Shape::Circle { radius: radius * self.unit });
+                self.shape = Some(Shape::Circle {
+                    radius: radius * self.unit,
+                });
                 2
             }
             ([width, height, arg, ..], None | Some(Shape::Box { .. })) if is(option, "bybox") => {
@@ -212,7 +249,10 @@ impl<'a, 'b> Search<'a, 'b> {
                     return Err("ERR height or width cannot be negative".into());
                 }
                 self.unit = unit(arg)?;
-                self.shape = Some(Shape::Box { width: width * self.unit, height: height * self.unit });
+                self.shape = Some(Shape::Box {
+                    width: width * self.unit,
+                    height: height * self.unit,
+                });
                 3
             }
             _ => 0,
@@ -243,12 +283,19 @@ impl<'a, 'b> Search<'a, 'b> {
         let fail = |text: String| Err(format!("ERR {text}").into());
         if self.target.is_some() && (self.with_distance || self.with_hash || self.with_point) {
             let name = name.unwrap_or("STORE option in GEORADIUS");
-            return fail(format!("{name} is not compatible with WITHDIST, WITHHASH and WITHCOORD options"));
+            return fail(format!(
+                "{name} is not compatible with WITHDIST, WITHHASH and WITHCOORD options"
+            ));
         }
         if let Some(name) = name.filter(|_| self.centre.is_none() || self.shape.is_none()) {
-            let options =
-                if self.centre.is_none() { "FROMMEMBER or FROMLONLAT" } else { "BYRADIUS and BYBOX" };
-            return fail(format!("exactly one of {options} can be specified for {name}"));
+            let options = if self.centre.is_none() {
+                "FROMMEMBER or FROMLONLAT"
+            } else {
+                "BYRADIUS and BYBOX"
+            };
+            return fail(format!(
+                "exactly one of {options} can be specified for {name}"
+            ));
         }
         if self.is_any && self.count.is_none() {
             return fail("the ANY argument requires COUNT argument".to_owned());
@@ -266,16 +313,29 @@ impl<'a, 'b> Search<'a, 'b> {
         });
         let found = members.filter_map(|(member, score)| {
             let point = Point::of_score(score);
-            Some(GeoMatch { member, score, point, distance: shape.distance(centre, point)? })
+            Some(GeoMatch {
+                member,
+                score,
+                point,
+                distance: shape.distance(centre, point)?,
+            })
         });
         let max = self.count.unwrap_or(usize::MAX);
-        let mut found: Vec<_> = found.take(if self.is_any { max } else { usize::MAX }).collect();
+        let mut found: Vec<_> = found
+            .take(if self.is_any { max } else { usize::MAX })
+            .collect();
         // A number of members means the closest ones.
-        let order = self.order.or((self.count.is_some() && !self.is_any).then_some(false));
+        let order = self
+            .order
+            .or((self.count.is_some() && !self.is_any).then_some(false));
         if let Some(is_descending) = order {
             found.sort_by(|one, other| {
                 let order = one.distance.total_cmp(&other.distance);
-                if is_descending { order.reverse() } else { order }
+                if is_descending {
+                    order.reverse()
+                } else {
+                    order
+                }
             });
         }
         found.truncate(max);
@@ -319,20 +379,37 @@ pub(crate) fn target(args: &[&[u8]]) -> Option<usize> {
 }
 
 /// Replies with the members in an area, or stores them.
-pub(crate) fn search(store: &mut Store, args: Args<'_>, form: Form, out: &mut dyn Output) -> Result {
+pub(crate) fn search(
+    store: &mut Store,
+    args: Args<'_>,
+    form: Form,
+    out: &mut dyn Output,
+) -> Result {
     let search = Search::parse(store, form, true, args)?;
     let Some(target) = search.target else {
         search.write(out);
         return Ok(());
     };
     let found = search.run().into_iter().map(|one| {
-        (one.member.to_vec(), if search.stores_distance { one.distance / search.unit } else { one.score })
+        (
+            one.member.to_vec(),
+            if search.stores_distance {
+                one.distance / search.unit
+            } else {
+                one.score
+            },
+        )
     });
     let members: Vec<_> = found.collect();
     keep_scores(store, target, &members, out)
 }
 
-pub(crate) fn search_only(store: &Store, args: Args<'_>, form: Form, out: &mut dyn Output) -> Result {
+pub(crate) fn search_only(
+    store: &Store,
+    args: Args<'_>,
+    form: Form,
+    out: &mut dyn Output,
+) -> Result {
     Search::parse(store, form, false, args)?.write(out);
     Ok(())
 }

@@ -4,7 +4,8 @@ use std::ops::Range;
 
 use super::{keep_scores, owned, remove};
 use crate::protocol::{
-    Args, ErrorReply, OptionParser, Output, Result, float, index_range, integer, reply, write_entries,
+    Args, ErrorReply, OptionParser, Output, Result, float, index_range, integer, reply,
+    write_entries,
 };
 use crate::store::{Store, races};
 use crate::types::zset::SortedSet;
@@ -40,12 +41,16 @@ impl<'a> Ends<'a> {
         Ok(match by {
             By::Rank => Self::Ranks(integer(from)?, integer(until)?),
             By::Score => {
-                let parse = |text| score(text).ok_or(ErrorReply::new("ERR min or max is not a float"));
+                let parse =
+                    |text| score(text).ok_or(ErrorReply::new("ERR min or max is not a float"));
                 Self::Scores(parse(from)?, parse(until)?)
             }
             By::Name => {
-                let parse =
-                    |text| name(text).ok_or(ErrorReply::new("ERR min or max not valid string range item"));
+                let parse = |text| {
+                    name(text).ok_or(ErrorReply::new(
+                        "ERR min or max not valid string range item",
+                    ))
+                };
                 Self::Names(parse(from)?, parse(until)?)
             }
         })
@@ -56,11 +61,27 @@ impl<'a> Ends<'a> {
         let (from, until) = match self {
             Self::Ranks(first, last) => {
                 let Range { start, end } = index_range(set.len(), *first, *last);
-                if is_reversed { (set.len() - end, set.len() - start) } else { (start, end) }
+                if is_reversed {
+                    (set.len() - end, set.len() - start)
+                } else {
+                    (start, end)
+                }
             }
             Self::Scores((min, excludes_min), (max, excludes_max)) => (
-                set.count(|_, score| if *excludes_min { score <= *min } else { score < *min }),
-                set.count(|_, score| if *excludes_max { score < *max } else { score <= *max }),
+                set.count(|_, score| {
+                    if *excludes_min {
+                        score <= *min
+                    } else {
+                        score < *min
+                    }
+                }),
+                set.count(|_, score| {
+                    if *excludes_max {
+                        score < *max
+                    } else {
+                        score <= *max
+                    }
+                }),
             ),
             Self::Names(from, until) => (
                 set.count(|name, _| from.is_after(name, false)),
@@ -84,9 +105,18 @@ impl NameBound<'_> {
 }
 
 fn score(text: &[u8]) -> Option<ScoreBound> {
-    let (number, is_excluded) = text.strip_prefix(b"(").map_or((text, false), |number| (number, true));
+    let (number, is_excluded) = text
+        .strip_prefix(b"(")
+        .map_or((text, false), |number| (number, true));
     // Redis reads an empty text as 0.
-    Some((if number.is_empty() { 0.0 } else { float(number)? }, is_excluded))
+    Some((
+        if number.is_empty() {
+            0.0
+        } else {
+            float(number)?
+        },
+        is_excluded,
+    ))
 }
 
 fn name(text: &[u8]) -> Option<NameBound<'_>> {
@@ -132,19 +162,33 @@ impl<'a> Query<'a> {
             ));
         }
         if with_scores && by == By::Name {
-            return Err("ERR syntax error, WITHSCORES not supported in combination with BYLEX".into());
+            return Err(
+                "ERR syntax error, WITHSCORES not supported in combination with BYLEX".into(),
+            );
         }
-        let (from, until) =
-            if is_reversed && by != By::Rank { (args[1], args[0]) } else { (args[0], args[1]) };
-        Ok(Self { ends: Ends::parse(by, from, until)?, is_reversed, limit, with_scores })
+        let (from, until) = if is_reversed && by != By::Rank {
+            (args[1], args[0])
+        } else {
+            (args[0], args[1])
+        };
+        Ok(Self {
+            ends: Ends::parse(by, from, until)?,
+            is_reversed,
+            limit,
+            with_scores,
+        })
     }
 
     /// Returns the ranks of the members that the reply has.
     fn ranks(&self, set: &SortedSet) -> Range<usize> {
         let Range { start, end } = self.ends.ranks(set, self.is_reversed);
         // A negative offset skips everything, and a negative count means no limit.
-        let skipped =
-            if matches!(self.ends, Ends::Ranks(..)) { 0 } else { count(self.limit.0) }.min(end - start);
+        let skipped = if matches!(self.ends, Ends::Ranks(..)) {
+            0
+        } else {
+            count(self.limit.0)
+        }
+        .min(end - start);
         let max = count(self.limit.1).min(end - start - skipped);
         if self.is_reversed {
             end - skipped - max..end - skipped
@@ -154,9 +198,19 @@ impl<'a> Query<'a> {
     }
 
     /// Returns the members with some ranks, in the order of the reply.
-    fn members<'b>(&self, set: &'b SortedSet, ranks: Range<usize>) -> impl Iterator<Item = (&'b [u8], f64)> {
+    fn members<'b>(
+        &self,
+        set: &'b SortedSet,
+        ranks: Range<usize>,
+    ) -> impl Iterator<Item = (&'b [u8], f64)> {
         let mut members = set.range(ranks);
-        std::iter::from_fn(move || if self.is_reversed { members.next_back() } else { members.next() })
+        std::iter::from_fn(move || {
+            if self.is_reversed {
+                members.next_back()
+            } else {
+                members.next()
+            }
+        })
     }
 }
 
@@ -165,12 +219,22 @@ fn count(number: i64) -> usize {
 }
 
 /// Replies with a range. `form` is the order that the name of the command says.
-pub(crate) fn range(store: &Store, args: Args<'_>, form: Option<(By, bool)>, out: &mut dyn Output) -> Result {
+pub(crate) fn range(
+    store: &Store,
+    args: Args<'_>,
+    form: Option<(By, bool)>,
+    out: &mut dyn Output,
+) -> Result {
     let query = Query::parse(&args[1..], form, false)?;
     let empty = SortedSet::default();
     let set = store.part::<SortedSet>(args[0])?.unwrap_or(&empty);
     let ranks = query.ranks(set);
-    write_entries(ranks.len(), query.members(set, ranks), query.with_scores, out);
+    write_entries(
+        ranks.len(),
+        query.members(set, ranks),
+        query.with_scores,
+        out,
+    );
     Ok(())
 }
 
@@ -181,13 +245,28 @@ pub(crate) fn zrangestore(store: &mut Store, args: Args<'_>, out: &mut dyn Outpu
     keep_scores(store, args[0], &members, out)
 }
 
-pub(crate) fn count_range(store: &mut Store, args: Args<'_>, by: By, out: &mut dyn Output) -> Result {
+pub(crate) fn count_range(
+    store: &mut Store,
+    args: Args<'_>,
+    by: By,
+    out: &mut dyn Output,
+) -> Result {
     let ends = Ends::parse(by, args[1], args[2])?;
     races::note_counted(store, args[0]);
-    reply(out, store.part::<SortedSet>(args[0])?.map_or(0, |set| ends.ranks(set, false).len()))
+    reply(
+        out,
+        store
+            .part::<SortedSet>(args[0])?
+            .map_or(0, |set| ends.ranks(set, false).len()),
+    )
 }
 
-pub(crate) fn remove_range(store: &mut Store, args: Args<'_>, by: By, out: &mut dyn Output) -> Result {
+pub(crate) fn remove_range(
+    store: &mut Store,
+    args: Args<'_>,
+    by: By,
+    out: &mut dyn Output,
+) -> Result {
     let ends = Ends::parse(by, args[1], args[2])?;
     let set = store.part::<SortedSet>(args[0])?;
     let members = set.map_or_else(Vec::new, |set| owned(set.range(ends.ranks(set, false))));

@@ -7,8 +7,8 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use super::{keep_scores, owned};
 use crate::protocol::{
-    Args, ErrorReply, OptionParser, Output, Result, at_least, choice, float, integer, reply, unlimited,
-    write_entries,
+    Args, ErrorReply, OptionParser, Output, Result, at_least, choice, float, integer, reply,
+    unlimited, write_entries,
 };
 use crate::store::Store;
 use crate::types::set::commands::SMALLER;
@@ -32,7 +32,9 @@ enum Operand<'a> {
 
 impl<'a> Operand<'a> {
     fn of(store: &'a Store, key: &[u8]) -> Result<Self> {
-        let Some(content) = store.get(key) else { return Ok(Self::None) };
+        let Some(content) = store.get(key) else {
+            return Ok(Self::None);
+        };
         match content.kind() {
             Some(Kind::Set) => Ok(content.part().map_or(Self::None, Self::Set)),
             Some(Kind::SortedSet) => Ok(content.part().map_or(Self::None, Self::Sorted)),
@@ -84,22 +86,34 @@ enum Purpose {
 impl UnionOptions {
     /// Parses the arguments after `keys` keys.
     fn parse(args: Args<'_>, keys: usize, operation: Operation, purpose: Purpose) -> Result<Self> {
-        let mut parsed = Self { weights: vec![1.0; keys], combine: sum, with_scores: false, limit: 0 };
+        let mut parsed = Self {
+            weights: vec![1.0; keys],
+            combine: sum,
+            with_scores: false,
+            limit: 0,
+        };
         let has_scores = operation != Operation::Difference && purpose != Purpose::Count;
         let mut options = OptionParser(args);
         while options.has_more() {
             if has_scores && let Some(weights) = options.values("weights", keys) {
-                let weight =
-                    |text: &&[u8]| float(text).ok_or(ErrorReply::new("ERR weight value is not a float"));
+                let weight = |text: &&[u8]| {
+                    float(text).ok_or(ErrorReply::new("ERR weight value is not a float"))
+                };
                 parsed.weights = weights.iter().map(weight).collect::<Result<_>>()?;
             } else if has_scores && let Some(name) = options.value("aggregate") {
-                let functions = [("sum", sum as _), ("min", f64::min as _), ("max", f64::max as _)];
+                let functions = [
+                    ("sum", sum as _),
+                    ("min", f64::min as _),
+                    ("max", f64::max as _),
+                ];
                 parsed.combine = choice(name, &functions).ok_or(ErrorReply::SYNTAX)?;
             } else if purpose == Purpose::Reply && options.flag("withscores") {
                 parsed.with_scores = true;
             } else {
-                let limit =
-                    options.value("limit").filter(|_| purpose == Purpose::Count).ok_or(ErrorReply::SYNTAX)?;
+                let limit = options
+                    .value("limit")
+                    .filter(|_| purpose == Purpose::Count)
+                    .ok_or(ErrorReply::SYNTAX)?;
                 parsed.limit = at_least(0, limit, "ERR LIMIT can't be negative")?;
             }
         }
@@ -131,32 +145,46 @@ fn combine<'a>(
     if count < 1 {
         return Err(format!("ERR at least 1 input key is needed for '{command}' command").into());
     }
-    let keys = usize::try_from(count).ok().and_then(|count| args[1..].split_at_checked(count));
+    let keys = usize::try_from(count)
+        .ok()
+        .and_then(|count| args[1..].split_at_checked(count));
     let (keys, rest) = keys.ok_or(ErrorReply::SYNTAX)?;
-    let sources = keys.iter().map(|key| Operand::of(store, key)).collect::<Result<Vec<_>>>()?;
+    let sources = keys
+        .iter()
+        .map(|key| Operand::of(store, key))
+        .collect::<Result<Vec<_>>>()?;
     let options = UnionOptions::parse(rest, keys.len(), operation, purpose)?;
-    let mut sources: Vec<_> = sources.into_iter().zip(options.weights.iter().copied()).collect();
+    let mut sources: Vec<_> = sources
+        .into_iter()
+        .zip(options.weights.iter().copied())
+        .collect();
     if operation != Operation::Difference {
         // The smallest first, as in Redis: the order of additions can change the last digit.
         sources.sort_by_key(|(source, _)| source.len());
     }
     let mut scores: BTreeMap<&[u8], f64> = BTreeMap::new();
     let weighted = |(source, weight): (Operand<'a>, f64)| {
-        source.members().map(move |(member, score)| (member, number(score * weight)))
+        source
+            .members()
+            .map(move |(member, score)| (member, number(score * weight)))
     };
     let (first, others) = sources.split_first().ok_or(ErrorReply::SYNTAX)?;
     match operation {
         Operation::Union => {
             for (member, score) in sources.iter().copied().flat_map(weighted) {
                 let entry = scores.entry(member);
-                entry.and_modify(|known| *known = (options.combine)(*known, score)).or_insert(score);
+                entry
+                    .and_modify(|known| *known = (options.combine)(*known, score))
+                    .or_insert(score);
             }
         }
         Operation::Intersection => {
             let common = weighted(*first).filter_map(|(member, score)| {
-                let mut more =
-                    others.iter().map(|(other, weight)| Some(number(other.score(member)? * weight)));
-                let score = more.try_fold(score, |known, score| Some((options.combine)(known, score?)))?;
+                let mut more = others
+                    .iter()
+                    .map(|(other, weight)| Some(number(other.score(member)? * weight)));
+                let score =
+                    more.try_fold(score, |known, score| Some((options.combine)(known, score?)))?;
                 Some((member, score))
             });
             scores.extend(common.take(unlimited(options.limit)));
@@ -209,6 +237,12 @@ pub(crate) fn keep(
 }
 
 pub(crate) fn zintercard(store: &mut Store, args: Args<'_>, out: &mut dyn Output) -> Result {
-    let (members, _) = combine(store, "zintercard", args, Operation::Intersection, Purpose::Count)?;
+    let (members, _) = combine(
+        store,
+        "zintercard",
+        args,
+        Operation::Intersection,
+        Purpose::Count,
+    )?;
     reply(out, members.len())
 }

@@ -22,8 +22,14 @@ const SHOWN: [&[Mechanism]; 6] = [
     &[Mechanism::Own(Own::AtomicAdd)],
     &[Mechanism::KeyPerWriter],
 ];
-const TITLES: [&str; 6] =
-    ["read-mod.-write", "swap", "optimistic", "row lock, lease", "atomic add", "key per writer"];
+const TITLES: [&str; 6] = [
+    "read-mod.-write",
+    "swap",
+    "optimistic",
+    "row lock, lease",
+    "atomic add",
+    "key per writer",
+];
 
 /// The files of the report, with their paths in its folder.
 pub(super) fn files(
@@ -33,7 +39,11 @@ pub(super) fn files(
     versions: &[String],
     busy: Option<&str>,
 ) -> [(&'static str, String); 3] {
-    [(PAGE, page(rows, &how(span, rounds, versions, busy))), (CSV, csv(rows)), (SVG, picture(rows))]
+    [
+        (PAGE, page(rows, &how(span, rounds, versions, busy))),
+        (CSV, csv(rows)),
+        (SVG, picture(rows)),
+    ]
 }
 
 fn page(rows: &[Row], how: &str) -> String {
@@ -64,11 +74,24 @@ fn page(rows: &[Row], how: &str) -> String {
 }
 
 fn how(span: Duration, rounds: u16, versions: &[String], busy: Option<&str>) -> String {
-    let rounds = if rounds == 1 { "one round".to_owned() } else { format!("the median of {rounds} rounds") };
-    let built = if cfg!(debug_assertions) { "without optimization" } else { "with optimization" };
-    let busy = busy.map_or(String::new(), |load| format!(" The load average just before was {load}."));
+    let rounds = if rounds == 1 {
+        "one round".to_owned()
+    } else {
+        format!("the median of {rounds} rounds")
+    };
+    let built = if cfg!(debug_assertions) {
+        "without optimization"
+    } else {
+        "with optimization"
+    };
+    let busy = busy.map_or(String::new(), |load| {
+        format!(" The load average just before was {load}.")
+    });
     let cores = std::thread::available_parallelism().map_or(1, usize::from);
-    let versions: Vec<_> = versions.iter().map(|version| format!("`{version}`")).collect();
+    let versions: Vec<_> = versions
+        .iter()
+        .map(|version| format!("`{version}`"))
+        .collect();
     format!(
         "Written by `quipu compare --engine all --out DIR`. The results were measured once, in real time, \
          on a machine with {cores} cores that the engine shares with its clients. **Compare the ratios, not the \
@@ -89,7 +112,10 @@ fn findings(rows: &[Row]) -> Vec<String> {
     let mut sentences = Vec::new();
     let lossy = |row: &&Row| row.mechanism == Mechanism::ReadModifyWrite;
     let lost = |clients: u16| {
-        let rows = rows.iter().filter(lossy).filter(|row| row.clients == clients);
+        let rows = rows
+            .iter()
+            .filter(lossy)
+            .filter(|row| row.clients == clients);
         range(rows.map(|row| row.run().share_lost() * 100.0), 0)
     };
     let fewest = rows.iter().map(|row| row.clients).min().unwrap_or(0);
@@ -99,14 +125,22 @@ fn findings(rows: &[Row]) -> Vec<String> {
              % with {most}. It is fast, but wrong on every engine."
         ));
     }
-    let wrong = rows.iter().filter(|row| row.mechanism.keeps_count() && !row.is_right()).count();
-    let promise = rows.iter().filter(|row| row.mechanism.keeps_count()).count();
+    let wrong = rows
+        .iter()
+        .filter(|row| row.mechanism.keeps_count() && !row.is_right())
+        .count();
+    let promise = rows
+        .iter()
+        .filter(|row| row.mechanism.keeps_count())
+        .count();
     sentences.push(format!(
         "Of {promise} rows whose mechanism promises a correct count, {} were correct in every round.",
         promise - wrong
     ));
     let ratios = |mechanism: Mechanism| {
-        let rows_of_it = rows.iter().filter(|row| row.mechanism == mechanism && row.clients == most);
+        let rows_of_it = rows
+            .iter()
+            .filter(|row| row.mechanism == mechanism && row.clients == most);
         range(rows_of_it.filter_map(|row| ratio_to_swap(rows, row)), 1)
     };
     if let Some(range) = ratios(Mechanism::KeyPerWriter) {
@@ -129,10 +163,14 @@ fn findings(rows: &[Row]) -> Vec<String> {
 /// The effect of more clients on each mechanism.
 fn growth(rows: &[Row], fewest: u16, most: u16) -> Vec<String> {
     let of = |mechanism: Mechanism| {
-        let grown = rows.iter().filter(move |row| row.mechanism == mechanism && row.clients == most);
+        let grown = rows
+            .iter()
+            .filter(move |row| row.mechanism == mechanism && row.clients == most);
         let ratios = grown.filter_map(|row| {
             let same = |other: &&Row| {
-                other.clients == fewest && other.mechanism == mechanism && other.setting == row.setting
+                other.clients == fewest
+                    && other.mechanism == mechanism
+                    && other.setting == row.setting
             };
             Some(row.run().goodput() / rows.iter().find(same)?.run().goodput())
         });
@@ -156,9 +194,10 @@ fn growth(rows: &[Row], fewest: u16, most: u16) -> Vec<String> {
         };
         rows.iter().find(is_it).map(|row| row.run().goodput())
     };
-    if let (Some(add), Some(own)) =
-        (postgres(Mechanism::Own(Own::AtomicAdd)), postgres(Mechanism::KeyPerWriter))
-    {
+    if let (Some(add), Some(own)) = (
+        postgres(Mechanism::Own(Own::AtomicAdd)),
+        postgres(Mechanism::KeyPerWriter),
+    ) {
         sentences.push(format!(
             "In PostgreSQL, all clients of `v = v + 1` wait for one row. One key per writer has {:.1} \
              times its goodput, with {most} clients.",
@@ -169,17 +208,21 @@ fn growth(rows: &[Row], fewest: u16, most: u16) -> Vec<String> {
 }
 
 fn price_of_fsync(rows: &[Row], clients: u16) -> Option<String> {
-    let on = rows.iter().filter(|row| row.setting.fsync == Some(true) && row.clients == clients);
-    let gains = on.filter(|row| row.mechanism == Mechanism::KeyPerWriter).filter_map(|row| {
-        let without = |other: &&Row| {
-            other.setting.fsync == Some(false)
-                && other.setting.name == row.setting.name
-                && other.mechanism == row.mechanism
-                && other.clients == clients
-        };
-        let gain = rows.iter().find(without)?.run().goodput() / row.run().goodput();
-        Some(format!("{} {gain:.1}", row.setting.name))
-    });
+    let on = rows
+        .iter()
+        .filter(|row| row.setting.fsync == Some(true) && row.clients == clients);
+    let gains = on
+        .filter(|row| row.mechanism == Mechanism::KeyPerWriter)
+        .filter_map(|row| {
+            let without = |other: &&Row| {
+                other.setting.fsync == Some(false)
+                    && other.setting.name == row.setting.name
+                    && other.mechanism == row.mechanism
+                    && other.clients == clients
+            };
+            let gain = rows.iter().find(without)?.run().goodput() / row.run().goodput();
+            Some(format!("{} {gain:.1}", row.setting.name))
+        });
     let gains: Vec<_> = gains.collect();
     (!gains.is_empty()).then(|| {
         format!(
@@ -220,26 +263,54 @@ fn picture(rows: &[Row]) -> String {
     let most = most_clients(rows);
     let settings: Vec<&Setting> = EngineKind::REAL
         .iter()
-        .filter_map(|kind| rows.iter().map(|row| &row.setting).find(|setting| setting.kind == *kind))
+        .filter_map(|kind| {
+            rows.iter()
+                .map(|row| &row.setting)
+                .find(|setting| setting.kind == *kind)
+        })
         .collect();
     let cells: Vec<Vec<(String, usize)>> = settings
         .iter()
-        .map(|setting| SHOWN.iter().map(|mechanisms| cell(rows, setting, mechanisms, most)).collect())
+        .map(|setting| {
+            SHOWN
+                .iter()
+                .map(|mechanisms| cell(rows, setting, mechanisms, most))
+                .collect()
+        })
         .collect();
-    let names: Vec<String> = settings.iter().map(|setting| setting.kind.to_string()).collect();
-    let title =
-        format!("Goodput with {most} clients on one counter: adds a second, and times compare-and-swap");
+    let names: Vec<String> = settings
+        .iter()
+        .map(|setting| setting.kind.to_string())
+        .collect();
+    let title = format!(
+        "Goodput with {most} clients on one counter: adds a second, and times compare-and-swap"
+    );
     let columns = TITLES.map(str::to_owned);
-    plot::map("engines", "", (title.as_str(), "", ""), (columns.as_slice(), names.as_slice()), &cells).svg
+    plot::map(
+        "engines",
+        "",
+        (title.as_str(), "", ""),
+        (columns.as_slice(), names.as_slice()),
+        &cells,
+    )
+    .svg
 }
 
 /// The text and colour of a cell. Green: at least four times compare-and-swap; blue: at least as much; orange: less; red: a
 /// wrong count.
-fn cell(rows: &[Row], setting: &Setting, mechanisms: &[Mechanism], clients: u16) -> (String, usize) {
+fn cell(
+    rows: &[Row],
+    setting: &Setting,
+    mechanisms: &[Mechanism],
+    clients: u16,
+) -> (String, usize) {
     const NONE: usize = 8;
-    let is_it =
-        |row: &&Row| row.setting == *setting && row.clients == clients && mechanisms.contains(&row.mechanism);
-    let Some(row) = rows.iter().find(is_it) else { return ("not offered".to_owned(), NONE) };
+    let is_it = |row: &&Row| {
+        row.setting == *setting && row.clients == clients && mechanisms.contains(&row.mechanism)
+    };
+    let Some(row) = rows.iter().find(is_it) else {
+        return ("not offered".to_owned(), NONE);
+    };
     let ratio = ratio_to_swap(rows, row).unwrap_or(0.0);
     let colour = match ratio {
         _ if !row.is_right() => 4,
@@ -249,8 +320,11 @@ fn cell(rows: &[Row], setting: &Setting, mechanisms: &[Mechanism], clients: u16)
     };
     let wrong = if row.is_right() { "" } else { ", wrong" };
     let goodput = row.run().goodput();
-    let short =
-        if goodput >= 1000.0 { format!("{:.1} k", goodput / 1000.0) } else { format!("{goodput:.0}") };
+    let short = if goodput >= 1000.0 {
+        format!("{:.1} k", goodput / 1000.0)
+    } else {
+        format!("{goodput:.0}")
+    };
     (format!("{short}/s, x {ratio:.1}{wrong}"), colour)
 }
 

@@ -31,7 +31,12 @@ pub(super) struct Row {
 impl fmt::Display for Setting {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self.fsync {
-            Some(fsync) => write!(f, "{}, fsync {}", self.name, if fsync { "on" } else { "off" }),
+            Some(fsync) => write!(
+                f,
+                "{}, fsync {}",
+                self.name,
+                if fsync { "on" } else { "off" }
+            ),
             None => f.write_str(&self.name),
         }
     }
@@ -45,7 +50,11 @@ impl Row {
 
     /// The verdict on the final count.
     pub(super) fn verdict(&self) -> String {
-        let wrong = self.runs.iter().find(|run| run.verdict() != Verdict::Right).unwrap_or(self.run());
+        let wrong = self
+            .runs
+            .iter()
+            .find(|run| run.verdict() != Verdict::Right)
+            .unwrap_or(self.run());
         match wrong.verdict() {
             Verdict::Right => "right".to_owned(),
             Verdict::Lost(lost) => format!("LOST {lost} of {}", wrong.acknowledged),
@@ -62,7 +71,9 @@ impl Row {
 /// Goodput in relation to compare-and-swap without pauses, in the same setting with as many clients.
 pub(super) fn ratio_to_swap(rows: &[Row], row: &Row) -> Option<f64> {
     let is_base = |base: &&Row| {
-        base.mechanism == Mechanism::Swap && base.clients == row.clients && base.setting == row.setting
+        base.mechanism == Mechanism::Swap
+            && base.clients == row.clients
+            && base.setting == row.setting
     };
     let base = rows.iter().find(is_base)?.run().goodput();
     (base > 0.0).then(|| row.run().goodput() / base)
@@ -101,7 +112,10 @@ pub(super) fn table(rows: &[Row]) -> String {
             row.verdict(),
         );
     }
-    if let Some(lossy) = rows.iter().find(|row| !row.mechanism.keeps_count() && !row.is_right()) {
+    if let Some(lossy) = rows
+        .iter()
+        .find(|row| !row.mechanism.keeps_count() && !row.is_right())
+    {
         let _ = writeln!(
             text,
             "\n{} reads the sum and writes it back. If two clients read the same sum, one add is lost. It \
@@ -120,7 +134,10 @@ pub(super) fn csv(rows: &[Row]) -> String {
     for row in rows {
         let run = row.run();
         let goodput = |run: Option<&Measured>| run.map_or(0.0, Measured::goodput);
-        let fsync = row.setting.fsync.map_or("", |fsync| if fsync { "on" } else { "off" });
+        let fsync = row
+            .setting
+            .fsync
+            .map_or("", |fsync| if fsync { "on" } else { "off" });
         let ratio = ratio_to_swap(rows, row).map_or(String::new(), |ratio| format!("{ratio:.3}"));
         let _ = writeln!(
             text,

@@ -30,7 +30,17 @@ const HALF: f64 = 20_037_726.37;
 const DEGREE: f64 = PI / 180.0;
 
 /// The steps from a cell to itself and to its neighbours, in the order in which Redis searches them.
-const AROUND: [[i64; 2]; 9] = [[0, 0], [0, 1], [0, -1], [1, 0], [-1, 0], [1, 1], [-1, 1], [1, -1], [-1, -1]];
+const AROUND: [[i64; 2]; 9] = [
+    [0, 0],
+    [0, 1],
+    [0, -1],
+    [1, 0],
+    [-1, 0],
+    [1, 1],
+    [-1, 1],
+    [1, -1],
+    [-1, -1],
+];
 
 /// A longitude and a latitude, in degrees.
 #[derive(Clone, Copy, Debug, PartialEq)]
@@ -38,7 +48,10 @@ pub(crate) struct Point(pub(crate) [f64; 2]);
 
 impl Point {
     pub(crate) fn is_on_map(self) -> bool {
-        self.0.iter().zip(MAX_COORDINATES).all(|(part, max)| part.abs() <= max)
+        self.0
+            .iter()
+            .zip(MAX_COORDINATES)
+            .all(|(part, max)| part.abs() <= max)
     }
 
     /// Returns the middle of the cell that a score stands for.
@@ -59,14 +72,16 @@ impl Point {
     /// Returns the point's geohash. It has the bits of a cell, but in a map that ends at the poles.
     pub(crate) fn name(self) -> [u8; 11] {
         let bits = self.cell([180.0, 90.0]);
-        let letter = |at| b"0123456789bcdefghjkmnpqrstuvwxyz"[(bits >> (47 - 5 * at) & 31) as usize];
+        let letter =
+            |at| b"0123456789bcdefghjkmnpqrstuvwxyz"[(bits >> (47 - 5 * at) & 31) as usize];
         // The last letter would need more bits.
         std::array::from_fn(|at| if at < 10 { letter(at) } else { b'0' })
     }
 
     /// Returns the number of the point's cell in the finest grid of a map with these limits.
     fn cell(self, max: [f64; 2]) -> u64 {
-        let part = |at: usize| ((self.0[at] + max[at]) / (2.0 * max[at]) * f64::from(1 << BITS)) as u64;
+        let part =
+            |at: usize| ((self.0[at] + max[at]) / (2.0 * max[at]) * f64::from(1 << BITS)) as u64;
         number([part(0), part(1)])
     }
 
@@ -85,7 +100,9 @@ impl Point {
 
 /// Returns the number of a cell: the bits of its column and row, alternating.
 fn number([column, row]: [u64; 2]) -> u64 {
-    (0..32).fold(0, |all, bit| all | (column >> bit & 1) << (2 * bit + 1) | (row >> bit & 1) << (2 * bit))
+    (0..32).fold(0, |all, bit| {
+        all | (column >> bit & 1) << (2 * bit + 1) | (row >> bit & 1) << (2 * bit)
+    })
 }
 
 /// Returns every second bit, beginning with the lowest.
@@ -184,7 +201,12 @@ impl Grid {
             let before = point[at] - cell[at] as f64 * size[at];
             [before, size[at] - before]
         });
-        Self { bits, cell, size, edges }
+        Self {
+            bits,
+            cell,
+            size,
+            edges,
+        }
     }
 
     const fn last(&self) -> i64 {
@@ -192,15 +214,27 @@ impl Grid {
     }
 
     fn is_at_end(&self) -> bool {
-        self.bits > 1 && self.cell.iter().any(|cell| *cell == 0 || *cell == self.last())
+        self.bits > 1
+            && self
+                .cell
+                .iter()
+                .any(|cell| *cell == 0 || *cell == self.last())
     }
 
     /// Returns true if the cell and its neighbours contain everything up to this distance, in degrees. `ends`
     /// says whether the map ends in the north and south.
     fn covers(&self, reach: [f64; 2], ends: bool) -> bool {
         let reaches = |at: usize, side: usize| self.edges[at][side] + self.size[at] >= reach[at];
-        let (first, last) = (ends && self.cell[1] <= 1, ends && self.cell[1] >= self.last() - 1);
-        let all = [reaches(0, 0), reaches(0, 1), first || reaches(1, 0), last || reaches(1, 1)];
+        let (first, last) = (
+            ends && self.cell[1] <= 1,
+            ends && self.cell[1] >= self.last() - 1,
+        );
+        let all = [
+            reaches(0, 0),
+            reaches(0, 1),
+            first || reaches(1, 0),
+            last || reaches(1, 1),
+        ];
         self.bits == 1 || all == [true; 4]
     }
 
@@ -224,6 +258,9 @@ impl Grid {
             }
         }
         let score = |cell: u64| (cell << (2 * (BITS - self.bits))) as f64;
-        found.into_iter().map(|cell| [score(cell), score(cell + 1)]).collect()
+        found
+            .into_iter()
+            .map(|cell| [score(cell), score(cell + 1)])
+            .collect()
     }
 }
