@@ -25,9 +25,9 @@ export declare function QuipuProvider(props: ProviderProps): ReactElement;
 /** Returns the provider's client. It is undefined on the server, and until the provider has mounted. */
 export declare function useClient(): Client | undefined;
 
-export type Status = Pick<Client, "online" | "site" | "saved" | "unsavedKeys">;
+export type Status = Pick<Client, "online" | "site" | "saved" | "unsavedKeys" | "closed">;
 
-/** Returns the status of the provider's client. Without a client, it is offline and saved. */
+/** Returns the status of the provider's client. Without a client, it is offline and not `saved`. */
 export declare function useStatus(): Status;
 
 /** An open key, a presence, a replica or a part. */

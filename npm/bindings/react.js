@@ -10,8 +10,8 @@ import { createContext, createElement, useContext, useEffect, useMemo, useReduce
 /** @import { Context } from "react" */
 /** @import * as api from "./react.js" */
 
-const STATUS = ["online", "site", "saved", "unsavedKeys"];
-const NO_CLIENT = Object.freeze({ online: false, site: undefined, saved: true, unsavedKeys: Object.freeze([]) });
+const STATUS = ["online", "site", "saved", "unsavedKeys", "closed"];
+const NO_CLIENT = Object.freeze({ online: false, site: undefined, saved: false, unsavedKeys: Object.freeze([]), closed: false });
 const MEMBERS = ["value", "loaded", "saved", "error", "removed", "truncated", "canUndo", "canRedo"];
 
 const nothing = () => undefined;

@@ -77,11 +77,13 @@ export class Client {
   #waiters = new Set();
   #areWaitersDue = false;
   #isClosed = false;
+  /** True if a change can be, or was, dropped because the client is closed. */
+  #isDropping = false;
   /** @type {Promise<void> | undefined} */
   #closing;
   /** @type {readonly string[]} */
   #unsavedKeys = Object.freeze([]);
-  #observable = new Observable(() => [undefined, this.online, this.site, this.saved, this.unsavedKeys]);
+  #observable = new Observable(() => [undefined, this.online, this.site, this.saved, this.unsavedKeys, this.closed]);
   subscribe = this.#observable.subscribe;
 
   /**
@@ -107,6 +109,10 @@ export class Client {
     /** @param {QuipuError} error */
     const report = (error) => {
       queueMicrotask(() => onError(error));
+      if (error.code === "CLOSED" && (this.#isClosed || !error.key)) {
+        this.#isDropping = true;
+        this.#changed();
+      }
       if (error.command) for (const waiter of this.#waiters) waiter(error);
     };
     const owner = (this.#owner = new Owner(platform, storage, report));
@@ -161,7 +167,12 @@ export class Client {
   /** @returns {boolean} */
   get saved() {
     const isRestSaved = this.#outbox.saved && (this.#context.unopened?.saved ?? true);
-    return isRestSaved && this.#followers().every((follower) => follower.saved);
+    return !this.#isDropping && isRestSaved && this.#followers().every((follower) => follower.saved);
+  }
+
+  /** @returns {boolean} */
+  get closed() {
+    return this.#isClosed;
   }
 
   /** @returns {readonly string[]} */

@@ -224,6 +224,8 @@ export class Device {
     if (this.#isErased || !this.#storage) return;
     this.#lost = new Set(this.#backups.keys());
     this.#isLossDeliberate = isDeliberate;
+    // The report below covers the writes that fail while the storage is being cleared.
+    this.#isFailing = true;
     this.#rewriter.wake();
 
     const message = isDeliberate

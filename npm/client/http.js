@@ -23,6 +23,12 @@ const MAX_PARALLEL = 4;
 /** The slowest upload that does not time out, in bytes per millisecond. */
 const MIN_UPLOAD_RATE = 10;
 
+/** A proxy may refuse a body from this size on. */
+const LARGE_BODY = 64_000;
+
+/** The statuses with which a proxy says that the site behind it is unreachable. */
+const GATEWAY_ERRORS = [502, 503, 504];
+
 /** @implements {Transport} */
 export class HttpTransport {
   #site;
@@ -35,6 +41,8 @@ export class HttpTransport {
   #running = 0;
   /** @type {Set<AbortController>} */
   #controllers = new Set();
+  /** The paths whose last large request got no readable response. @type {Set<string>} */
+  #suspects = new Set();
   #hasResponded = false;
   #isClosed = false;
 
@@ -103,6 +111,10 @@ export class HttpTransport {
     try {
       const response = await fetch(this.#site + path, { method: "POST", headers, body: text, signal });
       this.#hasResponded = true;
+      if (text.length > LARGE_BODY) this.#suspects.delete(path);
+      if (GATEWAY_ERRORS.includes(response.status) && !response.headers.get("content-type")?.includes("problem")) {
+        throw new Error(`a proxy responds with status ${response.status}`);
+      }
 
       const reader = response.body?.pipeThrough(new TextDecoderStream()).getReader();
       let problem = "";
@@ -117,19 +129,42 @@ export class HttpTransport {
       }
       return { status: response.status, body: problem };
     } catch (error) {
-      if (!signal.aborted) this.#receiver.fail(this.#failureOf(error));
+      if (signal.aborted) return;
+      // A browser hides a proxy's 413 from a page of another origin. That must not stop the other keys.
+      if (error instanceof TypeError && text.length > LARGE_BODY && path !== "/v1/events") {
+        return await this.#explainLarge(path, token, text.length);
+      }
+      this.#receiver.fail(this.#failureOf(error));
     } finally {
       clearTimeout(timer);
       this.#controllers.delete(controller);
     }
   };
 
+  /**
+   * Returns a response for a large request that has failed, if a small one to the same path succeeds. The
+   * first time, the network may have been at fault, so the caller tries again.
+   *
+   * @param {string} path
+   * @param {string} token
+   * @param {number} size
+   */
+  async #explainLarge(path, token, size) {
+    const isRepeated = this.#suspects.has(path);
+    if (!(await this.#fetch({ path, body: {}, token }, () => {}))) return;
+    this.#suspects.add(path);
+
+    const detail = `a request of ${size} bytes gets no response, although small ones do`;
+    const cure = "raise the proxy's limit for a request, such as client_max_body_size of nginx";
+    return { status: isRepeated ? 413 : 503, body: JSON.stringify({ detail, cure }) };
+  }
+
   /** @param {unknown} error */
   #failureOf(error) {
     if (this.#hasResponded || !globalThis.location) return { message: String(error) };
 
-    // The link's probe got a response, so the browser hides this one.
-    const cure = `check the proxy, and that the site has --http-origin ${location.origin}`;
-    return { code: "HTTP", message: `the browser refuses the responses of the site; ${cure}` };
+    // The link's probe got a response, so the browser hides this one. It does not say why.
+    const causes = `either it is down behind a proxy, or it lacks --http-origin ${location.origin}`;
+    return { code: "HTTP", message: `the site's address responds, but not to this page: ${causes}` };
   }
 }

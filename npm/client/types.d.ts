@@ -61,7 +61,9 @@ export interface Client {
   readonly saved: boolean;
   /** The keys with changes that the server has not confirmed, sorted. It is the same array until it changes. */
   readonly unsavedKeys: readonly string[];
-  /** Calls `listener` when one of the four properties above has changed. Returns a function that unsubscribes. */
+  /** True after `close` or `erase`, also if another tab has erased the storage. Changes are no longer saved. */
+  readonly closed: boolean;
+  /** Calls `listener` when one of the five properties above has changed. Returns a function that unsubscribes. */
   subscribe(listener: () => void): () => void;
   /** Opens a state of the library: a class such as `Cart`, or named parts such as `{ title: Text }`. */
   open<S extends Schema>(key: string, schema: S): Promise<State<S>>;

@@ -1,6 +1,7 @@
 // The cost of the connection, lasting failures, and restored servers. These tests need the built package.
 import assert from "node:assert/strict";
 import { execFileSync } from "node:child_process";
+import { randomBytes } from "node:crypto";
 import { cpSync, rmSync } from "node:fs";
 import { after, describe, test } from "node:test";
 import { setTimeout as sleep } from "node:timers/promises";
@@ -139,6 +140,30 @@ describe("lasting failures", { concurrency: true }, () => {
     await client.counter("buffered");
     await client.sync();
     assert.deepEqual([codes(client), client.site], [["TIMEOUT"], paris.url]);
+  });
+
+  test("a request that a proxy drops for its size is refused, and holds up no other key", async (t) => {
+    const link = await network(t, paris, { hasWebSocket: false });
+    link.lose = (_, body) => (body.length > 100_000 ? "request" : undefined);
+    const client = device(t, link);
+    const [note, cart] = [await client.open("large note", Text), await client.open("small cart", Cart)];
+    note.insert(0, randomBytes(150_000).toString("base64"));
+    await assert.rejects(client.sync(), { code: "HTTP", status: 413, key: "large note" });
+
+    cart.add("milk");
+    await eventually(() => [cart.saved, client.online], [true, true]);
+  });
+
+  test("a site that was down behind its proxy is no reason to keep the fallback", async (t) => {
+    const link = await network(t, paris);
+    link.status = 502;
+    const client = device(t, link);
+    await client.counter("gateway");
+    await assert.rejects(client.sync(1000), { message: /502/ });
+
+    link.status = undefined;
+    await client.sync();
+    assert.deepEqual([link.webSockets, client.errors], [globalThis.WebSocket?.name === "Refused" ? 0 : 1, []]);
   });
 
   test("a site that is only unreachable is no error", async (t) => {

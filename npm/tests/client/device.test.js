@@ -199,7 +199,7 @@ describe("users", { concurrency: true }, () => {
     await client.erase();
 
     await assert.rejects(tab.counter("likes"), { code: "CLOSED" });
-    assert.deepEqual(codes(tab), ["CLOSED"]);
+    assert.deepEqual([codes(tab), tab.closed, tab.saved], [["CLOSED"], true, false]);
     assert.doesNotMatch(files(storage).map((path) => readFileSync(path, "latin1")).join(), /confidential|erased|ada/);
 
     await device(t, paris, { storage, token: as("bob") }).sync();

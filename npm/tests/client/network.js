@@ -14,6 +14,8 @@ export async function network(t, site, { hasWebSocket = true } = {}) {
     lose: () => undefined,
     /** Delays the "events", or the "replies" to POSTs, until `release`. */
     holding: undefined,
+    /** The status of all responses, as from a proxy whose site is down. */
+    status: undefined,
     /** The URLs of the POSTs, without those that ask for events. */
     posts: [],
     /** The number of open WebSockets. */
@@ -38,7 +40,7 @@ export async function network(t, site, { hasWebSocket = true } = {}) {
   const upgrader = new WebSocketServer({ noServer: true });
   server.on("upgrade", (incoming, socket, head) => {
     socket.on("error", () => {});
-    if (link.isDown || !hasWebSocket) return socket.destroy();
+    if (link.isDown || link.status || !hasWebSocket) return socket.destroy();
 
     const far = new WebSocket(`${site.url}${incoming.url}`, { origin: incoming.headers.origin });
     far.on("error", () => socket.destroy());
@@ -60,6 +62,7 @@ async function forwardRequest(site, link, pass, incoming, response) {
   const isPost = method === "POST" && !isEvents;
   const lost = isPost ? link.lose(url, body) : undefined;
   if (link.isDown || lost === "request") return response.destroy();
+  if (link.status && url !== "/health") return response.writeHead(link.status).end();
   if (isPost) link.posts.push(url);
 
   const kind = isPost ? "replies" : isEvents ? "events" : "other";

@@ -155,6 +155,7 @@ test("a storage that the browser has cleared is written again at once", async (t
   await session.send("Storage.clearDataForOrigin", { origin, storageTypes: "indexeddb" });
   await eventually(() => page.evaluate(() => window.errors.includes("STORAGE")));
   await eventually(async () => new Set((await page.evaluate(storedGroups)).flat()).size, 4);
+  assert.deepEqual(await page.evaluate(() => window.errors), ["STORAGE"]);
   await page.close();
 
   link.isDown = false;
