@@ -23,7 +23,8 @@ use crate::{Amount, Lattice, Overflow, PnCounter, ReplicaId, Unit};
 /// }
 ///
 /// let [north, south] = ["north", "south"].map(|till| ReplicaId::new(NodeName::new(till), 1));
-/// let (mut at_north, mut at_south) = (AmountCounter::<Eur>::default(), AmountCounter::<Eur>::default());
+/// let mut at_north = AmountCounter::<Eur>::default();
+/// let mut at_south = AmountCounter::<Eur>::default();
 /// at_north.add(north, "12.34".parse()?)?;
 /// let delta = at_south.add(south, "-2.00 EUR".parse()?)?;
 /// at_north.join(&delta);

@@ -15,8 +15,8 @@
 //! is the newer of two and comes with the rows on which it depends. Only a replica that sold twice breaks it:
 //! see [`BoundedCounter::oversold`].
 
+mod error;
 mod gifts;
-mod refusal;
 mod row;
 #[cfg(feature = "serde")]
 mod wire;
@@ -27,8 +27,8 @@ use core::cmp::{Ordering, Reverse};
 use core::fmt;
 use core::hash::{Hash, Hasher};
 
+pub use error::{InsufficientRights, RightsError};
 use gifts::Gifts;
-pub use refusal::{InsufficientRights, RightsError};
 use row::Row;
 
 use crate::slots::Count;
@@ -73,8 +73,8 @@ use crate::{Lattice, Overflow, ReplicaId};
 /// Alice holds 10 rights, takes 6, crashes, and returns with a backup in which she still has 10. If she takes
 /// 6 again, twelve pieces are sold and the joined state says 6. No join can detect this. So a node that may
 /// have lost anything must return under a new incarnation (see [`ReplicaId`]), which holds no rights. The
-/// rights of its earlier life stay counted and unused, since nobody knows which of them were used. A node
-/// that has lost nothing can take them over with [`BoundedCounter::inherit`].
+/// rights of its earlier incarnation stay counted and unused, since nobody knows which of them were used. A
+/// node that has lost nothing can take them over with [`BoundedCounter::inherit`].
 ///
 /// # Cost
 /// For n replicas, a change takes O(log n) for each row in its delta: the replica's own row, the row of the
@@ -118,7 +118,8 @@ impl BoundedCounter {
     /// enough, but that cannot be decided here. [`RightsError::Overflow`] if the sum that this replica has
     /// taken away would exceed 2^64 - 1. Nothing is changed then.
     pub fn decrement(&mut self, replica: ReplicaId, amount: u64) -> Result<Self, RightsError> {
-        self.demand(replica, amount)?;
+        self.check_rights(replica, amount)?;
+
         let delta = self.grow(replica, |row| {
             row.consumed = row.consumed.checked_add(amount).ok_or(Overflow)?;
             Ok(())
@@ -143,7 +144,8 @@ impl BoundedCounter {
         if replica == to {
             return Err(RightsError::ToItself);
         }
-        self.demand(replica, amount)?;
+        self.check_rights(replica, amount)?;
+
         let give = |Count(before): Count| before.checked_add(amount).map(Count).ok_or(Overflow);
         Ok(self.grow(replica, |row| row.given.grow(to, give).map(drop))?)
     }
@@ -174,6 +176,7 @@ impl BoundedCounter {
         if old.node != new.node || old == new {
             return Err(RightsError::NotAnEarlierLife { old, new });
         }
+
         let all = u64::try_from(self.rights(old)).map_err(|_| Overflow)?;
         self.transfer(old, new, all)
     }
@@ -199,10 +202,13 @@ impl BoundedCounter {
     /// The replicas that hold rights, as far as known here, each with the number of its rights. The largest
     /// number comes first; replicas with equal numbers are in id order.
     pub fn holders(&self) -> Vec<(ReplicaId, u128)> {
-        let balances = self.balances().into_iter();
-        let positive =
-            balances.filter_map(|(replica, rights)| Some((replica, u128::try_from(rights).ok()?)));
-        let mut holders: Vec<_> = positive.filter(|(_, rights)| *rights > 0).collect();
+        let mut holders = Vec::new();
+        for (replica, balance) in self.balances() {
+            if balance > 0 {
+                holders.push((replica, balance.unsigned_abs()));
+            }
+        }
+
         holders.sort_by_key(|(replica, rights)| (Reverse(*rights), *replica));
         holders
     }
@@ -227,7 +233,8 @@ impl BoundedCounter {
     }
 
     /// Returns an error if `replica` holds fewer rights than `amount`.
-    fn demand(&self, replica: ReplicaId, amount: u64) -> Result<(), InsufficientRights> {
+    fn check_rights(&self, replica: ReplicaId, amount: u64) -> Result<(), InsufficientRights> {
+        // The replica's own row usually covers the amount, which saves looking up its gifts.
         let covered = self
             .rows
             .get(&replica)
@@ -235,6 +242,7 @@ impl BoundedCounter {
         if covered || self.rights(replica) >= u128::from(amount) {
             return Ok(());
         }
+
         let mut elsewhere = self.holders();
         elsewhere.retain(|(holder, _)| *holder != replica);
         Err(InsufficientRights {
@@ -257,6 +265,7 @@ impl BoundedCounter {
         if before.map_or(after.is_bottom(), |before| *before == after) {
             return Ok(Self::default());
         }
+
         self.put(replica, after);
         Ok(self.with_support([replica]))
     }
@@ -273,25 +282,37 @@ impl BoundedCounter {
     /// The rows of `wanted`, and the rows of replicas that gave to them, the largest gift first, until no row
     /// is overdrawn.
     fn with_support(&self, wanted: impl IntoIterator<Item = ReplicaId>) -> Self {
-        let (mut part, mut balances) = (Self::default(), BTreeMap::new());
-        // The replicas whose balance may be negative, and the last gift to each that was looked at.
-        let (mut needy, mut seen) = (BTreeSet::new(), BTreeMap::new());
+        let mut part = Self::default();
+        let mut balances = BTreeMap::new();
+        // The replicas whose balance in `part` may still be negative.
+        let mut unchecked = BTreeSet::new();
+        // For each replica, the smallest of its gifts that was considered so far.
+        let mut last_gift = BTreeMap::new();
         let mut next: Vec<ReplicaId> = wanted.into_iter().collect();
+
         while let Some(replica) = next.pop() {
             let row = &self.rows[&replica];
             row.book(replica, &mut balances);
             part.put(replica, row.clone());
-            needy.insert(replica);
+            unchecked.insert(replica);
+
+            // Find the next row to add: that of a giver to an overdrawn replica.
             while next.is_empty()
-                && let Some(first) = needy.first().copied()
+                && let Some(receiver) = unchecked.first().copied()
             {
-                let gift = self.gifts.next_largest(first, seen.get(&first).copied());
-                match gift.filter(|_| balances[&first] < 0) {
-                    Some(gift) => {
-                        seen.insert(first, gift);
-                        next.extend(Some(gift.1).filter(|giver| !part.rows.contains_key(giver)));
+                let gift = self
+                    .gifts
+                    .next_largest(receiver, last_gift.get(&receiver).copied());
+                if let Some(gift) = gift
+                    && balances[&receiver] < 0
+                {
+                    last_gift.insert(receiver, gift);
+                    let (_, giver) = gift;
+                    if !part.rows.contains_key(&giver) {
+                        next.push(giver);
                     }
-                    None => drop(needy.pop_first()),
+                } else {
+                    unchecked.pop_first();
                 }
             }
         }
@@ -310,15 +331,13 @@ impl BoundedCounter {
 
 impl Lattice for BoundedCounter {
     fn join(&mut self, other: &Self) {
-        other
-            .rows
-            .iter()
-            .for_each(|(replica, row)| self.put(*replica, row.clone()));
+        for (replica, row) in &other.rows {
+            self.put(*replica, row.clone());
+        }
     }
 
     fn includes(&self, other: &Self) -> bool {
-        let mut rows = other.rows.iter();
-        rows.all(|(replica, theirs)| {
+        other.rows.iter().all(|(replica, theirs)| {
             self.rows
                 .get(replica)
                 .is_some_and(|row| row.includes(theirs))

@@ -76,7 +76,10 @@ pub struct Cart<K> {
     serde(deny_unknown_fields, bound(deserialize = "K: serde::Deserialize<'de>"))
 )]
 pub struct Order<K> {
-    #[cfg_attr(feature = "serde", serde(deserialize_with = "crate::grown::list"))]
+    #[cfg_attr(
+        feature = "serde",
+        serde(deserialize_with = "crate::untrusted_vec::list")
+    )]
     lines: Vec<OrderLine<K>>,
     taken: CausalContext,
 }
@@ -89,10 +92,13 @@ pub struct OrderLine<K> {
     /// The product.
     pub product: K,
     /// The quantity, at least 1.
-    #[cfg_attr(feature = "serde", serde(with = "crate::forms::number"))]
+    #[cfg_attr(feature = "serde", serde(with = "crate::encoding::number"))]
     pub quantity: u128,
     /// The notes, in ascending order.
-    #[cfg_attr(feature = "serde", serde(deserialize_with = "crate::grown::list"))]
+    #[cfg_attr(
+        feature = "serde",
+        serde(deserialize_with = "crate::untrusted_vec::list")
+    )]
     pub notes: Vec<String>,
 }
 
@@ -142,6 +148,7 @@ impl<K: Clone + Ord> Cart<K> {
         if quantity == 0 {
             return Ok(self.remove(writer, &product));
         }
+
         self.line(writer, product, |(added, set, _), writer| {
             let set = set.write(writer, quantity)?;
             Ok((added.reset(writer), set, MvRegister::default()))
@@ -161,6 +168,7 @@ impl<K: Clone + Ord> Cart<K> {
         if self.quantity(&product) == 0 {
             return Err(CartError::NotInCart);
         }
+
         self.line(writer, product, |(_, _, notes), writer| {
             Ok((
                 ResettableCounter::default(),
@@ -202,6 +210,7 @@ impl<K: Clone + Ord> Cart<K> {
         if lines.is_empty() {
             return Err(CartError::Empty);
         }
+
         let dot = writer.dot()?;
         self.lines.clear(writer);
         let order = Order { lines, taken };
@@ -237,8 +246,10 @@ impl<K: Clone + Ord> Cart<K> {
         K: Borrow<Q>,
     {
         let line = self.lines.get(product).filter(|line| quantity(line) > 0);
-        line.map(|(_, _, notes)| notes.value().into_iter().map(String::as_str).collect())
-            .unwrap_or_default()
+        match line {
+            Some((_, _, notes)) => notes.value().into_iter().map(String::as_str).collect(),
+            None => Vec::new(),
+        }
     }
 
     /// The products in the cart, in order, each with its quantity of at least 1.
@@ -255,6 +266,7 @@ impl<K: Clone + Ord> Cart<K> {
         self.orders.iter()
     }
 
+    /// Changes the line of a product and returns the delta.
     fn line(
         &mut self,
         writer: &mut Writer<'_>,
@@ -269,16 +281,17 @@ impl<K: Clone + Ord> Cart<K> {
     }
 }
 
+/// The quantity of a line: the sum of its additions plus the largest of its settings.
 fn quantity((added, set, _): &Line) -> u128 {
     let added = u128::try_from(added.value()).unwrap_or(0);
-    added.saturating_add(
-        set.siblings()
-            .map(|(_, quantity)| u128::from(*quantity))
-            .max()
-            .unwrap_or(0),
-    )
+    let largest_setting = set
+        .siblings()
+        .map(|(_, quantity)| u128::from(*quantity))
+        .max();
+    added.saturating_add(largest_setting.unwrap_or(0))
 }
 
+/// The dots of a line's additions and settings.
 fn quantity_dots((added, set, _): &Line) -> CausalContext {
     added.dots().joined(&set.dots())
 }
@@ -483,6 +496,7 @@ mod wire {
         /// places.
         fn deserialize<D: Deserializer<'de>>(deserializer: D) -> Result<Self, D::Error> {
             let OwnedParts { lines, orders } = OwnedParts::deserialize(deserializer)?;
+
             if !lines.iter().all(|(_, line)| is_line(line)) {
                 return Err(D::Error::custom(
                     "a line has a subtraction, a setting to 0, or a dot twice",
@@ -496,6 +510,7 @@ mod wire {
             if !lines.dots_within(&orders.dots()).is_empty() {
                 return Err(D::Error::custom("an order has the dot of a line"));
             }
+
             Ok(Self { lines, orders })
         }
     }

@@ -102,7 +102,7 @@ impl<'a> Writer<'a> {
     pub fn dot(&mut self) -> Result<Dot, Overflow> {
         let counter = self.context.next_counter(self.replica)?;
         let dot = Dot::new(self.replica, counter);
-        self.note(dot);
+        self.record(dot);
         Ok(dot)
     }
 
@@ -128,19 +128,20 @@ impl<'a> Writer<'a> {
         if !self.context.contains(dot) {
             self.context.insert(dot);
         }
-        self.note(dot);
+        self.record(dot);
     }
 
+    /// Adds a dot to the context of the delta. It extends the range `own` if it can.
     #[expect(
         clippy::inline_always,
         reason = "a dot or context handed over in memory takes longer than all else here"
     )]
     #[inline(always)]
-    fn note(&mut self, dot: Dot) {
+    fn record(&mut self, dot: Dot) {
         let number = dot.counter.get();
         match self.own {
             _ if dot.replica != self.replica => {
-                self.note_other(
+                self.record_other(
                     dot.replica.node.word(),
                     dot.replica.incarnation,
                     dot.counter,
@@ -149,7 +150,7 @@ impl<'a> Writer<'a> {
             (_, 0) => self.own = (number, number),
             (first, last) if last == number - 1 => self.own = (first, number),
             (first, last) if first - 1 == number => self.own = (number, last),
-            _ => self.note_other(
+            _ => self.record_other(
                 dot.replica.node.word(),
                 dot.replica.incarnation,
                 dot.counter,
@@ -157,8 +158,9 @@ impl<'a> Writer<'a> {
         }
     }
 
+    /// Adds a dot to `others`. The id is passed in registers, as in `CausalContext::search`.
     #[inline(never)]
-    fn note_other(&mut self, name: u128, incarnation: u64, counter: NonZeroU64) {
+    fn record_other(&mut self, name: u128, incarnation: u64, counter: NonZeroU64) {
         self.others.insert(Dot::new(
             ReplicaId::new(NodeName::from_word(name), incarnation),
             counter,
@@ -200,6 +202,7 @@ impl<'a> Writer<'a> {
         self.collected()
     }
 
+    /// Like [`Writer::finish`], but does not move the writer.
     #[expect(
         clippy::inline_always,
         reason = "a dot or context handed over in memory takes longer than all else here"
@@ -298,7 +301,10 @@ impl<S: DotStore> Causal<S> {
     /// [`UnseenDot`] if a live dot is not in the context. No replica has such a state.
     pub fn from_parts(store: S, context: CausalContext) -> Result<Self, UnseenDot> {
         let unseen = store.unknown_to(&context).dots().dots().next();
-        unseen.map_or(Ok(Self { store, context }), |dot| Err(UnseenDot(dot)))
+        match unseen {
+            Some(dot) => Err(UnseenDot(dot)),
+            None => Ok(Self { store, context }),
+        }
     }
 
     /// Changes the store in the name of `replica`, which must be the caller's own id, and returns the delta.

@@ -52,7 +52,8 @@ macro_rules! __lattice_by_parts {
 /// }
 ///
 /// let phone = ReplicaId::new(NodeName::new("phone"), 1);
-/// let (mut at_phone, mut at_server) = (Shop::default(), Shop::default());
+/// let mut at_phone = Shop::default();
+/// let mut at_server = Shop::default();
 ///
 /// // Two deltas in one message, and one delta alone.
 /// let visits = at_phone.visits.increment(phone, 1)?;

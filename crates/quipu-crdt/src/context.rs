@@ -106,17 +106,14 @@ impl CausalContext {
     pub(crate) fn next_counter(&mut self, replica: ReplicaId) -> Result<NonZeroU64, Overflow> {
         match self.rows.get_mut(self.hint) {
             Some(row) if row.replica == replica => row.seen.append_next(),
-            _ => self.next_counter_sought(replica.node.word(), replica.incarnation),
+            _ => self.next_counter_slow(replica.node.word(), replica.incarnation),
         }
     }
 
-    /// The id is passed in registers: see [`CausalContext::search`].
+    /// The slow path of [`CausalContext::next_counter`]. The id is passed in registers: see
+    /// [`CausalContext::search`].
     #[inline(never)]
-    fn next_counter_sought(
-        &mut self,
-        name: u128,
-        incarnation: u64,
-    ) -> Result<NonZeroU64, Overflow> {
+    fn next_counter_slow(&mut self, name: u128, incarnation: u64) -> Result<NonZeroU64, Overflow> {
         let replica = ReplicaId::new(NodeName::from_word(name), incarnation);
         let at = match self.search(name, incarnation) {
             Ok(at) => at,
@@ -131,6 +128,7 @@ impl CausalContext {
                 at
             }
         };
+
         self.hint = at;
         self.rows[at].seen.append_next()
     }
@@ -290,8 +288,8 @@ impl CausalContext {
     ) -> Self {
         let mut result = Self::default();
         for row in &self.rows {
-            if let Some(seen) =
-                op(&row.seen, other.seen_of(row.replica)).filter(|seen| !seen.is_empty())
+            if let Some(seen) = op(&row.seen, other.seen_of(row.replica))
+                && !seen.is_empty()
             {
                 result.rows.push(Row {
                     replica: row.replica,
@@ -302,6 +300,7 @@ impl CausalContext {
         result
     }
 
+    /// Joins a context with several rows. New rows are appended, and sorted in at the end.
     fn join_many(&mut self, other: &Self) {
         let known = self.rows.len();
         let mut from = 0;
@@ -321,6 +320,7 @@ impl CausalContext {
                 _ => self.rows.push(row.clone()),
             }
         }
+
         if self.rows.len() > known {
             // Two ascending runs, which the stable sort merges in one pass.
             sort_rows(&mut self.rows);
@@ -368,6 +368,7 @@ impl FromIterator<Dot> for CausalContext {
 
 impl Lattice for CausalContext {
     fn join(&mut self, other: &Self) {
+        // The context of a delta usually has one row.
         if let [row] = &other.rows[..] {
             match self.find(row.replica) {
                 Ok(at) => self.rows[at].seen.join(&row.seen),
@@ -381,9 +382,8 @@ impl Lattice for CausalContext {
     }
 
     fn includes(&self, other: &Self) -> bool {
-        let mut rows = other.rows.iter();
         self.rows.len() >= other.rows.len()
-            && rows.all(|row| {
+            && other.rows.iter().all(|row| {
                 self.seen_of(row.replica)
                     .is_some_and(|seen| seen.includes(&row.seen))
             })
@@ -451,7 +451,7 @@ mod wire {
     use smallvec::SmallVec;
 
     use super::{CausalContext, Row};
-    use crate::forms::{Form, InForm, Number, next_replica};
+    use crate::encoding::{EncodedReplica, Encoding, Number, next_replica};
     use crate::ranges::Ranges;
 
     impl Serialize for CausalContext {
@@ -459,20 +459,26 @@ mod wire {
         /// range as the length of the gap before it and its own length minus one, so that most ranges take
         /// two bytes.
         fn serialize<S: Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
-            let form = Form::of(&serializer);
-            let entry = |row: &Row| (InForm(row.replica, form), pairs(&row.seen, form));
+            let encoding = Encoding::of(&serializer);
+            let entry = |row: &Row| {
+                (
+                    EncodedReplica(row.replica, encoding),
+                    pairs(&row.seen, encoding),
+                )
+            };
             serializer.collect_map(self.rows.iter().map(entry))
         }
     }
 
-    fn pairs(seen: &Ranges, form: Form) -> Vec<(Number<u64>, Number<u64>)> {
+    /// Encodes ranges as the pairs that `serialize` describes.
+    fn pairs(seen: &Ranges, encoding: Encoding) -> Vec<(Number<u64>, Number<u64>)> {
         let mut end = 0;
         let pair = |(first, last): (u64, u64)| {
             let skipped = first - end - 1;
             end = last;
-            match form {
-                Form::Readable => (Number(first), Number(last)),
-                Form::Compact => (Number(skipped), Number(last - first)),
+            match encoding {
+                Encoding::Readable => (Number(first), Number(last)),
+                Encoding::Compact => (Number(skipped), Number(last - first)),
             }
         };
         seen.ranges().map(pair).collect()
@@ -498,15 +504,16 @@ mod wire {
 
         fn visit_map<A: MapAccess<'de>>(self, mut map: A) -> Result<CausalContext, A::Error> {
             let mut rows: SmallVec<[Row; 1]> = SmallVec::new();
-            while let Some((replica, form)) =
+            while let Some((replica, encoding)) =
                 next_replica(&mut map, rows.last().map(|row| row.replica))?
             {
-                let seen = map.next_value_seed(RangesSeed { form })?;
+                let seen = map.next_value_seed(RangesSeed { encoding })?;
                 if seen.is_empty() {
                     return Err(A::Error::custom(format_args!("{replica} has no ranges")));
                 }
                 rows.push(Row { replica, seen });
             }
+
             super::sort_rows(&mut rows);
             if let Some(twice) = rows
                 .windows(2)
@@ -522,7 +529,7 @@ mod wire {
     }
 
     struct RangesSeed {
-        form: Form,
+        encoding: Encoding,
     }
 
     impl<'de> serde::de::DeserializeSeed<'de> for RangesSeed {
@@ -543,9 +550,9 @@ mod wire {
         fn visit_seq<A: SeqAccess<'de>>(self, mut seq: A) -> Result<Ranges, A::Error> {
             let mut ranges = Ranges::default();
             while let Some((Number(a), Number(b))) = seq.next_element()? {
-                let bounds = match self.form {
-                    Form::Readable => Some((a, b)),
-                    Form::Compact => absolute(ranges.largest(), a, b),
+                let bounds = match self.encoding {
+                    Encoding::Readable => Some((a, b)),
+                    Encoding::Compact => absolute(ranges.largest(), a, b),
                 };
                 if !bounds.is_some_and(|(first, last)| ranges.append(first, last, ())) {
                     return Err(A::Error::custom(format_args!(

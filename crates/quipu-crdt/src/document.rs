@@ -106,6 +106,7 @@ pub enum DocumentError {
     /// The replica has made 2^64 - 1 changes.
     Overflow,
     /// A field or an item of the path does not exist.
+    #[doc(alias = "PathNotFound")]
     NoSuchPlace,
     /// The path has a key for a value that is not an object.
     NotAnObject,
@@ -246,6 +247,8 @@ impl Document {
         self.fields.get(*key)?.find(rest)
     }
 
+    /// Makes a change at the end of the path and returns the delta. The last step may create a field if
+    /// `creates` is true.
     #[inline]
     fn descend(
         &mut self,
@@ -257,6 +260,7 @@ impl Document {
         if path.len() > Self::DEPTH_MAX {
             return Err(DocumentError::TooDeep);
         }
+
         let Some((Step::Key(key), rest)) = path.split_first() else {
             return Err(DocumentError::NotInRoot);
         };

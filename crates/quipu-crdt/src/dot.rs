@@ -53,18 +53,18 @@ impl fmt::Debug for Dot {
 impl serde::Serialize for Dot {
     /// Serializes as a pair: `["n0@1f", 3]`.
     fn serialize<S: serde::Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
-        (self.replica, crate::forms::Number(self.counter.get())).serialize(serializer)
+        (self.replica, crate::encoding::Number(self.counter.get())).serialize(serializer)
     }
 }
 
 #[cfg(feature = "serde")]
 impl<'de> serde::Deserialize<'de> for Dot {
     fn deserialize<D: serde::Deserializer<'de>>(deserializer: D) -> Result<Self, D::Error> {
-        let (replica, crate::forms::Number(counter)) =
+        let (replica, crate::encoding::Number(counter)) =
             serde::Deserialize::deserialize(deserializer)?;
-        let counter = NonZeroU64::new(counter);
-        counter
-            .map(|counter| Self { replica, counter })
-            .ok_or_else(|| serde::de::Error::custom("changes are numbered from 1"))
+        let Some(counter) = NonZeroU64::new(counter) else {
+            return Err(serde::de::Error::custom("changes are numbered from 1"));
+        };
+        Ok(Self { replica, counter })
     }
 }

@@ -78,12 +78,17 @@ impl<V> DotRuns<V> {
 
     /// The parts of runs whose dots are in `context`.
     pub(crate) fn within(&self, context: &CausalContext) -> impl Iterator<Item = (Span, &V)> {
+        // Iterate over the side with fewer replicas. Only one of `here` and `there` has items; chaining them
+        // gives both cases one iterator type.
         let is_shorter = self.rows.len() < context.rows().len();
+
         let here = is_shorter.then(|| self.rows()).into_iter().flatten();
         let here =
             here.filter_map(|(replica, runs)| Some((replica, runs, context.seen_of(replica)?)));
+
         let there = (!is_shorter).then(|| context.rows()).into_iter().flatten();
         let there = there.filter_map(|(replica, seen)| Some((replica, self.row(replica)?, seen)));
+
         here.chain(there)
             .flat_map(|(replica, runs, seen)| named(replica, runs.within(seen)))
     }
@@ -110,6 +115,7 @@ impl<V> DotRuns<V> {
     }
 }
 
+/// Turns the runs of one replica into spans.
 fn named<'a, V: 'a>(
     replica: ReplicaId,
     runs: impl Iterator<Item = (u64, u64, &'a V)>,

@@ -68,6 +68,7 @@ impl DwFlag {
         !self.marks.is_empty() && self.marks.iter().all(|(_, on)| *on)
     }
 
+    /// Replaces the marks that were seen by a new one, and returns the delta.
     fn mark(&mut self, writer: &mut Writer<'_>, on: bool) -> Result<Self, Overflow> {
         let dot = writer.dot()?;
         self.marks.iter().for_each(|(seen, _)| writer.forget(seen));
@@ -116,12 +117,8 @@ impl DotStore for DwFlag {
 
 impl fmt::Debug for DwFlag {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(
-            f,
-            "{} {:?}",
-            if self.value() { "on" } else { "off" },
-            self.marks
-        )
+        let state = if self.value() { "on" } else { "off" };
+        write!(f, "{state} {:?}", self.marks)
     }
 }
 

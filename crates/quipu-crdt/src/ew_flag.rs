@@ -113,12 +113,8 @@ impl DotStore for EwFlag {
 
 impl fmt::Debug for EwFlag {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(
-            f,
-            "{} {:?}",
-            if self.value() { "on" } else { "off" },
-            self.enables.dots()
-        )
+        let state = if self.value() { "on" } else { "off" };
+        write!(f, "{state} {:?}", self.enables.dots())
     }
 }
 
@@ -151,8 +147,8 @@ impl<'de> serde::Deserialize<'de> for EwFlag {
                 let mut last: Option<Dot> = None;
                 while let Some(dot) = seq.next_element::<Dot>()? {
                     if last.is_some_and(|last| last >= dot) {
-                        let problem = format_args!("{dot} is out of order or duplicated");
-                        return Err(serde::de::Error::custom(problem));
+                        let message = format_args!("{dot} is out of order or duplicated");
+                        return Err(serde::de::Error::custom(message));
                     }
                     enables.insert(dot, ());
                     last = Some(dot);

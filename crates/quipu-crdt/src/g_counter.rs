@@ -16,7 +16,8 @@ use crate::{Lattice, Overflow, ReplicaId};
 /// use quipu_crdt::{GCounter, Lattice, NodeName, ReplicaId};
 ///
 /// let [alice, bob] = ["alice", "bob"].map(|name| ReplicaId::new(NodeName::new(name), 1));
-/// let (mut at_alice, mut at_bob) = (GCounter::default(), GCounter::default());
+/// let mut at_alice = GCounter::default();
+/// let mut at_bob = GCounter::default();
 /// let lost = at_alice.increment(alice, 1)?;
 /// let delta = at_alice.increment(alice, 2)?;
 /// at_bob.increment(bob, 4)?;
@@ -59,10 +60,11 @@ impl GCounter {
     /// [`Overflow`] if the replica's sum would exceed 2^64 - 1. Nothing is changed then.
     #[inline]
     pub fn increment(&mut self, replica: ReplicaId, amount: u64) -> Result<Self, Overflow> {
-        let grown = |Count(before): Count| before.checked_add(amount).map(Count).ok_or(Overflow);
-        Ok(Self {
-            slots: self.slots.grow(replica, grown)?,
-        })
+        let add = |Count(sum): Count| sum.checked_add(amount).map(Count).ok_or(Overflow);
+
+        // The delta holds the replica's new sum, not `amount`, so joining it twice does no harm.
+        let delta = self.slots.grow(replica, add)?;
+        Ok(Self { slots: delta })
     }
 
     /// The sum of all increments known here. Exact: 2^64 full slots fit.

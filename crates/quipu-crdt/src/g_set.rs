@@ -12,7 +12,8 @@ use crate::Lattice;
 /// ```
 /// use quipu_crdt::{GSet, Lattice};
 ///
-/// let (mut at_alice, mut at_bob) = (GSet::default(), GSet::default());
+/// let mut at_alice = GSet::default();
+/// let mut at_bob = GSet::default();
 /// at_alice.insert("milk");
 /// let delta = at_bob.insert("eggs");
 /// at_alice.join(&delta);

@@ -113,6 +113,7 @@ impl HybridClock {
                 ..self.latest
             }
         };
+
         self.latest = next;
         Ok(next)
     }
@@ -133,6 +134,7 @@ impl HybridClock {
                 max_drift_millis: self.max_drift_millis,
             });
         }
+
         self.latest = timestamp;
         Ok(())
     }
@@ -229,14 +231,14 @@ impl fmt::Display for ClockError {
 impl serde::Serialize for Hlc {
     /// Serializes as a pair: `[5000, 1]`.
     fn serialize<S: serde::Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
-        (crate::forms::Number(self.millis), self.counter).serialize(serializer)
+        (crate::encoding::Number(self.millis), self.counter).serialize(serializer)
     }
 }
 
 #[cfg(feature = "serde")]
 impl<'de> serde::Deserialize<'de> for Hlc {
     fn deserialize<D: serde::Deserializer<'de>>(deserializer: D) -> Result<Self, D::Error> {
-        let (crate::forms::Number(millis), counter) =
+        let (crate::encoding::Number(millis), counter) =
             serde::Deserialize::deserialize(deserializer)?;
         Ok(Self { millis, counter })
     }

@@ -10,7 +10,8 @@
 //!
 //! let alice = ReplicaId::new(NodeName::new("alice"), 1);
 //! let bob = ReplicaId::new(NodeName::new("bob"), 1);
-//! let (mut at_alice, mut at_bob) = (PnCounter::default(), PnCounter::default());
+//! let mut at_alice = PnCounter::default();
+//! let mut at_bob = PnCounter::default();
 //!
 //! // Both change their own copy at the same time. Each change returns a delta to be sent.
 //! let five_more = at_alice.add(alice, 5)?;
@@ -52,8 +53,8 @@
 //! changes [`since`](Versioned::since) that version. The module [`wire`] encodes states and deltas as bytes.
 //! All types also implement serde's traits.
 //!
-//! The folder `examples` has three programs: a cart on three phones that exchange files, a counter service
-//! that survives `kill -9`, and two editors on one text.
+//! The directory `examples` has three programs: a cart on three phones that exchange files, a counter
+//! service that survives `kill -9`, and two editors on one text.
 //!
 //! # The one rule
 //! Each replica has its own [`ReplicaId`], and **a replica that may have lost its newest changes must return
@@ -87,8 +88,8 @@
 //! - `text/`: `plain.rs` is the simplest correct implementation and the reference for the fast one. `order.rs` places a
 //!   run, `integrate.rs` applies remote changes, `tree.rs` finds runs by position, `replicas.rs` finds them by id,
 //!   `pending.rs` holds early changes, `history.rs` is undo and redo.
-//! - `forms/`: the readable and the binary form. `wire.rs`: states as bytes with version and type. `earlier.rs`: forms
-//!   that only earlier releases write. `dynamic/`: decoding by kind, and values as JSON.
+//! - `encoding/`: the readable and the binary encoding. `wire.rs`: states as bytes with version and type. `legacy.rs`:
+//!   formats that only earlier releases write. `dynamic/`: decoding by kind, and values as JSON.
 //! - `tests/laws` checks each type against its specification, its test vectors and, in `tests/oracle`, the definitions
 //!   proved in Coq. `tests/cases.rs` has tests of single types, such as `tests/traps.rs` against mistakes of other
 //!   libraries. `tests/growth` counts the documented costs.
@@ -112,17 +113,15 @@ mod dw_flag;
 #[cfg(feature = "dynamic")]
 pub mod dynamic;
 #[cfg(feature = "serde")]
-mod earlier;
+mod encoding;
 mod ew_flag;
-#[cfg(feature = "serde")]
-mod forms;
 mod g_counter;
 mod g_set;
-#[cfg(feature = "serde")]
-mod grown;
 mod hlc;
 mod hyper_log_log;
 mod lattice;
+#[cfg(feature = "serde")]
+mod legacy;
 mod lww_register;
 mod mv_register;
 mod node_name;
@@ -141,6 +140,8 @@ mod rw_set;
 mod slots;
 mod small_map;
 pub mod text;
+#[cfg(feature = "serde")]
+mod untrusted_vec;
 mod version;
 mod version_vector;
 mod windowed_counter;

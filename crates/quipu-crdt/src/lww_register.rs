@@ -15,8 +15,10 @@ use crate::{ClockError, Hlc, HybridClock, Lattice, ReplicaId};
 /// use quipu_crdt::{HybridClock, Lattice, LwwRegister, NodeName, ReplicaId};
 ///
 /// let [alice, bob] = ["alice", "bob"].map(|name| ReplicaId::new(NodeName::new(name), 1));
-/// let (mut alices_clock, mut bobs_clock) = (HybridClock::new(1000), HybridClock::new(1000));
-/// let (mut at_alice, mut at_bob) = (LwwRegister::default(), LwwRegister::default());
+/// let mut alices_clock = HybridClock::new(1000);
+/// let mut bobs_clock = HybridClock::new(1000);
+/// let mut at_alice = LwwRegister::default();
+/// let mut at_bob = LwwRegister::default();
 ///
 /// let first = at_alice.set(alice, &mut alices_clock, 5000, "draft")?;
 /// at_bob.join(&first);
@@ -78,12 +80,14 @@ impl<T: Ord + Clone> LwwRegister<T> {
         now: u64,
         value: T,
     ) -> Result<Self, ClockError> {
+        // Advance a copy of the clock, so that an error leaves the clock unchanged.
         let mut ahead = *clock;
         if let Some(seen) = self.timestamp() {
             ahead.observe(seen, now)?;
         }
         let time = ahead.tick(now)?;
         *clock = ahead;
+
         self.latest = Some(Write {
             time,
             replica,
@@ -163,25 +167,25 @@ mod wire {
     use serde::{Deserialize, Deserializer, Serialize, Serializer};
 
     use super::{LwwRegister, Write};
-    use crate::forms::{self, Form};
+    use crate::encoding::{self, Encoding};
     use crate::{Hlc, ReplicaId};
 
     impl<T: Serialize> Serialize for LwwRegister<T> {
         /// Serializes as the latest write, `{"time": [5000, 0], "replica": "n0@1f", "value": "draft"}`, or as
         /// nothing.
         fn serialize<S: Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
-            match (&self.latest, Form::of(&serializer)) {
-                (latest, Form::Compact) => latest.serialize(serializer),
+            match (&self.latest, Encoding::of(&serializer)) {
+                (latest, Encoding::Compact) => latest.serialize(serializer),
                 // This gives the same text as an option. An option would not work in a tagged enum.
-                (Some(write), Form::Readable) => write.serialize(serializer),
-                (None, Form::Readable) => serializer.serialize_unit(),
+                (Some(write), Encoding::Readable) => write.serialize(serializer),
+                (None, Encoding::Readable) => serializer.serialize_unit(),
             }
         }
     }
 
     impl<'de, T: Deserialize<'de>> Deserialize<'de> for LwwRegister<T> {
         fn deserialize<D: Deserializer<'de>>(deserializer: D) -> Result<Self, D::Error> {
-            forms::read(
+            encoding::read(
                 deserializer,
                 RegisterVisitor(PhantomData),
                 D::deserialize_option,

@@ -74,10 +74,13 @@ impl<T: Clone + PartialEq> MvRegister<T> {
     #[inline(always)]
     pub fn write(&mut self, writer: &mut Writer<'_>, value: T) -> Result<Self, Overflow> {
         let dot = writer.dot()?;
+
+        // There is usually one sibling, which needs no loop.
         match self.siblings.only() {
             Some((seen, _)) => writer.forget(*seen),
             None => self.forget_all(writer),
         }
+
         self.siblings.replace_all(dot, value.clone());
         Ok(Self {
             siblings: DotFun::of(dot, value),
@@ -95,10 +98,13 @@ impl<T: Clone + PartialEq> MvRegister<T> {
         value: T,
     ) -> Result<Self, Overflow> {
         let dot = writer.dot()?;
+
         for seen in self.siblings.dots_within(&read.0).dots() {
             self.siblings.remove(seen);
         }
+        // The reader may have seen writes that have not arrived here yet. They are replaced too.
         writer.forget_all(&read.0);
+
         self.siblings.insert(dot, value.clone());
         Ok(Self {
             siblings: DotFun::of(dot, value),
@@ -112,6 +118,7 @@ impl<T: Clone + PartialEq> MvRegister<T> {
         Self::default()
     }
 
+    /// Records the removal of all siblings, without changing the store.
     #[inline(never)]
     fn forget_all(&self, writer: &mut Writer<'_>) {
         self.siblings

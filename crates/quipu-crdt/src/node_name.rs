@@ -46,7 +46,8 @@ impl NodeName {
 
     /// Returns the name with exactly this text, or `None` if the text would be hashed.
     pub(crate) fn from_canonical(text: &str) -> Option<Self> {
-        Some(Self::new(text)).filter(|name| name.as_str() == text)
+        let name = Self::new(text);
+        (name.as_str() == text).then_some(name)
     }
 
     /// The name as one number, which is passed in registers.
@@ -95,6 +96,7 @@ fn hashed(name: &str) -> [u8; NodeName::BYTES_MAX] {
     for byte in name.bytes() {
         hash = (hash ^ u128::from(byte)).wrapping_mul(0x0000_0000_0100_0000_0000_0000_0000_013b);
     }
+
     let mut bytes = [b'~'; NodeName::BYTES_MAX];
     for digit in &mut bytes[1..] {
         *digit = DIGITS[(hash % 32) as usize];

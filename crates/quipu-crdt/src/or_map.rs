@@ -110,11 +110,14 @@ impl<K: Clone + Ord, S: DotStore> OrMap<K, S> {
     ) -> Result<Self, E> {
         let value = self.entries.or_default(key.clone());
         let (changed, dots) = writer.part(|writer| change(value, writer));
+
+        // The index is updated before an error of `change` is returned.
         let live = value.dots_within(&dots);
         if value.is_empty() {
             self.entries.remove(&key);
         }
         self.reindex(&key, &dots, &live);
+
         let mut delta = Self::default();
         delta.put(key, changed?);
         Ok(delta)
@@ -148,6 +151,7 @@ impl<K: Clone + Ord, S: DotStore> OrMap<K, S> {
             .within(dots)
             .map(|(span, key)| (span, key.clone()))
             .collect();
+
         for (span, owner) in gone {
             self.index.remove(span);
             // These dots belong to another key. A read context of that key named them, so they are removed as
@@ -162,10 +166,12 @@ impl<K: Clone + Ord, S: DotStore> OrMap<K, S> {
                 self.join_value(&owner, &seen, None, &CausalContext::of_spans([span]));
             }
         }
+
         live.ranges()
             .for_each(|span| self.index.insert(span, key.clone()));
     }
 
+    /// Joins the value of one key with `other`, or with an empty value. The caller updates the index.
     fn join_value(
         &mut self,
         key: &K,
@@ -185,17 +191,16 @@ impl<K: Clone + Ord, S: DotStore> OrMap<K, S> {
 
     /// The last key up to `key`, and the first key from `key` on.
     pub(crate) fn neighbours(&self, key: &K) -> [Option<&K>; 2] {
+        // `SmallMap::range` needs bounds in order.
         let range = |from: Option<&K>, to: Option<&K>| {
-            let keys = from.zip(to).filter(|(from, to)| from <= to)?;
-            Some(
-                self.entries
-                    .range(keys.0.clone()..=keys.1.clone())
-                    .map(|(key, _)| key),
-            )
+            let (from, to) = from.zip(to).filter(|(from, to)| from <= to)?;
+            let entries = self.entries.range(from.clone()..=to.clone());
+            Some(entries.map(|(key, _)| key))
         };
+
         let before = range(self.keys().next(), Some(key)).and_then(|mut keys| keys.next_back());
-        let behind = range(Some(key), self.keys().next_back()).and_then(|mut keys| keys.next());
-        [before, behind]
+        let after = range(Some(key), self.keys().next_back()).and_then(|mut keys| keys.next());
+        [before, after]
     }
 
     /// Inserts a value, unless it is empty.
@@ -250,7 +255,7 @@ impl<K, S> OrMap<K, S> {
     }
 }
 
-// The methods have the bound of `S`, so that the compiler says what to use instead of a type that is no dot store.
+// The methods have the bound of `S`, so that the compiler suggests a replacement for a type that is not a dot store.
 impl<K: Clone + Ord, S> Causal<OrMap<K, S>> {
     /// Changes the value of a key in the name of `replica`, which must be the caller's own id, and returns the delta.
     ///
@@ -293,6 +298,8 @@ impl<K: Clone + Ord, S: DotStore> DotStore for OrMap<K, S> {
         let gone = self.index.within_but_not_in(theirs, &other.index);
         let gone: Vec<(Span, K)> = gone.map(|(span, key)| (span, key.clone())).collect();
         let new: Vec<(Span, &K)> = other.index.outside(ours).collect();
+
+        // Group the removed and the new dots by key, and join each of these values once.
         let mut changes: Vec<(&K, Span)> = gone.iter().map(|(span, key)| (key, *span)).collect();
         changes.extend(new.iter().map(|(span, key)| (*key, *span)));
         changes.sort_unstable();
@@ -301,6 +308,7 @@ impl<K: Clone + Ord, S: DotStore> DotStore for OrMap<K, S> {
             let key = changes[0].0;
             self.join_value(key, ours, other.entries.get(key), &theirs);
         }
+
         for (span, _) in &gone {
             self.index.remove(*span);
         }
@@ -314,9 +322,9 @@ impl<K: Clone + Ord, S: DotStore> DotStore for OrMap<K, S> {
     }
 
     fn for_each_dot(&self, visit: &mut dyn FnMut(Dot)) {
-        self.entries
-            .iter()
-            .for_each(|(_, value)| value.for_each_dot(visit));
+        for (_, value) in self.entries.iter() {
+            value.for_each_dot(visit);
+        }
     }
 
     fn dots(&self) -> CausalContext {
@@ -331,12 +339,12 @@ impl<K: Clone + Ord, S: DotStore> DotStore for OrMap<K, S> {
         let mut keys: Vec<&K> = self.index.outside(context).map(|(_, key)| key).collect();
         keys.sort_unstable();
         keys.dedup();
+
         let mut unknown = Self::default();
-        for (key, value) in keys
-            .into_iter()
-            .filter_map(|key| Some((key, self.entries.get(key)?)))
-        {
-            unknown.put(key.clone(), value.unknown_to(context));
+        for key in keys {
+            if let Some(value) = self.entries.get(key) {
+                unknown.put(key.clone(), value.unknown_to(context));
+            }
         }
         unknown
     }
@@ -381,7 +389,7 @@ pub(crate) mod wire {
 
     use super::OrMap;
     use crate::DotStore;
-    use crate::forms::Key;
+    use crate::encoding::Key;
 
     impl<K: Serialize, S: Serialize> Serialize for OrMap<K, S> {
         /// Serializes as a map from keys to values. JSON only supports keys that can be written as a string.
@@ -413,13 +421,15 @@ pub(crate) mod wire {
             if value.is_empty() {
                 return Err("a key has an empty value");
             }
-            if !value
-                .dots()
+
+            let dots = value.dots();
+            let dots_are_new = dots
                 .ranges()
-                .all(|span| self.index.insert_new(span, key.clone()))
-            {
+                .all(|span| self.index.insert_new(span, key.clone()));
+            if !dots_are_new {
                 return Err("a change is alive under two keys");
             }
+
             self.entries.insert(key, value);
             Ok(())
         }

@@ -74,12 +74,16 @@ impl<T: Clone + Ord + Hash> OrSet<T> {
     #[inline(always)]
     pub fn add(&mut self, writer: &mut Writer<'_>, element: T) -> Result<Self, Overflow> {
         let dot = writer.dot()?;
+
+        // The new dot replaces the dots of this element that were seen here.
         let hash = hash_of(&element);
         self.take(writer, hash, &element);
+
         let delta = Self {
             elements: DotFun::of(dot, element.clone()),
             index: None,
         };
+
         let row = self.elements.put(dot, element);
         match &mut self.index {
             Some(index) => index.insert_new(hash, row, dot.counter),
@@ -172,6 +176,7 @@ impl<T: Clone + Ord + Hash> OrSet<T> {
         }
     }
 
+    /// The dots of an element, found by a scan. Only small sets, which have no index, use it.
     fn few_dots_of<Q: Eq + ?Sized>(&self, element: &Q) -> impl Iterator<Item = Dot>
     where
         T: Borrow<Q>,
@@ -196,6 +201,7 @@ impl<T: Clone + Ord + Hash> OrSet<T> {
         }
     }
 
+    /// The slow path of [`OrSet::take`], for an element that may be in the set.
     #[inline(never)]
     fn take_found<Q: Eq + ?Sized>(&mut self, writer: &mut Writer<'_>, hash: u32, element: &Q)
     where
@@ -205,6 +211,7 @@ impl<T: Clone + Ord + Hash> OrSet<T> {
             (Some(rows), Some(index)) => index.take(&rows, hash, element),
             _ => self.few_dots_of(element).collect(),
         };
+
         for dot in dots {
             writer.forget(dot);
             self.elements.take(dot);
@@ -220,6 +227,7 @@ impl<T: Clone + Ord + Hash> OrSet<T> {
         }
     }
 
+    /// Builds the index if the store has rows, and drops it otherwise.
     #[inline(never)]
     fn rebuild(&mut self) {
         let elements = &self.elements;
@@ -264,6 +272,8 @@ impl<T: Clone + Ord + Hash> DotStore for OrSet<T> {
             self.clone_from(other);
             return;
         }
+
+        // The index follows each change that the join makes to the store.
         let mut index = self.index.as_deref_mut();
         self.elements
             .join_watched(ours, &other.elements, theirs, |elements, step| {

@@ -20,7 +20,8 @@ use crate::{Lattice, Overflow, ReplicaId};
 /// use quipu_crdt::{Lattice, NodeName, PnCounter, ReplicaId};
 ///
 /// let [alice, bob] = ["alice", "bob"].map(|name| ReplicaId::new(NodeName::new(name), 1));
-/// let (mut at_alice, mut at_bob) = (PnCounter::default(), PnCounter::default());
+/// let mut at_alice = PnCounter::default();
+/// let mut at_bob = PnCounter::default();
 /// at_alice.increment(alice, 5)?;
 /// at_bob.join(&at_alice.decrement(alice, 1)?);
 /// at_alice.join(&at_bob.add(bob, -2)?);
@@ -86,13 +87,13 @@ impl PnCounter {
     /// As for [`PnCounter::add`].
     #[inline]
     pub fn increment(&mut self, replica: ReplicaId, amount: u64) -> Result<Self, Overflow> {
-        let grown = |tally: Tally| {
+        let add = |tally: Tally| {
             let added = tally.added.checked_add(amount).ok_or(Overflow)?;
             Ok(Tally { added, ..tally })
         };
-        Ok(Self {
-            slots: self.slots.grow(replica, grown)?,
-        })
+
+        let delta = self.slots.grow(replica, add)?;
+        Ok(Self { slots: delta })
     }
 
     /// Takes `amount` away; otherwise like [`PnCounter::add`]. Taking 0 changes nothing and returns the empty delta.
@@ -101,13 +102,14 @@ impl PnCounter {
     /// As for [`PnCounter::add`].
     #[inline]
     pub fn decrement(&mut self, replica: ReplicaId, amount: u64) -> Result<Self, Overflow> {
-        let grown = |tally: Tally| {
+        let take = |tally: Tally| {
             let taken = tally.taken.checked_add(amount).ok_or(Overflow)?;
             Ok(Tally { taken, ..tally })
         };
-        Ok(Self {
-            slots: self.slots.grow(replica, grown)?,
-        })
+
+        // A slot may only grow, so a decrement raises a second sum instead of lowering the first.
+        let delta = self.slots.grow(replica, take)?;
+        Ok(Self { slots: delta })
     }
 
     /// The sum of all changes known here. Exact: 2^63 full slots fit.
@@ -207,7 +209,7 @@ mod wire {
     use serde::{Deserialize, Deserializer, Serialize, Serializer};
 
     use super::{PnCounter, Slots, Tally};
-    use crate::forms::Number;
+    use crate::encoding::Number;
 
     impl Serialize for PnCounter {
         /// Serializes as a map from replicas to the sums that they added and took away: `{"n0@1f": [5, 1]}`.
@@ -238,7 +240,7 @@ mod wire {
     }
 }
 
-/// `order_types.rs` has the laws of whole counters; a slot alone never needs its own difference there.
+/// `order_types.rs` tests the laws of whole counters, which never need the difference of a single slot.
 #[cfg(test)]
 mod tests {
     use super::*;

@@ -63,6 +63,7 @@ impl Ranges {
 
     #[inline]
     pub(crate) fn join(&mut self, other: &Self) {
+        // Insert the ranges of the smaller set into the larger one.
         if self.count() < other.count() {
             let fewer = core::mem::replace(self, other.clone());
             fewer
@@ -98,9 +99,9 @@ impl Ranges {
 impl FromIterator<(u64, u64)> for Ranges {
     fn from_iter<I: IntoIterator<Item = (u64, u64)>>(ranges: I) -> Self {
         let mut set = Self::default();
-        ranges
-            .into_iter()
-            .for_each(|(first, last)| set.fill(first, last));
+        for (first, last) in ranges {
+            set.fill(first, last);
+        }
         set
     }
 }

@@ -29,7 +29,7 @@ use crate::padded::padded;
 /// | under the old id `n0@7` | 5: the new change is lost |
 /// | under the new id `n0@8` | 7 |
 ///
-/// The same holds for a restored backup and a cloned folder. A node keeps its id if it makes each change
+/// The same holds for a restored backup and a cloned directory. A node keeps its id if it makes each change
 /// durable before it sends or acknowledges it, and reads everything back after a restart.
 ///
 /// # Replicas that never write again
@@ -135,6 +135,7 @@ impl FromStr for ReplicaId {
         if !plain || (digits.len() > 1 && digits.starts_with('0')) {
             return Err(ParseReplicaIdError);
         }
+
         let incarnation = u64::from_str_radix(digits, 16).map_err(|_| ParseReplicaIdError)?;
         let node = NodeName::from_canonical(node).ok_or(ParseReplicaIdError)?;
         Ok(Self::new(node, incarnation))
@@ -146,21 +147,21 @@ mod wire {
     use serde::{Deserialize, Deserializer, Serialize, Serializer};
 
     use super::ReplicaId;
-    use crate::forms::{Form, InForm};
+    use crate::encoding::{EncodedReplica, Encoding};
 
     impl Serialize for ReplicaId {
         /// Serializes as text in human-readable formats, so that an id can be a key of a JSON object. Binary
         /// formats get a pair of the name and the incarnation, `("n0", 31)`, which takes one byte more than
         /// the name and a few for the incarnation.
         fn serialize<S: Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
-            InForm(*self, Form::of(&serializer)).serialize(serializer)
+            EncodedReplica(*self, Encoding::of(&serializer)).serialize(serializer)
         }
     }
 
     impl<'de> Deserialize<'de> for ReplicaId {
         /// Accepts only the spelling that `serialize` writes.
         fn deserialize<D: Deserializer<'de>>(deserializer: D) -> Result<Self, D::Error> {
-            InForm::deserialize(deserializer).map(|InForm(replica, _)| replica)
+            EncodedReplica::deserialize(deserializer).map(|EncodedReplica(replica, _)| replica)
         }
     }
 }

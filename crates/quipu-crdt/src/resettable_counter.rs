@@ -138,6 +138,7 @@ impl ResettableCounter {
         self.steps.iter().any(|(_, step)| *step < 0)
     }
 
+    /// The sum of the live steps, computed run by run with saturation.
     fn limited_sum(&self) -> i128 {
         let all = || {
             self.steps
@@ -182,11 +183,14 @@ impl Causal<ResettableCounter> {
 
 impl DotStore for ResettableCounter {
     fn join(&mut self, ours: &CausalContext, other: &Self, theirs: &CausalContext) {
+        // Remove the steps that the other side has seen and no longer holds.
         let gone = self.steps.within_but_not_in(theirs, &other.steps);
         let gone: Vec<(Span, i64)> = gone.map(|(span, step)| (span, *step)).collect();
         for (span, step) in gone {
             self.take(span, step);
         }
+
+        // Add the steps that were never seen here.
         other
             .steps
             .outside(ours)
@@ -200,9 +204,9 @@ impl DotStore for ResettableCounter {
     /// Visits the dots of a run one by one, even if the run is long. [`DotStore::dots`] is faster.
     fn for_each_dot(&self, visit: &mut dyn FnMut(Dot)) {
         for ((replica, first, last), _) in self.steps.iter() {
-            (first..=last)
-                .filter_map(NonZeroU64::new)
-                .for_each(|number| visit(Dot::new(replica, number)));
+            for number in (first..=last).filter_map(NonZeroU64::new) {
+                visit(Dot::new(replica, number));
+            }
         }
     }
 
@@ -216,9 +220,9 @@ impl DotStore for ResettableCounter {
 
     fn unknown_to(&self, context: &CausalContext) -> Self {
         let mut unknown = Self::default();
-        self.steps
-            .outside(context)
-            .for_each(|(span, step)| unknown.put(span, *step));
+        for (span, step) in self.steps.outside(context) {
+            unknown.put(span, *step);
+        }
         unknown
     }
 }
@@ -262,7 +266,7 @@ mod wire {
     use serde::{Deserialize, Deserializer, Serialize, Serializer};
 
     use super::ResettableCounter;
-    use crate::forms::{Form, InForm, Number, next_replica};
+    use crate::encoding::{EncodedReplica, Encoding, Number, next_replica};
     use crate::runs::Runs;
 
     impl Serialize for ResettableCounter {
@@ -270,23 +274,26 @@ mod wire {
         /// `{"n0@1f": [[1, 3, 1]]}`. Binary formats store a run as the length of the gap before it, its own
         /// length minus one, and the step.
         fn serialize<S: Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
-            let form = Form::of(&serializer);
-            let rows = self
-                .steps
-                .rows()
-                .map(|(replica, runs)| (InForm(replica, form), triples(runs, form)));
+            let encoding = Encoding::of(&serializer);
+            let rows = self.steps.rows().map(|(replica, runs)| {
+                (EncodedReplica(replica, encoding), triples(runs, encoding))
+            });
             serializer.collect_map(rows)
         }
     }
 
-    fn triples(runs: &Runs<i64>, form: Form) -> Vec<(Number<u64>, Number<u64>, Number<i64>)> {
+    /// Encodes runs as the triples that `serialize` describes.
+    fn triples(
+        runs: &Runs<i64>,
+        encoding: Encoding,
+    ) -> Vec<(Number<u64>, Number<u64>, Number<i64>)> {
         let mut end = 0;
         let triple = |(first, last, step): (u64, u64, &i64)| {
             let skipped = first - end - 1;
             end = last;
-            match form {
-                Form::Readable => (Number(first), Number(last), Number(*step)),
-                Form::Compact => (Number(skipped), Number(last - first), Number(*step)),
+            match encoding {
+                Encoding::Readable => (Number(first), Number(last), Number(*step)),
+                Encoding::Compact => (Number(skipped), Number(last - first), Number(*step)),
             }
         };
         runs.iter().map(triple).collect()
@@ -312,16 +319,18 @@ mod wire {
         fn visit_map<A: MapAccess<'de>>(self, mut map: A) -> Result<ResettableCounter, A::Error> {
             let mut counter = ResettableCounter::default();
             let mut last = None;
-            while let Some((replica, form)) = next_replica(&mut map, last)? {
-                let runs = map.next_value_seed(RunsSeed { form })?;
+            while let Some((replica, encoding)) = next_replica(&mut map, last)? {
+                let runs = map.next_value_seed(RunsSeed { encoding })?;
                 if runs.is_empty() {
                     return Err(A::Error::custom(format_args!("{replica} has no steps")));
                 }
                 if counter.steps.row(replica).is_some() {
                     return Err(A::Error::custom(format_args!("{replica} occurs twice")));
                 }
-                runs.iter()
-                    .for_each(|(first, last, step)| counter.put((replica, first, last), *step));
+
+                for (first, last, step) in runs.iter() {
+                    counter.put((replica, first, last), *step);
+                }
                 last = Some(replica);
             }
             Ok(counter)
@@ -329,7 +338,7 @@ mod wire {
     }
 
     struct RunsSeed {
-        form: Form,
+        encoding: Encoding,
     }
 
     impl<'de> DeserializeSeed<'de> for RunsSeed {
@@ -350,9 +359,9 @@ mod wire {
         fn visit_seq<A: SeqAccess<'de>>(self, mut seq: A) -> Result<Runs<i64>, A::Error> {
             let mut runs = Runs::default();
             while let Some((Number(a), Number(b), Number(step))) = seq.next_element()? {
-                let bounds = match self.form {
-                    Form::Readable => Some((a, b)),
-                    Form::Compact => absolute(runs.largest(), a, b),
+                let bounds = match self.encoding {
+                    Encoding::Readable => Some((a, b)),
+                    Encoding::Compact => absolute(runs.largest(), a, b),
                 };
                 if step == 0 || !bounds.is_some_and(|(first, last)| runs.append(first, last, step))
                 {

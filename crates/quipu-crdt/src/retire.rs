@@ -14,7 +14,7 @@ impl<S: DotStore> Causal<S> {
     ///
     /// The holder of this state may then write under that id, so that its numbers continue where they ended.
     /// Three more things must be true, which no state can tell:
-    /// - the replica has ended, and no message that it sent is still under way;
+    /// - the replica has ended, and no message that it sent is still in flight;
     /// - `members` has the version of every member, taken after it ended;
     /// - nobody else continues under the id. A node that takes back an id of its own is safe from that.
     ///

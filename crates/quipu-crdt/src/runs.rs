@@ -99,11 +99,17 @@ impl<V> Runs<V> {
     ) -> impl Iterator<Item = (u64, u64, &V)> {
         let in_last = self.last.iter().map(Run::parts);
         let in_last = in_last.filter(move |(start, end, _)| *start <= last && first <= *end);
+
+        // The earlier runs matter only if the range begins before the last run.
         let begins_in_last = self
             .last
             .as_ref()
             .is_some_and(|run| run.first.get() <= first);
-        let earlier = self.earlier.as_deref().filter(|_| !begins_in_last);
+        let earlier = if begins_in_last {
+            None
+        } else {
+            self.earlier.as_deref()
+        };
         let earlier = earlier.into_iter().flat_map(move |runs| {
             let before = runs
                 .range(0..=first - 1)
@@ -111,6 +117,7 @@ impl<V> Runs<V> {
                 .filter(|(_, (end, _))| first <= *end);
             before.into_iter().chain(runs.range(first..=last))
         });
+
         earlier
             .map(|(start, (end, value))| (*start, *end, value))
             .chain(in_last)
@@ -126,17 +133,21 @@ impl<V> Runs<V> {
     /// The parts of runs whose numbers are in a set. Takes O(log n) for each run here or each range of the
     /// set, whichever are fewer.
     pub(crate) fn within(&self, numbers: &Ranges) -> impl Iterator<Item = (u64, u64, &V)> {
+        // Only one of the two iterators has items. Chaining them gives both cases one iterator type.
         let is_shorter = self.count() < numbers.count();
+
         let runs = is_shorter.then(|| self.iter()).into_iter().flatten();
         let by_run = runs.flat_map(|(first, last, value)| {
             numbers
                 .between(first, last)
                 .map(move |(first, last, ())| (first, last, value))
         });
+
         let ranges = (!is_shorter)
             .then(|| numbers.ranges())
             .into_iter()
             .flatten();
+
         by_run.chain(ranges.flat_map(|(first, last)| self.between(first, last)))
     }
 
@@ -189,6 +200,7 @@ impl<V: Clone + PartialEq> Runs<V> {
             Some(run) => run.last < first,
             None => 0 < first,
         };
+
         let fits = is_beyond && first <= last;
         if fits {
             self.put(first, last, value);
@@ -196,13 +208,16 @@ impl<V: Clone + PartialEq> Runs<V> {
         fits
     }
 
+    /// The slow path of [`Runs::insert`], for numbers that may overlap or touch other runs.
     #[inline(never)]
     fn insert_within(&mut self, first: u64, last: u64, value: V) {
-        let (mut start, mut end) = (first, last);
+        let mut start = first;
+        let mut end = last;
         // Neighbours that touch the new run become part of it if they have its value.
         for (from, to, other) in self.take((first - 1).max(1), last.saturating_add(1)) {
             if other == value {
-                (start, end) = (start.min(from), end.max(to));
+                start = start.min(from);
+                end = end.max(to);
             } else {
                 self.put_around((from, to), (first, last), other);
             }
@@ -239,12 +254,14 @@ impl<V: Clone + PartialEq> Runs<V> {
             .collect()
     }
 
+    /// Removes the run that begins with `first`, and returns it.
     fn take_run(&mut self, first: u64) -> Option<(u64, u64, V)> {
-        let (last, value) = if self
+        let is_last = self
             .last
             .as_ref()
-            .is_some_and(|run| run.first.get() == first)
-        {
+            .is_some_and(|run| run.first.get() == first);
+        let (last, value) = if is_last {
+            // The run before it becomes the last one.
             let before = self.earlier.as_mut().and_then(|runs| runs.pop_last());
             let before = before.and_then(|(first, (last, value))| {
                 NonZeroU64::new(first).map(|first| Run { first, last, value })
@@ -253,6 +270,7 @@ impl<V: Clone + PartialEq> Runs<V> {
         } else {
             self.earlier.as_mut().and_then(|runs| runs.remove(&first))
         }?;
+
         if self.earlier.as_ref().is_some_and(|runs| runs.is_empty()) {
             self.earlier = None;
         }

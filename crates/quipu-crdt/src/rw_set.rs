@@ -87,8 +87,10 @@ impl<T: Clone + Ord + Hash> RwSet<T> {
         self.mark(writer, Mark::Removed(element))
     }
 
+    /// Stores `mark` under a new dot, in place of the element's marks that were seen. Returns the delta.
     fn mark(&mut self, writer: &mut Writer<'_>, mark: Mark<T>) -> Result<Self, Overflow> {
         let dot = writer.dot()?;
+
         let known: SmallVec<[(Dot, bool); 1]> =
             self.dots.get(mark.element()).cloned().unwrap_or_default();
         for (seen, _) in known {
@@ -97,6 +99,7 @@ impl<T: Clone + Ord + Hash> RwSet<T> {
                 self.unlink(seen, &old);
             }
         }
+
         self.link(dot, &mark);
         self.marks.insert(dot, mark.clone());
         Ok(Self::from_marks(DotFun::of(dot, mark)))
@@ -141,11 +144,13 @@ impl<T> RwSet<T> {
         self.of_kind(false)
     }
 
+    /// The marked elements that are in the set, or those that are not.
     fn of_kind(&self, present: bool) -> impl Iterator<Item = &T> + '_ {
-        let is = move |marks: &[(Dot, bool)]| marks.iter().all(|(_, added)| *added) == present;
+        let is_wanted =
+            move |marks: &[(Dot, bool)]| marks.iter().all(|(_, added)| *added) == present;
         self.dots
             .iter()
-            .filter(move |(_, marks)| is(marks))
+            .filter(move |(_, marks)| is_wanted(marks))
             .map(|(element, _)| element)
     }
 }
@@ -160,6 +165,7 @@ impl<T: Clone + Ord> RwSet<T> {
         set
     }
 
+    /// Adds a mark to the index `dots`, and updates `len`.
     fn link(&mut self, dot: Dot, mark: &Mark<T>) {
         let known = self.dots.entry(mark.element().clone()).or_default();
         let before = is_present(known);
@@ -167,6 +173,7 @@ impl<T: Clone + Ord> RwSet<T> {
         self.len = self.len + usize::from(is_present(known)) - usize::from(before);
     }
 
+    /// Removes a mark from the index `dots`, and updates `len`.
     fn unlink(&mut self, dot: Dot, mark: &Mark<T>) {
         if let Some(known) = self.dots.get_mut(mark.element()) {
             let before = is_present(known);
@@ -179,6 +186,7 @@ impl<T: Clone + Ord> RwSet<T> {
     }
 }
 
+/// True if an element with these marks is in the set.
 fn is_present(marks: &[(Dot, bool)]) -> bool {
     !marks.is_empty() && marks.iter().all(|(_, added)| *added)
 }
@@ -215,6 +223,7 @@ impl<T: Clone + Ord + Hash> Causal<RwSet<T>> {
 
 impl<T: Clone + Ord + Hash> DotStore for RwSet<T> {
     fn join(&mut self, ours: &CausalContext, other: &Self, theirs: &CausalContext) {
+        // The marks are taken out, so that the callback can borrow `self` to update the index.
         let mut marks = core::mem::take(&mut self.marks);
         marks.join_reporting(ours, &other.marks, theirs, |change| match change {
             Change::Added(dot, mark) => self.link(dot, mark),

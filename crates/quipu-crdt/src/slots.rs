@@ -56,7 +56,7 @@ impl<V: Slot> Slots<V> {
         }
     }
 
-    /// Applies `grown` to a replica's own slot and returns the delta: the new slot, or an empty map if
+    /// Applies `update` to a replica's own slot and returns the delta: the new slot, or an empty map if
     /// nothing changed.
     #[expect(
         clippy::inline_always,
@@ -66,17 +66,19 @@ impl<V: Slot> Slots<V> {
     pub(crate) fn grow(
         &mut self,
         replica: ReplicaId,
-        grown: impl FnOnce(V) -> Result<V, Overflow>,
+        update: impl FnOnce(V) -> Result<V, Overflow>,
     ) -> Result<Self, Overflow> {
+        // Try the slot that changed last before searching: a replica only changes its own.
         let (before, after) = match &mut self.lists {
-            Lists::One(id, slot) if *id == replica => grow_slot(slot, grown)?,
+            Lists::One(id, slot) if *id == replica => grow_slot(slot, update)?,
             Lists::Any(lists) if lists.ids.get(lists.hint) == Some(&replica) => {
-                let (before, after) = grow_slot(&mut lists.values[lists.hint], grown)?;
+                let (before, after) = grow_slot(&mut lists.values[lists.hint], update)?;
                 lists.total += after.gain(before);
                 (before, after)
             }
-            _ => self.grow_sought(replica.node.word(), replica.incarnation, grown)?,
+            _ => self.grow_slow(replica.node.word(), replica.incarnation, update)?,
         };
+
         Ok(if after == before {
             Self::default()
         } else {
@@ -87,22 +89,23 @@ impl<V: Slot> Slots<V> {
     /// The general case of [`Slots::grow`], which searches for the slot. The id is passed in registers. In
     /// memory, the caller would have to write it there each time, although this function is rarely called.
     #[inline(never)]
-    fn grow_sought(
+    fn grow_slow(
         &mut self,
         name: u128,
         incarnation: u64,
-        grown: impl FnOnce(V) -> Result<V, Overflow>,
+        update: impl FnOnce(V) -> Result<V, Overflow>,
     ) -> Result<(V, V), Overflow> {
         let replica = ReplicaId::new(NodeName::from_word(name), incarnation);
         if let Lists::Any(lists) = &mut self.lists
             && let Ok(at) = search(&lists.ids, replica)
         {
             lists.hint = at;
-            let (before, after) = grow_slot(&mut lists.values[at], grown)?;
+            let (before, after) = grow_slot(&mut lists.values[at], update)?;
             lists.total += after.gain(before);
             return Ok((before, after));
         }
-        let first = grown(V::default())?;
+
+        let first = update(V::default())?;
         self.insert(replica, first);
         Ok((V::default(), first))
     }
@@ -146,8 +149,10 @@ impl<V: Slot> Slots<V> {
     /// afterwards.
     #[inline(never)]
     fn insert(&mut self, replica: ReplicaId, value: V) {
-        let place = search(self.lists.ids(), replica);
-        if let (Err(at), false) = (place, value.is_bottom()) {
+        let position = search(self.lists.ids(), replica);
+        if let Err(at) = position
+            && !value.is_bottom()
+        {
             self.lists.insert(at, replica, value);
             if let Lists::Any(lists) = &mut self.lists {
                 lists.hint = at;
@@ -184,17 +189,22 @@ impl<V: Slot> Slots<V> {
     /// Merges the slots from the given indexes on into new vectors, in one pass.
     fn merge(&mut self, other: &Self, mut at: usize, from: usize) {
         let ours = self.lists.many();
-        let own = ours.ids.get(ours.hint).copied();
-        let room = ours.ids.len() + other.len() - from;
-        let (mut ids, mut values) = (Vec::with_capacity(room), Vec::with_capacity(room));
+        let hinted = ours.ids.get(ours.hint).copied();
+        let capacity = ours.ids.len() + other.len() - from;
+
+        let mut ids = Vec::with_capacity(capacity);
+        let mut values = Vec::with_capacity(capacity);
         ids.extend_from_slice(&ours.ids[..at]);
         values.extend_from_slice(&ours.values[..at]);
+
         for (replica, value) in other.iter().skip(from) {
+            // Copy the slots that `other` lacks, up to this replica.
             while at < ours.ids.len() && ours.ids[at] < replica {
                 ids.push(ours.ids[at]);
                 values.push(ours.values[at]);
                 at += 1;
             }
+
             let mut slot = V::default();
             if ours.ids.get(at) == Some(&replica) {
                 slot = ours.values[at];
@@ -204,12 +214,15 @@ impl<V: Slot> Slots<V> {
             ids.push(replica);
             values.push(slot);
         }
+
         ids.extend_from_slice(&ours.ids[at..]);
         values.extend_from_slice(&ours.values[at..]);
         ids.shrink_to_fit();
         values.shrink_to_fit();
-        ours.hint = own.and_then(|own| search(&ids, own).ok()).unwrap_or(0);
-        (ours.ids, ours.values) = (ids, values);
+
+        ours.hint = hinted.and_then(|id| search(&ids, id).ok()).unwrap_or(0);
+        ours.ids = ids;
+        ours.values = values;
     }
 
     fn len(&self) -> usize {
@@ -224,9 +237,11 @@ impl<V: Slot> Slots<V> {
     }
 
     /// The values here for the replicas of `other`, in the same order.
-    fn beside<'a>(&'a self, other: &'a Self) -> impl Iterator<Item = V> + 'a {
+    fn values_for<'a>(&'a self, other: &'a Self) -> impl Iterator<Item = V> + 'a {
         let sparse = self.outnumbers(other);
-        let (ids, values) = (self.lists.ids(), self.lists.values());
+        let ids = self.lists.ids();
+        let values = self.lists.values();
+
         let mut from = 0;
         other.lists.ids().iter().map(move |replica| {
             from += steps_to(&ids[from..], *replica, sparse);
@@ -239,15 +254,15 @@ impl<V: Slot> Slots<V> {
     }
 }
 
-/// Applies `grown` to a slot and returns the values before and after.
+/// Applies `update` to a slot and returns the values before and after.
 #[expect(clippy::inline_always, reason = "see `Slots::grow`")]
 #[inline(always)]
 fn grow_slot<V: Slot>(
     slot: &mut V,
-    grown: impl FnOnce(V) -> Result<V, Overflow>,
+    update: impl FnOnce(V) -> Result<V, Overflow>,
 ) -> Result<(V, V), Overflow> {
     let before = *slot;
-    *slot = grown(before)?;
+    *slot = update(before)?;
     Ok((before, *slot))
 }
 
@@ -262,11 +277,11 @@ fn raise<V: Slot>(slot: &mut V, value: V) -> V::Total {
 /// The index of `replica`, or the index at which to insert it.
 #[inline(never)]
 fn search(ids: &[ReplicaId], replica: ReplicaId) -> Result<usize, usize> {
-    let place = ids.partition_point(|id| *id < replica);
-    if ids.get(place) == Some(&replica) {
-        Ok(place)
+    let at = ids.partition_point(|id| *id < replica);
+    if ids.get(at) == Some(&replica) {
+        Ok(at)
     } else {
-        Err(place)
+        Err(at)
     }
 }
 
@@ -282,7 +297,7 @@ fn steps_to(ids: &[ReplicaId], replica: ReplicaId, sparse: bool) -> usize {
 
 /// True if both lists are equal. Compares blocks of ids without a branch for each id, which is several times
 /// as fast.
-fn same(ours: &[ReplicaId], theirs: &[ReplicaId]) -> bool {
+fn ids_equal(ours: &[ReplicaId], theirs: &[ReplicaId]) -> bool {
     const BLOCK: usize = 16;
     ours.len() == theirs.len()
         && ours
@@ -310,7 +325,7 @@ impl<V: Slot> PartialEq for Slots<V> {
     fn eq(&self, other: &Self) -> bool {
         self.total() == other.total()
             && self.lists.values() == other.lists.values()
-            && same(self.lists.ids(), other.lists.ids())
+            && ids_equal(self.lists.ids(), other.lists.ids())
     }
 }
 
@@ -333,8 +348,11 @@ impl<V: Slot> Lattice for Slots<V> {
             Lists::Any(_) if self.is_bottom() => return self.clone_from(other),
             Lists::Any(_) => {}
         }
+
         let lists = self.lists.many();
-        if same(&lists.ids, other.lists.ids()) {
+
+        // Replicas that have exchanged states have the same ids, so their values line up.
+        if ids_equal(&lists.ids, other.lists.ids()) {
             let mut gained = V::Total::default();
             for (slot, value) in lists.values.iter_mut().zip(other.lists.values()) {
                 gained += raise(slot, *value);
@@ -349,8 +367,9 @@ impl<V: Slot> Lattice for Slots<V> {
         if self.len() < other.len() {
             return false;
         }
+
         let theirs = other.lists.values().iter();
-        if same(self.lists.ids(), other.lists.ids()) {
+        if ids_equal(self.lists.ids(), other.lists.ids()) {
             return self
                 .lists
                 .values()
@@ -358,14 +377,14 @@ impl<V: Slot> Lattice for Slots<V> {
                 .zip(theirs)
                 .all(|(ours, theirs)| ours.includes(theirs));
         }
-        self.beside(other)
+        self.values_for(other)
             .zip(theirs)
             .all(|(ours, theirs)| ours.includes(theirs))
     }
 
     fn difference(&self, known: &Self) -> Self {
         let mut lacking = Self::default();
-        for ((replica, value), theirs) in self.iter().zip(known.beside(self)) {
+        for ((replica, value), theirs) in self.iter().zip(known.values_for(self)) {
             let lacks = value.difference(&theirs);
             if !lacks.is_bottom() {
                 lacking.lists.insert(lacking.len(), replica, lacks);
@@ -420,7 +439,7 @@ mod wire {
 
     use super::{Count, Slot, Slots};
     use crate::ReplicaId;
-    use crate::forms::{Form, InForm, Number, next_replica};
+    use crate::encoding::{EncodedReplica, Encoding, Number, next_replica};
 
     impl Serialize for Count {
         fn serialize<S: Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
@@ -437,10 +456,10 @@ mod wire {
     impl<V: Slot + Serialize> Serialize for Slots<V> {
         /// Serializes as a map in id order.
         fn serialize<S: Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
-            let form = Form::of(&serializer);
+            let encoding = Encoding::of(&serializer);
             serializer.collect_map(
                 self.iter()
-                    .map(|(replica, value)| (InForm(replica, form), value)),
+                    .map(|(replica, value)| (EncodedReplica(replica, encoding), value)),
             )
         }
     }
@@ -478,6 +497,7 @@ mod wire {
                 in_order &= slots.lists.ids().last().is_none_or(|last| *last < replica);
                 slots.lists.insert(slots.len(), replica, value);
             }
+
             if !in_order {
                 sort(&mut slots)
                     .map_err(|twice| A::Error::custom(format_args!("{twice} has two slots")))?;
@@ -503,8 +523,10 @@ mod wire {
             .into_iter()
             .map(|(replica, index)| (replica, values[index]))
             .unzip();
+
         let lists = slots.lists.many();
-        (lists.ids, lists.values) = (ids, values);
+        lists.ids = ids;
+        lists.values = values;
         Ok(())
     }
 }

@@ -2,7 +2,7 @@
 //!
 //! Most nested maps have one or two entries, and a tree map allocates room for eleven at once. So up to
 //! [`FEW`] entries are stored in a sorted vector of exactly their number, and only larger maps are trees. The
-//! two forms differ only in memory and time.
+//! two representations differ only in memory and time.
 //!
 //! *Cost* for n entries: that of a `BTreeMap`. The memory of few entries is that of the entries and three
 //! words.
@@ -19,7 +19,7 @@ use core::ops::RangeInclusive;
 /// The largest number of entries of a vector. A map that was larger stays a tree until it is empty.
 const FEW: usize = 8;
 
-/// A sorted map in one of two forms.
+/// A sorted map, stored as a vector or as a tree.
 #[derive(Clone)]
 pub(crate) enum SmallMap<K, V> {
     /// Ascending by key.
@@ -36,7 +36,7 @@ impl<K: Ord, V> SmallMap<K, V> {
     pub(crate) fn insert(&mut self, key: K, value: V) {
         self.grow();
         match self {
-            Self::Few(few) => match place(few, &key) {
+            Self::Few(few) => match search(few, &key) {
                 Ok(at) => few[at].1 = value,
                 Err(at) => insert_at(few, at, (key, value)),
             },
@@ -54,7 +54,7 @@ impl<K: Ord, V> SmallMap<K, V> {
         self.grow();
         match self {
             Self::Few(few) => {
-                let at = place(few, &key).unwrap_or_else(|at| {
+                let at = search(few, &key).unwrap_or_else(|at| {
                     insert_at(few, at, (key, V::default()));
                     at
                 });
@@ -70,7 +70,7 @@ impl<K: Ord, V> SmallMap<K, V> {
         K: Borrow<Q>,
     {
         let removed = match self {
-            Self::Few(few) => place(few, key).ok().map(|at| few.remove(at).1),
+            Self::Few(few) => search(few, key).ok().map(|at| few.remove(at).1),
             Self::Many(many) => many.remove(key),
         };
         if self.is_empty() {
@@ -97,7 +97,7 @@ impl<K: Ord, V> SmallMap<K, V> {
         K: Borrow<Q>,
     {
         match self {
-            Self::Few(few) => place(few, key).ok().map(|at| &few[at].1),
+            Self::Few(few) => search(few, key).ok().map(|at| &few[at].1),
             Self::Many(many) => many.get(key),
         }
     }
@@ -105,7 +105,7 @@ impl<K: Ord, V> SmallMap<K, V> {
     /// The value of a key, as a mutable reference.
     pub(crate) fn get_mut(&mut self, key: &K) -> Option<&mut V> {
         match self {
-            Self::Few(few) => place(few, key).ok().map(|at| &mut few[at].1),
+            Self::Few(few) => search(few, key).ok().map(|at| &mut few[at].1),
             Self::Many(many) => many.get_mut(key),
         }
     }
@@ -162,10 +162,11 @@ impl<K, V> SmallMap<K, V> {
 }
 
 /// The index of a key, or the index at which to insert it.
-fn place<K: Borrow<Q>, Q: Ord + ?Sized, V>(few: &[(K, V)], key: &Q) -> Result<usize, usize> {
+fn search<K: Borrow<Q>, Q: Ord + ?Sized, V>(few: &[(K, V)], key: &Q) -> Result<usize, usize> {
     few.binary_search_by(|(other, _)| other.borrow().cmp(key))
 }
 
+/// Inserts an entry without allocating spare capacity.
 fn insert_at<T>(few: &mut Vec<T>, at: usize, entry: T) {
     few.reserve_exact(1);
     few.insert(at, entry);
@@ -177,7 +178,7 @@ fn both<K, V>((key, value): &(K, V)) -> (&K, &V) {
     (key, value)
 }
 
-/// The entries of either form.
+/// An iterator over the entries of either representation.
 enum Entries<F, M> {
     Few(F),
     Many(M),

@@ -94,9 +94,9 @@ const BLOCK: u64 = 1024;
 /// at_phone.remove(phone, &"milk");
 ///
 /// let version = at_laptop.version();
-/// let news = at_phone.since(&version);
-/// assert!(news.is_empty() && news.context().len() == 1); // one removal, and no element
-/// at_laptop.join(&news);
+/// let delta = at_phone.since(&version);
+/// assert!(delta.is_empty() && delta.context().len() == 1); // one removal, and no element
+/// at_laptop.join(&delta);
 /// assert_eq!(at_laptop, at_phone);
 /// assert!(at_phone.since(&at_laptop.version()).is_bottom());
 /// # Ok::<(), quipu_crdt::Overflow>(())
@@ -143,7 +143,8 @@ impl Version {
         let mut outdated = CausalContext::default();
         for replica in self.alive.keys() {
             let none = Vec::new();
-            let (ours, theirs) = (ours.get(replica).unwrap_or(&none), &self.alive[replica]);
+            let ours = ours.get(replica).unwrap_or(&none);
+            let theirs = &self.alive[replica];
             for (first, last) in differing(ours, theirs) {
                 outdated.join(&CausalContext::span(*replica, first, last).intersection(&self.seen));
             }
@@ -157,10 +158,9 @@ fn blocks(alive: &CausalContext) -> Blocks {
     let mut blocks = Blocks::new();
     for (replica, first, last) in alive.ranges() {
         let row = blocks.entry(replica).or_default();
-        let (block, run) = (
-            first / BLOCK,
-            (u128::from(last) << 64 | u128::from(first)).to_le_bytes(),
-        );
+        let block = first / BLOCK;
+        let run = (u128::from(last) << 64 | u128::from(first)).to_le_bytes();
+
         match row.last_mut() {
             Some((last, hash)) if *last == block => {
                 *hash = xxh3_64_with_seed(&run, u64::from_le_bytes(*hash)).to_le_bytes();
@@ -178,7 +178,10 @@ fn blocks(alive: &CausalContext) -> Blocks {
 fn differing(ours: &[(u64, [u8; 8])], theirs: &[(u64, [u8; 8])]) -> Vec<(u64, u64)> {
     let mut all: Vec<&(u64, [u8; 8])> = ours.iter().chain(theirs).collect();
     all.sort_unstable();
-    let (mut ranges, mut begin) = (Vec::new(), None);
+
+    // A block that is equal on both sides occurs twice in a row. Any other block differs.
+    let mut ranges = Vec::new();
+    let mut begin = None;
     for blocks in all.chunk_by(|(block, _), (next, _)| block == next) {
         let first = blocks[0].0.saturating_mul(BLOCK);
         if blocks.len() < 2 || blocks[0] != blocks[1] {
@@ -207,8 +210,8 @@ impl<S: DotStore> Causal<S> {
     /// and may also be joined by others.
     pub fn since(&self, version: &Version) -> Self {
         let outdated = version.outdated(&self.store.dots_within(&version.seen));
-        let news = self.context.difference(&version.seen);
-        let context = news.joined(&outdated.intersection(&self.context));
+        let unseen = self.context.difference(&version.seen);
+        let context = unseen.joined(&outdated.intersection(&self.context));
         Self {
             store: self.store.unknown_to(&version.seen),
             context,
@@ -285,14 +288,15 @@ mod wire {
 
     use super::Blocks;
     use crate::ReplicaId;
-    use crate::grown::Grown;
+    use crate::untrusted_vec::UntrustedVec;
 
     /// Decodes the blocks without trusting the lengths that the input claims.
     pub(super) fn blocks<'de, D: Deserializer<'de>>(deserializer: D) -> Result<Blocks, D::Error> {
-        let rows: BTreeMap<ReplicaId, Grown<(u64, [u8; 8])>> = BTreeMap::deserialize(deserializer)?;
+        let rows: BTreeMap<ReplicaId, UntrustedVec<(u64, [u8; 8])>> =
+            BTreeMap::deserialize(deserializer)?;
         Ok(rows
             .into_iter()
-            .map(|(replica, Grown(blocks))| (replica, blocks))
+            .map(|(replica, UntrustedVec(blocks))| (replica, blocks))
             .collect())
     }
 }

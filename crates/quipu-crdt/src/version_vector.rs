@@ -16,7 +16,8 @@ use crate::{Dot, Lattice, Overflow, ReplicaId};
 /// use quipu_crdt::{Lattice, NodeName, ReplicaId, VersionVector};
 ///
 /// let [alice, bob] = ["alice", "bob"].map(|name| ReplicaId::new(NodeName::new(name), 1));
-/// let (mut at_alice, mut at_bob) = (VersionVector::default(), VersionVector::default());
+/// let mut at_alice = VersionVector::default();
+/// let mut at_bob = VersionVector::default();
 /// let first = at_alice.next_dot(alice)?;
 /// at_bob.next_dot(bob)?;
 /// assert!(at_alice.is_concurrent_with(&at_bob));

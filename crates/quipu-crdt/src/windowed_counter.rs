@@ -121,27 +121,30 @@ impl<const WIDTH: u64, const WINDOW: u64, const LATENESS: u64>
         if time > not_after {
             return Err(TooFarAhead { time, not_after }.into());
         }
+
         let number = time / WIDTH;
-        if self
+        let is_late = self
             .newest()
-            .is_some_and(|newest| newest.saturating_sub(number) > LATENESS)
-        {
+            .is_some_and(|newest| newest.saturating_sub(number) > LATENESS);
+        if is_late {
             let late = self.late.increment(replica, amount)?;
             return Ok(Added::Late(Self {
                 buckets: BTreeMap::new(),
                 late,
             }));
         }
+
         let mut delta = Self::default();
         if amount > 0 {
-            // A bucket that is not there has room for any amount, so an error leaves no empty one behind.
+            // A new bucket has room for any amount, so an error leaves no empty bucket behind.
             let count = self
                 .buckets
                 .entry(number)
                 .or_default()
                 .increment(replica, amount)?;
             delta.buckets.insert(number, count);
-            self.forget();
+
+            self.drop_old_buckets();
         }
         Ok(Added::Counted(delta))
     }
@@ -153,11 +156,13 @@ impl<const WIDTH: u64, const WINDOW: u64, const LATENESS: u64>
     pub fn value(&self, time: u64) -> Result<u128, Forgotten> {
         let last = time / WIDTH;
         let first = last.saturating_sub(WINDOW - 1);
+
         let oldest = self.oldest();
         if first < oldest {
             let earliest = oldest.saturating_add(WINDOW - 1).saturating_mul(WIDTH);
             return Err(Forgotten { time, earliest });
         }
+
         Ok(self
             .buckets
             .range(first..=last)
@@ -199,12 +204,11 @@ impl<const WIDTH: u64, const WINDOW: u64, const LATENESS: u64>
             .map_or(0, |newest| newest.saturating_sub(Self::KEPT - 1))
     }
 
-    fn forget(&mut self) {
+    /// Drops the buckets that no open window needs.
+    fn drop_old_buckets(&mut self) {
         let oldest = self.oldest();
-        while let Some(bucket) = self
-            .buckets
-            .first_entry()
-            .filter(|bucket| *bucket.key() < oldest)
+        while let Some(bucket) = self.buckets.first_entry()
+            && *bucket.key() < oldest
         {
             bucket.remove();
         }
@@ -219,7 +223,8 @@ impl<const WIDTH: u64, const WINDOW: u64, const LATENESS: u64> Lattice
         for (number, count) in other.buckets.range(oldest..) {
             self.buckets.entry(*number).or_default().join(count);
         }
-        self.forget();
+        self.drop_old_buckets();
+
         self.late.join(&other.late);
     }
 
@@ -356,7 +361,7 @@ mod wire {
     use serde::{Deserialize, Deserializer, Serialize, Serializer};
 
     use super::WindowedCounter;
-    use crate::forms::{Key, Number};
+    use crate::encoding::{Key, Number};
     use crate::{GCounter, Lattice};
 
     #[derive(Serialize)]
@@ -418,6 +423,7 @@ mod wire {
                      {LATENESS}"
                 )));
             }
+
             let read = Self { buckets, late };
             let past_the_end = read
                 .newest()

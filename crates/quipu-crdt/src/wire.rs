@@ -27,7 +27,7 @@
 //! Bytes of another version or another type are an error. The types of elements, such as numbers and text,
 //! are not checked.
 //!
-//! # Damaged and hostile bytes
+//! # Corrupt and hostile bytes
 //! Decoding never panics and takes no more memory than a small multiple of the input. It checks every
 //! invariant, so each decoded state is one that some replica could have. It cannot find all errors: a counter
 //! with a flipped bit is still a counter. Add a checksum where states are stored or sent.
@@ -41,7 +41,7 @@ use core::hash::Hash;
 use serde::Serialize;
 use serde::de::DeserializeOwned;
 
-use crate::earlier;
+use crate::legacy;
 use crate::padded::padded;
 use crate::{
     AmountCounter, BoundedCounter, Cart, Causal, Composed, Document, DotStore, DwFlag, EwFlag,
@@ -117,7 +117,7 @@ impl Kind {
             Self::WindowedCounter, Self::AmountCounter, Self::HyperLogLog, Self::Version,
         ];
         all.into_iter()
-            .find(|kind| *kind as u8 == number || earlier::number(*kind) == Some(number))
+            .find(|kind| *kind as u8 == number || legacy::number(*kind) == Some(number))
     }
 }
 
@@ -155,7 +155,7 @@ pub fn encode<T: Encoded>(state: &T) -> Vec<u8> {
 /// Decodes a state, a delta or a version.
 ///
 /// # Errors
-/// [`DecodeError`] if the bytes have another version or type, or are no state that a replica can have.
+/// [`DecodeError`] if the bytes have another version or type, or are not a state that a replica can have.
 pub fn decode<T: Encoded>(bytes: &[u8]) -> Result<T, DecodeError> {
     let (version, rest) = bytes
         .split_first()
@@ -163,18 +163,20 @@ pub fn decode<T: Encoded>(bytes: &[u8]) -> Result<T, DecodeError> {
     if *version != VERSION {
         return T::decode_other(bytes);
     }
+
     let kinds = kinds::<T>();
     for (at, kind) in kinds.iter().enumerate() {
         let found = *rest
             .get(at)
             .ok_or(DecodeError::Malformed { at: bytes.len() })?;
-        if found != *kind as u8 && Some(found) != earlier::number(*kind) {
+        if found != *kind as u8 && Some(found) != legacy::number(*kind) {
             return Err(DecodeError::Kind {
                 expected: *kind,
                 found,
             });
         }
     }
+
     let body = &rest[kinds.len()..];
     if T::parameters()
         .iter()
@@ -183,6 +185,7 @@ pub fn decode<T: Encoded>(bytes: &[u8]) -> Result<T, DecodeError> {
     {
         return Err(DecodeError::Parameters);
     }
+
     let mut deserializer = postcard::Deserializer::from_bytes(body);
     let state = T::deserialize(&mut deserializer);
     let left = deserializer.finalize().map_or(0, <[u8]>::len);
@@ -218,7 +221,7 @@ fn kinds<T: Encoded>() -> Vec<Kind> {
 /// The reason why bytes cannot be decoded.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum DecodeError {
-    /// The version of the encoding is unknown. A newer program wrote the bytes, or they are no state at all.
+    /// The version of the encoding is unknown. A newer program wrote the bytes, or they are not a state at all.
     Version {
         /// The first byte.
         found: u8,
@@ -233,7 +236,7 @@ pub enum DecodeError {
     /// The bytes are a state of this type with other parameters: another precision or key, other windows,
     /// another unit.
     Parameters,
-    /// The bytes are truncated, or are no state that a replica can have.
+    /// The bytes are truncated, or are not a state that a replica can have.
     Malformed {
         /// The number of bytes that had been read when the error was found.
         at: usize,

@@ -24,12 +24,13 @@ impl<U: Unit> Amount<U> {
     /// one minor unit larger.
     pub fn split(self, parts: NonZeroU32) -> impl ExactSizeIterator<Item = Self> {
         let count = u128::from(parts.get());
-        let (share, left) = (
-            self.minor.unsigned_abs() / count,
-            self.minor.unsigned_abs() % count,
-        );
-        (0..parts.get())
-            .map(move |part| self.with_sign_of(share + u128::from(u128::from(part) < left)))
+        let share = self.minor.unsigned_abs() / count;
+        let remainder = self.minor.unsigned_abs() % count;
+
+        (0..parts.get()).map(move |part| {
+            let extra = u128::from(u128::from(part) < remainder);
+            self.with_sign_of(share + extra)
+        })
     }
 
     /// Splits the amount in proportion to the weights, by the method of the largest remainder. There is one
@@ -42,17 +43,18 @@ impl<U: Unit> Amount<U> {
         if total == 0 {
             return Err(NoWeight);
         }
+
         // Whole rounds and the rest are computed separately, so that their products with a 32-bit weight fit
         // into 128 bits.
-        let (rounds, rest) = (
-            self.minor.unsigned_abs() / total,
-            self.minor.unsigned_abs() % total,
-        );
+        let rounds = self.minor.unsigned_abs() / total;
+        let rest = self.minor.unsigned_abs() % total;
         let weights = weights.iter().map(|weight| u128::from(*weight));
         let mut shares: Vec<u128> = weights
             .clone()
             .map(|weight| rounds * weight + rest * weight / total)
             .collect();
+
+        // Rounding down left some units over. They go to the parts with the largest remainders.
         let mut by_remainder: Vec<_> = weights
             .map(|weight| Reverse(rest * weight % total))
             .enumerate()
@@ -63,6 +65,7 @@ impl<U: Unit> Amount<U> {
         for (_, (part, _)) in (0..left).zip(by_remainder) {
             shares[part] += 1;
         }
+
         Ok(shares
             .into_iter()
             .map(|share| self.with_sign_of(share))

@@ -67,6 +67,7 @@ impl<U: Unit> FromStr for Amount<U> {
             Some(_) => return Err(ParseAmountError::NotANumber),
             None => (digits, ""),
         };
+
         let is_digits = |part: &str| part.bytes().all(|byte| byte.is_ascii_digit());
         if whole.is_empty() || !is_digits(whole) || !is_digits(decimals) {
             return Err(ParseAmountError::NotANumber);
@@ -74,6 +75,8 @@ impl<U: Unit> FromStr for Amount<U> {
         if code.trim_start() != U::CODE {
             return Err(ParseAmountError::OtherUnit { expected: U::CODE });
         }
+
+        // The number of minor units is all digits in a row, padded with zeros to the unit's scale.
         let missing = usize::from(U::SCALE)
             .checked_sub(decimals.len())
             .ok_or(ParseAmountError::TooManyDecimals { scale: U::SCALE })?;
@@ -90,6 +93,7 @@ impl<U: Unit> FromStr for Amount<U> {
                         .checked_mul(10)?
                         .checked_add(if negative { -digit } else { digit })
                 });
+
         minor
             .map(Self::from_minor)
             .ok_or(ParseAmountError::OutOfRange)
@@ -100,10 +104,9 @@ impl<U: Unit> fmt::Display for Amount<U> {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let sign = if self.minor() < 0 { "-" } else { "" };
         let one = Self::ONE.unsigned_abs();
-        let (whole, decimals) = (
-            self.minor().unsigned_abs() / one,
-            self.minor().unsigned_abs() % one,
-        );
+        let whole = self.minor().unsigned_abs() / one;
+        let decimals = self.minor().unsigned_abs() % one;
+
         let scale = usize::from(U::SCALE);
         if scale == 0 {
             return padded!(f, "{sign}{whole} {}", U::CODE);

@@ -9,7 +9,7 @@ use serde::de::{Error, SeqAccess, Visitor};
 use serde::{Deserialize, Deserializer, Serialize, Serializer};
 
 use super::{Amount, Unit};
-use crate::forms::{self, Number};
+use crate::encoding::{self, Number};
 
 /// The encoded unit: `["EUR", 2]`. Decoding rejects another one.
 pub(crate) struct Declared<U>(PhantomData<fn() -> U>);
@@ -28,7 +28,8 @@ impl<'de, U: Unit> Deserialize<'de> for Declared<U> {
     fn deserialize<D: Deserializer<'de>>(deserializer: D) -> Result<Self, D::Error> {
         let (_, scale): (Code<U>, u8) = Deserialize::deserialize(deserializer)?;
         if scale != U::SCALE {
-            let (code, ours) = (U::CODE, U::SCALE);
+            let code = U::CODE;
+            let ours = U::SCALE;
             return Err(D::Error::custom(format_args!(
                 "{code} has {ours} decimals here, {scale} in what was read"
             )));
@@ -75,7 +76,7 @@ impl<U: Unit> Serialize for Amount<U> {
 impl<'de, U: Unit> Deserialize<'de> for Amount<U> {
     /// Accepts only the form that is written. In text, this includes all decimals and the code.
     fn deserialize<D: Deserializer<'de>>(deserializer: D) -> Result<Self, D::Error> {
-        forms::read(
+        encoding::read(
             deserializer,
             AmountVisitor(PhantomData),
             |deserializer, visitor| deserializer.deserialize_tuple(2, visitor),

@@ -44,7 +44,9 @@ impl Gifts {
     /// The largest gift that `replica` got, or the next smaller one after `last`.
     pub(super) fn next_largest(&self, replica: ReplicaId, last: Option<Gift>) -> Option<Gift> {
         let from = &self.0.get(&replica)?.from;
-        last.map_or_else(|| from.last(), |last| from.range(..last).next_back())
-            .copied()
+        match last {
+            Some(last) => from.range(..last).next_back().copied(),
+            None => from.last().copied(),
+        }
     }
 }

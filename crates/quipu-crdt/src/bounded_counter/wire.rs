@@ -8,18 +8,18 @@ use serde::{Deserialize, Deserializer, Serialize, Serializer};
 
 use super::{BoundedCounter, Row};
 use crate::Lattice;
-use crate::forms::{Form, InForm, Number, next_replica};
+use crate::encoding::{EncodedReplica, Encoding, Number, next_replica};
 use crate::slots::Count;
 
 impl Serialize for BoundedCounter {
     /// Serializes as a map: `{"n0@1f": [3, 0, {"n1@1": 1}]}` has the rights that were created, consumed, and
     /// given to each replica.
     fn serialize<S: Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
-        let form = Form::of(&serializer);
+        let encoding = Encoding::of(&serializer);
         serializer.collect_map(
             self.rows
                 .iter()
-                .map(|(replica, row)| (InForm(*replica, form), row)),
+                .map(|(replica, row)| (EncodedReplica(*replica, encoding), row)),
         )
     }
 }
@@ -73,6 +73,7 @@ impl<'de> Visitor<'de> for RowsVisitor {
             if counter.rows.contains_key(&replica) {
                 return Err(A::Error::custom(format_args!("{replica} has two rows")));
             }
+
             counter.put(replica, row);
             last = Some(replica);
         }

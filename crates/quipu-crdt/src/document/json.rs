@@ -177,7 +177,7 @@ mod wire {
     use serde::{Deserialize, Deserializer, Serialize, Serializer};
 
     use super::Float;
-    use crate::forms;
+    use crate::encoding;
 
     impl Serialize for Float {
         /// Serializes as text in human-readable formats, so that no bit is lost, and as a number in binary
@@ -194,7 +194,7 @@ mod wire {
     impl<'de> Deserialize<'de> for Float {
         /// Rejects infinities, NaN, and text that this type would not write.
         fn deserialize<D: Deserializer<'de>>(deserializer: D) -> Result<Self, D::Error> {
-            forms::read(deserializer, FloatVisitor, D::deserialize_f64)
+            encoding::read(deserializer, FloatVisitor, D::deserialize_f64)
         }
     }
 

@@ -42,7 +42,7 @@ pub(crate) enum Mark {
     Counter,
     Null,
     Bool(bool),
-    #[cfg_attr(feature = "serde", serde(with = "crate::forms::number"))]
+    #[cfg_attr(feature = "serde", serde(with = "crate::encoding::number"))]
     Int(i64),
     Float(Float),
     Text(String),
@@ -62,6 +62,7 @@ impl Node {
     ) -> Result<Self, DocumentError> {
         let mut node = Self::default();
         node.build(writer, value)?;
+
         writer.forget_all(&self.dots());
         *self = node.clone();
         Ok(node)
@@ -71,6 +72,7 @@ impl Node {
     #[inline]
     fn build(&mut self, writer: &mut Writer<'_>, value: &Json) -> Result<(), DocumentError> {
         self.marks = DotFun::of(writer.dot()?, Mark::of(value)?);
+
         let mut inner = Inner::default();
         match value {
             Json::Object(fields) => {
@@ -97,6 +99,7 @@ impl Node {
             }
             _ => {}
         }
+
         self.set_inner(inner);
         Ok(())
     }
@@ -114,6 +117,7 @@ impl Node {
         let Some((step, rest)) = path.split_first() else {
             return change(self, writer);
         };
+
         let mut inner = self.take_inner();
         let delta = match step {
             Step::Key(key) if self.holds(&Mark::Object, !inner.0.is_empty()) => {
@@ -162,20 +166,26 @@ impl Node {
     ) -> Result<Self, DocumentError> {
         let mut inner = self.take_inner();
         let found = match step {
-            Step::Key(key) => inner.0.contains_key(key).then(|| {
+            Step::Key(key) if inner.0.contains_key(key) => {
                 inner.0.remove(writer, key);
-            }),
-            Step::At(index) => {
-                let position = around(&inner.1, index)[1].cloned();
-                position.map(|position| {
-                    inner.1.remove(writer, &position);
-                })
+                true
             }
+            Step::Key(_) => false,
+            Step::At(index) => match around(&inner.1, index)[1].cloned() {
+                Some(position) => {
+                    inner.1.remove(writer, &position);
+                    true
+                }
+                None => false,
+            },
         };
         self.set_inner(inner);
-        found
-            .map(|()| Self::default())
-            .ok_or(DocumentError::NoSuchPlace)
+
+        if found {
+            Ok(Self::default())
+        } else {
+            Err(DocumentError::NoSuchPlace)
+        }
     }
 
     /// Adds to the counter of this node.
@@ -225,6 +235,8 @@ impl Node {
     pub(super) fn value(&self) -> Json {
         let none = Inner::default();
         let (fields, _, steps) = self.inner.as_deref().unwrap_or(&none);
+
+        // Containers come first, in the order that `Json::resolved` prefers.
         let mut values = Vec::new();
         if self.holds(&Mark::Object, !fields.is_empty()) {
             values.push(object(fields));
@@ -236,10 +248,12 @@ impl Node {
         if self.holds(&Mark::Counter, !steps.is_empty()) {
             values.push(Json::Counter(steps.value()));
         }
+
         let mut scalars: Vec<&Mark> = self.marks.iter().map(|(_, mark)| mark).collect();
         scalars.sort_unstable();
         scalars.dedup();
         values.extend(scalars.into_iter().filter_map(Mark::scalar));
+
         if values.len() == 1 {
             values.remove(0)
         } else {
@@ -254,6 +268,7 @@ impl Node {
         node
     }
 
+    /// True if this node has a container of this kind: its mark or some of its content is alive.
     #[inline]
     fn holds(&self, mark: &Mark, has_content: bool) -> bool {
         has_content || self.marks.iter().any(|(_, alive)| alive == mark)
@@ -303,6 +318,7 @@ pub(super) fn in_fields(
     })
 }
 
+/// Makes a change at an item or below it.
 #[inline]
 fn in_items(
     items: &mut OrMap<Position, Node>,
@@ -320,6 +336,7 @@ fn in_items(
     })
 }
 
+/// Inserts an item before the one at `index`, at a new position between its neighbours.
 #[inline]
 fn insert_item(
     items: &mut OrMap<Position, Node>,
@@ -354,7 +371,8 @@ fn around(items: &OrMap<Position, Node>, index: usize) -> [Option<&Position>; 2]
 /// with.
 #[inline]
 fn sharing(items: &OrMap<Position, Node>, known: &OrMap<Position, Node>) -> OrMap<Position, Node> {
-    let (mut shared, mut last) = (OrMap::default(), None);
+    let mut shared = OrMap::default();
+    let mut last = None;
     for (position, item) in items.iter() {
         let near = known
             .neighbours(position)
@@ -363,6 +381,7 @@ fn sharing(items: &OrMap<Position, Node>, known: &OrMap<Position, Node>) -> OrMa
             .flatten();
         let nearest = near.max_by_key(|near| position.common(near));
         let position = nearest.map_or(position.clone(), |near| position.sharing(near));
+
         last = Some(position.clone());
         shared.put(position, item.clone());
     }
@@ -403,6 +422,7 @@ impl DotStore for Node {
     #[inline]
     fn join(&mut self, ours: &CausalContext, other: &Self, theirs: &CausalContext) {
         self.marks.join(ours, &other.marks, theirs);
+
         if self.inner.is_some() || other.inner.is_some() {
             let mut inner = self.take_inner();
             match &other.inner {

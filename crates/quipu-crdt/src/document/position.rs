@@ -111,6 +111,8 @@ impl Position {
             let neighbour = neighbour.filter(|neighbour| !neighbour.is_answered_by(other))?;
             neighbour.next_in_run(dot, side).filter(fits)
         };
+
+        // Continue the run of a neighbour if that is possible. Otherwise start a new run.
         beside(left, right, Side::Right)
             .or_else(|| beside(right, left, Side::Left))
             .or_else(|| Self::new_run(left, right, dot))
@@ -120,7 +122,8 @@ impl Position {
     /// next item then starts a new run. If it continued this one, a third replica that inserts between the two
     /// would have to go a place deeper.
     fn is_answered_by(&self, other: Option<&Self>) -> bool {
-        let (last, depth) = (self.0.last, self.0.depth - 1);
+        let last = self.0.last;
+        let depth = self.0.depth - 1;
         let is_newer =
             |other: &Place| other.run.replica != last.run.replica && room::is_newer(other, &last);
         other.is_some_and(|other| {
@@ -131,8 +134,11 @@ impl Position {
     /// The position next to this one in its last run, if the run belongs to the same replica.
     fn next_in_run(&self, dot: Dot, side: Side) -> Option<Self> {
         let last = self.0.last;
-        let distance = dot.counter.get().checked_sub(last.run.counter.get());
-        let number = distance.filter(|number| *number > 0 && last.run.replica == dot.replica)?;
+        let number = dot.counter.get().checked_sub(last.run.counter.get())?;
+        if number == 0 || last.run.replica != dot.replica {
+            return None;
+        }
+
         Some(Self::new(
             self.0.rest.clone(),
             Place {
@@ -143,21 +149,24 @@ impl Position {
         ))
     }
 
+    /// The position of the first item of a new run, at the smallest depth that has a free rank.
     fn new_run(left: Option<&Self>, right: Option<&Self>, dot: Dot) -> Option<Self> {
         let common = left
             .zip(right)
             .map_or(0, |(left, right)| left.common(right));
         let place_in = |path: Option<&Self>, depth| path?.place(depth).copied();
+
         // The first depth, from this one on, at which there is room after everything that hangs below `left`.
         let after = |depth: u32| {
             (depth..).find_map(|depth| {
-                let last = place_in(left, depth);
-                Some((
-                    depth,
-                    last.map_or(Some((0, 0)), |last| room::after(&last, depth))?,
-                ))
+                let found = match place_in(left, depth) {
+                    Some(last) => room::after(&last, depth)?,
+                    None => (0, 0),
+                };
+                Some((depth, found))
             })
         };
+
         let (depth, (rank, number)) = match (place_in(left, common), place_in(right, common)) {
             (None, Some(next)) => (common, room::before(&next, common)?),
             (Some(last), Some(next)) => match room::between(&last, &next) {
@@ -166,10 +175,13 @@ impl Position {
             },
             (_, None) => after(common)?,
         };
+
+        // The places above that depth are those of a neighbour.
         let around = left.filter(|left| left.0.depth >= depth).or(right);
-        let rest = around
-            .filter(|_| depth > 0)
-            .map(|path| path.beginning(depth).clone());
+        let rest = match around {
+            Some(path) if depth > 0 => Some(path.beginning(depth).clone()),
+            _ => None,
+        };
         Some(Self::new(
             rest,
             Place {
@@ -181,14 +193,18 @@ impl Position {
         ))
     }
 
+    /// The path `rest` with one more place.
     fn new(rest: Option<Self>, last: Place) -> Self {
         let depth = |path: Option<&Self>| path.map_or(0, |path| path.0.depth);
+
+        // Two consecutive leaps of equal length combine into one, so `beginning` takes O(log d) steps.
         let leap = rest.as_ref().and_then(|rest| {
             let far = rest.0.leap.as_ref();
             let farther = far.and_then(|far| far.0.leap.as_ref());
             let is_even = rest.0.depth - depth(far) == depth(far) - depth(farther);
             if is_even { farther } else { Some(rest) }.cloned()
         });
+
         let digest = last.digest(rest.as_ref().map_or(0, |rest| rest.0.digest));
         let depth = depth(rest.as_ref()) + 1;
         Self(Arc::new(Path {
@@ -221,10 +237,12 @@ impl Position {
     /// The number of places with which both paths begin.
     pub(super) fn common(&self, other: &Self) -> u32 {
         let depth = self.0.depth.min(other.0.depth);
-        let (mut one, mut other) = (self.beginning(depth), other.beginning(depth));
+        let mut one = self.beginning(depth);
+        let mut other = other.beginning(depth);
         if one == other {
             return depth;
         }
+
         // From here on, both paths have the same length and differ.
         loop {
             let leaps = one.0.leap.as_ref().zip(other.0.leap.as_ref());
@@ -399,6 +417,7 @@ pub(super) mod wire {
             let mut beside = before
                 .and_then(|before| before.place(common))
                 .map(Place::of_run);
+
             let places = self.places().into_iter().skip(common as usize);
             let written = places.map(|place| {
                 let run = Some(place.of_run()).filter(|run| beside.take() != Some(*run));
@@ -413,15 +432,16 @@ pub(super) mod wire {
             before: Option<&Self>,
         ) -> Result<Self, &'static str> {
             let Written(common, places) = written;
-            let mut path = match before.filter(|before| before.depth() >= common) {
-                None if common > 0 => return Err("a position continues places that do not exist"),
-                before => before
-                    .filter(|_| common > 0)
-                    .map(|before| before.beginning(common).clone()),
+            let mut path = match before {
+                _ if common == 0 => None,
+                Some(before) if before.depth() >= common => Some(before.beginning(common).clone()),
+                _ => return Err("a position continues places that do not exist"),
             };
+
             let mut beside = before
                 .and_then(|before| before.place(common))
                 .map(Place::of_run);
+
             for (run, way, number) in places {
                 let (rank, run) = run.or(beside.take()).ok_or("a place has no run")?;
                 beside = None;
@@ -469,12 +489,11 @@ pub(super) mod wire {
                 odd: side(2),
                 even: side(1),
             };
-            let said = way.steps.min(2);
-            let unsaid = [(1, way.odd), (2, way.even)]
-                .into_iter()
-                .filter(|(step, _)| *step > said);
-            (way.steps <= STEPS_MAX && unsaid.into_iter().all(|(_, side)| side == Side::Left))
-                .then_some(way)
+
+            // A side that no step uses must have its default, so that each way has one encoding.
+            let odd_is_valid = way.steps >= 1 || way.odd == Side::Left;
+            let even_is_valid = way.steps >= 2 || way.even == Side::Left;
+            (way.steps <= STEPS_MAX && odd_is_valid && even_is_valid).then_some(way)
         }
     }
 }

@@ -11,7 +11,7 @@ use serde::{Deserialize, Deserializer, Serialize, Serializer};
 use super::node::{Inner, Node};
 pub(crate) use super::position::wire::{Written, WrittenPlace};
 use super::{Document, Position};
-use crate::earlier::Positions;
+use crate::legacy::Positions;
 use crate::or_map::wire::MapSeed;
 use crate::{CausalContext, DotStore, Lattice, OrMap};
 
@@ -62,23 +62,24 @@ impl Serialize for Node {
     fn serialize<S: Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
         let none = Inner::default();
         let (fields, items, steps) = self.inner.as_deref().unwrap_or(&none);
-        let full = [
-            !self.marks.is_empty(),
-            !fields.is_empty(),
-            !items.is_empty(),
-            !steps.is_empty(),
-        ];
-        let mut map = serializer.serialize_map(Some(full.iter().filter(|full| **full).count()))?;
-        if full[0] {
+        let has_marks = !self.marks.is_empty();
+        let has_fields = !fields.is_empty();
+        let has_items = !items.is_empty();
+        let has_steps = !steps.is_empty();
+        let parts = [has_marks, has_fields, has_items, has_steps];
+        let len = parts.into_iter().map(usize::from).sum();
+
+        let mut map = serializer.serialize_map(Some(len))?;
+        if has_marks {
             map.serialize_entry(&Part::Is, &self.marks)?;
         }
-        if full[1] {
+        if has_fields {
             map.serialize_entry(&Part::Fields, fields)?;
         }
-        if full[2] {
+        if has_items {
             map.serialize_entry(&Part::Items, &Items(items))?;
         }
-        if full[3] {
+        if has_steps {
             map.serialize_entry(&Part::Steps, steps)?;
         }
         map.end()
@@ -96,8 +97,8 @@ impl<'de> DeserializeSeed<'de> for NodeSeed {
 
     fn deserialize<D: Deserializer<'de>>(self, deserializer: D) -> Result<Node, D::Error> {
         if self.depth > Document::DEPTH_MAX {
-            let problem = format_args!("a document more than {} levels deep", Document::DEPTH_MAX);
-            return Err(D::Error::custom(problem));
+            let message = format_args!("a document more than {} levels deep", Document::DEPTH_MAX);
+            return Err(D::Error::custom(message));
         }
         deserializer.deserialize_map(self)
     }
@@ -118,6 +119,7 @@ impl<'de> Visitor<'de> for NodeSeed {
         let deeper = NodeSeed {
             depth: self.depth + 1,
         };
+
         while let Some(part) = map.next_key::<Part>()? {
             let new = match part {
                 Part::Is => {
@@ -140,6 +142,7 @@ impl<'de> Visitor<'de> for NodeSeed {
                     inner.2.dots()
                 }
             };
+
             if seen.contains(&part) {
                 return Err(A::Error::custom("a part of a node occurs twice"));
             }
@@ -148,9 +151,11 @@ impl<'de> Visitor<'de> for NodeSeed {
                     "a part of a node is empty, or has a change of another part",
                 ));
             }
+
             dots.join(&new);
             seen.push(part);
         }
+
         node.inner = (!DotStore::is_empty(&inner)).then(|| inner.into());
         Ok(node)
     }

@@ -10,7 +10,7 @@
 
 use core::num::NonZeroU64;
 
-/// See the module.
+/// Two sums of hashes of the counters in a set.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub(super) struct Digest(u64, u64);
 

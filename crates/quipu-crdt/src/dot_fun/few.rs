@@ -1,5 +1,5 @@
-//! The form for few values: a sorted list of dots and values. One entry is stored inline, so that the delta
-//! of one change, and a register without siblings, allocate nothing.
+//! The representation for few values: a sorted list of dots and values. One entry is stored inline, so that
+//! the delta of one change, and a register without siblings, allocate nothing.
 
 use core::num::NonZeroU64;
 
@@ -76,7 +76,8 @@ impl<V> Few<V> {
     fn words(&self, is_wanted: impl Fn(Dot) -> bool, visit: &mut dyn FnMut(Word)) {
         for (row, (dot, _)) in (0..).zip(&self.0) {
             if is_wanted(*dot) {
-                let (page, bits) = (page_of(dot.counter), bit_of(dot.counter));
+                let page = page_of(dot.counter);
+                let bits = bit_of(dot.counter);
                 visit(Word {
                     replica: dot.replica,
                     row,
@@ -93,11 +94,13 @@ impl<V> Few<V> {
         let from = self
             .0
             .partition_point(|(dot, _)| *dot < Dot::new(replica, first));
+
         let is_there = |dot: &Dot| dot.replica == replica && page_of(dot.counter) == page;
         let there = self.0[from..].iter().take_while(|(dot, _)| is_there(dot));
         there.fold(0, |bits, (dot, _)| bits | bit_of(dot.counter))
     }
 
+    /// The index of a dot, or the index at which to insert it. A dot after the last one needs no search.
     #[inline]
     fn find(&self, dot: Dot) -> Result<usize, usize> {
         let after = match self.0.last() {

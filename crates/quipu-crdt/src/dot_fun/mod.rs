@@ -1,9 +1,9 @@
 //! The dot store that keeps one value under each live dot.
 //!
-//! *Two forms.* Up to 32 values are a sorted list of dots and values. The first one is stored inline, so that
-//! the delta of one change allocates nothing. More values are stored by replica in **pages** of 64
-//! consecutive counters each: a word with a bit for each live dot, and the values without gaps. Comparisons
-//! ignore the form.
+//! *Two representations.* Up to 32 values are a sorted list of dots and values. The first one is stored
+//! inline, so that the delta of one change allocates nothing. More values are stored by replica in **pages**
+//! of 64 consecutive counters each: a word with a bit for each live dot, and the values without gaps.
+//! Comparisons ignore the representation.
 //!
 //! ```text
 //! alice   page 0: 0111…11   63 values (there is no counter 0)
@@ -59,7 +59,8 @@ use word::Word;
 ///     })
 /// }
 ///
-/// let (mut at_alice, mut at_bob) = (Causal::default(), Causal::default());
+/// let mut at_alice = Causal::default();
+/// let mut at_bob = Causal::default();
 /// let started = write(&mut at_alice, alice, "started")?;
 /// write(&mut at_bob, bob, "ready")?;
 /// at_bob.join(&started);
@@ -80,18 +81,18 @@ use word::Word;
 /// consecutive, 40 bytes if they are far apart.
 #[derive(Clone)]
 pub struct DotFun<V> {
-    form: Form<V>,
+    repr: Repr<V>,
 }
 
 #[derive(Clone)]
-enum Form<V> {
+enum Repr<V> {
     Few(Few<V>),
     Many(Box<Pages<V>>),
 }
 
 /// A store with more than `FEW` dots is converted to pages. It becomes a list again when at most `FEW_AGAIN`
 /// are left. The numbers are far apart, so that a store that grows and shrinks by a few dots does not change
-/// its form each time.
+/// its representation each time.
 const FEW: usize = 32;
 const FEW_AGAIN: usize = 8;
 
@@ -131,7 +132,7 @@ impl<V> DotFun<V> {
     #[inline]
     pub fn of(dot: Dot, value: V) -> Self {
         Self {
-            form: Form::Few(Few::of(dot, value)),
+            repr: Repr::Few(Few::of(dot, value)),
         }
     }
 
@@ -144,18 +145,18 @@ impl<V> DotFun<V> {
     /// The dot and the value, if the store is a list with exactly one entry.
     #[inline]
     pub(crate) fn only(&self) -> Option<&(Dot, V)> {
-        match &self.form {
-            Form::Few(few) => few.entries().first().filter(|_| few.entries().len() == 1),
-            Form::Many(_) => None,
+        match &self.repr {
+            Repr::Few(few) if few.entries().len() == 1 => few.entries().first(),
+            Repr::Few(_) | Repr::Many(_) => None,
         }
     }
 
     /// Replaces all values by this one.
     #[inline]
     pub(crate) fn replace_all(&mut self, dot: Dot, value: V) {
-        match &mut self.form {
-            Form::Few(few) => few.replace_all(dot, value),
-            Form::Many(_) => *self = Self::of(dot, value),
+        match &mut self.repr {
+            Repr::Few(few) => few.replace_all(dot, value),
+            Repr::Many(_) => *self = Self::of(dot, value),
         }
     }
 
@@ -163,24 +164,26 @@ impl<V> DotFun<V> {
     #[inline]
     pub(crate) fn put(&mut self, dot: Dot, value: V) -> u32 {
         // Usually the last value was inserted into the same row. Then no call has to pass the dot in memory.
-        if let Form::Many(pages) = &mut self.form
-            && pages.is_at_hand(dot.replica)
+        if let Repr::Many(pages) = &mut self.repr
+            && pages.is_hinted(dot.replica)
         {
-            return pages.insert_at_hand(dot.counter, value);
+            return pages.insert_hinted(dot.counter, value);
         }
-        self.put_sought(dot, value)
+        self.put_slow(dot, value)
     }
 
-    fn put_sought(&mut self, dot: Dot, value: V) -> u32 {
-        match &mut self.form {
-            Form::Few(few) => match few.insert(dot, value, FEW) {
+    /// The slow path of [`DotFun::put`].
+    fn put_slow(&mut self, dot: Dot, value: V) -> u32 {
+        match &mut self.repr {
+            Repr::Few(few) => match few.insert(dot, value, FEW) {
                 Ok(()) => 0,
                 Err(value) => self.outgrow(dot, value),
             },
-            Form::Many(pages) => pages.insert(dot, value),
+            Repr::Many(pages) => pages.insert(dot, value),
         }
     }
 
+    /// Converts a full list to pages, and inserts the value there.
     #[inline(never)]
     fn outgrow(&mut self, dot: Dot, value: V) -> u32 {
         self.paged().insert(dot, value)
@@ -188,12 +191,12 @@ impl<V> DotFun<V> {
 
     /// The pages. A list is converted to pages first.
     fn paged(&mut self) -> &mut Pages<V> {
-        if let Form::Few(few) = &mut self.form {
-            self.form = Form::Many(Box::new(Pages::from(core::mem::take(few))));
+        if let Repr::Few(few) = &mut self.repr {
+            self.repr = Repr::Many(Box::new(Pages::from(core::mem::take(few))));
         }
-        match &mut self.form {
-            Form::Many(pages) => pages,
-            Form::Few(_) => unreachable!("made pages just now"),
+        match &mut self.repr {
+            Repr::Many(pages) => pages,
+            Repr::Few(_) => unreachable!("made pages just now"),
         }
     }
 
@@ -206,9 +209,9 @@ impl<V> DotFun<V> {
 
     /// Like [`DotFun::remove`], but rows keep their numbers. Call [`DotFun::settle`] after the last removal.
     pub(crate) fn take(&mut self, dot: Dot) -> Option<V> {
-        match &mut self.form {
-            Form::Few(few) => few.remove(dot),
-            Form::Many(pages) => pages
+        match &mut self.repr {
+            Repr::Few(few) => few.remove(dot),
+            Repr::Many(pages) => pages
                 .row_of(dot.replica)
                 .and_then(|row| pages.remove(row, dot.counter)),
         }
@@ -216,7 +219,7 @@ impl<V> DotFun<V> {
 
     /// Converts pages back to a list if few enough dots are left. There are no rows then.
     pub(crate) fn settle(&mut self) {
-        if let Form::Many(pages) = &mut self.form
+        if let Repr::Many(pages) = &mut self.repr
             && pages.len() <= FEW_AGAIN
         {
             let mut few = Few::default();
@@ -225,28 +228,27 @@ impl<V> DotFun<V> {
                 .flat_map(|(row, values)| values.iter().map(move |(dot, _)| (row, dot)))
                 .collect();
             for (row, dot) in dots {
-                pages
-                    .remove(row, dot.counter)
-                    .into_iter()
-                    .for_each(|value| few.push(dot, value));
+                if let Some(value) = pages.remove(row, dot.counter) {
+                    few.push(dot, value);
+                }
             }
-            self.form = Form::Few(few);
+            self.repr = Repr::Few(few);
         }
     }
 
     /// The value under a dot, if it is alive.
     pub fn get(&self, dot: Dot) -> Option<&V> {
-        match &self.form {
-            Form::Few(few) => few.get(dot),
-            Form::Many(pages) => pages.get(pages.row_of(dot.replica)?, dot.counter),
+        match &self.repr {
+            Repr::Few(few) => few.get(dot),
+            Repr::Many(pages) => pages.get(pages.row_of(dot.replica)?, dot.counter),
         }
     }
 
     /// The number of live dots.
     pub fn len(&self) -> usize {
-        match &self.form {
-            Form::Few(few) => few.entries().len(),
-            Form::Many(pages) => pages.len(),
+        match &self.repr {
+            Repr::Few(few) => few.entries().len(),
+            Repr::Many(pages) => pages.len(),
         }
     }
 
@@ -262,10 +264,12 @@ impl<V> DotFun<V> {
 
     /// Like [`DotFun::iter`], with the rows.
     pub(crate) fn entries(&self) -> impl Iterator<Item = Entry<'_, V>> + '_ {
-        let (few, many) = match &self.form {
-            Form::Few(few) => (few.entries(), None),
-            Form::Many(pages) => (&[][..], Some(pages)),
+        let (few, many) = match &self.repr {
+            Repr::Few(few) => (few.entries(), None),
+            Repr::Many(pages) => (&[][..], Some(pages)),
         };
+
+        // One of the two sources is empty. Chaining them gives both cases one iterator type.
         let few = few.iter().map(|(dot, value)| Entry {
             dot: *dot,
             row: 0,
@@ -286,47 +290,48 @@ impl<V> DotFun<V> {
 
     /// The pages, if there are any.
     pub(crate) fn rows(&self) -> Option<Rows<'_, V>> {
-        match &self.form {
-            Form::Few(_) => None,
-            Form::Many(pages) => Some(Rows(pages)),
+        match &self.repr {
+            Repr::Few(_) => None,
+            Repr::Many(pages) => Some(Rows(pages)),
         }
     }
 
     /// The value of a dot of this word.
     fn found(&self, word: Word, dot: Dot) -> Option<&V> {
-        match &self.form {
-            Form::Few(few) => few.entries().get(word.row as usize).map(|(_, value)| value),
-            Form::Many(pages) => pages.get(word.row, dot.counter),
+        match &self.repr {
+            Repr::Few(few) => few.entries().get(word.row as usize).map(|(_, value)| value),
+            Repr::Many(pages) => pages.get(word.row, dot.counter),
         }
     }
 
     /// Calls `visit` with the live dots that are in `context`, ascending.
     fn words_within(&self, context: &CausalContext, visit: &mut dyn FnMut(Word)) {
-        match &self.form {
-            Form::Few(few) => few.words_within(context, visit),
-            Form::Many(pages) => pages.words_within(context, visit),
+        match &self.repr {
+            Repr::Few(few) => few.words_within(context, visit),
+            Repr::Many(pages) => pages.words_within(context, visit),
         }
     }
 
     /// Calls `visit` with the live dots that are not in `context`, ascending.
     fn words_outside(&self, context: &CausalContext, visit: &mut dyn FnMut(Word)) {
-        match &self.form {
-            Form::Few(few) => few.words_outside(context, visit),
-            Form::Many(pages) => pages.words_outside(context, visit),
+        match &self.repr {
+            Repr::Few(few) => few.words_outside(context, visit),
+            Repr::Many(pages) => pages.words_outside(context, visit),
         }
     }
 
+    /// The live dots of a replica on a page, as bits.
     fn live(&self, replica: ReplicaId, page: u64) -> u64 {
-        match &self.form {
-            Form::Few(few) => few.live(replica, page),
-            Form::Many(pages) => pages.live(replica, page),
+        match &self.repr {
+            Repr::Few(few) => few.live(replica, page),
+            Repr::Many(pages) => pages.live(replica, page),
         }
     }
 
     /// True only if the same dots are alive. Compares at most one digest for each replica.
     fn has_dots_of(&self, other: &Self) -> bool {
-        match (&self.form, &other.form) {
-            (Form::Many(pages), Form::Many(others)) => pages.has_dots_of(others),
+        match (&self.repr, &other.repr) {
+            (Repr::Many(pages), Repr::Many(others)) => pages.has_dots_of(others),
             _ => false,
         }
     }
@@ -343,9 +348,9 @@ impl<V: Clone> DotFun<V> {
     ) {
         self.join_watched(ours, other, theirs, |_, step| match step {
             Step::Leaving(leaving) => {
-                leaving
-                    .entries()
-                    .for_each(|entry| report(Change::Removed(entry.dot, entry.value.clone())));
+                for entry in leaving.entries() {
+                    report(Change::Removed(entry.dot, entry.value.clone()));
+                }
             }
             Step::Arrived(entry) => report(Change::Added(entry.dot, entry.value)),
         });
@@ -359,9 +364,12 @@ impl<V: Clone> DotFun<V> {
         theirs: &CausalContext,
         mut watch: impl FnMut(&Self, Step<'_, V>),
     ) {
+        // Equal states are recognised by their digests, without visiting a dot.
         if self.has_dots_of(other) && ours == theirs {
             return;
         }
+
+        // Remove the dots that the other side has seen and no longer holds.
         let gone = self.words_gone(other, theirs);
         if !gone.is_empty() {
             watch(
@@ -372,12 +380,14 @@ impl<V: Clone> DotFun<V> {
                 }),
             );
         }
-        // Starts at the end, so that few entries are moved.
+        // Start at the end, so that few entries are moved.
         for word in gone.into_iter().rev() {
-            word.dots()
-                .rev()
-                .for_each(|dot| drop(self.take_found(word, dot)));
+            for dot in word.dots().rev() {
+                self.take_found(word, dot);
+            }
         }
+
+        // Add the dots that were never seen here.
         other.words_outside(ours, &mut |word| {
             for dot in word.dots() {
                 if let Some(value) = other.found(word, dot) {
@@ -386,6 +396,7 @@ impl<V: Clone> DotFun<V> {
                 }
             }
         });
+
         self.settle();
     }
 
@@ -401,10 +412,11 @@ impl<V: Clone> DotFun<V> {
         gone
     }
 
+    /// Removes a dot of this word, and returns its value.
     fn take_found(&mut self, word: Word, dot: Dot) -> Option<V> {
-        match &mut self.form {
-            Form::Few(few) => few.remove(dot),
-            Form::Many(pages) => pages.remove(word.row, dot.counter),
+        match &mut self.repr {
+            Repr::Few(few) => few.remove(dot),
+            Repr::Many(pages) => pages.remove(word.row, dot.counter),
         }
     }
 }
@@ -482,9 +494,9 @@ impl<V: Clone + PartialEq> DotStore for DotFun<V> {
         let mut unknown = Self::default();
         self.words_outside(context, &mut |word| {
             for dot in word.dots() {
-                self.found(word, dot)
-                    .into_iter()
-                    .for_each(|value| unknown.insert(dot, value.clone()));
+                if let Some(value) = self.found(word, dot) {
+                    unknown.insert(dot, value.clone());
+                }
             }
         });
         unknown
@@ -495,15 +507,15 @@ impl<V> Default for DotFun<V> {
     #[inline]
     fn default() -> Self {
         Self {
-            form: Form::Few(Few::default()),
+            repr: Repr::Few(Few::default()),
         }
     }
 }
 
 impl<V: PartialEq> PartialEq for DotFun<V> {
     fn eq(&self, other: &Self) -> bool {
-        match (&self.form, &other.form) {
-            (Form::Many(pages), Form::Many(others)) => pages == others,
+        match (&self.repr, &other.repr) {
+            (Repr::Many(pages), Repr::Many(others)) => pages == others,
             _ => self.len() == other.len() && self.iter().eq(other.iter()),
         }
     }

@@ -1,4 +1,4 @@
-//! The form for many values: a [`Row`] of pages for each replica.
+//! The representation for many values: a [`Row`] of pages for each replica.
 //!
 //! Rows are numbered in the order in which they appear and keep their numbers, so that an index can refer to
 //! an entry by row and counter.
@@ -11,7 +11,7 @@ use super::row::Row;
 use super::word::Word;
 use crate::{CausalContext, Dot, ReplicaId};
 
-/// See the module.
+/// The live dots and values of all replicas.
 #[derive(Clone)]
 pub(super) struct Pages<V> {
     rows: Vec<Row<V>>,
@@ -41,7 +41,7 @@ impl<V> Pages<V> {
 
     /// True if the row that was written last is this replica's.
     #[inline]
-    pub(super) fn is_at_hand(&self, replica: ReplicaId) -> bool {
+    pub(super) fn is_hinted(&self, replica: ReplicaId) -> bool {
         self.rows
             .get(self.hint as usize)
             .is_some_and(|row| row.replica == replica)
@@ -49,7 +49,7 @@ impl<V> Pages<V> {
 
     /// Like [`Pages::insert`], for the row that was written last.
     #[inline]
-    pub(super) fn insert_at_hand(&mut self, counter: NonZeroU64, value: V) -> u32 {
+    pub(super) fn insert_hinted(&mut self, counter: NonZeroU64, value: V) -> u32 {
         self.len += usize::from(self.rows[self.hint as usize].insert(counter, value));
         self.hint
     }
@@ -89,9 +89,11 @@ impl<V> Pages<V> {
     pub(super) fn words_within(&self, context: &CausalContext, visit: &mut dyn FnMut(Word)) {
         let mut visit_row = |(number, row): (u32, &Row<V>), seen| {
             row.within(seen, |page, bits| {
-                show(row.replica, number, page, bits, visit)
+                visit_word(row.replica, number, page, bits, visit);
             });
         };
+
+        // Iterate over the side with fewer replicas, and look each one up on the other side.
         if self.sorted.len() <= context.rows().len() {
             for (number, row) in self.rows() {
                 if let Some(seen) = context.seen_of(row.replica) {
@@ -113,7 +115,7 @@ impl<V> Pages<V> {
         for (number, row) in self.rows() {
             let seen = context.seen_of(row.replica).unwrap_or(&nothing);
             row.outside(seen, |page, bits| {
-                show(row.replica, number, page, bits, visit)
+                visit_word(row.replica, number, page, bits, visit);
             });
         }
     }
@@ -139,9 +141,13 @@ impl<V> Pages<V> {
     ) -> Option<impl Iterator<Item = (&'a Row<V>, &'a Row<V>)>> {
         let rows = || self.rows().map(|(_, row)| row);
         let others = || other.rows().map(|(_, row)| row);
-        (rows().count() == others().count()).then(|| rows().zip(others()))
+        if rows().count() != others().count() {
+            return None;
+        }
+        Some(rows().zip(others()))
     }
 
+    /// The number of a replica's row, or the index in `sorted` at which a new row belongs.
     #[inline]
     fn find(&self, replica: ReplicaId) -> Result<u32, usize> {
         match self.rows.get(self.hint as usize) {
@@ -166,8 +172,9 @@ impl<V> Pages<V> {
     }
 }
 
+/// Calls `visit` with a word, unless it has no dots.
 #[inline]
-fn show(replica: ReplicaId, row: u32, page: u64, bits: u64, visit: &mut dyn FnMut(Word)) {
+fn visit_word(replica: ReplicaId, row: u32, page: u64, bits: u64, visit: &mut dyn FnMut(Word)) {
     if bits != 0 {
         visit(Word {
             replica,

@@ -13,7 +13,7 @@ use super::word::{bit_of, counters_of, page_of};
 use crate::ranges::{Ranges, bits_between};
 use crate::{Dot, ReplicaId};
 
-/// See the module.
+/// The pages of one replica.
 #[derive(Clone)]
 pub(super) struct Row<V> {
     pub(super) replica: ReplicaId,
@@ -26,7 +26,9 @@ pub(super) struct Row<V> {
 
 #[derive(Clone)]
 struct Page<V> {
+    /// The page holds the counters from 64 * `number` on.
     number: u64,
+    /// One bit for each live counter.
     live: u64,
     /// The values of the live dots, in the order of the dots.
     values: SmallVec<[V; 1]>,
@@ -44,7 +46,8 @@ impl<V> Row<V> {
 
     /// Inserts or replaces a value. Returns true if the dot is new here.
     pub(super) fn insert(&mut self, counter: NonZeroU64, value: V) -> bool {
-        let (number, bit) = (page_of(counter), bit_of(counter));
+        let number = page_of(counter);
+        let bit = bit_of(counter);
         let at = match self.find(number) {
             Ok(at) => at,
             Err(at) => {
@@ -60,12 +63,14 @@ impl<V> Row<V> {
                 at
             }
         };
+
         let page = &mut self.pages[at];
         if page.live & bit != 0 {
             let rank = page.rank(bit);
             page.values[rank] = value;
             return false;
         }
+
         self.vacant -= usize::from(page.live == 0);
         page.insert(bit, value);
         self.digest.insert(counter);
@@ -76,6 +81,7 @@ impl<V> Row<V> {
         let at = self.find(page_of(counter)).ok()?;
         let value = self.pages[at].remove(bit_of(counter))?;
         self.digest.remove(counter);
+
         if self.pages[at].live == 0 {
             self.vacant += 1;
             if self.vacant * 2 > self.pages.len() {
@@ -127,9 +133,11 @@ impl<V> Row<V> {
     /// Calls `visit` with the live dots that are in `seen`, page by page. A page may be visited in parts.
     #[inline]
     pub(super) fn within(&self, seen: &Ranges, mut visit: impl FnMut(u64, u64)) {
+        // Iterate over the pages or the ranges, whichever are fewer.
         if self.pages.len() <= seen.count() {
             return self.masked(seen, |page, mask| visit(page.number, page.live & mask));
         }
+
         for (first, last) in seen.ranges() {
             let (Ok(from) | Err(from)) = self.find(first / 64);
             for page in self.pages[from..]
@@ -151,6 +159,7 @@ impl<V> Row<V> {
         self.masked(seen, |page, mask| visit(page.number, page.live & !mask));
     }
 
+    /// Calls `visit` with each page, and the counters of that page that are in `seen`, as bits.
     fn masked(&self, seen: &Ranges, mut visit: impl FnMut(&Page<V>, u64)) {
         self.pages
             .iter()
@@ -168,7 +177,7 @@ impl<V> Row<V> {
         let Some(first) = self.pages.first() else {
             return Err(0);
         };
-        // If no page is missing, the page is at this index. It is never behind it.
+        // If no page is missing, the page is at this index. It is never after it.
         let guess = usize::try_from(number.wrapping_sub(first.number)).unwrap_or(usize::MAX);
         match self.pages.get(guess) {
             Some(page) if page.number == number => Ok(guess),
@@ -219,6 +228,7 @@ impl<V> Page<V> {
             let room = (self.values.len() * 3).min(64 - self.values.len());
             self.values.reserve_exact(room);
         }
+
         if self.live < bit {
             self.values.push(value);
         } else {

@@ -13,9 +13,9 @@ use serde::de::{DeserializeSeed, Error, MapAccess, SeqAccess, Visitor};
 use serde::ser::{SerializeMap, SerializeSeq};
 use serde::{Deserialize, Deserializer, Serialize, Serializer};
 
-use super::{DotFun, Form};
-use crate::earlier::DotOrRow;
-use crate::forms::{self, Number, next_replica};
+use super::{DotFun, Repr};
+use crate::encoding::{self, Number, next_replica};
+use crate::legacy::DotOrRow;
 use crate::{Dot, ReplicaId};
 
 impl<V: Serialize> Serialize for DotFun<V> {
@@ -25,8 +25,9 @@ impl<V: Serialize> Serialize for DotFun<V> {
         if serializer.is_human_readable() {
             return serializer.collect_seq(self.iter());
         }
-        match &self.form {
-            Form::Few(few) => {
+
+        match &self.repr {
+            Repr::Few(few) => {
                 let rows = few
                     .entries()
                     .chunk_by(|(a, _), (b, _)| a.replica == b.replica)
@@ -42,7 +43,7 @@ impl<V: Serialize> Serialize for DotFun<V> {
                     });
                 collect(serializer, rows)
             }
-            Form::Many(pages) => {
+            Repr::Many(pages) => {
                 let rows = pages.rows().map(|(_, row)| {
                     let entries = row.iter();
                     (
@@ -92,7 +93,7 @@ impl<'a, V: Serialize + 'a, I: Iterator<Item = (Dot, &'a V)> + Clone> Serialize 
 impl<'de, V: Deserialize<'de>> Deserialize<'de> for DotFun<V> {
     /// Rejects dots out of order, and replicas without any.
     fn deserialize<D: Deserializer<'de>>(deserializer: D) -> Result<Self, D::Error> {
-        forms::read(deserializer, ValuesVisitor(PhantomData), D::deserialize_map)
+        encoding::read(deserializer, ValuesVisitor(PhantomData), D::deserialize_map)
     }
 }
 
@@ -105,7 +106,7 @@ impl<'de, V: Deserialize<'de>> Visitor<'de> for ValuesVisitor<V> {
         f.write_str("dots and their values in the order of dots, or replicas in order, each with its entries")
     }
 
-    /// The readable form.
+    /// The readable encoding.
     fn visit_seq<A: SeqAccess<'de>>(self, mut seq: A) -> Result<DotFun<V>, A::Error> {
         let mut values = DotFun::default();
         let mut last = None;
@@ -118,7 +119,7 @@ impl<'de, V: Deserialize<'de>> Visitor<'de> for ValuesVisitor<V> {
         Ok(values)
     }
 
-    /// The compact form.
+    /// The compact encoding.
     fn visit_map<A: MapAccess<'de>>(self, mut map: A) -> Result<DotFun<V>, A::Error> {
         let mut values = DotFun::default();
         let mut last = None;
@@ -164,11 +165,13 @@ impl<'de, V: Deserialize<'de>> Visitor<'de> for EntrySeed<'_, V> {
                 Dot::new(replica, NonZeroU64::MAX),
             ),
         };
+
         if last.is_some_and(|last| last >= first) {
             return Err(A::Error::custom(format_args!(
                 "{first} is out of order or duplicated"
             )));
         }
+
         if first == dot {
             values.insert(dot, seq.next_element()?.ok_or_else(|| missing(1))?);
         } else {
@@ -208,12 +211,13 @@ impl<'de, V: Deserialize<'de>> Visitor<'de> for EntriesSeed<'_, V> {
         while let Some((Number(skipped), value)) = seq.next_element::<(Number<u64>, V)>()? {
             let counter = last
                 .checked_add(1)
-                .and_then(|next| next.checked_add(skipped));
-            let counter = counter.and_then(NonZeroU64::new);
-            let counter = counter.ok_or_else(|| A::Error::custom("a counter beyond 2^64 - 1"))?;
+                .and_then(|next| next.checked_add(skipped))
+                .and_then(NonZeroU64::new)
+                .ok_or_else(|| A::Error::custom("a counter beyond 2^64 - 1"))?;
             self.values.insert(Dot::new(self.replica, counter), value);
             last = counter.get();
         }
+
         if last == 0 {
             Err(A::Error::invalid_length(0, &self))
         } else {

@@ -31,6 +31,7 @@ pub(super) fn ranges_of(page: u64, mut bits: u64) -> impl Iterator<Item = (u64, 
         let start = bits.trailing_zeros();
         let length = bits.checked_shr(start)?.trailing_ones();
         bits &= u64::MAX.checked_shl(start + length).unwrap_or(0);
+
         let first = page * 64 + u64::from(start);
         // Never computes the counter after the last one, which may exceed 2^64 - 1.
         Some((first, first + u64::from(length - 1)))
@@ -63,7 +64,11 @@ impl Iterator for Bits {
 
     #[inline]
     fn next(&mut self) -> Option<u32> {
-        let lowest = (self.0 != 0).then(|| self.0.trailing_zeros())?;
+        if self.0 == 0 {
+            return None;
+        }
+
+        let lowest = self.0.trailing_zeros();
         self.0 &= self.0 - 1;
         Some(lowest)
     }

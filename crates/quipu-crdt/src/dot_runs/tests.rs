@@ -72,7 +72,7 @@ fn changed(rng: &mut Rng) -> (DotRuns<u8>, Model) {
             }
             #[cfg(feature = "serde")]
             1 if dots_of(span).any(|dot| model.contains_key(&dot)) => {
-                assert!(!index.insert_new(span, key))
+                assert!(!index.insert_new(span, key));
             }
             #[cfg(feature = "serde")]
             1 => {

@@ -57,10 +57,11 @@ const COMPARED_ORDERS_MAX: usize = 256;
 
 /// Decodes a state of the class that the bytes name.
 pub(super) fn decode(bytes: &[u8]) -> Result<Box<dyn Erased>, AnyError> {
-    let decoded = DECODERS.iter().find_map(|decode| decode(bytes));
-    Ok(decoded.ok_or(AnyError::Unsupported {
-        kind: bytes.get(1).copied().unwrap_or_default(),
-    })??)
+    let Some(decoded) = DECODERS.iter().find_map(|decode| decode(bytes)) else {
+        let kind = bytes.get(1).copied().unwrap_or_default();
+        return Err(AnyError::Unsupported { kind });
+    };
+    Ok(decoded?)
 }
 
 /// A class that is one type of this crate.
@@ -115,8 +116,10 @@ impl Sum {
     const HEAD: [u8; 2] = [VERSION, Kind::AmountCounter as u8];
 
     fn decode(bytes: &[u8]) -> Option<Result<Box<dyn Erased>, DecodeError>> {
-        let decoded = bytes.starts_with(&Self::HEAD).then(|| Self::read(bytes))?;
-        Some(decoded.map(|(unit, minor)| Typed::erased(Self(unit), minor)))
+        if !bytes.starts_with(&Self::HEAD) {
+            return None;
+        }
+        Some(Self::read(bytes).map(|(unit, minor)| Typed::erased(Self(unit), minor)))
     }
 
     fn read(bytes: &[u8]) -> Result<(Currency, PnCounter), DecodeError> {
@@ -159,13 +162,13 @@ impl Codec for Sum {
     }
 
     fn value(&self, minor: &PnCounter, _: u64) -> Json {
-        let (sum, decimals) = (minor.value(), usize::from(self.0.1));
+        let sum = minor.value();
+        let decimals = usize::from(self.0.1);
         let digits = format!("{:0>width$}", sum.unsigned_abs(), width = decimals + 1);
         let (whole, fraction) = digits.split_at(digits.len() - decimals);
-        let (sign, point) = (
-            if sum < 0 { "-" } else { "" },
-            if decimals > 0 { "." } else { "" },
-        );
+
+        let sign = if sum < 0 { "-" } else { "" };
+        let point = if decimals > 0 { "." } else { "" };
         record([
             ("amount", format!("{sign}{whole}{point}{fraction}").into()),
             ("unit", self.0.0.clone().into()),
@@ -173,6 +176,7 @@ impl Codec for Sum {
     }
 }
 
+/// The plain value of a cart: its lines and its open orders.
 fn cart(cart: &Cart<String>) -> Json {
     let line = |product: &str, quantity: u128, notes: Json| {
         record([
@@ -181,6 +185,7 @@ fn cart(cart: &Cart<String>) -> Json {
             ("notes", notes),
         ])
     };
+
     let orders: Vec<(Dot, &Order<String>)> = cart.orders().collect();
     let order = |&(id, order): &(Dot, &Order<String>)| {
         let lines = order.lines().iter();
@@ -206,6 +211,7 @@ fn cart(cart: &Cart<String>) -> Json {
             ("overlaps", overlaps),
         ])
     };
+
     let lines = cart.lines();
     let lines = lines
         .map(|(product, quantity)| line(product, quantity, Json::from_iter(cart.notes(product))));

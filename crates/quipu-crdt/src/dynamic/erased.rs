@@ -27,7 +27,7 @@ pub(super) trait Erased: Any + Send + Sync {
     fn equals(&self, other: &dyn Erased) -> bool;
     fn is_bottom(&self) -> bool;
     fn has_gaps(&self) -> bool;
-    /// Returns whether `other` had news.
+    /// Returns whether `other` had changes that this state lacked.
     fn join(&mut self, other: &dyn Erased) -> bool;
     fn difference(&self, other: &dyn Erased) -> Box<dyn Erased>;
     fn encode(&self) -> Vec<u8>;
@@ -67,6 +67,7 @@ impl<C: Codec> Typed<C> {
         Self::erased(self.codec.clone(), state)
     }
 
+    /// The state of `other`, if it has the same class.
     fn state_of<'a>(&self, other: &'a dyn Erased) -> Option<&'a C::State> {
         let typed = (other as &dyn Any).downcast_ref::<Self>()?;
         (other.class() == self.codec.class()).then_some(&typed.state)
@@ -99,10 +100,13 @@ impl<C: Codec> Erased for Typed<C> {
     }
 
     fn join(&mut self, other: &dyn Erased) -> bool {
-        let news = self
-            .state_of(other)
-            .filter(|other| !self.state.includes(other));
-        news.map(|other| self.state.join(other)).is_some()
+        match self.state_of(other) {
+            Some(other) if !self.state.includes(other) => {
+                self.state.join(other);
+                true
+            }
+            _ => false,
+        }
     }
 
     fn difference(&self, other: &dyn Erased) -> Box<dyn Erased> {
@@ -140,7 +144,7 @@ impl<C: Codec> Erased for Typed<C> {
 }
 
 impl Class<'_> {
-    /// The class in words, for error messages.
+    /// A description of the class, for error messages.
     pub(super) fn label(self) -> String {
         match self.unit {
             Some((code, decimals)) => format!("{} in {code:?} with {decimals} decimals", self.name),

@@ -52,7 +52,7 @@ enum Shape {
 pub enum AnyError {
     /// The bytes are malformed.
     Decode(DecodeError),
-    /// The bytes are no state of a class of the npm package.
+    /// The bytes are not a state of a class of the npm package.
     Unsupported {
         /// The number of their outermost [`Kind`].
         kind: u8,
@@ -77,6 +77,7 @@ impl AnyState {
         if !bytes.starts_with(&[VERSION, Kind::Named as u8]) {
             return Ok(Self(Shape::Single(classes::decode(bytes)?)));
         }
+
         let mut parts = BTreeMap::new();
         for (name, bytes) in Named::decode(bytes)?.iter() {
             let part = classes::decode(bytes)?;
@@ -87,7 +88,7 @@ impl AnyState {
         Ok(Self(Shape::Named(parts)))
     }
 
-    /// Merges a state of the same type, and returns whether it had news.
+    /// Merges a state of the same type, and returns whether this state changed.
     ///
     /// # Errors
     /// Those of [`AnyState::check`]; then nothing is changed.
@@ -137,7 +138,8 @@ impl AnyState {
     /// [`AnyError::Mismatch`] if the states, or two parts of the same name, have different types or units.
     pub fn check(&self, other: &Self) -> Result<(), AnyError> {
         let same = |part: Option<&String>, ours: &dyn Erased, theirs: &dyn Erased| {
-            let (expected, found) = (ours.class(), theirs.class());
+            let expected = ours.class();
+            let found = theirs.class();
             if expected == found {
                 return Ok(());
             }
@@ -147,6 +149,7 @@ impl AnyState {
                 found: found.label(),
             })
         };
+
         match (&self.0, &other.0) {
             (Shape::Single(ours), Shape::Single(theirs)) => same(None, &**ours, &**theirs),
             (Shape::Named(ours), Shape::Named(theirs)) => {
@@ -156,7 +159,8 @@ impl AnyState {
                 })
             }
             _ => {
-                let (expected, found) = (self.type_name().into(), other.type_name().into());
+                let expected = self.type_name().into();
+                let found = other.type_name().into();
                 Err(AnyError::Mismatch {
                     part: None,
                     expected,
@@ -170,14 +174,23 @@ impl AnyState {
     ///
     /// # Errors
     /// Those of [`AnyState::check`].
-    pub fn news(&self, other: &Self) -> Result<Option<Self>, AnyError> {
+    pub fn delta_from(&self, other: &Self) -> Result<Option<Self>, AnyError> {
         self.check(other)?;
-        let news = other.map(|name, theirs| {
-            Ok(self
-                .part(name)
-                .map_or_else(|| theirs.boxed(), |ours| theirs.difference(ours)))
+
+        let delta = other.map(|name, theirs| match self.part(name) {
+            Some(ours) => Ok(theirs.difference(ours)),
+            None => Ok(theirs.boxed()),
         })?;
-        Ok((!news.is_bottom()).then_some(news))
+        Ok((!delta.is_bottom()).then_some(delta))
+    }
+
+    /// The older name of [`AnyState::delta_from`].
+    ///
+    /// # Errors
+    /// Those of [`AnyState::check`].
+    #[inline]
+    pub fn news(&self, other: &Self) -> Result<Option<Self>, AnyError> {
+        self.delta_from(other)
     }
 
     /// The number of visible characters that a join of `delta` would delete, or `None` if the delta changes anything
@@ -189,6 +202,7 @@ impl AnyState {
                 Some(ours.as_text()?.characters_deleted_by(theirs))
             })
         };
+
         match (&self.0, &delta.0) {
             (Shape::Single(_), Shape::Single(theirs)) => deleted("", &**theirs),
             (Shape::Named(_), Shape::Named(theirs)) => {
@@ -203,7 +217,7 @@ impl AnyState {
     /// The changes that a peer with this encoded version lacks. Empty bytes stand for a peer that has nothing.
     ///
     /// # Errors
-    /// [`AnyError::Decode`] if the bytes are no version of this type.
+    /// [`AnyError::Decode`] if the bytes are not a version of this type.
     pub fn since(&self, version: &[u8]) -> Result<Self, AnyError> {
         match &self.0 {
             _ if version.is_empty() => Ok(self.clone()),
@@ -302,6 +316,7 @@ impl AnyState {
             Shape::Single(state) => return Ok(Self(Shape::Single(transform("", &**state)?))),
             Shape::Named(parts) => parts,
         };
+
         let mut results = BTreeMap::new();
         for (name, part) in parts {
             let result = transform(name, &**part)?;
@@ -324,6 +339,7 @@ impl AnyState {
     }
 }
 
+/// Merges two states of any classes: see [`AnyState::merge`].
 fn merge(ours: &mut Box<dyn Erased>, theirs: &dyn Erased) -> bool {
     match ours.class().cmp(&theirs.class()) {
         Ordering::Equal => ours.join(theirs),

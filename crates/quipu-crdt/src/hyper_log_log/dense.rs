@@ -46,24 +46,25 @@ impl<const PRECISION: u8> Dense<PRECISION> {
 
     pub(super) fn of(list: &Sparse<PRECISION>) -> Self {
         let mut all = Self::new();
-        list.iter().for_each(|entry| _ = all.raise(entry));
+        for entry in list.iter() {
+            all.raise(entry);
+        }
         all
     }
 
     /// Raises one register. Returns true if it was lower.
     #[inline(never)]
     pub(super) fn raise(&mut self, entry: Entry) -> bool {
-        let (block, lane) = (
-            &mut self.blocks[(entry.index() / LANES) as usize],
-            entry.index() % LANES,
-        );
+        let block = &mut self.blocks[(entry.index() / LANES) as usize];
+        let lane = entry.index() % LANES;
         let before = read(block, lane);
         if entry.rank() <= before {
             return false;
         }
+
         self.harmonic.raise(before, entry.rank());
         let rank = u64::from(entry.rank());
-        let (half, lower, upper) = place(lane);
+        let (half, lower, upper) = locate(lane);
         block[half] = block[half] & !(0xf << lower) | (rank & 0xf) << lower;
         block[2] = block[2] & !(0x3 << upper) | (rank >> 4) << upper;
         true
@@ -84,9 +85,11 @@ impl<const PRECISION: u8> Dense<PRECISION> {
     #[inline]
     pub(super) fn has(&self, hash: u64) -> bool {
         let index = (hash >> (64 - PRECISION)) as u32;
-        let (block, lane) = (&self.blocks[(index / LANES) as usize], index % LANES);
+        let block = &self.blocks[(index / LANES) as usize];
+        let lane = index % LANES;
+
         let covers = |register: u8| hash << PRECISION >> (63 - register) > 1;
-        let (half, lower, _) = place(lane);
+        let (half, lower, _) = locate(lane);
         covers(six_bits(block[half] >> lower, 0)) || covers(read(block, lane))
     }
 
@@ -97,12 +100,15 @@ impl<const PRECISION: u8> Dense<PRECISION> {
     pub(super) fn join(&mut self, other: &Self) {
         let mut raised = 0;
         for (ours, theirs) in self.blocks.iter_mut().zip(&other.blocks) {
-            let (first, second) = (higher(theirs, ours, 0), higher(theirs, ours, 1));
+            // Masks of the registers that are higher on the other side. Their bits are copied.
+            let first = higher(theirs, ours, 0);
+            let second = higher(theirs, ours, 1);
             ours[0] ^= (ours[0] ^ theirs[0]) & first;
             ours[1] ^= (ours[1] ^ theirs[1]) & second;
             ours[2] ^= (ours[2] ^ theirs[2]) & (first & LOWEST_TWO | second & !LOWEST_TWO);
             raised |= first | second;
         }
+
         if raised != 0 {
             self.harmonic = self.count();
         }
@@ -130,10 +136,14 @@ impl<const PRECISION: u8> Dense<PRECISION> {
 
     /// Computes the sums over all registers, eight at a time, each in a byte.
     fn count(&self) -> Harmonic<PRECISION> {
-        let (mut sum, mut above_zero, mut full) = (0, 0, 0);
+        let mut sum = 0;
+        let mut above_zero = 0;
+        let mut full = 0;
+
         // With at most 63 blocks of four words, the counts in each byte do not overflow.
         for blocks in self.blocks.chunks(63) {
-            let (mut above_zero_by_byte, mut below_full_by_byte) = (0, 0);
+            let mut above_zero_by_byte = 0;
+            let mut below_full_by_byte = 0;
             for word in blocks.iter().flat_map(bytes) {
                 sum += sum_of_terms::<PRECISION>(word);
                 above_zero_by_byte += ones_above_zero(word);
@@ -144,6 +154,7 @@ impl<const PRECISION: u8> Dense<PRECISION> {
             full += u32::try_from(blocks.len()).expect("at most 63") * LANES
                 - sum_of_bytes(below_full_by_byte);
         }
+
         Harmonic::of(sum, above_zero, full)
     }
 }
@@ -204,14 +215,15 @@ fn sum_of_bytes(word: u64) -> u32 {
 /// The location of a register: the word with its lower bits, their offset, and the offset of its upper bits
 /// in the third word.
 #[inline]
-fn place(lane: u32) -> (usize, u32, u32) {
-    let (half, group) = (lane / HALF, 4 * (lane % HALF));
+fn locate(lane: u32) -> (usize, u32, u32) {
+    let half = lane / HALF;
+    let group = 4 * (lane % HALF);
     (half as usize, group, group + 2 * half)
 }
 
 #[inline]
 fn read(block: &Block, lane: u32) -> u8 {
-    let (half, lower, upper) = place(lane);
+    let (half, lower, upper) = locate(lane);
     six_bits(block[half] >> lower, block[2] >> upper)
 }
 
@@ -225,13 +237,16 @@ fn six_bits(lower: u64, upper: u64) -> u8 {
 #[inline]
 fn higher(a: &Block, b: &Block, half: usize) -> u64 {
     let upper = |block: &Block| block[2] >> (2 * half) & LOWEST_TWO;
-    let (a_upper, b_upper) = (upper(a), upper(b));
+    let a_upper = upper(a);
+    let b_upper = upper(b);
     // The bit that is set above the minuend survives if nothing was borrowed.
     let at_least = ((a_upper | THIRD) - b_upper) & THIRD;
     let at_most = ((b_upper | THIRD) - a_upper) & THIRD;
-    let (above, same) = (at_least & !at_most, at_least & at_most);
+    let above = at_least & !at_most;
+    let same = at_least & at_most;
 
-    let (a, b) = (a[half], b[half]);
+    let a = a[half];
+    let b = b[half];
     // Compares the lower three of the four bits in the same way. The highest bit decides if it differs.
     let not_below = (b | HIGHEST) - (a & LOWEST_THREE);
     let lower_above = (a & !b | !(a ^ b) & !not_below) & HIGHEST;

@@ -85,7 +85,9 @@ fn sigma(x: f64) -> f64 {
     if x >= 1.0 {
         return f64::INFINITY;
     }
-    let (mut power, mut weight, mut sum) = (x, 1.0, x);
+    let mut power = x;
+    let mut weight = 1.0;
+    let mut sum = x;
     loop {
         power *= power;
         let before = sum;
@@ -102,7 +104,9 @@ fn tau(x: f64) -> f64 {
     if x <= 0.0 || x >= 1.0 {
         return 0.0;
     }
-    let (mut root, mut weight, mut sum) = (x, 1.0, 1.0 - x);
+    let mut root = x;
+    let mut weight = 1.0;
+    let mut sum = 1.0 - x;
     loop {
         root = libm::sqrt(root);
         let before = sum;

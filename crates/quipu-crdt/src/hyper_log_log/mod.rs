@@ -36,7 +36,8 @@ use crate::Lattice;
 /// ```
 /// use quipu_crdt::{HyperLogLog, Lattice};
 ///
-/// let (mut monday, mut tuesday) = <(HyperLogLog, HyperLogLog)>::default();
+/// let mut monday: HyperLogLog = HyperLogLog::default();
+/// let mut tuesday: HyperLogLog = HyperLogLog::default();
 /// for viewer in 0..60_000_u64 {
 ///     monday.add_number(viewer);
 ///     tuesday.add_number(viewer + 40_000);
@@ -87,7 +88,7 @@ pub struct HyperLogLog<const PRECISION: u8 = 11, const KEY: u64 = 0> {
     registers: Registers<PRECISION>,
 }
 
-/// Invariant: `Listed` if at most [`MOST`](Sparse::MOST) registers are above zero, else `All`.
+/// Invariant: `Listed` if at most [`MAX_LEN`](Sparse::MOST) registers are above zero, else `All`.
 #[derive(Clone, PartialEq, Eq, Hash)]
 enum Registers<const PRECISION: u8> {
     Listed(Sparse<PRECISION>),
@@ -148,8 +149,8 @@ impl<const PRECISION: u8, const KEY: u64> HyperLogLog<PRECISION, KEY> {
         libm::round(self.estimate()) as u64
     }
 
-    /// Returns the rank of each register, in order: the position of the first 1 in a hash after the bits that select the register,
-    /// or 0 if no element was added there.
+    /// Returns the rank of each register, in order: the position of the first 1 in a hash after the bits that
+    /// select the register, or 0 if no element was added there.
     pub fn ranks(&self) -> impl Iterator<Item = u8> {
         (0..1 << PRECISION).map(|index| self.registers.register(index))
     }
@@ -186,12 +187,15 @@ impl<const PRECISION: u8> Registers<PRECISION> {
         if let Ok(is_raised) = list.raise(entry) {
             return is_raised;
         }
+
+        // The list is full, so all registers are stored from now on.
         let mut all = Dense::of(list);
         all.raise(entry);
         *self = Self::All(all);
         true
     }
 
+    /// Raises the registers of a list. The representation may change on the way.
     fn raise_all(&mut self, list: &Sparse<PRECISION>) {
         let mut entries = list.iter();
         while let Self::Listed(_) = self {
@@ -215,8 +219,9 @@ impl<const PRECISION: u8> Registers<PRECISION> {
             Self::All(all) => all.harmonic(),
             Self::Listed(list) => {
                 let mut harmonic = Harmonic::EMPTY;
-                list.iter()
-                    .for_each(|entry| harmonic.raise(0, entry.rank()));
+                for entry in list.iter() {
+                    harmonic.raise(0, entry.rank());
+                }
                 harmonic
             }
         }
@@ -240,6 +245,7 @@ impl<const PRECISION: u8, const KEY: u64> Lattice for HyperLogLog<PRECISION, KEY
                 self.registers.raise_all(theirs);
             }
             (Registers::Listed(ours), more) => {
+                // The other side has more entries. Copying it and adding ours is faster.
                 let ours = mem::take(ours);
                 self.registers = more.clone();
                 self.registers.raise_all(&ours);

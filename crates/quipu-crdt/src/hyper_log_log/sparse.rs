@@ -60,7 +60,7 @@ impl Entry {
 /// The largest number of entries that are searched one by one.
 const FEW: usize = 8;
 
-/// Entries, one for each register, at most [`MOST`](Sparse::MOST).
+/// Entries, one for each register, at most [`MAX_LEN`](Sparse::MOST).
 #[derive(Clone)]
 pub(super) enum Sparse<const PRECISION: u8> {
     /// Unused slots are at the end.
@@ -81,7 +81,7 @@ impl<const PRECISION: u8> Default for Sparse<PRECISION> {
 
 impl<const PRECISION: u8> Sparse<PRECISION> {
     /// The largest number of registers that are listed. It is a power of two.
-    pub(super) const MOST: usize = match (1 << PRECISION) / 16 {
+    pub(super) const MAX_LEN: usize = match (1 << PRECISION) / 16 {
         0..2 => 2,
         few @ 2..1024 => few,
         _ => 1024,
@@ -111,15 +111,18 @@ impl<const PRECISION: u8> Sparse<PRECISION> {
             Self::Few(few) => few,
             Self::Many(table) => return table.raise(entry),
         };
+
         let belongs = |own: &&mut Entry| own.is_none() || own.index() == entry.index();
-        if let Some(own) = few.iter_mut().take(Self::MOST).find(belongs) {
+        if let Some(own) = few.iter_mut().take(Self::MAX_LEN).find(belongs) {
             let is_lower = own.rank() < entry.rank();
             if is_lower {
                 *own = entry;
             }
             return Ok(is_lower);
         }
-        if Self::MOST <= FEW {
+
+        // All inline slots are taken by other registers.
+        if Self::MAX_LEN <= FEW {
             return Err(Full);
         }
         *self = Self::Many(Table::of(few));

@@ -17,7 +17,7 @@ use super::sparse::{Entry, Full, Sparse};
 /// have to move entries.
 const SLOTS: usize = 256;
 
-/// See the module.
+/// A table of entries, at most one for each register.
 #[derive(Clone)]
 pub(super) struct Table<const PRECISION: u8> {
     /// The number of slots is a power of two.
@@ -27,10 +27,10 @@ pub(super) struct Table<const PRECISION: u8> {
 
 impl<const PRECISION: u8> Table<PRECISION> {
     /// The largest number of slots. When half of them are taken, the list is full.
-    const MOST_SLOTS: usize = 2 * Sparse::<PRECISION>::MOST;
+    const MAX_SLOTS: usize = 2 * Sparse::<PRECISION>::MAX_LEN;
 
     pub(super) fn of(entries: &[Entry]) -> Self {
-        Self::with_slots(SLOTS.min(Self::MOST_SLOTS), entries)
+        Self::with_slots(SLOTS.min(Self::MAX_SLOTS), entries)
     }
 
     fn with_slots(count: usize, entries: &[Entry]) -> Self {
@@ -68,6 +68,7 @@ impl<const PRECISION: u8> Table<PRECISION> {
             self.put(slot, entry);
             return Ok(true);
         }
+
         if own.rank() >= entry.rank() {
             return Ok(false);
         }
@@ -94,10 +95,10 @@ impl<const PRECISION: u8> Table<PRECISION> {
     }
 
     fn grow(&mut self) -> Result<(), Full> {
-        if self.slots.len() == Self::MOST_SLOTS {
+        if self.slots.len() == Self::MAX_SLOTS {
             return Err(Full);
         }
-        *self = Self::with_slots((4 * self.slots.len()).min(Self::MOST_SLOTS), &self.slots);
+        *self = Self::with_slots((4 * self.slots.len()).min(Self::MAX_SLOTS), &self.slots);
         Ok(())
     }
 
@@ -116,6 +117,7 @@ impl<const PRECISION: u8> Table<PRECISION> {
         slot
     }
 
+    /// The slot at which the search for a register begins.
     fn home(&self, register: u32) -> usize {
         (register as usize * self.slots.len()) >> PRECISION
     }

@@ -17,7 +17,7 @@ use super::dense::Dense;
 use super::estimate::Harmonic;
 use super::sparse::{Entry, Full, Sparse};
 use super::{HyperLogLog, Registers};
-use crate::forms::{self, Number};
+use crate::encoding::{self, Number};
 
 const BITS: usize = 6;
 
@@ -104,7 +104,7 @@ impl<const PRECISION: u8> Serialize for Registers<PRECISION> {
                 serializer.serialize_newtype_variant("Registers", 0, "listed", list)
             }
             Self::All(_) => {
-                serializer.serialize_newtype_variant("Registers", 1, "all", &EveryOne(self))
+                serializer.serialize_newtype_variant("Registers", 1, "all", &AllRegisters(self))
             }
         }
     }
@@ -117,6 +117,7 @@ impl<const PRECISION: u8> Serialize for Sparse<PRECISION> {
             return serializer
                 .collect_seq(entries.iter().map(|entry| (entry.index(), entry.rank())));
         }
+
         let mut next = 0;
         serializer.collect_seq(entries.iter().map(|entry| {
             let gap = entry.index() - next;
@@ -126,17 +127,19 @@ impl<const PRECISION: u8> Serialize for Sparse<PRECISION> {
     }
 }
 
-struct EveryOne<'a, const PRECISION: u8>(&'a Registers<PRECISION>);
+struct AllRegisters<'a, const PRECISION: u8>(&'a Registers<PRECISION>);
 
-impl<const PRECISION: u8> Serialize for EveryOne<'_, PRECISION> {
+impl<const PRECISION: u8> Serialize for AllRegisters<'_, PRECISION> {
     fn serialize<S: Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
         let ranks = (0..1_u32 << PRECISION).map(|index| self.0.register(index));
         if serializer.is_human_readable() {
             return serializer.collect_seq(ranks);
         }
+
         let mut bytes = vec![0; Registers::<PRECISION>::COUNT * BITS / 8];
         for (index, rank) in ranks.enumerate() {
-            let (byte, shift) = (index * BITS / 8, index * BITS % 8);
+            let byte = index * BITS / 8;
+            let shift = index * BITS % 8;
             let [low, high] = (u16::from(rank) << shift).to_le_bytes();
             bytes[byte] |= low;
             // `high` is zero if the register ends with the byte, so nothing is written past the last one.
@@ -170,11 +173,13 @@ impl<const PRECISION: u8> Listing<PRECISION> {
         if index < self.next {
             return Err(E::custom(format_args!("register {index} is out of order")));
         }
+
         self.next = index + 1;
         let index = u32::try_from(index)
             .ok()
             .filter(|index| index >> PRECISION == 0);
         let index = index.ok_or_else(|| E::custom("there is no such register"))?;
+
         let raised = self.list.raise(Entry::new(index, rank));
         raised
             .map(|_| ())
@@ -214,7 +219,7 @@ impl<'de, const PRECISION: u8> Deserialize<'de> for Listed<PRECISION> {
     }
 }
 
-/// An entry of the list, in either form.
+/// An entry of the list, in either encoding.
 enum Register {
     Pair(u32, u8),
     Packed(u32),
@@ -222,7 +227,7 @@ enum Register {
 
 impl<'de> Deserialize<'de> for Register {
     fn deserialize<D: Deserializer<'de>>(deserializer: D) -> Result<Self, D::Error> {
-        forms::read(deserializer, RegisterVisitor, D::deserialize_u32)
+        encoding::read(deserializer, RegisterVisitor, D::deserialize_u32)
     }
 }
 
@@ -282,18 +287,21 @@ impl<'de, const PRECISION: u8> Deserialize<'de> for All<PRECISION> {
                 if bytes.len() != Registers::<PRECISION>::COUNT * BITS / 8 {
                     return Err(E::invalid_length(bytes.len(), &self));
                 }
+
                 all_of((0..Registers::<PRECISION>::COUNT).map(|index| {
-                    let (byte, shift) = (index * BITS / 8, index * BITS % 8);
+                    let byte = index * BITS / 8;
+                    let shift = index * BITS % 8;
                     let pair = [bytes[byte], bytes.get(byte + 1).copied().unwrap_or(0)];
                     (u16::from_le_bytes(pair) >> shift).to_le_bytes()[0] % (1 << BITS)
                 }))
             }
         }
 
-        forms::read(deserializer, Ranks::<PRECISION>, D::deserialize_bytes)
+        encoding::read(deserializer, Ranks::<PRECISION>, D::deserialize_bytes)
     }
 }
 
+/// Builds all registers from their ranks. Rejects registers that no replica stores in this representation.
 fn all_of<const PRECISION: u8, E: Error>(
     ranks: impl IntoIterator<Item = u8>,
 ) -> Result<All<PRECISION>, E> {
@@ -307,7 +315,8 @@ fn all_of<const PRECISION: u8, E: Error>(
         }
         above_zero += usize::from(all.raise(Entry::new(index, rank)));
     }
-    if above_zero <= Sparse::<PRECISION>::MOST {
+
+    if above_zero <= Sparse::<PRECISION>::MAX_LEN {
         return Err(E::custom(
             "so few registers above zero are written as a list",
         ));

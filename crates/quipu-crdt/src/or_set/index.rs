@@ -1,8 +1,8 @@
-//! An index from elements to their dots: a hash table of places that does not hold the elements themselves.
+//! An index from elements to their dots: a hash table of locations that does not hold the elements themselves.
 //!
-//! A place is a row and a counter in the store of the elements. Comparisons read the element there. A place
-//! also holds the element's hash, so that the table can grow, and skip nearly all other elements, without
-//! reading an element. An element with several dots has several places.
+//! A location is a row and a counter in the store of the elements. Comparisons read the element there. A
+//! location also holds the element's hash, so that the table can grow, and skip nearly all other elements,
+//! without reading an element. An element with several dots has several locations.
 
 use core::borrow::Borrow;
 use core::hash::{BuildHasher, Hash};
@@ -15,16 +15,16 @@ use smallvec::SmallVec;
 use crate::Dot;
 use crate::dot_fun::{Entry, Leaving, Rows};
 
-/// See the module.
+/// A hash table with the location of each live dot.
 #[derive(Clone)]
 pub(super) struct Index {
-    places: HashTable<Place>,
+    locations: HashTable<Location>,
     /// The number of different elements.
     elements: usize,
 }
 
 #[derive(Clone, Copy, PartialEq, Eq)]
-struct Place {
+struct Location {
     counter: NonZeroU64,
     row: u32,
     hash: u32,
@@ -46,7 +46,7 @@ impl Index {
         entries: impl Iterator<Item = Entry<'a, T>>,
     ) -> Self {
         let mut index = Self {
-            places: HashTable::with_capacity(len),
+            locations: HashTable::with_capacity(len),
             elements: 0,
         };
         entries.for_each(|entry| index.insert(rows, &entry));
@@ -65,20 +65,23 @@ impl Index {
         element: &Q,
     ) -> bool {
         // Compares only hashes first, which is fast. Different elements rarely have the same hash.
-        let first = self.places.find(spread(hash), |place| place.hash == hash);
-        first.is_some_and(|place| {
-            place.holds(rows, hash, element) || self.holds_beside_others(rows, hash, element)
+        let first = self
+            .locations
+            .find(spread(hash), |location| location.hash == hash);
+        first.is_some_and(|location| {
+            location.holds(rows, hash, element) || self.contains_slow(rows, hash, element)
         })
     }
 
+    /// The slow path of [`Index::contains`], after a hash collision.
     #[inline(never)]
-    fn holds_beside_others<T: Borrow<Q>, Q: Eq + ?Sized>(
+    fn contains_slow<T: Borrow<Q>, Q: Eq + ?Sized>(
         &self,
         rows: &Rows<'_, T>,
         hash: u32,
         element: &Q,
     ) -> bool {
-        self.places_of(rows, hash, element).next().is_some()
+        self.locations_of(rows, hash, element).next().is_some()
     }
 
     /// The dots of an element, in any order.
@@ -88,22 +91,22 @@ impl Index {
         hash: u32,
         element: &Q,
     ) -> impl Iterator<Item = Dot> {
-        self.places_of(rows, hash, element)
-            .filter_map(|place| rows.dot(place.row, place.counter))
+        self.locations_of(rows, hash, element)
+            .filter_map(|location| rows.dot(location.row, location.counter))
     }
 
     /// Adds an entry.
     pub(super) fn insert<T: Eq + Hash>(&mut self, rows: &Rows<'_, T>, entry: &Entry<'_, T>) {
-        let place = Place::of(entry);
-        self.elements += usize::from(!self.contains(rows, place.hash, entry.value));
-        self.insert_place(place);
+        let location = Location::of(entry);
+        self.elements += usize::from(!self.contains(rows, location.hash, entry.value));
+        self.insert_location(location);
     }
 
     /// Adds an element that has no other dot.
     #[inline]
     pub(super) fn insert_new(&mut self, hash: u32, row: u32, counter: NonZeroU64) {
         self.elements += 1;
-        self.insert_place(Place { counter, row, hash });
+        self.insert_location(Location { counter, row, hash });
     }
 
     /// Removes entries, which must still be in their rows.
@@ -112,19 +115,21 @@ impl Index {
         rows: &Rows<'_, T>,
         leaving: &Leaving<'_, T>,
     ) {
-        let each_has_one_place = self.elements == self.places.len();
-        // All places are looked up before the first is removed, so that the processor can overlap the memory
+        let each_has_one_dot = self.elements == self.locations.len();
+
+        // All locations are looked up before the first is removed, so that the processor can overlap the memory
         // accesses.
         let found = leaving
             .entries()
-            .filter_map(|entry| self.find(Place::of(&entry)));
+            .filter_map(|entry| self.find(Location::of(&entry)));
         for bucket in found.collect::<SmallVec<[usize; 2]>>() {
-            if let Ok(entry) = self.places.get_bucket_entry(bucket) {
-                let (place, _) = entry.remove();
-                let is_elsewhere = !each_has_one_place && self.holds_element_of(rows, place);
+            if let Ok(entry) = self.locations.get_bucket_entry(bucket) {
+                let (location, _) = entry.remove();
+                let is_elsewhere = !each_has_one_dot && self.holds_element_of(rows, location);
                 self.elements -= usize::from(!is_elsewhere);
             }
         }
+
         self.shrink();
     }
 
@@ -135,79 +140,85 @@ impl Index {
         hash: u32,
         element: &Q,
     ) -> SmallVec<[Dot; 1]> {
-        let places: SmallVec<[Place; 2]> = self.places_of(rows, hash, element).copied().collect();
-        self.elements -= usize::from(!places.is_empty());
-        places.iter().for_each(|place| self.remove_place(*place));
-        places
+        let locations: SmallVec<[Location; 2]> =
+            self.locations_of(rows, hash, element).copied().collect();
+        self.elements -= usize::from(!locations.is_empty());
+        locations
             .iter()
-            .filter_map(|place| rows.dot(place.row, place.counter))
+            .for_each(|location| self.remove_location(*location));
+        locations
+            .iter()
+            .filter_map(|location| rows.dot(location.row, location.counter))
             .collect()
     }
 
     #[inline]
-    fn places_of<T: Borrow<Q>, Q: Eq + ?Sized>(
+    fn locations_of<T: Borrow<Q>, Q: Eq + ?Sized>(
         &self,
         rows: &Rows<'_, T>,
         hash: u32,
         element: &Q,
-    ) -> impl Iterator<Item = &Place> {
-        self.places
+    ) -> impl Iterator<Item = &Location> {
+        self.locations
             .iter_hash(spread(hash))
-            .filter(move |place| place.holds(rows, hash, element))
+            .filter(move |location| location.holds(rows, hash, element))
     }
 
     #[inline]
-    fn insert_place(&mut self, place: Place) {
-        if self.places.len() == self.places.capacity() {
+    fn insert_location(&mut self, location: Location) {
+        if self.locations.len() == self.locations.capacity() {
             self.grow();
         }
-        self.places
-            .insert_unique(spread(place.hash), place, |place| spread(place.hash));
+        self.locations
+            .insert_unique(spread(location.hash), location, |location| {
+                spread(location.hash)
+            });
     }
 
     /// Grows the table to four times its size, or to twice its size if it is already large. Each growth
-    /// rehashes all places.
+    /// rehashes all locations.
     #[inline(never)]
     fn grow(&mut self) {
-        let len = self.places.len();
+        let len = self.locations.len();
         let more = if len < 1 << 15 { len * 3 } else { len };
-        self.places.reserve(more, |place| spread(place.hash));
+        self.locations
+            .reserve(more, |location| spread(location.hash));
     }
 
-    fn remove_place(&mut self, place: Place) {
+    fn remove_location(&mut self, location: Location) {
         if let Ok(entry) = self
-            .places
-            .find_entry(spread(place.hash), |other| *other == place)
+            .locations
+            .find_entry(spread(location.hash), |other| *other == location)
         {
             entry.remove();
         }
         self.shrink();
     }
 
-    /// The bucket that a place is in.
+    /// The bucket that a location is in.
     #[inline]
-    fn find(&self, place: Place) -> Option<usize> {
-        self.places
-            .find_bucket_index(spread(place.hash), |other| *other == place)
+    fn find(&self, location: Location) -> Option<usize> {
+        self.locations
+            .find_bucket_index(spread(location.hash), |other| *other == location)
     }
 
-    /// True if the index has a place for the element at `place`, which must still be in its row.
-    fn holds_element_of<T: Eq>(&self, rows: &Rows<'_, T>, place: Place) -> bool {
-        rows.get(place.row, place.counter)
-            .is_some_and(|element| self.contains(rows, place.hash, element))
+    /// True if the index has a location for the element at `location`, which must still be in its row.
+    fn holds_element_of<T: Eq>(&self, rows: &Rows<'_, T>, location: Location) -> bool {
+        rows.get(location.row, location.counter)
+            .is_some_and(|element| self.contains(rows, location.hash, element))
     }
 
     fn shrink(&mut self) {
         // Memory follows the number of elements, with enough spare room that alternating adds and removes do
         // not resize the table.
-        if self.places.len() * 8 < self.places.capacity() {
-            self.places
-                .shrink_to(self.places.len() * 2, |place| spread(place.hash));
+        if self.locations.len() * 8 < self.locations.capacity() {
+            self.locations
+                .shrink_to(self.locations.len() * 2, |location| spread(location.hash));
         }
     }
 }
 
-impl Place {
+impl Location {
     #[inline]
     fn of<T: Hash>(entry: &Entry<'_, T>) -> Self {
         Self {

@@ -76,6 +76,7 @@ impl<V: Slot> Lists<V> {
                 total,
             });
         }
+
         match self {
             Self::Any(lists) => lists,
             Self::Empty | Self::One(..) => unreachable!("made lists just now"),

@@ -1,4 +1,4 @@
-//! Anchors: places that move with the text.
+//! Anchors: positions that move with the text.
 
 use core::num::NonZeroU64;
 
@@ -8,7 +8,7 @@ use super::sequence::{Gap, Sequence};
 use super::span::Measure;
 use crate::Dot;
 
-/// The side on which an anchor stays of text that is inserted at its place.
+/// The side on which an anchor stays when text is inserted at its position.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 #[cfg_attr(feature = "serde", derive(serde::Serialize, serde::Deserialize))]
 pub enum Bias {
@@ -20,8 +20,8 @@ pub enum Bias {
     Right,
 }
 
-/// A place in a text that moves with the text while others edit, such as a cursor. It refers to a character
-/// by its id.
+/// A position in a text that moves with the text while others edit, such as a cursor. It refers to a
+/// character by its id.
 ///
 /// ```
 /// use quipu_crdt::text::{Bias, Offset, Unit};
@@ -71,10 +71,11 @@ impl Sequence {
 
     /// The visible character with this number, counted from 1.
     fn visible(&self, number: usize) -> Option<Dot> {
-        let (gap, _) = self
-            .gap_at(Offset::Chars(number))
-            .ok()
-            .filter(|_| number > 0)?;
+        let (gap, _) = self.gap_at(Offset::Chars(number)).ok()?;
+        if number == 0 {
+            return None;
+        }
+
         let id = self.replicas.global(self.before(gap))?;
         Some(Dot::new(id.replica, NonZeroU64::new(id.seq.into())?))
     }
@@ -88,6 +89,7 @@ impl Sequence {
             };
             return Some(end.in_unit(unit));
         };
+
         let (start, size) = self.around(character)?;
         let place = match (size, anchor.bias, anchor.before) {
             (Some(size), Bias::Left, _) => start.plus(size),
@@ -101,7 +103,7 @@ impl Sequence {
         Some(place.in_unit(unit))
     }
 
-    /// The place right before a character, and its size if it is visible.
+    /// The size of the visible text before a character, and the character's own size if it is visible.
     fn around(&self, character: Dot) -> Option<(Measure, Option<Measure>)> {
         let id = Id {
             replica: character.replica,
@@ -113,10 +115,13 @@ impl Sequence {
             index,
             offset,
         } = self.place_of(local)?;
-        let (span, start) = (self.tree.span(leaf, index), self.start_of(leaf, index));
+
+        let span = self.tree.span(leaf, index);
+        let start = self.start_of(leaf, index);
         if span.deleted {
             return Some((start, None));
         }
+
         let before = self.measure(span, offset);
         Some((
             start.plus(before),

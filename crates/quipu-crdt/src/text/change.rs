@@ -93,11 +93,14 @@ impl Run {
     pub(super) fn extend(&mut self, next: &Self) -> bool {
         let follows = next.id == self.id.plus(self.chars)
             && next.origins == [Origin::Own(self.end() - 1), self.origins[1]];
+        if !follows {
+            return false;
+        }
+
         match (&mut self.text, &next.text) {
-            _ if !follows => return false,
             (None, None) => {}
             (Some(text), Some(more))
-                if text.as_str().len() + more.as_str().len() <= Span::MOST_BYTES =>
+                if text.as_str().len() + more.as_str().len() <= Span::MAX_BYTES =>
             {
                 text.push_str(more.as_str());
             }
@@ -120,7 +123,9 @@ impl Run {
 
     /// The characters `from..to` alone.
     pub(super) fn slice(&self, from: u32, to: u32) -> Self {
-        self.part().split(from).1.split(to - from).0.to_run()
+        let (_, rest) = self.part().split(from);
+        let (slice, _) = rest.split(to - from);
+        slice.to_run()
     }
 }
 
@@ -142,6 +147,7 @@ impl Part<'_> {
     /// The first `chars` characters, or as many as there are, and the rest, which may be none.
     pub(super) fn split(self, chars: u32) -> (Self, Self) {
         let chars = chars.min(self.chars);
+
         let texts = self
             .text
             .map(|text| text.split_at(byte_of_char(text, chars as usize)));
@@ -150,22 +156,20 @@ impl Part<'_> {
             text: texts.map(|(head, _)| head),
             ..self
         };
+
         let left = if chars == 0 {
             self.left
         } else {
             Some(self.id.plus(chars - 1))
         };
-        let text = texts.map(|(_, tail)| tail);
-        (
-            head,
-            Self {
-                id: self.id.plus(chars),
-                left,
-                chars: self.chars - chars,
-                text,
-                ..self
-            },
-        )
+        let tail = Self {
+            id: self.id.plus(chars),
+            left,
+            chars: self.chars - chars,
+            text: texts.map(|(_, tail)| tail),
+            ..self
+        };
+        (head, tail)
     }
 
     pub(super) fn to_run(self) -> Run {

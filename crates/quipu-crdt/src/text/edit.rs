@@ -8,7 +8,7 @@ use super::change::{Change, Id, IdRange, Ranges, Run, Snippet};
 use super::offset::{Offset, TextError, Unit};
 use super::sequence::{Gap, Sequence};
 use super::span::{Local, Measure, Span, narrow};
-use super::tree::{LEAF, NONE, Place};
+use super::tree::{Cursor, LEAF, NONE};
 use crate::ReplicaId;
 
 /// Consecutive characters of one replica: the first one, and their number.
@@ -63,7 +63,7 @@ impl Sequence {
         at: Offset,
         text: &str,
     ) -> Result<Option<Inserted>, TextError> {
-        match self.type_on(replica, at, text) {
+        match self.continue_typing(replica, at, text) {
             None => self.insert_anywhere(replica, at, text),
             typed => Ok(typed),
         }
@@ -72,18 +72,22 @@ impl Sequence {
     /// Inserts a text right after the one that the same replica typed last, which is what most insertions do.
     /// `None` if this is another kind of insertion; then nothing is changed.
     #[inline]
-    fn type_on(&mut self, replica: ReplicaId, at: Offset, text: &str) -> Option<Inserted> {
-        let Place { leaf, index, start } = self.cursor;
+    fn continue_typing(&mut self, replica: ReplicaId, at: Offset, text: &str) -> Option<Inserted> {
+        let Cursor { leaf, index, start } = self.cursor;
         let span = self.tree.leaf(leaf).spans.get(index)?;
-        let (unit, next, right) = (at.unit(), span.at(span.chars), span.right);
+        let unit = at.unit();
+        let next = span.at(span.chars);
+        let right = span.right;
         let is_at_end = start.in_unit(unit) + span.measure().in_unit(unit) == at.count();
         if !is_at_end
             || span.deleted
             || text.is_empty()
-            || text.len() > Span::MOST_BYTES - span.bytes as usize
+            || text.len() > Span::MAX_BYTES - span.bytes as usize
         {
             return None;
         }
+
+        // The span can grow only if its right origin still follows it, and nothing was written since its text.
         let stored = span.text + span.bytes as usize;
         if self.after(Gap {
             leaf,
@@ -97,6 +101,7 @@ impl Sequence {
         if author.id != replica || author.next != next.seq || author.text.len() != stored {
             return None;
         }
+
         let size = Measure::of(text);
         let end = next.seq.checked_add(narrow(size.chars))?;
         author.write(text);
@@ -104,6 +109,7 @@ impl Sequence {
         author.leaves.set(next.seq, end, leaf);
         self.tree.spans_mut(leaf)[index].grow(size);
         self.tree.resize(leaf, size);
+
         let left = Local {
             seq: next.seq - 1,
             ..next
@@ -146,6 +152,7 @@ impl Sequence {
         }
     }
 
+    /// The general case of [`Sequence::insert`].
     #[inline(never)]
     fn insert_anywhere(
         &mut self,
@@ -154,12 +161,13 @@ impl Sequence {
         text: &str,
     ) -> Result<Option<Inserted>, TextError> {
         let (gap, place) = self.gap_at(at)?;
-        if text.len() > Span::MOST_BYTES {
+        if text.len() > Span::MAX_BYTES {
             return Err(TextError::TooLong { bytes: text.len() });
         }
         if text.is_empty() {
             return Ok(None);
         }
+
         let size = Measure::of(text);
         let next = self
             .replicas
@@ -168,11 +176,13 @@ impl Sequence {
         if next.checked_add(narrow(size.chars)).is_none() {
             return Err(TextError::Exhausted { replica });
         }
+
         let id = Local {
             replica: self.replicas.number_or_new(replica),
             seq: next,
         };
-        let (left, right) = (self.before(gap), self.after(gap));
+        let left = self.before(gap);
+        let right = self.after(gap);
         let span = self.write(id, left, right, text, size);
         self.put_at(gap, place.start, span);
         Ok(Some(Inserted {
@@ -183,7 +193,7 @@ impl Sequence {
         }))
     }
 
-    /// Deletes the text between two places, and returns the first character and the length of each part.
+    /// Deletes the text between two offsets, and returns the first character and the length of each part.
     pub(super) fn delete(&mut self, range: Range<Offset>) -> Result<Deleted, TextError> {
         let chars = |this: &Self, at: Offset| -> Result<usize, TextError> {
             if let Offset::Chars(count) = at
@@ -194,22 +204,25 @@ impl Sequence {
             let (gap, place) = this.gap_at(at)?;
             Ok(place.start.chars + gap.offset as usize)
         };
-        let (start, end) = (chars(self, range.start)?, chars(self, range.end)?);
+        let start = chars(self, range.start)?;
+        let end = chars(self, range.end)?;
         if start > end {
             return Err(TextError::Reversed {
                 start: range.start,
                 end: range.end,
             });
         }
+
         let rest = self.tree.total().chars - (end - start);
         let mut deleted = Deleted::new();
         while let left @ 1.. = self.tree.total().chars - rest {
             let place = self.find(Unit::Chars, start + 1);
             let span = self.tree.span(place.leaf, place.index);
             let from = narrow(start - place.start.chars);
+            // Whole spans are deleted together. A part of a span needs a split.
             if from == 0 && span.chars as usize <= left {
                 let index = self.hide_all(place.leaf, place.index, left, &mut deleted);
-                self.cursor = Place { index, ..place };
+                self.cursor = Cursor { index, ..place };
                 continue;
             }
             let count = (span.chars - from).min(narrow(left.min(span.chars as usize)));
@@ -289,9 +302,10 @@ impl Sequence {
         } = gap;
         if offset == 0 {
             let (leaf, index) = self.put(leaf, index, span, NONE);
-            self.cursor = Place { leaf, index, start };
+            self.cursor = Cursor { leaf, index, start };
             return;
         }
+
         let here = &mut self.tree.spans_mut(leaf)[index];
         if offset == here.chars && here.can_take(&span) {
             here.take(&span);
@@ -300,9 +314,10 @@ impl Sequence {
                 .leaves
                 .set(span.id.seq, span.end(), leaf);
             self.tree.resize(leaf, span.visible());
-            self.cursor = Place { leaf, index, start };
+            self.cursor = Cursor { leaf, index, start };
             return;
         }
+
         // Copying a span that has just changed is slow.
         let here = self.tree.span(leaf, index);
         let head = self.measure(here, offset);
@@ -311,6 +326,7 @@ impl Sequence {
         } else {
             start.plus(head)
         };
+
         let (leaf, index) = if offset == here.chars {
             self.put(leaf, index + 1, span, NONE)
         } else {
@@ -318,16 +334,17 @@ impl Sequence {
             self.shrink(leaf, tail.visible());
             self.put_two(leaf, index + 1, [span, tail], NONE)
         };
-        self.cursor = Place { leaf, index, start };
+        self.cursor = Cursor { leaf, index, start };
     }
 
     /// Deletes the characters `from..to` of a visible span, and returns their size.
     #[inline]
-    pub(super) fn hide(&mut self, place: Place, from: u32, to: u32) -> Measure {
-        let Place { leaf, index, start } = place;
+    pub(super) fn hide(&mut self, place: Cursor, from: u32, to: u32) -> Measure {
+        let Cursor { leaf, index, start } = place;
         // Copying a span that has just changed is slow.
         let span = self.tree.span(leaf, index);
-        let (before, after) = (self.measure(span, from), self.measure(span, to));
+        let before = self.measure(span, from);
+        let after = self.measure(span, to);
         let at = match (from == 0, to == span.chars) {
             (true, true) => (
                 leaf,
@@ -337,13 +354,14 @@ impl Sequence {
             (false, true) => self.hide_last(leaf, index, before),
             (false, false) => self.hide_middle(leaf, index, before, after),
         };
+
         // The characters before `from` are in front of any other span.
         let start = if at == (leaf, index) {
             start
         } else {
             start.plus(before)
         };
-        self.cursor = Place {
+        self.cursor = Cursor {
             leaf: at.0,
             index: at.1,
             start,
@@ -351,15 +369,22 @@ impl Sequence {
         after.minus(before)
     }
 
-    /// Deletes the visible spans of a leaf from `index` on, as long as they have at most `most` characters
+    /// Deletes the visible spans of a leaf from `index` on, as long as they have at most `max_chars` characters
     /// together. Adds them to `deleted`. Returns the index of a span with no visible text between it and the
     /// first of them.
-    fn hide_all(&mut self, leaf: u32, index: usize, most: usize, deleted: &mut Deleted) -> usize {
+    fn hide_all(
+        &mut self,
+        leaf: u32,
+        index: usize,
+        max_chars: usize,
+        deleted: &mut Deleted,
+    ) -> usize {
         let spans = self.tree.spans_mut(leaf);
-        let (mut gone, mut end) = (Measure::default(), index);
+        let mut gone = Measure::default();
+        let mut end = index;
         for span in &mut spans[index..] {
             if !span.deleted {
-                if gone.chars + span.chars as usize > most {
+                if gone.chars + span.chars as usize > max_chars {
                     break;
                 }
                 add(deleted, (span.id, span.chars));
@@ -368,7 +393,8 @@ impl Sequence {
             }
             end += 1;
         }
-        // Merges them with each other and with their neighbours.
+
+        // Merge the deleted spans with each other and with their neighbours.
         let mut last = index.saturating_sub(1);
         end = spans.len().min(end + 1);
         for next in last + 1..end {
@@ -434,6 +460,7 @@ impl Sequence {
         self.put_two(leaf, index + 1, [middle, tail], leaf)
     }
 
+    /// Subtracts from the visible size of a leaf.
     #[inline]
     fn shrink(&mut self, leaf: u32, by: Measure) {
         self.tree.resize(leaf, Measure::default().minus(by));
@@ -469,6 +496,7 @@ impl Sequence {
         (new_leaf, index)
     }
 
+    /// Records that the characters of a span are in this leaf.
     #[inline]
     fn record(&mut self, span: &Span, leaf: u32) {
         self.replicas
@@ -490,20 +518,19 @@ impl Sequence {
 
     #[inline(never)]
     fn split(&mut self, leaf: u32, index: usize, count: usize) -> (u32, usize) {
-        // Typing goes on behind the new span. So few spans move, and full leaves are left behind.
+        // Typing continues after the new span. So few spans move, and the leaves before it stay full.
         let at = if index == count {
             count
         } else {
             index.clamp(LEAF / 2, LEAF * 3 / 4)
         };
         let new = self.tree.split(leaf, at);
+
         // Text that was typed together usually moves together, though other text may be within it.
         let mut moved = SmallVec::<[Part; LEAF / 2]>::new();
-        self.tree
-            .leaf(new)
-            .spans
-            .iter()
-            .for_each(|span| add(&mut moved, (span.id, span.chars)));
+        for span in &self.tree.leaf(new).spans {
+            add(&mut moved, (span.id, span.chars));
+        }
         sort(&mut moved);
         for (first, count) in moved {
             self.replicas
@@ -511,6 +538,7 @@ impl Sequence {
                 .leaves
                 .set(first.seq, first.seq + count, new);
         }
+
         if index > at || index == count {
             (new, index - at)
         } else {

@@ -20,7 +20,8 @@ use step::UndoStep;
 /// use quipu_crdt::{Lattice, NodeName, ReplicaId, Text};
 ///
 /// let [alice, bob] = ["alice", "bob"].map(|name| ReplicaId::new(NodeName::new(name), 1));
-/// let (mut at_alice, mut history) = (Text::default(), History::new(alice));
+/// let mut at_alice = Text::default();
+/// let mut history = History::new(alice);
 /// let typed = at_alice.insert(alice, Offset::Chars(0), "milk")?;
 /// history.record((), &at_alice, &typed, None, 1_000);
 ///
@@ -83,7 +84,7 @@ pub struct Selection {
     pub head: Anchor,
 }
 
-/// The result of an undo or a redo. Places are in the history's [unit](History::with_unit).
+/// The result of an undo or a redo. Offsets are in the history's [unit](History::with_unit).
 #[derive(Clone, Debug, PartialEq, Eq)]
 #[non_exhaustive]
 pub struct Reverted<K = ()> {
@@ -115,7 +116,7 @@ impl<K: Clone + PartialEq> History<K> {
         }
     }
 
-    /// Sets the unit of the places in [`Reverted`]. The default is characters.
+    /// Sets the unit of the offsets in [`Reverted`]. The default is characters.
     #[must_use]
     pub fn with_unit(self, unit: Unit) -> Self {
         Self { unit, ..self }
@@ -136,8 +137,10 @@ impl<K: Clone + PartialEq> History<K> {
         if delta.is_bottom() {
             return;
         }
+
         let [undo, redo] = &mut self.stacks;
         redo.clear();
+
         let previous_ms = self.last_edit_ms.replace(now_ms);
         let is_soon =
             previous_ms.is_some_and(|previous| previous.abs_diff(now_ms) <= STEP_PAUSE_MS);
@@ -191,6 +194,7 @@ impl<K: Clone + PartialEq> History<K> {
         let Some((key, step)) = stack.pop_back() else {
             return Ok(None);
         };
+
         if !step.is_visible(self.replica, text) {
             // The step may have replaced characters by equal ones, which the step below it must revert too.
             if let Some((_, below)) = stack.iter_mut().rfind(|(other, _)| *other == key) {
@@ -198,6 +202,7 @@ impl<K: Clone + PartialEq> History<K> {
             }
             return Ok(None);
         }
+
         let reversal = match step.revert(self.replica, text, self.unit) {
             Ok(reversal) => reversal,
             Err(error) => {
@@ -206,6 +211,8 @@ impl<K: Clone + PartialEq> History<K> {
             }
         };
         let selection = reversal.selection(direction, text, self.unit);
+
+        // Restored text has new ids. The other steps of this text must refer to those.
         for (_, other) in self
             .stacks
             .iter_mut()
@@ -214,6 +221,7 @@ impl<K: Clone + PartialEq> History<K> {
         {
             other.follow(&reversal.renames);
         }
+
         self.stacks[direction.opposite() as usize].push_back((key.clone(), reversal.inverse));
         Ok(Some(Reverted {
             key,
@@ -228,6 +236,7 @@ impl<K: Clone + PartialEq> History<K> {
         self.stacks[direction as usize].back().map(|(key, _)| key)
     }
 
+    /// Pops steps until one has a visible effect, and reverts that one.
     fn revert_visible(
         &mut self,
         direction: Direction,
@@ -257,21 +266,19 @@ impl Direction {
 }
 
 impl Selection {
-    /// Creates the selection between two places, which have the same unit and may be in either order. Text that
-    /// is inserted at one of its ends stays outside of it.
+    /// Creates the selection between two offsets, which have the same unit and may be in either order. Text
+    /// that is inserted at one of its ends stays outside of it.
     ///
     /// # Errors
-    /// [`TextError`] if there are no such places.
+    /// [`TextError`] if an offset is not in the text.
     pub fn new(text: &Text, anchor: Offset, head: Offset) -> Result<Self, TextError> {
         let end = |at: Offset, other: Offset| {
-            text.anchor(
-                at,
-                if at.count() < other.count() {
-                    Bias::Right
-                } else {
-                    Bias::Left
-                },
-            )
+            let bias = if at.count() < other.count() {
+                Bias::Right
+            } else {
+                Bias::Left
+            };
+            text.anchor(at, bias)
         };
         Ok(Self {
             anchor: end(anchor, head)?,

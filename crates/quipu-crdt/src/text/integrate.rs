@@ -5,7 +5,7 @@ use alloc::vec::Vec;
 use super::change::{Id, IdRange, Run, Snippet};
 use super::sequence::{Gap, Log, Sequence};
 use super::span::{Local, Measure, Span};
-use super::tree::Place;
+use super::tree::Cursor;
 
 impl Sequence {
     /// Joins deleted characters, known or not.
@@ -18,12 +18,14 @@ impl Sequence {
         let number = self.replicas.number_or_new(replica);
         let known = self.replicas.get_mut(number);
         known.next = known.next.max(end);
+
         let mut seq = start;
         while seq < end {
             let Some(gap) = self.place_of(Local {
                 replica: number,
                 seq,
             }) else {
+                // These characters have not arrived yet. Their deletion waits for them.
                 let placed = self.replicas.get(number).leaves.first_from(seq);
                 let until = placed.map_or(end, |placed| placed.min(end));
                 self.pending.keep_deleted(IdRange {
@@ -34,12 +36,13 @@ impl Sequence {
                 seq = until;
                 continue;
             };
+
             let span = *self.tree.span(gap.leaf, gap.index);
             let until = span.end().min(end);
             if !span.deleted {
                 let start = self.start_of(gap.leaf, gap.index);
                 let at = start.plus(self.measure(&span, gap.offset));
-                let place = Place {
+                let place = Cursor {
                     leaf: gap.leaf,
                     index: gap.index,
                     start,
@@ -53,26 +56,27 @@ impl Sequence {
 
     /// Joins a run, parts of which may be known. Its deletions must have been joined before.
     pub(super) fn take_run(&mut self, run: &Run, log: &mut Log) {
-        let mut stronger = Vec::new();
-        self.take_parts(run, log, &mut stronger);
-        self.replace(&stronger, log);
+        let mut winners = Vec::new();
+        self.take_parts(run, log, &mut winners);
+        self.replace(&winners, log);
     }
 
     /// Joins the unknown parts of a run, and collects those that must replace known content under the same
     /// ids.
-    pub(super) fn take_parts(&mut self, run: &Run, log: &mut Log, stronger: &mut Vec<Run>) {
+    pub(super) fn take_parts(&mut self, run: &Run, log: &mut Log, winners: &mut Vec<Run>) {
         let number = self.replicas.number_or_new(run.id.replica);
+        // A run beyond all known numbers of its replica is entirely new, which is the usual case.
         if run.id.seq >= self.replicas.get(number).next {
             return self.take_unknown(run, log);
         }
+
         let mut unknown = Vec::new();
-        self.news(run.part(), &mut |part, is_known| {
+        self.for_each_new_part(run.part(), &mut |part, is_known| {
             if is_known {
-                &mut *stronger
+                winners.push(part.to_run());
             } else {
-                &mut unknown
+                unknown.push(part.to_run());
             }
-            .push(part.to_run());
         });
         for part in &unknown {
             self.take_unknown(part, log);
@@ -82,7 +86,7 @@ impl Sequence {
     /// Joins an unknown run, and all runs that waited for it.
     pub(super) fn take_unknown(&mut self, run: &Run, log: &mut Log) {
         match self.origins(run) {
-            Ok(origins) if self.pending.is_empty() && run.chars <= MOST_CHARS => {
+            Ok(origins) if self.pending.is_empty() && run.chars <= MAX_CHARS => {
                 return self.place_piece(run, origins, false, log);
             }
             Ok(_) => self.place(run, log),
@@ -100,6 +104,8 @@ impl Sequence {
                 return self.pending.keep(run.clone(), missing);
             }
         }
+
+        // Each run that gets its place may release further runs.
         let mut ready = self.pending.release(run.id.replica, run.id.seq, run.end());
         while let Some(run) = ready.pop() {
             if let Err(missing) = self.origins(&run) {
@@ -114,7 +120,8 @@ impl Sequence {
     /// The origins of a run and the gap right after the left one, or the first origin that has no place yet.
     #[inline]
     fn origins(&self, run: &Run) -> Result<Origins, Id> {
-        let (mut left, mut right) = (Local::EDGE, Local::EDGE);
+        let mut left = Local::EDGE;
+        let mut right = Local::EDGE;
         let mut gap = Gap {
             leaf: 0,
             index: 0,
@@ -128,6 +135,7 @@ impl Sequence {
             gap = self.place_of(left).ok_or(id)?;
             gap.offset += 1;
         }
+
         if let Some(id) = run.right() {
             right = Local {
                 replica: self.replicas.find(id.replica).ok_or(id)?,
@@ -137,6 +145,7 @@ impl Sequence {
                 return Err(id);
             }
         }
+
         Ok(Origins { left, right, gap })
     }
 
@@ -144,21 +153,21 @@ impl Sequence {
     fn place(&mut self, run: &Run, log: &mut Log) {
         let mut from = 0;
         while from < run.chars {
-            let most = run
-                .end()
-                .min((run.id.seq + from).saturating_add(MOST_CHARS));
+            let most = run.end().min((run.id.seq + from).saturating_add(MAX_CHARS));
             let (deleted, until) = if self.pending.is_empty() {
                 (false, most)
             } else {
                 self.pending.deleted_at(run.id.plus(from), most)
             };
+
             let to = until - run.id.seq;
             let piece = run.slice(from, to);
             if let Ok(origins) = self.origins(&piece) {
                 self.place_piece(&piece, origins, deleted, log);
             }
             if deleted {
-                let (replica, start) = (run.id.replica, run.id.seq + from);
+                let replica = run.id.replica;
+                let start = run.id.seq + from;
                 self.pending.forget_deleted(IdRange {
                     replica,
                     start,
@@ -169,6 +178,7 @@ impl Sequence {
         }
     }
 
+    /// Inserts one piece between its origins, and logs the insertion if it is visible.
     fn place_piece(&mut self, run: &Run, origins: Origins, deleted: bool, log: &mut Log) {
         let Origins {
             left,
@@ -179,9 +189,12 @@ impl Sequence {
             replica: self.replicas.number_or_new(run.id.replica),
             seq: run.id.seq,
         };
+
+        // Other text is between the origins, so the order of concurrent insertions decides.
         if self.after(gap) != right {
             gap = self.among_others(left, right, run.id, gap);
         }
+
         let start = self.start_of(gap.leaf, gap.index);
         let text = run.text.as_ref().map(Snippet::as_str);
         let mut size = text.map(Measure::of).unwrap_or_default();
@@ -191,6 +204,7 @@ impl Sequence {
         if text.is_none() {
             span.text = Span::DROPPED;
         }
+
         let offset = gap.offset;
         if !span.deleted && log.unit.is_some() && self.tree.leaf(gap.leaf).spans.len() > gap.index {
             let here = *self.tree.span(gap.leaf, gap.index);
@@ -203,6 +217,7 @@ impl Sequence {
         } else if !span.deleted {
             log.inserted(start, text.unwrap_or_default());
         }
+
         self.put_at(gap, start, span);
     }
 }
@@ -216,5 +231,5 @@ struct Origins {
 }
 
 /// The maximum length of a piece, so that each piece fits into a span.
-const MOST_CHARS: u32 = 1 << 26;
-const _: () = assert!(MOST_CHARS as usize * 4 <= Span::MOST_BYTES);
+const MAX_CHARS: u32 = 1 << 26;
+const _: () = assert!(MAX_CHARS as usize * 4 <= Span::MAX_BYTES);

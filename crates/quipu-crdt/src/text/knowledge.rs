@@ -20,7 +20,7 @@ pub(super) struct Parts {
 impl Parts {
     /// Adds the parts of a run that `known` lacks.
     pub(super) fn add_run(&mut self, run: Part<'_>, known: &Sequence) {
-        known.news(run, &mut |part, _| {
+        known.for_each_new_part(run, &mut |part, _| {
             self.runs.push(part.to_run());
             if part.text.is_none() {
                 // A character without text always comes with its deletion.
@@ -80,15 +80,16 @@ impl Sequence {
         for range in other.deleted() {
             self.take_deleted(range, log);
         }
-        let mut stronger = Vec::new();
+
+        let mut winners = Vec::new();
         for part in other.parts() {
             let mut is_new = false;
-            self.news(part, &mut |_, _| is_new = true);
+            self.for_each_new_part(part, &mut |_, _| is_new = true);
             if is_new {
-                self.take_parts(&part.to_run(), log, &mut stronger);
+                self.take_parts(&part.to_run(), log, &mut winners);
             }
         }
-        self.replace(&stronger, log);
+        self.replace(&winners, log);
     }
 
     /// The parts of this document that `known` lacks.
@@ -119,6 +120,7 @@ impl Sequence {
                 parts.runs.push(run.slice(known, run.chars));
             }
         };
+
         for span in self.by_id() {
             if u64::from(span.end()) > version.of(self.replicas.get(span.id.replica).id) {
                 add(self.part(span, 0).to_run());
@@ -128,6 +130,7 @@ impl Sequence {
         parts
     }
 
+    /// True if a join with `other` would change nothing.
     pub(super) fn includes(&self, other: &Self) -> bool {
         other.parts().all(|part| self.includes_run(part))
             && other.deleted().all(|range| self.deletes_all(range))
@@ -145,10 +148,11 @@ impl Sequence {
 
     fn includes_run(&self, run: Part<'_>) -> bool {
         let mut is_new = false;
-        self.news(run, &mut |_, _| is_new = true);
+        self.for_each_new_part(run, &mut |_, _| is_new = true);
         !is_new
     }
 
+    /// True if all characters of a range are known as deleted.
     pub(super) fn deletes_all(&self, range: IdRange) -> bool {
         let mut id = Id {
             replica: range.replica,
@@ -166,13 +170,11 @@ impl Sequence {
     /// The number of visible characters in a range.
     #[cfg(feature = "dynamic")]
     pub(super) fn visible_in(&self, range: IdRange) -> usize {
-        let (mut id, mut count) = (
-            Id {
-                replica: range.replica,
-                seq: range.start,
-            },
-            0,
-        );
+        let mut id = Id {
+            replica: range.replica,
+            seq: range.start,
+        };
+        let mut count = 0;
         while id.seq < range.end {
             let (is_deleted, until) = self.deletes(id, range.end);
             let local = self
@@ -201,6 +203,7 @@ impl Sequence {
             }
             Some(whole) => whole.extend(&run),
         };
+
         let one_run = self
             .tree
             .iter()
@@ -226,6 +229,7 @@ impl Sequence {
                     break;
                 }
             }
+
             if let Some(count) = NonZeroU64::new(u64::from(end) - 1) {
                 version.join(&VersionVector::up_to(Dot::new(replica.id, count)));
             }
@@ -299,10 +303,8 @@ impl Sequence {
 
     /// The characters of a span from `offset` on, with global ids.
     pub(super) fn part(&self, span: &Span, offset: u32) -> Part<'_> {
-        let (left, right) = (
-            self.replicas.global(span.left_of(offset)),
-            self.replicas.global(span.right),
-        );
+        let left = self.replicas.global(span.left_of(offset));
+        let right = self.replicas.global(span.right);
         let text = (span.text != Span::DROPPED)
             .then(|| &self.replicas.text(span)[self.measure(span, offset).bytes..]);
         Part {
@@ -316,14 +318,15 @@ impl Sequence {
 
     /// True if both documents have the same characters in the same order, however their spans are cut.
     fn same_order(&self, other: &Self) -> bool {
-        let (mut ours, mut theirs) = (self.tree.iter(), other.tree.iter());
-        let (mut one, mut two) = (ours.next().copied(), theirs.next().copied());
+        let mut ours = self.tree.iter();
+        let mut theirs = other.tree.iter();
+        let mut one = ours.next().copied();
+        let mut two = theirs.next().copied();
         while let (Some(mut a), Some(mut b)) = (one, two) {
             let count = a.chars.min(b.chars);
-            let (rest_a, rest_b) = (
-                cut_after(self, &mut a, count),
-                cut_after(other, &mut b, count),
-            );
+            let rest_a = cut_after(self, &mut a, count);
+            let rest_b = cut_after(other, &mut b, count);
+
             let names = |this: &Self, span: &Span| {
                 (
                     this.id_of(span),
@@ -335,6 +338,7 @@ impl Sequence {
             if a.deleted != b.deleted || !same_text || names(self, &a) != names(other, &b) {
                 return false;
             }
+
             one = rest_a.or_else(|| ours.next().copied());
             two = rest_b.or_else(|| theirs.next().copied());
         }

@@ -81,6 +81,7 @@ impl Leaves {
         }
     }
 
+    /// Sets the leaf of characters after all that have one.
     fn append(&mut self, start: u32, end: u32, leaf: u32) {
         if start > self.end && self.last != NONE {
             self.push(Entry {
@@ -107,9 +108,11 @@ impl Leaves {
         self.last = entry.leaf;
     }
 
+    /// Sets the leaf of characters that begin before the end of the index.
     fn overwrite(&mut self, start: u32, end: u32, leaf: u32) {
         let (chunk, index) = self.after(start - 1);
         let before = self.chunks[chunk][..index].last().map(|entry| entry.leaf);
+
         // The leaf from `end` on: that of the last overwritten entry, or of the one before.
         let mut after = before.unwrap_or(NONE);
         let is_gone = |entry: &&Entry| entry.start <= end;
@@ -120,6 +123,8 @@ impl Leaves {
         if gone > 0 {
             after = self.chunks[chunk][index + gone - 1].leaf;
         }
+
+        // The overwritten entries may continue in the next chunks.
         while index + gone == self.chunks[chunk].len()
             && let Some(entries) = self.chunks.get_mut(chunk + 1)
         {
@@ -135,12 +140,15 @@ impl Leaves {
             self.chunks.remove(chunk + 1);
             self.starts.remove(chunk);
         }
+
+        // Up to two entries replace them: one for the range, and one for the characters after it.
         let first = (before != Some(leaf)).then_some(Entry { start, leaf });
         let second = (end < self.end && after != leaf).then_some(Entry {
             start: end,
             leaf: after,
         });
-        let (mut at, rest) = (index, index + gone);
+        let mut at = index;
+        let rest = index + gone;
         let entries = &mut self.chunks[chunk];
         for entry in [first, second].into_iter().flatten() {
             // Usually there are as many new entries as old ones, and no other entry moves.
@@ -154,11 +162,14 @@ impl Leaves {
         if at < rest {
             entries.drain(at..rest);
         }
+
+        // Split a chunk that has grown too long.
         if entries.len() > CHUNK {
             let half = entries.split_off(CHUNK / 2);
             self.starts.insert(chunk, half[0].start);
             self.chunks.insert(chunk + 1, half);
         }
+
         self.end = self.end.max(end);
         self.last = self
             .chunks
@@ -167,15 +178,12 @@ impl Leaves {
             .map_or(NONE, |entry| entry.leaf);
     }
 
-    /// The place of the first entry that starts after `seq`. It is at the beginning of a chunk only in the
-    /// first one.
+    /// The chunk and index of the first entry that starts after `seq`. The index is 0 only in the first chunk.
     #[inline]
     fn after(&self, seq: u32) -> (usize, usize) {
         let chunk = self.starts.partition_point(|start| *start <= seq);
-        (
-            chunk,
-            self.chunks[chunk].partition_point(|entry| entry.start <= seq),
-        )
+        let index = self.chunks[chunk].partition_point(|entry| entry.start <= seq);
+        (chunk, index)
     }
 
     fn entries_after(&self, seq: u32) -> impl Iterator<Item = &Entry> {

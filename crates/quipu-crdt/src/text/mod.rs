@@ -1,4 +1,4 @@
-//! Text that many people edit at once: [`Text`], and the types for places and edits.
+//! Text that many people edit at once: [`Text`], and the types for offsets and edits.
 //!
 //! The state is a set of inserted characters and a set of deleted ids. Each character stores the two between
 //! which it was inserted, including deleted ones: its *left* and *right origin*. The origins determine the
@@ -6,7 +6,7 @@
 //!
 //! *Two replicas under one id* give the same number to two characters. Only one of the two is kept, by a rule
 //! that compares their content and place. So all replicas still end with one text, which can be encoded and
-//! decoded. But the other characters are lost, and if both replicas typed at one place, their letters are
+//! decoded. But the other characters are lost, and if both replicas typed at one place, their characters are
 //! mixed. [`Text::since`] does not repair such a difference; joining whole states or [`Lattice::difference`]
 //! does.
 //!
@@ -16,9 +16,9 @@
 
 mod anchor;
 mod change;
-mod dispute;
 mod edit;
 mod history;
+mod id_conflict;
 mod integrate;
 mod knowledge;
 mod leaves;
@@ -44,7 +44,7 @@ use core::fmt;
 use core::ops::Range;
 
 #[cfg(feature = "serde")]
-pub use crate::earlier::anchor_without_before;
+pub use crate::legacy::anchor_without_before;
 pub use anchor::{Anchor, Bias};
 pub use history::{Direction, History, Reverted, Selection, Texts};
 pub use offset::{Edit, Offset, TextError, Unit};
@@ -108,23 +108,25 @@ use whole::Whole;
 /// out. [`History`] provides undo.
 #[derive(Clone)]
 pub struct Text {
-    known: Known,
+    repr: Repr,
 }
 
-/// A delta has the same type as a text. Most deltas are small, and there are many of them, so they have a
-/// form of their own.
+/// The representation of a text. A delta has the same type as a text. Most deltas are small, and there are
+/// many of them, so they have a representation of their own.
 #[derive(Clone)]
-enum Known {
-    Little(Change),
-    Much(Whole),
+enum Repr {
+    /// At most one run and some deletions, without a tree or an index.
+    Delta(Change),
+    /// The full data structure.
+    Full(Whole),
 }
 
 impl Text {
-    /// Inserts `text` at a place in the name of `replica`, which must be the caller's own id, and returns the delta.
+    /// Inserts `text` at an offset in the name of `replica`, which must be the caller's own id, and returns the delta.
     ///
     /// # Errors
-    /// [`TextError`] if there is no such place, if `text` is longer than 2^28 bytes, or if the replica has no numbers
-    /// left; then nothing is changed.
+    /// [`TextError`] if the offset is not in the text, if `text` is longer than 2^28 bytes, or if the replica has no
+    /// numbers left; then nothing is changed.
     #[expect(
         clippy::inline_always,
         reason = "when inlined, a delta that the caller ignores is never built"
@@ -144,13 +146,13 @@ impl Text {
         }
     }
 
-    /// Deletes the text between two places in the name of `replica`, and returns the delta.
+    /// Deletes the text between two offsets in the name of `replica`, and returns the delta.
     ///
     /// The id is not used: a deletion has no number of its own, because two replicas that delete the same
     /// text make the same change. It is an argument for consistency with all other changes.
     ///
     /// # Errors
-    /// [`TextError`] if there are no such places or if they are in reverse order; then nothing is changed.
+    /// [`TextError`] if an offset is not in the text or if they are in reverse order; then nothing is changed.
     #[expect(
         clippy::inline_always,
         reason = "when inlined, a delta that the caller ignores is never built"
@@ -188,16 +190,16 @@ impl Text {
         self.len(Unit::Bytes) == 0
     }
 
-    /// Returns a place that moves with the text. `bias` is the side on which it stays of text that is
-    /// inserted there.
+    /// Returns a position that moves with the text. `bias` is the side on which it stays when text is inserted
+    /// there.
     ///
     /// # Errors
-    /// [`TextError`] if there is no such place.
+    /// [`TextError`] if the offset is not in the text.
     pub fn anchor(&self, at: Offset, bias: Bias) -> Result<Anchor, TextError> {
         self.read().anchor(at, bias)
     }
 
-    /// The present place of an anchor; `None` if its character is not part of this text, or has not arrived
+    /// The current offset of an anchor; `None` if its character is not part of this text, or has not arrived
     /// yet.
     pub fn resolve(&self, anchor: Anchor, unit: Unit) -> Option<usize> {
         self.read().resolve(anchor, unit)
@@ -236,7 +238,7 @@ impl Text {
         let mut sequence = self.read().into_owned();
         sequence.drop_deleted_text();
         Self {
-            known: Known::Much(sequence.into()),
+            repr: Repr::Full(sequence.into()),
         }
     }
 
@@ -245,18 +247,19 @@ impl Text {
     pub(crate) fn characters_deleted_by(&self, delta: &Self) -> usize {
         let ours = self.read();
         let visible = |range| ours.visible_in(range);
-        match &delta.known {
-            Known::Little(change) => change.deleted().iter().copied().map(visible).sum(),
-            Known::Much(other) => other.deleted().map(visible).sum(),
+        match &delta.repr {
+            Repr::Delta(change) => change.deleted().iter().copied().map(visible).sum(),
+            Repr::Full(other) => other.deleted().map(visible).sum(),
         }
     }
 
     fn of(change: Change) -> Self {
         Self {
-            known: Known::Little(change),
+            repr: Repr::Delta(change),
         }
     }
 
+    /// Builds a text from runs and deletions. It stays a small delta if the runs merge into one.
     fn of_parts(mut parts: Parts) -> Self {
         Run::sort(&mut parts.runs);
         parts.runs.dedup_by(|next, last| last.extend(next));
@@ -264,6 +267,7 @@ impl Text {
         if parts.runs.len() < 2 {
             return Self::of(Change::new(parts.runs.pop(), deleted));
         }
+
         let mut sequence = Sequence::default();
         let mut log = Log::default();
         sequence.take_change(&Change::Delete(deleted), &mut log);
@@ -271,43 +275,45 @@ impl Text {
             sequence.take_run(run, &mut log);
         }
         Self {
-            known: Known::Much(sequence.into()),
+            repr: Repr::Full(sequence.into()),
         }
     }
 
+    /// Joins `delta`, and logs the resulting edits.
     fn take(&mut self, delta: &Self, log: &mut Log) {
-        match &delta.known {
-            Known::Little(change) => self.sequence().take_change(change, log),
-            Known::Much(other) if self.is_bottom() && log.unit.is_none() => {
-                self.known = Known::Much(other.clone());
+        match &delta.repr {
+            Repr::Delta(change) => self.sequence().take_change(change, log),
+            Repr::Full(other) if self.is_bottom() && log.unit.is_none() => {
+                self.repr = Repr::Full(other.clone());
             }
-            Known::Much(other) => self.sequence().take_all(other, log),
+            Repr::Full(other) => self.sequence().take_all(other, log),
         }
     }
 
     /// The full data structure, for changes.
     #[inline]
     fn sequence(&mut self) -> &mut Sequence {
-        if let Known::Little(_) = &self.known {
+        if let Repr::Delta(_) = &self.repr {
             self.enlarge();
         }
-        match &mut self.known {
-            Known::Much(sequence) => sequence,
-            Known::Little(_) => unreachable!("made large above"),
+        match &mut self.repr {
+            Repr::Full(sequence) => sequence,
+            Repr::Delta(_) => unreachable!("made large above"),
         }
     }
 
+    /// Converts a small delta to the full data structure.
     #[inline(never)]
     fn enlarge(&mut self) {
         let sequence = self.read().into_owned();
-        self.known = Known::Much(sequence.into());
+        self.repr = Repr::Full(sequence.into());
     }
 
     /// The full data structure, for reading.
     fn read(&self) -> Cow<'_, Sequence> {
-        match &self.known {
-            Known::Much(sequence) => Cow::Borrowed(sequence),
-            Known::Little(change) => {
+        match &self.repr {
+            Repr::Full(sequence) => Cow::Borrowed(sequence),
+            Repr::Delta(change) => {
                 let mut sequence = Sequence::default();
                 sequence.take_change(change, &mut Log::default());
                 Cow::Owned(sequence)
@@ -328,16 +334,16 @@ impl Lattice for Text {
     }
 
     fn includes(&self, other: &Self) -> bool {
-        match &other.known {
-            Known::Little(change) => self.read().includes_change(change),
-            Known::Much(other) => self.read().includes(other),
+        match &other.repr {
+            Repr::Delta(change) => self.read().includes_change(change),
+            Repr::Full(other) => self.read().includes(other),
         }
     }
 
     fn difference(&self, known: &Self) -> Self {
         let known = known.read();
-        match &self.known {
-            Known::Little(change) => {
+        match &self.repr {
+            Repr::Delta(change) => {
                 let mut parts = Parts::default();
                 if let Some(run) = change.insert() {
                     parts.add_run(run.part(), &known);
@@ -347,22 +353,22 @@ impl Lattice for Text {
                 }
                 Self::of_parts(parts)
             }
-            Known::Much(sequence) => Self::of_parts(sequence.unknown_to(&known)),
+            Repr::Full(sequence) => Self::of_parts(sequence.unknown_to(&known)),
         }
     }
 
     fn is_bottom(&self) -> bool {
-        match &self.known {
-            Known::Little(change) => *change == Change::default(),
-            Known::Much(sequence) => sequence.is_bottom(),
+        match &self.repr {
+            Repr::Delta(change) => *change == Change::default(),
+            Repr::Full(sequence) => sequence.is_bottom(),
         }
     }
 }
 
 impl PartialEq for Text {
     fn eq(&self, other: &Self) -> bool {
-        match (&self.known, &other.known) {
-            (Known::Little(one), Known::Little(other)) if one == other => true,
+        match (&self.repr, &other.repr) {
+            (Repr::Delta(one), Repr::Delta(other)) if one == other => true,
             _ => *self.read() == *other.read(),
         }
     }
@@ -383,6 +389,7 @@ impl fmt::Display for Text {
         if let Some(saved) = self.saved() {
             return f.pad(saved.text());
         }
+
         let text = self.read();
         if f.width().is_none() && f.precision().is_none() {
             return text.slices().try_for_each(|slice| f.write_str(slice));

@@ -1,4 +1,4 @@
-//! Places in a text in the units of its users, edits, and errors.
+//! Offsets in a text in the units of its users, edits, and errors.
 
 use alloc::string::String;
 use core::fmt;
@@ -18,7 +18,7 @@ pub enum Unit {
     Bytes,
 }
 
-/// A place between two characters, counted from the start of the text.
+/// A position between two characters, counted from the start of the text.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Offset {
     /// After that many characters.
@@ -30,7 +30,7 @@ pub enum Offset {
 }
 
 impl Offset {
-    /// The place after `count` of these units.
+    /// The offset after `count` of these units.
     pub const fn new(unit: Unit, count: usize) -> Self {
         match unit {
             Unit::Chars => Self::Chars(count),
@@ -48,7 +48,7 @@ impl Offset {
         }
     }
 
-    /// The number of units before the place.
+    /// The number of units before the position.
     pub const fn count(self) -> usize {
         match self {
             Self::Chars(count) | Self::Utf16(count) | Self::Bytes(count) => count,
@@ -66,20 +66,20 @@ impl fmt::Display for Offset {
     }
 }
 
-/// An edit with which an editor makes a change in a plain string. Places and lengths are in the unit that was
-/// requested.
+/// An edit with which an editor makes a change in a plain string. Offsets and lengths are in the unit that
+/// was requested.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Edit {
     /// Insert `text` at `at`.
     Insert {
-        /// The place in the text, after the edits before this one.
+        /// The offset in the text, after the edits before this one.
         at: usize,
         /// The text to insert.
         text: String,
     },
     /// Delete `len` units from `at` on.
     Delete {
-        /// The place in the text, after the edits before this one.
+        /// The offset in the text, after the edits before this one.
         at: usize,
         /// The number of units.
         len: usize,
@@ -89,16 +89,16 @@ pub enum Edit {
 /// The reason why a text was not changed.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum TextError {
-    /// The place is beyond the end.
+    /// The offset is beyond the end.
     OutOfRange {
-        /// The requested place.
+        /// The requested offset.
         offset: Offset,
         /// The length of the text in the same unit.
         len: usize,
     },
-    /// The place is within one character, between its bytes or its two UTF-16 units.
+    /// The offset is within one character, between its bytes or its two UTF-16 units.
     InsideCharacter {
-        /// The requested place.
+        /// The requested offset.
         offset: Offset,
     },
     /// The range ends before it starts.

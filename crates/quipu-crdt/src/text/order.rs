@@ -12,7 +12,7 @@
 //! writes at the top of a text would have to pass, line by line, everything that others have written there.
 //!
 //! *Odd texts.* Two replicas under one id can leave characters whose origins do not fit together (see
-//! [`super::dispute`]). The tree is then defined as above, with one more rule that makes the walk unique: a
+//! [`super::id_conflict`]). The tree is then defined as above, with one more rule that makes the walk unique: a
 //! right origin that is not beyond the right subtree of the left origin counts as the nearest. This is
 //! checked only in such texts.
 
@@ -35,7 +35,8 @@ impl Sequence {
     /// The place for a run that is a right child of `left`. `gap` is right after `left`.
     fn behind(&mut self, left: Local, right: Local, id: Id, gap: Gap) -> Gap {
         let mut here = gap;
-        let (mut best, mut passing) = (gap, false);
+        let mut best = gap;
+        let mut passing = false;
         loop {
             if !passing {
                 best = here;
@@ -45,6 +46,7 @@ impl Sequence {
                 return best;
             }
             self.passed += 1;
+
             // The start of the next run; `here` may be the end of the span before it.
             let at = self.forward(here);
             let span = *self.tree.span(at.leaf, at.index);
@@ -74,11 +76,13 @@ impl Sequence {
                 offset: 0,
             };
         };
+
         let mut last = self.before(best);
         // The left subtree of a character ends with one that has it as right origin.
         if !self.is_odd && self.right_of(last) != Some(right) {
             return best;
         }
+
         while last != left {
             // The run with the same left origin whose subtree contains the last one.
             let mut top = last;
@@ -89,6 +93,7 @@ impl Sequence {
             let (Some(beside), Some(place)) = (self.right_of(top), self.place_of(top)) else {
                 return best;
             };
+
             let hangs_left = self.left_of(beside) == Some(left);
             let goes_first = match self.compare(beside, right, Ordering::Greater) {
                 Ordering::Less => false,
@@ -98,6 +103,7 @@ impl Sequence {
             if !hangs_left || goes_first {
                 return best;
             }
+
             self.passed += 1;
             best = place;
             last = self.before(best);

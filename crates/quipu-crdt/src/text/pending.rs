@@ -10,6 +10,7 @@ use alloc::vec::Vec;
 use super::change::{Id, IdRange, Run};
 use crate::{NodeName, ReplicaId};
 
+/// The runs and deletions that wait for missing characters.
 #[derive(Clone, Debug, Default)]
 pub(super) struct Pending {
     /// The runs by their first character.
@@ -32,24 +33,29 @@ impl Pending {
     /// True if the runs are equal except for the content of deleted characters, which one side may have
     /// dropped.
     fn same_runs(&self, other: &Self) -> bool {
-        let (mut ours, mut theirs) = (self.runs.values(), other.runs.values());
-        let (mut one, mut two) = (ours.next().cloned(), theirs.next().cloned());
+        let mut ours = self.runs.values();
+        let mut theirs = other.runs.values();
+        let mut one = ours.next().cloned();
+        let mut two = theirs.next().cloned();
         while let (Some(a), Some(b)) = (&one, &two) {
             let (deleted, until) = self.deleted_at(a.id, a.end().min(b.end()));
             // At least 1 if both runs begin with the same character.
             let count = until.saturating_sub(a.id.seq);
-            let (mut head_a, mut head_b) = (a.slice(0, count), b.slice(0, count));
+
+            let mut head_a = a.slice(0, count);
+            let mut head_b = b.slice(0, count);
             if deleted {
-                (head_a.text, head_b.text) = (None, None);
+                head_a.text = None;
+                head_b.text = None;
             }
             if head_a != head_b {
                 return false;
             }
+
             let rest = |run: &Run| (count < run.chars).then(|| run.slice(count, run.chars));
-            (one, two) = (
-                rest(a).or_else(|| ours.next().cloned()),
-                rest(b).or_else(|| theirs.next().cloned()),
-            );
+            let next_one = rest(a).or_else(|| ours.next().cloned());
+            two = rest(b).or_else(|| theirs.next().cloned());
+            one = next_one;
         }
         one.is_none() && two.is_none()
     }
@@ -87,8 +93,8 @@ impl Pending {
     }
 
     /// Stores a run, none of whose characters is known, until `missing` arrives.
-    pub(super) fn keep(&mut self, run: Run, missing: Id) {
-        let mut run = run;
+    pub(super) fn keep(&mut self, mut run: Run, missing: Id) {
+        // Merge the run with the next one, if that continues it.
         let end = run.id.plus(run.chars);
         let last = run.id.plus(run.chars - 1);
         if let Some(next) = self.runs.get(&end)
@@ -99,11 +105,14 @@ impl Pending {
             // other one.
             self.waiting.remove(&(last, end));
         }
+
+        // If it continues the previous run, it waits together with that one.
         if let Some((_, before)) = self.runs.range_mut(..run.id).next_back()
             && before.extend(&run)
         {
             return;
         }
+
         self.waiting.insert((missing, run.id));
         self.runs.insert(run.id, run);
     }
@@ -115,6 +124,7 @@ impl Pending {
             seq: 0,
         };
         let bound = |seq| (Id { replica, seq }, least);
+
         let waited: Vec<_> = self
             .waiting
             .range(bound(start)..bound(end))
@@ -137,12 +147,16 @@ impl Pending {
             mut end,
         } = range;
         let replica_id = |seq| Id { replica, seq };
+
+        // Absorb the stored ranges that overlap or touch this one.
         while let Some((from, to)) = self.deleted.range(..=replica_id(end)).next_back() {
-            let (from, to) = (*from, *to);
+            let from = *from;
+            let to = *to;
             if from.replica != replica || to < start {
                 break;
             }
-            (start, end) = (start.min(from.seq), end.max(to));
+            start = start.min(from.seq);
+            end = end.max(to);
             self.deleted.remove(&from);
         }
         self.deleted.insert(replica_id(start), end);
@@ -157,6 +171,7 @@ impl Pending {
         {
             return (true, (*to).min(end));
         }
+
         let next = self
             .deleted
             .range(id..)
@@ -175,8 +190,12 @@ impl Pending {
         let Some((from, to)) = self.deleted.range(..=id).next_back() else {
             return;
         };
-        let (from, to) = (*from, *to);
+
+        let from = *from;
+        let to = *to;
         self.deleted.remove(&from);
+
+        // Keep the parts of the stored range before and after this one.
         if from.seq < range.start {
             self.deleted.insert(from, range.start);
         }

@@ -30,7 +30,7 @@ use crate::{Dot, Lattice, Overflow, ReplicaId, VersionVector};
 /// use quipu_crdt::text::plain::Plain;
 /// use quipu_crdt::{Lattice, NodeName, ReplicaId};
 ///
-/// let (alice, bob) = (ReplicaId::new(NodeName::new("alice"), 1), ReplicaId::new(NodeName::new("bob"), 1));
+/// let [alice, bob] = ["alice", "bob"].map(|name| ReplicaId::new(NodeName::new(name), 1));
 /// let mut at_alice = Plain::default();
 /// let mut at_bob = at_alice.insert(alice, 0, "ac")?;
 /// let delta = at_bob.insert(bob, 1, "b")?;
@@ -71,6 +71,7 @@ impl Plain {
         index: usize,
         text: &str,
     ) -> Result<Self, Overflow> {
+        // The origins: the visible character before the index, and the next character, deleted or not.
         let order = self.order();
         let visible = |dot: &&Dot| !self.deleted.contains(dot);
         let left = order.iter().filter(visible).take(index).last().copied();
@@ -78,14 +79,19 @@ impl Plain {
             order.iter().take_while(|dot| **dot != left).count() + 1
         });
         let right = order.get(after).copied();
+
+        // The first character is a right child of `left`, unless `left` has one. Then it is a left child of `right`.
         let is_right_child = |dot: &Dot| {
             let node = &self.inserted[dot];
             node.parent == left && node.side != Side::Left
         };
-        let (mut parent, mut side) = (left, Side::Right(right));
-        if order.iter().any(is_right_child) {
-            (parent, side) = (right, Side::Left);
-        }
+        let (mut parent, mut side) = if order.iter().any(is_right_child) {
+            (right, Side::Left)
+        } else {
+            (left, Side::Right(right))
+        };
+
+        // Numbering continues after the highest number of this replica that is known.
         let highest = |dots: &mut dyn Iterator<Item = &Dot>| {
             dots.filter(|dot| dot.replica == replica)
                 .map(|dot| dot.counter.get())
@@ -98,12 +104,16 @@ impl Plain {
         if let Some(counter) = core::num::NonZeroU64::new(last) {
             numbers = VersionVector::up_to(Dot::new(replica, counter));
         }
+
+        // Each further character is a right child of the one before it.
         let mut delta = Self::default();
         for char in text.chars() {
             let dot = numbers.next_dot(replica)?;
             delta.inserted.insert(dot, Node { char, parent, side });
-            (parent, side) = (Some(dot), Side::Right(right));
+            parent = Some(dot);
+            side = Side::Right(right);
         }
+
         self.join(&delta);
         Ok(delta)
     }
@@ -147,8 +157,10 @@ impl Plain {
                 .or_default()
                 .push(dot);
         }
+
         let mut backwards: Vec<Dot> = Vec::new();
         let mut passed: BTreeMap<Dot, usize> = BTreeMap::new();
+        // A node is popped twice: first to push its children, then, with `true`, to be visited itself.
         let mut stack = Vec::from([(None, false)]);
         while let Some((node, its_turn)) = stack.pop() {
             if its_turn && let Some(dot) = node {
@@ -156,7 +168,9 @@ impl Plain {
                 backwards.push(dot);
                 continue;
             }
-            let (mut left, mut right) = (Vec::new(), Vec::new());
+
+            let mut left = Vec::new();
+            let mut right = Vec::new();
             for child in children.get(&node).into_iter().flatten() {
                 match self.inserted[child].side {
                     Side::Left => left.push(*child),
@@ -167,12 +181,16 @@ impl Plain {
                     }
                 }
             }
+
             left.sort_unstable();
             right.sort_unstable();
             stack.extend(left.into_iter().map(|child| (Some(child), false)));
-            stack.extend(node.is_some().then_some((node, true)));
+            if node.is_some() {
+                stack.push((node, true));
+            }
             stack.extend(right.into_iter().map(|(_, child)| (Some(child), false)));
         }
+
         backwards.reverse();
         backwards
     }

@@ -43,6 +43,7 @@ impl Replica {
 }
 
 impl Replicas {
+    /// Like [`Replicas::find`], and remembers the replica for the next look-up.
     #[inline]
     pub(super) fn number(&mut self, id: ReplicaId) -> Option<u32> {
         let number = self.find(id)?;
@@ -65,6 +66,7 @@ impl Replicas {
         if let Some(number) = self.number(id) {
             return number;
         }
+
         let number = u32::try_from(self.all.len()).expect("2^32 replicas do not fit in memory");
         self.all.push(Replica {
             id,
@@ -128,15 +130,15 @@ impl Replicas {
 
     /// The index of each replica, by number, in a sorted list that contains them all.
     #[cfg(feature = "serde")]
-    pub(super) fn places_in(&self, ids: &[ReplicaId]) -> Vec<u32> {
-        let place = |replica: &Replica| {
+    pub(super) fn indexes_in(&self, ids: &[ReplicaId]) -> Vec<u32> {
+        let index = |replica: &Replica| {
             ids.binary_search(&replica.id)
                 .ok()
-                .and_then(|place| u32::try_from(place).ok())
+                .and_then(|index| u32::try_from(index).ok())
         };
         self.all
             .iter()
-            .map(|replica| place(replica).expect("the list has all replicas"))
+            .map(|replica| index(replica).expect("the list has all replicas"))
             .collect()
     }
 
@@ -148,7 +150,7 @@ impl Replicas {
     }
 
     /// Records the leaf of every character of a finished tree.
-    pub(super) fn note_leaves(&mut self, tree: &Tree) {
+    pub(super) fn record_leaves(&mut self, tree: &Tree) {
         for leaf in tree.leaves_in_order() {
             for span in &tree.leaf(leaf).spans {
                 self.get_mut(span.id.replica)
@@ -158,6 +160,7 @@ impl Replicas {
         }
     }
 
+    /// The global id of a character, or `None` for the edge of the document.
     #[inline]
     pub(super) fn global(&self, id: Local) -> Option<Id> {
         (!id.is_edge()).then(|| Id {

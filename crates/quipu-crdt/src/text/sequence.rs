@@ -8,7 +8,7 @@ use super::offset::{Edit, Offset, TextError, Unit};
 use super::pending::Pending;
 use super::replicas::Replicas;
 use super::span::{Local, Measure, Span};
-use super::tree::{Builder, Place, Tree};
+use super::tree::{Builder, Cursor, Tree};
 
 /// The distance from the span of the last edit up to which a place is sought from there, in any unit.
 const NEAR: usize = 128;
@@ -20,7 +20,7 @@ pub(super) struct Sequence {
     pub(super) pending: Pending,
     /// The place of the last edit. The next edit is usually near it. It is a span that exists, or index 0 of
     /// the empty document.
-    pub(super) cursor: Place,
+    pub(super) cursor: Cursor,
     /// True if some characters have origins that no single author can have given them (see [`super::order`]).
     pub(super) is_odd: bool,
     /// The number of runs that were passed to find the places of others: the cost of joins beyond the runs
@@ -55,7 +55,8 @@ impl Log {
 
     pub(super) fn deleted(&mut self, at: Measure, gone: Measure) {
         let Some(unit) = self.unit else { return };
-        let (at, len) = (at.in_unit(unit), gone.in_unit(unit));
+        let at = at.in_unit(unit);
+        let len = gone.in_unit(unit);
         match self.edits.last_mut() {
             Some(Edit::Delete {
                 at: before,
@@ -73,10 +74,13 @@ impl Log {
                 .map(|(old, _)| old.len_utf8())
                 .sum()
         };
+
         let (head, old) = old.split_at(common(&mut old.chars().zip(new.chars())));
         let new = &new[head.len()..];
         let tail = common(&mut old.chars().rev().zip(new.chars().rev()));
-        let (old, new) = (&old[..old.len() - tail], &new[..new.len() - tail]);
+        let old = &old[..old.len() - tail];
+        let new = &new[..new.len() - tail];
+
         let at = Measure::of(head);
         if !old.is_empty() {
             self.deleted(at, Measure::of(old));
@@ -96,7 +100,7 @@ impl Default for Sequence {
 impl Sequence {
     /// Creates a document from a finished tree, whose leaves are recorded.
     pub(super) fn with(tree: Tree, replicas: Replicas) -> Self {
-        let cursor = Place {
+        let cursor = Cursor {
             leaf: 0,
             index: 0,
             start: Measure::default(),
@@ -117,27 +121,28 @@ impl Sequence {
 
     /// The gap at an offset, right after the visible character before it, and the start of its span.
     #[inline]
-    pub(super) fn gap_at(&self, at: Offset) -> Result<(Gap, Place), TextError> {
-        let (unit, count) = (at.unit(), at.count());
+    pub(super) fn gap_at(&self, at: Offset) -> Result<(Gap, Cursor), TextError> {
+        let unit = at.unit();
+        let count = at.count();
         if count == 0 {
-            let place = Place {
+            let place = Cursor {
                 leaf: 0,
                 index: 0,
                 start: Measure::default(),
             };
-            return Ok((
-                Gap {
-                    leaf: 0,
-                    index: 0,
-                    offset: 0,
-                },
-                place,
-            ));
+            let gap = Gap {
+                leaf: 0,
+                index: 0,
+                offset: 0,
+            };
+            return Ok((gap, place));
         }
+
         let len = self.tree.total().in_unit(unit);
         if count > len {
             return Err(TextError::OutOfRange { offset: at, len });
         }
+
         let place = self.find(unit, count);
         let span = self.tree.span(place.leaf, place.index);
         let within = count - place.start.in_unit(unit);
@@ -147,19 +152,17 @@ impl Sequence {
             self.chars_before(span, unit, within)
                 .ok_or(TextError::InsideCharacter { offset: at })?
         };
-        Ok((
-            Gap {
-                leaf: place.leaf,
-                index: place.index,
-                offset,
-            },
-            place,
-        ))
+        let gap = Gap {
+            leaf: place.leaf,
+            index: place.index,
+            offset,
+        };
+        Ok((gap, place))
     }
 
     /// The span with the visible character before `offset`, which must be neither 0 nor beyond the end.
     #[inline]
-    pub(super) fn find(&self, unit: Unit, offset: usize) -> Place {
+    pub(super) fn find(&self, unit: Unit, offset: usize) -> Cursor {
         let near = match unit {
             Unit::Chars => self.near(offset, |size| size.chars),
             Unit::Utf16 => self.near(offset, |size| size.utf16),
@@ -171,8 +174,8 @@ impl Sequence {
     /// The span with the visible character before `offset`, if it is in the leaf of the last edit. `count`
     /// takes the unit of the offset from a size.
     #[inline]
-    fn near(&self, offset: usize, count: impl Fn(Measure) -> usize) -> Option<Place> {
-        let Place {
+    fn near(&self, offset: usize, count: impl Fn(Measure) -> usize) -> Option<Cursor> {
+        let Cursor {
             leaf,
             mut index,
             start,
@@ -183,6 +186,8 @@ impl Sequence {
         if offset + NEAR < start || end + NEAR < offset {
             return None;
         }
+
+        // Walk left or right from the cursor, span by span.
         while offset <= start {
             index = index.checked_sub(1)?;
             start -= count(spans.get(index)?.visible());
@@ -195,18 +200,20 @@ impl Sequence {
             start = end;
             index += 1;
         }
+
         // In a text of ASCII, the other units need no sums.
         let start = if self.tree.is_ascii() {
             Measure::of_ascii(start)
         } else {
             self.start_of(leaf, index)
         };
-        Some(Place { leaf, index, start })
+        Some(Cursor { leaf, index, start })
     }
 
     /// The number of characters in the first `within` units of a span; `None` if that is inside a character.
     fn chars_before(&self, span: &Span, unit: Unit, within: usize) -> Option<u32> {
-        let (mut chars, mut units) = (0, 0);
+        let mut chars = 0;
+        let mut units = 0;
         for char in self.replicas.text(span).chars() {
             if units >= within {
                 break;
@@ -245,6 +252,7 @@ impl Sequence {
         }
         // Empty if it was dropped.
         let text = self.replicas.text(span);
+
         // A pasted span can be long. Counting from its nearer end keeps a backspace there cheap.
         let rest = (span.chars as usize).saturating_sub(chars);
         let size = if rest < chars {
@@ -263,6 +271,7 @@ impl Sequence {
 
     /// The span and offset of a character; `None` if the character is not in the tree.
     pub(super) fn place_of(&self, id: Local) -> Option<Gap> {
+        // The character is often in the span of the last edit.
         let cursor = self.cursor;
         if let Some(span) = self.tree.leaf(cursor.leaf).spans.get(cursor.index)
             && span.contains(id)
@@ -273,6 +282,7 @@ impl Sequence {
                 offset: id.seq - span.id.seq,
             });
         }
+
         if id.is_edge() {
             return None;
         }
@@ -292,6 +302,7 @@ impl Sequence {
         if cursor.leaf != leaf {
             return self.tree.start_of(leaf, index);
         }
+
         let spans = &self.tree.leaf(leaf).spans;
         let sum = |spans: &[Span]| {
             spans
@@ -345,11 +356,13 @@ impl Sequence {
         for span in self.tree.iter() {
             let mut span = *span;
             if span.deleted {
-                (span.text, span.utf16, span.bytes) = (Span::DROPPED, 0, 0);
+                span.text = Span::DROPPED;
+                span.utf16 = 0;
+                span.bytes = 0;
             } else {
                 span.text = replicas.keep(span.id.replica, self.replicas.text(&span));
             }
-            // Merges only deleted spans. Visible spans that could be one may stay apart.
+            // Only deleted spans are merged. Visible spans that could be one may stay apart.
             match tree.last_mut() {
                 Some(last) if last.deleted && last.can_take(&span) => last.take(&span),
                 _ => {
@@ -357,26 +370,26 @@ impl Sequence {
                 }
             }
         }
+
         let tree = tree.finish();
-        replicas.note_leaves(&tree);
-        let (waiting, is_odd) = (core::mem::take(&mut self.pending), self.is_odd);
+        replicas.record_leaves(&tree);
+        let waiting = core::mem::take(&mut self.pending);
+        let is_odd = self.is_odd;
         *self = Self {
             is_odd,
             ..Self::with(tree, replicas)
         };
+
         // A delta consists mostly of runs that wait for the receiver's text.
-        waiting
-            .deleted()
-            .for_each(|range| self.pending.keep_deleted(range));
+        for range in waiting.deleted() {
+            self.pending.keep_deleted(range);
+        }
         for mut rest in waiting.runs().map(Run::part) {
             while rest.chars > 0 {
                 let (deleted, until) = waiting.deleted_at(rest.id, rest.end());
                 let (part, tail) = rest.split(until - rest.id.seq);
-                let run = Part {
-                    text: part.text.filter(|_| !deleted),
-                    ..part
-                }
-                .to_run();
+                let text = if deleted { None } else { part.text };
+                let run = Part { text, ..part }.to_run();
                 self.take_unknown(&run, &mut Log::default());
                 rest = tail;
             }
@@ -389,6 +402,7 @@ impl Sequence {
         let Some(number) = self.replicas.find(id.replica) else {
             return (false, end);
         };
+
         let replica = self.replicas.get(number);
         if id.seq >= replica.next {
             return (false, end);
@@ -399,6 +413,7 @@ impl Sequence {
         if let Some(run) = self.pending.run_at(id) {
             return (true, run.end().min(end));
         }
+
         let mut unknown = end.min(replica.leaves.first_from(id.seq).unwrap_or(end));
         if let Some(run) = self.pending.run_from(id) {
             unknown = unknown.min(run.id.seq);
@@ -411,6 +426,7 @@ impl Sequence {
         let Some(number) = self.replicas.find(id.replica) else {
             return (false, end);
         };
+
         let local = Local {
             replica: number,
             seq: id.seq,
@@ -419,6 +435,7 @@ impl Sequence {
             let span = self.tree.span(gap.leaf, gap.index);
             return (span.deleted, span.end().min(end));
         }
+
         let end = self
             .replicas
             .get(number)

@@ -2,7 +2,7 @@
 
 use super::Unit;
 
-/// Converts a size within a span. It fits into 32 bits because of [`Span::MOST_BYTES`] and the width of the
+/// Converts a size within a span. It fits into 32 bits because of [`Span::MAX_BYTES`] and the width of the
 /// numbers.
 #[inline]
 #[expect(clippy::cast_possible_truncation, reason = "sizes within a span fit")]
@@ -126,7 +126,7 @@ impl Span {
     pub(super) const DROPPED: usize = usize::MAX;
 
     /// The maximum number of bytes in a span, so that its sizes fit.
-    pub(super) const MOST_BYTES: usize = 1 << 28;
+    pub(super) const MAX_BYTES: usize = 1 << 28;
 
     #[inline]
     pub(super) fn visible(&self) -> Measure {
@@ -193,7 +193,7 @@ impl Span {
     }
 
     /// True if `next`, right after this span, continues the same run. Either of them may be deleted.
-    pub(super) fn runs_on_in(&self, next: &Self) -> bool {
+    pub(super) fn is_continued_by(&self, next: &Self) -> bool {
         next.left == self.last() && next.id == self.at(self.chars) && self.right == next.right
     }
 
@@ -207,8 +207,8 @@ impl Span {
         };
         together
             && self.deleted == next.deleted
-            && self.runs_on_in(next)
-            && self.bytes as usize + next.bytes as usize <= Self::MOST_BYTES
+            && self.is_continued_by(next)
+            && self.bytes as usize + next.bytes as usize <= Self::MAX_BYTES
     }
 
     /// Merges a span for which [`Span::can_take`] is true.
@@ -227,7 +227,9 @@ impl Span {
 
     /// Cuts the span after the first `head.chars` characters, whose size is `head`, and returns the rest.
     pub(super) fn cut(&mut self, head: Measure) -> Self {
-        let (chars, utf16, bytes) = (narrow(head.chars), narrow(head.utf16), narrow(head.bytes));
+        let chars = narrow(head.chars);
+        let utf16 = narrow(head.utf16);
+        let bytes = narrow(head.bytes);
         let tail = Self {
             id: self.at(chars),
             left: self.at(chars - 1),
@@ -242,7 +244,10 @@ impl Span {
             bytes: self.bytes - bytes,
             deleted: self.deleted,
         };
-        (self.chars, self.utf16, self.bytes) = (chars, utf16, bytes);
+
+        self.chars = chars;
+        self.utf16 = utf16;
+        self.bytes = bytes;
         tail
     }
 }

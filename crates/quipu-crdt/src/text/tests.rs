@@ -10,7 +10,7 @@ use fastrand::Rng;
 use super::change::Id;
 use super::sequence::Sequence;
 use super::span::{Local, Measure, Span};
-use super::{Known, Offset, Text, Unit};
+use super::{Offset, Repr, Text, Unit};
 use crate::{Lattice, NodeName, ReplicaId};
 
 fn replica(name: &str) -> ReplicaId {
@@ -20,7 +20,7 @@ fn replica(name: &str) -> ReplicaId {
 impl Text {
     /// Panics unless the parts of the document agree.
     fn assert_sound(&self) {
-        if let Known::Much(sequence) = &self.known {
+        if let Repr::Full(sequence) = &self.repr {
             sequence.assert_sound();
         }
     }

@@ -42,7 +42,7 @@ pub(super) struct Tree {
     /// The number of levels of inner nodes.
     height: u32,
     total: Measure,
-    way: Way,
+    path: Path,
 }
 
 /// The path from the leaf that changed last to the root.
@@ -50,7 +50,7 @@ pub(super) struct Tree {
 /// Successive edits are usually in one leaf. So its growth is collected here, and added to the inner nodes
 /// when another leaf changes.
 #[derive(Clone, Debug)]
-struct Way {
+struct Path {
     leaf: u32,
     /// Each node, and the index of the child in it.
     steps: Vec<(u32, u32)>,
@@ -60,7 +60,7 @@ struct Way {
 
 /// A span and the visible size of the text before it.
 #[derive(Clone, Copy, Debug)]
-pub(super) struct Place {
+pub(super) struct Cursor {
     pub(super) leaf: u32,
     pub(super) index: usize,
     pub(super) start: Measure,
@@ -80,7 +80,7 @@ impl Tree {
             root: 0,
             height: 0,
             total: Measure::default(),
-            way: Way {
+            path: Path {
                 leaf: NONE,
                 steps: Vec::new(),
                 owed: Measure::default(),
@@ -88,10 +88,12 @@ impl Tree {
         }
     }
 
+    /// Builds the inner nodes above finished leaves with these sizes, level by level.
     fn build_inner(&mut self, mut sizes: Vec<Measure>) {
         let mut level: Vec<u32> = (0..index(self.leaves.len())).collect();
         while level.len() > 1 {
-            let mut above = (Vec::new(), Vec::new());
+            let mut parents = Vec::new();
+            let mut parent_sizes = Vec::new();
             for (children, sizes) in level.chunks(INNER * 3 / 4).zip(sizes.chunks(INNER * 3 / 4)) {
                 let node = index(self.inner.len());
                 for child in children {
@@ -102,14 +104,16 @@ impl Tree {
                     sizes: sizes.into(),
                     parent: NONE,
                 });
-                above.0.push(node);
-                above.1.push(
+                parents.push(node);
+                parent_sizes.push(
                     sizes
                         .iter()
                         .fold(Measure::default(), |sum, size| sum.plus(*size)),
                 );
             }
-            (level, sizes) = above;
+
+            level = parents;
+            sizes = parent_sizes;
             self.height += 1;
             self.root = level[0];
         }
@@ -176,55 +180,57 @@ impl Tree {
     #[inline(always)]
     pub(super) fn resize(&mut self, leaf: u32, gained: Measure) {
         self.total = self.total.plus(gained);
-        if self.way.leaf != leaf {
-            self.find_way(leaf);
+        if self.path.leaf != leaf {
+            self.find_path(leaf);
         }
-        self.way.owed = self.way.owed.plus(gained);
+        self.path.owed = self.path.owed.plus(gained);
     }
 
     /// Adds what the inner nodes lack, and forgets the path.
     fn settle(&mut self) {
-        self.way.leaf = NONE;
-        let owed = core::mem::take(&mut self.way.owed);
-        for (node, slot) in self.way.steps.drain(..) {
+        self.path.leaf = NONE;
+        let owed = core::mem::take(&mut self.path.owed);
+        for (node, slot) in self.path.steps.drain(..) {
             let size = &mut self.inner[node as usize].sizes[slot as usize];
             *size = size.plus(owed);
         }
     }
 
-    /// The index of the child of `node` whose size lacks [`Way::owed`], if there is one. `level` is that of
+    /// The index of the child of `node` whose size lacks [`Path::owed`], if there is one. `level` is that of
     /// its children.
     #[inline]
     fn owing(&self, node: u32, level: usize) -> Option<usize> {
-        self.way
+        self.path
             .steps
             .get(level)
             .filter(|step| step.0 == node)
             .map(|step| step.1 as usize)
     }
 
+    /// Settles the previous path, and records the path from this leaf to the root.
     #[inline(never)]
-    fn find_way(&mut self, leaf: u32) {
+    fn find_path(&mut self, leaf: u32) {
         self.settle();
-        self.way.leaf = leaf;
+        self.path.leaf = leaf;
         let mut child = leaf;
         let mut node = self.leaf(leaf).parent;
         while node != NONE {
             let parent = &self.inner[node as usize];
-            self.way.steps.push((node, index(parent.slot(child))));
-            (child, node) = (node, parent.parent);
+            self.path.steps.push((node, index(parent.slot(child))));
+            child = node;
+            node = parent.parent;
         }
     }
 
     /// The span with the visible character before `offset`, which must be neither 0 nor beyond the end.
-    pub(super) fn find(&self, unit: Unit, offset: usize) -> Place {
+    pub(super) fn find(&self, unit: Unit, offset: usize) -> Cursor {
         if self.is_ascii() {
-            let Place {
+            let Cursor {
                 leaf,
                 index,
                 start: Measure { chars, .. },
             } = self.search::<true>(Unit::Chars, offset);
-            return Place {
+            return Cursor {
                 leaf,
                 index,
                 start: Measure::of_ascii(chars),
@@ -239,9 +245,9 @@ impl Tree {
         self.total.bytes == self.total.chars
     }
 
-    /// Does what [`Tree::find`] does. Sums up only characters if `CHARS` is true.
+    /// The implementation of [`Tree::find`]. It sums only characters if `CHARS` is true.
     #[inline]
-    fn search<const CHARS: bool>(&self, unit: Unit, offset: usize) -> Place {
+    fn search<const CHARS: bool>(&self, unit: Unit, offset: usize) -> Cursor {
         let sum = |start: Measure, size: Measure| {
             if CHARS {
                 Measure {
@@ -252,6 +258,8 @@ impl Tree {
                 start.plus(size)
             }
         };
+
+        // Descend to the leaf that contains the offset.
         let mut start = Measure::default();
         let mut node = self.root;
         for level in (0..self.height as usize).rev() {
@@ -261,7 +269,7 @@ impl Tree {
             loop {
                 let mut end = sum(start, inner.sizes[slot]);
                 if owing == Some(slot) {
-                    end = sum(end, self.way.owed);
+                    end = sum(end, self.path.owed);
                 }
                 if end.in_unit(unit) >= offset {
                     break;
@@ -271,6 +279,8 @@ impl Tree {
             }
             node = inner.children[slot];
         }
+
+        // Find the span in that leaf.
         let mut index = 0;
         for span in &self.leaf(node).spans {
             let end = sum(start, span.visible());
@@ -280,7 +290,7 @@ impl Tree {
             start = end;
             index += 1;
         }
-        Place {
+        Cursor {
             leaf: node,
             index,
             start,
@@ -293,6 +303,8 @@ impl Tree {
         let mut start = spans
             .iter()
             .fold(Measure::default(), |sum, span| sum.plus(span.visible()));
+
+        // Add the left siblings on the path to the root.
         let mut child = leaf;
         let mut node = self.leaf(leaf).parent;
         for level in 0..self.height as usize {
@@ -302,25 +314,28 @@ impl Tree {
                 .iter()
                 .fold(start, |sum, size| sum.plus(*size));
             if self.owing(node, level).is_some_and(|owing| owing < slot) {
-                start = start.plus(self.way.owed);
+                start = start.plus(self.path.owed);
             }
-            (child, node) = (node, parent.parent);
+            child = node;
+            node = parent.parent;
         }
         start
     }
 
-    /// Compares the places of two leaves.
+    /// Compares the positions of two leaves in the document.
     pub(super) fn compare_leaves(&self, mut one: u32, mut other: u32) -> Ordering {
         if one == other {
             return Ordering::Equal;
         }
-        let (mut above_one, mut above_other) = (self.leaf(one).parent, self.leaf(other).parent);
+
+        // Climb from both leaves to their lowest common ancestor.
+        let mut above_one = self.leaf(one).parent;
+        let mut above_other = self.leaf(other).parent;
         while above_one != above_other {
-            (one, other) = (above_one, above_other);
-            (above_one, above_other) = (
-                self.inner[one as usize].parent,
-                self.inner[other as usize].parent,
-            );
+            one = above_one;
+            other = above_other;
+            above_one = self.inner[one as usize].parent;
+            above_other = self.inner[other as usize].parent;
         }
         let parent = &self.inner[above_one as usize];
         parent.slot(one).cmp(&parent.slot(other))
@@ -349,12 +364,14 @@ impl Tree {
     pub(super) fn split(&mut self, leaf: u32, at: usize) -> u32 {
         let new = index(self.leaves.len());
         self.settle();
+
         let old = &mut self.leaves[leaf as usize];
         let mut spans = Vec::with_capacity(LEAF);
         spans.extend(old.spans.drain(at..));
         let moved = spans
             .iter()
             .fold(Measure::default(), |sum, span| sum.plus(span.visible()));
+
         let next = core::mem::replace(&mut old.next, new);
         let parent = old.parent;
         self.leaves.push(Leaf {
@@ -366,6 +383,7 @@ impl Tree {
         if next != NONE {
             self.leaves[next as usize].previous = new;
         }
+
         self.adopt(leaf, new, moved, 0);
         new
     }
@@ -375,6 +393,7 @@ impl Tree {
     fn adopt(&mut self, old: u32, new: u32, moved: Measure, level: u32) {
         let node = self.parent(old, level);
         if node == NONE {
+            // `old` was the root, so the tree grows by one level.
             let root = index(self.inner.len());
             let sizes = vec![self.total.minus(moved), moved];
             self.inner.push(Inner {
@@ -384,15 +403,18 @@ impl Tree {
             });
             self.set_parent(old, level, root);
             self.set_parent(new, level, root);
-            (self.root, self.height) = (root, self.height + 1);
+            self.root = root;
+            self.height += 1;
             return;
         }
+
         self.set_parent(new, level, node);
         let inner = &mut self.inner[node as usize];
         let slot = inner.slot(old);
         inner.sizes[slot] = inner.sizes[slot].minus(moved);
         inner.children.insert(slot + 1, new);
         inner.sizes.insert(slot + 1, moved);
+
         if inner.children.len() > INNER {
             // Typing at the end leaves full nodes behind.
             let at = if slot + 2 == inner.children.len() {
@@ -404,6 +426,7 @@ impl Tree {
         }
     }
 
+    /// Moves the children from `at` on to a new inner node right after this one.
     fn split_inner(&mut self, node: u32, at: usize, level: u32) {
         let new = index(self.inner.len());
         let inner = &mut self.inner[node as usize];
@@ -413,6 +436,7 @@ impl Tree {
         let moved = sizes
             .iter()
             .fold(Measure::default(), |sum, size| sum.plus(*size));
+
         for child in &children {
             self.set_parent(*child, level - 1, new);
         }
@@ -475,6 +499,7 @@ impl Builder {
                 parent: NONE,
             });
         }
+
         leaves[last].spans.push(span);
         self.sizes[last] = self.sizes[last].plus(span.visible());
         self.tree.total = self.tree.total.plus(span.visible());
@@ -493,6 +518,7 @@ impl Builder {
 }
 
 impl Inner {
+    /// The index of a child in this node.
     #[inline]
     fn slot(&self, child: u32) -> usize {
         self.children

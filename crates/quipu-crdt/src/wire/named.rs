@@ -6,7 +6,7 @@ use alloc::vec::Vec;
 
 use super::{DecodeError, Encoded, Kind, VERSION};
 
-/// Encoded states, deltas or versions by name: the form of `Parts` in the npm package.
+/// Encoded states, deltas or versions by name: the encoding of `Parts` in the npm package.
 ///
 /// Unlike a struct of [`lattice!`](crate::lattice), it can be read without knowing its parts. A missing part is
 /// empty. So a delta names only the parts that changed, and a later release of an application can add parts.
@@ -53,6 +53,7 @@ impl Named {
             }
             [_, _, ref body @ ..] => body,
         };
+
         let malformed = |rest: &[u8]| DecodeError::Malformed {
             at: bytes.len() - rest.len(),
         };
@@ -71,6 +72,7 @@ impl Named {
             parts.insert(name.into(), part.into());
             rest = after;
         }
+
         if rest.is_empty() {
             Ok(Self { parts })
         } else {

@@ -38,13 +38,17 @@ struct Habit {
 /// The rank and number of a run between two others, or `None` if no rank is free.
 pub(super) fn between(left: &Place, right: &Place) -> Option<(i64, u64)> {
     let gap = right.rank.abs_diff(left.rank);
+    if gap <= 1 {
+        return None;
+    }
+
     let habit = Habit::between(Habit::of(left), Habit::of(right));
     let part = (gap >> (habit.trust + 1)).max(1);
     let rank = match habit.next() {
         Side::Right => left.rank.checked_add_unsigned(part),
         Side::Left => right.rank.checked_sub_unsigned(part),
     };
-    rank.filter(|_| gap > 1).map(|rank| (rank, habit.number()))
+    rank.map(|rank| (rank, habit.number()))
 }
 
 /// The rank and number of a run after the last one, or `None` if no rank is free.
@@ -58,6 +62,7 @@ pub(super) fn before(first: &Place, depth: u32) -> Option<(i64, u64)> {
         .map(|rank| (-rank, Habit::of(first).at_the_end().number()))
 }
 
+/// A rank above `rank`: one step further, but at most half of the way to [`RANK_MAX`].
 fn beyond(rank: i64, depth: u32) -> Option<i64> {
     let step = if depth == 0 { OUTER } else { INNER };
     let room = RANK_MAX.checked_sub(rank).filter(|room| *room > 0)?;
@@ -77,6 +82,7 @@ impl Habit {
             (right, Side::Left)
         };
         let age = (newer.age + 1).min(AGE_MAX);
+
         // Trust grows by 1 when the number of right guesses has doubled.
         let is_double = age & ((1 << newer.trust) - 1) == 0;
         let trust = if newer.next() == side {
@@ -84,6 +90,7 @@ impl Habit {
         } else {
             0
         };
+
         Self {
             age,
             trust: trust.min(TRUST_MAX),

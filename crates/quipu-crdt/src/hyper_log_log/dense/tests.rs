@@ -6,7 +6,7 @@ use super::{Dense, Entry, LANES};
 
 /// 32 registers: one block.
 const PRECISION: u8 = 5;
-const MOST: u8 = 64 - PRECISION + 1;
+const MAX_LEN: u8 = 64 - PRECISION + 1;
 
 fn packed(ranks: &[u8]) -> Dense<PRECISION> {
     let mut all = Dense::new();
@@ -23,12 +23,12 @@ fn unpacked(all: &Dense<PRECISION>) -> Vec<u8> {
 /// Tests each pair of ranks in one register, among neighbours that change with it.
 #[test]
 fn a_register_is_raised_and_joined_whatever_stands_beside_it() {
-    for one in 0..=MOST {
-        for other in 0..=MOST {
+    for one in 0..=MAX_LEN {
+        for other in 0..=MAX_LEN {
             let lane = usize::from(one.wrapping_mul(7).wrapping_add(other)) % LANES as usize;
             let fill = |seed: u8| -> Vec<u8> {
                 (0..32)
-                    .map(|index: u8| seed.wrapping_add(index.wrapping_mul(11)) % (MOST + 1))
+                    .map(|index: u8| seed.wrapping_add(index.wrapping_mul(11)) % (MAX_LEN + 1))
                     .collect()
             };
             let (mut ours, mut theirs) = (fill(one), fill(other));
@@ -53,7 +53,7 @@ fn a_register_is_raised_and_joined_whatever_stands_beside_it() {
 #[test]
 fn both_halves_of_a_block_are_compared() {
     for lane in 0..16 {
-        for rank in 1..=MOST {
+        for rank in 1..=MAX_LEN {
             let mut ranks = [0; 32];
             (ranks[lane], ranks[lane + 16]) = (rank, rank);
             let (mut ours, theirs) = (Dense::new(), packed(&ranks));
@@ -71,8 +71,8 @@ fn both_halves_of_a_block_are_compared() {
 #[test]
 fn a_register_that_is_raised_again_has_the_bits_of_its_last_rank_alone() {
     for index in [0, 15, 16, 31] {
-        for first in 1..MOST {
-            for second in first + 1..=MOST {
+        for first in 1..MAX_LEN {
+            for second in first + 1..=MAX_LEN {
                 let mut all = Dense::<PRECISION>::new();
                 assert!(
                     all.raise(Entry::new(index, first)) && all.raise(Entry::new(index, second))

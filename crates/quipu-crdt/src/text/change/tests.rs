@@ -104,7 +104,7 @@ fn a_run_takes_in_nothing_else() {
 
 #[test]
 fn no_run_grows_beyond_what_a_span_holds() {
-    let most = Span::MOST_BYTES;
+    let most = Span::MAX_BYTES;
     let chars = u32::try_from(most).unwrap() - 1;
     let mut run_of_most = Run {
         chars,

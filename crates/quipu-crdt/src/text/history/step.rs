@@ -9,9 +9,10 @@ use crate::text::change::{Id, IdRange, Part, Ranges, Run};
 use crate::text::knowledge::Parts;
 use crate::text::sequence::{Gap, Log, Sequence};
 use crate::text::span::{Measure, Span};
-use crate::text::{Edit, Known, Text, TextError, Unit};
+use crate::text::{Edit, Repr, Text, TextError, Unit};
 use crate::{Dot, ReplicaId};
 
+/// The edits that one undo reverts.
 #[derive(Clone, Debug)]
 pub(super) struct UndoStep {
     /// The characters that the step inserted, ascending. All belong to the history's replica.
@@ -46,31 +47,31 @@ impl UndoStep {
     /// Adds an edit that was just made, so that `text` still has the content of what it deleted.
     pub(super) fn record(&mut self, replica: ReplicaId, text: &Text, delta: &Text) {
         let sequence = text.read();
-        match &delta.known {
-            Known::Little(change) => {
-                change
-                    .insert()
-                    .into_iter()
-                    .for_each(|run| self.add_inserted(replica, run.part()));
-                change
-                    .deleted()
-                    .iter()
-                    .for_each(|range| self.add_deleted(&sequence, *range));
+        match &delta.repr {
+            Repr::Delta(change) => {
+                if let Some(run) = change.insert() {
+                    self.add_inserted(replica, run.part());
+                }
+                for range in change.deleted() {
+                    self.add_deleted(&sequence, *range);
+                }
             }
-            Known::Much(changes) => {
-                changes
-                    .parts()
-                    .for_each(|part| self.add_inserted(replica, part));
-                changes
-                    .deleted()
-                    .for_each(|range| self.add_deleted(&sequence, range));
+            Repr::Full(changes) => {
+                for part in changes.parts() {
+                    self.add_inserted(replica, part);
+                }
+                for range in changes.deleted() {
+                    self.add_deleted(&sequence, range);
+                }
             }
         }
     }
 
     /// Merges the step above this one on its stack into this one.
     pub(super) fn absorb(&mut self, above: Self) {
-        above.deleted.iter().for_each(|run| self.keep(run.part()));
+        for run in &above.deleted {
+            self.keep(run.part());
+        }
         self.inserted.extend(above.inserted);
         self.normalize();
     }
@@ -83,6 +84,7 @@ impl UndoStep {
             .flat_map(|range| renames.of_range(*range))
             .collect();
         self.normalize();
+
         if let Some(Selection { anchor, head }) = &mut self.selection {
             for dot in [
                 &mut anchor.character,
@@ -106,6 +108,8 @@ impl UndoStep {
         if alive != deleted || alive == 0 {
             return alive != deleted;
         }
+
+        // The step deleted as many characters as it inserted. They may be the same ones, so try it on a copy.
         let mut trial = text.clone();
         self.revert(replica, &mut trial, Unit::Chars).is_err()
             || trial.to_string() != text.to_string()
@@ -162,7 +166,9 @@ impl UndoStep {
     }
 
     fn add_deleted(&mut self, sequence: &Sequence, range: IdRange) {
-        spans(sequence, range).for_each(|(part, _)| self.keep(part));
+        for (part, _) in spans(sequence, range) {
+            self.keep(part);
+        }
     }
 
     /// Stores deleted characters, except those that this step inserted.
@@ -177,6 +183,7 @@ impl UndoStep {
         }
     }
 
+    /// Sorts the inserted ranges, and merges those that touch.
     fn normalize(&mut self) {
         self.inserted = Ranges::of(core::mem::take(&mut self.inserted))
             .as_slice()
@@ -205,14 +212,15 @@ impl Reversal {
         text: &Text,
         unit: Unit,
     ) -> (usize, usize) {
-        let recorded = self
-            .inverse
-            .selection
-            .filter(|_| direction == Direction::Undo);
+        let recorded = match direction {
+            Direction::Undo => self.inverse.selection,
+            Direction::Redo => None,
+        };
         let resolve = |ends: Selection| {
             text.resolve(ends.anchor, unit)
                 .zip(text.resolve(ends.head, unit))
         };
+
         recorded.and_then(resolve).unwrap_or_else(|| {
             let caret = self.edits.iter().fold(0, |caret: usize, edit| match edit {
                 Edit::Insert { at, text } => caret.max(*at) + Measure::of(text).in_unit(unit),
@@ -227,8 +235,11 @@ impl Renames {
     /// The current ids of these characters.
     fn of_range(&self, mut rest: IdRange) -> impl Iterator<Item = IdRange> {
         core::iter::from_fn(move || {
-            let (found, count) =
-                (rest.start < rest.end).then(|| lookup(&self.0, |(old, _)| *old, rest))?;
+            if rest.start >= rest.end {
+                return None;
+            }
+
+            let (found, count) = lookup(&self.0, |(old, _)| *old, rest);
             let kept = Id {
                 replica: rest.replica,
                 seq: rest.start,
@@ -244,6 +255,7 @@ impl Renames {
         })
     }
 
+    /// The current id of one character.
     fn of_dot(&self, dot: Dot) -> Option<Dot> {
         let start = u32::try_from(dot.counter.get()).ok()?;
         let new = self
@@ -261,12 +273,13 @@ impl Renames {
 ///
 /// Each run goes right after its deleted characters. A visible offset would not do: it cannot tell on which side
 /// of other deleted text the run belongs, and a later undo may restore that text. Adjacent characters form one
-/// run, so that two replicas that restore the same word do not interleave its letters.
+/// run, so that two replicas that restore the same word do not interleave its characters.
 fn restore(
     sequence: &Sequence,
     deleted: &[Run],
     replica: ReplicaId,
 ) -> Result<(Vec<Run>, Renames), TextError> {
+    // Cut the deleted runs where other text has been inserted into them since.
     let mut pieces = Vec::new();
     for run in deleted {
         let mut rest = run.part();
@@ -277,6 +290,8 @@ fn restore(
         }
     }
     Run::sort(&mut pieces);
+
+    // A piece begins a new run unless it directly follows another piece.
     let right_of = |piece: &Run| {
         spans(sequence, ids(piece.part()))
             .last()
@@ -284,11 +299,13 @@ fn restore(
     };
     let index_of = |id: Id| pieces.binary_search_by_key(&id, |piece| piece.id).ok();
     let mut is_first = alloc::vec![true; pieces.len()];
-    pieces
-        .iter()
-        .filter_map(|piece| index_of(right_of(piece)?))
-        .for_each(|next| is_first[next] = false);
+    for piece in &pieces {
+        if let Some(next) = right_of(piece).and_then(index_of) {
+            is_first[next] = false;
+        }
+    }
 
+    // Follow each sequence of adjacent pieces, and give its characters new ids.
     let seq = sequence
         .replicas
         .find(replica)
@@ -300,8 +317,11 @@ fn restore(
         .collect();
     let mut runs = Vec::new();
     let content = |index: usize| pieces[index].part().text.unwrap_or_default();
+
     for first in (0..pieces.len()).filter(|index| is_first[*index]) {
-        let (mut id, mut text, mut current) = (next, String::new(), Some(first));
+        let mut id = next;
+        let mut text = String::new();
+        let mut current = Some(first);
         while let Some(index) = current {
             let piece = &pieces[index];
             renames[index].1 = next;
@@ -310,9 +330,10 @@ fn restore(
                 .checked_add(piece.chars)
                 .ok_or(TextError::Exhausted { replica })?;
             text.push_str(content(index));
+
             let right = right_of(piece);
             current = right.and_then(index_of);
-            if current.is_none_or(|index| text.len() + content(index).len() > Span::MOST_BYTES) {
+            if current.is_none_or(|index| text.len() + content(index).len() > Span::MAX_BYTES) {
                 let left = Some(piece.id.plus(piece.chars - 1));
                 runs.push(
                     Part {
@@ -324,7 +345,8 @@ fn restore(
                     }
                     .to_run(),
                 );
-                (id, text) = (next, String::new());
+                id = next;
+                text = String::new();
             }
         }
     }
@@ -335,10 +357,14 @@ fn restore(
 /// place in this text.
 fn spans(sequence: &Sequence, mut rest: IdRange) -> impl Iterator<Item = (Part<'_>, Gap)> {
     core::iter::from_fn(move || {
-        let id = (rest.start < rest.end).then_some(Id {
+        if rest.start >= rest.end {
+            return None;
+        }
+
+        let id = Id {
             replica: rest.replica,
             seq: rest.start,
-        })?;
+        };
         let gap = sequence.place_of(sequence.replicas.locate(id)?.0)?;
         let span = sequence.tree.span(gap.leaf, gap.index);
         let (part, _) = sequence.part(span, gap.offset).split(rest.end - rest.start);

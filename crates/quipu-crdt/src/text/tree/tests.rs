@@ -52,7 +52,7 @@ impl Tree {
         let owing = self.owing(node, height as usize - 1);
         for (slot, (child, size)) in inner.children.iter().zip(&inner.sizes).enumerate() {
             let owed = if owing == Some(slot) {
-                self.way.owed
+                self.path.owed
             } else {
                 Measure::default()
             };

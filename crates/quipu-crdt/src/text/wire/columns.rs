@@ -22,22 +22,22 @@ const LEVEL: u8 = 5;
 
 /// Writes twice the length, plus 1 if the column is compressed; then, if so, the compressed length; then the
 /// bytes.
-pub(super) fn write(column: &[u8], most_ratio: usize, to: &mut Vec<u8>) {
+pub(super) fn write(column: &[u8], max_ratio: usize, to: &mut Vec<u8>) {
     let packed = may_shrink(column).then(|| compress_to_vec(column, LEVEL));
     let is_good =
-        |packed: &Vec<u8>| packed.len() < column.len() && column.len() <= packed.len() * most_ratio;
+        |packed: &Vec<u8>| packed.len() < column.len() && column.len() <= packed.len() * max_ratio;
     let length = (column.len() as u64) << 1;
     if let Some(packed) = packed.filter(is_good) {
         write_number(length | 1, to);
         write_number(packed.len() as u64, to);
         to.extend_from_slice(&packed);
     } else {
-        write_plain(column, most_ratio, to);
+        write_plain(column, max_ratio, to);
     }
 }
 
 /// Writes twice the length, then the bytes.
-pub(super) fn write_plain(column: &[u8], _most_ratio: usize, to: &mut Vec<u8>) {
+pub(super) fn write_plain(column: &[u8], _max_ratio: usize, to: &mut Vec<u8>) {
     write_number((column.len() as u64) << 1, to);
     to.extend_from_slice(column);
 }
@@ -54,8 +54,9 @@ fn may_shrink(column: &[u8]) -> bool {
     column.len() >= FIXED_CODE || column.windows(3).enumerate().any(is_repeated)
 }
 
+/// Reads what [`write()`] or [`write_plain`] wrote. Rejects a column that expands by more than `max_ratio`.
 pub(super) fn read<'a>(
-    most_ratio: usize,
+    max_ratio: usize,
     input: &mut Input<'a>,
 ) -> Result<Cow<'a, [u8]>, Malformed> {
     let length = input.number()?;
@@ -63,11 +64,13 @@ pub(super) fn read<'a>(
     if length & 1 == 0 {
         return Ok(Cow::Borrowed(input.take(size)?));
     }
+
     let packed = input.size()?;
     let packed = input.take(packed)?;
-    if size / most_ratio > packed.len() {
+    if size / max_ratio > packed.len() {
         return Err(Malformed::Compressed);
     }
+
     let mut column = vec![0; size];
     let flags = TINFL_FLAG_USING_NON_WRAPPING_OUTPUT_BUF;
     let (status, read, written) =

@@ -1,14 +1,14 @@
 //! The encoded forms of a text: readable as JSON, compact otherwise.
 //!
 //! The compact form is a sequence of bytes. Its first byte distinguishes these forms:
-//! - The *little* form has at most one run of at most 256 bytes, and deletions. Edits make such changes. A
+//! - The *delta* form has at most one run of at most 256 bytes, and deletions. Edits make such changes. A
 //!   typed character takes about 10 bytes and the replica's id.
 //! - The *full* form has everything, in the order of the document, in columns of small numbers. Each column
 //!   is compressed separately. Loading it builds the tree from left to right, without searching for any
 //!   place.
 //! - The *saved* form has the same columns, not compressed, behind a digest. Only [`Text::save`] writes it.
 //!
-//! The *short* form is the little one for bytes of its own. Only [`Text::encode_short`] writes it.
+//! The *short* form is the delta form for bytes of its own. Only [`Text::encode_short`] writes it.
 //!
 //! Apart from that, the content determines the form, so each state has one encoding (except for deleted text, which may have
 //! been dropped).
@@ -20,10 +20,10 @@
 //! them differently, the text differs from everybody else's until it is rebuilt from deltas.
 
 mod columns;
+mod delta;
 mod full;
-mod human;
-mod little;
 mod number;
+mod readable;
 #[cfg(feature = "wire")]
 mod saved;
 #[cfg(feature = "wire")]
@@ -41,11 +41,11 @@ use serde::de::{Error, MapAccess, SeqAccess, Visitor};
 use serde::{Deserialize, Deserializer, Serialize, Serializer};
 
 use super::change::{Change, Ranges};
-use super::{Known, Text};
-use crate::forms;
+use super::{Repr, Text};
+use crate::encoding;
 
-/// The largest text of a little form, in bytes.
-const LITTLE: usize = 256;
+/// The largest text of a delta form, in bytes.
+const DELTA_MAX_BYTES: usize = 256;
 
 impl Serialize for Text {
     /// Human-readable formats get
@@ -55,11 +55,12 @@ impl Serialize for Text {
     /// Binary formats get a sequence of bytes.
     fn serialize<S: Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
         if serializer.is_human_readable() {
-            return human::Form::of(&self.read()).serialize(serializer);
+            return readable::Form::of(&self.read()).serialize(serializer);
         }
+
         let mut bytes = Vec::new();
-        match self.as_little() {
-            Some(change) => little::write(&change, &mut bytes),
+        match self.as_delta() {
+            Some(change) => delta::write(&change, &mut bytes),
             None => full::write(&self.read(), columns::write, &mut bytes),
         }
         serializer.serialize_bytes(&bytes)
@@ -67,10 +68,10 @@ impl Serialize for Text {
 }
 
 impl Text {
-    /// The text as one change, if that fits into the little form.
-    fn as_little(&self) -> Option<Cow<'_, Change>> {
-        match &self.known {
-            Known::Little(change) if fits(change) => Some(Cow::Borrowed(change)),
+    /// The text as one change, if that fits into the delta form.
+    fn as_delta(&self) -> Option<Cow<'_, Change>> {
+        match &self.repr {
+            Repr::Delta(change) if fits(change) => Some(Cow::Borrowed(change)),
             _ => self.read().as_change().filter(fits).map(Cow::Owned),
         }
     }
@@ -78,12 +79,12 @@ impl Text {
 
 fn fits(change: &Change) -> bool {
     let text = change.insert().and_then(|run| run.text.as_ref());
-    text.is_none_or(|text| text.as_str().len() <= LITTLE)
+    text.is_none_or(|text| text.as_str().len() <= DELTA_MAX_BYTES)
 }
 
 impl<'de> Deserialize<'de> for Text {
     fn deserialize<D: Deserializer<'de>>(deserializer: D) -> Result<Self, D::Error> {
-        forms::read(deserializer, TextVisitor, D::deserialize_bytes)
+        encoding::read(deserializer, TextVisitor, D::deserialize_bytes)
     }
 }
 
@@ -97,7 +98,7 @@ impl<'de> Visitor<'de> for TextVisitor {
     }
 
     fn visit_map<A: MapAccess<'de>>(self, map: A) -> Result<Text, A::Error> {
-        human::Form::deserialize(MapAccessDeserializer::new(map))?
+        readable::Form::deserialize(MapAccessDeserializer::new(map))?
             .into_text()
             .map_err(A::Error::custom)
     }
@@ -121,18 +122,20 @@ fn read(bytes: &[u8]) -> Result<Text, Malformed> {
     #[cfg(feature = "wire")]
     if first == saved::FORM {
         return Ok(Text {
-            known: Known::Much(saved::read(bytes)?.into()),
+            repr: Repr::Full(saved::read(bytes)?.into()),
         });
     }
-    if first & little::FULL == 0 {
-        let change = little::read(first, &mut input)?;
+
+    if first & delta::FULL == 0 {
+        let change = delta::read(first, &mut input)?;
         input.finish()?;
         return Ok(Text::of(change));
     }
+
     let sequence = full::read(first, &mut input)?;
     input.finish()?;
     Ok(Text {
-        known: Known::Much(sequence.into()),
+        repr: Repr::Full(sequence.into()),
     })
 }
 
@@ -153,7 +156,7 @@ pub(super) enum Malformed {
     Misplaced,
     TextLost,
     #[cfg(feature = "wire")]
-    Damaged,
+    Corrupt,
 }
 
 impl fmt::Display for Malformed {
@@ -175,7 +178,7 @@ impl fmt::Display for Malformed {
             Self::Misplaced => "a character is not between its origins",
             Self::TextLost => "a visible character has no text",
             #[cfg(feature = "wire")]
-            Self::Damaged => "the bytes have changed since the text was saved",
+            Self::Corrupt => "the bytes have changed since the text was saved",
         })
     }
 }

@@ -44,6 +44,7 @@ impl<'a> Input<'a> {
         if first < 0x80 {
             return Ok(u64::from(first));
         }
+
         let mut value = u64::from(first & 0x7f);
         for shift in (7..64).step_by(7) {
             let byte = self.byte()?;
@@ -158,14 +159,13 @@ pub(super) fn write(mut value: u64, to: &mut Vec<u8>) {
 /// Writes a number as its distance from `base`.
 pub(super) fn write_near(value: u32, base: u32, to: &mut Vec<u8>) {
     let distance = i64::from(value) - i64::from(base);
-    write(
-        if distance < 0 {
-            ((-1 - distance).unsigned_abs() << 1) | 1
-        } else {
-            distance.unsigned_abs() << 1
-        },
-        to,
-    );
+    // Zigzag encoding: 0, -1, 1, -2, ... become 0, 1, 2, 3, ...
+    let folded = if distance < 0 {
+        ((-1 - distance).unsigned_abs() << 1) | 1
+    } else {
+        distance.unsigned_abs() << 1
+    };
+    write(folded, to);
 }
 
 pub(super) fn write_replicas(replicas: &[ReplicaId], to: &mut Vec<u8>) {
@@ -193,7 +193,7 @@ fn write_replica(replica: &ReplicaId, to: &mut Vec<u8>) {
 }
 
 /// The index of a replica in a list that contains it.
-pub(super) fn place(replicas: &[ReplicaId], id: Id) -> u64 {
+pub(super) fn replica_index(replicas: &[ReplicaId], id: Id) -> u64 {
     replicas
         .binary_search(&id.replica)
         .expect("all replicas were collected") as u64

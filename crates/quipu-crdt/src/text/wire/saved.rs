@@ -17,12 +17,12 @@ use once_cell::race::OnceBox;
 use xxhash_rust::xxh3::xxh3_64;
 
 use super::number::{Input, write as write_number};
-use super::{Malformed, columns, full, little};
+use super::{Malformed, columns, delta, full};
 use crate::text::offset::{Offset, Unit};
 use crate::text::sequence::Sequence;
 use crate::text::span::{Measure, Span};
 use crate::text::whole::Whole;
-use crate::text::{Known, Text};
+use crate::text::{Repr, Text};
 use crate::wire::{DecodeError, Kind, VERSION};
 use crate::{NodeName, ReplicaId};
 
@@ -40,7 +40,7 @@ const BEFORE_TEXT: usize = 8;
 pub(in super::super) struct Saved {
     /// The saved form.
     bytes: Vec<u8>,
-    /// The place of the visible text.
+    /// The range of the visible text in `bytes`.
     text: Range<usize>,
     size: Measure,
     sequence: OnceBox<Sequence>,
@@ -77,6 +77,7 @@ impl Text {
             form[0] = FORM;
             form[1..HEAD].copy_from_slice(&digest.to_le_bytes());
         }
+
         let mut bytes = Vec::with_capacity(form.len() + 12);
         bytes.extend([VERSION, Kind::Text as u8]);
         write_number(form.len() as u64, &mut bytes);
@@ -91,17 +92,17 @@ impl Text {
     /// [`wire::decode`](crate::wire::decode).
     ///
     /// # Errors
-    /// [`DecodeError`] if the bytes are damaged or are no text.
+    /// [`DecodeError`] if the bytes are corrupt or are not a text.
     ///
     /// # Trust
-    /// A digest finds damage, but not intent: use `wire::decode` for bytes from others. If somebody makes up a
-    /// history that no text can have, with the right digest, then the visible text stays and the history is
-    /// dropped at the first edit.
+    /// The digest detects corruption, but not forgery: use `wire::decode` for bytes from others. If somebody
+    /// forges an invalid history with the right digest, the visible text stays and the history is dropped at
+    /// the first edit.
     pub fn load(bytes: &[u8]) -> Result<Self, DecodeError> {
         match form_of(bytes) {
             Some(form) => match open(form) {
-                Ok(known) => Ok(Self {
-                    known: Known::Much(known),
+                Ok(whole) => Ok(Self {
+                    repr: Repr::Full(whole),
                 }),
                 Err(_) => Err(DecodeError::Malformed { at: bytes.len() }),
             },
@@ -111,8 +112,8 @@ impl Text {
 
     /// The saved form, if the text was loaded from it and not changed or compared since.
     pub(in super::super) fn saved(&self) -> Option<&Saved> {
-        match &self.known {
-            Known::Much(Whole::Saved(saved)) => Some(saved),
+        match &self.repr {
+            Repr::Full(Whole::Saved(saved)) => Some(saved),
             _ => None,
         }
     }
@@ -132,7 +133,7 @@ fn checked(form: &[u8]) -> Result<&[u8], Malformed> {
     if head[1..] == xxh3_64(full).to_le_bytes() {
         Ok(full)
     } else {
-        Err(Malformed::Damaged)
+        Err(Malformed::Corrupt)
     }
 }
 
@@ -148,10 +149,11 @@ pub(super) fn read(form: &[u8]) -> Result<Sequence, Malformed> {
 /// Finds the visible text, and leaves the rest for later.
 fn open(form: &[u8]) -> Result<Whole, Malformed> {
     let mut input = Input::new(checked(form)?);
-    if input.byte()? != little::FULL {
+    if input.byte()? != delta::FULL {
         return Err(Malformed::UnknownForm);
     }
     input.replicas()?;
+
     let mut next = || match columns::read(1, &mut input)? {
         Cow::Borrowed(column) => Ok((column, form.len() - input.left())),
         Cow::Owned(_) => Err(Malformed::Compressed),
@@ -160,14 +162,18 @@ fn open(form: &[u8]) -> Result<Whole, Malformed> {
         next()?;
     }
     let (text, end) = next()?;
-    let (_, (pending, _)) = (next()?, next()?);
+    let _deleted_text = next()?;
+    let (pending, _) = next()?;
     input.finish()?;
     let visible = core::str::from_utf8(text).map_err(|_| Malformed::BadText)?;
-    if !pending.is_empty() || text.len() > Span::MOST_BYTES {
+
+    if !pending.is_empty() || text.len() > Span::MAX_BYTES {
         // The unplaced changes may have visible text.
         return Ok(read(form)?.into());
     }
-    let (text, size) = (end - text.len()..end, Measure::of(visible));
+
+    let text = end - text.len()..end;
+    let size = Measure::of(visible);
     Ok(Whole::Saved(
         Saved {
             bytes: form.into(),
@@ -198,6 +204,7 @@ impl Saved {
         self.sequence.get().cloned().unwrap_or_else(|| self.build())
     }
 
+    /// Reads the history. If it is invalid, the result has the visible text alone: see [`Text::load`].
     fn build(&self) -> Sequence {
         read(&self.bytes).unwrap_or_else(|_| {
             let mut alone = Sequence::default();

@@ -1,9 +1,9 @@
-//! The short form: a little form that is sent alone, without version, kind and lengths.
+//! The short form: a delta form that is sent alone, without version, kind and lengths.
 
 use alloc::vec::Vec;
 
 use super::number::{Input, write_replicas_short};
-use super::{Malformed, little};
+use super::{Malformed, delta};
 use crate::Text;
 use crate::wire::{DecodeError, encode};
 
@@ -27,16 +27,17 @@ impl Text {
     /// Only texts have this form. Programs that were made before it cannot read it. Texts with more than one run of
     /// characters, such as whole documents, are written as `wire::encode` writes them.
     pub fn encode_short(&self) -> Vec<u8> {
-        let Some(change) = self.as_little() else {
+        let Some(change) = self.as_delta() else {
             return encode(self);
         };
-        let replicas = little::replicas(&change);
+        let replicas = delta::replicas(&change);
         if replicas.is_empty() {
             return encode(self);
         }
+
         let mut bytes = Vec::from([0]);
         write_replicas_short(&replicas, &mut bytes);
-        bytes[0] = little::write_rest(&change, &replicas, true, &mut bytes);
+        bytes[0] = delta::write_rest(&change, &replicas, true, &mut bytes);
         bytes
     }
 
@@ -46,7 +47,7 @@ impl Text {
         let mut read = || -> Result<Self, Malformed> {
             let flags = input.byte()?;
             let replicas = input.replicas_short()?;
-            little::read_rest(flags, &replicas, true, &mut input).map(Self::of)
+            delta::read_rest(flags, &replicas, true, &mut input).map(Self::of)
         };
         match (read(), input.left()) {
             (Err(_), left) => Err(DecodeError::Malformed {

@@ -36,7 +36,7 @@ fn a_byte_after_the_end_is_refused() {
     for text in [text("ab"), text(&"x".repeat(300))] {
         let mut bytes = Vec::new();
         match text.read().as_change().filter(fits) {
-            Some(change) => little::write(&change, &mut bytes),
+            Some(change) => delta::write(&change, &mut bytes),
             None => full::write(&text.read(), columns::write, &mut bytes),
         }
         assert_eq!(read(&bytes), Ok(text));
@@ -46,18 +46,22 @@ fn a_byte_after_the_end_is_refused() {
 }
 
 #[test]
-fn one_run_of_few_bytes_is_a_little_form_however_it_is_held() {
-    for (len, is_little) in [(1, true), (LITTLE, true), (LITTLE + 1, false)] {
+fn one_run_of_few_bytes_is_a_delta_form_however_it_is_held() {
+    for (len, is_delta) in [
+        (1, true),
+        (DELTA_MAX_BYTES, true),
+        (DELTA_MAX_BYTES + 1, false),
+    ] {
         let whole = text(&"x".repeat(len));
         let delta = whole.difference(&Text::default());
         assert!(matches!(
-            (&whole.known, &delta.known),
-            (Known::Much(_), Known::Little(_))
+            (&whole.repr, &delta.repr),
+            (Repr::Full(_), Repr::Delta(_))
         ));
         let [bytes, same] =
             [whole, delta].map(|text| postcard::to_allocvec(&text).expect("serialises"));
         assert_eq!(bytes, same);
         let length = if len < 100 { 1 } else { 2 };
-        assert_eq!(bytes[length] & little::FULL == 0, is_little);
+        assert_eq!(bytes[length] & delta::FULL == 0, is_delta);
     }
 }

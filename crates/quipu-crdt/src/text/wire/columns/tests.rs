@@ -2,15 +2,15 @@
 
 use super::*;
 
-fn written(column: &[u8], most_ratio: usize) -> Vec<u8> {
+fn written(column: &[u8], max_ratio: usize) -> Vec<u8> {
     let mut bytes = Vec::new();
-    write(column, most_ratio, &mut bytes);
+    write(column, max_ratio, &mut bytes);
     bytes
 }
 
-fn read_all(bytes: &[u8], most_ratio: usize) -> Result<Vec<u8>, Malformed> {
+fn read_all(bytes: &[u8], max_ratio: usize) -> Result<Vec<u8>, Malformed> {
     let mut input = Input::new(bytes);
-    let column = read(most_ratio, &mut input)?.into_owned();
+    let column = read(max_ratio, &mut input)?.into_owned();
     input.finish().map(|()| column)
 }
 
@@ -28,16 +28,16 @@ fn a_column_is_packed_if_that_is_shorter_and_can_be_believed() {
         let no_repetition: Vec<u8> = (0..=u8::MAX).cycle().take(len).collect();
         for column in [vec![0; len], some_numbers, no_repetition] {
             let packed = compress_to_vec(&column, LEVEL).len();
-            for most_ratio in [1, 2, 3, NUMBERS, 5, TEXT] {
-                let bytes = written(&column, most_ratio);
-                let shorter = packed < len && len <= most_ratio * packed;
+            for max_ratio in [1, 2, 3, NUMBERS, 5, TEXT] {
+                let bytes = written(&column, max_ratio);
+                let shorter = packed < len && len <= max_ratio * packed;
                 assert_eq!(
                     is_packed(&bytes),
                     shorter,
-                    "{len} bytes, {packed} packed, {most_ratio}"
+                    "{len} bytes, {packed} packed, {max_ratio}"
                 );
-                assert_eq!(read_all(&bytes, most_ratio), Ok(column.clone()));
-                just_believed += u32::from(shorter && len == most_ratio * packed);
+                assert_eq!(read_all(&bytes, max_ratio), Ok(column.clone()));
+                just_believed += u32::from(shorter && len == max_ratio * packed);
                 just_as_long += u32::from(len == packed);
             }
         }
@@ -70,7 +70,7 @@ fn a_packed_column_is_refused_if_anything_is_wrong_with_it() {
     assert_eq!(read_all(&form(2000, &packed), enough), Ok(column));
     let with_more = [&packed[..], &[0]].concat();
     let cut = &packed[..packed.len() - 1];
-    for (what, bytes, most_ratio) in [
+    for (what, bytes, max_ratio) in [
         (
             "it expands more than may be",
             form(2000, &packed),
@@ -82,7 +82,7 @@ fn a_packed_column_is_refused_if_anything_is_wrong_with_it() {
         ("its end is missing", form(2000, cut), enough),
     ] {
         assert_eq!(
-            read_all(&bytes, most_ratio),
+            read_all(&bytes, max_ratio),
             Err(Malformed::Compressed),
             "{what}"
         );

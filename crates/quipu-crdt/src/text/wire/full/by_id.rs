@@ -35,8 +35,10 @@ impl ById {
             next: vec![0; pieces.len()],
         };
         sort(&mut by_id.entries);
+
         for pair in by_id.entries.windows(2) {
-            let (end, start) = (pieces[pair[0].number as usize].end(), pair[1].id);
+            let end = pieces[pair[0].number as usize].end();
+            let start = pair[1].id;
             if end == start {
                 by_id.next[pair[0].number as usize] = pair[1].number;
             } else if end.replica == start.replica && end.seq > start.seq {
@@ -54,6 +56,7 @@ impl ById {
                 return Err(Malformed::Misplaced);
             }
         }
+
         for ((number, piece), holder) in (0..).zip(&pieces.all).zip(&pieces.rights) {
             let right = match *holder {
                 Holder::None => continue,
@@ -91,7 +94,7 @@ impl ById {
     }
 
     /// Records the leaf of every character. `leaves` has the leaf in which each piece begins.
-    pub(super) fn note_leaves(
+    pub(super) fn record_leaves(
         &self,
         pieces: &[Piece],
         leaves: &[u32],
@@ -100,51 +103,57 @@ impl ById {
     ) {
         for Entry { id, number } in &self.entries {
             let replica = replicas.get_mut(id.replica);
-            let (end, mut start, mut leaf) = (
-                pieces[*number as usize].end().seq,
-                id.seq,
-                leaves[*number as usize],
-            );
+            let end = pieces[*number as usize].end().seq;
+            let mut start = id.seq;
+            let mut leaf = leaves[*number as usize];
+
             while start < end {
-                // A piece that goes on in the next leaf has the last span of this one.
+                // A piece that continues in the next leaf has the last span of this one.
                 let last = tree.leaf(leaf).spans.last();
                 let last = last.filter(|last| {
                     last.id.replica == id.replica && (start..end).contains(&last.id.seq)
                 });
                 let until = last.map_or(end, Span::end);
                 replica.leaves.set(start, until, leaf);
-                (start, leaf) = (until, leaf + 1);
+                start = until;
+                leaf += 1;
             }
             replica.next = end;
         }
     }
 }
 
-/// Sorts by id, digit by digit from the lowest. Digits that all ids share are left out.
+/// Sorts by id with a radix sort, from the lowest byte on. Bytes that all ids share are skipped.
 fn sort(entries: &mut Vec<Entry>) {
     let key = |entry: &Entry| u64::from(entry.id.replica) << 32 | u64::from(entry.id.seq);
     let first = entries.first().map_or(0, key);
     let varied = entries
         .iter()
         .fold(0, |varied, entry| varied | (key(entry) ^ first));
+
     let mut sorted = entries.clone();
     for shift in (0..64)
         .step_by(8)
         .filter(|shift| varied >> shift & 0xff != 0)
     {
         let digit = |entry: &Entry| (key(entry) >> shift & 0xff) as usize;
-        let mut places = [0; 256];
+        let mut starts = [0; 256];
         for entry in &*entries {
-            places[digit(entry)] += 1;
+            starts[digit(entry)] += 1;
         }
+
+        // Turn the count of each digit into the index of its first entry.
         let mut sum = 0;
-        for place in &mut places {
-            (*place, sum) = (sum, sum + *place);
+        for start in &mut starts {
+            let count = *start;
+            *start = sum;
+            sum += count;
         }
+
         for entry in &*entries {
-            let place = &mut places[digit(entry)];
-            sorted[*place] = *entry;
-            *place += 1;
+            let start = &mut starts[digit(entry)];
+            sorted[*start] = *entry;
+            *start += 1;
         }
         core::mem::swap(entries, &mut sorted);
     }

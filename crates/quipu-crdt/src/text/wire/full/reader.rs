@@ -4,7 +4,7 @@ use alloc::borrow::Cow;
 use alloc::vec::Vec;
 
 use super::super::number::Input;
-use super::super::{Malformed, columns, in_order, little};
+use super::super::{Malformed, columns, delta, in_order};
 use super::by_id::ById;
 use super::{COLUMNS, Columns, Piece, kind};
 use crate::ReplicaId;
@@ -14,14 +14,16 @@ use crate::text::sequence::{Log, Sequence};
 use crate::text::span::{Local, Measure, Span, narrow};
 use crate::text::tree::{Builder, Tree};
 
+/// Reads a document. `first` is its first byte, which the caller has consumed.
 pub(in super::super) fn read(first: u8, input: &mut Input<'_>) -> Result<Sequence, Malformed> {
-    if first != little::FULL {
+    if first != delta::FULL {
         return Err(Malformed::UnknownForm);
     }
     let ids = input.replicas()?;
+
     let mut all: [Cow<'_, [u8]>; COLUMNS] = Default::default();
-    for (column, (_, most_ratio)) in all.iter_mut().zip(Columns::default().in_order()) {
-        *column = columns::read(most_ratio, input)?;
+    for (column, (_, max_ratio)) in all.iter_mut().zip(Columns::default().in_order()) {
+        *column = columns::read(max_ratio, input)?;
     }
     let [
         kinds,
@@ -36,10 +38,12 @@ pub(in super::super) fn read(first: u8, input: &mut Input<'_>) -> Result<Sequenc
         deleted_text,
         pending,
     ] = all.each_ref().map(|column| &**column);
+
     let inputs = [pops, lengths, numbers, rights, named].map(Input::new);
     let pieces = read_pieces(kinds, inputs, ids.len())?;
     let by_id = ById::of(&pieces.all)?;
     let pieces = by_id.check_order(pieces)?;
+
     let contents = Contents {
         visible: Alternating::new(visible),
         kept: Alternating::new(kept),
@@ -48,7 +52,8 @@ pub(in super::super) fn read(first: u8, input: &mut Input<'_>) -> Result<Sequenc
     };
     let mut replicas = Replicas::of(&ids);
     let (tree, leaves) = contents.fill(&pieces, &mut replicas)?;
-    by_id.note_leaves(&pieces, &leaves, &tree, &mut replicas);
+    by_id.record_leaves(&pieces, &leaves, &tree, &mut replicas);
+
     let mut sequence = Sequence::with(tree, replicas);
     read_pending(&mut sequence, &ids, &mut Input::new(pending))?;
     Ok(sequence)
@@ -80,6 +85,7 @@ pub(super) enum Holder {
     Any,
 }
 
+/// Reads the pieces from the column of kinds and the five columns that go with it.
 fn read_pieces(kinds: &[u8], inputs: [Input<'_>; 5], replicas: usize) -> Result<Pieces, Malformed> {
     let [pops, lengths, numbers, rights, named] = inputs;
     let mut pieces = Pieces {
@@ -89,6 +95,7 @@ fn read_pieces(kinds: &[u8], inputs: [Input<'_>; 5], replicas: usize) -> Result<
     };
     pieces.all.push(Piece::START);
     pieces.rights.push(Holder::None);
+
     let mut reader = Reader {
         pops,
         lengths,
@@ -102,6 +109,7 @@ fn read_pieces(kinds: &[u8], inputs: [Input<'_>; 5], replicas: usize) -> Result<
     for (here, kind) in (1..=u32::MAX).zip(kinds) {
         reader.read(*kind, here)?;
     }
+
     let Reader {
         pops,
         lengths,
@@ -114,6 +122,8 @@ fn read_pieces(kinds: &[u8], inputs: [Input<'_>; 5], replicas: usize) -> Result<
     [pops, lengths, numbers, rights, named]
         .iter()
         .try_for_each(Input::finish)?;
+
+    // Right origins that are ahead are known only now.
     for (index, right) in pieces.rights.iter().enumerate() {
         if let Holder::Ahead(ahead) = right {
             pieces.all[index].right = pieces
@@ -143,6 +153,8 @@ impl Reader<'_> {
     fn read(&mut self, kind: u8, here: u32) -> Result<(), Malformed> {
         let chars = self.lengths.small()?;
         let continues = kind & kind::LOWER_HALF == kind::CONTINUES;
+
+        // Pop the stack down to the piece of the left origin, unless that origin is stored by id.
         let mut left = None;
         if continues || kind & kind::LEFT_NAMED == 0 {
             let few = kind >> 4;
@@ -164,14 +176,17 @@ impl Reader<'_> {
             left = Some(self.name()?);
             self.pieces.left_named.push(here);
         }
+
         let number = self.stack[self.stack.len() - 1] as usize;
-        let (top, mut holder) = (self.pieces.all[number], self.pieces.rights[number]);
+        let top = self.pieces.all[number];
+        let mut holder = self.pieces.rights[number];
         let mut piece = Piece {
             id: top.end(),
             chars,
             left: left.unwrap_or(top.last()),
             right: top.right,
         };
+
         if continues {
             if top.id.is_edge() {
                 return Err(Malformed::NoOrigin);
@@ -187,12 +202,14 @@ impl Reader<'_> {
                 (piece.right, holder) = self.right(kind, here)?;
             }
         }
+
         if piece.id.replica == Local::EDGE.replica {
             return Err(Malformed::NoSuchReplica);
         }
         if chars == 0 || piece.id.seq == 0 || piece.id.seq.checked_add(chars).is_none() {
             return Err(Malformed::BadRange);
         }
+
         self.stack.push(here);
         self.pieces.all.push(piece);
         self.pieces.rights.push(holder);
@@ -218,19 +235,18 @@ impl Reader<'_> {
                 Ok((Local::EDGE, Holder::Ahead(ahead)))
             }
             _ => {
-                let name = self.name()?;
-                Ok((
-                    name,
-                    if name.is_edge() {
-                        Holder::None
-                    } else {
-                        Holder::Any
-                    },
-                ))
+                let origin = self.name()?;
+                let holder = if origin.is_edge() {
+                    Holder::None
+                } else {
+                    Holder::Any
+                };
+                Ok((origin, holder))
             }
         }
     }
 
+    /// Reads an origin that is stored by id.
     fn name(&mut self) -> Result<Local, Malformed> {
         match self.named.small()?.checked_sub(1) {
             Some(number) => Ok(Local {
@@ -273,11 +289,12 @@ impl Contents<'_> {
             let mut from = 0;
             while from < piece.chars {
                 let (is_visible, mut count) =
-                    self.visible.take((piece.chars - from).min(MOST_CHARS))?;
+                    self.visible.take((piece.chars - from).min(MAX_CHARS))?;
                 let mut has_text = true;
                 if !is_visible {
                     (has_text, count) = self.kept.take_again(&mut self.visible, count)?;
                 }
+
                 let column = if is_visible {
                     &mut self.text
                 } else {
@@ -302,6 +319,7 @@ impl Contents<'_> {
                 if has_text && size.chars != count as usize {
                     return Err(Malformed::BadText);
                 }
+
                 let id = Local {
                     seq: piece.id.seq + from,
                     ..piece.id
@@ -333,6 +351,7 @@ impl Contents<'_> {
                 from += count;
             }
         }
+
         self.visible.finish()?;
         self.kept.finish()?;
         if self.text.is_empty() && self.deleted_text.is_empty() {
@@ -344,7 +363,7 @@ impl Contents<'_> {
 }
 
 /// The maximum number of characters in a span, so that its sizes fit.
-const MOST_CHARS: u32 = 1 << 26;
+const MAX_CHARS: u32 = 1 << 26;
 
 /// Counts of characters that have a property, then do not have it, then have it again. Without any counts,
 /// all have it.
@@ -396,6 +415,7 @@ impl<'a> Alternating<'a> {
     }
 }
 
+/// Reads the deletions and runs that have no place yet, and joins them.
 fn read_pending(
     sequence: &mut Sequence,
     ids: &[ReplicaId],
@@ -404,6 +424,7 @@ fn read_pending(
     if input.is_empty() {
         return Ok(());
     }
+
     let mut deleted = Vec::new();
     for _ in 0..input.number()? {
         let Id {
@@ -420,10 +441,12 @@ fn read_pending(
             end,
         });
     }
+
     let mut log = Log::default();
     for range in in_order(deleted)?.as_slice() {
         sequence.take_deleted(*range, &mut log);
     }
+
     for _ in 0..input.number()? {
         let run = read_run(ids, input)?;
         if sequence.knows(run.id, run.end()) != (false, run.end()) {
@@ -442,6 +465,7 @@ fn read_pending(
     input.finish()
 }
 
+/// Reads a run in full. Its flags are 1 for a left origin, 2 for a right origin and 4 for dropped text.
 fn read_run(ids: &[ReplicaId], input: &mut Input<'_>) -> Result<Run, Malformed> {
     let flags = input.byte()?;
     if flags > 7 {
@@ -458,17 +482,19 @@ fn read_run(ids: &[ReplicaId], input: &mut Input<'_>) -> Result<Run, Malformed> 
     } else {
         Some(read_id(ids, input)?)
     };
+
     let size = input.small()?;
-    let (mut text, mut chars) = (None, size);
+    let mut text = None;
+    let mut chars = size;
     if flags & 4 == 0 {
         let slice = utf8(input.take(size as usize)?)?;
-        if slice.len() > Span::MOST_BYTES {
+        if slice.len() > Span::MAX_BYTES {
             return Err(Malformed::BadText);
         }
         chars = narrow(Measure::of(slice).chars);
         text = Some(slice);
     }
-    little::check_run(Part {
+    delta::check_run(Part {
         id,
         left,
         right,

@@ -4,11 +4,11 @@ use alloc::string::String;
 use alloc::vec;
 
 use super::super::number::{Input, write as number};
-use super::super::{Malformed, little};
+use super::super::{Malformed, delta};
 use super::*;
 use crate::text::sequence::Sequence;
 use crate::text::span::Span;
-use crate::text::{Known, Offset, Text};
+use crate::text::{Offset, Repr, Text};
 use crate::{Lattice, NodeName, ReplicaId};
 
 const KINDS: usize = 0;
@@ -63,7 +63,7 @@ impl Form {
     }
 
     fn bytes(&self) -> Vec<u8> {
-        let mut bytes = vec![little::FULL, 2, 1, b'm', 1, 1, b'n', 1];
+        let mut bytes = vec![delta::FULL, 2, 1, b'm', 1, 1, b'n', 1];
         for column in &self.0 {
             columns::write(column, 0, &mut bytes);
         }
@@ -287,7 +287,7 @@ fn pieces_are_refused_for_what_is_wrong_with_them() {
     }
     let bytes = simple().bytes();
     assert_eq!(
-        read(little::FULL | 2, &mut Input::new(&bytes[1..])).err(),
+        read(delta::FULL | 2, &mut Input::new(&bytes[1..])).err(),
         Some(Malformed::UnknownForm)
     );
 }
@@ -374,10 +374,10 @@ fn what_waits_is_refused_for_what_is_wrong_with_it() {
 
 #[test]
 fn what_waits_is_not_longer_than_a_span() {
-    let size = Span::MOST_BYTES + 1;
+    let size = Span::MAX_BYTES + 1;
     let mut run = vec![0, 1, 0, 0, 1];
     number(size as u64, &mut run);
-    let mut bytes = vec![little::FULL, 1, 1, b'm', 1];
+    let mut bytes = vec![delta::FULL, 1, 1, b'm', 1];
     bytes.extend([0; PENDING]);
     number(((run.len() + size) as u64) << 1, &mut bytes);
     bytes.extend(run);
@@ -435,7 +435,7 @@ fn far_down_the_stack_is_a_number_and_farther_is_a_name() {
         let back = read(bytes[0], &mut Input::new(&bytes[1..])).expect("well formed");
         assert!(
             Text {
-                known: Known::Much(back.into())
+                repr: Repr::Full(back.into())
             } == text
         );
     }

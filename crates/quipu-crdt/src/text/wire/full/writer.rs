@@ -4,8 +4,8 @@ use alloc::collections::BTreeSet;
 use alloc::vec;
 use alloc::vec::Vec;
 
-use super::super::little;
-use super::super::number::{place, write as number, write_near, write_replicas};
+use super::super::delta;
+use super::super::number::{replica_index, write as number, write_near, write_replicas};
 use super::{Columns, Piece, kind};
 use crate::ReplicaId;
 use crate::text::change::{Id, IdRange, Ranges, Run};
@@ -25,10 +25,11 @@ pub(in super::super) fn write(
     write_column: impl Fn(&[u8], usize, &mut Vec<u8>),
     to: &mut Vec<u8>,
 ) {
-    to.push(little::FULL);
+    to.push(delta::FULL);
     let replicas = replicas(sequence);
     write_replicas(&replicas, to);
-    let places: Vec<u32> = sequence.replicas.places_in(&replicas);
+
+    let indexes: Vec<u32> = sequence.replicas.indexes_in(&replicas);
     let mut columns = Columns::default();
     if sequence.is_odd {
         // A reader accepts only pieces that are between their origins. These are written as unplaced runs,
@@ -41,16 +42,15 @@ pub(in super::super) fn write(
             &mut columns.pending,
         );
     } else {
-        write_pieces(&Pieces::of(sequence, &places), &mut columns);
+        write_pieces(&Pieces::of(sequence, &indexes), &mut columns);
         write_contents(sequence, &mut columns);
-        let (deleted, runs): (Vec<_>, Vec<_>) = (
-            sequence.pending.deleted().collect(),
-            sequence.pending.runs().cloned().collect(),
-        );
+        let deleted: Vec<_> = sequence.pending.deleted().collect();
+        let runs: Vec<_> = sequence.pending.runs().cloned().collect();
         write_unplaced(&deleted, &runs, &replicas, &mut columns.pending);
     }
-    for (column, most_ratio) in columns.in_order() {
-        write_column(column, most_ratio, to);
+
+    for (column, max_ratio) in columns.in_order() {
+        write_column(column, max_ratio, to);
     }
 }
 
@@ -80,28 +80,30 @@ struct Pieces<'a> {
 }
 
 impl<'a> Pieces<'a> {
-    /// Collects the pieces. `places` is the place of each replica in the list.
-    fn of(sequence: &'a Sequence, places: &[u32]) -> Self {
+    /// Collects the pieces. `indexes` is the place of each replica in the list.
+    fn of(sequence: &'a Sequence, indexes: &[u32]) -> Self {
         let renumbered = |id: Local| {
             if id.is_edge() {
                 id
             } else {
                 Local {
-                    replica: places[id.replica as usize],
+                    replica: indexes[id.replica as usize],
                     seq: id.seq,
                 }
             }
         };
-        let mut numbers = vec![0; places.iter().max().map_or(0, |last| *last as usize + 1)];
-        for (number, place) in (0..).zip(places) {
-            numbers[*place as usize] = number;
+        let mut numbers = vec![0; indexes.iter().max().map_or(0, |last| *last as usize + 1)];
+        for (number, index) in (0..).zip(indexes) {
+            numbers[*index as usize] = number;
         }
+
         let mut pieces = Self {
             sequence,
             all: Vec::new(),
             before_leaf: Vec::new(),
             numbers,
         };
+
         let mut before: Option<&Span> = None;
         for leaf in sequence.tree.leaves_in_order() {
             let at = leaf as usize;
@@ -111,8 +113,8 @@ impl<'a> Pieces<'a> {
             pieces.before_leaf[at] = pieces.all.len();
             for span in &sequence.tree.leaf(leaf).spans {
                 match (before, pieces.all.last_mut()) {
-                    (Some(before), Some(piece)) if before.runs_on_in(span) => {
-                        piece.chars += span.chars
+                    (Some(before), Some(piece)) if before.is_continued_by(span) => {
+                        piece.chars += span.chars;
                     }
                     _ => pieces.all.push(Piece {
                         id: renumbered(span.id),
@@ -133,6 +135,7 @@ impl<'a> Pieces<'a> {
         if let Some(near) = self.all[here..].iter().take(NEAR).position(begins) {
             return Some(near);
         }
+
         let number = *self.numbers.get(id.replica as usize)?;
         let leaf = self.sequence.replicas.leaf_of(Local {
             replica: number,
@@ -144,10 +147,13 @@ impl<'a> Pieces<'a> {
     }
 }
 
+/// Writes the ids and origins of all pieces, with the stack that the parent module describes.
 fn write_pieces(pieces: &Pieces<'_>, to: &mut Columns) {
     let mut stack = Vec::from([Piece::START]);
     for (index, piece) in pieces.all.iter().enumerate() {
         number(u64::from(piece.chars), &mut to.lengths);
+
+        // The left origin is usually the last character of a piece on the stack.
         let below = if piece.left.is_edge() {
             Some(stack.len() - 1)
         } else {
@@ -167,6 +173,7 @@ fn write_pieces(pieces: &Pieces<'_>, to: &mut Columns) {
         } else {
             name(piece.left, &mut to.named);
         }
+
         let top = stack[stack.len() - 1];
         if below.is_some() && top.end() == piece.id && top.right == piece.right {
             to.kinds.push(kind | kind::CONTINUES);
@@ -174,11 +181,14 @@ fn write_pieces(pieces: &Pieces<'_>, to: &mut Columns) {
             stack.push(*piece);
             continue;
         }
+
         if top.id.replica != piece.id.replica {
             kind |= kind::REPLICA;
             number(u64::from(piece.id.replica), &mut to.named);
         }
         write_near(piece.id.seq, top.end().seq, &mut to.numbers);
+
+        // Choose the shortest description of the right origin.
         let depth = || {
             stack
                 .iter()
@@ -219,7 +229,9 @@ fn name(id: Local, to: &mut Vec<u8>) {
 
 /// Writes the visibility of all characters, and their texts.
 fn write_contents(sequence: &Sequence, to: &mut Columns) {
-    let (mut visible, mut kept) = (Alternating::default(), Alternating::default());
+    let mut visible = Alternating::default();
+    let mut kept = Alternating::default();
+
     for span in sequence.tree.iter() {
         visible.add(!span.deleted, span.chars, &mut to.visible);
         if span.deleted {
@@ -249,7 +261,9 @@ impl Alternating {
     fn add(&mut self, is: bool, count: u32, to: &mut Vec<u8>) {
         if self.is_not == is {
             number(self.count, to);
-            (self.is_not, self.count, self.changes) = (!is, 0, true);
+            self.is_not = !is;
+            self.count = 0;
+            self.changes = true;
         }
         self.count += u64::from(count);
     }
@@ -266,6 +280,7 @@ fn write_unplaced(deleted: &[IdRange], runs: &[Run], replicas: &[ReplicaId], to:
     if deleted.is_empty() && runs.is_empty() {
         return;
     }
+
     number(deleted.len() as u64, to);
     for range in deleted {
         let start = Id {
@@ -275,15 +290,18 @@ fn write_unplaced(deleted: &[IdRange], runs: &[Run], replicas: &[ReplicaId], to:
         name_id(start, replicas, to);
         number(u64::from(range.end - range.start), to);
     }
+
     number(runs.len() as u64, to);
     for run in runs {
         write_run(run, replicas, to);
     }
 }
 
+/// Writes a run in full. Its flags are 1 for a left origin, 2 for a right origin and 4 for dropped text.
 fn write_run(run: &Run, replicas: &[ReplicaId], to: &mut Vec<u8>) {
     let flag = |is: bool, bit: u8| if is { bit } else { 0 };
-    let (left, right) = (run.left(), run.right());
+    let left = run.left();
+    let right = run.right();
     to.push(flag(left.is_some(), 1) | flag(right.is_some(), 2) | flag(run.text.is_none(), 4));
     for id in [Some(run.id), left, right].into_iter().flatten() {
         name_id(id, replicas, to);
@@ -296,7 +314,8 @@ fn write_run(run: &Run, replicas: &[ReplicaId], to: &mut Vec<u8>) {
     }
 }
 
+/// Writes an id. The replica is an index into the list.
 fn name_id(id: Id, replicas: &[ReplicaId], to: &mut Vec<u8>) {
-    number(place(replicas, id), to);
+    number(replica_index(replicas, id), to);
     number(u64::from(id.seq), to);
 }

@@ -107,7 +107,7 @@ fn replicas_stand_in_order_and_each_once() {
         Input::new(&bytes).replicas().expect("in order").as_slice(),
         [m, n, again]
     );
-    let at = |replica| place(&[m, n, again], Id { replica, seq: 1 });
+    let at = |replica| replica_index(&[m, n, again], Id { replica, seq: 1 });
     assert_eq!([at(m), at(n), at(again)], [0, 1, 2]);
     let long = [1, 40].into_iter().chain([b'a'; 40]).chain([1]).collect();
     for (bytes, error) in [

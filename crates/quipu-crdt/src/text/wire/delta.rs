@@ -1,4 +1,4 @@
-//! The little form: one run and some deletions in few bytes.
+//! The delta form: one run and some deletions in few bytes.
 //!
 //! It begins with a byte of flags and the replicas. The run follows with its number, its origins as distances
 //! from that number, and its text. Then come the deletions. Indexes into the list of replicas are left out if
@@ -6,8 +6,8 @@
 
 use alloc::vec::Vec;
 
-use super::number::{Ids, Input, place, write as write_number, write_near, write_replicas};
-use super::{LITTLE, Malformed, in_order};
+use super::number::{Ids, Input, replica_index, write as write_number, write_near, write_replicas};
+use super::{DELTA_MAX_BYTES, Malformed, in_order};
 use crate::ReplicaId;
 use crate::text::change::{Change, Id, IdRange, Origin, Part, Ranges, Run};
 use crate::text::span::{Measure, narrow};
@@ -24,6 +24,7 @@ const DELETED: u8 = 64;
 /// The right origin is the character after the left one, of the same replica.
 const RIGHT_NEXT: u8 = 128;
 
+/// Writes a change with its flags and replicas.
 pub(super) fn write(change: &Change, to: &mut Vec<u8>) {
     let replicas = replicas(change);
     let flags = to.len();
@@ -32,8 +33,8 @@ pub(super) fn write(change: &Change, to: &mut Vec<u8>) {
     to[flags] = write_rest(change, &replicas, false, to);
 }
 
-/// Writes the run and the deletions, and returns the flags. The length of a text is left out if it `may_end` the bytes and
-/// does.
+/// Writes the run and the deletions, and returns the flags. If `may_end` is true and the text is the last
+/// thing written, its length is left out.
 pub(super) fn write_rest(
     change: &Change,
     replicas: &[ReplicaId],
@@ -44,14 +45,16 @@ pub(super) fn write_rest(
     let deleted = change.deleted();
     let id = |id: Id, base: u32, to: &mut Vec<u8>| {
         if replicas.len() > 1 {
-            write_number(place(replicas, id), to);
+            write_number(replica_index(replicas, id), to);
         }
         write_near(id.seq, base, to);
     };
+
     if let Some(run) = change.insert() {
         flags |= RUN;
         id(run.id, 0, to);
-        let (left, right) = (run.left(), run.right());
+        let left = run.left();
+        let right = run.right();
         if run.origins[0] == Origin::Own(run.id.seq - 1) {
             flags |= LEFT_OWN;
         } else if let Some(left) = left {
@@ -74,6 +77,7 @@ pub(super) fn write_rest(
             write_number(u64::from(run.chars), to);
         }
     }
+
     if !deleted.is_empty() {
         flags |= DELETED;
         write_number(deleted.len() as u64, to);
@@ -94,6 +98,7 @@ pub(super) fn write_rest(
     flags
 }
 
+/// Reads what [`write()`] wrote. The caller has consumed the flags.
 pub(super) fn read(flags: u8, input: &mut Input<'_>) -> Result<Change, Malformed> {
     let replicas = input.replicas()?;
     read_rest(flags, &replicas, false, input)
@@ -112,12 +117,14 @@ pub(super) fn read_rest(
     {
         return Err(Malformed::UnknownForm);
     }
+
     let ends = may_end && flags & DELETED == 0;
     let run = if flags & RUN == 0 {
         None
     } else {
         Some(read_run(flags, replicas, ends, input)?)
     };
+
     let mut deleted = Ranges::None;
     if flags & DELETED != 0 {
         let mut base = run.as_ref().map_or(0, |run| run.id.seq);
@@ -140,6 +147,7 @@ pub(super) fn read_rest(
             count => in_order((0..count).map(|_| range(input)).collect::<Result<_, _>>()?)?,
         };
     }
+
     let is_lost = run
         .as_ref()
         .is_some_and(|run| run.text.is_none() && !deleted.cover(run));
@@ -156,6 +164,7 @@ pub(super) fn read_rest(
     }
 }
 
+/// Reads the run. If `ends` is true, its text has no length and takes all remaining bytes.
 fn read_run(
     flags: u8,
     replicas: &[ReplicaId],
@@ -163,6 +172,7 @@ fn read_run(
     input: &mut Input<'_>,
 ) -> Result<Run, Malformed> {
     let id = read_id(replicas, 0, input)?;
+
     let mut left = None;
     if flags & LEFT_OWN != 0 {
         left = Some(Id {
@@ -176,23 +186,26 @@ fn read_run(
     } else if flags & LEFT != 0 {
         left = Some(read_id(replicas, id.seq, input)?);
     }
+
     let mut right = None;
     if flags & RIGHT_NEXT != 0 {
         right = Some(next(left).ok_or(Malformed::NoOrigin)?);
     } else if flags & RIGHT != 0 {
         right = Some(read_id(replicas, id.seq, input)?);
     }
+
     let is_rest = ends && flags & DROPPED == 0;
     let size = if is_rest {
-        narrow(input.left().min(LITTLE + 1))
+        narrow(input.left().min(DELTA_MAX_BYTES + 1))
     } else {
         input.small()?
     };
-    let (mut text, mut chars) = (None, size);
+    let mut text = None;
+    let mut chars = size;
     if flags & DROPPED == 0 {
         let slice =
             core::str::from_utf8(input.take(size as usize)?).map_err(|_| Malformed::BadText)?;
-        if slice.len() > LITTLE {
+        if slice.len() > DELTA_MAX_BYTES {
             return Err(Malformed::BadText);
         }
         chars = narrow(Measure::of(slice).chars);
@@ -223,6 +236,7 @@ pub(super) fn check_run(run: Part<'_>) -> Result<Run, Malformed> {
     if run.chars == 0 || run.id.seq.checked_add(run.chars).is_none() {
         return Err(Malformed::BadRange);
     }
+
     let own = |origin: Option<Id>| {
         origin.is_some_and(|id| {
             id.replica == run.id.replica && id.seq >= run.id.seq && id.seq < run.end()
@@ -235,8 +249,8 @@ pub(super) fn check_run(run: Part<'_>) -> Result<Run, Malformed> {
 }
 
 fn read_id(replicas: &[ReplicaId], base: u32, input: &mut Input<'_>) -> Result<Id, Malformed> {
-    let place = if replicas.len() > 1 { input.size()? } else { 0 };
-    let replica = *replicas.get(place).ok_or(Malformed::NoSuchReplica)?;
+    let index = if replicas.len() > 1 { input.size()? } else { 0 };
+    let replica = *replicas.get(index).ok_or(Malformed::NoSuchReplica)?;
     let seq = input.near(base)?;
     if seq == 0 {
         Err(Malformed::BadNumber)
@@ -249,17 +263,20 @@ fn read_id(replicas: &[ReplicaId], base: u32, input: &mut Input<'_>) -> Result<I
 pub(super) fn replicas(change: &Change) -> Ids {
     let mut replicas = Ids::new();
     let mut add = |replica: ReplicaId| {
-        if let Err(place) = replicas.binary_search(&replica) {
-            replicas.insert(place, replica);
+        if let Err(index) = replicas.binary_search(&replica) {
+            replicas.insert(index, replica);
         }
     };
     if let Some(run) = change.insert() {
         let origins = [run.left(), run.right()].into_iter().flatten();
-        core::iter::once(run.id)
-            .chain(origins)
-            .for_each(|id| add(id.replica));
+        add(run.id.replica);
+        for origin in origins {
+            add(origin.replica);
+        }
     }
-    change.deleted().iter().for_each(|range| add(range.replica));
+    for range in change.deleted() {
+        add(range.replica);
+    }
     replicas
 }
 

@@ -16,6 +16,7 @@ pub enum RightsError {
     /// A transfer from a replica to itself.
     ToItself,
     /// Rights can be inherited only from an earlier incarnation of the same node.
+    #[doc(alias = "NotAnEarlierIncarnation")]
     NotAnEarlierLife {
         /// The replica whose rights were requested.
         old: ReplicaId,
@@ -82,6 +83,7 @@ impl fmt::Display for InsufficientRights {
                 "{asked} asked, but only {known} known to exist, {here} of them here"
             );
         }
+
         let holders: Vec<String> = elsewhere
             .iter()
             .map(|(holder, rights)| format!("{holder} ({rights})"))

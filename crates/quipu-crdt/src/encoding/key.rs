@@ -39,7 +39,7 @@ macro_rules! numbers {
     )+};
 }
 
-macro_rules! as_they_are {
+macro_rules! forwarded {
     ($($method:ident($($argument:ident: $type:ty),*))+) => {$(
         fn $method<V: Visitor<'de>>(self, $($argument: $type,)* visitor: V) -> Result<V::Value, D::Error> {
             self.0.$method($($argument,)* visitor)
@@ -57,7 +57,7 @@ impl<'de, D: Deserializer<'de>> Deserializer<'de> for Quoted<D> {
         deserialize_f32 deserialize_f64
     }
 
-    as_they_are! {
+    forwarded! {
         deserialize_any()
         deserialize_char()
         deserialize_str()

@@ -1,4 +1,4 @@
-//! Whole numbers that JavaScript can read without rounding them.
+//! Integers that JavaScript can read without rounding them.
 
 use core::fmt;
 use core::marker::PhantomData;
@@ -7,16 +7,16 @@ use core::str::FromStr;
 use serde::de::{DeserializeOwned, Error, Unexpected, Visitor};
 use serde::{Deserialize, Deserializer, Serialize, Serializer};
 
-/// A whole number. In readable forms, numbers from 2^53 on and from -2^53 down are text, because JSON readers
-/// may round them.
+/// An integer. In the readable encoding, numbers from 2^53 on and from -2^53 down are text, because JSON
+/// readers may round them.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) struct Number<T>(pub(crate) T);
 
 /// The first number that JavaScript cannot distinguish from its neighbour.
 const ROUNDED: u64 = 1 << 53;
 
-/// A whole number of any width.
-pub(crate) trait Whole:
+/// An integer of any width.
+pub(crate) trait Integer:
     Copy
     + fmt::Display
     + FromStr
@@ -34,10 +34,10 @@ pub(crate) trait Whole:
     }
 }
 
-impl Whole for u64 {}
-impl Whole for i64 {}
+impl Integer for u64 {}
+impl Integer for i64 {}
 
-impl Whole for u128 {
+impl Integer for u128 {
     /// Writes 64 bits if they are enough, because many formats, and serde's buffer, have no wider numbers.
     fn write<S: Serializer>(self, serializer: S) -> Result<S::Ok, S::Error> {
         match u64::try_from(self) {
@@ -47,7 +47,7 @@ impl Whole for u128 {
     }
 }
 
-impl Whole for i128 {
+impl Integer for i128 {
     /// As for `u128`.
     fn write<S: Serializer>(self, serializer: S) -> Result<S::Ok, S::Error> {
         match i64::try_from(self) {
@@ -57,7 +57,7 @@ impl Whole for i128 {
     }
 }
 
-impl<T: Whole> Serialize for Number<T> {
+impl<T: Integer> Serialize for Number<T> {
     fn serialize<S: Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
         let is_exact = self
             .0
@@ -71,7 +71,7 @@ impl<T: Whole> Serialize for Number<T> {
     }
 }
 
-impl<'de, T: Whole> Deserialize<'de> for Number<T> {
+impl<'de, T: Integer> Deserialize<'de> for Number<T> {
     fn deserialize<D: Deserializer<'de>>(deserializer: D) -> Result<Self, D::Error> {
         super::read(
             deserializer,
@@ -83,7 +83,7 @@ impl<'de, T: Whole> Deserialize<'de> for Number<T> {
 
 struct NumberVisitor<T>(PhantomData<T>);
 
-impl<T: Whole> Visitor<'_> for NumberVisitor<T> {
+impl<T: Integer> Visitor<'_> for NumberVisitor<T> {
     type Value = Number<T>;
 
     fn expecting(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
@@ -128,7 +128,7 @@ impl<T: Whole> Visitor<'_> for NumberVisitor<T> {
 }
 
 /// For `#[serde(with)]`.
-pub(crate) fn serialize<T: Whole, S: Serializer>(
+pub(crate) fn serialize<T: Integer, S: Serializer>(
     number: &T,
     serializer: S,
 ) -> Result<S::Ok, S::Error> {
@@ -136,7 +136,7 @@ pub(crate) fn serialize<T: Whole, S: Serializer>(
 }
 
 /// For `#[serde(with)]`.
-pub(crate) fn deserialize<'de, T: Whole, D: Deserializer<'de>>(
+pub(crate) fn deserialize<'de, T: Integer, D: Deserializer<'de>>(
     deserializer: D,
 ) -> Result<T, D::Error> {
     Number::deserialize(deserializer).map(|Number(number)| number)

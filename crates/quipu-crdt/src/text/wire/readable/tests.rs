@@ -19,7 +19,7 @@ fn form(text: Option<String>, dropped: Option<u32>) -> RunForm {
 #[test]
 fn a_run_is_not_longer_than_a_span() {
     let zeros = |bytes| String::from_utf8(vec![0; bytes]).unwrap();
-    let too_long = form(Some(zeros(Span::MOST_BYTES + 1)), None).into_run();
+    let too_long = form(Some(zeros(Span::MAX_BYTES + 1)), None).into_run();
     assert_eq!(too_long, Err(Malformed::BadText));
     assert_eq!(
         form(Some(zeros(3)), None).into_run().map(|run| run.chars),

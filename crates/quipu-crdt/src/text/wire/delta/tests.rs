@@ -1,4 +1,4 @@
-//! Tests of the little form, byte by byte, and of invalid ones.
+//! Tests of the delta form, byte by byte, and of invalid ones.
 
 use alloc::vec;
 
@@ -149,7 +149,7 @@ fn flags_that_contradict_each_other_are_no_form() {
 }
 
 #[test]
-fn a_little_form_is_refused_for_what_is_wrong_with_it() {
+fn a_delta_form_is_refused_for_what_is_wrong_with_it() {
     let most = [0xfe, 0xff, 0xff, 0xff, 0x1f];
     let next_to_most = [0xfc, 0xff, 0xff, 0xff, 0x1f];
     for (form, error) in [
@@ -233,7 +233,7 @@ fn a_little_form_is_refused_for_what_is_wrong_with_it() {
 }
 
 #[test]
-fn a_little_form_may_go_up_to_the_limits() {
+fn a_delta_form_may_go_up_to_the_limits() {
     let next_to_most = [0xfc, 0xff, 0xff, 0xff, 0x1f];
     for form in [
         bytes(DELETED, &M, &[&[1], &next_to_most[..], &[1]].concat()),

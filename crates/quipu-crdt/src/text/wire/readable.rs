@@ -6,7 +6,7 @@ use alloc::vec::Vec;
 use serde::ser::SerializeMap;
 use serde::{Deserialize, Serialize, Serializer};
 
-use super::little::check_run;
+use super::delta::check_run;
 use super::{Malformed, in_order};
 use crate::ReplicaId;
 use crate::text::Text;
@@ -64,10 +64,13 @@ impl Serialize for RunForm {
             text.is_some(),
             dropped.is_some(),
         ];
+
         let mut map = serializer
             .serialize_map(Some(1 + present.into_iter().filter(|there| *there).count()))?;
-        for (name, id) in ids.into_iter().filter_map(|(name, id)| Some((name, id?))) {
-            map.serialize_entry(name, id)?;
+        for (name, id) in ids {
+            if let Some(id) = id {
+                map.serialize_entry(name, id)?;
+            }
         }
         if let Some(text) = text {
             map.serialize_entry("text", text)?;
@@ -114,6 +117,7 @@ impl Form {
         }
         let deleted = in_order(parts.deleted)?;
         parts.deleted = deleted.as_slice().into();
+
         for run in self.runs {
             let run = run.into_run()?;
             if run.text.is_none() && !deleted.cover(&run) {
@@ -121,6 +125,7 @@ impl Form {
             }
             parts.runs.push(run);
         }
+
         Run::sort(&mut parts.runs);
         let overlap = |pair: &[Run]| {
             pair[0].id.replica == pair[1].id.replica && pair[0].end() > pair[1].id.seq
@@ -142,16 +147,15 @@ impl RunForm {
             }
         };
         let (chars, text) = match (self.text.as_deref(), self.dropped) {
-            (Some(text), None) if text.len() <= Span::MOST_BYTES => {
+            (Some(text), None) if text.len() <= Span::MAX_BYTES => {
                 (narrow(Measure::of(text).chars), Some(text))
             }
             (None, Some(chars)) => (chars, None),
             _ => return Err(Malformed::BadText),
         };
-        let (left, right) = (
-            self.left.map(id).transpose()?,
-            self.right.map(id).transpose()?,
-        );
+
+        let left = self.left.map(id).transpose()?;
+        let right = self.right.map(id).transpose()?;
         check_run(Part {
             id: id(self.id)?,
             left,

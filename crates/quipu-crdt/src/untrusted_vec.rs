@@ -8,9 +8,9 @@ use serde::de::{SeqAccess, Visitor};
 use serde::{Deserialize, Deserializer};
 
 /// A vector that allocates memory only for elements that were decoded.
-pub(crate) struct Grown<T>(pub(crate) Vec<T>);
+pub(crate) struct UntrustedVec<T>(pub(crate) Vec<T>);
 
-impl<'de, T: Deserialize<'de>> Deserialize<'de> for Grown<T> {
+impl<'de, T: Deserialize<'de>> Deserialize<'de> for UntrustedVec<T> {
     fn deserialize<D: Deserializer<'de>>(deserializer: D) -> Result<Self, D::Error> {
         deserializer.deserialize_seq(Elements(PhantomData))
     }
@@ -19,18 +19,18 @@ impl<'de, T: Deserialize<'de>> Deserialize<'de> for Grown<T> {
 struct Elements<T>(PhantomData<T>);
 
 impl<'de, T: Deserialize<'de>> Visitor<'de> for Elements<T> {
-    type Value = Grown<T>;
+    type Value = UntrustedVec<T>;
 
     fn expecting(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.write_str("a list")
     }
 
-    fn visit_seq<A: SeqAccess<'de>>(self, mut seq: A) -> Result<Grown<T>, A::Error> {
+    fn visit_seq<A: SeqAccess<'de>>(self, mut seq: A) -> Result<UntrustedVec<T>, A::Error> {
         let mut elements = Vec::new();
         while let Some(element) = seq.next_element()? {
             elements.push(element);
         }
-        Ok(Grown(elements))
+        Ok(UntrustedVec(elements))
     }
 }
 
@@ -38,5 +38,5 @@ impl<'de, T: Deserialize<'de>> Visitor<'de> for Elements<T> {
 pub(crate) fn list<'de, T: Deserialize<'de>, D: Deserializer<'de>>(
     deserializer: D,
 ) -> Result<Vec<T>, D::Error> {
-    Grown::deserialize(deserializer).map(|Grown(elements)| elements)
+    UntrustedVec::deserialize(deserializer).map(|UntrustedVec(elements)| elements)
 }

@@ -1,9 +1,9 @@
 //! Two contents under one id, after two replicas have written under one [`ReplicaId`](crate::ReplicaId).
 //!
 //! This must not happen, but it does: somebody restores a backup and continues under the old incarnation. Of
-//! several contents of one character the smallest is kept, compared by right origin, left origin and letter.
-//! So the laws of the join hold in any order of arrival, and all replicas end with one text. The text may mix
-//! the letters of the two replicas, and lacks the contents that lost.
+//! several contents of one character the smallest is kept, compared by right origin, left origin and text. So
+//! the laws of the join hold in any order of arrival, and all replicas end with one text. The text may mix the
+//! characters of the two replicas, and lacks the contents that lost.
 //!
 //! Characters that others inserted next to a lost one are next to the one that won. Characters whose origins
 //! wait for each other are kept, and never shown.
@@ -19,19 +19,21 @@ use super::sequence::{Log, Sequence};
 use super::span::Local;
 
 impl Part<'_> {
-    /// True if this content of a character wins over the other. The letter of a deleted character does not
+    /// True if this content of a character wins over the other. The text of a deleted character does not
     /// count.
     fn wins(&self, other: &Self, is_deleted: bool) -> bool {
-        let letters = self.text.zip(other.text).filter(|_| !is_deleted);
-        (self.right, self.left, letters.map(|(letter, _)| letter))
-            < (other.right, other.left, letters.map(|(_, letter)| letter))
+        let (our_text, their_text) = match (self.text, other.text) {
+            (Some(ours), Some(theirs)) if !is_deleted => (Some(ours), Some(theirs)),
+            _ => (None, None),
+        };
+        (self.right, self.left, our_text) < (other.right, other.left, their_text)
     }
 }
 
 impl Sequence {
-    /// Calls `show` with the parts of a run that would change this document: with `false` for unknown parts,
+    /// Calls `visit` with the parts of a run that would change this document: with `false` for unknown parts,
     /// and with `true` for those that win over known content under the same ids.
-    pub(super) fn news(&self, run: Part<'_>, show: &mut dyn FnMut(Part<'_>, bool)) {
+    pub(super) fn for_each_new_part(&self, run: Part<'_>, visit: &mut dyn FnMut(Part<'_>, bool)) {
         let mut rest = run;
         while rest.chars > 0 {
             let part;
@@ -39,12 +41,12 @@ impl Sequence {
                 (part, rest) = rest.split(ours.chars);
                 let same_text = is_deleted || ours.text == part.text || part.text.is_none();
                 if !same_text || (ours.left, ours.right) != (part.left, part.right) {
-                    show_winners(part, ours, is_deleted, show);
+                    visit_winners(part, ours, is_deleted, visit);
                 }
             } else {
                 let (_, until) = self.knows(rest.id, rest.end());
                 (part, rest) = rest.split(until - rest.id.seq);
-                show(part, false);
+                visit(part, false);
             }
         }
     }
@@ -59,61 +61,66 @@ impl Sequence {
             seq: id.seq,
         }) {
             let span = self.tree.span(place.leaf, place.index);
-            let part = self.part(span, place.offset);
-            return Some((
-                if part.chars > count {
-                    part.split(count).0
-                } else {
-                    part
-                },
-                span.deleted,
-            ));
+            let mut part = self.part(span, place.offset);
+            if part.chars > count {
+                part = part.split(count).0;
+            }
+            return Some((part, span.deleted));
         }
+
+        // The character is not in the document, but it may be waiting for its origins.
         let run = self.pending.run_at(id)?.part();
         let (is_deleted, until) = self.pending.deleted_at(id, end);
-        Some((
-            run.split(id.seq - run.id.seq).1.split(until - id.seq).0,
-            is_deleted,
-        ))
+        let (_, rest) = run.split(id.seq - run.id.seq);
+        let (part, _) = rest.split(until - id.seq);
+        Some((part, is_deleted))
     }
 
-    /// Replaces known contents by those of `stronger`.
-    pub(super) fn replace(&mut self, stronger: &[Run], log: &mut Log) {
-        if stronger.is_empty() {
+    /// Replaces known contents by those of `winners`.
+    pub(super) fn replace(&mut self, winners: &[Run], log: &mut Log) {
+        if winners.is_empty() {
             return;
         }
-        let (mut anew, mut silent) = (Self::default(), Log::default());
+
+        // Build a new document. The winners go in first, so that they take the ids.
+        let mut rebuilt = Self::default();
+        let mut silent = Log::default();
         for range in self.deleted() {
-            anew.take_deleted(range, &mut silent);
+            rebuilt.take_deleted(range, &mut silent);
         }
-        for run in stronger {
-            anew.take_unknown(run, &mut silent);
+        for run in winners {
+            rebuilt.take_unknown(run, &mut silent);
         }
+
         // This adds only the contents that have not been replaced.
         for run in self.runs() {
-            anew.take_parts(&run, &mut silent, &mut Vec::new());
+            rebuilt.take_parts(&run, &mut silent, &mut Vec::new());
         }
+
         if log.unit.is_some() {
             let text = |sequence: &Self| sequence.slices().collect::<String>();
-            log.rewritten(&text(self), &text(&anew));
+            log.rewritten(&text(self), &text(&rebuilt));
         }
-        *self = anew;
+        *self = rebuilt;
     }
 }
 
-/// Calls `show` with those characters of `one` that win over the same ones of `other`.
-fn show_winners(
+/// Calls `visit` with those characters of `one` that win over the same ones of `other`.
+fn visit_winners(
     one: Part<'_>,
     other: Part<'_>,
     is_deleted: bool,
-    show: &mut dyn FnMut(Part<'_>, bool),
+    visit: &mut dyn FnMut(Part<'_>, bool),
 ) {
-    let (mut one, mut other) = (one, other);
+    let mut one = one;
+    let mut other = other;
     while one.chars > 0 {
-        let ((first, rest), (same, others)) = (one.split(1), other.split(1));
+        let (first, rest) = one.split(1);
+        let (same, others) = other.split(1);
         if first.wins(&same, is_deleted) {
-            show(first, true);
+            visit(first, true);
         }
-        (one, other) = (rest, others);
+        one = rest;
+        other = others;
     }
 }

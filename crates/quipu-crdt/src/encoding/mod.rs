@@ -1,9 +1,9 @@
-//! The two encoded forms of a state, and how a reader distinguishes them.
+//! The two encodings of a state, and how a reader distinguishes them.
 //!
-//! A type may have a *readable* form, for JSON and other text, and a *compact* one, for binary formats. The
-//! writer chooses by `is_human_readable`. The reader cannot: for tagged and untagged enums and for
+//! A type may have a *readable* encoding, for JSON and other text, and a *compact* one, for binary formats.
+//! The writer chooses by `is_human_readable`. The reader cannot: for tagged and untagged enums and for
 //! `#[serde(flatten)]`, serde buffers the input, and its buffer claims to be human-readable for every format.
-//! So the two forms of a type differ in shape, and a reader accepts both if the format shows the shape:
+//! So the two encodings of a type differ in shape, and a reader accepts both if the format shows the shape:
 //!
 //! | | readable | compact |
 //! |---|---|---|
@@ -15,7 +15,7 @@
 //! | amount, float | text | numbers |
 //! | text | a map | bytes |
 //!
-//! Formats that do not describe themselves, such as postcard, always have the compact form.
+//! Formats that do not describe themselves, such as postcard, always have the compact encoding.
 
 mod key;
 pub(crate) mod number;
@@ -30,15 +30,15 @@ pub(crate) use number::Number;
 
 use crate::{NodeName, ReplicaId};
 
-/// One of the two forms.
+/// One of the two encodings.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum Form {
+pub(crate) enum Encoding {
     Readable,
     Compact,
 }
 
-impl Form {
-    /// The form to write.
+impl Encoding {
+    /// The encoding to write.
     pub(crate) fn of<S: Serializer>(serializer: &S) -> Self {
         if serializer.is_human_readable() {
             Self::Readable
@@ -48,8 +48,8 @@ impl Form {
     }
 }
 
-/// Reads a value whose visitor accepts both forms. `compact` requests the compact form from formats that may
-/// not describe themselves.
+/// Reads a value whose visitor accepts both encodings. `compact` requests the compact one from formats that
+/// may not describe themselves.
 pub(crate) fn read<'de, D: Deserializer<'de>, V: Visitor<'de>>(
     deserializer: D,
     visitor: V,
@@ -62,19 +62,19 @@ pub(crate) fn read<'de, D: Deserializer<'de>, V: Visitor<'de>>(
     }
 }
 
-/// A replica in a given form. If it is a key of a map, the value has the same form.
-pub(crate) struct InForm(pub(crate) ReplicaId, pub(crate) Form);
+/// A replica in a given encoding. If it is a key of a map, the value has the same encoding.
+pub(crate) struct EncodedReplica(pub(crate) ReplicaId, pub(crate) Encoding);
 
-impl Serialize for InForm {
+impl Serialize for EncodedReplica {
     fn serialize<S: Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
         match self.1 {
-            Form::Readable => serializer.collect_str(&self.0),
-            Form::Compact => (self.0.node.as_str(), self.0.incarnation).serialize(serializer),
+            Encoding::Readable => serializer.collect_str(&self.0),
+            Encoding::Compact => (self.0.node.as_str(), self.0.incarnation).serialize(serializer),
         }
     }
 }
 
-impl<'de> Deserialize<'de> for InForm {
+impl<'de> Deserialize<'de> for EncodedReplica {
     fn deserialize<D: Deserializer<'de>>(deserializer: D) -> Result<Self, D::Error> {
         read(deserializer, ReplicaVisitor, |deserializer, visitor| {
             deserializer.deserialize_tuple(2, visitor)
@@ -85,26 +85,29 @@ impl<'de> Deserialize<'de> for InForm {
 struct ReplicaVisitor;
 
 impl<'de> Visitor<'de> for ReplicaVisitor {
-    type Value = InForm;
+    type Value = EncodedReplica;
 
     fn expecting(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.write_str("a replica, as in `n0@1f`, or its name and incarnation")
     }
 
-    fn visit_str<E: Error>(self, text: &str) -> Result<InForm, E> {
+    fn visit_str<E: Error>(self, text: &str) -> Result<EncodedReplica, E> {
         text.parse()
-            .map(|replica| InForm(replica, Form::Readable))
+            .map(|replica| EncodedReplica(replica, Encoding::Readable))
             .map_err(E::custom)
     }
 
-    fn visit_seq<A: SeqAccess<'de>>(self, mut seq: A) -> Result<InForm, A::Error> {
+    fn visit_seq<A: SeqAccess<'de>>(self, mut seq: A) -> Result<EncodedReplica, A::Error> {
         let Name(node) = seq
             .next_element()?
             .ok_or_else(|| A::Error::invalid_length(0, &self))?;
         let incarnation = seq
             .next_element()?
             .ok_or_else(|| A::Error::invalid_length(1, &self))?;
-        Ok(InForm(ReplicaId::new(node, incarnation), Form::Compact))
+        Ok(EncodedReplica(
+            ReplicaId::new(node, incarnation),
+            Encoding::Compact,
+        ))
     }
 }
 
@@ -132,21 +135,21 @@ impl Visitor<'_> for NameVisitor {
     }
 }
 
-/// The next key of a map from replicas, after `last`, and the form of its value.
+/// The next key of a map from replicas, after `last`, and the encoding of its value.
 ///
-/// In the compact form the replicas must ascend. The keys of a JSON object have no order, so the caller must
-/// look for replicas that occur twice.
+/// In the compact encoding the replicas must ascend. The keys of a JSON object have no order, so the caller
+/// must look for replicas that occur twice.
 pub(crate) fn next_replica<'de, A: MapAccess<'de>>(
     map: &mut A,
     last: Option<ReplicaId>,
-) -> Result<Option<(ReplicaId, Form)>, A::Error> {
-    let Some(InForm(replica, form)) = map.next_key()? else {
+) -> Result<Option<(ReplicaId, Encoding)>, A::Error> {
+    let Some(EncodedReplica(replica, encoding)) = map.next_key()? else {
         return Ok(None);
     };
-    if form == Form::Compact && last.is_some_and(|last| last >= replica) {
+    if encoding == Encoding::Compact && last.is_some_and(|last| last >= replica) {
         return Err(A::Error::custom(format_args!(
             "{replica} is out of order or duplicated"
         )));
     }
-    Ok(Some((replica, form)))
+    Ok(Some((replica, encoding)))
 }

@@ -1,5 +1,5 @@
-//! Readers for forms that only earlier releases write. Each converts to the form that replaced it, so the other
-//! modules know one form each.
+//! Readers for legacy formats, which only earlier releases write. Each converts to the format that replaced
+//! it, so the other modules know only the current one.
 //!
 //! | written by | differs |
 //! |---|---|
@@ -7,8 +7,8 @@
 //! | c777c60 | an anchor has no field `before`: see [`anchor`] |
 //! | c777c60 | binary formats that show lists have live dots as a list of replicas with their entries: see [`DotOrRow`] |
 //!
-//! A reader must tell the forms apart by the bytes themselves, because postcard has no names and a state can be in a
-//! file of the user's own.
+//! A reader must tell the formats apart by the bytes themselves, because postcard has no names and a state can
+//! be in a file of the user's own.
 
 use alloc::string::String;
 use alloc::vec::Vec;
@@ -20,9 +20,9 @@ use serde::de::{DeserializeSeed, Error, MapAccess, SeqAccess, Visitor};
 use serde::{Deserialize, Deserializer};
 
 use crate::document::wire::{Written, WrittenPlace};
-use crate::forms;
-use crate::grown::Grown;
+use crate::encoding;
 use crate::text::{Anchor, Bias};
+use crate::untrusted_vec::UntrustedVec;
 use crate::{Dot, NodeName, ReplicaId};
 
 /// The number that stood for a kind in c777c60, if it was another one.
@@ -34,14 +34,14 @@ pub(crate) const fn number(kind: crate::wire::Kind) -> Option<u8> {
     }
 }
 
-/// Reads the positions of a list in order, in either form.
+/// Reads the positions of a list in order, in either format.
 ///
-/// Today's form begins with the number of places shared with the position before, which is 0 for the first. The form
-/// of c777c60 is the list of all places, which is never empty. So the first number of a list tells them apart where
-/// the format does not.
+/// The current format begins with the number of places shared with the previous position, which is 0 for the
+/// first. The format of c777c60 is the list of all places, which is never empty. So the first number of a list
+/// tells them apart where the serializer does not.
 #[derive(Default)]
 pub(crate) struct Positions {
-    /// The places of the position before, if the list is in the old form.
+    /// The places of the previous position, if the list is in the legacy format.
     before: Option<Vec<WrittenPlace>>,
     has_begun: bool,
 }
@@ -68,10 +68,12 @@ impl<'de> Visitor<'de> for &mut Positions {
             .next_element()?
             .ok_or_else(|| A::Error::invalid_length(0, &self))?;
         let is_first = !core::mem::replace(&mut self.has_begun, true);
+
         let places = match first {
             First::Number(shared) if self.before.is_none() && (shared == 0 || !is_first) => {
-                let places: Option<Grown<WrittenPlace>> = seq.next_element()?;
-                let Grown(places) = places.ok_or_else(|| A::Error::invalid_length(1, &self))?;
+                let places: Option<UntrustedVec<WrittenPlace>> = seq.next_element()?;
+                let UntrustedVec(places) =
+                    places.ok_or_else(|| A::Error::invalid_length(1, &self))?;
                 return Ok(Written(shared, places));
             }
             First::Number(len) => seq
@@ -96,12 +98,14 @@ impl Positions {
         for place in places {
             place.convert(&mut path)?;
         }
+
         let before = self.before.take().unwrap_or_default();
         let shared = before
             .iter()
             .zip(&path)
             .take_while(|(before, new)| before == new)
             .count();
+
         let written = Written(
             u32::try_from(shared).map_err(|_| "a path is too long")?,
             path[shared..].into(),
@@ -120,7 +124,7 @@ enum First {
 
 impl<'de> Deserialize<'de> for First {
     fn deserialize<D: Deserializer<'de>>(deserializer: D) -> Result<Self, D::Error> {
-        forms::read(deserializer, FirstVisitor, D::deserialize_u32)
+        encoding::read(deserializer, FirstVisitor, D::deserialize_u32)
     }
 }
 
@@ -163,7 +167,8 @@ impl<'de> Visitor<'de> for Places {
     }
 
     fn visit_seq<A: SeqAccess<'de>>(self, seq: A) -> Result<Vec<Place>, A::Error> {
-        Grown::deserialize(SeqAccessDeserializer::new(seq)).map(|Grown(places)| places)
+        UntrustedVec::deserialize(SeqAccessDeserializer::new(seq))
+            .map(|UntrustedVec(places)| places)
     }
 }
 
@@ -172,7 +177,7 @@ impl<'de> Visitor<'de> for Places {
 #[derive(Deserialize)]
 struct Place(
     i64,
-    #[serde(deserialize_with = "crate::grown::list")] Vec<u8>,
+    #[serde(deserialize_with = "crate::untrusted_vec::list")] Vec<u8>,
     Dot,
     i64,
 );
@@ -187,13 +192,15 @@ impl Place {
         if digits.last() == Some(&0) {
             return Err("the digits of a rank end in 0");
         }
+
         let mut rank = whole.checked_mul(2).ok_or("a rank is out of range")?;
-        for some in digits.chunks(7) {
+        for chunk in digits.chunks(7) {
             path.push((Some((rank + 1, between_ranks())), 0, 0));
             let mut bytes = [0; 8];
-            bytes[1..=some.len()].copy_from_slice(some);
+            bytes[1..=chunk.len()].copy_from_slice(chunk);
             rank = i64::from_be_bytes(bytes) * 2;
         }
+
         let steps = index.unsigned_abs();
         // The sides of the odd and the even steps, as far as there are any.
         let sides = if index > 0 {
@@ -226,14 +233,15 @@ pub(crate) enum DotOrRow {
 
 impl<'de> Deserialize<'de> for DotOrRow {
     fn deserialize<D: Deserializer<'de>>(deserializer: D) -> Result<Self, D::Error> {
-        let (name, forms::Number(number)) =
-            <(String, forms::Number<u64>)>::deserialize(deserializer)?;
+        let (name, encoding::Number(number)) =
+            <(String, encoding::Number<u64>)>::deserialize(deserializer)?;
         if let Ok(replica) = name.parse() {
             let counter = NonZeroU64::new(number);
             return counter
                 .map(|counter| Self::Dot(Dot::new(replica, counter)))
                 .ok_or_else(|| D::Error::custom("changes are numbered from 1"));
         }
+
         let node = NodeName::from_canonical(&name)
             .ok_or_else(|| D::Error::custom("not the name of a node"))?;
         Ok(Self::Row(ReplicaId::new(node, number)))
@@ -243,10 +251,11 @@ impl<'de> Deserialize<'de> for DotOrRow {
 /// The anchor with these parts. c777c60 has no `before`: its anchors stay at the place of their character if that is
 /// deleted, and so do anchors that have the character itself there.
 fn anchor(character: Option<Dot>, bias: Bias, before: Option<Neighbour>) -> Anchor {
-    let before = before.map_or(
-        character.filter(|_| bias == Bias::Left),
-        |Neighbour(before)| before,
-    );
+    let before = match before {
+        Some(Neighbour(before)) => before,
+        None if bias == Bias::Left => character,
+        None => None,
+    };
     Anchor {
         character,
         bias,
@@ -255,7 +264,7 @@ fn anchor(character: Option<Dot>, bias: Bias, before: Option<Neighbour>) -> Anch
 }
 
 /// The field `before`, where there is one.
-#[derive(Deserialize)]
+#[derive(Clone, Copy, Deserialize)]
 struct Neighbour(Option<Dot>);
 
 /// Reads an [`Anchor`] without the field `before`, for `#[serde(deserialize_with)]`.
@@ -321,6 +330,7 @@ impl<'de> Visitor<'de> for AnchorVisitor {
         let bias = seq
             .next_element()?
             .ok_or_else(|| A::Error::invalid_length(1, &self))?;
+
         let mut has_begun = false;
         let before = match seq.next_element_seed(Before {
             has_begun: &mut has_begun,
@@ -333,7 +343,7 @@ impl<'de> Visitor<'de> for AnchorVisitor {
     }
 }
 
-/// Reads the character before, and notes whether there was anything to read.
+/// Reads the field `before`, and records whether there was anything to read.
 struct Before<'a> {
     has_begun: &'a mut bool,
 }
