@@ -119,6 +119,7 @@ fn check_type(start: Start, settings: &Settings) -> Result<Report, Failure> {
         ..Report::default()
     };
     let bottom = start(Replica::first(settings.replicas));
+
     for index in 0..settings.executions {
         let seed = settings.seed.wrapping_add(index);
         let mut random = Random::new(seed);
@@ -142,7 +143,7 @@ fn check_type(start: Start, settings: &Settings) -> Result<Report, Failure> {
     Ok(report)
 }
 
-/// The failure of a failing script, shown on its shortest form.
+/// Shrinks a failing script, and describes its failure step by step.
 pub(crate) fn explain(
     start: Start,
     steps: Vec<Step>,
@@ -158,6 +159,7 @@ pub(crate) fn explain(
             .map(|broken| broken.law)
     };
     let law = law_of(&steps);
+
     // Shrinking must keep the same law, or it may end at another mistake.
     let mut fails = |steps: &[Step]| law_of(steps) == law;
     let alphabet = start(Replica::first(0)).alphabet();
@@ -166,12 +168,15 @@ pub(crate) fn explain(
     } else {
         steps
     };
+
+    // Run the shrunk script once more, to record the state after each step.
     let mut story = Vec::new();
     let outcome = quietly(|| run(start, &steps, settings, finish, Some(&mut story)));
     let Broken { law, detail } = outcome.err().unwrap_or_else(|| Broken {
         law: Law::NoPanic,
         detail: "the same steps fail or not: the type is not deterministic".into(),
     });
+
     let arguments = settings.arguments;
     Failure {
         law,
@@ -189,6 +194,7 @@ fn attempt(start: Start, steps: &[Step], settings: &Settings, seed: u64) -> Resu
     quietly(|| run(start, steps, settings, seed, None))
 }
 
+/// Runs a script and the final checks. Appends a line to `story` for each step.
 fn run(
     start: Start,
     steps: &[Step],
@@ -202,15 +208,15 @@ fn run(
             story.push(step.to_string());
         }
         let outcome = execution.step(step);
-        if let (Some(line), Some(node)) = (
-            story.as_mut().and_then(|story| story.last_mut()),
-            step.node(),
-        ) {
+        if let Some(line) = story.as_mut().and_then(|story| story.last_mut())
+            && let Some(node) = step.node()
+        {
             line.push_str("  ->  ");
-            line.push_str(&execution.picture(node));
+            line.push_str(&execution.describe(node));
         }
         outcome?;
     }
+
     if settings.laws_on_states {
         execution.laws_on_reached()?;
     }
@@ -224,6 +230,7 @@ thread_local! {
 
 /// Runs an action that may panic. A panic counts as a broken law and is not printed.
 fn quietly<T>(action: impl FnOnce() -> Result<T, Broken>) -> Result<T, Broken> {
+    // The panic hook is global. It is replaced once, and stays silent only on threads that are inside this call.
     static HOOK: Once = Once::new();
     HOOK.call_once(|| {
         let loud = panic::take_hook();
@@ -233,6 +240,7 @@ fn quietly<T>(action: impl FnOnce() -> Result<T, Broken>) -> Result<T, Broken> {
             }
         }));
     });
+
     QUIET.set(true);
     let outcome = panic::catch_unwind(AssertUnwindSafe(action));
     QUIET.set(false);

@@ -7,7 +7,7 @@ use std::any::Any;
 use std::fmt::{self, Debug};
 use std::rc::Rc;
 
-use crate::law::{Broken, Law, demand};
+use crate::law::{Broken, Law, ensure};
 use crate::{Delivery, History, OperationId, Operations, Past, Random, Record, Replica, Subject};
 
 /// An operation of the type under test.
@@ -73,13 +73,13 @@ pub(crate) trait AnyState: Any {
     fn with(&self, states: &[&State], deltas: &[&Delta]) -> State;
 
     /// Checks the state against the oracle, and the visible value against the specification.
-    fn judged(&self, past: Past<'_, Operation>) -> Result<(), Broken>;
+    fn check_against(&self, past: Past<'_, Operation>) -> Result<(), Broken>;
 
-    fn as_the_oracle_says(&self) -> Result<(), String>;
+    fn check_oracle(&self) -> Result<(), String>;
 
     fn same(&self, other: &State) -> bool;
 
-    fn stands_for(
+    fn covered_operations(
         &self,
         history: &History<Operation>,
         id: OperationId,
@@ -90,13 +90,13 @@ pub(crate) trait AnyState: Any {
 
     fn recoded_delta(&self, delta: &Delta) -> Result<Delta, String>;
 
-    fn news_for(&self, other: &State) -> Option<Delta>;
+    fn delta_for(&self, other: &State) -> Option<Delta>;
 
     fn includes(&self, other: &State) -> Option<bool>;
 
     fn own_laws(&self, other: &State) -> Result<(), String>;
 
-    fn picture(&self) -> String;
+    fn describe(&self) -> String;
 }
 
 impl<S: Subject> AnyState for S {
@@ -136,37 +136,36 @@ impl<S: Subject> AnyState for S {
         Rc::new(after)
     }
 
-    fn judged(&self, past: Past<'_, Operation>) -> Result<(), Broken> {
-        Subject::as_the_oracle_says(self).map_err(|detail| Broken {
+    fn check_against(&self, past: Past<'_, Operation>) -> Result<(), Broken> {
+        Subject::check_oracle(self).map_err(|detail| Broken {
             law: Law::Oracle,
             detail,
         })?;
+
         let history = typed::<S>(past.history());
-        let (view, expected) = (
-            self.view(),
-            S::specification(history.past(past.operations())),
-        );
-        demand(Law::Specification, view == expected, || {
-            let state = Subject::picture(self);
+        let view = self.view();
+        let expected = S::specification(history.past(past.operations()));
+        ensure(Law::Specification, view == expected, || {
+            let state = Subject::describe(self);
             format!("it shows {view:?}, its history says {expected:?}; its state is {state}")
         })
     }
 
-    fn as_the_oracle_says(&self) -> Result<(), String> {
-        Subject::as_the_oracle_says(self)
+    fn check_oracle(&self) -> Result<(), String> {
+        Subject::check_oracle(self)
     }
 
     fn same(&self, other: &State) -> bool {
         Subject::same(self, of_type(other))
     }
 
-    fn stands_for(
+    fn covered_operations(
         &self,
         history: &History<Operation>,
         id: OperationId,
         delta: &Delta,
     ) -> Operations {
-        <S as Subject>::stands_for(&typed::<S>(history), id, delta_of::<S>(delta))
+        <S as Subject>::covered_operations(&typed::<S>(history), id, delta_of::<S>(delta))
     }
 
     fn recoded(&self) -> Result<State, String> {
@@ -177,8 +176,8 @@ impl<S: Subject> AnyState for S {
         Ok(Rc::new(S::recode_delta(delta_of::<S>(delta))?))
     }
 
-    fn news_for(&self, other: &State) -> Option<Delta> {
-        Subject::news_for(self, of_type(other)).map(|news| Rc::new(news) as Delta)
+    fn delta_for(&self, other: &State) -> Option<Delta> {
+        Subject::delta_for(self, of_type(other)).map(|delta| Rc::new(delta) as Delta)
     }
 
     fn includes(&self, other: &State) -> Option<bool> {
@@ -189,8 +188,8 @@ impl<S: Subject> AnyState for S {
         Subject::own_laws(self, of_type(other))
     }
 
-    fn picture(&self) -> String {
-        Subject::picture(self)
+    fn describe(&self) -> String {
+        Subject::describe(self)
     }
 }
 

@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 
 use crate::erased::{Delta, Operation, Start, State};
-use crate::law::{Broken, Law, demand};
+use crate::law::{Broken, Law, ensure};
 use crate::laws::{self, Reached, received};
 use crate::step::Step;
 use crate::{Delivery, History, OperationId, Operations, Random, Record, Replica, Settings};
@@ -16,18 +16,20 @@ struct Known {
 }
 
 /// A node: its current replica and all its states so far, the newest last.
-struct Seat {
+struct Host {
     replica: Replica,
     now: Known,
     past: Vec<Known>,
 }
 
+/// A delta in transit. It can be delivered any number of times.
 struct Message {
     delta: Delta,
     /// The node that made it.
     from: u8,
     id: OperationId,
-    stands_for: Operations,
+    /// The operations that a receiver of the delta then knows.
+    covered: Operations,
 }
 
 /// The checks so far, for the report.
@@ -37,17 +39,19 @@ pub(crate) struct Tally {
     pub(crate) states: u64,
 }
 
+/// One run of a script.
 pub(crate) struct Execution {
     start: Start,
     bottom: State,
     history: History<Operation>,
-    seats: Vec<Seat>,
+    hosts: Vec<Host>,
     messages: BTreeMap<u32, Message>,
     /// One state for each set of known operations, including those formed by single deltas; every state if replicas
     /// share ids.
     reached: Vec<Known>,
     /// The number of states checked.
     states: u64,
+    /// The nodes on one side of the partition, one bit each, if there is a partition.
     partition: Option<u8>,
     /// True if replicas may share ids. Then only [`Law::ReadBack`] is checked on states, unless the type obeys all laws
     /// even so.
@@ -58,13 +62,13 @@ pub(crate) struct Execution {
 
 impl Execution {
     pub(crate) fn new(start: Start, settings: &Settings) -> Self {
-        let seat = |node| {
+        let host = |node| {
             let replica = Replica::first(node);
             let now = Known {
                 state: start(replica),
                 visible: Operations::NONE,
             };
-            Seat {
+            Host {
                 replica,
                 past: vec![now.clone()],
                 now,
@@ -74,7 +78,7 @@ impl Execution {
             start,
             bottom: start(Replica::first(settings.replicas)),
             history: History::new(),
-            seats: (0..settings.replicas).map(seat).collect(),
+            hosts: (0..settings.replicas).map(host).collect(),
             messages: BTreeMap::new(),
             reached: Vec::new(),
             states: 0,
@@ -91,9 +95,9 @@ impl Execution {
         }
     }
 
-    /// The current state of a node, as a story shows it.
-    pub(crate) fn picture(&self, node: u8) -> String {
-        self.seats[usize::from(node)].now.state.picture()
+    /// The current state of a node, for the report of a failure.
+    pub(crate) fn describe(&self, node: u8) -> String {
+        self.hosts[usize::from(node)].now.state.describe()
     }
 
     /// Takes one step. Does nothing if the step does not apply.
@@ -108,13 +112,13 @@ impl Execution {
             Step::Pull { node, from } => self.pull(*node, *from),
             Step::Deliver { node, tag } => self.deliver(*node, *tag),
             Step::Group { node, tags } => self.group(*node, *tags),
-            Step::News { node, from } => self.news(*node, *from),
+            Step::Difference { node, from } => self.difference(*node, *from),
             Step::Recode { node } => self.recode(*node),
-            Step::Restart { node } => self.come_back(*node, None),
-            Step::Restore { node, back } => self.come_back(*node, Some(self.saved(*node, *back))),
+            Step::Restart { node } => self.restart(*node, None),
+            Step::Restore { node, back } => self.restart(*node, Some(self.saved(*node, *back))),
             Step::Rewind { node, back } => self.become_copy(*node, self.saved(*node, *back)),
             Step::Copy { node, from } => {
-                self.become_copy(*node, self.seats[usize::from(*from)].now.clone())
+                self.become_copy(*node, self.hosts[usize::from(*from)].now.clone())
             }
             Step::Partition { side } => {
                 self.partition = Some(*side);
@@ -127,18 +131,21 @@ impl Execution {
         }
     }
 
+    /// Applies an operation at a node, checks its delta, and puts the delta in transit under `tag`.
     fn edit(&mut self, node: u8, operation: &Operation, tag: u32) -> Result<(), Broken> {
-        let seat = &mut self.seats[usize::from(node)];
-        let before = seat.now.clone();
+        let host = &mut self.hosts[usize::from(node)];
+        let before = host.now.clone();
         let (after, delta) = before.state.edited(operation);
-        seat.now.state = after.clone();
+        host.now.state = after.clone();
+
         let id = self.history.push(Record {
-            replica: seat.replica,
+            replica: host.replica,
             operation: operation.clone(),
             seen: before.visible,
             told: delta.is_some(),
         });
-        seat.now.visible.insert(id);
+        host.now.visible.insert(id);
+
         match delta {
             None => laws::equal(Law::NoDeltaNoChange, &after, &before.state)?,
             Some(delta) => {
@@ -148,33 +155,37 @@ impl Execution {
                     let received = received(&self.bottom, &before.state, &delta);
                     laws::equal(Law::DeltaIsTheChange, &after, &received)?;
                 }
-                let stands_for = self.bottom.stands_for(&self.history, id, &delta);
+
+                let covered = self.bottom.covered_operations(&self.history, id, &delta);
+                // If deltas may arrive in any order, a delta alone is a valid state.
                 if delivery == Delivery::Any {
                     let state = received(&self.bottom, &self.bottom, &delta);
                     self.check(&Known {
                         state,
-                        visible: stands_for,
+                        visible: covered,
                     })?;
                 }
+
                 self.messages.insert(
                     tag,
                     Message {
                         delta,
                         from: node,
                         id,
-                        stands_for,
+                        covered,
                     },
                 );
             }
         }
-        self.arrive_after(node, &before)
+
+        self.record_state_after(node, &before)
     }
 
     fn pull(&mut self, node: u8, from: u8) -> Result<(), Broken> {
         if !self.connected(node, from) {
             return Ok(());
         }
-        let source = self.seats[usize::from(from)].now.clone();
+        let source = self.hosts[usize::from(from)].now.clone();
         self.join(node, &source)
     }
 
@@ -182,22 +193,23 @@ impl Execution {
         let Some(message) = self.messages.get(&tag) else {
             return Ok(());
         };
-        let now = &mut self.seats[usize::from(node)].now;
+        let now = &mut self.hosts[usize::from(node)].now;
         let before = now.clone();
         if !self.connected(node, message.from) || !self.may_receive(before.visible, message) {
             return Ok(());
         }
+
         let after = Known {
             state: before.state.with(&[], &[&message.delta]),
-            visible: before.visible.union(message.stands_for),
+            visible: before.visible.union(message.covered),
         };
-        self.seats[usize::from(node)].now = after;
-        self.arrive_after(node, &before)
+        self.hosts[usize::from(node)].now = after;
+        self.record_state_after(node, &before)
     }
 
     /// Joins deltas in transit, as far as they exist and may arrive, and delivers them as one state.
     fn group(&mut self, node: u8, tags: [u32; 3]) -> Result<(), Broken> {
-        let visible = self.seats[usize::from(node)].now.visible;
+        let visible = self.hosts[usize::from(node)].now.visible;
         let named = tags.iter().filter_map(|tag| self.messages.get(tag));
         let messages: Vec<_> = named
             .filter(|message| {
@@ -207,12 +219,13 @@ impl Execution {
         if !self.bottom.rules().pulls || messages.is_empty() {
             return Ok(());
         }
+
         let deltas: Vec<&Delta> = messages.iter().map(|message| &message.delta).collect();
         let group = Known {
             state: self.bottom.with(&[], &deltas),
-            visible: messages.iter().fold(Operations::NONE, |all, message| {
-                all.union(message.stands_for)
-            }),
+            visible: messages
+                .iter()
+                .fold(Operations::NONE, |all, message| all.union(message.covered)),
         };
         self.check(&group)?;
         self.join(node, &group)
@@ -220,33 +233,35 @@ impl Execution {
 
     /// A node joins a whole state.
     fn join(&mut self, node: u8, source: &Known) -> Result<(), Broken> {
-        let now = &mut self.seats[usize::from(node)].now;
+        let now = &mut self.hosts[usize::from(node)].now;
         let before = now.clone();
         now.state = before.state.with(&[&source.state], &[]);
         now.visible = before.visible.union(source.visible);
-        self.arrive_after(node, &before)
+        self.record_state_after(node, &before)
     }
 
-    fn news(&mut self, node: u8, from: u8) -> Result<(), Broken> {
-        let source = self.seats[usize::from(from)].now.clone();
-        let now = &self.seats[usize::from(node)].now;
-        let Some(news) = source
-            .state
-            .news_for(&now.state)
-            .filter(|_| self.connected(node, from))
-        else {
+    /// A node receives the difference between another node's state and its own.
+    fn difference(&mut self, node: u8, from: u8) -> Result<(), Broken> {
+        let source = self.hosts[usize::from(from)].now.clone();
+        let now = &self.hosts[usize::from(node)].now;
+        let delta = source.state.delta_for(&now.state);
+        let Some(delta) = delta else {
             return Ok(());
         };
-        let news = self.recoded_delta(&news)?;
-        let now = &mut self.seats[usize::from(node)].now;
-        now.state = now.state.with(&[], &[&news]);
+        if !self.connected(node, from) {
+            return Ok(());
+        }
+
+        let delta = self.recoded_delta(&delta)?;
+        let now = &mut self.hosts[usize::from(node)].now;
+        now.state = now.state.with(&[], &[&delta]);
         now.visible = now.visible.union(source.visible);
-        self.arrive(node)
+        self.record_state(node)
     }
 
     fn recode(&mut self, node: u8) -> Result<(), Broken> {
         let law = self.law_of_encoding();
-        let state = &mut self.seats[usize::from(node)].now.state;
+        let state = &mut self.hosts[usize::from(node)].now.state;
         *state = laws::recoded(law, state)?;
         Ok(())
     }
@@ -269,26 +284,27 @@ impl Execution {
 
     /// The state and knowledge of a node `back` states ago.
     fn saved(&self, node: u8, back: u8) -> Known {
-        let past = &self.seats[usize::from(node)].past;
+        let past = &self.hosts[usize::from(node)].past;
         past[past.len().saturating_sub(usize::from(back) + 1)].clone()
     }
 
     /// A node continues with this state, and with the id in it.
     fn become_copy(&mut self, node: u8, original: Known) -> Result<(), Broken> {
-        self.seats[usize::from(node)].now = original;
-        self.arrive(node)
+        self.hosts[usize::from(node)].now = original;
+        self.record_state(node)
     }
 
     /// Starts a new replica on the same node, with or without a saved state. Does nothing if the node has used all
     /// its incarnations.
-    fn come_back(&mut self, node: u8, saved: Option<Known>) -> Result<(), Broken> {
-        let seat = &mut self.seats[usize::from(node)];
-        let Some(replica) = seat.replica.next_life() else {
+    fn restart(&mut self, node: u8, saved: Option<Known>) -> Result<(), Broken> {
+        let host = &mut self.hosts[usize::from(node)];
+        let Some(replica) = host.replica.next_incarnation() else {
             return Ok(());
         };
-        seat.replica = replica;
+
+        host.replica = replica;
         let fresh = (self.start)(replica.with_id(self.amnesia));
-        seat.now = match saved {
+        host.now = match saved {
             Some(saved) => Known {
                 state: fresh.with(&[&saved.state], &[]),
                 visible: saved.visible,
@@ -298,22 +314,24 @@ impl Execution {
                 visible: Operations::NONE,
             },
         };
-        self.arrive(node)
+        self.record_state(node)
     }
 
+    /// True unless a partition separates the two nodes.
     fn connected(&self, one: u8, other: u8) -> bool {
         self.partition
             .is_none_or(|side| side >> one & 1 == side >> other & 1)
     }
 
+    /// True if the type's [`Delivery`] allows a replica that knows `visible` to receive the message.
     fn may_receive(&self, visible: Operations, message: &Message) -> bool {
-        let told = |id: &OperationId| self.history.record(*id).told;
+        let has_delta = |id: &OperationId| self.history.record(*id).has_delta();
         let past: Operations = self
             .history
             .record(message.id)
             .seen
             .iter()
-            .filter(told)
+            .filter(has_delta)
             .collect();
         match self.bottom.rules().delivery {
             Delivery::Any => true,
@@ -324,31 +342,31 @@ impl Execution {
     }
 
     /// Records a new state of a node, and checks that it includes the one before.
-    fn arrive_after(&mut self, node: u8, before: &Known) -> Result<(), Broken> {
-        let after = &self.seats[usize::from(node)].now.state;
+    fn record_state_after(&mut self, node: u8, before: &Known) -> Result<(), Broken> {
+        let after = &self.hosts[usize::from(node)].now.state;
         if after.rules().pulls && !self.shares_ids {
             let both = self.bottom.with(&[after, &before.state], &[]);
             laws::equal(Law::Inflationary, &both, after)?;
-            demand(
+            ensure(
                 Law::Inflationary,
                 after.includes(&before.state) != Some(false),
                 || {
                     format!(
                         "{} does not include {}",
-                        after.picture(),
-                        before.state.picture()
+                        after.describe(),
+                        before.state.describe()
                     )
                 },
             )?;
         }
-        self.arrive(node)
+        self.record_state(node)
     }
 
     /// Records a new state of a node.
-    fn arrive(&mut self, node: u8) -> Result<(), Broken> {
-        let seat = &mut self.seats[usize::from(node)];
-        seat.past.push(seat.now.clone());
-        let now = seat.now.clone();
+    fn record_state(&mut self, node: u8) -> Result<(), Broken> {
+        let host = &mut self.hosts[usize::from(node)];
+        host.past.push(host.now.clone());
+        let now = host.now.clone();
         self.check(&now)
     }
 
@@ -356,7 +374,7 @@ impl Execution {
     fn check(&mut self, known: &Known) -> Result<(), Broken> {
         self.states += 1;
         if self.shares_ids {
-            known.state.as_the_oracle_says().map_err(|detail| Broken {
+            known.state.check_oracle().map_err(|detail| Broken {
                 law: Law::Oracle,
                 detail,
             })?;
@@ -364,7 +382,10 @@ impl Execution {
             self.reached.push(known.clone());
             return Ok(());
         }
-        known.state.judged(self.history.past(known.visible))?;
+
+        known
+            .state
+            .check_against(self.history.past(known.visible))?;
         if let Some(other) = self
             .reached
             .iter()
@@ -391,6 +412,7 @@ impl Execution {
     pub(crate) fn laws_on_reached(&self) -> Result<(), Broken> {
         let states = &self.reached;
         let rules = self.bottom.rules();
+
         for (first, Known { state: a, visible }) in states.iter().enumerate() {
             // Strides instead of all triples, because forty steps would give half a million.
             let other = &states[(first * 7 + 3) % states.len()];
@@ -401,17 +423,18 @@ impl Execution {
                 c,
                 bottom: &self.bottom,
             };
+
             if self.shares_ids {
-                three.are_read_back()?;
+                three.check_read_back()?;
             } else {
-                three.keep_their_own()?;
+                three.check_own_laws()?;
             }
             if !self.shares_ids || rules.always_joins {
-                three.are_lawful()?;
+                three.check_join_laws()?;
             }
             if rules.pulls && !self.shares_ids {
                 let join = self.bottom.with(&[a, &other.state], &[]);
-                join.judged(self.history.past(visible.union(other.visible)))?;
+                join.check_against(self.history.past(visible.union(other.visible)))?;
             }
         }
         Ok(())
@@ -423,14 +446,17 @@ impl Execution {
         if !rules.pulls || rules.delivery != Delivery::Any || self.shares_ids {
             return Ok(());
         }
+
         let mut left: Vec<&Delta> = self
             .messages
             .values()
             .map(|message| &message.delta)
             .collect();
-        let (mut whole, mut group) = (self.bottom.clone(), Vec::new());
+        let mut whole = self.bottom.clone();
+        let mut group = Vec::new();
         while !left.is_empty() {
             let choice = random.below(left.len());
+            // One time in five the delta stays in the list, so that it arrives again.
             group.push(if random.one_in(5) {
                 left[choice]
             } else {
@@ -441,6 +467,7 @@ impl Execution {
                 group.clear();
             }
         }
+
         let reached: Vec<&State> = self.reached.iter().map(|known| &known.state).collect();
         laws::equal(
             Law::DeltasMakeTheState,
@@ -451,12 +478,12 @@ impl Execution {
 
     /// Every replica pulls from every other, twice. Afterwards all are equal.
     fn exchange_states(&mut self) -> Result<(), Broken> {
-        let count = self.seats.len();
+        let count = self.hosts.len();
         for _ in 0..2 {
             for node in 0..count {
                 for from in (0..count).filter(|from| *from != node) {
-                    let source = self.seats[from].now.clone();
-                    let now = &mut self.seats[node].now;
+                    let source = self.hosts[from].now.clone();
+                    let now = &mut self.hosts[node].now;
                     now.state = now.state.with(&[&source.state], &[]);
                     now.visible = now.visible.union(source.visible);
                 }
@@ -467,20 +494,21 @@ impl Execution {
 
     /// Every replica receives every delta that it may receive, until none is left.
     fn exchange_deltas(&mut self, random: &mut Random) -> Result<(), Broken> {
-        for node in 0..self.seats.len() {
+        for node in 0..self.hosts.len() {
             loop {
-                let visible = self.seats[node].now.visible;
+                let visible = self.hosts[node].now.visible;
                 let new = |message: &&Message| {
-                    !message.stands_for.is_subset(visible) && self.may_receive(visible, message)
+                    !message.covered.is_subset(visible) && self.may_receive(visible, message)
                 };
                 let next: Vec<_> = self.messages.values().filter(new).collect();
                 if next.is_empty() {
                     break;
                 }
+
                 let message = next[random.below(next.len())];
-                let now = &mut self.seats[node].now;
+                let now = &mut self.hosts[node].now;
                 now.state = now.state.with(&[], &[&message.delta]);
-                now.visible = visible.union(message.stands_for);
+                now.visible = visible.union(message.covered);
             }
         }
         self.all_equal()
@@ -488,11 +516,14 @@ impl Execution {
 
     /// Checks that all nodes have the same state, unless they share ids, and that it matches their history.
     fn all_equal(&mut self) -> Result<(), Broken> {
-        for seat in self.seats[1..].iter().filter(|_| !self.shares_ids) {
-            laws::equal(Law::Convergence, &seat.now.state, &self.seats[0].now.state)?;
+        if !self.shares_ids {
+            for host in &self.hosts[1..] {
+                laws::equal(Law::Convergence, &host.now.state, &self.hosts[0].now.state)?;
+            }
         }
-        for node in 0..self.seats.len() {
-            let now = self.seats[node].now.clone();
+
+        for node in 0..self.hosts.len() {
+            let now = self.hosts[node].now.clone();
             self.check(&now)?;
         }
         Ok(())

@@ -1,4 +1,4 @@
-//! A broken law as a short story: the steps, their results, and the command that repeats them.
+//! The report of a broken law: the steps, their results, and the command that repeats them.
 
 use std::fmt;
 
@@ -27,17 +27,20 @@ impl fmt::Display for Failure {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         writeln!(f, "broken: {}", self.law)?;
         writeln!(f, "  {}", self.detail)?;
-        let (shortest, found) = (self.story.len(), self.steps_when_found);
+
+        let shortest = self.story.len();
+        let found = self.steps_when_found;
         writeln!(f, "after these steps ({shortest}, shrunk from {found}):")?;
         for (number, line) in self.story.iter().enumerate() {
             writeln!(f, "  {}. {line}", number + 1)?;
         }
+
         match self.seed {
             Some(seed) => write!(
                 f,
                 "found by execution {}; again: {}",
                 self.found_after,
-                self.again(seed)
+                self.replay_command(seed)
             ),
             None => write!(
                 f,
@@ -52,7 +55,7 @@ impl std::error::Error for Failure {}
 
 impl Failure {
     /// The command that repeats this execution.
-    fn again(&self, seed: u64) -> String {
+    fn replay_command(&self, seed: u64) -> String {
         let package = std::env::var("CARGO_PKG_NAME")
             .map(|name| format!("-p {name}"))
             .unwrap_or_default();
@@ -61,10 +64,11 @@ impl Failure {
             .name()
             .filter(|name| *name != "main")
             .unwrap_or_default();
-        let words = ["cargo test", &package, self.arguments, test]
+
+        let args = ["cargo test", &package, self.arguments, test]
             .into_iter()
-            .filter(|word| !word.is_empty());
-        let command = words.collect::<Vec<_>>().join(" ");
+            .filter(|arg| !arg.is_empty());
+        let command = args.collect::<Vec<_>>().join(" ");
         format!("QUIPU_LAWS_SEED={seed} QUIPU_LAWS_EXECUTIONS=1 {command}")
     }
 }

@@ -47,12 +47,14 @@ impl Operations {
 
     /// The intersection of both sets.
     #[must_use]
+    #[doc(alias = "intersection")]
     pub fn and(self, other: Self) -> Self {
         Self(self.0 & other.0)
     }
 
     /// This set without the other.
     #[must_use]
+    #[doc(alias = "difference")]
     pub fn without(self, other: Self) -> Self {
         Self(self.0 & !other.0)
     }
@@ -88,7 +90,9 @@ impl Operations {
 impl FromIterator<OperationId> for Operations {
     fn from_iter<I: IntoIterator<Item = OperationId>>(ids: I) -> Self {
         let mut operations = Self::NONE;
-        ids.into_iter().for_each(|id| operations.insert(id));
+        for id in ids {
+            operations.insert(id);
+        }
         operations
     }
 }
@@ -110,6 +114,13 @@ pub struct Record<O> {
     pub seen: Operations,
     /// True if there was a delta. Without one, the operation was refused or had nothing to change.
     pub told: bool,
+}
+
+impl<O> Record<O> {
+    /// True if the operation had a delta: the value of [`Record::told`].
+    pub const fn has_delta(&self) -> bool {
+        self.told
+    }
 }
 
 /// All operations of an execution.
@@ -226,16 +237,17 @@ impl<'a, O> Past<'a, O> {
     /// True if the past is causally closed: everything that these operations had seen is known too, and was known
     /// where each of them was made. This holds if deltas arrive in causal order, or if whole states are joined.
     pub fn is_causal(self) -> bool {
-        let told: Operations = self
+        let with_delta: Operations = self
             .history
             .iter()
-            .filter(|(_, record)| record.told)
+            .filter(|(_, record)| record.has_delta())
             .map(|(id, _)| id)
             .collect();
+
         let closed = |known: Operations| {
             known
                 .iter()
-                .all(|id| told.and(self.record(id).seen).is_subset(known))
+                .all(|id| with_delta.and(self.record(id).seen).is_subset(known))
         };
         closed(self.visible) && self.iter().all(|(_, record)| closed(record.seen))
     }
@@ -246,14 +258,16 @@ impl<'a, O> Past<'a, O> {
     /// In a causal past, these are the operations that no undoing operation had seen. With gaps there are more: of
     /// three writes, each over the one before, an observer without the second one sees the first beside the third.
     pub fn standing(self, undoes: impl Fn(&O, &O) -> bool) -> Operations {
+        // For each operation, the operations that it undoes.
         let mut undone: Vec<Operations> = Vec::new();
         for (_, later) in self.history.iter() {
             let before = later.seen.without(all_of(&undone, later.seen));
             let matches = |earlier: &OperationId| {
-                later.told && undoes(&later.operation, &self.record(*earlier).operation)
+                later.has_delta() && undoes(&later.operation, &self.record(*earlier).operation)
             };
             undone.push(before.iter().filter(matches).collect());
         }
+
         self.visible.without(all_of(&undone, self.visible))
     }
 

@@ -7,7 +7,7 @@ use std::fmt;
 pub enum Law {
     /// After every step, a replica shows the value that the specification computes from the operations it knows.
     Specification,
-    /// Every state equals that of an oracle beside it: see [`Subject::as_the_oracle_says`](crate::Subject).
+    /// Every state equals that of an oracle beside it: see [`Subject::check_oracle`](crate::Subject::check_oracle).
     Oracle,
     /// Replicas that know the same operations have equal states, however they learned them.
     EqualKnowledge,
@@ -26,6 +26,7 @@ pub enum Law {
     /// Joining an empty replica changes nothing.
     BottomIsNeutral,
     /// A replica has no difference to itself, and receiving that difference changes nothing.
+    #[doc(alias = "EmptyDelta")]
     NoNews,
     /// Receiving the difference to another replica has the same effect as joining its whole state.
     Difference,
@@ -41,13 +42,14 @@ pub enum Law {
     /// Replicas that have exchanged everything are equal.
     Convergence,
     /// An additional law of the type.
+    #[doc(alias = "Custom")]
     OfItsOwn,
     /// Nothing panics.
     NoPanic,
 }
 
 impl Law {
-    /// The law in words.
+    /// A description of the law.
     pub fn text(self) -> &'static str {
         match self {
             Self::Specification => "a replica shows what its history says",
@@ -87,7 +89,7 @@ pub(crate) struct Broken {
 }
 
 /// Fails with `law` unless `holds`.
-pub(crate) fn demand(law: Law, holds: bool, detail: impl FnOnce() -> String) -> Result<(), Broken> {
+pub(crate) fn ensure(law: Law, holds: bool, detail: impl FnOnce() -> String) -> Result<(), Broken> {
     if holds {
         Ok(())
     } else {

@@ -2,12 +2,12 @@
 
 use crate::Delivery;
 use crate::erased::{Delta, State};
-use crate::law::{Broken, Law, demand};
+use crate::law::{Broken, Law, ensure};
 
 /// Checks that two states are equal.
 pub(crate) fn equal(law: Law, a: &State, b: &State) -> Result<(), Broken> {
-    demand(law, a.same(b), || {
-        format!("{} is not {}", a.picture(), b.picture())
+    ensure(law, a.same(b), || {
+        format!("{} is not {}", a.describe(), b.describe())
     })
 }
 
@@ -46,12 +46,13 @@ impl Reached<'_> {
 
     /// Checks states that may share ids: all their joins can be encoded and decoded, and a decoded state joins like the
     /// encoded one.
-    pub(crate) fn are_read_back(&self) -> Result<(), Broken> {
+    pub(crate) fn check_read_back(&self) -> Result<(), Broken> {
         let Self { a, b, c, .. } = *self;
         let decoded = recoded(Law::ReadBack, a)?;
         if !a.rules().pulls {
             return Ok(());
         }
+
         let join = a.with(&[b], &[]);
         equal(Law::ReadBack, &decoded.with(&[b], &[]), &join)?;
         recoded(Law::ReadBack, &join)?;
@@ -60,14 +61,14 @@ impl Reached<'_> {
     }
 
     /// Checks the laws of the join. The type's own laws are not among them.
-    pub(crate) fn are_lawful(&self) -> Result<(), Broken> {
+    pub(crate) fn check_join_laws(&self) -> Result<(), Broken> {
         self.one()?;
         self.two()?;
         self.three()
     }
 
     /// Checks the type's own laws.
-    pub(crate) fn keep_their_own(&self) -> Result<(), Broken> {
+    pub(crate) fn check_own_laws(&self) -> Result<(), Broken> {
         self.a.own_laws(self.b).map_err(|detail| Broken {
             law: Law::OfItsOwn,
             detail,
@@ -78,9 +79,10 @@ impl Reached<'_> {
     pub(crate) fn one(&self) -> Result<(), Broken> {
         let Self { a, bottom, .. } = *self;
         recoded(Law::Recode, a)?;
-        if let Some(news) = a.news_for(a) {
-            equal(Law::NoNews, &received(bottom, a, &news), a)?;
+        if let Some(delta) = a.delta_for(a) {
+            equal(Law::NoNews, &received(bottom, a, &delta), a)?;
         }
+
         if a.rules().pulls {
             equal(Law::BottomIsNeutral, &self.joined(&[a]), a)?;
             equal(Law::BottomIsNeutral, &self.joined(&[a, bottom]), a)?;
@@ -96,53 +98,58 @@ impl Reached<'_> {
         if !a.rules().pulls {
             return Ok(());
         }
+
         let join = self.joined(&[a, b]);
         equal(Law::Commutative, &join, &self.joined(&[b, a]))?;
         equal(Law::Inflationary, &join.with(&[b], &[]), &join)?;
         equal(Law::Inflationary, &join.with(&[a], &[]), &join)?;
+
         let no_more = join.same(a);
         if let Some(included) = a.includes(b) {
-            demand(Law::Includes, included == no_more, || {
-                format!("{} includes {}: {included}", a.picture(), b.picture())
+            ensure(Law::Includes, included == no_more, || {
+                format!("{} includes {}: {included}", a.describe(), b.describe())
             })?;
             let above = join.includes(a) != Some(false) && join.includes(b) != Some(false);
-            demand(Law::Includes, above, || {
-                format!("a join of {} and {}", a.picture(), b.picture())
+            ensure(Law::Includes, above, || {
+                format!("a join of {} and {}", a.describe(), b.describe())
             })?;
         }
-        if let Some(news) = b.news_for(a) {
-            equal(Law::Difference, &bottom.with(&[a], &[&news]), &join)?;
+
+        if let Some(delta) = b.delta_for(a) {
+            equal(Law::Difference, &bottom.with(&[a], &[&delta]), &join)?;
             if a.rules().delivery == Delivery::Any {
-                self.difference_is_small(&bottom.with(&[], &[&news]), no_more)?;
+                self.difference_is_small(&bottom.with(&[], &[&delta]), no_more)?;
             }
         }
         Ok(())
     }
 
-    /// Checks that the difference is empty if `a` lacks nothing, and never more than `b`.
-    fn difference_is_small(&self, news: &State, nothing: bool) -> Result<(), Broken> {
+    /// Checks that the difference is empty exactly if `a` lacks nothing, and never more than `b`.
+    fn difference_is_small(&self, delta: &State, lacks_nothing: bool) -> Result<(), Broken> {
         let Self { a, b, bottom, .. } = *self;
         // If the type cannot tell, equality compares views and says nothing about empty differences.
-        if b.includes(news).is_none() {
+        if b.includes(delta).is_none() {
             return Ok(());
         }
-        demand(Law::Difference, news.same(bottom) == nothing, || {
+
+        ensure(Law::Difference, delta.same(bottom) == lacks_nothing, || {
             format!(
                 "of {}, {} lacks {}",
-                b.picture(),
-                a.picture(),
-                news.picture()
+                b.describe(),
+                a.describe(),
+                delta.describe()
             )
         })?;
-        demand(Law::Difference, b.includes(news) == Some(true), || {
+        ensure(Law::Difference, b.includes(delta) == Some(true), || {
             format!(
                 "{} is more than there is in {}",
-                news.picture(),
-                b.picture()
+                delta.describe(),
+                b.describe()
             )
         })
     }
 
+    /// Checks that the join of `a`, `b` and `c` is associative.
     fn three(&self) -> Result<(), Broken> {
         let Self { a, b, c, .. } = *self;
         if !a.rules().pulls {

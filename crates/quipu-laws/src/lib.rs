@@ -88,7 +88,7 @@ pub use subject::{Delivery, Replica, Subject};
 /// If a law is broken. The message is the story of the failure.
 pub fn assert_checked<S: Subject>(name: &str, settings: &Settings) {
     match check::<S>(settings) {
-        Ok(report) => say(&format!("{name}: {report}")),
+        Ok(report) => print_uncaptured(&format!("{name}: {report}")),
         Err(failure) => panic!("{name}: {failure}"),
     }
 }
@@ -100,7 +100,7 @@ pub fn assert_checked<S: Subject>(name: &str, settings: &Settings) {
 pub fn assert_exhausted<S: Subject>(name: &str, bounds: Bounds) -> Census {
     match exhaust::<S>(bounds) {
         Ok(census) => {
-            say(&format!("{name}: {census}"));
+            print_uncaptured(&format!("{name}: {census}"));
             census
         }
         Err(failure) => panic!("{name}: {failure}"),
@@ -108,7 +108,7 @@ pub fn assert_exhausted<S: Subject>(name: &str, bounds: Bounds) -> Census {
 }
 
 /// Writes past the output capture of the test runner, so that passing tests show their figures too.
-fn say(line: &str) {
+fn print_uncaptured(line: &str) {
     // A failed write to stderr does not matter.
     let _ = writeln!(std::io::stderr(), "{line}");
 }

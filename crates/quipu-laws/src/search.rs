@@ -37,7 +37,7 @@ fn exhaust_type(start: Start, bounds: Bounds) -> Result<Census, Failure> {
     Ok(Census {
         bounds,
         alphabet: search.alphabet.len(),
-        states: search.met.len() as u64,
+        states: search.visits.len() as u64,
         transitions: search.transitions,
         replica_states: search.locals.len() as u64,
     })
@@ -64,7 +64,7 @@ struct Made {
     choice: usize,
     delta: Option<Delta>,
     /// The operations that a receiver of the delta then knows.
-    stands_for: Knowledge,
+    covered: Knowledge,
 }
 
 const REPLICAS_MAX: usize = 3;
@@ -86,12 +86,13 @@ enum Action {
 
 /// The first path to a global state.
 #[derive(Clone, Copy)]
-struct Met {
+struct Visit {
     global: Global,
-    /// Its predecessor's place in [`Search::met`], and the step from there.
+    /// Its predecessor's index in [`Search::visits`], and the step from there.
     from: Option<(u32, Action)>,
 }
 
+/// The state of an exhaustive search.
 struct Search {
     start: Start,
     bounds: Bounds,
@@ -109,7 +110,8 @@ struct Search {
     deliveries: BTreeMap<(LocalId, MadeId), LocalId>,
     /// Triples of states that were joined in all orders.
     triples: BTreeSet<[LocalId; REPLICAS_MAX]>,
-    met: Vec<Met>,
+    /// The global states in the order of their first visit.
+    visits: Vec<Visit>,
     seen: BTreeSet<Global>,
     transitions: u64,
 }
@@ -136,12 +138,13 @@ impl Search {
             edits: BTreeMap::new(),
             deliveries: BTreeMap::new(),
             triples: BTreeSet::new(),
-            met: Vec::new(),
+            visits: Vec::new(),
             seen: BTreeSet::new(),
             transitions: 0,
         }
     }
 
+    /// Visits all global states, level by level. A level holds those that need the same number of deliveries.
     fn run(&mut self) -> Result<(), Stop> {
         let mut first = Global {
             done: 0,
@@ -152,24 +155,26 @@ impl Search {
             let local = self.local(replica, Vec::new(), (self.start)(replica));
             first.locals[usize::from(node)] = local.map_err(|broken| (Vec::new(), broken))?;
         }
-        let mut level = vec![Met {
+
+        let mut level = vec![Visit {
             global: first,
             from: None,
         }];
         for deliveries in 0..=self.bounds.deliveries {
             let mut next = Vec::new();
-            while let Some(met) = level.pop() {
-                if !self.seen.insert(met.global) {
+            while let Some(visit) = level.pop() {
+                if !self.seen.insert(visit.global) {
                     continue;
                 }
-                let place =
-                    u32::try_from(self.met.len()).expect("fewer states than fit into memory");
-                self.met.push(met);
-                self.judge(met.global)
-                    .map_err(|broken| (self.path(place), broken))?;
-                self.edit_and_restart(place, &mut level)?;
+
+                let index =
+                    u32::try_from(self.visits.len()).expect("fewer states than fit into memory");
+                self.visits.push(visit);
+                self.check_joins(visit.global)
+                    .map_err(|broken| (self.path(index), broken))?;
+                self.edit_and_restart(index, &mut level)?;
                 if deliveries < self.bounds.deliveries {
-                    self.deliver(place, &mut next)?;
+                    self.deliver(index, &mut next)?;
                 }
             }
             level = next;
@@ -178,19 +183,22 @@ impl Search {
     }
 
     /// Joins all replicas in all orders.
-    fn judge(&mut self, global: Global) -> Result<(), Broken> {
+    fn check_joins(&mut self, global: Global) -> Result<(), Broken> {
         if !self.bottom.rules().pulls || !self.triples.insert(global.locals) {
             return Ok(());
         }
         let count = usize::from(self.bounds.replicas);
         for first in 0..count {
             for step in 1..count {
-                let order = (0..count).map(|index| (first + index * step) % count);
-                let order: Vec<usize> = order.collect();
+                let order: Vec<usize> = (0..count)
+                    .map(|index| (first + index * step) % count)
+                    .collect();
                 let mut all = global.locals[order[0]];
                 for node in &order[1..] {
                     all = self.join(all, global.locals[*node])?;
                 }
+
+                // The same replicas in another grouping. `join` compares results that know the same operations.
                 let pair = self.join(global.locals[order[1]], global.locals[order[count - 1]])?;
                 self.join(global.locals[order[0]], pair)?;
             }
@@ -198,50 +206,48 @@ impl Search {
         Ok(())
     }
 
-    fn edit_and_restart(&mut self, place: u32, level: &mut Vec<Met>) -> Result<(), Stop> {
-        let global = self.met[place as usize].global;
+    /// Adds the successors of a state by an edit or a restart to the current level.
+    fn edit_and_restart(&mut self, index: u32, level: &mut Vec<Visit>) -> Result<(), Stop> {
+        let global = self.visits[index as usize].global;
         for node in 0..usize::from(self.bounds.replicas) {
             let local = global.locals[node];
             if self.done[global.done as usize].len() < usize::from(self.bounds.operations) {
                 for choice in 0..self.alphabet.len() {
                     let made = self.edit(local, choice).map_err(|broken| {
                         let made = MadeId::try_from(self.operations.len() - 1).expect("few");
-                        (self.path_and(place, Action::Edit { node, made }), broken)
+                        (self.path_and(index, Action::Edit { node, made }), broken)
                     })?;
                     let mut next = global;
                     next.locals[node] = self.operations[made as usize].after;
                     next.done = self.done_and(global.done, made);
-                    self.go(place, Action::Edit { node, made }, next, level);
+                    self.enqueue(index, Action::Edit { node, made }, next, level);
                 }
             }
-            let lives: u32 = (0..usize::from(self.bounds.replicas))
-                .map(|node| {
-                    u32::from(
-                        self.locals[global.locals[node] as usize]
-                            .replica
-                            .incarnation,
-                    ) - 1
-                })
+
+            let restarts: u32 = global.locals[..usize::from(self.bounds.replicas)]
+                .iter()
+                .map(|local| u32::from(self.locals[*local as usize].replica.incarnation) - 1)
                 .sum();
-            if lives < u32::from(self.bounds.restarts) {
+            if restarts < u32::from(self.bounds.restarts) {
                 let replica = self.locals[local as usize]
                     .replica
-                    .next_life()
+                    .next_incarnation()
                     .expect("few restarts");
                 let fresh = (self.start)(replica);
                 let fresh = self
                     .local(replica, Vec::new(), fresh)
-                    .map_err(|broken| (self.path_and(place, Action::Restart { node }), broken))?;
+                    .map_err(|broken| (self.path_and(index, Action::Restart { node }), broken))?;
                 let mut next = global;
                 next.locals[node] = fresh;
-                self.go(place, Action::Restart { node }, next, level);
+                self.enqueue(index, Action::Restart { node }, next, level);
             }
         }
         Ok(())
     }
 
-    fn deliver(&mut self, place: u32, next_level: &mut Vec<Met>) -> Result<(), Stop> {
-        let global = self.met[place as usize].global;
+    /// Adds the successors of a state by a pull or a delivery to the next level.
+    fn deliver(&mut self, index: u32, next_level: &mut Vec<Visit>) -> Result<(), Stop> {
+        let global = self.visits[index as usize].global;
         for node in 0..usize::from(self.bounds.replicas) {
             let local = global.locals[node];
             let mut ways: Vec<(Action, Result<LocalId, Broken>)> = Vec::new();
@@ -258,59 +264,71 @@ impl Search {
                     ways.push((Action::Deliver { node, made }, self.receive(local, made)));
                 }
             }
+
             for (action, after) in ways {
-                let after = after.map_err(|broken| (self.path_and(place, action), broken))?;
+                let after = after.map_err(|broken| (self.path_and(index, action), broken))?;
                 let mut next = global;
                 next.locals[node] = after;
                 if after != local {
-                    self.go(place, action, next, next_level);
+                    self.enqueue(index, action, next, next_level);
                 }
             }
         }
         Ok(())
     }
 
-    fn go(&mut self, place: u32, action: Action, global: Global, level: &mut Vec<Met>) {
+    /// Counts a transition, and queues its target unless that was visited.
+    fn enqueue(&mut self, index: u32, action: Action, global: Global, level: &mut Vec<Visit>) {
         self.transitions += 1;
         if !self.seen.contains(&global) {
-            level.push(Met {
+            level.push(Visit {
                 global,
-                from: Some((place, action)),
+                from: Some((index, action)),
             });
         }
     }
 
+    /// The state of `a` after pulling `b`. The result is checked once, and cached.
     fn join(&mut self, a: LocalId, b: LocalId) -> Result<LocalId, Broken> {
         if let Some(join) = self.joins.get(&(a, b)) {
             return Ok(*join);
         }
-        let (left, right) = (&self.locals[a as usize], &self.locals[b as usize]);
+
+        let left = &self.locals[a as usize];
+        let right = &self.locals[b as usize];
         let both = self.reached(&left.state, &right.state);
-        both.keep_their_own()?;
+        both.check_own_laws()?;
         both.two()?;
+
         let state = left.state.with(&[&right.state], &[]);
-        let (replica, knowledge) = (left.replica, union(&left.knowledge, &right.knowledge));
+        let replica = left.replica;
+        let knowledge = union(&left.knowledge, &right.knowledge);
         let join = self.local(replica, knowledge, state)?;
         self.joins.insert((a, b), join);
         Ok(join)
     }
 
+    /// The operation that `local` makes with this entry of the alphabet. It is checked once, and cached.
     fn edit(&mut self, local: LocalId, choice: usize) -> Result<MadeId, Broken> {
         if let Some(made) = self.edits.get(&(local, choice)) {
             return Ok(*made);
         }
+
         let made = MadeId::try_from(self.operations.len()).expect("few");
         let before = &self.locals[local as usize];
-        let (replica, knowledge) = (before.replica, union(&before.knowledge, &[made]));
+        let replica = before.replica;
+        let knowledge = union(&before.knowledge, &[made]);
         let before = before.state.clone();
         let (after, delta) = before.edited(&self.alphabet[choice]);
+        // The operation is recorded before it is checked, so that a failure can name it.
         self.operations.push(Made {
             author: local,
             after: local,
             choice,
             delta: delta.clone(),
-            stands_for: Vec::new(),
+            covered: Vec::new(),
         });
+
         match &delta {
             Some(delta) if self.bottom.rules().delivery != Delivery::Never => {
                 laws::equal(
@@ -329,8 +347,9 @@ impl Search {
                 &after,
             )?;
         }
+
         if let Some(delta) = &delta {
-            self.operations[made as usize].stands_for = self.stands_for(&knowledge, delta);
+            self.operations[made as usize].covered = self.covered_operations(&knowledge, delta);
         }
         self.operations[made as usize].after = self.local(replica, knowledge, after)?;
         self.edits.insert((local, choice), made);
@@ -338,21 +357,22 @@ impl Search {
     }
 
     /// The operations that the delta of the last of these operations stands for.
-    fn stands_for(&self, knowledge: &[MadeId], delta: &Delta) -> Knowledge {
+    fn covered_operations(&self, knowledge: &[MadeId], delta: &Delta) -> Knowledge {
         let (history, numbers) = self.history(knowledge);
         let last = history
             .iter()
             .last()
             .map(|(id, _)| id)
             .expect("this operation at least");
-        let stands_for = self.bottom.stands_for(&history, last, delta);
+        let covered = self.bottom.covered_operations(&history, last, delta);
         let named = history.iter().zip(numbers);
         named
-            .filter(|((id, _), _)| stands_for.contains(*id))
+            .filter(|((id, _), _)| covered.contains(*id))
             .map(|(_, made)| made)
             .collect()
     }
 
+    /// True if the type's [`Delivery`] allows `local` to receive the delta of this operation.
     fn may_receive(&self, local: LocalId, made: MadeId) -> bool {
         let operation = &self.operations[made as usize];
         let known = |id: &MadeId| {
@@ -361,12 +381,12 @@ impl Search {
                 .binary_search(id)
                 .is_ok()
         };
-        let told = |id: &&MadeId| self.operations[**id as usize].delta.is_some();
+        let has_delta = |id: &&MadeId| self.operations[**id as usize].delta.is_some();
         let past = || {
             self.locals[operation.author as usize]
                 .knowledge
                 .iter()
-                .filter(told)
+                .filter(has_delta)
                 .all(known)
         };
         operation.delta.is_some()
@@ -378,30 +398,28 @@ impl Search {
             }
     }
 
+    /// The state of `local` after receiving the delta of this operation. It is checked once, and cached.
     fn receive(&mut self, local: LocalId, made: MadeId) -> Result<LocalId, Broken> {
         if let Some(after) = self.deliveries.get(&(local, made)) {
             return Ok(*after);
         }
-        let (before, operation) = (
-            &self.locals[local as usize],
-            &self.operations[made as usize],
-        );
+        let before = &self.locals[local as usize];
+        let operation = &self.operations[made as usize];
         let delta = operation
             .delta
             .as_ref()
             .expect("only what has a delta is delivered");
         let state = before.state.with(&[], &[delta]);
-        let (replica, knowledge) = (
-            before.replica,
-            union(&before.knowledge, &operation.stands_for),
-        );
+        let replica = before.replica;
+        let knowledge = union(&before.knowledge, &operation.covered);
+
         let after = self.local(replica, knowledge, state)?;
         self.deliveries.insert((local, made), after);
         Ok(after)
     }
 
-    /// The number of a replica's state. A new state is checked against the laws, and a known one against its first
-    /// form.
+    /// The number of a replica's state. A new state is checked against the laws. A known one must equal the state
+    /// that was first recorded under that number.
     fn local(
         &mut self,
         replica: Replica,
@@ -417,6 +435,8 @@ impl Search {
             )?;
             return Ok(*known);
         }
+
+        // Another replica that knows the same operations must have an equal state too.
         let (knowledge, _) = &key;
         let lowest = (
             knowledge.clone(),
@@ -434,6 +454,7 @@ impl Search {
                 &self.locals[*twin as usize].state,
             )?;
         }
+
         let (history, numbers) = self.history(knowledge);
         let known = |made: &MadeId| knowledge.binary_search(made).is_ok();
         let visible = history
@@ -442,8 +463,9 @@ impl Search {
             .filter(|(_, made)| known(made))
             .map(|((id, _), _)| id)
             .collect();
-        state.judged(history.past(visible))?;
+        state.check_against(history.past(visible))?;
         self.reached(&state, &state).one()?;
+
         let id = LocalId::try_from(self.locals.len()).expect("fewer than fit into memory");
         self.locals.push(Local {
             replica,
@@ -463,6 +485,7 @@ impl Search {
                 new.extend(&self.locals[self.operations[made as usize].author as usize].knowledge);
             }
         }
+
         let mut history = History::new();
         let all: Knowledge = all.into_iter().collect();
         // The id in the history of each operation in `all`.
@@ -497,6 +520,7 @@ impl Search {
         }
     }
 
+    /// The number of the set of operations `done` with one more operation.
     fn done_and(&mut self, done: u32, made: MadeId) -> u32 {
         let all = union(&self.done[done as usize], &[made]);
         let next = u32::try_from(self.done.len()).expect("fewer than fit into memory");
@@ -507,19 +531,20 @@ impl Search {
         id
     }
 
-    fn path(&self, place: u32) -> Vec<Action> {
+    /// The actions that first led to a state.
+    fn path(&self, index: u32) -> Vec<Action> {
         let mut path = Vec::new();
-        let mut at = self.met[place as usize];
+        let mut at = self.visits[index as usize];
         while let Some((from, action)) = at.from {
             path.push(action);
-            at = self.met[from as usize];
+            at = self.visits[from as usize];
         }
         path.reverse();
         path
     }
 
-    fn path_and(&self, place: u32, action: Action) -> Vec<Action> {
-        let mut path = self.path(place);
+    fn path_and(&self, index: u32, action: Action) -> Vec<Action> {
+        let mut path = self.path(index);
         path.push(action);
         path
     }
@@ -531,21 +556,23 @@ impl Search {
             replicas: self.bounds.replicas,
             ..Settings::default()
         };
-        let story = explain(
+        let failure = explain(
             self.start,
             steps.clone(),
             &settings,
             None,
-            self.met.len() as u64,
+            self.visits.len() as u64,
         );
-        if story.law != Law::NoPanic || broken.law == Law::NoPanic {
-            return story;
+        if failure.law != Law::NoPanic || broken.law == Law::NoPanic {
+            return failure;
         }
+
+        // The script did not break a law, or only panicked. Report the finding of the search with its full path.
         Failure {
             law: broken.law,
             detail: broken.detail,
             story: steps.iter().map(ToString::to_string).collect(),
-            ..story
+            ..failure
         }
     }
 

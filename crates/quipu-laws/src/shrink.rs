@@ -19,6 +19,7 @@ pub(crate) fn shrink(
     with_simpler_operations(steps, alphabet, fails)
 }
 
+/// Removes each piece without which the script still fails. The size of the pieces is halved in each round.
 fn without_needless(mut steps: Vec<Step>, fails: &mut dyn FnMut(&[Step]) -> bool) -> Vec<Step> {
     let mut piece = steps.len() / 2;
     while piece > 0 {
@@ -37,6 +38,7 @@ fn without_needless(mut steps: Vec<Step>, fails: &mut dyn FnMut(&[Step]) -> bool
     steps
 }
 
+/// Replaces each operation by the first one of the alphabet with which the script still fails.
 fn with_simpler_operations(
     mut steps: Vec<Step>,
     alphabet: &[Operation],

@@ -21,7 +21,7 @@ pub(crate) enum Step {
     /// A node receives deltas that were joined into one on the way.
     Group { node: u8, tags: [u32; 3] },
     /// A node receives the difference to another.
-    News { node: u8, from: u8 },
+    Difference { node: u8, from: u8 },
     /// A node continues with its state after encoding and decoding.
     Recode { node: u8 },
     /// A node loses everything and restarts as a new replica.
@@ -30,7 +30,7 @@ pub(crate) enum Step {
     Restore { node: u8, back: u8 },
     /// A node returns to its state of `back` states ago and keeps its id: a restored backup.
     Rewind { node: u8, back: u8 },
-    /// A node becomes a copy of another, including the id: a cloned folder.
+    /// A node becomes a copy of another, including the id: a cloned directory.
     Copy { node: u8, from: u8 },
     /// Cuts the nodes of this set (one bit each) off from the others.
     Partition { side: u8 },
@@ -46,7 +46,7 @@ impl Step {
             | Self::Pull { node, .. }
             | Self::Deliver { node, .. }
             | Self::Group { node, .. }
-            | Self::News { node, .. }
+            | Self::Difference { node, .. }
             | Self::Recode { node }
             | Self::Restart { node }
             | Self::Restore { node, .. }
@@ -73,7 +73,9 @@ impl fmt::Display for Step {
                 names.dedup();
                 write!(f, "r{node} receives {} as one", names.join(" with "))
             }
-            Self::News { node, from } => write!(f, "r{node} receives what r{from} has news of"),
+            Self::Difference { node, from } => {
+                write!(f, "r{node} receives what r{from} has news of")
+            }
             Self::Recode { node } => write!(f, "r{node} is encoded and decoded"),
             Self::Restart { node } => {
                 write!(f, "r{node} loses everything, comes back as a new replica")
@@ -121,7 +123,8 @@ pub struct Weights {
     pub deliver: usize,
     /// A replica receives deltas that were joined into one on the way, three at most.
     pub group: usize,
-    /// A replica receives the difference to another, by [`Subject::news_for`](crate::Subject::news_for).
+    /// A replica receives the difference to another, by [`Subject::delta_for`](crate::Subject::delta_for).
+    #[doc(alias = "delta")]
     pub news: usize,
     /// A replica is encoded and decoded.
     pub recode: usize,
@@ -132,7 +135,7 @@ pub struct Weights {
     /// A replica returns to an earlier state of its own and keeps its id: a restored backup. See
     /// [`Weights::shared_ids`].
     pub rewind: usize,
-    /// A replica becomes a copy of another, including the id: a cloned folder. See [`Weights::shared_ids`].
+    /// A replica becomes a copy of another, including the id: a cloned directory. See [`Weights::shared_ids`].
     pub copy: usize,
     /// The network is partitioned, or healed.
     pub partition: usize,
@@ -173,6 +176,7 @@ impl Weights {
         self.rewind + self.copy > 0
     }
 
+    /// The weights in the order in which [`draw`] numbers the kinds. Without `pulls`, no step joins whole states.
     fn kinds(&self, pulls: bool) -> [usize; KINDS] {
         let pulls = |weight| if pulls { weight } else { 0 };
         [
@@ -207,6 +211,7 @@ pub(crate) fn script(
         .collect()
 }
 
+/// Draws one step. `tags` counts the edits so far.
 fn draw(
     state: &State,
     random: &mut Random,
@@ -216,6 +221,8 @@ fn draw(
 ) -> Step {
     let node = below(random, replicas);
     let other = (node + 1 + below(random, replicas - 1)) % replicas;
+
+    // The numbers are indexes into the result of `Weights::kinds`. The remaining one, 7, is `partition`.
     match kind(random, kinds) {
         0 => {
             *tags += 1;
@@ -230,7 +237,7 @@ fn draw(
             node,
             tag: some_tag(random, *tags),
         },
-        3 => Step::News { node, from: other },
+        3 => Step::Difference { node, from: other },
         4 => Step::Recode { node },
         5 => Step::Restart { node },
         6 => Step::Restore {
@@ -258,6 +265,7 @@ fn some_tag(random: &mut Random, tags: u32) -> u32 {
     tags.saturating_sub(age)
 }
 
+/// Draws an index with a probability that is proportional to its weight.
 fn kind(random: &mut Random, kinds: &[usize; KINDS]) -> usize {
     let mut point = random.below(kinds.iter().sum());
     kinds

@@ -26,12 +26,12 @@ impl Replica {
         }
     }
 
-    /// The replica as which a node continues: itself, or its first life if it keeps its id in spite of its losses.
+    /// The replica as which a node continues: itself, or its first incarnation if it keeps its id despite data loss.
     pub(crate) fn with_id(self, kept: bool) -> Self {
         if kept { Self::first(self.node) } else { self }
     }
 
-    pub(crate) fn next_life(self) -> Option<Self> {
+    pub(crate) fn next_incarnation(self) -> Option<Self> {
         Some(Self {
             incarnation: self.incarnation.checked_add(1)?,
             ..self
@@ -70,6 +70,9 @@ pub enum Delivery {
 /// A replica of the type under test: its state and its identity.
 ///
 /// The required methods define the type's behaviour and its specification. The others have defaults that check less.
+///
+/// Five methods also have an older name, such as [`Subject::picture`] for [`Subject::describe`]. Implement either
+/// one: the checks call the newer name, whose default calls the older one.
 pub trait Subject: Clone + 'static {
     /// The operations of a client.
     type Operation: Clone + Debug + 'static;
@@ -118,21 +121,35 @@ pub trait Subject: Clone + 'static {
         self.view() == other.view()
     }
 
-    /// Further operations that random executions try.
+    /// Additional operations that random executions try.
+    fn extra_operations() -> Vec<Self::Operation> {
+        Self::further()
+    }
+
+    /// The older name of [`Subject::extra_operations`].
     fn further() -> Vec<Self::Operation> {
         Vec::new()
     }
 
-    /// Draws an operation for a random execution, from the alphabet and the further ones.
+    /// Draws an operation for a random execution, from the alphabet and the extra operations.
     fn draw(random: &mut Random) -> Self::Operation {
         let mut all = Self::alphabet();
-        all.extend(Self::further());
+        all.extend(Self::extra_operations());
         let choice = random.below(all.len());
         all.swap_remove(choice)
     }
 
     /// The operations that a receiver of this delta, made by operation `id`, then knows. A counter's delta holds the
     /// whole slot of its replica; there it is [`History::by_same_replica_up_to`].
+    fn covered_operations(
+        history: &History<Self::Operation>,
+        id: OperationId,
+        delta: &Self::Delta,
+    ) -> Operations {
+        Self::stands_for(history, id, delta)
+    }
+
+    /// The older name of [`Subject::covered_operations`].
     fn stands_for(
         history: &History<Self::Operation>,
         id: OperationId,
@@ -153,6 +170,11 @@ pub trait Subject: Clone + 'static {
     }
 
     /// The changes that another replica lacks, if the type can compute them.
+    fn delta_for(&self, other: &Self) -> Option<Self::Delta> {
+        self.news_for(other)
+    }
+
+    /// The older name of [`Subject::delta_for`].
     fn news_for(&self, other: &Self) -> Option<Self::Delta> {
         let _ = other;
         None
@@ -172,11 +194,21 @@ pub trait Subject: Clone + 'static {
 
     /// Checks the full state against an oracle, for a subject that carries an oracle's state beside its own and
     /// changes, joins and sends both alike. Called for every state reached, also if replicas share ids.
+    fn check_oracle(&self) -> Result<(), String> {
+        self.as_the_oracle_says()
+    }
+
+    /// The older name of [`Subject::check_oracle`].
     fn as_the_oracle_says(&self) -> Result<(), String> {
         Ok(())
     }
 
-    /// The state as a story shows it.
+    /// A description of the state, for the report of a failure.
+    fn describe(&self) -> String {
+        self.picture()
+    }
+
+    /// The older name of [`Subject::describe`].
     fn picture(&self) -> String {
         format!("{:?}", self.view())
     }

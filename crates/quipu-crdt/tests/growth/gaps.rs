@@ -46,7 +46,7 @@ fn assert_gaps_are_cheap<S: DotStore>(
                 .iter()
                 .skip(1)
                 .step_by(2)
-                .for_each(|delta| state.join(delta))
+                .for_each(|delta| state.join(delta));
         })
     });
 }

@@ -64,7 +64,7 @@ fn a_sale_of_a_right_that_was_passed_on() {
             (0..count).for_each(|number| {
                 _ = stock
                     .transfer(shop(number), shop(number + 1), 2)
-                    .expect("held")
+                    .expect("held");
             });
             sale(stock, shop(count))
         },

@@ -54,7 +54,7 @@ impl Kind for Page {
     }
 
     /// The delta of a visit holds the earlier visits of its replica, and no tags.
-    fn stands_for(history: &History<Command>, id: OperationId, _: &Self) -> Operations {
+    fn covered_operations(history: &History<Command>, id: OperationId, _: &Self) -> Operations {
         if !is_visit(history.record(id)) {
             return Operations::one(id);
         }

@@ -55,7 +55,11 @@ macro_rules! counter {
                 sum(past, $amount)
             }
 
-            fn stands_for(history: &History<Command>, id: OperationId, delta: &Self) -> Operations {
+            fn covered_operations(
+                history: &History<Command>,
+                id: OperationId,
+                delta: &Self,
+            ) -> Operations {
                 slot(history, id, delta)
             }
 
@@ -167,7 +171,7 @@ impl Kind for VersionVector {
         counts
     }
 
-    fn stands_for(history: &History<Command>, id: OperationId, delta: &Self) -> Operations {
+    fn covered_operations(history: &History<Command>, id: OperationId, delta: &Self) -> Operations {
         slot(history, id, delta)
     }
 

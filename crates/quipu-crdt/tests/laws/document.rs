@@ -56,7 +56,7 @@ fn view(past: Past<'_, Command>) -> View {
             [_, _, "[]", _] => _ = place.items.get_or_insert_default(),
             [_, _, "counter", _] => _ = place.counter.get_or_insert_default(),
             [_, _, int, _] if is_field => {
-                _ = place.object.get_or_insert_default().insert(number(int))
+                _ = place.object.get_or_insert_default().insert(number(int));
             }
             [_, _, int, _] => _ = place.ints.insert(number(int)),
         }

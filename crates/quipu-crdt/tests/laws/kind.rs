@@ -65,8 +65,8 @@ pub(crate) trait Kind: Versioned + Encoded + Debug + 'static {
     /// The value that a client should see if it knows these commands. It is computed without dots, slots and joins.
     fn specification(past: Past<'_, Command>) -> Self::View;
 
-    /// See [`Subject::stands_for`].
-    fn stands_for(history: &History<Command>, id: OperationId, delta: &Self) -> Operations {
+    /// See [`Subject::covered_operations`].
+    fn covered_operations(history: &History<Command>, id: OperationId, delta: &Self) -> Operations {
         let _ = (history, delta);
         Operations::one(id)
     }
@@ -140,7 +140,7 @@ impl<T: Kind, const SPECIFIED: bool> Subject for Of<T, SPECIFIED> {
         T::commands().into_iter().take(3).collect()
     }
 
-    fn further() -> Vec<Command> {
+    fn extra_operations() -> Vec<Command> {
         let more = if SPECIFIED { Vec::new() } else { T::more() };
         T::commands().into_iter().skip(3).chain(more).collect()
     }
@@ -169,8 +169,8 @@ impl<T: Kind, const SPECIFIED: bool> Subject for Of<T, SPECIFIED> {
         self.state == other.state
     }
 
-    fn stands_for(history: &History<Command>, id: OperationId, delta: &T) -> Operations {
-        T::stands_for(history, id, delta)
+    fn covered_operations(history: &History<Command>, id: OperationId, delta: &T) -> Operations {
+        T::covered_operations(history, id, delta)
     }
 
     fn recode(&self) -> Result<Self, String> {
@@ -189,7 +189,7 @@ impl<T: Kind, const SPECIFIED: bool> Subject for Of<T, SPECIFIED> {
         }
     }
 
-    fn news_for(&self, other: &Self) -> Option<T> {
+    fn delta_for(&self, other: &Self) -> Option<T> {
         Some(self.state.difference(&other.state))
     }
 
@@ -197,7 +197,7 @@ impl<T: Kind, const SPECIFIED: bool> Subject for Of<T, SPECIFIED> {
         Some(self.state.includes(&other.state))
     }
 
-    fn as_the_oracle_says(&self) -> Result<(), String> {
+    fn check_oracle(&self) -> Result<(), String> {
         self.state.is_sound()
     }
 
@@ -214,7 +214,7 @@ impl<T: Kind, const SPECIFIED: bool> Subject for Of<T, SPECIFIED> {
         a.own_laws(b)
     }
 
-    fn picture(&self) -> String {
+    fn describe(&self) -> String {
         format!("{:?}", self.state)
     }
 }

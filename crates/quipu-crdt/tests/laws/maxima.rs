@@ -99,7 +99,7 @@ impl Kind for Windows {
     }
 
     /// A delta is the slot of its replica in one bucket, or among the late ones.
-    fn stands_for(history: &History<Command>, id: OperationId, _: &Self) -> Operations {
+    fn covered_operations(history: &History<Command>, id: OperationId, _: &Self) -> Operations {
         let late = late(history.past(Operations::NONE));
         let slot = |id| (!late.contains(id)).then(|| event(history.record(id).operation).1);
         let mine = history.by_same_replica_up_to(id);
@@ -188,7 +188,7 @@ impl Kind for Sketch {
     }
 
     /// The delta of an element that changed nothing is empty.
-    fn stands_for(_: &History<Command>, id: OperationId, delta: &Self) -> Operations {
+    fn covered_operations(_: &History<Command>, id: OperationId, delta: &Self) -> Operations {
         if delta.is_bottom() {
             Operations::NONE
         } else {

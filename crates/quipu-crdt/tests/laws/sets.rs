@@ -38,7 +38,7 @@ impl Kind for GSet<String> {
     }
 
     /// The delta of an element that was already known is empty.
-    fn stands_for(_: &History<Command>, id: OperationId, delta: &Self) -> Operations {
+    fn covered_operations(_: &History<Command>, id: OperationId, delta: &Self) -> Operations {
         if delta.is_empty() {
             Operations::NONE
         } else {

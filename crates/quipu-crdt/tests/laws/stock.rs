@@ -97,7 +97,7 @@ impl Kind for BoundedCounter {
     }
 
     /// A delta is the whole row of its replica, with the rows of others as they were known there.
-    fn stands_for(history: &History<Command>, id: OperationId, delta: &Self) -> Operations {
+    fn covered_operations(history: &History<Command>, id: OperationId, delta: &Self) -> Operations {
         let known = history.record(id).seen.union(Operations::one(id));
         let has_row = |known: &OperationId| {
             let owner = id_of(history.record(*known).replica);

@@ -103,7 +103,7 @@ impl Subject for Typist {
     }
 
     /// `type` goes on after the last edit of the replica, and `forget` drops the content of deleted text.
-    fn further() -> Vec<Command> {
+    fn extra_operations() -> Vec<Command> {
         let typed = Command::all("type x, type yz, type é, type-back b, erase, erase, forget");
         Text::commands().into_iter().skip(3).chain(typed).collect()
     }
@@ -161,7 +161,7 @@ impl Subject for Typist {
 
     fn specification(_: Past<'_, Command>) {}
 
-    fn as_the_oracle_says(&self) -> Result<(), String> {
+    fn check_oracle(&self) -> Result<(), String> {
         let shown = self.text.to_string();
         let (plain, editor) = (self.plain.to_text(), String::from_utf16_lossy(&self.editor));
         if shown != plain || shown != editor {
@@ -196,7 +196,7 @@ impl Subject for Typist {
         Ok((recoded(text)?, plain.clone()))
     }
 
-    fn news_for(&self, other: &Self) -> Option<Self::Delta> {
+    fn delta_for(&self, other: &Self) -> Option<Self::Delta> {
         Some((
             self.text.difference(&other.text),
             self.plain.difference(&other.plain),
@@ -218,7 +218,7 @@ impl Subject for Typist {
         }
     }
 
-    fn picture(&self) -> String {
+    fn describe(&self) -> String {
         format!("{:?}", self.text.to_string())
     }
 }

@@ -143,7 +143,7 @@ impl Expression {
                     match pat {
                         Pattern::Wild => body.number(scope),
                         Pattern::Variable { name } => {
-                            body.number_under(std::slice::from_ref(name), scope)
+                            body.number_under(std::slice::from_ref(name), scope);
                         }
                         Pattern::Constructor { argnames, .. } => body.number_under(argnames, scope),
                     }

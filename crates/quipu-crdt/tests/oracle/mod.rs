@@ -105,7 +105,7 @@ impl<T: Twin, const LARGE: bool> Beside<T, LARGE> {
 impl<T: Twin, const LARGE: bool> Subject for Beside<T, LARGE> {
     type Operation = Command;
     type Delta = (T, Value);
-    /// The value is compared with the twin: see [`Subject::as_the_oracle_says`].
+    /// The value is compared with the twin: see [`Subject::check_oracle`].
     type View = ();
 
     fn new(replica: Replica) -> Self {
@@ -162,7 +162,7 @@ impl<T: Twin, const LARGE: bool> Subject for Beside<T, LARGE> {
 
     fn specification(_: Past<'_, Command>) {}
 
-    fn as_the_oracle_says(&self) -> Result<(), String> {
+    fn check_oracle(&self) -> Result<(), String> {
         if let Some(quarrel) = &self.quarrel {
             return Err(quarrel.clone());
         }
@@ -190,11 +190,11 @@ impl<T: Twin, const LARGE: bool> Subject for Beside<T, LARGE> {
     }
 
     /// The twin gets the whole state instead, which has the same effect as the difference.
-    fn news_for(&self, other: &Self) -> Option<Self::Delta> {
+    fn delta_for(&self, other: &Self) -> Option<Self::Delta> {
         Some((self.state.difference(&other.state), self.twin.clone()))
     }
 
-    fn picture(&self) -> String {
+    fn describe(&self) -> String {
         format!("{:?}", self.state)
     }
 }

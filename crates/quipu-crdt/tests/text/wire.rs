@@ -104,9 +104,9 @@ fn damaged_bytes_are_refused_or_are_a_text() {
                 let mut damaged = bytes.clone();
                 damaged[at] ^= change;
                 if accepted(&damaged, &honest) {
-                    taken += 1
+                    taken += 1;
                 } else {
-                    refused += 1
+                    refused += 1;
                 }
             }
             let mut doubled = bytes.clone();

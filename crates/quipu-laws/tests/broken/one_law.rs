@@ -128,7 +128,7 @@ impl<const LAW: usize> Subject for Breaks<LAW> {
                     .wrapping_sub(1);
             }
             Law::BottomIsNeutral if other.dots.is_empty() && self.dots.len() > 1 => {
-                self.dots.clear()
+                self.dots.clear();
             }
             Law::Commutative => self.keep_first_mark(other.mark),
             Law::Associative => self.keep_stronger_mark(other.mark),

@@ -104,7 +104,7 @@ fn counters_come_back() {
     check_state(
         "AmountCounter",
         &by_two(|state: &mut AmountCounter<Euro>, by| {
-            _ = state.add(by, "1.5".parse().unwrap()).unwrap()
+            _ = state.add(by, "1.5".parse().unwrap()).unwrap();
         }),
         0,
     );
