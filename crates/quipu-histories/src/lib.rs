@@ -2,7 +2,7 @@
 //!
 //! A history is a list of [operations](Operation): the action and its result, the positions of invocation and answer,
 //! and whether it succeeded, failed, or has an unknown outcome. Findings name the operations that prove them by their
-//! index in the history, and say the reason in a sentence.
+//! index in the history, and give the reason in a sentence.
 //!
 //! ```
 //! use quipu_histories::Operation;
@@ -41,7 +41,7 @@
 //!
 //! # Cost
 //! Time and memory grow about linearly with the history; `examples/speed` measures it. 100,000 transactions or log
-//! operations take less than half a second. To decide linearizability is NP-complete, so the search has a limit, and
+//! operations take less than half a second. Deciding linearizability is NP-complete, so the search has a limit, and
 //! the verdict can be [`Unknown`](register::Verdict::Unknown). This happens if hundreds of operations on one key have
 //! an unknown outcome, or with a hundred clients on one key.
 

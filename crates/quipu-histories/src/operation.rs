@@ -1,4 +1,4 @@
-//! An operation of a client, as all checkers read it.
+//! A client operation: the input of all checkers.
 
 /// An operation of a client.
 #[derive(Clone, Debug, PartialEq, Eq)]

@@ -1,4 +1,4 @@
-//! Anomalies of logs, and sentences about them.
+//! Anomalies of logs, and their descriptions.
 
 use std::fmt;
 
@@ -73,21 +73,27 @@ impl fmt::Display for Anomaly {
 }
 
 impl Finding {
-    /// The finding in one sentence, in which offsets have other names.
+    /// Describes the finding in one sentence. `offset` formats each offset.
     ///
     /// Only the order of offsets counts, so a history with negative ones can be checked with numbers in their place.
-    pub fn words(&self, offset: impl Fn(u64) -> String) -> String {
-        Words {
+    #[doc(alias = "words")]
+    pub fn describe(&self, offset: impl Fn(u64) -> String) -> String {
+        let description = Description {
             finding: self,
             offset: &offset,
-        }
-        .to_string()
+        };
+        description.to_string()
+    }
+
+    /// The same as [`describe`](Self::describe).
+    pub fn words(&self, offset: impl Fn(u64) -> String) -> String {
+        self.describe(offset)
     }
 }
 
 impl fmt::Display for Finding {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        Words {
+        Description {
             finding: self,
             offset: &|offset| offset.to_string(),
         }
@@ -95,13 +101,13 @@ impl fmt::Display for Finding {
     }
 }
 
-/// A finding and the names of its offsets.
-struct Words<'a> {
+/// A finding and the function that formats its offsets.
+struct Description<'a> {
     finding: &'a Finding,
     offset: &'a dyn Fn(u64) -> String,
 }
 
-impl fmt::Display for Words<'_> {
+impl fmt::Display for Description<'_> {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let Finding {
             anomaly,
@@ -112,8 +118,11 @@ impl fmt::Display for Words<'_> {
         let value = |number: usize| messages.get(number).map_or(0, |message| message.value);
         let offset =
             |number: usize| (self.offset)(messages.get(number).map_or(0, |message| message.offset));
-        let (first, second) = (value(0), value(1));
-        let (from, to) = (offset(0), offset(1));
+        let first = value(0);
+        let second = value(1);
+        let from = offset(0);
+        let to = offset(1);
+
         match anomaly {
             Anomaly::InconsistentOffsets => {
                 write!(

@@ -12,17 +12,18 @@ struct Client {
     sent: BTreeMap<u64, Entry>,
 }
 
+/// Checks that each client's sends and polls advance through each log in order.
 pub(super) fn check(
     history: &[Operation<Action>],
     logs: &BTreeMap<u64, Log>,
     findings: &mut Vec<Finding>,
 ) {
     let mut clients: BTreeMap<u32, Client> = BTreeMap::new();
-    for (number, operation) in history
-        .iter()
-        .enumerate()
-        .filter(|(_, operation)| operation.is_ok())
-    {
+    for (number, operation) in history.iter().enumerate() {
+        if !operation.is_ok() {
+            continue;
+        }
+
         let client = clients.entry(operation.process).or_default();
         match &operation.action {
             Action::Send {
@@ -74,6 +75,7 @@ fn check_poll(
         let Some(last) = client.polled.insert(key, entry) else {
             continue;
         };
+
         let is_internal = last.operation == operation;
         if message.offset <= last.message.offset {
             let anomaly = if is_internal {

@@ -5,6 +5,7 @@ use std::collections::BTreeMap;
 use super::{Action, Anomaly, Finding, Log};
 use crate::{Completion, Operation};
 
+/// Reports committed offsets that lie beyond a message which no client has committed.
 pub(super) fn check(
     history: &[Operation<Action>],
     logs: &BTreeMap<u64, Log>,
@@ -17,17 +18,20 @@ pub(super) fn check(
         else {
             continue;
         };
+
         for (key, offset) in offsets {
             let commits = commits.get(key).map_or(&[][..], Vec::as_slice);
             let before = commits.partition_point(|(invoked, _)| *invoked <= end);
             let highest = before.checked_sub(1).map(|last| commits[last].1);
             let skipped = logs.get(key).and_then(|log| log.between(highest, *offset));
-            findings.extend(skipped.map(|skipped| Finding {
-                anomaly: Anomaly::UncommittedOffset,
-                key: *key,
-                operations: vec![number, skipped.operation],
-                messages: vec![skipped.message],
-            }));
+            if let Some(skipped) = skipped {
+                findings.push(Finding {
+                    anomaly: Anomaly::UncommittedOffset,
+                    key: *key,
+                    operations: vec![number, skipped.operation],
+                    messages: vec![skipped.message],
+                });
+            }
         }
     }
 }
@@ -48,9 +52,11 @@ fn commits(history: &[Operation<Action>]) -> BTreeMap<u64, Vec<(u64, u64)>> {
             }
         }
     }
+
     for commits in commits.values_mut() {
         commits.sort_unstable();
         let mut highest = 0;
+        // Replace each offset by the running maximum.
         for (_, offset) in commits {
             highest = highest.max(*offset);
             *offset = highest;

@@ -1,4 +1,4 @@
-//! Logs in the manner of Kafka: clients append messages to logs and consume them in order.
+//! Logs in the style of Kafka: clients append messages to logs and consume them in order.
 //!
 //! The definitions are those of Jepsen's Kafka workload, as Maelstrom uses it. Each message is sent once per log, so a
 //! poll names the send that it saw. Offsets may have gaps. Servers need not show a message at once, so the last polls
@@ -120,6 +120,7 @@ pub fn check(history: &[Operation<Action>]) -> Report {
     }
     clients::check(history, &logs, &mut findings);
     commits::check(history, &logs, &mut findings);
+
     let mut report = Report::default();
     let mut counts: BTreeMap<Anomaly, usize> = BTreeMap::new();
     for finding in findings {
@@ -134,15 +135,13 @@ pub fn check(history: &[Operation<Action>]) -> Report {
     report
 }
 
+/// Groups the sends and the polled messages by log.
 fn collect(history: &[Operation<Action>]) -> BTreeMap<u64, Log> {
     let mut logs: BTreeMap<u64, Log> = BTreeMap::new();
-    for (
-        operation,
-        Operation {
+    for (operation, entry) in history.iter().enumerate() {
+        let Operation {
             action, completion, ..
-        },
-    ) in history.iter().enumerate()
-    {
+        } = entry;
         match action {
             Action::Send { key, value, offset } => {
                 let log = logs.entry(*key).or_default();
@@ -174,6 +173,7 @@ fn collect(history: &[Operation<Action>]) -> BTreeMap<u64, Log> {
             _ => {}
         }
     }
+
     for log in logs.values_mut() {
         log.entries.sort_unstable();
         log.entries.dedup_by_key(|entry| entry.message);
@@ -201,6 +201,7 @@ impl Log {
         {
             add(Anomaly::InconsistentOffsets, pair);
         }
+
         let mut by_value = self.entries.clone();
         by_value.sort_by_key(|entry| entry.message.value);
         for pair in by_value
@@ -218,6 +219,7 @@ impl Log {
                 continue;
             };
             let polled = self.polled.get(value);
+
             let message = Message {
                 offset: offset.unwrap_or(0),
                 value: *value,
@@ -237,6 +239,7 @@ impl Log {
                 (Completion::Ok(_), None, None) => (Anomaly::Unseen, None),
                 _ => continue,
             };
+
             let operations = [*send]
                 .into_iter()
                 .chain(proof.map(|entry| entry.operation))
@@ -252,12 +255,14 @@ impl Log {
                 messages,
             });
         }
+
         for entry in self
             .entries
             .iter()
             .filter(|entry| !self.sends.contains_key(&entry.message.value))
         {
-            let (operations, messages) = (vec![entry.operation], vec![entry.message]);
+            let operations = vec![entry.operation];
+            let messages = vec![entry.message];
             findings.push(Finding {
                 anomaly: Anomaly::UnsentMessage,
                 key,

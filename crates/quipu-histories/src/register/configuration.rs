@@ -1,4 +1,4 @@
-//! A possible situation during a search.
+//! A configuration of the search: the register's value, and the operations that have taken effect.
 
 /// The register's value in a configuration.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -8,7 +8,7 @@ pub(super) enum State {
     Unseen,
 }
 
-/// A possible situation after the events so far. Bits stand for slots, which hold the open operations.
+/// A possible state after the events so far. Bits stand for slots, which hold the open operations.
 #[derive(Clone, Debug)]
 pub(super) struct Configuration {
     pub(super) state: State,
@@ -36,12 +36,11 @@ impl Configuration {
 
     /// A rank for the narrow search, which keeps the lowest ones.
     pub(super) fn rank(&self) -> (u32, u32) {
-        (
-            self.used.iter().map(|(_, number)| number).sum(),
-            self.required.count_ones(),
-        )
+        let indeterminate = self.used.iter().map(|(_, number)| number).sum();
+        (indeterminate, self.required.count_ones())
     }
 
+    /// The number of a pool's operations that have taken effect.
     pub(super) fn used_of(&self, pool: usize) -> u32 {
         self.used
             .iter()
@@ -53,7 +52,10 @@ impl Configuration {
 /// The numbers of the bits that are set.
 pub(super) fn bits(mut set: u128) -> impl Iterator<Item = u32> {
     std::iter::from_fn(move || {
-        let bit = (set != 0).then(|| set.trailing_zeros())?;
+        if set == 0 {
+            return None;
+        }
+        let bit = set.trailing_zeros();
         set &= set - 1;
         Some(bit)
     })

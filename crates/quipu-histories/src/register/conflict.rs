@@ -1,6 +1,6 @@
-//! The few operations that contradict each other in a history without an order.
+//! A minimal set of operations that contradict each other, in a history that is not linearizable.
 //!
-//! To leave an operation out must never create a contradiction. A read that is left out is ignored. A write or swap
+//! Leaving an operation out must never create a contradiction. A read that is left out is ignored. A write or swap
 //! that is left out may still happen in its time, but need not. Then fewer operations allow more orders, and a smallest
 //! contradiction can be found by bisection.
 
@@ -23,6 +23,7 @@ pub(super) fn explain(key: u64, tasks: &[Task], end: usize, steps_max: u64) -> V
     let (mut core, is_minimal) = smallest(tasks, end, steps_max);
     core.sort_by_key(|number| (tasks[*number].invoked, *number));
     let blamed: Vec<Task> = core.iter().map(|number| tasks[*number]).collect();
+
     let mut sources: Vec<usize> = blamed
         .iter()
         .filter_map(|task| source(task, tasks))
@@ -32,6 +33,7 @@ pub(super) fn explain(key: u64, tasks: &[Task], end: usize, steps_max: u64) -> V
     sources.dedup();
     let operations: Vec<usize> = blamed.iter().map(|task| task.index).collect();
     sources.retain(|source| !operations.contains(source));
+
     Violation {
         key,
         operations,
@@ -55,6 +57,7 @@ fn smallest(tasks: &[Task], end: usize, steps_max: u64) -> (Vec<usize>, bool) {
         })
         .collect();
     others.sort_by_key(|number| tasks[*number].completed);
+
     let mut core = Vec::new();
     let mut is_certain = true;
     let mut is_contradiction = |core: &[usize], more: &[usize]| {
@@ -62,15 +65,19 @@ fn smallest(tasks: &[Task], end: usize, steps_max: u64) -> (Vec<usize>, bool) {
         is_certain &= outcome != Outcome::Unknown;
         matches!(outcome, Outcome::Impossible { .. })
     };
+
     while !others.is_empty() && !is_contradiction(&core, &[]) {
         // `core` and `others[low..]` contradict each other; `core` and `others[high..]` do not. Nearly all
         // contradictions are close to the end, so the search begins there.
-        let (mut high, mut width) = (others.len(), 8);
+        let mut high = others.len();
+        let mut width = 8;
         let mut low = high.saturating_sub(width);
         while low > 0 && !is_contradiction(&core, &others[low..]) {
-            (high, width) = (low, 4 * width);
+            high = low;
+            width *= 4;
             low = high.saturating_sub(width);
         }
+
         while high - low > 1 {
             let middle = low.midpoint(high);
             if is_contradiction(&core, &others[middle..]) {
@@ -79,6 +86,7 @@ fn smallest(tasks: &[Task], end: usize, steps_max: u64) -> (Vec<usize>, bool) {
                 high = middle;
             }
         }
+
         core.push(others[low]);
         others.drain(..=low);
     }

@@ -16,7 +16,7 @@
 //! - A configuration is dropped if another one has the same value, at least the same operations available and at most
 //!   the same required.
 //!
-//! To decide this is NP-complete, and many indeterminate operations can explain almost anything. So a first search
+//! The problem is NP-complete, and many indeterminate operations can explain almost anything. So a first search
 //! keeps a few configurations that use few of them. If it fails, a second one lets them happen as often as needed,
 //! which proves most contradictions. Only if that fails, too, all configurations are kept.
 //!
@@ -116,9 +116,13 @@ pub fn check_within(
     let mut keys: BTreeMap<u64, Vec<Task>> = BTreeMap::new();
     for (index, operation) in history.iter().enumerate() {
         let tasks = keys.entry(operation.action.key).or_default();
-        tasks.extend(task(index, operation));
+        if let Some(task) = task(index, operation) {
+            tasks.push(task);
+        }
     }
-    let (mut verdicts, mut steps) = (BTreeMap::new(), 0);
+
+    let mut verdicts = BTreeMap::new();
+    let mut steps = 0;
     for (key, tasks) in keys {
         let (outcome, taken) = search::run(&tasks, steps_max);
         steps += taken;
@@ -134,7 +138,7 @@ pub fn check_within(
     (verdicts, steps)
 }
 
-/// The part of an operation that the search needs; nothing if it cannot have had an effect.
+/// The part of an operation that the search needs; `None` if it cannot have had an effect.
 fn task(index: usize, operation: &Operation<Access>) -> Option<Task> {
     let action = operation.action.action;
     let is_read = matches!(action, Action::Read(_));
@@ -154,7 +158,7 @@ fn task(index: usize, operation: &Operation<Access>) -> Option<Task> {
 }
 
 impl Action {
-    /// The value that the register must have for this action; nothing if any will do.
+    /// The value that the register must have for this action; `None` if any will do.
     #[expect(
         clippy::option_option,
         reason = "the inner one is the content of a register"

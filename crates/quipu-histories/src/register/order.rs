@@ -46,7 +46,8 @@ impl Trace {
 
     /// Begins the next event; `last` is the entry of one of the configurations before it.
     pub(super) fn advance(&mut self, at: usize, last: usize) {
-        (self.at, self.last) = (at, last);
+        self.at = at;
+        self.last = last;
     }
 
     /// Adds a task that takes effect after the entry `before`. Returns the new entry.
@@ -71,39 +72,43 @@ impl Trace {
             entry = self.entries[entry].before;
         }
         changes.reverse();
+
         let events = events(tasks);
         let seen_until = seen_until(tasks, &events);
         let mut is_placed = vec![false; tasks.len()];
-        let mut places = Vec::new();
+        let mut placements = Vec::new();
         for (number, change) in changes.iter().enumerate() {
             is_placed[change.task] = true;
-            places.push((number + 1, Place::Change, change.at, change.task));
+            placements.push((number + 1, Placement::Change, change.at, change.task));
         }
+
         let mut invoked = vec![0; tasks.len()];
         for (at, event) in events[..self.at].iter().enumerate() {
             if !event.is_completion {
                 invoked[event.task] = at;
             } else if !is_placed[event.task] {
-                let (action, invoked) = (tasks[event.task].action, invoked[event.task]);
-                let (gap, place) = place(action, invoked, at, &changes, tasks, &seen_until);
-                places.push((gap, place, invoked, event.task));
+                let action = tasks[event.task].action;
+                let invoked = invoked[event.task];
+                let (gap, placement) = find_gap(action, invoked, at, &changes, tasks, &seen_until);
+                placements.push((gap, placement, invoked, event.task));
             }
         }
-        places.sort_unstable();
+
+        placements.sort_unstable();
         let step = |task: usize| Step {
             operation: tasks[task].index,
             value: tasks[task].action.leaves(),
         };
-        places
+        placements
             .into_iter()
             .map(|(_, _, _, task)| step(task))
             .collect()
     }
 }
 
-/// The place of a task within the gap between two changes.
+/// The position of a task within the gap between two changes.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
-enum Place {
+enum Placement {
     /// The change that opens the gap.
     Change,
     /// While the value stays and is seen.
@@ -113,26 +118,28 @@ enum Place {
 }
 
 /// Finds the first gap for a task that did not change what others saw.
-fn place(
+fn find_gap(
     action: Action,
     invoked: usize,
     completed: usize,
     changes: &[Entry],
     tasks: &[Task],
     seen_until: &BTreeMap<Option<i64>, usize>,
-) -> (usize, Place) {
+) -> (usize, Placement) {
     let first = changes.partition_point(|change| change.at < invoked);
     let is_write = |action| matches!(action, Action::Write(_));
     for gap in first..=changes.len() {
         let value = gap
             .checked_sub(1)
             .and_then(|before| tasks[changes[before].task].action.leaves());
+
         let is_seen = seen_until
             .get(&value)
             .is_some_and(|until| invoked <= *until);
         if is_seen && action.leaves() == value && action.sees().is_none_or(|seen| seen == value) {
-            return (gap, Place::During);
+            return (gap, Placement::During);
         }
+
         let next = changes.get(gap).filter(|next| next.at <= completed);
         let is_unseen = seen_until
             .get(&value)
@@ -140,7 +147,7 @@ fn place(
         if is_write(action)
             && (is_unseen || next.is_some_and(|next| is_write(tasks[next.task].action)))
         {
-            return (gap, Place::Unseen);
+            return (gap, Placement::Unseen);
         }
         if next.is_none() {
             break;

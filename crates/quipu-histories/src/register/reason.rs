@@ -1,4 +1,4 @@
-//! Contradictions in words.
+//! The kinds of contradictions, and their descriptions.
 
 use std::fmt;
 

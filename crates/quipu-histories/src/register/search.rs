@@ -135,23 +135,22 @@ impl<'a> Search<'a> {
     fn run(&mut self) -> Outcome {
         let events = events(self.tasks);
         self.seen_until = seen_until(self.tasks, &events);
+
         let mut pool_of = BTreeMap::new();
         let mut slot_of = vec![0; self.tasks.len()];
-        for (
-            at,
-            Event {
+        for (at, event) in events.into_iter().enumerate() {
+            let Event {
                 task,
                 is_completion,
                 ..
-            },
-        ) in events.into_iter().enumerate()
-        {
+            } = event;
             if is_completion {
                 self.complete(slot_of[task], at);
                 if self.configurations.is_empty() && self.steps <= self.steps_max {
                     return Outcome::Impossible { at: task };
                 }
             } else if self.tasks[task].completed.is_none() {
+                // An indeterminate operation never completes, so it joins a pool and takes no slot.
                 let action = self.tasks[task].action;
                 let pool = *pool_of.entry(action).or_insert_with(|| {
                     self.pools.push(Pool {
@@ -192,6 +191,7 @@ impl<'a> Search<'a> {
             Action::Write(_) => self.writes |= bit,
             Action::CompareAndSwap { .. } => self.swaps |= bit,
         }
+
         let mut configurations = std::mem::take(&mut self.configurations);
         for configuration in &mut configurations {
             if !matches!(task.action, Action::Read(_)) {
@@ -214,7 +214,9 @@ impl<'a> Search<'a> {
         if let Some(trace) = &mut self.trace {
             trace.advance(at, before[0].last);
         }
-        let (mut found, mut open) = (Vec::new(), Vec::new());
+
+        let mut found = Vec::new();
+        let mut open = Vec::new();
         for configuration in before {
             let is_required = configuration.required & bit != 0;
             if !is_required {
@@ -224,6 +226,7 @@ impl<'a> Search<'a> {
                 open.push(configuration);
             }
         }
+
         if self.width().is_some() {
             // Indeterminate operations explain almost anything, so they are used if there are few other explanations.
             self.lead_to(slot, open.clone(), false, &mut found);
@@ -233,6 +236,7 @@ impl<'a> Search<'a> {
         } else {
             self.is_narrowed |= !self.pools.is_empty();
         }
+
         let mut after = Vec::new();
         for mut configuration in found {
             configuration.available &= !bit;
@@ -244,11 +248,13 @@ impl<'a> Search<'a> {
             }
             self.insert(&mut after, configuration);
         }
+
         if let Some(width) = self.width().filter(|width| after.len() > *width) {
             after.sort_by_key(Configuration::rank);
             after.truncate(width);
             self.is_narrowed = true;
         }
+
         self.configurations = after;
         self.retire();
         for kind in [
@@ -276,11 +282,11 @@ impl<'a> Search<'a> {
             if used > 0 {
                 self.pools[pool].tasks.drain(..used as usize);
                 for configuration in &mut self.configurations {
-                    configuration
-                        .used
-                        .iter_mut()
-                        .filter(|(other, _)| *other == pool)
-                        .for_each(|(_, n)| *n -= used);
+                    for (other, number) in &mut configuration.used {
+                        if *other == pool {
+                            *number -= used;
+                        }
+                    }
                     configuration.used.retain(|(_, number)| *number > 0);
                 }
             }
@@ -306,6 +312,7 @@ impl<'a> Search<'a> {
             if self.steps > self.steps_max || !self.insert(&mut visited, configuration.clone()) {
                 continue;
             }
+
             if self.reads & bit != 0 {
                 if configuration.required & bit == 0 {
                     found.push(configuration);
@@ -314,6 +321,7 @@ impl<'a> Search<'a> {
             } else if self.is_possible(&configuration, self.action(slot)) {
                 found.push(self.apply(&configuration, Choice::Slot(slot)));
             }
+
             for other in bits(configuration.available & !bit) {
                 let action = self.action(other);
                 let is_required_swap = configuration.required & self.swaps & 1 << other != 0;
@@ -324,7 +332,11 @@ impl<'a> Search<'a> {
                     open.push_back(self.apply(&configuration, Choice::Slot(other)));
                 }
             }
-            for pool in 0..if with_pools { self.pools.len() } else { 0 } {
+
+            if !with_pools {
+                continue;
+            }
+            for pool in 0..self.pools.len() {
                 let action = self.pools[pool].action;
                 if self.is_left(&configuration, pool)
                     && self.is_possible(&configuration, action)
@@ -358,6 +370,7 @@ impl<'a> Search<'a> {
                 )
             }
         };
+
         after.state = State::Value(action.leaves());
         if action
             .sees()
@@ -366,6 +379,7 @@ impl<'a> Search<'a> {
             // All other open writes may have happened just before.
             after.required &= !self.writes;
         }
+
         self.settle(&mut after);
         if let Some(trace) = &mut self.trace {
             after.last = trace.push(before.last, number);
@@ -378,6 +392,7 @@ impl<'a> Search<'a> {
         if matches!(configuration.state, State::Value(value) if self.is_free(value)) {
             configuration.state = State::Unseen;
         }
+
         for slot in bits(configuration.required) {
             let action = self.action(slot);
             let is_harmless = match (configuration.state, action) {
@@ -426,12 +441,14 @@ impl<'a> Search<'a> {
         self.tasks[self.slots[slot as usize]].action
     }
 
+    /// True if the action can take effect in a configuration.
     fn is_possible(&self, configuration: &Configuration, action: Action) -> bool {
         action
             .sees()
             .is_none_or(|value| configuration.state == State::Value(value) || self.is_free(value))
     }
 
+    /// True if a pool has an operation that has not taken effect in a configuration.
     fn is_left(&self, configuration: &Configuration, pool: usize) -> bool {
         (configuration.used_of(pool) as usize) < self.pools[pool].tasks.len()
     }

@@ -11,7 +11,7 @@ pub(super) struct Task {
     pub(super) index: usize,
     pub(super) action: Action,
     pub(super) invoked: u64,
-    /// Nothing if it is indeterminate.
+    /// `None` if it is indeterminate.
     pub(super) completed: Option<u64>,
     /// False if it need not have happened.
     pub(super) is_required: bool,
@@ -35,11 +35,13 @@ pub(super) fn events(tasks: &[Task]) -> Vec<Event> {
             is_completion: false,
             task: number,
         });
-        events.extend(task.completed.map(|completed| Event {
-            position: completed.max(task.invoked),
-            is_completion: true,
-            task: number,
-        }));
+        if let Some(completed) = task.completed {
+            events.push(Event {
+                position: completed.max(task.invoked),
+                is_completion: true,
+                task: number,
+            });
+        }
     }
     events.sort_unstable();
     events

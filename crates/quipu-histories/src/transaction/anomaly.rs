@@ -1,4 +1,4 @@
-//! Anomalies: their names, their evidence, and sentences about them.
+//! Anomalies: their names, their evidence, and their descriptions.
 
 use std::fmt;
 
@@ -361,8 +361,14 @@ impl fmt::Display for Finding {
 }
 
 impl Cause {
-    /// The reason in words; `from` and `to` are the numbers of the transactions in the sentence.
+    /// The same as [`describe`](Self::describe).
     pub fn words(&self, from: usize, to: usize) -> String {
+        self.describe(from, to)
+    }
+
+    /// Describes the dependency. `from` and `to` are the numbers of the transactions in the sentence.
+    #[doc(alias = "words")]
+    pub fn describe(&self, from: usize, to: usize) -> String {
         match self {
             Self::Overwrite { key, before, after } => {
                 format!("T{from} wrote {before} to key {key} before T{to} wrote {after}")
@@ -385,16 +391,16 @@ fn fmt_cycle(dependencies: &[Dependency], f: &mut fmt::Formatter<'_>) -> fmt::Re
         write!(
             f,
             "{}, ",
-            dependency.cause.words(number + 1, (number + 1) % count + 1)
+            dependency
+                .cause
+                .describe(number + 1, (number + 1) % count + 1)
         )?;
     }
-    write!(
-        f,
-        "so {} can come first",
-        if count == 2 {
-            "neither"
-        } else {
-            "none of them"
-        }
-    )
+
+    let subject = if count == 2 {
+        "neither"
+    } else {
+        "none of them"
+    };
+    write!(f, "so {subject} can come first")
 }

@@ -18,10 +18,12 @@ pub(super) fn find(graph: &Graph, model: &ConsistencyModel) -> (Vec<Finding>, bo
     let Some(mildest) = model.cycles() else {
         return (Vec::new(), true);
     };
+
     let groups = groups(graph, Shape::of(mildest, model.order()).whole());
     let mut search = Search::new(graph);
     let mut findings = Vec::new();
     let mut is_complete = groups.len() <= GROUPS_MAX;
+
     for group in groups.into_iter().take(GROUPS_MAX) {
         let orders = Order::ALL
             .into_iter()
@@ -45,6 +47,7 @@ pub(super) fn find(graph: &Graph, model: &ConsistencyModel) -> (Vec<Finding>, bo
                 dependencies,
             })
         });
+
         is_complete &= found.is_some() || !was_limited;
         findings.extend(found);
     }
@@ -59,7 +62,9 @@ struct Shape {
 
 impl Shape {
     const fn of(cycle: Cycle, order: Order) -> Self {
-        let (overwrite, read, miss) = (Kind::Overwrite as u8, Kind::Read as u8, Kind::Miss as u8);
+        let overwrite = Kind::Overwrite as u8;
+        let read = Kind::Read as u8;
+        let miss = Kind::Miss as u8;
         let (first, kinds) = match cycle {
             Cycle::G0 => (Kind::Overwrite, overwrite),
             Cycle::G1c => (Kind::Read, overwrite | read),
@@ -72,6 +77,7 @@ impl Shape {
             Order::RealTime => Kind::Session as u8 | Kind::RealTime as u8,
         };
         let is_alternating = matches!(cycle, Cycle::GSingle | Cycle::GNonadjacent);
+
         Self {
             first,
             rest: Walk {
@@ -105,6 +111,7 @@ fn groups(graph: &Graph, walk: Walk) -> Vec<Vec<u32>> {
             Some(other) => members.extend([(component, other), (component, state / 2)]),
         }
     }
+
     members.sort_unstable();
     members.dedup();
     let groups = members.chunk_by(|(component, _), (next, _)| component == next);
@@ -113,7 +120,7 @@ fn groups(graph: &Graph, walk: Walk) -> Vec<Vec<u32>> {
         .collect()
 }
 
-/// How a search came to a state.
+/// The edge by which a search reached a state.
 #[derive(Clone, Copy, Default)]
 struct Arrival {
     search: u32,
@@ -145,7 +152,8 @@ impl<'a> Search<'a> {
 
     /// A shortest cycle of a kind in a group, as edges.
     fn shortest(&mut self, group: &[u32], kind: Cycle, order: Order) -> Option<Vec<usize>> {
-        let (graph, shape) = (self.graph, Shape::of(kind, order));
+        let graph = self.graph;
+        let shape = Shape::of(kind, order);
         let components = match self
             .components
             .iter()
@@ -154,6 +162,7 @@ impl<'a> Search<'a> {
             Some(at) => self.components.swap_remove(at).1,
             None => graph.components(shape.whole()),
         };
+
         self.followed = 0;
         let mut best: Option<Vec<usize>> = None;
         let edges = group
@@ -171,11 +180,12 @@ impl<'a> Search<'a> {
                 best = Some([vec![number], path].concat());
             }
         }
+
         self.components.push(((kind, order), components));
         best
     }
 
-    /// A shortest path of at most `longest` edges within one component.
+    /// A shortest path of at most `longest` edges within one component, by breadth-first search.
     fn path(
         &mut self,
         from: State,
@@ -186,10 +196,11 @@ impl<'a> Search<'a> {
     ) -> Option<Vec<usize>> {
         self.searches += 1;
         self.arrivals[from as usize].search = self.searches;
+
         let mut open = VecDeque::from([(from, 0)]);
         while let Some((state, length)) = open.pop_front() {
             if state == to {
-                return Some(self.way_back(from, to));
+                return Some(self.trace_back(from, to));
             }
             if length == longest || self.followed >= EDGES_MAX {
                 break;
@@ -216,7 +227,7 @@ impl<'a> Search<'a> {
     }
 
     /// The edges of the path that the last search found.
-    fn way_back(&self, from: State, to: State) -> Vec<usize> {
+    fn trace_back(&self, from: State, to: State) -> Vec<usize> {
         let mut path = Vec::new();
         let mut state = to;
         while state != from {

@@ -36,7 +36,7 @@ pub(super) struct Walk {
 pub(super) type State = u32;
 
 impl Walk {
-    /// The state after an edge; nothing if the path must not use it.
+    /// The state after an edge; `None` if the path must not use it.
     pub(super) fn follow(self, state: State, edge: &Edge) -> Option<State> {
         let is_miss = self.is_alternating && edge.kind == Kind::Miss;
         let is_allowed = self.kinds & edge.kind as u8 != 0 && !(is_miss && state % 2 == 1);
@@ -49,7 +49,7 @@ impl Walk {
 pub(super) struct Span {
     pub(super) process: u32,
     pub(super) invoked: u64,
-    /// Nothing if it is indeterminate.
+    /// `None` if it is indeterminate.
     pub(super) completed: Option<u64>,
     /// False if it had no effect.
     pub(super) is_committed: bool,
@@ -74,9 +74,9 @@ impl Edges {
                 Cause::RealTime => Kind::RealTime,
             };
             self.edges.push(Edge {
-                from: small(from),
-                to: small(to),
-                cause: small(self.causes.len()),
+                from: to_u32(from),
+                to: to_u32(to),
+                cause: to_u32(self.causes.len()),
                 kind,
             });
             self.causes.push(cause);
@@ -91,6 +91,7 @@ impl Edges {
         if order == Order::Data {
             return;
         }
+
         let mut by_invocation: Vec<usize> = (0..spans.len())
             .filter(|number| spans[*number].is_committed)
             .collect();
@@ -101,12 +102,11 @@ impl Edges {
                 self.add(from, to, Cause::Session);
             }
             // Nothing has to come after an indeterminate transaction.
-            last = if spans[to].completed.is_some() {
-                Some(to)
-            } else {
-                last
-            };
+            if spans[to].completed.is_some() {
+                last = Some(to);
+            }
         }
+
         if order == Order::RealTime {
             by_invocation.sort_by_key(|number| spans[*number].invoked);
             for (from, span) in spans
@@ -131,8 +131,10 @@ impl Edges {
         for number in 0..count {
             starts[number + 1] += starts[number];
         }
+
         // A counting sort by source, which keeps the edges of each source in their order.
-        let (mut edges, mut next) = (self.edges.clone(), starts.clone());
+        let mut edges = self.edges.clone();
+        let mut next = starts.clone();
         for edge in self.edges {
             let at = &mut next[edge.from as usize];
             edges[*at] = edge;
@@ -165,7 +167,7 @@ pub(super) fn direct_followers<'a>(
 }
 
 /// Converts an index to the size that the graph stores.
-fn small(number: usize) -> u32 {
+fn to_u32(number: usize) -> u32 {
     u32::try_from(number).expect("a history has fewer than 2^31 transactions and 2^32 dependencies")
 }
 
@@ -208,11 +210,16 @@ impl Graph {
     pub(super) fn components(&self, walk: Walk) -> Vec<u32> {
         const OPEN: u32 = u32::MAX;
         let count = 2 * self.count();
-        let (mut components, mut lowest) = (vec![OPEN; count], vec![0_u32; count]);
-        let (mut visited, mut found) = (0, 0);
-        // The states on the path, each with its next edge; and the states without a component yet.
-        let (mut path, mut waiting): (Vec<(State, usize)>, Vec<State>) = (Vec::new(), Vec::new());
-        for root in (0..small(count)).step_by(if walk.is_alternating { 1 } else { 2 }) {
+        let mut components = vec![OPEN; count];
+        let mut lowest = vec![0_u32; count];
+        let mut visited = 0;
+        let mut found = 0;
+        // The states on the path, each with its next edge.
+        let mut path: Vec<(State, usize)> = Vec::new();
+        // The visited states without a component yet.
+        let mut waiting: Vec<State> = Vec::new();
+
+        for root in (0..to_u32(count)).step_by(if walk.is_alternating { 1 } else { 2 }) {
             if lowest[root as usize] == 0 {
                 path.push((root, self.starts[root as usize / 2]));
             }
@@ -225,6 +232,7 @@ impl Graph {
                     // The number of the visit replaces the component until that is known.
                     components[at] = OPEN - visited;
                 }
+
                 if next < self.starts[at / 2 + 1] {
                     path.push((state, next + 1));
                     let Some(to) = walk.follow(state, &self.edges[next]) else {
@@ -237,6 +245,8 @@ impl Graph {
                     }
                     continue;
                 }
+
+                // All edges are followed. If the state is the root of a component, assign its members.
                 if lowest[at] == OPEN - components[at] {
                     while let Some(member) = waiting.pop() {
                         components[member as usize] = found;

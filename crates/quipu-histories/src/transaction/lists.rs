@@ -6,7 +6,7 @@ use super::anomaly::{Cause, Finding};
 use super::writes::Writes;
 use super::{Action, Evidence, Transaction};
 
-/// The number of unseen elements of a key that are linked with its last known version. Others have no known place.
+/// The number of unseen elements of a key that are linked with its last known version. Others have no known position.
 const UNSEEN_MAX: usize = 64;
 
 /// The known versions of one list.
@@ -23,7 +23,7 @@ struct List<'a> {
     final_readers: Vec<usize>,
 }
 
-/// All reads of successful transactions.
+/// All reads of successful transactions: the transaction, the index in it, the key and the elements.
 fn reads(history: &[Transaction<Vec<i64>>]) -> impl Iterator<Item = (usize, usize, u64, &[i64])> {
     let successful = history
         .iter()
@@ -43,6 +43,7 @@ fn reads(history: &[Transaction<Vec<i64>>]) -> impl Iterator<Item = (usize, usiz
     })
 }
 
+/// Infers the order of each list from its longest read, and from that the dependencies and anomalies.
 pub(super) fn infer(history: &[Transaction<Vec<i64>>], index: &mut Writes) -> Evidence {
     let mut lists: BTreeMap<u64, List<'_>> = BTreeMap::new();
     for (reader, _, key, order) in reads(history) {
@@ -61,13 +62,18 @@ pub(super) fn infer(history: &[Transaction<Vec<i64>>], index: &mut Writes) -> Ev
             );
         }
     }
+
     for (key, list) in &lists {
-        list.order.iter().for_each(|value| index.see(*key, *value));
+        for value in list.order {
+            index.see(*key, *value);
+        }
     }
+
     let mut evidence = Evidence::default();
     for (key, list) in &mut lists {
         list.infer_order(*key, index, &mut evidence);
     }
+
     for (transaction, number, key, elements) in reads(history) {
         let read = Read {
             transaction,
@@ -80,6 +86,7 @@ pub(super) fn infer(history: &[Transaction<Vec<i64>>], index: &mut Writes) -> Ev
             read.infer(list, index, &mut evidence);
         }
     }
+
     link_unseen(&mut lists, index, &mut evidence);
     evidence
 }
@@ -98,6 +105,7 @@ impl List<'_> {
             };
             evidence.findings.push(finding);
         }
+
         let mut next = None;
         self.next_writer = vec![None; self.order.len() + 1];
         for (position, value) in self.order.iter().enumerate().rev() {
@@ -108,7 +116,9 @@ impl List<'_> {
                     value: *value,
                 }),
                 Some(write) if index.is_committed[write.transaction] => {
-                    if let (Some((later, at)), true) = (next, self.is_distinct) {
+                    if self.is_distinct
+                        && let Some((later, at)) = next
+                    {
                         let cause = Cause::Overwrite {
                             key,
                             before: *value,
@@ -147,6 +157,7 @@ struct Read<'a> {
 }
 
 impl Read<'_> {
+    /// Checks the read against the list's order, and adds its wr and rw dependencies.
     fn infer(&self, list: &mut List<'_>, index: &Writes, evidence: &mut Evidence) {
         let Self {
             transaction,
@@ -162,6 +173,7 @@ impl Read<'_> {
             });
             return;
         }
+
         if !self.agrees_with_earlier() {
             evidence.findings.push(Finding::Internal {
                 transaction,
@@ -169,6 +181,7 @@ impl Read<'_> {
                 key,
             });
         }
+
         let known = &list.order[..elements.len()];
         if known != elements {
             let differing = known
@@ -183,12 +196,14 @@ impl Read<'_> {
             });
             return;
         }
+
         if !list.is_distinct {
             return;
         }
         if elements.len() == list.order.len() {
             list.final_readers.push(transaction);
         }
+
         let writer = |value: &&i64| index.get(key, **value).map(|write| write.transaction);
         let foreign = elements
             .iter()
@@ -210,6 +225,7 @@ impl Read<'_> {
                 .add(writer, transaction, Cause::Read { key, value: *value });
             Some(writer)
         });
+
         // After an intermediate read, the next writer is the last one again.
         if let Some((next, at)) =
             list.next_writer[elements.len()].filter(|(next, _)| Some(*next) != last_writer)
@@ -223,6 +239,7 @@ impl Read<'_> {
                 },
             );
         }
+
         if self.is_update() {
             evidence
                 .updates
@@ -268,7 +285,8 @@ impl Read<'_> {
 /// Links committed elements that no read shows with the last known version: they come after it.
 fn link_unseen(lists: &mut BTreeMap<u64, List<'_>>, index: &Writes, evidence: &mut Evidence) {
     // The writes come in the order of their keys, so one count at a time is enough.
-    let (mut counted, mut count) = (None, 0);
+    let mut counted = None;
+    let mut count = 0;
     for ((key, value), write) in &index.by_value {
         let Some(list) = lists.get(key).filter(|list| list.is_distinct) else {
             continue;
@@ -276,6 +294,7 @@ fn link_unseen(lists: &mut BTreeMap<u64, List<'_>>, index: &Writes, evidence: &m
         if write.is_seen || !index.is_committed[write.transaction] {
             continue;
         }
+
         count = if counted.replace(*key) == Some(*key) {
             count + 1
         } else {
@@ -284,7 +303,9 @@ fn link_unseen(lists: &mut BTreeMap<u64, List<'_>>, index: &Writes, evidence: &m
         if count > UNSEEN_MAX {
             continue;
         }
-        let (transaction, value) = (write.transaction, *value);
+
+        let transaction = write.transaction;
+        let value = *value;
         let newest = list
             .order
             .iter()

@@ -68,7 +68,7 @@ use crate::Operation;
 use graph::{Edges, Span};
 use writes::Writes;
 
-/// A transaction on registers (`R` is `Option<i64>`, nothing if the register was absent) or on lists (`R` is
+/// A transaction on registers (`R` is `Option<i64>`, `None` if the register was absent) or on lists (`R` is
 /// `Vec<i64>`).
 pub type Transaction<R> = Operation<Vec<Action<R>>>;
 
@@ -116,7 +116,7 @@ pub struct Report {
 /// The number of findings of one kind in a report.
 pub const FINDINGS_MAX: usize = 16;
 
-/// The same value written twice to one key. Such a history cannot be judged.
+/// The same value written twice to one key. Such a history cannot be checked.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct RepeatedWrite {
     /// The key.
@@ -134,7 +134,7 @@ pub fn check_lists(
 ) -> Result<Report, RepeatedWrite> {
     let mut writes = Writes::new(history)?;
     let evidence = lists::infer(history, &mut writes);
-    Ok(judge(evidence, &spans(history, &writes), model))
+    Ok(check_evidence(evidence, &spans(history, &writes), model))
 }
 
 /// Checks transactions over registers (Maelstrom's `txn-rw-register`).
@@ -146,7 +146,7 @@ pub fn check_registers(
     registers::see(history, &mut writes);
     let spans = spans(history, &writes);
     let evidence = registers::infer(history, &writes, &spans, model.order());
-    Ok(judge(evidence, &spans, model))
+    Ok(check_evidence(evidence, &spans, model))
 }
 
 /// Finds write cycles (G0) among transactions over registers that [`check_registers`], like Elle, cannot see.
@@ -176,6 +176,7 @@ pub fn find_write_cycles(
     if overwritten.is_empty() {
         return Ok(Vec::new());
     }
+
     let spans = spans(history, &writes);
     let mut edges = registers::infer(history, &writes, &spans, Order::Data).edges;
     for (earlier, later, cause) in overwritten {
@@ -185,7 +186,7 @@ pub fn find_write_cycles(
         edges,
         ..Evidence::default()
     };
-    Ok(judge(evidence, &spans, &ConsistencyModel::READ_UNCOMMITTED).findings)
+    Ok(check_evidence(evidence, &spans, &ConsistencyModel::READ_UNCOMMITTED).findings)
 }
 
 /// The result of an inference from reads and writes.
@@ -207,7 +208,8 @@ fn spans<R>(history: &[Transaction<R>], writes: &Writes) -> Vec<Span> {
     history.iter().zip(&writes.is_committed).map(span).collect()
 }
 
-fn judge(evidence: Evidence, spans: &[Span], model: &ConsistencyModel) -> Report {
+/// Adds lost updates and cycles to the findings, and reports those that the model forbids.
+fn check_evidence(evidence: Evidence, spans: &[Span], model: &ConsistencyModel) -> Report {
     let Evidence {
         mut edges,
         mut findings,
@@ -215,15 +217,20 @@ fn judge(evidence: Evidence, spans: &[Span], model: &ConsistencyModel) -> Report
     } = evidence;
     findings.extend(lost_updates(updates));
     findings.retain(|finding| model.forbids(finding.anomaly()));
+
     edges.add_order(spans, model.order());
     let graph = edges.into_graph(spans.len());
     let (cycles, is_complete) = cycles::find(&graph, model);
+
+    // A lost update is also a cycle, which would only repeat it.
     let is_explained = |cycle: &Finding| {
         let transactions = cycle.transactions();
         findings.iter().any(|finding| match finding {
             Finding::LostUpdate {
                 transactions: lost, ..
-            } => transactions.iter().all(|one| lost.contains(one)),
+            } => transactions
+                .iter()
+                .all(|transaction| lost.contains(transaction)),
             _ => false,
         })
     };
@@ -231,6 +238,7 @@ fn judge(evidence: Evidence, spans: &[Span], model: &ConsistencyModel) -> Report
         .into_iter()
         .filter(|cycle| !is_explained(cycle))
         .collect();
+
     let mut report = Report {
         dependencies: graph.size(),
         is_complete,

@@ -10,7 +10,7 @@ use super::{Action, Evidence, Transaction};
 /// The number of writers that a version is linked with. More than one replace it only if updates were lost.
 const FOLLOWERS_MAX: usize = 64;
 
-/// The versions of one register. A version is a value, or nothing for the absent register.
+/// The versions of one register. A version is a value, or `None` for the absent register.
 #[derive(Default)]
 struct Register {
     versions: BTreeMap<Option<i64>, Uses>,
@@ -46,6 +46,7 @@ pub(super) fn see(history: &[Transaction<Option<i64>>], index: &mut Writes) {
     }
 }
 
+/// Infers the dependencies and anomalies of all committed transactions.
 pub(super) fn infer(
     history: &[Transaction<Option<i64>>],
     index: &Writes,
@@ -59,6 +60,7 @@ pub(super) fn infer(
             infer_one(transaction, operation, index, &mut registers, &mut evidence);
         }
     }
+
     for (key, mut register) in registers {
         register
             .writers
@@ -83,7 +85,9 @@ pub(super) fn overwritten(
         let mut own = BTreeMap::new();
         for action in &operation.action {
             match (action, own.get(&action.key()).copied()) {
-                (&Action::Write { key, value }, _) => drop(own.insert(key, value)),
+                (&Action::Write { key, value }, _) => {
+                    own.insert(key, value);
+                }
                 (Action::Read { .. }, None) => {}
                 (Action::Read { result: None, .. }, Some(_)) => return Vec::new(),
                 (
@@ -96,12 +100,12 @@ pub(super) fn overwritten(
                     let is_last = index
                         .get(key, before)
                         .is_some_and(|write| !write.is_replaced);
-                    let other = index
-                        .committed(key, after)
-                        .filter(|other| is_last && *other != transaction);
-                    found.extend(other.map(|other| {
-                        (transaction, other, Cause::Overwrite { key, before, after })
-                    }));
+                    if is_last
+                        && let Some(other) = index.committed(key, after)
+                        && other != transaction
+                    {
+                        found.push((transaction, other, Cause::Overwrite { key, before, after }));
+                    }
                 }
             }
         }
@@ -124,7 +128,7 @@ fn infer_one(
         let before = known
             .iter()
             .position(|(other, ..)| *other == key)
-            .map(|place| known.swap_remove(place));
+            .map(|at| known.swap_remove(at));
         match *action {
             Action::Read { .. } if !operation.is_ok() => known.extend(before),
             Action::Read { result, .. } => {
@@ -135,6 +139,7 @@ fn infer_one(
                         key,
                     });
                 }
+
                 let is_later = operation.action[number..]
                     .iter()
                     .any(|later| is_write(later, key, result));
@@ -164,6 +169,7 @@ fn infer_one(
                     }
                     None => register.first.push((transaction, value)),
                 }
+
                 if register
                     .values
                     .pop_if(|(writer, _)| *writer == transaction)
@@ -191,7 +197,7 @@ fn see_one(
     registers: &mut BTreeMap<u64, Register>,
     evidence: &mut Evidence,
 ) {
-    let mut is_read = || {
+    let mut add_reader = || {
         registers
             .entry(key)
             .or_default()
@@ -199,10 +205,11 @@ fn see_one(
             .entry(version)
             .or_default()
             .readers
-            .push(transaction)
+            .push(transaction);
     };
+
     let Some(value) = version else {
-        return is_read();
+        return add_reader();
     };
     let Some(write) = index.get(key, value) else {
         evidence.findings.push(Finding::UnwrittenRead {
@@ -212,6 +219,7 @@ fn see_one(
         });
         return;
     };
+
     let transactions = [transaction, write.transaction];
     if index.is_committed[write.transaction] {
         // Within one transaction, this is an internal anomaly.
@@ -225,7 +233,7 @@ fn see_one(
         evidence
             .edges
             .add(write.transaction, transaction, Cause::Read { key, value });
-        is_read();
+        add_reader();
     } else {
         evidence.findings.push(Finding::AbortedRead {
             transactions,
@@ -266,10 +274,12 @@ impl Register {
                 );
             }
         }
+
         for (version, Uses { readers, updates }) in &self.versions {
             if readers.is_empty() {
                 continue;
             }
+
             let writer = version.and_then(|value| index.committed(key, value));
             let first = if version.is_none() {
                 self.first.as_slice()
@@ -291,6 +301,7 @@ impl Register {
                     followers.extend(later.map(|writer| self.values[index(writer)]));
                 }
             }
+
             for (follower, value) in followers
                 .into_iter()
                 .filter(|(follower, _)| Some(*follower) != writer)

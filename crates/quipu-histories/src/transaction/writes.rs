@@ -50,6 +50,7 @@ impl Writes {
                 }
             }
         }
+
         Ok(Self {
             by_value,
             is_committed: history.iter().map(Transaction::is_ok).collect(),
