@@ -41,8 +41,8 @@
 //!
 //! | layer | content |
 //! |---|---|
-//! | `settings.rs`, `protocol/`, `wal.rs` | what a world gives and gets: inputs, effects, messages, the WAL |
-//! | `founding/` | the agreement of new sites on the one that founds their cluster |
+//! | `settings.rs`, `protocol/`, `wal.rs` | the interface to the runtime: inputs, effects, messages, the WAL |
+//! | `bootstrap/` | the agreement of new sites on the one that creates their cluster |
 //! | `consensus/` | Raft for an elected home: elections, commits, changes of voters |
 //! | `clock/` | the site's time, also if a host's clock is wrong |
 //! | `replica/` | commits, causal delivery, the list of members, and the context `Cx` of a step |
@@ -50,16 +50,16 @@
 //! | `snapshot/` | saved, received and merged snapshots |
 //! | `shared_log/` | replication through a log that all sites share |
 //! | `home/` | commands that need a single decision: requests, blocked clients, escrow |
-//! | `election/` | the elected home: its leader, and the way of requests to it |
+//! | `election/` | the elected home: its leader, and the routing of requests to it |
 //! | `maintenance/` | expiry, garbage collection, dialling, missing values |
 //! | `site/` | [`Site`], which owns these parts and orders their work |
 //! | [`data_dir`] | reading, writing and repairing the data directory |
 
+mod bootstrap;
 mod clock;
 mod consensus;
 pub mod data_dir;
 mod election;
-mod founding;
 mod home;
 mod maintenance;
 mod protocol;

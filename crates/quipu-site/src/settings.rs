@@ -8,7 +8,7 @@ use quipu_store::{FORMAT, Mode};
 
 use crate::protocol::Role;
 
-/// The beginning of the address of a site that uses a shared log. The world decides about the rest.
+/// The beginning of the address of a site that uses a shared log. The runtime defines the rest.
 pub const ON_SHARED_LOG: &str = "log:";
 
 /// The settings of a site.
@@ -19,17 +19,17 @@ pub struct Settings {
     pub address: String,
     /// The addresses of further sites to link to.
     pub peers: Vec<String>,
-    /// The cluster that the site founds if its directory is empty. Otherwise it joins that of `peers`.
+    /// The cluster that the site creates if its directory is empty. Otherwise it joins that of `peers`.
     pub cluster: Option<NonZeroU64>,
-    /// The modes of prefixes in a cluster that the site founds.
+    /// The modes of prefixes in a cluster that the site creates.
     pub initial_modes: Vec<(Vec<u8>, Mode)>,
     /// The modes of prefixes that the site sets once after its start, as soon as its cluster can store them.
     pub modes: Vec<(Vec<u8>, Mode)>,
-    /// True if a cluster that the site founds elects its home, as soon as it has enough voters.
+    /// True if a cluster that the site creates elects its home, as soon as it has enough voters.
     pub elects: bool,
     /// The site's part in elections.
     pub role: Role,
-    /// The silence of the leader after which voters elect another one, in milliseconds.
+    /// The time without a message from the leader after which voters elect another one, in milliseconds.
     pub failover_after: u64,
     /// Minimum growth of the WAL after which a snapshot is saved.
     pub snapshot_after: u64,
@@ -42,7 +42,7 @@ pub struct Settings {
 }
 
 impl Settings {
-    /// Returns the settings of a site that founds cluster 1, and never saves a snapshot for a long WAL.
+    /// Returns the settings of a site that creates cluster 1, and never saves a snapshot for a long WAL.
     pub fn new(address: impl Into<String>) -> Self {
         Self {
             address: address.into(),

@@ -76,7 +76,7 @@ impl Host {
                 &mut store,
                 Database::STORED,
                 &format!("SET {name}{key} value"),
-            )
+            );
         });
         Self::open(store, Settings::new(name), 7)
     }

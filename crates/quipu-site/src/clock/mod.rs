@@ -3,7 +3,7 @@
 //! - **Sites compare their clocks by round trips.** A reading has a lower bound of the receiver's steady
 //!   clock. Delay thus only widens the bounds, and is not a wrong clock.
 //! - **After a start or a long pause, the time is unverified** and stands still until a linked site has sent
-//!   its own. The steady clock says nothing about a start, and can jump together with the wall clock.
+//!   its own. The monotonic clock says nothing about a start, and can jump together with the wall clock.
 //!
 //! Imports: `protocol`.
 
@@ -24,10 +24,13 @@ pub(crate) const READINGS: u8 = 6;
 /// Longest time between two readings for a linked site, in milliseconds.
 const INTERVAL: u64 = 500;
 
-/// Longest time for which a site waits for another one's clock, in milliseconds: without a connection, with
-/// one, and after a reading that is either very late or from a clock that is far behind.
+/// Longest wait for another site's clock without a connection, in milliseconds.
 const LINK_TIMEOUT: u64 = 2000;
+
+/// The same with a connection.
 const READING_TIMEOUT: u64 = 15_000;
+
+/// The same after a reading that is either very late or from a clock that is far behind.
 const ROUND_TRIP_TIMEOUT: u64 = 30_000;
 
 /// Maximum number of changes of the clock's state that wait to be logged.
@@ -47,7 +50,7 @@ pub struct ClockState {
 pub(crate) struct Clock {
     /// `None` until [`Clock::start`].
     rule: Option<Vote>,
-    /// The value at which the site's time stands, and the steady time since which it waits for a reading.
+    /// The value at which the site's time stands, and the monotonic time since which it waits for a reading.
     unverified: Option<Now>,
     exchanges: BTreeMap<NodeName, Exchange>,
     /// True while a handshake with another site may be running.
@@ -59,9 +62,9 @@ pub(crate) struct Clock {
 /// The exchange of readings with a linked site.
 #[derive(Debug, Default)]
 struct Exchange {
-    /// The steady clocks of the other site and of this one at the latest reading that has arrived.
-    heard: Option<(SteadyTime, SteadyTime)>,
-    /// The steady clock at which the next reading is sent.
+    /// The monotonic clocks of the other site and of this one at the latest reading that has arrived.
+    received: Option<(SteadyTime, SteadyTime)>,
+    /// The monotonic clock at which the next reading is sent.
     due: SteadyTime,
 }
 
@@ -77,19 +80,23 @@ impl Clock {
             _ if is_new || written > now.wall + MAX_CLOCK_SKEW => Trust::Doubtful,
             _ => Trust::Unconfirmed,
         };
+
         // After a quick restart, the WAL shows that the clock has not jumped.
         let is_verified = trust == Trust::Confirmed
             || !is_new && written.0.abs_diff(now.wall.0) <= MAX_CLOCK_SKEW;
-        self.unverified = Some(now).filter(|_| !is_verified);
+        self.unverified = if is_verified { None } else { Some(now) };
         self.rule = Some(Vote::new(now, trust, members));
     }
 
+    /// Takes a reading of the host's clocks.
     #[inline]
     pub(crate) fn read(&mut self, now: Now) -> Option<Due> {
         let rule = self.rule.as_mut()?;
         let steady = rule.steady;
         let before = rule.offset();
         let has_moved = rule.read(now);
+
+        // After a long pause, the earlier comparisons say nothing about the clocks.
         if now.steady.since(steady) > MAX_CLOCK_SKEW && rule.members > 0 {
             rule.peers.clear();
             self.exchanges.clear();
@@ -130,18 +137,21 @@ impl Clock {
     pub(crate) fn next_reading(&mut self, name: NodeName) -> Option<Reading> {
         let rule = self.rule.as_ref()?;
         let sent = rule.steady;
-        let exchange = Some(self.exchanges.entry(name).or_default())
-            .filter(|exchange| sent >= exchange.due)?;
-        exchange.due = sent
-            + if self.unverified.is_some() {
-                INTERVAL / 10
-            } else {
-                INTERVAL
-            };
+        let exchange = self.exchanges.entry(name).or_default();
+        if sent < exchange.due {
+            return None;
+        }
+
+        let interval = if self.unverified.is_some() {
+            INTERVAL / 10
+        } else {
+            INTERVAL
+        };
+        exchange.due = sent + interval;
         Some(Reading {
             sent,
             echo: exchange
-                .heard
+                .received
                 .map_or(SteadyTime::ZERO, |(theirs, ours)| theirs + sent.since(ours)),
             time: time(rule.offset(), sent),
             host: time(rule.host, sent),
@@ -161,14 +171,16 @@ impl Clock {
             has_jumped,
             trust,
         } = reading;
+
         let exchange = self.exchanges.entry(name).or_default();
-        if exchange.heard.is_some_and(|(latest, _)| sent < latest) {
+        if exchange.received.is_some_and(|(latest, _)| sent < latest) {
             return None;
         }
-        if exchange.heard.replace((sent, rule.steady)).is_none() || echo == SteadyTime::ZERO {
+        if exchange.received.replace((sent, rule.steady)).is_none() || echo == SteadyTime::ZERO {
             exchange.due = SteadyTime::ZERO;
         }
-        // An echo can be too late, because steady clocks run at slightly different rates.
+
+        // An echo can be too late, because monotonic clocks run at slightly different rates.
         let echo = Some(echo.min(rule.steady)).filter(|echo| *echo > SteadyTime::ZERO);
         let is_fresh =
             echo.is_some_and(|echo| self.unverified.is_none_or(|since| echo >= since.steady));
@@ -176,6 +188,7 @@ impl Clock {
         if !is_fresh && offset(time, rule.steady) < rule.offset() - MAX_SKEW {
             return None;
         }
+
         let span = |time| {
             let min = offset(time, rule.steady);
             Span {
@@ -194,6 +207,7 @@ impl Clock {
             voter.time = voter.time.within(earlier.time);
             voter.host = voter.host.within(earlier.host);
         }
+
         rule.peers.insert(name, voter);
         Some(Due(rule.offset()))
     }
@@ -211,17 +225,19 @@ impl Clock {
         let (Some(rule), Some(since)) = (&mut self.rule, &mut self.unverified) else {
             return;
         };
-        let timeout = match has_links || self.expects_link {
-            true if self
-                .exchanges
-                .values()
-                .any(|exchange| exchange.heard.is_some()) =>
-            {
-                ROUND_TRIP_TIMEOUT
-            }
-            true => READING_TIMEOUT,
-            false => LINK_TIMEOUT,
+
+        let timeout = if !has_links && !self.expects_link {
+            LINK_TIMEOUT
+        } else if self
+            .exchanges
+            .values()
+            .any(|exchange| exchange.received.is_some())
+        {
+            ROUND_TRIP_TIMEOUT
+        } else {
+            READING_TIMEOUT
         };
+
         if !rule.peers.is_empty() {
             self.unverified = None;
         } else if is_loading {
@@ -238,15 +254,19 @@ impl Clock {
     pub(crate) fn decide(&mut self, Due(before): Due) -> Option<(WallTime, bool)> {
         let rule = self.rule.as_mut()?;
         rule.decide();
-        let decision = (
-            time(rule.offset(), rule.steady),
-            (rule.offset() - before).abs() > MAX_SKEW,
-        );
+        let wall = time(rule.offset(), rule.steady);
+        let has_jumped = (rule.offset() - before).abs() > MAX_SKEW;
+
         let error = rule.kept.map(|kept| rule.host - kept);
         let error = error
             .map(|lead| i64::try_from(lead).unwrap_or(if lead < 0 { i64::MIN } else { i64::MAX }));
-        self.note_error(error);
-        Some(decision).filter(|_| !self.is_unverified())
+        self.set_error(error);
+
+        if self.is_unverified() {
+            None
+        } else {
+            Some((wall, has_jumped))
+        }
     }
 
     pub(crate) const fn expect_link(&mut self, is_connected: bool) {
@@ -284,6 +304,7 @@ impl Clock {
         self.state
     }
 
+    /// Returns true if the host clock of a linked site is known to be wrong.
     pub(crate) fn is_wrong(&self, name: NodeName) -> bool {
         let Some(rule) = &self.rule else { return false };
         rule.peers
@@ -299,15 +320,16 @@ impl Clock {
             && !self.is_wrong(name)
     }
 
-    /// Notes the host clock's error. Peers and the operator learn at once if it is ignored or used again.
-    fn note_error(&mut self, error: Option<i64>) {
+    /// Records the host clock's error. Peers and the operator learn at once if it is ignored or used again.
+    fn set_error(&mut self, error: Option<i64>) {
         if std::mem::replace(&mut self.state.error, error).is_some() == error.is_some() {
             return;
         }
+
         self.state.faults += u64::from(error.is_some());
-        self.exchanges
-            .values_mut()
-            .for_each(|exchange| exchange.due = SteadyTime::ZERO);
+        for exchange in self.exchanges.values_mut() {
+            exchange.due = SteadyTime::ZERO;
+        }
         if self.events.len() == MAX_EVENTS {
             self.events.remove(0);
         }

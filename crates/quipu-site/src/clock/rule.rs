@@ -1,8 +1,8 @@
 //! The rule that chooses a site's time.
 //!
-//! A clock is described by its offset from this site's steady clock. A correct clock's offset is constant.
+//! A clock is described by its offset from this site's monotonic clock. A correct clock's offset is constant.
 //!
-//! - **A host clock that jumps is ignored at once.** The site's time goes on by the steady clock.
+//! - **A host clock that jumps is ignored at once.** The site's time goes on by the monotonic clock.
 //! - **A jump is a correction if the hosts of all linked sites agree with it**, and these are most of the
 //!   members. If all of them have jumped, the new time must also last for [`JUMP_TIMEOUT`].
 //! - **A time that most members have wins.** Each votes with its host clock, or its own time after a jump.
@@ -49,14 +49,14 @@ pub(super) struct Voter {
 /// The clocks of this site and of the linked ones.
 #[derive(Debug, Default)]
 pub(super) struct Vote {
-    /// The steady clock at the latest reading.
+    /// The monotonic clock at the latest reading.
     pub(super) steady: SteadyTime,
     /// The offset of the host clock, and the same without its recent small jumps.
     pub(super) host: i128,
     anchor: i128,
     /// The offset of the site's time, while the host clock is ignored.
     pub(super) kept: Option<i128>,
-    /// The steady clock at the host clock's latest jump, unless that was undone or accepted.
+    /// The monotonic clock at the host clock's latest jump, unless that was undone or accepted.
     pub(super) jumped: Option<SteadyTime>,
     pub(super) trust: Trust,
     /// The number of other members.
@@ -72,6 +72,7 @@ impl Span {
         }
     }
 
+    /// Returns the least possible difference between two offsets.
     pub(super) fn distance(self, other: Self) -> i128 {
         (self.min - other.max).max(other.min - self.max).max(0)
     }
@@ -87,6 +88,7 @@ impl Span {
 }
 
 impl Voter {
+    /// Returns the clock that the site votes for: its host's, unless that has jumped.
     const fn vote(&self) -> Span {
         if self.has_jumped {
             self.time
@@ -116,6 +118,7 @@ impl Vote {
         self.anchor += (self.host - self.anchor).clamp(-slew, slew);
         let before = std::mem::replace(&mut self.host, offset(now.wall, now.steady));
         self.steady = now.steady;
+
         let step = (self.host - before).abs();
         let sum = (self.host - self.anchor).abs();
         if step.max(sum) > MAX_SKEW {
@@ -128,6 +131,7 @@ impl Vote {
         step > MAX_DRIFT
     }
 
+    /// Decides whether to use the host clock, and which time to keep otherwise.
     pub(super) fn decide(&mut self) {
         // A clock near the limit would otherwise be used and ignored in turn.
         let limit = if self.kept.is_some() {
@@ -135,11 +139,13 @@ impl Vote {
         } else {
             MAX_SKEW
         };
+
         let is_undone = self.jumped.is_some() && (self.host - self.offset()).abs() <= limit;
         if is_undone || self.is_corrected(limit) {
             self.jumped = None;
             self.kept = None;
         }
+
         let winner = self.winner(limit);
         if self.jumped.is_none() && winner.distance(Span::exact(self.host)) <= limit {
             self.kept = None;
@@ -149,11 +155,13 @@ impl Vote {
         {
             self.kept = Some(winner.min);
         }
+
         if self.peers.values().any(|peer| !self.differs(peer.time)) {
             self.trust = Trust::Confirmed;
         }
     }
 
+    /// Returns the offset of the site's time.
     #[inline]
     pub(super) fn offset(&self) -> i128 {
         self.kept.unwrap_or(self.host)
@@ -177,6 +185,7 @@ impl Vote {
             && (has_lasted || self.peers.values().any(|peer| !peer.has_jumped))
     }
 
+    /// Returns the time of the cluster: that of a majority, or else the most trusted one.
     fn winner(&self, limit: i128) -> Span {
         let me = Voter {
             time: Span::exact(self.offset()),
@@ -191,18 +200,19 @@ impl Vote {
                 .filter(|voter| voter.vote().distance(vote) <= limit)
                 .count()
         };
-        voters()
+
+        let elected = voters()
             .map(Voter::vote)
-            .find(|vote| support(*vote) >= self.majority())
-            .unwrap_or_else(|| {
-                voters()
-                    .min_by_key(|voter| (Reverse(voter.trust), voter.time.max))
-                    .unwrap_or(&me)
-                    .time
-            })
+            .find(|vote| support(*vote) >= self.majority());
+        if let Some(vote) = elected {
+            return vote;
+        }
+
+        let most_trusted = voters().min_by_key(|voter| (Reverse(voter.trust), voter.time.max));
+        most_trusted.unwrap_or(&me).time
     }
 
-    /// Returns the number of votes that are a majority. A site that is joining is linked, but no member yet.
+    /// Returns the number of votes that are a majority. A site that is joining is linked, but not a member yet.
     fn majority(&self) -> usize {
         self.members.max(self.peers.len()).div_ceil(2) + 1
     }

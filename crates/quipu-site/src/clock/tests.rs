@@ -140,9 +140,9 @@ impl Cluster {
         let now = self.clocks(at);
         let host = &mut self.hosts[at];
         if host.format == FORMAT {
-            host.site.set_time(now)
+            host.site.set_time(now);
         } else {
-            host.site.store.set_time(now.wall.0)
+            host.site.store.set_time(now.wall.0);
         }
     }
 

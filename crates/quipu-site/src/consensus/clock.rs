@@ -1,4 +1,4 @@
-//! Two clocks: that of the chain, on which locks expire, and that of timeouts.
+//! Two clocks: the Raft group's, on which locks expire, and the uptime, on which timeouts run.
 
 use std::collections::BTreeMap;
 
@@ -21,7 +21,7 @@ const MAX_TICK: u64 = 150;
 /// message is a lower bound of the sender's clock, so each one gives an upper bound of the *lag*, by which that
 /// clock is behind this site's. The smallest bound is too large by only one message delay.
 #[derive(Debug, Default)]
-pub(super) struct ChainClock {
+pub(super) struct GroupClock {
     terms: BTreeMap<Term, LagSamples>,
 }
 
@@ -33,8 +33,8 @@ struct LagSamples {
     heartbeats: u32,
 }
 
-impl ChainClock {
-    /// Notes that the clock of a term's leader has reached `time`.
+impl GroupClock {
+    /// Records that the clock of a term's leader has reached `time`.
     pub(super) fn observe(&mut self, term: Term, time: WallTime, now: Now) {
         let lag = difference(now.wall, time);
         match self.terms.get_mut(&term) {
@@ -43,7 +43,7 @@ impl ChainClock {
         }
     }
 
-    /// Notes the time in a heartbeat. Other times can be old, so only heartbeats replace earlier samples.
+    /// Records the time in a heartbeat. Other times can be old, so only heartbeats replace earlier samples.
     pub(super) fn observe_heartbeat(&mut self, term: Term, time: WallTime, now: Now) {
         if let Some(samples) = self.terms.get_mut(&term) {
             samples.heartbeats += 1;
@@ -55,9 +55,11 @@ impl ChainClock {
                 };
             }
         }
+
         self.observe(term, time, now);
     }
 
+    /// Replaces the samples of a term by one known lag.
     pub(super) fn set(&mut self, term: Term, lag: i64) {
         self.terms.insert(
             term,
@@ -72,6 +74,7 @@ impl ChainClock {
         }
     }
 
+    /// Returns the smallest recent bound of the lag of a term's leader, in milliseconds.
     pub(super) fn lag(&self, term: Term) -> Option<i64> {
         self.terms
             .get(&term)
@@ -88,12 +91,15 @@ impl ChainClock {
     pub(super) fn lag_after(&self, term: Term) -> u64 {
         match self.lag(term) {
             Some(lag) => u64::try_from(lag).unwrap_or(0).min(MAX_CLOCK_SKEW),
+            // The log is empty, so no lock can expire early.
             None if term == Term::default() => 0,
+            // Nothing is known about the previous leader's clock, so assume the worst.
             None => MAX_CLOCK_SKEW,
         }
     }
 }
 
+/// Returns `left - right` in milliseconds, saturating.
 fn difference(left: WallTime, right: WallTime) -> i64 {
     left.0
         .checked_signed_diff(right.0)
@@ -102,7 +108,7 @@ fn difference(left: WallTime, right: WallTime) -> i64 {
 
 /// The time for which this site has been running, in milliseconds.
 ///
-/// It leaves out most of a stall. Heartbeats wait unread during a stall, so that is no silence of the others.
+/// It leaves out most of a stall. Heartbeats wait unread during a stall, which must not make their senders time out.
 pub(super) struct Uptime {
     now: u64,
     steady: SteadyTime,

@@ -11,18 +11,20 @@ use super::log::RaftLog;
 use super::voters::is_majority;
 use crate::protocol::WalOffset;
 
-/// The number of syncs in progress that are told apart. Later entries wait for the last one.
+/// The number of pending syncs that are tracked separately. Later entries wait for the last one.
 const MAX_SYNCS: usize = 1024;
 
 /// This site's acknowledgements.
 #[derive(Default)]
 pub(super) struct Acknowledgements {
+    /// The latest acknowledgement whose entry is on disk.
     synced: Position,
-    /// Later ones, each with the position up to which the WAL must be synced first.
+    /// Later ones, each with the offset up to which the WAL must be synced first.
     unsynced: VecDeque<(Position, WalOffset)>,
 }
 
 impl Acknowledgements {
+    /// Queues an acknowledgement, which counts once the WAL is synced up to `wal_end`.
     pub(super) fn push(&mut self, position: Position, wal_end: WalOffset) {
         let latest = self
             .unsynced
@@ -32,12 +34,13 @@ impl Acknowledgements {
             position.term >= latest.term,
             "{position:?} is acknowledged after {latest:?}"
         );
+
         self.unsynced.truncate(MAX_SYNCS - 1);
         self.unsynced.push_back((position, wal_end));
     }
 
-    /// Notes the progress of the disk. Returns true if there is a new acknowledgement.
-    pub(super) fn note_synced(&mut self, wal_synced: WalOffset) -> bool {
+    /// Releases the acknowledgements that are on disk now. Returns true if there is a new one.
+    pub(super) fn on_synced(&mut self, wal_synced: WalOffset) -> bool {
         let before = self.synced;
         // An acknowledged entry must survive a power cut.
         while let Some((position, _)) = self.unsynced.pop_front_if(|(_, end)| *end <= wal_synced) {
@@ -56,7 +59,7 @@ impl Acknowledgements {
     }
 }
 
-/// Returns true if the open entry at `position` is committed, and with it all earlier ones.
+/// Returns true if the unapplied entry at `position` is committed, and with it all earlier ones.
 pub(super) fn is_committed(
     log: &RaftLog,
     position: Position,

@@ -17,10 +17,11 @@ pub(super) struct Contacts {
 struct Contact {
     is_linked: bool,
     /// True once a heartbeat has arrived on the current link.
-    is_greeted: bool,
+    has_heartbeat: bool,
     latest: Option<RaftHeartbeat>,
-    heard_at: Option<u64>,
-    /// The latest time at which the site was heard, and said that it hears this one.
+    /// The latest time at which a heartbeat or a keepalive arrived.
+    alive_at: Option<u64>,
+    /// The latest time at which the site reported that it receives this site's messages.
     connected_at: Option<u64>,
 }
 
@@ -34,34 +35,35 @@ impl Contacts {
 
     pub(super) fn set_linked(&mut self, name: NodeName, is_linked: bool) {
         let contact = self.sites.entry(name).or_default();
-        (contact.is_linked, contact.is_greeted) = (is_linked, false);
+        contact.is_linked = is_linked;
+        contact.has_heartbeat = false;
     }
 
-    /// Stores a heartbeat. Returns true if it is the first one on its link, or ends a silence.
-    pub(super) fn note_heartbeat(&mut self, heartbeat: RaftHeartbeat, now: u64) -> bool {
+    /// Stores a heartbeat. Returns true if it is the first one on its link, or the first one after a timeout.
+    pub(super) fn record_heartbeat(&mut self, heartbeat: RaftHeartbeat, now: u64) -> bool {
         let name = heartbeat.sender.name;
-        let was_heard = self.hears(name, now);
+        let was_alive = self.is_alive(name, now);
+
         let contact = self.sites.entry(name).or_default();
-        let was_greeted = std::mem::replace(&mut contact.is_greeted, true);
+        let had_heartbeat = std::mem::replace(&mut contact.has_heartbeat, true);
         contact.latest = Some(heartbeat);
         self.note_alive(name, now);
-        !(was_heard && was_greeted)
+
+        !(was_alive && had_heartbeat)
     }
 
-    /// Notes that a site's latest heartbeat still holds.
+    /// Records that a site's latest heartbeat still holds.
     pub(super) fn note_alive(&mut self, name: NodeName, now: u64) {
-        let Some(contact) = self
-            .sites
-            .get_mut(&name)
-            .filter(|contact| contact.is_greeted)
-        else {
+        let Some(contact) = self.sites.get_mut(&name) else {
             return;
         };
-        contact.heard_at = Some(now);
-        if contact
-            .latest
-            .as_ref()
-            .is_some_and(|latest| latest.hears_receiver)
+        if !contact.has_heartbeat {
+            return;
+        }
+
+        contact.alive_at = Some(now);
+        if let Some(latest) = &contact.latest
+            && latest.hears_receiver
         {
             contact.connected_at = Some(now);
         }
@@ -87,11 +89,11 @@ impl Contacts {
             .is_some_and(|contact| contact.is_linked)
     }
 
-    /// Returns true if a site was heard within the timeout.
-    pub(super) fn hears(&self, name: NodeName, now: u64) -> bool {
+    /// Returns true if a heartbeat or a keepalive of a site has arrived within the timeout.
+    pub(super) fn is_alive(&self, name: NodeName, now: u64) -> bool {
         self.sites
             .get(&name)
-            .is_some_and(|contact| self.is_recent(contact.heard_at, now))
+            .is_some_and(|contact| self.is_recent(contact.alive_at, now))
     }
 
     /// Returns true if messages have passed in both directions within the timeout.
@@ -102,10 +104,8 @@ impl Contacts {
 
     /// Returns the time since messages last passed in both directions, or since this site's start.
     pub(super) fn absence(&self, voter: &Voter, now: u64) -> u64 {
-        now - self
-            .of(voter)
-            .and_then(|contact| contact.connected_at)
-            .unwrap_or(0)
+        let connected_at = self.of(voter).and_then(|contact| contact.connected_at);
+        now - connected_at.unwrap_or(0)
     }
 
     /// Returns the latest heartbeats of all sites.
@@ -117,14 +117,14 @@ impl Contacts {
 
     /// Returns the latest heartbeats of the sites that a message would reach now.
     pub(super) fn reachable(&self, now: u64) -> impl Iterator<Item = &RaftHeartbeat> {
-        let is_up =
-            move |contact: &&Contact| contact.is_greeted && self.is_recent(contact.heard_at, now);
-        let heartbeats = self
-            .sites
+        let is_up = move |contact: &&Contact| {
+            contact.has_heartbeat && self.is_recent(contact.alive_at, now)
+        };
+        self.sites
             .values()
             .filter(is_up)
-            .filter_map(|contact| contact.latest.as_ref());
-        heartbeats.filter(|heartbeat| heartbeat.hears_receiver)
+            .filter_map(|contact| contact.latest.as_ref())
+            .filter(|heartbeat| heartbeat.hears_receiver)
     }
 
     /// Returns the latest heartbeat of the site with a name, whatever its directory.
@@ -132,6 +132,7 @@ impl Contacts {
         self.sites.get(&name)?.latest.as_ref()
     }
 
+    /// Returns the latest entry that a voter has acknowledged.
     pub(super) fn acknowledged(&self, voter: &Voter) -> Position {
         self.latest_of(voter)
             .map(|latest| latest.acknowledged)

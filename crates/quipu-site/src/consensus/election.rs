@@ -18,22 +18,24 @@ use crate::protocol::{Ballot, RaftMessage, WalOffset, WallTime};
 pub(super) struct Elections {
     /// The time at which the site starts a pre-vote.
     deadline: u64,
-    /// A granted vote, and the position up to which the WAL must be synced before it counts.
+    /// A granted vote, and the offset up to which the WAL must be synced before it counts.
     unsynced_vote: Option<(Ballot, WalOffset)>,
-    /// The latest term whose leader was heard, and the latest time of that.
-    led_term: Term,
-    led_at: u64,
+    /// The latest term in which this site has known a leader.
+    leader_term: Term,
+    /// The time of the latest contact with that leader.
+    leader_contact: u64,
     leaders_seen: u64,
 }
 
 impl Elections {
-    pub(super) fn note_leader(&mut self, term: Term, now: u64) {
-        self.leaders_seen += u64::from(term != self.led_term);
-        (self.led_term, self.led_at) = (term, now);
+    pub(super) fn record_leader(&mut self, term: Term, now: u64) {
+        self.leaders_seen += u64::from(term != self.leader_term);
+        self.leader_term = term;
+        self.leader_contact = now;
     }
 
-    pub(super) const fn note_resignation(&mut self, now: u64) {
-        self.led_at = now;
+    pub(super) const fn record_step_down(&mut self, now: u64) {
+        self.leader_contact = now;
     }
 
     #[inline]
@@ -41,8 +43,9 @@ impl Elections {
         self.unsynced_vote.is_some()
     }
 
+    /// Returns the time since the latest contact with a leader, in milliseconds.
     pub(super) const fn silence(&self, now: u64) -> u64 {
-        now - self.led_at
+        now - self.leader_contact
     }
 
     pub(super) const fn leaders_seen(&self) -> u64 {
@@ -56,9 +59,11 @@ impl Raft {
         let Some(ballot) = self.next_ballot(false, host) else {
             return;
         };
+
         self.observe_term(ballot.term, host);
         debug!(term = %ballot.term, last = %ballot.last, "standing for election");
         self.role = RaftRole::Candidate(Campaign::new(ballot));
+
         self.request_votes(ballot, host);
         self.grant_vote(ballot, host);
     }
@@ -68,15 +73,16 @@ impl Raft {
         if term <= self.term() {
             return;
         }
+
         debug!(%term, previous = %self.term(), "entering a later term");
         host.append(self.log.set_vote(term, None));
         // A vote in the new term promises that no further entry of an earlier leader is accepted.
         self.held.clear();
-        self.resign("a later term has begun", host);
+        self.step_down("a later term has begun", host);
         self.role = RaftRole::LEADERLESS;
     }
 
-    /// Schedules a pre-vote after `delay`, and a random part of half the timeout that keeps candidates apart.
+    /// Schedules a pre-vote after `delay` plus a jitter of up to half the timeout, which makes split votes rare.
     pub(super) fn reset_election_timer(&mut self, delay: u64, host: &mut dyn RaftHost) {
         let jitter = host.random((self.options.timeout / 2).max(1));
         self.elections.deadline = self
@@ -86,6 +92,7 @@ impl Raft {
             .saturating_add(jitter);
     }
 
+    /// Detects that the leader has timed out, and starts a pre-vote once the election timer has expired.
     pub(super) fn tick_follower(&mut self, host: &mut dyn RaftHost) {
         let now = self.uptime.now();
         if let Some(leader) = self.role.followed() {
@@ -100,8 +107,9 @@ impl Raft {
         if now < self.elections.deadline || self.elections.is_syncing() {
             return;
         }
+
         self.role.end_pre_vote();
-        // A site that cannot receive the votes would only make better candidates give way.
+        // A site that cannot receive the votes would only make better candidates withdraw.
         if self.is_connected_to_majority() {
             self.start_pre_vote(host);
         }
@@ -118,6 +126,7 @@ impl Raft {
         if !ballot.is_pre_vote {
             self.observe_term(ballot.term, host);
         }
+
         // A candidate whose log ends earlier may lack a committed entry.
         let is_up_to_date = ballot.last >= self.log.last();
         if !is_up_to_date {
@@ -126,10 +135,12 @@ impl Raft {
         if host.is_loading() {
             return self.refuse_vote(ballot, "this site is loading, or cannot write");
         }
+
         if ballot.is_pre_vote {
             self.answer_pre_vote(ballot, host);
             return;
         }
+
         // A voter has one vote in a term.
         let is_free = self
             .log
@@ -150,6 +161,7 @@ impl Raft {
             .unsynced_vote
             .take_if(|(_, end)| *end <= host.synced());
         let Some((ballot, _)) = synced else { return };
+
         if ballot.candidate == self.me {
             self.reset_election_timer(self.options.timeout / 2, host);
             self.receive_vote(self.me, ballot, None, host);
@@ -168,6 +180,7 @@ impl Raft {
         }
     }
 
+    /// Counts a vote. A majority in a pre-vote starts the election, and one in the election makes this site the leader.
     pub(super) fn receive_vote(
         &mut self,
         voter: Voter,
@@ -178,23 +191,26 @@ impl Raft {
         let Some(campaign) = self.role.campaign_mut(ballot) else {
             return;
         };
+
         if self.log.voters().contains(&voter) && !campaign.votes.contains(&voter) {
             debug!(term = %ballot.term, voter = %voter.name, pre_vote = ballot.is_pre_vote, "received a vote");
             campaign.votes.push(voter);
         }
-        // The candidate may not have heard the previous leader.
+
+        // The candidate may have no sample of the previous leader's clock.
         if let Some(time) = clock {
             self.log
                 .clock_mut()
                 .observe(ballot.last.term, time, host.now());
         }
+
         // Without its own vote on disk, a site could lead the same term again after a power cut.
         let has_own_vote = campaign.votes.contains(&self.me);
         if has_own_vote && is_majority(self.log.voters(), |voter| campaign.votes.contains(voter)) {
             if ballot.is_pre_vote {
                 self.campaign(host);
             } else if !host.is_loading() {
-                self.take_office(host);
+                self.become_leader(host);
             }
         }
     }
@@ -204,30 +220,33 @@ impl Raft {
         let Some(ballot) = self.next_ballot(true, host) else {
             return;
         };
+
         self.reset_election_timer(self.options.timeout / 2, host);
         debug!(term = %ballot.term, last = %ballot.last, "starting a pre-vote");
         self.role.begin_pre_vote(ballot);
+
         self.request_votes(ballot, host);
         self.receive_vote(self.me, ballot, None, host);
     }
 
     fn answer_pre_vote(&mut self, ballot: Ballot, host: &mut dyn RaftHost) {
-        // A leader stays in office while a majority hears it.
-        let is_loyal = self.leader().is_some();
-        if is_loyal {
+        // Leader stickiness: a leader is not deposed while a majority receives its heartbeats.
+        let has_leader = self.leader().is_some();
+        if has_leader {
             return self.refuse_vote(ballot, "this site hears a leader");
         }
         if ballot.term <= self.term() || self.elections.is_syncing() {
             return self.refuse_vote(ballot, "an election is under way");
         }
 
-        // Of two simultaneous candidates, the lower by position and name gives way, so the vote is not split.
+        // Of two simultaneous candidates, the lower by position and name withdraws, so the vote is not split.
         let is_ahead = (self.log.last(), self.me) > (ballot.last, ballot.candidate);
         if !(is_ahead && matches!(self.role, RaftRole::PreCandidate { .. })) {
             let pause = self.uptime.now().saturating_add(self.options.timeout / 2);
             self.elections.deadline = self.elections.deadline.max(pause);
             self.role.end_pre_vote();
         }
+
         self.send(
             ballot.candidate.name,
             RaftMessage::Vote {
@@ -239,6 +258,7 @@ impl Raft {
         );
     }
 
+    /// Appends a vote to the WAL. [`send_synced_vote`](Self::send_synced_vote) sends it once it is on disk.
     pub(super) fn grant_vote(&mut self, ballot: Ballot, host: &mut dyn RaftHost) {
         host.append(self.log.set_vote(ballot.term, Some(ballot.candidate)));
         debug!(term = %ballot.term, candidate = %ballot.candidate.name, "granting a vote");
@@ -246,7 +266,7 @@ impl Raft {
         self.elections.unsynced_vote = Some((ballot, host.sync()));
     }
 
-    /// Records why a candidate gets no vote. The candidate is not told.
+    /// Logs why a candidate gets no vote. The candidate gets no reply.
     fn refuse_vote(&self, ballot: Ballot, reason: &str) {
         let Ballot {
             candidate,
@@ -275,10 +295,11 @@ impl Raft {
     fn next_ballot(&self, is_pre_vote: bool, host: &dyn RaftHost) -> Option<Ballot> {
         let is_complete = !host.is_loading() && !self.log.has_gap();
         let can_lead = self.voters().contains(&self.me) && !self.me.is_witness && is_complete;
-        let term = self
-            .term()
-            .next()
-            .filter(|_| can_lead && !self.is_leader())?;
+        if !can_lead || self.is_leader() {
+            return None;
+        }
+
+        let term = self.term().next()?;
         Some(Ballot {
             candidate: self.me,
             term,

@@ -1,4 +1,4 @@
-//! Heartbeats: every site tells every other one its term, its progress and whom it hears.
+//! Heartbeats: every site sends every other one its term, its progress and the leader that it follows.
 
 use quipu_crdt::NodeName;
 use quipu_store::Voter;
@@ -10,7 +10,7 @@ use super::{Raft, RaftHost};
 use crate::protocol::{RaftHeartbeat, RaftMessage};
 
 impl Raft {
-    /// Notes a new link. Messages on an earlier link to the site may have been lost.
+    /// Handles a new link. Messages on an earlier link to the site may have been lost.
     pub(crate) fn link(&mut self, name: NodeName, host: &mut dyn RaftHost) {
         self.contacts.set_linked(name, true);
         self.send_heartbeat(name, host);
@@ -23,7 +23,7 @@ impl Raft {
         self.lose_leader(name, host);
     }
 
-    /// Notes a sign of life from a site that sends no heartbeats, because it runs a long script.
+    /// Handles a keepalive from a site that sends no heartbeats, because it runs a long script.
     pub(crate) fn note_alive(&mut self, name: NodeName, host: &mut dyn RaftHost) {
         self.uptime.advance(host.now());
         self.contacts.note_alive(name, self.uptime.now());
@@ -47,20 +47,20 @@ impl Raft {
             .or(self.role.followed())
     }
 
-    /// Returns a follower that hears the leader, and can pass requests on to it.
+    /// Returns a follower that is in contact with the leader, and can forward requests to it.
     pub(crate) fn relay(&self) -> Option<NodeName> {
         let mut sites = self.contacts.reachable(self.uptime.now());
         let relay = sites.find(|site| self.can_relay(site) && site.leader_clock.is_none())?;
         Some(relay.sender.name)
     }
 
-    /// Returns the leader that the [relay](Self::relay) hears.
+    /// Returns the leader that the [relay](Self::relay) follows.
     pub(crate) fn relayed_leader(&self) -> Option<NodeName> {
         Some(self.contacts.latest(self.relay()?)?.leader?.name)
     }
 
     /// Returns true if another site is the leader, or can pass requests on to it.
-    pub(crate) fn hears_leader(&self, name: NodeName) -> bool {
+    pub(crate) fn reaches_leader(&self, name: NodeName) -> bool {
         self.contacts
             .reachable(self.uptime.now())
             .any(|site| site.sender.name == name && self.can_relay(site))
@@ -75,8 +75,10 @@ impl Raft {
             ..
         } = heartbeat;
         self.observe_term(term, host);
+
         let had_leader = self.role.followed().is_some();
         if term == self.term() && !self.is_leader() {
+            // Only a leader sends its clock.
             if let Some(time) = leader_clock {
                 self.follow(sender.name, host);
                 if !host.is_loading() {
@@ -91,7 +93,9 @@ impl Raft {
                 self.lose_leader(sender.name, host);
             }
         }
-        let is_back = self.contacts.note_heartbeat(heartbeat, self.uptime.now());
+
+        // Report a change of leader or a restored connection at once, without waiting for the next tick.
+        let is_back = self.contacts.record_heartbeat(heartbeat, self.uptime.now());
         if had_leader != self.role.followed().is_some() {
             self.send_heartbeats(host);
         } else if is_back {
@@ -100,6 +104,7 @@ impl Raft {
         if is_back {
             self.repeat_vote_request(sender.name, host);
         }
+
         self.learn_commit(applied);
         self.advance_commit();
         self.continue_transfer(host);
@@ -112,6 +117,7 @@ impl Raft {
     }
 
     pub(super) fn send_heartbeat(&self, to: NodeName, host: &mut dyn RaftHost) {
+        // A witness has no log from which it could learn the voters.
         let needs_voters = self.is_leader()
             && self
                 .contacts
@@ -121,6 +127,7 @@ impl Raft {
             .role
             .followed()
             .and_then(|name| self.contacts.latest(name));
+
         let heartbeat = RaftHeartbeat {
             sender: self.me,
             term: self.term(),
@@ -132,7 +139,7 @@ impl Raft {
             } else {
                 followed.map(|site| site.sender)
             },
-            hears_receiver: self.contacts.hears(to, self.uptime.now()),
+            hears_receiver: self.contacts.is_alive(to, self.uptime.now()),
             may_vote: self.options.may_vote,
             is_loading: host.is_loading(),
             voters: if needs_voters {
@@ -151,6 +158,7 @@ impl Raft {
         }
     }
 
+    /// Returns true for this site, and for a voter with which messages have recently passed in both directions.
     pub(super) fn is_connected(&self, voter: &Voter) -> bool {
         *voter == self.me || self.contacts.is_connected(voter, self.uptime.now())
     }
@@ -159,20 +167,22 @@ impl Raft {
         is_majority(self.voters(), |voter| self.is_connected(voter))
     }
 
+    /// Becomes or remains a follower of `leader`, and restarts the election timer.
     fn follow(&mut self, leader: NodeName, host: &mut dyn RaftHost) {
         if self.role.followed() != Some(leader) {
             debug!(term = %self.term(), %leader, last = %self.log.last(), "following a leader");
         }
+
         self.role = RaftRole::Follower {
             leader: Some(leader),
         };
         self.least_lag = 0;
         self.elections
-            .note_leader(self.log.term(), self.uptime.now());
+            .record_leader(self.log.term(), self.uptime.now());
         self.reset_election_timer(self.options.timeout, host);
     }
 
-    /// Notes that a site does not lead. If it did, an election need not wait for a silence.
+    /// Handles a site that is known not to lead. If it was the leader, an election need not wait for the timeout.
     fn lose_leader(&mut self, name: NodeName, host: &mut dyn RaftHost) {
         if self.role.followed() == Some(name) {
             debug!(term = %self.term(), leader = %name, "the leader has resigned, or its link has ended");
@@ -181,7 +191,7 @@ impl Raft {
         }
     }
 
-    /// A witness is no relay, because it cannot pass the result back.
+    /// Returns true if a site knows the current term's leader. A witness is no relay: it cannot pass the result back.
     fn can_relay(&self, site: &RaftHeartbeat) -> bool {
         site.leader.is_some() && site.term == self.term() && !site.sender.is_witness
     }

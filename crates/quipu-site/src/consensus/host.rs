@@ -1,4 +1,4 @@
-//! The surroundings of the consensus.
+//! The interface through which Raft reaches clocks, disk and network.
 
 use quipu_crdt::NodeName;
 use quipu_store::Rope;
@@ -22,7 +22,7 @@ pub(crate) trait RaftHost {
     /// Requests an fsync of the whole WAL, and returns the WAL's end.
     fn sync(&mut self) -> WalOffset;
 
-    /// Returns the position before which the WAL is on disk.
+    /// Returns the offset before which the WAL is on disk.
     fn synced(&self) -> WalOffset;
 
     /// Returns true if the WAL has the plain writes that the entry's author had seen.

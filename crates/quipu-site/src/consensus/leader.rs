@@ -1,4 +1,4 @@
-//! A leader's term of office: its beginning, its duties on each tick, its transfer and its end.
+//! The leader: how a site becomes one, its duties on each tick, leadership transfer and stepping down.
 
 use std::collections::{BTreeMap, VecDeque};
 
@@ -7,12 +7,12 @@ use quipu_store::{Position, Voter};
 use tracing::debug;
 
 use super::role::RaftRole;
-use super::stream::{EntryStream, MAX_OPEN_BYTES};
-use super::voters::{self, Seat};
+use super::stream::{EntryStream, MAX_UNAPPLIED_BYTES};
+use super::voters::{self, VoterStatus};
 use super::{Raft, RaftHost, witness};
 use crate::protocol::{RaftHeartbeat, RaftMessage};
 
-/// The number of timeouts for which a voter is away before it is replaced.
+/// The number of timeouts for which a voter is absent before it is replaced.
 const REPLACE_AFTER: u64 = 60;
 
 /// The number of timeouts by which a site may be behind, and still become a voter.
@@ -20,8 +20,9 @@ const IN_SYNC_WITHIN: u64 = 3;
 
 /// The state that only a leader has.
 pub(super) struct Leadership {
+    /// The uptime at which this site became the leader.
     since: u64,
-    /// The number of milliseconds by which the chain's clock is behind this site's.
+    /// The number of milliseconds by which the group's clock is behind this site's.
     lag: u64,
     streams: BTreeMap<NodeName, EntryStream>,
     /// The end of the log at recent ticks, oldest first.
@@ -33,6 +34,7 @@ pub(super) struct Leadership {
 struct LeaderTransfer {
     successor: Voter,
     deadline: u64,
+    /// True once the successor was sent `TimeoutNow`.
     is_sent: bool,
 }
 
@@ -49,7 +51,7 @@ impl Leadership {
 }
 
 impl Raft {
-    /// Sets the lag of the chain's clock, if this site is the leader.
+    /// Sets the lag of the group's clock, if this site is the leader.
     pub(crate) fn set_lag(&mut self, lag: u64) {
         if let RaftRole::Leader(leadership) = &mut self.role {
             leadership.lag = lag;
@@ -60,9 +62,9 @@ impl Raft {
         }
     }
 
-    /// Resigns, and stands at once for a term with at least this lag. The lag of a term must never grow.
+    /// Steps down, and campaigns at once for a term with at least this lag. The lag of a term must never grow.
     pub(crate) fn renew_term(&mut self, lag: u64, host: &mut dyn RaftHost) {
-        self.resign("the chain's clock needs a larger lag", host);
+        self.step_down("the chain's clock needs a larger lag", host);
         self.campaign(host);
         self.least_lag = lag;
     }
@@ -76,20 +78,21 @@ impl Raft {
     ) -> Option<NodeName> {
         self.uptime.advance(host.now());
         let now = self.uptime.now();
+
         let can_lead = |site: &&RaftHeartbeat| {
             self.voters().contains(&site.sender)
                 && !site.sender.is_witness
                 && site.may_vote
                 && !site.is_loading
         };
-        let sites = self
+        let successor = self
             .contacts
             .reachable(now)
             .filter(can_lead)
-            .map(|site| site.sender);
-        let successor = sites
+            .map(|site| site.sender)
             .filter(|site| to.is_none_or(|name| name == site.name))
             .max_by_key(|site| self.contacts.progress(site))?;
+
         let deadline = now.saturating_add(self.options.timeout.saturating_mul(2));
         self.role.leadership_mut()?.transfer = Some(LeaderTransfer {
             successor,
@@ -97,6 +100,7 @@ impl Raft {
             is_sent: false,
         });
         debug!(term = %self.term(), successor = %successor.name, "transferring the leadership");
+
         self.continue_transfer(host);
         Some(successor.name)
     }
@@ -111,20 +115,20 @@ impl Raft {
         })
     }
 
-    /// Returns the number of milliseconds by which the leader keeps the chain's clock behind its own.
+    /// Returns the number of milliseconds by which the leader keeps the group's clock behind its own.
     pub(crate) fn lag(&self) -> u64 {
         self.role
             .leadership()
             .map_or(0, |leadership| leadership.lag)
     }
 
-    /// Returns true if this site leads, transfers nothing, and has room for more open entries. The first entry
-    /// of a term must be proposed in any case, because it commits the inherited ones.
+    /// Returns true if this site leads, is not transferring the leadership, and has room for more entries.
+    /// The first entry of a term must be proposed in any case, because it commits the inherited ones.
     pub(crate) fn accepts_proposals(&self) -> bool {
         self.role
             .leadership()
             .is_some_and(|leadership| leadership.transfer.is_none())
-            && self.open_bytes() < MAX_OPEN_BYTES
+            && self.unapplied_bytes() < MAX_UNAPPLIED_BYTES
     }
 
     /// Returns the voters that the leader should propose now, if they differ from the current ones.
@@ -135,6 +139,7 @@ impl Raft {
         {
             return None;
         }
+
         let now = self.uptime.now();
         let recent = self
             .role
@@ -154,15 +159,16 @@ impl Raft {
             .map(|site| site.sender)
             .collect();
         spares.retain(|spare| !self.voters().contains(spare));
-        let seats: Vec<Seat> = self
+
+        let statuses: Vec<VoterStatus> = self
             .voters()
             .iter()
-            .map(|voter| self.seat(*voter))
+            .map(|voter| self.voter_status(*voter))
             .collect();
-        voters::next(self.me, &seats, &spares)
+        voters::next(self.me, &statuses, &spares)
     }
 
-    pub(super) fn take_office(&mut self, host: &mut dyn RaftHost) {
+    pub(super) fn become_leader(&mut self, host: &mut dyn RaftHost) {
         let term = self.term();
         assert_eq!(
             self.log.voted_for(),
@@ -173,8 +179,9 @@ impl Raft {
             !self.me.is_witness && !self.is_leader(),
             "a witness or a leader wins term {term}"
         );
+
         let since = self.uptime.now();
-        self.elections.note_leader(self.log.term(), since);
+        self.elections.record_leader(self.log.term(), since);
         self.role = RaftRole::Leader(Leadership {
             since,
             lag: 0,
@@ -182,41 +189,46 @@ impl Raft {
             history: VecDeque::new(),
             transfer: None,
         });
-        // The chain's clock continues from that of the last entry's leader.
+
+        // The group's clock continues from that of the last entry's leader.
         let inherited = self.log.clock().lag_after(self.log.last().term);
         let least = std::mem::take(&mut self.least_lag);
         self.set_lag(inherited.max(least));
 
-        debug!(%term, last = %self.log.last(), open = self.open().len(), lag_ms = self.lag(), "leading");
+        debug!(%term, last = %self.log.last(), open = self.unapplied().len(), lag_ms = self.lag(), "leading");
         self.send_heartbeats(host);
     }
 
-    /// Ends this site's leadership, if it has one. Its open entries stay, and the next leader may commit them.
-    pub(crate) fn resign(&mut self, reason: &str, host: &mut dyn RaftHost) {
+    /// Ends this site's leadership, if it has one. Its unapplied entries stay, and the next leader may commit them.
+    pub(crate) fn step_down(&mut self, reason: &str, host: &mut dyn RaftHost) {
         if self.is_leader() {
-            debug!(term = %self.term(), open = self.open().len(), reason, "resigning");
+            debug!(term = %self.term(), open = self.unapplied().len(), reason, "resigning");
             self.role = RaftRole::LEADERLESS;
-            self.elections.note_resignation(self.uptime.now());
+            self.elections.record_step_down(self.uptime.now());
             self.reset_election_timer(self.options.timeout, host);
             self.send_heartbeats(host);
         }
     }
 
+    /// Steps down if this site can no longer lead. Otherwise probes the followers, and informs the witness.
     pub(super) fn tick_leader(&mut self, host: &mut dyn RaftHost) {
-        let (now, kept) = (self.uptime.now(), self.timeouts(IN_SYNC_WITHIN));
+        let now = self.uptime.now();
+        let kept = self.timeouts(IN_SYNC_WITHIN);
         let is_connected = self.is_connected_to_majority();
         let RaftRole::Leader(leadership) = &mut self.role else {
             return;
         };
-        // The voters that still hear an isolated leader would refuse to elect another one.
+
+        // Check quorum: the voters that still follow an isolated leader would refuse to elect another one.
         let is_isolated = !is_connected && now - leadership.since >= self.options.timeout;
         if is_isolated {
-            return self.resign("no majority is connected", host);
+            return self.step_down("no majority is connected", host);
         }
         if host.is_loading() {
-            return self.resign("this site is loading, or cannot write", host);
+            return self.step_down("this site is loading, or cannot write", host);
         }
 
+        // Keep one sample that is old enough for `position_before`, and all later ones.
         leadership.history.push_back((now, self.log.last()));
         while leadership
             .history
@@ -225,12 +237,14 @@ impl Raft {
         {
             leadership.history.pop_front();
         }
+
         leadership
             .streams
             .retain(|name, _| self.contacts.is_linked(*name));
         leadership
             .transfer
             .take_if(|transfer| now >= transfer.deadline);
+
         // A leader never removes itself from the voters. Its successor does.
         if !self.options.may_vote
             && leadership.transfer.is_none()
@@ -238,6 +252,7 @@ impl Raft {
         {
             self.transfer(None, host);
         }
+
         self.probe_followers(host);
         self.inform_witness(host);
     }
@@ -251,6 +266,7 @@ impl Raft {
         else {
             return;
         };
+
         if !transfer.is_sent && self.contacts.progress(&transfer.successor) >= self.log.last() {
             transfer.is_sent = true;
             let successor = transfer.successor.name;
@@ -258,11 +274,12 @@ impl Raft {
         }
     }
 
-    /// Sends the witness the leader's position, if open entries cannot be committed without it.
+    /// Sends the witness the leader's position, if unapplied entries cannot be committed without it.
     pub(super) fn inform_witness(&self, host: &mut dyn RaftHost) {
         let RaftRole::Leader(leadership) = &self.role else {
             return;
         };
+
         let overdue = || leadership.position_before(self.options.timeout, self.uptime.now());
         let keeps_up = |voter: &Voter| {
             *voter == self.me
@@ -271,10 +288,11 @@ impl Raft {
         let Some(witness) = witness::needed(self.voters(), keeps_up) else {
             return;
         };
+
         // If a power cut took this position from the leader, the witness would refuse every candidate.
         let position = self.acknowledgements.synced();
-        let is_open = position.term == self.term() && position > self.log.applied();
-        if is_open && position > self.contacts.acknowledged(&witness) {
+        let is_unapplied = position.term == self.term() && position > self.log.applied();
+        if is_unapplied && position > self.contacts.acknowledged(&witness) {
             self.send(witness.name, RaftMessage::Witness(position), host);
         }
     }
@@ -283,12 +301,12 @@ impl Raft {
     pub(super) fn may_change_voters(&self) -> bool {
         // Majorities overlap only if the lists differ by one voter.
         let is_only_change = !self.log.is_changing_voters();
-        // An earlier leader's change may be open at other sites. A commit in this term rules it out.
+        // An earlier leader's change may be uncommitted at other sites. A commit in this term rules it out.
         let has_committed = self.log.applied().term == self.term();
         is_only_change && has_committed
     }
 
-    fn seat(&self, voter: Voter) -> Seat {
+    fn voter_status(&self, voter: Voter) -> VoterStatus {
         let absence = if voter == self.me {
             0
         } else {
@@ -298,7 +316,8 @@ impl Raft {
             .contacts
             .latest(voter.name)
             .is_some_and(|site| site.sender != voter || !site.may_vote);
-        Seat {
+
+        VoterStatus {
             voter,
             is_connected: voter == self.me
                 || self.is_connected(&voter) && self.contacts.is_linked(voter.name),

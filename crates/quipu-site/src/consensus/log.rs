@@ -1,4 +1,4 @@
-//! The persistent state of a voter: its term, its vote and the open entries.
+//! The persistent state of a voter: its term, its vote and the unapplied entries.
 
 use std::collections::VecDeque;
 use std::collections::vec_deque::Iter;
@@ -9,18 +9,18 @@ use quipu_store::{FrameError, Position, Rope, Term, Voter};
 use crate::protocol::WallTime;
 use tracing::debug;
 
-use super::clock::ChainClock;
+use super::clock::GroupClock;
 use super::record::{RaftRecord, RecordBody, RecordOwner};
 
-/// The memory of an entry without its frame, in bytes.
+/// The memory used by an entry without its frame, in bytes.
 const ENTRY_OVERHEAD: usize = 128;
 
-/// A frame of the chain that a leader has proposed.
+/// A frame of the Raft group that a leader has proposed.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) struct RaftEntry {
     pub(crate) position: Position,
     pub(crate) previous: Position,
-    /// The chain's clock when the entry was made.
+    /// The group's clock when the entry was made.
     pub(crate) time: WallTime,
     /// The new voters, if the entry changes them.
     pub(crate) voters: Option<Vec<Voter>>,
@@ -40,11 +40,11 @@ impl RaftEntry {
     }
 }
 
-/// The state that the consensus records of a WAL add up to.
+/// A voter's persistent state, as rebuilt from the Raft records in the WAL.
 ///
 /// A method that changes persistent state returns the record that the caller must append. It asserts Raft's
 /// invariants first, because a voter that stops does no harm, and one that breaks them does. Callers must have
-/// checked what comes from a peer.
+/// validated all input from peers.
 #[derive(Debug, Default)]
 pub struct RaftLog {
     owner: Option<RecordOwner>,
@@ -54,15 +54,15 @@ pub struct RaftLog {
     applied: Position,
     applied_voters: Vec<Voter>,
     /// The entries after `applied`. Each is the predecessor of the next.
-    open: VecDeque<RaftEntry>,
-    open_bytes: usize,
-    /// The open entries that change the voters, by index.
+    unapplied: VecDeque<RaftEntry>,
+    unapplied_bytes: usize,
+    /// The unapplied entries that change the voters, by index.
     voter_changes: Vec<(u64, Vec<Voter>)>,
-    /// The index up to which the open entries are known to be committed.
+    /// The index up to which the unapplied entries are known to be committed.
     commit_index: u64,
     /// The position that a witness stores instead of entries.
     witnessed: Position,
-    clock: ChainClock,
+    clock: GroupClock,
 }
 
 impl RaftLog {
@@ -70,8 +70,12 @@ impl RaftLog {
     pub fn replay(&mut self, record: &[u8], applied: Position) -> Result<(), FrameError> {
         let (RaftRecord { owner, lag, body }, frame) = RaftRecord::decode(record)?;
         self.claim(owner);
+
         match body {
-            RecordBody::Vote { term, voted_for } => (self.term, self.voted_for) = (term, voted_for),
+            RecordBody::Vote { term, voted_for } => {
+                self.term = term;
+                self.voted_for = voted_for;
+            }
             RecordBody::Witnessed(position) => self.witnessed = position,
             RecordBody::Entry {
                 position,
@@ -95,6 +99,7 @@ impl RaftLog {
                 }
             }
         }
+
         if let Some((term, lag)) = lag {
             self.clock.set(term, lag);
         }
@@ -107,34 +112,43 @@ impl RaftLog {
         if self.owner.is_none() {
             return Vec::new();
         }
+
         let mut records = vec![self.vote_record()];
         if self.witnessed != Position::default() {
             records.push(self.record(RecordBody::Witnessed(self.witnessed)));
         }
-        records.extend(self.open.iter().map(|entry| self.entry_record(entry)));
+        records.extend(self.unapplied.iter().map(|entry| self.entry_record(entry)));
         records
     }
 
-    /// Returns the chain of the latest record.
+    /// Returns the Raft group of the latest record.
     pub fn chain(&self) -> Option<ReplicaId> {
         self.owner.map(|owner| owner.chain)
     }
 
-    /// Ends the replay, and joins the open entries to the store's latest one.
+    /// Ends the replay, and joins the unapplied entries to the store's latest one.
     pub(super) fn resume(
         &mut self,
-        chain: ReplicaId,
+        group: ReplicaId,
         directory: u64,
         applied: Position,
         voters: Vec<Voter>,
     ) {
-        self.claim(RecordOwner { chain, directory });
+        self.claim(RecordOwner {
+            chain: group,
+            directory,
+        });
         self.applied_voters = voters;
         // The predecessor of the first entry was applied once, even if its frame now waits for others.
-        self.commit(self.open.front().map_or(applied, |first| first.previous));
+        self.commit(
+            self.unapplied
+                .front()
+                .map_or(applied, |first| first.previous),
+        );
         self.set_applied(applied);
     }
 
+    /// Sets the current term, and the vote in it.
     #[must_use]
     pub(super) fn set_vote(&mut self, term: Term, voted_for: Option<Voter>) -> Rope {
         assert!(
@@ -148,10 +162,13 @@ impl RaftLog {
             "a second vote in term {term}: for {voted_for:?} after {:?}",
             self.voted_for
         );
-        (self.term, self.voted_for) = (term, voted_for);
+
+        self.term = term;
+        self.voted_for = voted_for;
         self.vote_record()
     }
 
+    /// Stores the position that this site acknowledges as a witness.
     #[must_use]
     pub(super) fn set_witnessed(&mut self, position: Position) -> Rope {
         assert!(
@@ -196,7 +213,7 @@ impl RaftLog {
         record
     }
 
-    /// Notes that the log is committed up to one of its entries.
+    /// Records that the log is committed up to one of its entries.
     pub(super) fn commit(&mut self, position: Position) {
         self.commit_index = self.commit_index.max(position.index);
     }
@@ -208,17 +225,19 @@ impl RaftLog {
             "{applied:?} is applied after {:?}",
             self.applied
         );
+
         self.applied = applied;
         self.remove_up_to(applied.index);
+
         // Entries that do not descend from a committed one can never be committed.
-        if self
-            .open
+        let conflicts = self
+            .unapplied
             .front()
-            .is_some_and(|next| next.previous != applied)
-            && !self.has_gap()
-        {
+            .is_some_and(|next| next.previous != applied);
+        if conflicts && !self.has_gap() {
             self.remove_after(0);
         }
+
         self.commit(applied);
     }
 
@@ -226,11 +245,11 @@ impl RaftLog {
         voters.clone_into(&mut self.applied_voters);
     }
 
-    pub(super) const fn clock_mut(&mut self) -> &mut ChainClock {
+    pub(super) const fn clock_mut(&mut self) -> &mut GroupClock {
         &mut self.clock
     }
 
-    pub(super) const fn clock(&self) -> &ChainClock {
+    pub(super) const fn clock(&self) -> &GroupClock {
         &self.clock
     }
 
@@ -250,13 +269,13 @@ impl RaftLog {
         self.commit_index
     }
 
-    pub(super) const fn open_bytes(&self) -> usize {
-        self.open_bytes
+    pub(super) const fn unapplied_bytes(&self) -> usize {
+        self.unapplied_bytes
     }
 
     /// Returns the end of the log, which elections compare.
     pub(super) fn last(&self) -> Position {
-        self.open
+        self.unapplied
             .back()
             .map_or(self.applied.max(self.witnessed), |entry| entry.position)
     }
@@ -264,32 +283,32 @@ impl RaftLog {
     /// Returns true if the store lacks committed entries before the open ones. This happens after a start, while
     /// replayed frames wait for others. The site keeps what it has acknowledged, but neither commits nor leads.
     pub(super) fn has_gap(&self) -> bool {
-        self.open
+        self.unapplied
             .front()
             .is_some_and(|next| next.previous.index > self.applied.index)
     }
 
-    /// Returns true if a position is that of an open entry, or of the latest applied one.
+    /// Returns true if a position is that of an unapplied entry, or of the latest applied one.
     pub(super) fn contains(&self, position: Position) -> bool {
         position == self.applied || self.latest_implied_by(position) == Some(position)
     }
 
-    /// Returns the latest open entry that every log with an entry at `position` has: one of the same term, and
+    /// Returns the latest unapplied entry that every log with an entry at `position` has: one of the same term, and
     /// no later. The entries of a term come from one leader, which only appends.
     pub(super) fn latest_implied_by(&self, position: Position) -> Option<Position> {
         let count = self
-            .open
+            .unapplied
             .partition_point(|entry| entry.position <= position);
-        let latest = self.open.get(count.checked_sub(1)?)?.position;
+        let latest = self.unapplied.get(count.checked_sub(1)?)?.position;
         (latest.term == position.term).then_some(latest)
     }
 
-    /// Returns the open entries after an index.
+    /// Returns the unapplied entries after an index.
     pub(super) fn after(&self, index: u64) -> Iter<'_, RaftEntry> {
-        self.open.range(
-            self.open
-                .partition_point(|entry| entry.position.index <= index)..,
-        )
+        let start = self
+            .unapplied
+            .partition_point(|entry| entry.position.index <= index);
+        self.unapplied.range(start..)
     }
 
     /// Returns the latest voters, whether their entry is committed or not.
@@ -297,7 +316,7 @@ impl RaftLog {
         self.voters_at(u64::MAX)
     }
 
-    /// Returns the voters that commit the open entry with an index.
+    /// Returns the voters that commit the unapplied entry with an index.
     pub(super) fn voters_at(&self, index: u64) -> &[Voter] {
         let change = self.voter_changes.iter().rfind(|(at, _)| *at <= index);
         change.map_or(&self.applied_voters, |(_, voters)| voters)
@@ -307,7 +326,7 @@ impl RaftLog {
         !self.voter_changes.is_empty()
     }
 
-    /// Forgets the state of another chain, or of the directory that this one is a copy of.
+    /// Forgets the state of another Raft group, or of the directory that this one is a copy of.
     fn claim(&mut self, owner: RecordOwner) {
         if self.owner != Some(owner) {
             *self = Self {
@@ -317,33 +336,33 @@ impl RaftLog {
         }
     }
 
+    /// Adds an entry after its predecessor, and truncates the entries that conflict with it.
     fn push(&mut self, entry: RaftEntry) {
         // The entries after the predecessor are those of a deposed leader.
         self.remove_after(entry.previous.index);
-        // Only in a replay: the predecessor arrived as a committed frame, and replaced the open entries.
+        // Only in a replay: the predecessor arrived as a committed frame, and replaced the unapplied entries.
         if self
-            .open
+            .unapplied
             .back()
             .is_some_and(|last| last.position != entry.previous)
         {
             self.remove_after(0);
         }
-        self.voter_changes.extend(
-            entry
-                .voters
-                .clone()
-                .map(|voters| (entry.position.index, voters)),
-        );
-        self.open_bytes += entry.bytes();
-        self.open.push_back(entry);
+
+        if let Some(voters) = &entry.voters {
+            self.voter_changes
+                .push((entry.position.index, voters.clone()));
+        }
+        self.unapplied_bytes += entry.bytes();
+        self.unapplied.push_back(entry);
     }
 
     fn remove_up_to(&mut self, index: u64) {
         while let Some(entry) = self
-            .open
+            .unapplied
             .pop_front_if(|entry| entry.position.index <= index)
         {
-            self.open_bytes -= entry.bytes();
+            self.unapplied_bytes -= entry.bytes();
         }
         self.voter_changes.retain(|(at, _)| *at > index);
     }
@@ -352,8 +371,12 @@ impl RaftLog {
         if let Some(first) = self.after(index).next() {
             debug!(from = %first.position, to = %self.last(), "discarding entries of a deposed leader");
         }
-        while let Some(entry) = self.open.pop_back_if(|entry| entry.position.index > index) {
-            self.open_bytes -= entry.bytes();
+
+        while let Some(entry) = self
+            .unapplied
+            .pop_back_if(|entry| entry.position.index > index)
+        {
+            self.unapplied_bytes -= entry.bytes();
         }
         self.voter_changes.retain(|(at, _)| *at <= index);
     }
@@ -389,6 +412,7 @@ impl RaftLog {
             _ => self.last().term,
         };
         let lag = self.clock.lag(term).map(|lag| (term, lag));
+
         self.owner
             .map(|owner| RaftRecord { owner, lag, body }.encode())
             .unwrap_or_default()

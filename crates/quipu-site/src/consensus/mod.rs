@@ -1,4 +1,4 @@
-//! Consensus for an elected home: Raft, as in Ongaro's dissertation, for the few entries that are still open.
+//! Consensus for an elected home: Raft, as in Ongaro's dissertation. Its log holds only unapplied entries.
 //!
 //! A committed entry is an ordinary frame, so replication, snapshots and compaction of the committed log are
 //! those of the site. This module differs from Raft in four more ways:
@@ -15,10 +15,10 @@
 //! | `role.rs` | follower, pre-candidate, candidate or leader |
 //! | `contacts.rs`, `heartbeat.rs` | the state of the other sites, and the detection of failures |
 //! | `election.rs` | pre-votes and votes |
-//! | `leader.rs` | a leader's term of office, and its transfer |
-//! | `replication.rs`, `stream.rs`, `commit.rs` | the way of an entry from its proposal to its commit |
+//! | `leader.rs` | a leader's duties, and leadership transfer |
+//! | `replication.rs`, `stream.rs`, `commit.rs` | log replication, from a proposal to its commit |
 //! | `voters.rs`, `witness.rs` | the choice of voters, and the use of a witness |
-//! | `clock.rs` | the chain's clock across leaders, and the time of timeouts |
+//! | `clock.rs` | the group's clock across leaders, and the uptime for timeouts |
 //!
 //! Every change of term or role is a `tracing` event. `docs/internals/failover-design.md` has the reasons.
 //!
@@ -65,7 +65,7 @@ pub(crate) struct RaftOptions {
     pub(crate) may_vote: bool,
 }
 
-/// One site's part in the consensus on a chain. Sites without a vote have one too, to know the leader.
+/// One site's Raft instance. Sites without a vote have one too, so that they know the leader.
 pub(crate) struct Raft {
     me: Voter,
     options: RaftOptions,
@@ -76,7 +76,7 @@ pub(crate) struct Raft {
     members: Vec<NodeName>,
     elections: Elections,
     role: RaftRole,
-    /// The least lag of the chain's clock if this site wins the election that it has begun to raise it.
+    /// The minimum lag of the group's clock if this site wins the election that `renew_term` has started.
     least_lag: u64,
     held: HeldEntries,
     acknowledgements: Acknowledgements,
@@ -88,17 +88,17 @@ pub(crate) struct RaftStatus {
     pub(crate) leader: Option<NodeName>,
     /// The number of voters that this site is connected to in both directions, including itself.
     pub(crate) connected_voters: usize,
-    /// The number of terms whose leader this site has heard, or has been, since its start.
+    /// The number of terms whose leader this site has followed, or has been, since its start.
     pub(crate) elections: u64,
-    /// The time since a leader was last heard, in milliseconds.
+    /// The time since the latest contact with a leader, in milliseconds.
     pub(crate) silence: u64,
 }
 
 impl Raft {
-    /// Continues from `log`, unless that belongs to another chain or directory. `applied` is the store's latest
+    /// Continues from `log`, unless that belongs to another Raft group or directory. `applied` is the store's latest
     /// entry, and `voters` are those after it.
     pub(crate) fn new(
-        chain: ReplicaId,
+        group: ReplicaId,
         me: Voter,
         options: RaftOptions,
         mut log: RaftLog,
@@ -106,7 +106,7 @@ impl Raft {
         voters: Vec<Voter>,
         host: &mut dyn RaftHost,
     ) -> Self {
-        log.resume(chain, me.directory, applied, voters);
+        log.resume(group, me.directory, applied, voters);
         let mut raft = Self {
             me,
             options,
@@ -121,6 +121,7 @@ impl Raft {
             acknowledgements: Acknowledgements::default(),
         };
         debug!(term = %raft.term(), %applied, last = %raft.log.last(), "joining the consensus");
+
         raft.observe_term(applied.term, host);
         raft.reset_election_timer(options.timeout, host);
         if raft.log.last() > applied {
@@ -136,6 +137,7 @@ impl Raft {
         members.clone_into(&mut self.members);
         self.contacts.prune(self.log.voters());
         self.poll(host);
+
         if self.is_leader() {
             self.tick_leader(host);
         } else {
@@ -152,13 +154,14 @@ impl Raft {
         host: &mut dyn RaftHost,
     ) {
         self.uptime.advance(host.now());
+
         match message {
             RaftMessage::Heartbeat(heartbeat) if heartbeat.sender.name == from => {
                 self.receive_heartbeat(heartbeat, host);
             }
             RaftMessage::Append(append) => self.receive_append(from, append, host),
             RaftMessage::Reject { term, round, last } => {
-                self.receive_reject(from, term, round, last, host)
+                self.receive_reject(from, term, round, last, host);
             }
             RaftMessage::RequestVote(ballot) if ballot.candidate.name == from => {
                 self.receive_vote_request(ballot, host);
@@ -177,6 +180,7 @@ impl Raft {
             RaftMessage::Witness(position) => self.receive_position(position, host),
             _ => {}
         }
+
         self.poll(host);
     }
 
@@ -203,7 +207,7 @@ impl Raft {
         self.log.term()
     }
 
-    /// Returns the leader, if it is this site or this site hears it.
+    /// Returns the leader, if it is this site or has not timed out.
     pub(crate) fn leader(&self) -> Option<NodeName> {
         if self.is_leader() {
             Some(self.me.name)
@@ -217,23 +221,23 @@ impl Raft {
         self.log.voters()
     }
 
-    /// Returns the position of the last entry, whether it is open or applied.
+    /// Returns the position of the last entry, whether it is applied or not.
     pub(crate) fn position(&self) -> Position {
         self.log.last()
     }
 
     /// Returns the entries that are accepted and not yet applied, oldest first.
-    pub(crate) fn open(&self) -> impl ExactSizeIterator<Item = &RaftEntry> {
+    pub(crate) fn unapplied(&self) -> impl ExactSizeIterator<Item = &RaftEntry> {
         self.log.after(0)
     }
 
-    pub(crate) const fn open_bytes(&self) -> usize {
-        self.log.open_bytes()
+    pub(crate) const fn unapplied_bytes(&self) -> usize {
+        self.log.unapplied_bytes()
     }
 
-    /// Returns the memory of the open entries, and of those that wait for their causal past.
+    /// Returns the memory of the unapplied entries, and of those that wait for their causal past.
     pub(crate) const fn uncommitted_bytes(&self) -> usize {
-        self.log.open_bytes() + self.held.bytes()
+        self.log.unapplied_bytes() + self.held.bytes()
     }
 
     /// Returns true if the latest heartbeat of another site says that it [is loading](RaftHost::is_loading).

@@ -1,4 +1,4 @@
-//! The records of the consensus in the WAL. Since format 6.
+//! Raft's records in the WAL. Since format 6.
 
 use quipu_crdt::ReplicaId;
 use quipu_store::{FrameError, Position, Rope, Term, Voter};
@@ -15,7 +15,7 @@ pub(super) struct RaftRecord {
     pub(super) body: RecordBody,
 }
 
-/// The chain and the data directory for which a record was written.
+/// The Raft group and the data directory for which a record was written.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub(super) struct RecordOwner {
     pub(super) chain: ReplicaId,

@@ -1,4 +1,4 @@
-//! The way of an entry: the leader proposes it, the voters accept and acknowledge it, and each one commits it.
+//! Log replication: the leader proposes an entry, the voters accept and acknowledge it, and each one commits it.
 
 use quipu_crdt::NodeName;
 use quipu_store::{Position, Term, Voter};
@@ -11,7 +11,7 @@ use super::{Raft, RaftEntry, RaftHost, witness};
 use crate::protocol::{Append, RaftMessage};
 
 impl Raft {
-    /// Appends an entry to the leader's log. Returns false, and resigns, if it cannot follow the last one.
+    /// Appends an entry to the leader's log. Returns false, and steps down, if it cannot follow the last one.
     pub(crate) fn propose(&mut self, entry: RaftEntry, host: &mut dyn RaftHost) -> bool {
         let follows = entry.previous == self.log.last() && entry.position.term == self.term();
         let is_safe = entry.voters.as_ref().is_none_or(|new| {
@@ -20,7 +20,7 @@ impl Raft {
                 && new.contains(&self.me)
         });
         if !(self.is_leader() && follows && is_safe && entry.is_well_formed()) {
-            self.resign("an own entry cannot follow the log", host);
+            self.step_down("an own entry cannot follow the log", host);
             return false;
         }
 
@@ -35,13 +35,13 @@ impl Raft {
     /// Sends a follower its next entries, until they exceed `room` bytes.
     pub(crate) fn send_entries(&mut self, to: NodeName, mut room: usize, host: &mut dyn RaftHost) {
         let is_follower = self.followers().any(|follower| follower.name == to);
-        let Some(leadership) = self
-            .role
-            .leadership_mut()
-            .filter(|_| is_follower && room > 0)
-        else {
+        if !is_follower || room == 0 {
+            return;
+        }
+        let Some(leadership) = self.role.leadership_mut() else {
             return;
         };
+
         let stream = leadership.stream(to);
         while room > 0
             && let Some(append) = stream.next(&self.log, &mut room)
@@ -53,9 +53,9 @@ impl Raft {
         }
     }
 
-    /// Notes the store's latest entry, and the voters after it. The entry may have come from
+    /// Records the store's latest entry, and the voters after it. The entry may have come from
     /// [`next_committed`](Self::next_committed), as an ordinary frame, or in a snapshot.
-    pub(crate) fn note_applied(
+    pub(crate) fn on_applied(
         &mut self,
         position: Position,
         voters: &[Voter],
@@ -64,10 +64,12 @@ impl Raft {
         if position.index <= self.log.applied().index {
             return;
         }
+
         // Only a later leader can have committed an entry that this one lacks.
         if !self.log.contains(position) {
-            self.resign("a later leader has committed an entry", host);
+            self.step_down("a later leader has committed an entry", host);
         }
+
         if position.term > self.log.applied().term {
             debug!(term = %position.term, %position, "applied the first entry of a term");
         }
@@ -77,13 +79,16 @@ impl Raft {
         self.poll(host);
     }
 
-    /// Returns the next entry to apply. It stays the same until [`note_applied`](Self::note_applied).
+    /// Returns the next entry to apply. It stays the same until [`on_applied`](Self::on_applied).
     pub(crate) fn next_committed(&self) -> Option<&RaftEntry> {
-        let next = self.open().next().filter(|_| !self.log.has_gap())?;
+        if self.log.has_gap() {
+            return None;
+        }
+        let next = self.unapplied().next()?;
         (next.position.index <= self.log.commit_index()).then_some(next)
     }
 
-    /// Sends a site all open entries again, if this site leads.
+    /// Sends a site all unapplied entries again, if this site leads.
     pub(super) fn restart_stream(&mut self, to: NodeName, host: &mut dyn RaftHost) {
         if let RaftRole::Leader(leadership) = &mut self.role {
             leadership.stream(to).rewind(Position::default());
@@ -94,18 +99,20 @@ impl Raft {
     /// Asks the followers that are behind whether they have lost entries.
     pub(super) fn probe_followers(&mut self, host: &mut dyn RaftHost) {
         let is_behind = |voter: &Voter| {
-            self.open().len() > 0 && self.contacts.progress(voter) < self.log.last()
+            self.unapplied().len() > 0 && self.contacts.progress(voter) < self.log.last()
         };
         let behind: Vec<Voter> = self.followers().filter(is_behind).collect();
         let RaftRole::Leader(leadership) = &mut self.role else {
             return;
         };
+
         for follower in behind {
             leadership.stream(follower.name).request_probe();
             host.wake(follower.name);
         }
     }
 
+    /// Rewinds a follower's stream to the last entry that both logs are known to share.
     pub(super) fn receive_reject(
         &mut self,
         from: NodeName,
@@ -114,14 +121,15 @@ impl Raft {
         last: Position,
         host: &mut dyn RaftHost,
     ) {
-        let Some(leadership) = self
-            .role
-            .leadership_mut()
-            .filter(|_| term == self.log.term())
-        else {
+        if term != self.log.term() {
+            return;
+        }
+        let Some(leadership) = self.role.leadership_mut() else {
             return;
         };
+
         let stream = leadership.stream(from);
+        // A rejection from before the latest rewind is stale.
         if round == stream.round() {
             debug!(%term, follower = %from, %last, "resending entries");
             stream.rewind(self.log.latest_implied_by(last).unwrap_or_default());
@@ -148,10 +156,12 @@ impl Raft {
         if !is_current || self.is_leader() || self.me.is_witness {
             return;
         }
+
         let is_probe = append.entries.is_empty();
         self.held.extend(append);
         self.accept_held(host);
         self.learn_commit(committed);
+
         if is_probe && self.held.has_lost(previous, &self.log) {
             self.send(
                 from,
@@ -179,6 +189,7 @@ impl Raft {
         if self.held.is_empty() || host.is_loading() {
             return;
         }
+
         let before = self.log.last();
         // No site could apply a committed entry whose causal past was lost with the leader.
         while let Some(entry) = self.held.take_next(&self.log, |entry| host.has_past(entry)) {
@@ -187,6 +198,7 @@ impl Raft {
                 .observe(entry.position.term, entry.time, host.now());
             host.append(self.log.append(entry));
         }
+
         if self.log.last() != before {
             self.acknowledge_after_sync(host);
             self.advance_commit();
@@ -203,20 +215,23 @@ impl Raft {
     }
 
     pub(super) fn send_synced_acknowledgement(&mut self, host: &mut dyn RaftHost) {
-        if !self.acknowledgements.note_synced(host.synced()) {
+        if !self.acknowledgements.on_synced(host.synced()) {
             return;
         }
+
         if self.me.is_witness {
             self.send_heartbeats(host);
         } else {
-            self.followers()
-                .for_each(|voter| self.send_heartbeat(voter.name, host));
+            for follower in self.followers() {
+                self.send_heartbeat(follower.name, host);
+            }
         }
+
         self.advance_commit();
         self.inform_witness(host);
     }
 
-    /// Notes an entry that another site has applied.
+    /// Advances the commit index to an entry that another site has applied.
     pub(super) fn learn_commit(&mut self, committed: Position) {
         if let Some(position) = self.log.latest_implied_by(committed) {
             self.log.commit(position);
@@ -229,6 +244,7 @@ impl Raft {
         if self.log.has_gap() {
             return;
         }
+
         let own = self.acknowledgements.synced();
         let acknowledged = |voter: &Voter| {
             if *voter == self.me {
@@ -237,16 +253,17 @@ impl Raft {
                 self.contacts.acknowledged(voter)
             }
         };
-        let positions = self
+
+        // Only the positions that some site has acknowledged need to be tried.
+        let committed = self
             .contacts
             .heartbeats()
             .map(|site| site.acknowledged)
-            .chain([own]);
-        let entries = positions.filter_map(|position| self.log.latest_implied_by(position));
-        if let Some(position) = entries
+            .chain([own])
+            .filter_map(|position| self.log.latest_implied_by(position))
             .filter(|position| is_committed(&self.log, *position, acknowledged))
-            .max()
-        {
+            .max();
+        if let Some(position) = committed {
             self.log.commit(position);
         }
     }

@@ -10,7 +10,7 @@ use crate::protocol::Ballot;
 pub(super) enum RaftRole {
     /// The site accepts the entries of the term's leader.
     Follower {
-        /// The leader, while it is heard.
+        /// The leader, until it times out.
         leader: Option<NodeName>,
     },
     /// The site asks whether it could win the next term.
@@ -41,7 +41,7 @@ impl Campaign {
 }
 
 impl RaftRole {
-    /// A follower that hears no leader.
+    /// A follower that knows no leader.
     pub(super) const LEADERLESS: Self = Self::Follower { leader: None };
 
     pub(super) fn begin_pre_vote(&mut self, ballot: Ballot) {
@@ -105,7 +105,7 @@ impl RaftRole {
         }
     }
 
-    /// Returns the other site that leads the current term, while it is heard.
+    /// Returns the other site that leads the current term, until it times out.
     pub(super) const fn followed(&self) -> Option<NodeName> {
         if let Self::Follower { leader } = self {
             *leader

@@ -11,13 +11,13 @@ use serde_bytes::Bytes;
 use super::log::{RaftEntry, RaftLog};
 use crate::protocol::{Append, AppendedEntry};
 
-/// The size of the open entries from which a leader takes no more proposals.
-pub(super) const MAX_OPEN_BYTES: usize = 64 << 20;
+/// The total size of unapplied entries at which a leader stops taking proposals.
+pub(super) const MAX_UNAPPLIED_BYTES: usize = 64 << 20;
 
-/// The size of the held entries from which a follower drops further ones.
-pub(super) const MAX_HELD_BYTES: usize = MAX_OPEN_BYTES;
+/// The total size of held entries at which a follower drops further ones.
+pub(super) const MAX_HELD_BYTES: usize = MAX_UNAPPLIED_BYTES;
 
-/// The size from which a message takes no more entries.
+/// The size at which a message takes no more entries.
 const MAX_MESSAGE_BYTES: usize = 256 << 10;
 
 /// The leader's end of a stream.
@@ -25,6 +25,7 @@ const MAX_MESSAGE_BYTES: usize = 256 << 10;
 pub(super) struct EntryStream {
     /// The last entry that was sent.
     sent: Position,
+    /// The number of rewinds. A rejection echoes it, so that a stale one can be ignored.
     round: u64,
     is_probe_due: bool,
 }
@@ -37,7 +38,9 @@ impl EntryStream {
         } else {
             log.applied()
         };
-        let (mut entries, mut bytes) = (Vec::new(), 0);
+
+        let mut entries = Vec::new();
+        let mut bytes = 0;
         for entry in log.after(previous.index) {
             let RaftEntry { position, time, .. } = *entry;
             let frame = Bytes::new(&entry.frame);
@@ -54,6 +57,7 @@ impl EntryStream {
             }
         }
         *room = room.saturating_sub(bytes);
+
         let is_due = !entries.is_empty() || std::mem::take(&mut self.is_probe_due);
         is_due.then(|| Append {
             term: log.term(),
@@ -68,7 +72,7 @@ impl EntryStream {
         self.is_probe_due = true;
     }
 
-    /// Continues after an entry of the leader's log, or with the first open one.
+    /// Continues after an entry of the leader's log, or with the first unapplied one.
     pub(super) const fn rewind(&mut self, after: Position) {
         self.sent = after;
         self.round += 1;
@@ -121,6 +125,7 @@ impl HeldEntries {
             {
                 return;
             }
+
             previous = position;
             self.bytes += entry.bytes();
             self.entries.push_back(entry);
@@ -148,6 +153,7 @@ impl HeldEntries {
             if is_new && must_wait {
                 return None;
             }
+
             let entry = self.entries.pop_front()?;
             self.bytes -= entry.bytes();
             if is_new && follows {
@@ -175,6 +181,7 @@ impl HeldEntries {
         self.bytes
     }
 
+    /// Returns true if the leader has applied an entry. Ordinary replication then delivers it, not this stream.
     const fn arrives_as_frame(&self, position: Position) -> bool {
         position.index <= self.committed.index
     }

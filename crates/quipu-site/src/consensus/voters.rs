@@ -9,7 +9,7 @@ use quipu_store::Voter;
 
 /// A voter, as the leader sees it.
 #[derive(Clone, Copy)]
-pub(super) struct Seat {
+pub(super) struct VoterStatus {
     pub(super) voter: Voter,
     pub(super) is_connected: bool,
     /// True if the site was forgotten, has another directory now, or no longer wants to vote.
@@ -30,13 +30,17 @@ pub(super) fn is_single_change(old: &[Voter], new: &[Voter]) -> bool {
 }
 
 /// Returns the voters after the next change, if one is due. `spares` are the other sites that could vote now.
-pub(super) fn next(leader: Voter, seats: &[Seat], spares: &[Voter]) -> Option<Vec<Voter>> {
-    let voters: Vec<Voter> = seats.iter().map(|seat| seat.voter).collect();
-    // Two lost voters of five would make the next loss end all decisions. One of three does not.
-    let present = seats
+pub(super) fn next(
+    leader: Voter,
+    statuses: &[VoterStatus],
+    spares: &[Voter],
+) -> Option<Vec<Voter>> {
+    let voters: Vec<Voter> = statuses.iter().map(|status| status.voter).collect();
+    // With two of five voters lost, the next loss would stop all decisions, so shrink to three.
+    let present = statuses
         .iter()
-        .filter(|seat| !seat.is_long_absent)
-        .map(|seat| &seat.voter);
+        .filter(|status| !status.is_long_absent)
+        .map(|status| &status.voter);
     let sites = present
         .chain(spares)
         .filter(|site| !site.is_witness)
@@ -45,40 +49,48 @@ pub(super) fn next(leader: Voter, seats: &[Seat], spares: &[Voter]) -> Option<Ve
 
     // The new voters commit the change, so a majority of them must be connected.
     let is_connected = |voter: &Voter| {
-        seats
+        statuses
             .iter()
-            .any(|seat| seat.voter == *voter && seat.is_connected)
+            .any(|status| status.voter == *voter && status.is_connected)
     };
-    let remove = |is_due: &dyn Fn(&Seat, &[Voter]) -> bool| {
-        seats
+    let remove = |is_due: &dyn Fn(&VoterStatus, &[Voter]) -> bool| {
+        statuses
             .iter()
             .rev()
-            .filter(|seat| seat.voter != leader)
-            .find_map(|seat| {
+            .filter(|status| status.voter != leader)
+            .find_map(|status| {
                 let rest: Vec<Voter> = voters
                     .iter()
                     .copied()
-                    .filter(|voter| *voter != seat.voter)
+                    .filter(|voter| *voter != status.voter)
                     .collect();
-                (is_due(seat, &rest) && is_majority(&rest, is_connected)).then_some(rest)
+                (is_due(status, &rest) && is_majority(&rest, is_connected)).then_some(rest)
             })
     };
+
     let add = || {
-        let spare = best_spare(&voters, spares).filter(|_| voters.len() < wanted)?;
+        if voters.len() >= wanted {
+            return None;
+        }
+        let spare = best_spare(&voters, spares)?;
         Some([&voters[..], &[spare]].concat())
     };
+
     let has_full_spare = spares.iter().any(|spare| !spare.is_witness);
     let is_surplus = voters.len() > wanted;
 
-    remove(&|seat, _| seat.is_obsolete)
+    // The first change that is possible wins.
+    remove(&|status, _| status.is_obsolete)
         .or_else(add)
         .or_else(|| {
-            remove(&|seat, rest| {
-                seat.is_long_absent && (is_surplus || best_spare(rest, spares).is_some())
+            remove(&|status, rest| {
+                status.is_long_absent && (is_surplus || best_spare(rest, spares).is_some())
             })
         })
-        .or_else(|| remove(&|seat, _| seat.voter.is_witness && has_full_spare))
-        .or_else(|| remove(&|seat, _| is_surplus && (seat.voter.is_witness || !seat.is_connected)))
+        .or_else(|| remove(&|status, _| status.voter.is_witness && has_full_spare))
+        .or_else(|| {
+            remove(&|status, _| is_surplus && (status.voter.is_witness || !status.is_connected))
+        })
         .or_else(|| remove(&|_, _| is_surplus))
 }
 

@@ -14,7 +14,9 @@ pub fn backup<F: Files>(from: &F, to: &F, mut progress: impl FnMut(u64)) -> io::
     for _ in 1..ATTEMPTS {
         match copy(from, to, &mut progress) {
             Err(error) if error.kind() == io::ErrorKind::NotFound => {
-                to.list()?.iter().try_for_each(|name| to.remove(name))?;
+                for name in to.list()? {
+                    to.remove(&name)?;
+                }
             }
             other => return other,
         }
@@ -37,6 +39,7 @@ fn copy<F: Files>(from: &F, to: &F, progress: &mut impl FnMut(u64)) -> io::Resul
         segments: found.segments,
         ..must
     };
+
     let mut size = 0;
     let snapshot = manifest
         .snapshot
@@ -58,11 +61,13 @@ fn copy<F: Files>(from: &F, to: &F, progress: &mut impl FnMut(u64)) -> io::Resul
         }
         target.sync()?;
     }
-    // The copy knows of which directory it is one, but does not have its number.
+
+    // The backup records which directory it was copied from, but does not get that directory's number.
     match from.open(identity::NAME) {
         Err(error) if error.kind() == io::ErrorKind::NotFound => {}
         file => replace(to, identity::NAME, &identity::for_backup(&file?)?)?,
     }
+
     write_name(to, &name)?;
     manifest.write(to)?;
     Ok(size)

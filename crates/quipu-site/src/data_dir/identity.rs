@@ -1,8 +1,8 @@
 //! The number of a directory, which a copy of the directory does not have.
 //!
-//! A site sells from the parts of stocks that belong to the number of its directory. It may only do so if it
-//! knows every earlier sale, and no other site has the same number. A file with the number also has its own
-//! [mark](File::mark). In a copied directory this mark is another one, and a backup has none.
+//! A site decrements the shares of bounded counters that belong to the number of its directory. It may only do so if it
+//! knows every earlier decrement, and no other site has the same number. A file with the number also has its own
+//! [mark](File::mark). In a copied directory the mark differs, and a backup has none.
 //!
 //! The file `behind` says that other sites may have changes of this site that the directory lacks. It is
 //! empty, so it can be created on a full disk. It stays until the site has caught up, also across starts.
@@ -23,7 +23,7 @@ struct Identity {
     former: Vec<u64>,
 }
 
-/// Returns the numbers whose parts of stocks the site may sell. A directory without a number gets the number
+/// Returns the numbers whose shares of bounded counters the site may use. A directory without a number gets the number
 /// `new`, and is [marked as behind](mark_behind). If it `has_moved`, it takes over the numbers of the
 /// directories that it is a copy of, because they are not used any more.
 pub fn identify(files: &impl Files, new: u64, has_moved: bool) -> io::Result<Vec<u64>> {
@@ -31,6 +31,7 @@ pub fn identify(files: &impl Files, new: u64, has_moved: bool) -> io::Result<Vec
         Err(error) if error.kind() == io::ErrorKind::NotFound => (Identity::default(), true),
         file => read(&file?)?,
     };
+
     if !is_same {
         known.former.append(&mut known.own);
     }
@@ -42,6 +43,7 @@ pub fn identify(files: &impl Files, new: u64, has_moved: bool) -> io::Result<Vec
         mark_behind(files, true)?;
         known.own.push(new);
     }
+
     // Each start makes a new file, so that an older one from a backup is recognized.
     match write(files, &known) {
         Err(error) if !(has_number && is_same) => Err(error),
@@ -84,26 +86,23 @@ pub fn mark_behind(files: &impl Files, behind: bool) -> io::Result<()> {
     }
 }
 
-/// Reads the numbers. Also returns true if the file is no copy.
+/// Reads the numbers. Also returns true if the file is not a copy.
 fn read(file: &impl File) -> io::Result<(Identity, bool)> {
     let text = String::from_utf8_lossy(&read_all(file)?).into_owned();
     let mut lines = text.lines();
     let is_same = lines.next() == Some(&file.mark()?.to_string());
+
     let mut numbers = || {
         lines
             .next()
             .unwrap_or_default()
             .split(' ')
-            .filter_map(|one| one.parse().ok())
+            .filter_map(|number| number.parse().ok())
             .collect()
     };
-    Ok((
-        Identity {
-            own: numbers(),
-            former: numbers(),
-        },
-        is_same,
-    ))
+    let own = numbers();
+    let former = numbers();
+    Ok((Identity { own, former }, is_same))
 }
 
 fn write(files: &impl Files, identity: &Identity) -> io::Result<()> {

@@ -39,7 +39,7 @@ impl<F: Files> Keeper<F> {
         }
     }
 
-    /// Notes that the WAL builds on content that is lost, until a snapshot is complete.
+    /// Records that the WAL builds on content that is lost, until a snapshot is complete.
     pub(super) fn lose_snapshot(&mut self) {
         self.manifest.lacks_snapshot = true;
     }
@@ -48,7 +48,10 @@ impl<F: Files> Keeper<F> {
     pub fn begin_snapshot(&mut self) {
         match self.files.create(UNFINISHED) {
             Ok(file) => self.snapshot = Some((file, 0)),
-            Err(error) => (self.snapshot, self.error) = (None, Some(error)),
+            Err(error) => {
+                self.snapshot = None;
+                self.error = Some(error);
+            }
         }
     }
 
@@ -77,6 +80,7 @@ impl<F: Files> Keeper<F> {
             self.give_up(error);
             return None;
         }
+
         self.manifest.snapshot = Some(position);
         self.manifest.lacks_snapshot = false;
         Some(size)
@@ -94,7 +98,7 @@ impl<F: Files> Keeper<F> {
         let _ = self.files.remove(UNFINISHED);
     }
 
-    /// Notes what must be there: these WAL files, synced up to this position. Then deletes older files.
+    /// Writes the manifest: these WAL files, synced up to this position. Then deletes older files.
     ///
     /// # Errors
     /// An error of the disk. The next call tries everything again.
@@ -105,6 +109,7 @@ impl<F: Files> Keeper<F> {
             ..self.manifest
         };
         let written = manifest.write(&self.files);
+
         let mut replaced = self.files.list()?;
         let has_list = replaced.iter().any(|name| name == Manifest::NAME);
         replaced.retain(|name| {
@@ -116,15 +121,16 @@ impl<F: Files> Keeper<F> {
             renamed.or_else(|_| self.files.remove(Manifest::NAME))?;
             self.files.sync()?;
         }
-        replaced
-            .iter()
-            .try_for_each(|name| self.files.remove(name))?;
+
+        for name in &replaced {
+            self.files.remove(name)?;
+        }
         written?;
         self.manifest = manifest;
         Ok(())
     }
 
-    /// True if [`note`](Self::note) has something new to say.
+    /// Returns true if [`note`](Self::note) would change the manifest.
     pub fn is_outdated(&self, segments: &[u64], synced: u64) -> bool {
         self.manifest.synced != synced || self.manifest.segments != segments
     }

@@ -1,4 +1,4 @@
-//! The names of the files, and the manifest: the file `folder`, which says what must be there.
+//! The names of the files, and the manifest: the file `folder`, which lists the files that must exist.
 
 use std::fmt::Write as _;
 use std::io;
@@ -40,13 +40,13 @@ fn position(name: &str, kind: &str) -> Option<u64> {
 }
 
 impl Manifest {
-    /// The name of the file that says what must be there.
+    /// The name of the file that holds the manifest.
     pub(super) const NAME: &str = "folder";
 
     /// The manifest's name while a full disk refuses a new one.
     pub(super) const OUTDATED: &str = "folder-outdated";
 
-    /// Reads what must be there. Returns the default if no file says it, as in directories of format 4.
+    /// Reads the manifest. Returns the default if there is none, as in directories of format 4.
     pub(super) fn read(files: &impl Files) -> io::Result<Self> {
         let file = match files.open(Self::NAME) {
             Err(error) if error.kind() == io::ErrorKind::NotFound => return Ok(Self::default()),
@@ -62,16 +62,17 @@ impl Manifest {
         if lines.next()? != TITLE || !text.ends_with("\nend\n") {
             return None;
         }
+
         let mut manifest = Self::default();
         for line in lines.take_while(|line| *line != "end") {
-            let (arg, position) = line.split_once(' ')?;
+            let (key, position) = line.split_once(' ')?;
             let position = position.parse().ok()?;
-            match arg {
+            match key {
                 "copy" => manifest.snapshot = Some(position),
                 "log" => manifest.segments.push(position),
                 "synced" => manifest.synced = position,
                 "lacks-copy" => manifest.lacks_snapshot = true,
-                // A later release may say more.
+                // A later release may add keys.
                 _ => {}
             }
         }
@@ -84,8 +85,8 @@ impl Manifest {
         let segments = self.segments.iter().map(|segment| ("log", segment));
         let lacks_snapshot = self.lacks_snapshot.then_some(("lacks-copy", &0));
         let rest = [("synced", &self.synced)].into_iter().chain(lacks_snapshot);
-        for (arg, position) in snapshot.chain(segments).chain(rest) {
-            let _ = writeln!(text, "{arg} {position}");
+        for (key, position) in snapshot.chain(segments).chain(rest) {
+            let _ = writeln!(text, "{key} {position}");
         }
         replace(files, Self::NAME, (text + "end\n").as_bytes())
     }
@@ -120,15 +121,17 @@ impl Manifest {
         found: &Self,
         files: &impl Files,
     ) -> io::Result<Option<String>> {
-        if let Some(snapshot) = self.snapshot.filter(|_| found.snapshot < self.snapshot) {
+        if let Some(snapshot) = self.snapshot
+            && found.snapshot < self.snapshot
+        {
             return Ok(Some(file_name("copy", snapshot)));
         }
+
         let missing = self.missing_segments(found).next();
-        Ok(if missing.is_some() && self.is_outdated(found, files)? {
-            None
-        } else {
-            missing
-        })
+        if missing.is_some() && self.is_outdated(found, files)? {
+            return Ok(None);
+        }
+        Ok(missing)
     }
 
     /// Returns the names of the files of the WAL that must be there, but are not in `found`.

@@ -12,11 +12,11 @@
 //! - **A WAL file counts only up to where the next one begins.** What was lost after that is never read.
 //! - **A start treats what it finds after the last synced position in the same way**, because a killed
 //!   process may have left it unsynced. New frames never build on frames that a power cut can take.
-//! - **The file `folder` says what must be there.** Otherwise a lost file would look like fewer writes.
+//! - **The file `folder` lists the files that must exist.** Otherwise a lost file would look like fewer writes.
 //!
 //! `open.rs` reads a directory, `writer.rs` writes its WAL, and `keeper.rs` its snapshots and its manifest
 //! (`manifest.rs`). `record.rs` encodes records. `identity.rs` recognizes a restored directory. `backup.rs`
-//! copies one, and `repair.rs` salvages a damaged one.
+//! copies one, and `repair.rs` salvages a corrupt one.
 //!
 //! Imports: `protocol`, `settings`, `site`.
 
@@ -88,7 +88,7 @@ pub trait File: Clone {
     /// Makes the content durable.
     fn sync(&self) -> io::Result<()>;
 
-    /// Returns a number that no snapshot of the file has. It stays the same if the file is renamed.
+    /// Returns a number that no copy of the file has. It stays the same if the file is renamed.
     fn mark(&self) -> io::Result<u128>;
 }
 
@@ -101,6 +101,7 @@ fn read_all(file: &impl File) -> io::Result<Vec<u8>> {
     read_from(file, 0)
 }
 
+/// Reads a file from a position to its end.
 fn read_from(file: &impl File, at: u64) -> io::Result<Vec<u8>> {
     let mut bytes = Vec::new();
     let mut length = 0;

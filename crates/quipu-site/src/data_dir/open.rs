@@ -32,7 +32,7 @@ pub enum OpenError {
     File(String, io::Error),
     /// A file is missing.
     Missing(String),
-    /// A file is damaged or too short, from this byte on.
+    /// A file is corrupt or too short, from this byte on.
     Damaged(String, u64),
     /// Another version of Quipu wrote the file, or a frame in it is invalid.
     Unreadable(String, FrameError),
@@ -59,6 +59,7 @@ pub fn open(files: &impl Files, me: ReplicaId, seed: u64) -> Result<Found, OpenE
     if let Some(name) = must.missing_in(&found, files).map_err(failed)? {
         return Err(OpenError::Missing(name));
     }
+
     // A power cut can bring back files that were deleted.
     found
         .segments
@@ -68,6 +69,7 @@ pub fn open(files: &impl Files, me: ReplicaId, seed: u64) -> Result<Found, OpenE
         None => Store::new(me, seed),
         Some(snapshot) => load_snapshot(files, &file_name("copy", snapshot), me, seed)?,
     };
+
     let tail = Tail {
         segments: found.segments,
         snapshot: found.snapshot,
@@ -85,6 +87,7 @@ pub fn open(files: &impl Files, me: ReplicaId, seed: u64) -> Result<Found, OpenE
         is_torn: false,
         notes: Vec::new(),
     };
+
     found.replay_wal(files, must.synced.max(last_snapshot))?;
     Ok(found)
 }
@@ -94,15 +97,17 @@ impl Found {
     fn replay_wal(&mut self, files: &impl Files, least: u64) -> Result<(), OpenError> {
         self.drop_stale_segments(files)?;
         let segments = self.tail.segments.clone();
-        if segments
-            .first()
-            .map_or(least > 0, |first| *first > self.content.last_snapshot.0)
-        {
+        let lacks_beginning = match segments.first() {
+            Some(first) => *first > self.content.last_snapshot.0,
+            None => least > 0,
+        };
+        if lacks_beginning {
             return Err(OpenError::Missing(file_name(
                 "log",
                 self.content.last_snapshot.0,
             )));
         }
+
         for (index, base) in segments.iter().copied().enumerate() {
             let next = segments.get(index + 1).copied();
             if next.is_some_and(|next| next <= self.content.last_snapshot.0) {
@@ -134,26 +139,28 @@ impl Found {
             if length == 0 {
                 break;
             }
+
             for frame in frames {
                 let replayed = self.content.replay(frame);
                 replayed.map_err(|error| OpenError::Unreadable(name.clone(), error))?;
             }
             if next.is_none() {
                 // The writer needs what may not be on disk yet.
-                self.tail
-                    .unsynced
-                    .push(&bytes[distance(end, synced.max(end)).min(length)..length]);
+                let first_unsynced = distance(end, synced.max(end)).min(length);
+                self.tail.unsynced.push(&bytes[first_unsynced..length]);
             }
             end += length as u64;
         }
+
         let rest = if next.is_none() {
             read_from(&file, end - base).map_err(failed)?
         } else {
             Vec::new()
         };
-        if end < next.unwrap_or(synced) || is_damaged(files, &rest, distance(base, end)) {
+        if end < next.unwrap_or(synced) || is_corrupt(files, &rest, distance(base, end)) {
             return Err(OpenError::Damaged(name, end - base));
         }
+
         self.tail.synced = synced.max(base);
         // Nothing after an incomplete write was confirmed.
         self.is_torn = !rest.is_empty();
@@ -187,16 +194,18 @@ impl Found {
     }
 }
 
-/// True if the bytes after the last valid record of the WAL, at an `offset` of their file, are no incomplete
+/// True if the bytes after the last valid record of the WAL, at an `offset` of their file, are not an incomplete
 /// write. A power cut can also lose parts from the middle of what was not synced. They read as zeros.
-fn is_damaged<F: Files>(_: &F, bytes: &[u8], offset: usize) -> bool {
+fn is_corrupt<F: Files>(_: &F, bytes: &[u8], offset: usize) -> bool {
     if rest(bytes) != Rest::Damaged {
         return false;
     }
+
     let length = bytes
         .first_chunk()
         .map_or(0, |length| u32::from_le_bytes(*length) as usize);
     let end = bytes.len().min(HEAD + length);
+
     let sector_end = |from: usize| {
         bytes
             .len()
@@ -226,6 +235,7 @@ fn load_snapshot(
             _ if bytes.is_empty() => return store.ok_or_else(damaged),
             _ => return Err(damaged()),
         };
+
         if let Some(store) = &mut store {
             store.add_chunk(part).map_err(|_| damaged())?;
         } else {
@@ -260,7 +270,7 @@ pub fn read_record(file: &impl File, at: u64) -> io::Result<Rope> {
 
 /// The result of [`skim_record`].
 pub enum SkimmedRecord {
-    /// What [`read_record`] returns.
+    /// The whole record, as from [`read_record`].
     Whole(Rope),
     /// A large record whose checksum is right.
     Beginning {
@@ -280,8 +290,9 @@ pub fn skim_record(file: &impl File, at: u64) -> io::Result<SkimmedRecord> {
         return read_content(file, at, header).map(SkimmedRecord::Whole);
     };
 
-    let (mut content, mut part, mut checksum) =
-        (Vec::new(), vec![0; PART], crc32fast::Hasher::new());
+    let mut content = Vec::new();
+    let mut part = vec![0; PART];
+    let mut checksum = crc32fast::Hasher::new();
     for from in (0..length).step_by(PART) {
         let part = &mut part[..PART.min(length - from)];
         if fill(file, at + (HEAD + from) as u64, part)? < part.len() {
@@ -314,10 +325,12 @@ fn read_content(file: &impl File, at: u64, mut bytes: Vec<u8>) -> io::Result<Rop
     let Some((mut left, _)) = parse_header(&bytes) else {
         return Ok(bytes.into());
     };
-    // Memory is allocated for what is there, not for a length that may be damaged.
+
+    // Memory is allocated for what is there, not for a length that may be corrupt.
     if left > PART && file.read(at + (HEAD + left - 1) as u64, &mut [0])? == 1 {
         bytes.reserve_exact(left);
     }
+
     while left > 0 {
         let begin = bytes.len();
         bytes.resize(begin + left.min(PART), 0);
@@ -349,6 +362,7 @@ pub fn read_name(files: &impl Files) -> Result<Option<String>, OpenError> {
         Err(error) if error.kind() == io::ErrorKind::NotFound => Vec::new(),
         name => name.map_err(failed)?,
     };
+
     let found = Manifest::found(files).map_err(failed)?;
     if name.is_empty() && found != Manifest::default() {
         return Err(OpenError::Missing("site".to_owned()));

@@ -15,7 +15,7 @@ pub enum Rest {
     Nothing,
     /// A write was cut short. Nothing after it was confirmed as durable.
     Incomplete,
-    /// A valid record follows after damaged bytes.
+    /// A valid record follows after corrupt bytes.
     Damaged,
 }
 
@@ -60,11 +60,12 @@ pub fn rest(bytes: &[u8]) -> Rest {
         if crc32fast::hash(record) == sum {
             return Rest::Damaged;
         }
-        let Some(less) = limit.checked_sub(record.len()) else {
+        let Some(remaining) = limit.checked_sub(record.len()) else {
             break;
         };
-        limit = less;
+        limit = remaining;
     }
+
     if bytes.is_empty() {
         Rest::Nothing
     } else {
@@ -72,6 +73,7 @@ pub fn rest(bytes: &[u8]) -> Rest {
     }
 }
 
+/// Returns the content of the record at the beginning of the bytes, if it is valid.
 pub(super) fn first(bytes: &[u8]) -> Option<&[u8]> {
     let (record, sum) = candidate(bytes)?;
     (crc32fast::hash(record) == sum).then_some(record)

@@ -23,9 +23,9 @@ pub struct Repaired {
     pub records: u64,
     /// The parts that are lost.
     pub lost: Vec<Lost>,
-    /// True if the content before the WAL is lost, because the snapshot is missing or damaged.
+    /// True if the content before the WAL is lost, because the snapshot is missing or corrupt.
     pub lacks_snapshot: bool,
-    /// True if the list of files is missing or damaged, so that a lost end of the WAL cannot be noticed.
+    /// True if the list of files is missing or corrupt, so that a lost end of the WAL cannot be noticed.
     pub lacks_manifest: bool,
     /// The keys that may be wrong, as far as they are known. Only for a site that goes on alone.
     pub keys: BTreeSet<Vec<u8>>,
@@ -42,10 +42,10 @@ pub struct Lost {
     pub until: u64,
 }
 
-/// Writes what is valid in a damaged directory into an empty one, and calls `progress` with each file's name.
+/// Writes what is valid in a corrupt directory into an empty one, and calls `progress` with each file's name.
 ///
 /// A member of a cluster gets what is missing from the other sites. With `alone`, the site goes on without
-/// them: it writes as this new incarnation, and founds a new cluster.
+/// them: it writes as this new incarnation, and creates a new cluster.
 pub fn repair<F: Files>(
     from: &F,
     to: &F,
@@ -63,6 +63,7 @@ pub fn repair<F: Files>(
         .map(str::to_owned)
         .or(known)
         .ok_or_else(|| OpenError::Missing("site".to_owned()))?;
+
     let found = Manifest::found(from).map_err(failed)?;
     let must = Manifest::read(from).unwrap_or_default();
     let mut repair = Repair {
@@ -84,10 +85,12 @@ pub fn repair<F: Files>(
     let begins_late = found.snapshot.is_none() && found.segments.first() > Some(&0);
     repair.done.lacks_snapshot =
         must.lacks_snapshot || must.snapshot > found.snapshot || begins_late;
+
     match alone {
         None => repair.salvage(&mut progress).map_err(failed)?,
         Some(me) => repair.go_on_alone(me, &mut progress).map_err(failed)?,
     }
+
     write_name(to, &name).map_err(failed)?;
     Ok(repair.done)
 }
@@ -107,15 +110,20 @@ impl<F: Files> Repair<'_, F> {
     fn salvage(&mut self, progress: &mut impl FnMut(&str)) -> io::Result<()> {
         let Self { to, found, .. } = *self;
         let mut keeper = Keeper::new(to.clone(), None);
-        let snapshot = found.snapshot.filter(|snapshot| {
-            progress(&file_name("copy", *snapshot));
+        let mut snapshot = None;
+        if let Some(position) = found.snapshot {
+            progress(&file_name("copy", position));
             keeper.begin_snapshot();
             let is_whole = self
-                .read_snapshot(*snapshot, |part| keeper.add_part(&part.into()))
+                .read_snapshot(position, |part| keeper.add_part(&part.into()))
                 .unwrap_or(false);
-            self.done.lacks_snapshot |= !is_whole;
-            is_whole
-        });
+            if is_whole {
+                snapshot = Some(position);
+            } else {
+                self.done.lacks_snapshot = true;
+            }
+        }
+
         let mut end = 0;
         let mut last_snapshot = None;
         let mut segments = Vec::new();
@@ -134,6 +142,7 @@ impl<F: Files> Repair<'_, F> {
             }
             file.sync()?;
         }
+
         if snapshot.is_some() && keeper.end_snapshot(last_snapshot.unwrap_or(end)).is_none() {
             return Err(io::Error::other("the snapshot cannot be written"));
         }
@@ -157,6 +166,7 @@ impl<F: Files> Repair<'_, F> {
             })?;
             self.done.lacks_snapshot |= !is_whole;
         }
+
         let mut store = store.unwrap_or_else(|| Store::new(me, seed));
         let mut lacks_flush = false;
         for (index, base) in found.segments.iter().enumerate() {
@@ -171,16 +181,18 @@ impl<F: Files> Repair<'_, F> {
                         // The frame was valid when it was written.
                         let _ = store.receive_after_loss(&frame);
                     }
-                    // Nobody knows what this FLUSHALL had to leave.
+                    // It is unknown which keys this FLUSHALL had to keep.
                     Ok(Receipt::Forgotten) => lacks_flush = true,
                     _ => {}
                 }
             }
         }
+
         if lacks_flush {
             self.done.keys.extend(store.names());
         }
         self.done.keys.remove(RESERVED);
+
         let settings = Settings {
             cluster: NonZeroU64::new(seed),
             format: store.format(),
@@ -232,6 +244,7 @@ impl<F: Files> Repair<'_, F> {
             from: from as u64,
             until: until as u64,
         };
+
         let mut salvaged = Salvaged::default();
         let mut at = 0;
         while at < bytes.len() {
@@ -248,9 +261,12 @@ impl<F: Files> Repair<'_, F> {
                 at = valid;
             }
         }
+
         // The newest file has at least what was synced.
         let least = distance(base, next.unwrap_or(self.must.synced).max(base));
-        self.done.lost.extend((at < least).then(|| lost(at, least)));
+        if at < least {
+            self.done.lost.push(lost(at, least));
+        }
         Ok(salvaged)
     }
 }
@@ -262,22 +278,24 @@ const CHUNK: usize = 256 << 10;
 fn save<F: Files>(to: &F, store: &mut Store) -> io::Result<()> {
     // The snapshot has these changes.
     store.take_frames().for_each(drop);
+
     let mut keeper = Keeper::new(to.clone(), None);
     keeper.begin_snapshot();
     keeper.add_part(&store.snapshot_head().into());
     let mut from = Some(Cursor::default());
-    while let Some(place) = from {
-        let (chunk, next) = store.snapshot_chunk(place, CHUNK);
+    while let Some(cursor) = from {
+        let (chunk, next) = store.snapshot_chunk(cursor, CHUNK);
         keeper.add_part(&chunk);
         from = next;
     }
+
     keeper
         .end_snapshot(0)
         .ok_or_else(|| io::Error::other("the snapshot cannot be written"))?;
     keeper.note(&[], 0)
 }
 
-/// The content of a damaged file of the WAL.
+/// The content of a corrupt file of the WAL.
 #[derive(Default)]
 struct Salvaged {
     /// Valid records, each with its position.
@@ -289,7 +307,7 @@ struct Salvaged {
     lacks_flush: bool,
 }
 
-/// Returns the beginning of the next valid record after a damaged one, or the end of the bytes.
+/// Returns the beginning of the next valid record after a corrupt one, or the end of the bytes.
 fn next_record(bytes: &[u8], damaged: usize) -> usize {
     let is_valid = |at: &usize| {
         // A frame begins with its format and its author's name length, so few checksums are needed.

@@ -34,7 +34,7 @@ pub struct WalWriter<F: Files> {
     written: u64,
     /// True after a failed write, which may have left something in the file.
     is_torn: bool,
-    /// The end of what a running sync is for.
+    /// The position up to which the running sync makes the WAL durable.
     syncing: Option<u64>,
 }
 
@@ -130,14 +130,17 @@ impl<F: Files> WalWriter<F> {
             self.sync()?;
             self.file = None;
         }
+
         let Some(file) = &self.file else {
             return self.begin_file();
         };
+
         let end = self.end();
         if self.written < end {
             if self.is_torn {
                 file.cut(self.written - self.base())?;
             }
+            // The flag stays set if the write fails.
             self.is_torn = true;
             append_rope(
                 file,
@@ -152,10 +155,11 @@ impl<F: Files> WalWriter<F> {
 
     /// Begins to sync what was written. Returns `None` if nothing is to be synced, or a sync is running.
     pub fn begin_sync(&mut self) -> Option<PendingSync<F::File>> {
-        let file = self
-            .file
-            .as_ref()
-            .filter(|_| self.syncing.is_none() && self.written > self.tail.synced)?;
+        if self.syncing.is_some() || self.written <= self.tail.synced {
+            return None;
+        }
+
+        let file = self.file.as_ref()?;
         self.syncing = Some(self.written);
         Some(PendingSync {
             file: file.clone(),
@@ -163,7 +167,7 @@ impl<F: Files> WalWriter<F> {
         })
     }
 
-    /// Notes the result of a sync.
+    /// Records the result of a sync.
     ///
     /// # Errors
     /// The sync's error. The next [`write`](Self::write) begins a new file, and rewrites what may be lost.
@@ -175,9 +179,10 @@ impl<F: Files> WalWriter<F> {
             self.written = self.tail.synced;
             return result;
         }
+
         let size = distance(self.tail.synced, until);
         self.tail.unsynced.remove_front(size);
-        // The next syncs probably need as much memory. To get it anew costs a page fault for each page.
+        // The next syncs probably need as much memory. Allocating it again costs a page fault for each page.
         if size < self.tail.unsynced.memory() / 16 {
             self.tail.unsynced.shrink_to(LEAST);
         }
@@ -190,8 +195,10 @@ impl<F: Files> WalWriter<F> {
     /// # Errors
     /// The error of the sync. The next [`write`](Self::write) begins a new file.
     pub fn sync(&mut self) -> io::Result<()> {
-        self.begin_sync()
-            .map_or(Ok(()), |sync| self.end_sync(sync.run()))
+        match self.begin_sync() {
+            Some(sync) => self.end_sync(sync.run()),
+            None => Ok(()),
+        }
     }
 
     /// Omits the files with only records before a position. The [`Keeper`](super::Keeper) deletes them.
@@ -213,6 +220,7 @@ impl<F: Files> WalWriter<F> {
             append_rope(&file, &self.tail.unsynced, 0)?;
             file.sync()?;
         }
+
         let base = self.tail.synced;
         self.files.rename(UNFINISHED, &file_name("log", base))?;
         self.files.sync()?;
@@ -226,6 +234,7 @@ impl<F: Files> WalWriter<F> {
             }
             self.tail.segments.push(base);
         }
+
         self.file = Some(file);
         self.tail.synced = self.end();
         self.written = self.tail.synced;

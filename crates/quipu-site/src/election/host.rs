@@ -13,7 +13,7 @@ use crate::replica::Cx;
 /// The state of the host between steps.
 #[derive(Default)]
 pub(super) struct HostState {
-    /// The position up to which Raft needs the WAL on disk.
+    /// The offset up to which Raft needs the WAL on disk.
     pub(super) needs_synced: WalOffset,
     /// The links that should get room at once.
     pub(super) woken: BTreeSet<NodeName>,
@@ -21,14 +21,15 @@ pub(super) struct HostState {
     pub(super) is_unwritable: bool,
     /// The move of a fixed home that the leader cannot confirm yet, with its first measurement of the clock.
     pub(super) handover: Option<Handover>,
-    /// The sites that were linked, and those that were busy but alive, since Raft last ran.
+    /// The sites that were linked since Raft last ran.
     pub(super) linked: BTreeSet<NodeName>,
+    /// The sites that were busy but sent a keepalive since Raft last ran.
     pub(super) alive: BTreeSet<NodeName>,
 }
 
 /// The host during one step.
 pub(super) struct Host<'a, 'b> {
-    pub(super) chain: ReplicaId,
+    pub(super) group: ReplicaId,
     pub(super) state: &'a mut HostState,
     pub(super) cx: &'a mut Cx<'b>,
 }
@@ -70,11 +71,17 @@ impl RaftHost for Host<'_, '_> {
     }
 
     fn send(&mut self, to: NodeName, message: RaftMessage<'_>) {
-        let chain = self.chain;
+        let group = self.group;
         let message = if message.is_entries() {
-            Message::Entries { chain, message }
+            Message::Entries {
+                chain: group,
+                message,
+            }
         } else {
-            Message::Raft { chain, message }
+            Message::Raft {
+                chain: group,
+                message,
+            }
         };
         self.cx.send(to, &message);
     }
@@ -84,7 +91,7 @@ impl RaftHost for Host<'_, '_> {
     }
 }
 
-/// Appends a record of Raft's log to the WAL, behind everything that the site has applied or made.
+/// Appends a record of Raft's log to the WAL, after all frames that the site has applied or made.
 pub(super) fn append(record: &Rope, cx: &mut Cx<'_>) {
     cx.commit();
     cx.wal

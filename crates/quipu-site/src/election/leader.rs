@@ -1,4 +1,4 @@
-//! The work of the leader: it runs requests on a draft, and proposes each frame of the draft as an entry.
+//! The leader runs requests on a speculative store, the *draft*, and proposes each frame of the draft as an entry.
 
 use quipu_crdt::{NodeName, wire};
 use quipu_store::{
@@ -27,26 +27,27 @@ pub(super) struct Leader {
     sessions: Sessions,
     /// The effects of the tasks that have run, with the position of their entry.
     effects: Vec<(Position, Vec<Effect>)>,
-    /// The steady clock at the latest proposal.
+    /// The monotonic clock at the latest proposal.
     proposed: SteadyTime,
     /// The site that an operator wants as the leader, after the entry at this position.
     successor: Option<(NodeName, Position)>,
-    /// The position after whose commit the chain's clock jumps to this site's. No task runs until then.
+    /// The position after whose commit the group's clock jumps to this site's. No task runs until then.
     catching_up: Option<Position>,
-    /// The steady time before which the leader does not try to catch up.
+    /// The monotonic time before which the leader does not try to catch up.
     next_catch_up: SteadyTime,
 }
 
 impl Leader {
-    /// Takes office: applies the inherited entries to a new draft, and proposes the first entry of the term.
+    /// Begins a term: applies the inherited entries to a new draft, and proposes the first entry of the term.
     pub(super) fn new(raft: &mut Raft, host: &mut Host<'_, '_>) -> Result<Self, FrameError> {
         let inherited = raft
-            .open()
-            .map(|entry| Frame::from_bytes(entry.frame.clone()));
-        let inherited = inherited.collect::<Result<Vec<_>, _>>()?;
+            .unapplied()
+            .map(|entry| Frame::from_bytes(entry.frame.clone()))
+            .collect::<Result<Vec<_>, _>>()?;
         let seed = host.cx.random(..);
-        let mut draft = draft::new(host.cx.store, host.chain, &inherited, seed)?;
+        let mut draft = draft::new(host.cx.store, host.group, &inherited, seed)?;
         draft.set_lag(raft.lag());
+
         let mut leader = Self {
             term: raft.term(),
             draft,
@@ -62,7 +63,7 @@ impl Leader {
         Ok(leader)
     }
 
-    pub(super) fn resign(self, store: &mut Store) {
+    pub(super) fn step_down(self, store: &mut Store) {
         draft::end(self.draft, store);
     }
 
@@ -95,7 +96,7 @@ impl Leader {
             && self.catching_up.is_none()
     }
 
-    /// Takes an envelope that has arrived from the linked site `via`, or from this one.
+    /// Handles an envelope that has arrived from the linked site `via`, or from this one.
     pub(super) fn receive(
         &mut self,
         via: NodeName,
@@ -111,6 +112,7 @@ impl Leader {
         if arrival == Arrival::Stray || envelope.content.is_empty() {
             return Ok(arrival);
         }
+
         match postcard::take_from_bytes(envelope.content) {
             Ok((
                 Message::Requests {
@@ -121,7 +123,7 @@ impl Leader {
                 },
                 rest,
             )) if incarnation.node == site => {
-                let version = wire::decode(version).map_err(Reason::damaged)?;
+                let version = wire::decode(version).map_err(Reason::corrupt)?;
                 self.homes.receive(
                     incarnation,
                     before,
@@ -137,7 +139,7 @@ impl Leader {
                 self.homes
                     .receive_script(site, hash, text.map(|text| &text[..]));
             }
-            _ => return Err(Reason::damaged(())),
+            _ => return Err(Reason::corrupt(())),
         }
         Ok(arrival)
     }
@@ -162,6 +164,7 @@ impl Leader {
             host.state.handover = Some(handover);
             return;
         }
+
         let Cx {
             store,
             replica,
@@ -181,18 +184,19 @@ impl Leader {
         self.homes.serve(peers, cx);
         // Results reach the sites with the commit.
         while self.homes.take_answered().is_some() {}
+
         let successor = self.draft.homes.take_successor();
         self.leave(None, raft, host);
         if !effects.is_empty() {
             self.effects.push((raft.position(), effects));
         }
-        self.successor = successor
-            .map(|site| (site, raft.position()))
-            .or(self.successor);
+        if let Some(site) = successor {
+            self.successor = Some((site, raft.position()));
+        }
     }
 
     /// Releases the effects of the entries up to a committed position, and hands over if an operator has asked.
-    pub(super) fn note_committed(
+    pub(super) fn on_committed(
         &mut self,
         committed: Position,
         raft: &mut Raft,
@@ -207,13 +211,12 @@ impl Leader {
         host.cx
             .out
             .extend(released.flat_map(|(_, effects)| effects));
-        if self
-            .catching_up
-            .take_if(|position| is_committed(*position))
-            .is_some()
-        {
+
+        let caught_up = self.catching_up.take_if(|position| is_committed(*position));
+        if caught_up.is_some() {
             self.end_lag(raft);
         }
+
         if let Some((site, _)) = self
             .successor
             .take_if(|(_, position)| is_committed(*position))
@@ -223,7 +226,7 @@ impl Leader {
         }
     }
 
-    /// Does the periodic work.
+    /// Ends silent sessions, serves requests, trims the draft, and proposes changes of the voters.
     pub(super) fn tick(&mut self, raft: &mut Raft, peers: &Peers, host: &mut Host<'_, '_>) {
         let now = host.cx.now;
         while let Some((site, session)) = self.sessions.end_silent(peers, host.cx.store, now) {
@@ -236,6 +239,7 @@ impl Leader {
                 },
             );
         }
+
         if !raft.accepts_proposals() || self.catching_up.is_some() {
             return;
         }
@@ -243,26 +247,29 @@ impl Leader {
         if host.state.handover.is_some() || !raft.is_leader() {
             return;
         }
+
         self.homes.readiness.reduce_lag(&mut self.draft, now);
         raft.set_lag(self.draft.lag());
         self.enter(host.cx);
         draft::trim(&mut self.draft, host.cx.store, now.steady.0);
         self.suspend_without_quorum(host.cx);
         self.leave(None, raft, host);
+
         if let Some(voters) = raft.next_voters() {
             self.propose_empty(Some(voters), raft, host);
         } else if now.steady >= self.proposed + REPORT_INTERVAL
-            && raft.open().len() == 0
+            && raft.unapplied().len() == 0
             && ChainReport::is_awaited(host.cx.store)
         {
             self.propose_empty(None, raft, host);
         }
+
         if self.draft.lag() > MAX_LAG && now.steady >= self.next_catch_up {
             self.catch_up(raft, host);
         }
     }
 
-    /// Prolongs all locks by the lag of the chain's clock, so that the clock can jump to this site's.
+    /// Extends all locks by the lag of the group's clock, so that the clock can jump to this site's.
     ///
     /// Voters learn the clock from heartbeats, so it may jump only after the commit. A lock that was taken in
     /// between would end early.
@@ -270,9 +277,10 @@ impl Leader {
         self.enter(host.cx);
         let is_prolonged = draft::prolong_locks(&mut self.draft, host.cx.store);
         self.leave(None, raft, host);
+
         if !is_prolonged {
             self.next_catch_up = host.cx.now.steady + CATCH_UP_INTERVAL;
-        } else if raft.open().len() == 0 {
+        } else if raft.unapplied().len() == 0 {
             self.end_lag(raft);
         } else {
             self.catching_up = Some(raft.position());
@@ -289,7 +297,8 @@ impl Leader {
     /// Nothing is decided until that clock has caught up, or locks would end early. The move stays
     /// unconfirmed meanwhile, so that a successor waits too.
     fn confirm_moves(&mut self, peers: &Peers, host: &mut Host<'_, '_>) -> Result<(), Handover> {
-        let (name, now) = (host.cx.name(), host.cx.now);
+        let name = host.cx.name();
+        let now = host.cx.now;
         let mut earlier = host.state.handover.take();
         while let Some(handover) = Handover::next(&self.draft, Some(name), peers, now) {
             // The first measurement is the most exact one.
@@ -301,6 +310,7 @@ impl Leader {
             {
                 return Err(handover);
             }
+
             handover.confirm(&mut self.draft);
             self.advance_clock(now);
         }
@@ -331,7 +341,7 @@ impl Leader {
         self.leave(voters, raft, host);
     }
 
-    /// Brings the draft up to date.
+    /// Brings the draft up to date. Each use of the draft lies between this and [`Self::leave`].
     fn enter(&mut self, cx: &mut Cx<'_>) {
         draft::enter(&mut self.draft, cx.store);
         self.advance_clock(cx.now);
@@ -339,10 +349,10 @@ impl Leader {
 
     /// Sets the draft's time. It stands still while a move is unconfirmed, whose clock may be slower.
     fn advance_clock(&mut self, now: Now) {
-        let limit = self
-            .draft
-            .handed_over()
-            .map_or(u64::MAX, |_| self.draft.now() + self.draft.lag());
+        let limit = match self.draft.handed_over() {
+            Some(_) => self.draft.now() + self.draft.lag(),
+            None => u64::MAX,
+        };
         self.draft.set_time(now.wall.0.min(limit));
     }
 
@@ -355,9 +365,11 @@ impl Leader {
     fn leave(&mut self, mut voters: Option<Vec<Voter>>, raft: &mut Raft, host: &mut Host<'_, '_>) {
         self.draft.take_frames().for_each(drop);
         draft::leave(&mut self.draft, host.cx.store);
+
         // The draft's clock stands still while it is ahead. Voters would take such a time for that of a
         // running clock, and the next leader would end locks early.
         let time = WallTime(self.draft.now()).min(self.running_time(host.cx.now));
+
         let proposed = raft.position().index;
         let mut frames = draft::open_frames(&self.draft)
             .filter(|frame| frame.last > proposed)

@@ -4,7 +4,7 @@
 //!   requests to it, and find their results in its frames. So a new leader knows which requests have run.
 //! - **The leader runs requests on a draft,** and each frame of the draft is an entry of Raft's log.
 //! - **No store applies an entry before it is committed.** From then on it is an ordinary frame, so catching up,
-//!   snapshots and compaction need nothing new. Raft only keeps the open entries.
+//!   snapshots and compaction need nothing new. Raft only keeps the unapplied entries.
 //!
 //! `host.rs` connects Raft to the WAL and the links. `leader.rs` has the draft. `session.rs` numbers the
 //! messages to the leader, and `routing.rs` carries them. `start.rs` finds the first voters.
@@ -36,34 +36,34 @@ use session::Route;
 #[derive(Default)]
 pub(crate) struct Election {
     pub(crate) links: VoteLinks,
-    /// The log from the WAL, until the site takes part in its chain or in a later one.
+    /// The log from the WAL, until the site takes part in its Raft group or in a later one.
     recovered: RaftLog,
-    /// The latest chain. It is kept while no key has the elected home, because it can become active again.
+    /// The latest Raft group. It is kept while no key has the elected home, because it can become active again.
     joined: Option<Joined>,
     is_active: bool,
     router: Router,
     host: HostState,
-    /// The position of the snapshot behind which the WAL has a checkpoint of the log.
+    /// The offset of the snapshot after which the WAL has a checkpoint of the log.
     checkpoint: Option<WalOffset>,
     /// True once the site is about to stop.
     is_closed: bool,
 }
 
-/// The state of a site in one chain.
+/// The state of a site in one Raft group.
 struct Joined {
-    chain: ReplicaId,
+    group: ReplicaId,
     raft: Raft,
     leader: Option<Leader>,
     /// The position of the store's latest entry, as Raft knows it.
     applied: Position,
-    /// True if this site has begun the chain. It stands as soon as another site knows the chain.
+    /// True if this site has created the group. It campaigns as soon as another site knows the Raft group.
     is_founder: bool,
 }
 
 /// The elected home, as one site sees it.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct ElectionStatus {
-    /// The leader, if this site hears it, or hears of it through a relay.
+    /// The leader, if this site is in contact with it, directly or through a relay.
     pub leader: Option<NodeName>,
     /// True if requests reach the leader through another site.
     pub is_relayed: bool,
@@ -73,9 +73,9 @@ pub struct ElectionStatus {
     pub voters: Vec<Voter>,
     /// The number of voters that this site reaches in both directions, itself included.
     pub connected_voters: usize,
-    /// The number of terms whose leader this site has heard since its start.
+    /// The number of terms whose leader this site has known since its start.
     pub elections: u64,
-    /// The time since this site has last heard a leader directly, in milliseconds.
+    /// The time since the latest direct contact with a leader, in milliseconds.
     pub silence: u64,
     /// The position of the latest entry that the store has applied.
     pub applied: Position,
@@ -85,7 +85,7 @@ pub struct ElectionStatus {
     pub open: (usize, usize),
     /// The number of keys in the leader's draft, and their size in bytes. Zeros at other sites.
     pub draft: (usize, usize),
-    /// The time by which the chain's clock is behind this site's, in milliseconds, if this site leads.
+    /// The time by which the group's clock is behind this site's, in milliseconds, if this site leads.
     pub lag: u64,
 }
 
@@ -114,7 +114,7 @@ impl Election {
     #[inline]
     pub(crate) fn poll(&mut self, homes: &mut Homes, peers: &mut Peers, cx: &mut Cx<'_>) {
         if self.is_active || cx.store.homes.chain().is_some() {
-            self.poll_chain(homes, peers, cx);
+            self.poll_group(homes, peers, cx);
         }
     }
 
@@ -129,14 +129,15 @@ impl Election {
         })
     }
 
-    /// Sends heartbeats, stands for election, and does the leader's periodic work.
+    /// Sends heartbeats, starts elections, and does the leader's periodic work.
     pub(crate) fn tick(&mut self, peers: &Peers, cx: &mut Cx<'_>) {
         if cx.replica.is_witness()
             && self.joined.is_none()
-            && let Some(chain) = self.recovered.chain()
+            && let Some(group) = self.recovered.chain()
         {
-            self.join(chain, peers, cx);
+            self.join(group, peers, cx);
         }
+
         self.router.tick(peers, cx);
         let may_decide = !self.is_closed;
         self.with_raft(cx, |Joined { raft, leader, .. }, host| {
@@ -155,22 +156,23 @@ impl Election {
     pub(crate) fn receive(
         &mut self,
         from: NodeName,
-        chain: ReplicaId,
+        group: ReplicaId,
         message: RaftMessage<'_>,
         peers: &Peers,
         cx: &mut Cx<'_>,
     ) {
-        // A witness has no store from which it could learn of a chain.
+        // A witness has no store from which it could learn of a Raft group.
         let known = self
             .joined
             .as_ref()
-            .map(|joined| joined.chain)
+            .map(|joined| joined.group)
             .or_else(|| self.recovered.chain());
-        if cx.replica.is_witness() && known < Some(chain) {
-            self.join(chain, peers, cx);
+        if cx.replica.is_witness() && known < Some(group) {
+            self.join(group, peers, cx);
         }
+
         self.with_raft(cx, |joined, host| {
-            if joined.chain == chain {
+            if joined.group == group {
                 joined.raft.receive(from, message, host);
                 if std::mem::take(&mut joined.is_founder) && joined.raft.term() == Term::default() {
                     joined.raft.campaign(host);
@@ -189,7 +191,7 @@ impl Election {
         self.active().is_some_and(|Joined { raft, .. }| match site {
             None => raft.is_leader(),
             Some(site) if raft.is_leader() => raft.has_skipped(site),
-            Some(site) => raft.leader().is_some() && !raft.hears_leader(site),
+            Some(site) => raft.leader().is_some() && !raft.reaches_leader(site),
         })
     }
 
@@ -197,8 +199,9 @@ impl Election {
         self.links.unlink(name);
         self.router.unlink(name);
         self.host.linked.remove(&name);
+
         if let Some(Joined {
-            chain,
+            group,
             raft,
             leader,
             ..
@@ -207,7 +210,7 @@ impl Election {
             raft.unlink(
                 name,
                 &mut Host {
-                    chain: *chain,
+                    group: *group,
                     state: &mut self.host,
                     cx,
                 },
@@ -230,7 +233,7 @@ impl Election {
         self.host.is_unwritable = is_unwritable;
     }
 
-    /// Repeats the log in the WAL if a snapshot has begun, because a start reads only the records behind that.
+    /// Repeats the log in the WAL if a snapshot has begun, because a start reads only the records after that.
     pub(crate) fn checkpoint(&mut self, snapshot: Option<WalOffset>, cx: &mut Cx<'_>) {
         if std::mem::replace(&mut self.checkpoint, snapshot) != snapshot {
             let records = self.joined.as_ref().map_or_else(
@@ -249,12 +252,12 @@ impl Election {
             .flatten()
     }
 
-    /// Makes the site decide nothing more.
+    /// Stops the site from running further requests as the leader.
     pub(crate) const fn close(&mut self) {
         self.is_closed = true;
     }
 
-    /// Returns the position up to which the WAL must be synced.
+    /// Returns the offset up to which the WAL must be synced.
     pub(crate) const fn needs_synced(&self) -> WalOffset {
         self.host.needs_synced
     }
@@ -325,8 +328,11 @@ impl Election {
         }) = self.active()
         else {
             // A read replica knows only the committed entries.
-            let (chain, report) = (store.homes.chain()?, ChainReport::of(store)?);
-            let (term, voters, applied) = (chain.term, chain.voters.clone(), report.position);
+            let group = store.homes.chain()?;
+            let report = ChainReport::of(store)?;
+            let term = group.term;
+            let voters = group.voters.clone();
+            let applied = report.position;
             return Some(ElectionStatus {
                 term,
                 voters,
@@ -335,15 +341,16 @@ impl Election {
                 ..ElectionStatus::default()
             });
         };
+
         let RaftStatus {
-            leader: heard,
+            leader: direct_leader,
             connected_voters,
             elections,
             silence,
             ..
         } = raft.status();
         Some(ElectionStatus {
-            leader: heard.or_else(|| raft.relayed_leader()),
+            leader: direct_leader.or_else(|| raft.relayed_leader()),
             is_relayed: self.router.route().is_some_and(|route| route.is_relayed),
             connected_voters,
             elections,
@@ -353,7 +360,7 @@ impl Election {
             voters: raft.voters().to_vec(),
             applied: *applied,
             position: raft.position(),
-            open: (raft.open().len(), raft.open_bytes()),
+            open: (raft.unapplied().len(), raft.unapplied_bytes()),
             draft: leader
                 .as_ref()
                 .map_or((0, 0), |leader| draft::memory(leader.draft())),
@@ -361,20 +368,29 @@ impl Election {
     }
 
     fn active(&self) -> Option<&Joined> {
-        self.joined.as_ref().filter(|_| self.is_active)
+        if self.is_active {
+            self.joined.as_ref()
+        } else {
+            None
+        }
     }
 
+    /// Runs `work` if the group is active, after passing Raft the links and keepalives since its last run.
     fn with_raft<T>(
         &mut self,
         cx: &mut Cx<'_>,
         work: impl FnOnce(&mut Joined, &mut Host<'_, '_>) -> T,
     ) -> Option<T> {
-        let joined = self.joined.as_mut().filter(|_| self.is_active)?;
+        if !self.is_active {
+            return None;
+        }
+        let joined = self.joined.as_mut()?;
         let mut host = Host {
-            chain: joined.chain,
+            group: joined.group,
             state: &mut self.host,
             cx,
         };
+
         while let Some(name) = host.state.linked.pop_first() {
             joined.raft.link(name, &mut host);
         }
@@ -384,10 +400,11 @@ impl Election {
         Some(work(joined, &mut host))
     }
 
-    fn poll_chain(&mut self, homes: &mut Homes, peers: &mut Peers, cx: &mut Cx<'_>) {
+    fn poll_group(&mut self, homes: &mut Homes, peers: &mut Peers, cx: &mut Cx<'_>) {
         if cx.replica.only_reads() {
             return;
         }
+
         self.follow_store(peers, cx);
         if self.with_raft(cx, Joined::advance) == Some(true) {
             // The clients of these sites may wait for a result in the new entries.
@@ -397,13 +414,14 @@ impl Election {
                 .collect();
             self.host.woken.extend(fed);
         }
-        // The latest entry can have ended the chain.
+        // The latest entry can have ended the Raft group.
         self.follow_store(peers, cx);
         let route = self.active().and_then(Joined::route);
-        peers.note_vacancy(self.is_active && route.is_none(), cx.store);
+        peers.set_vacant(self.is_active && route.is_none(), cx.store);
         self.router.follow(route, homes, &mut self.host, cx);
+
         let Some(Joined {
-            chain,
+            group,
             raft,
             leader: Some(leader),
             ..
@@ -411,6 +429,7 @@ impl Election {
         else {
             return;
         };
+
         self.router.deliver_own(homes, leader, peers, cx);
         if !self.is_closed && leader.has_work(raft, cx.store) {
             leader.homes_mut().executor.clone_from(&homes.executor);
@@ -418,7 +437,7 @@ impl Election {
                 raft,
                 peers,
                 &mut Host {
-                    chain: *chain,
+                    group: *group,
                     state: &mut self.host,
                     cx,
                 },
@@ -426,35 +445,38 @@ impl Election {
         }
     }
 
-    /// Joins the chain that the store names, or rests if there is none.
+    /// Joins the Raft group that the store names, or becomes inactive if there is none.
     fn follow_store(&mut self, peers: &Peers, cx: &mut Cx<'_>) {
         if cx.replica.is_witness() {
             return;
         }
-        match cx.store.homes.chain().map(|chain| chain.id) {
-            Some(chain)
+        match cx.store.homes.chain().map(|group| group.id) {
+            Some(group)
                 if self
                     .joined
                     .as_ref()
-                    .is_none_or(|joined| joined.chain != chain) =>
+                    .is_none_or(|joined| joined.group != group) =>
             {
-                self.join(chain, peers, cx);
+                self.join(group, peers, cx);
             }
-            chain => self.is_active = chain.is_some(),
+            group => self.is_active = group.is_some(),
         }
+
         if !self.is_active {
-            self.resign(cx.store);
+            self.step_down(cx.store);
         }
     }
 
-    fn resign(&mut self, store: &mut Store) {
+    fn step_down(&mut self, store: &mut Store) {
         if let Some(leader) = self.joined.as_mut().and_then(|joined| joined.leader.take()) {
-            leader.resign(store);
+            leader.step_down(store);
         }
     }
 
-    fn join(&mut self, chain: ReplicaId, peers: &Peers, cx: &mut Cx<'_>) {
-        self.resign(cx.store);
+    /// Starts a Raft instance for a group, with the log from the WAL if that belongs to it.
+    fn join(&mut self, group: ReplicaId, peers: &Peers, cx: &mut Cx<'_>) {
+        self.step_down(cx.store);
+
         let settings = cx.replica.settings();
         let directory = cx.store.directories.own();
         let me = Voter {
@@ -466,30 +488,33 @@ impl Election {
             timeout: settings.failover_after,
             may_vote: settings.role != Role::NonVoter && directory != 0,
         };
+
         let applied =
             ChainReport::of(cx.store).map_or_else(Position::default, |report| report.position);
         let voters = cx
             .store
             .homes
             .chain()
-            .map(|chain| chain.voters.clone())
+            .map(|group| group.voters.clone())
             .unwrap_or_default();
-        // The site that begins a chain lists itself first.
+        // The site that creates a group lists itself first.
         let is_founder = applied == Position::default() && voters.first() == Some(&me);
+
         let log = std::mem::take(&mut self.recovered);
         let host = &mut Host {
-            chain,
+            group,
             state: &mut self.host,
             cx,
         };
-        let raft = Raft::new(chain, me, options, log, applied, voters, host);
+        let raft = Raft::new(group, me, options, log, applied, voters, host);
         self.host.linked.extend(
             peers
                 .linked_names()
                 .chain(self.links.iter().map(|(name, _)| name)),
         );
+
         self.joined = Some(Joined {
-            chain,
+            group,
             raft,
             leader: None,
             applied,
@@ -500,44 +525,46 @@ impl Election {
 }
 
 impl Joined {
-    /// Applies the committed entries, and takes office or resigns. Returns true if the store has new entries.
+    /// Applies the committed entries, and creates or drops the leader's state. Returns true if it applied any.
     fn advance(&mut self, host: &mut Host<'_, '_>) -> bool {
         let before = self.applied;
-        self.note_applied(host);
+        self.on_applied(host);
         self.raft.poll(host);
+
         while let Some(entry) = self.raft.next_committed() {
-            // If this copy is damaged, another site sends the frame.
+            // If this copy is corrupt, another site sends the frame.
             _ = host.cx.learn(entry.frame.clone());
-            if !self.note_applied(host) {
+            if !self.on_applied(host) {
                 break;
             }
         }
+
         if let Some(leader) = self.leader.take_if(|leader| !leads(&self.raft, leader)) {
-            leader.resign(host.cx.store);
+            leader.step_down(host.cx.store);
         }
         if self.raft.is_leader() && self.leader.is_none() {
             match Leader::new(&mut self.raft, host) {
                 Ok(leader) => self.leader = Some(leader),
-                // Another voter may have an intact copy of the open entries.
-                Err(_) => self.raft.resign("an open entry is damaged", host),
+                // Another voter may have an intact copy of the unapplied entries.
+                Err(_) => self.raft.step_down("an open entry is damaged", host),
             }
         }
         self.applied != before
     }
 
     /// Tells Raft which entries the store has. Returns false if there is no new one.
-    fn note_applied(&mut self, host: &mut Host<'_, '_>) -> bool {
+    fn on_applied(&mut self, host: &mut Host<'_, '_>) -> bool {
         let store = &*host.cx.store;
-        let Some((chain, position)) =
-            ChainReport::latest(store, self.chain).filter(|(_, at)| *at > self.applied)
+        let Some((group, position)) =
+            ChainReport::latest(store, self.group).filter(|(_, at)| *at > self.applied)
         else {
             return false;
         };
+
         self.applied = position;
-        self.raft
-            .note_applied(position, &chain.voters.clone(), host);
+        self.raft.on_applied(position, &group.voters.clone(), host);
         if let Some(leader) = &mut self.leader {
-            leader.note_committed(position, &mut self.raft, host);
+            leader.on_committed(position, &mut self.raft, host);
         }
         true
     }

@@ -1,4 +1,4 @@
-//! The way of requests to the leader: within its own site, over a link, or through one relay.
+//! The routing of requests to the leader: within its own site, over a link, or through one relay.
 
 use std::collections::BTreeMap;
 
@@ -14,7 +14,7 @@ use crate::protocol::{Effect, Envelope, Message, Reason};
 use crate::replica::Cx;
 use crate::replication::Peers;
 
-/// The bytes that a relay adds to the backlog of its link to the leader. It refuses further envelopes.
+/// Maximum number of bytes that a relay queues on its link to the leader. It refuses further envelopes.
 const MAX_RELAYED: usize = 64 << 20;
 
 /// This site's session, and what it has relayed for others.
@@ -40,11 +40,11 @@ impl Router {
     ) {
         if self.session.follow(route, cx.now) {
             homes.requests.unlink(NodeName::new(ELECTED));
-            host.woken.extend(
-                route
-                    .map(|route| route.next_hop)
-                    .filter(|site| *site != cx.name()),
-            );
+            if let Some(route) = route
+                && route.next_hop != cx.name()
+            {
+                host.woken.insert(route.next_hop);
+            }
         }
     }
 
@@ -55,6 +55,7 @@ impl Router {
                 .get_linked(*name)
                 .is_some_and(|peer| peer.backlog().has_requests)
         });
+
         // The leader has no link whose end would tell it that this site is gone.
         if let Some(route) = self.route().filter(|route| route.is_relayed) {
             let me = cx.name();
@@ -80,7 +81,7 @@ impl Router {
                 if let Message::ForLeader(envelope) = self.session.wrap(me.as_str(), &content)
                     && leader.receive(me, envelope, peers, cx) == Ok(Arrival::Stray)
                 {
-                    self.session.note_lost(envelope.session);
+                    self.session.on_lost(envelope.session);
                 }
             }
         }
@@ -120,6 +121,7 @@ impl Election {
             Some(leader) => leader.receive(via, envelope, peers, cx)? != Arrival::Stray,
             None => envelope.site == via.as_str() && self.relay(envelope, cx),
         };
+
         if !is_delivered {
             cx.send(
                 via,
@@ -132,16 +134,16 @@ impl Election {
         Ok(())
     }
 
-    /// Notes that this site's session is lost, or passes that on to the site for which this one is the relay.
+    /// Records that this site's session is lost, or passes that on to the site for which this one is the relay.
     pub(crate) fn receive_lost(&mut self, site: &str, session: u64, cx: &mut Cx<'_>) {
         if site == cx.name().as_str() {
-            self.router.session.note_lost(session);
+            self.router.session.on_lost(session);
         } else {
             cx.send(NodeName::new(site), &Message::SessionLost { site, session });
         }
     }
 
-    /// Sends an envelope on to the leader. Returns false if this site hears none, or its link is congested.
+    /// Sends an envelope on to the leader. Returns false if this site has no direct route, or its link is congested.
     fn relay(&mut self, envelope: Envelope<'_>, cx: &mut Cx<'_>) -> bool {
         let Some(route) = self.router.route().filter(|route| !route.is_relayed) else {
             return false;
@@ -150,6 +152,7 @@ impl Election {
         if *relayed >= MAX_RELAYED {
             return false;
         }
+
         *relayed += envelope.content.len();
         cx.send(route.next_hop, &Message::ForLeader(envelope));
         self.host.woken.insert(route.next_hop);
@@ -161,6 +164,7 @@ impl Election {
 fn next_messages(homes: &mut Homes, peers: &Peers, cx: &mut Cx<'_>) -> Vec<quipu_store::Rope> {
     let begin = cx.out.len();
     homes.send_requests(NodeName::new(ELECTED), peers, cx);
+
     let message = |effect| {
         if let Effect::Send(_, message) = effect {
             Some(message)

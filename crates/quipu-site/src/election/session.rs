@@ -1,6 +1,6 @@
 //! Sessions: the messages of one site to the leader, in order and without gaps.
 //!
-//! A home relies on its links, which lose nothing until they end. The way to a leader changes with elections,
+//! A home relies on its links, which lose nothing until they end. The route to a leader changes with elections,
 //! and can pass a relay. Its messages are therefore numbered. After a gap or a new route, the site begins a new
 //! session and sends all open requests again, as it does over a new link.
 
@@ -13,7 +13,7 @@ use serde_bytes::Bytes;
 use crate::protocol::{Envelope, Message, Now, SteadyTime};
 use crate::replication::{MAX_SILENCE, Peers};
 
-/// The way to the leader.
+/// The route to the leader.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) struct Route {
     /// The leader, which can be this site, or a relay.
@@ -52,7 +52,7 @@ impl OwnSession {
         is_new
     }
 
-    pub(super) fn note_lost(&mut self, number: u64) {
+    pub(super) fn on_lost(&mut self, number: u64) {
         self.is_lost |= number == self.number;
     }
 
@@ -86,8 +86,8 @@ pub(super) struct Session {
     pub(super) via: NodeName,
     /// The sequence number of the next envelope, or `None` once the session has ended.
     next: Option<u64>,
-    /// The steady clock at the latest envelope.
-    heard: SteadyTime,
+    /// The monotonic clock at the latest envelope.
+    received_at: SteadyTime,
 }
 
 /// The meaning of an envelope for its session.
@@ -109,25 +109,28 @@ impl Sessions {
             sequence,
             ..
         } = envelope;
+
         let known = self.0.get(&site);
         // A relay can deliver a whole earlier session late, even that of an earlier incarnation.
-        let arrival = if sequence == 0
-            && (via == site || known.is_none_or(|known| known.number < number))
-        {
+        let is_first =
+            sequence == 0 && (via == site || known.is_none_or(|known| known.number < number));
+        let is_next =
+            known.is_some_and(|known| known.number == number && known.next == Some(sequence));
+        let arrival = if is_first {
             Arrival::First
-        } else if known.is_some_and(|known| (known.number, known.next) == (number, Some(sequence)))
-        {
+        } else if is_next {
             Arrival::Next
         } else {
             return Arrival::Stray;
         };
+
         self.0.insert(
             site,
             Session {
                 number,
                 via,
                 next: sequence.checked_add(1),
-                heard: now.steady,
+                received_at: now.steady,
             },
         );
         arrival
@@ -143,7 +146,7 @@ impl Sessions {
         self.end_where(&|site, session| {
             let has_keepalives = session.via != site;
             !peers.is_reachable(session.via.as_str(), store)
-                || has_keepalives && now.steady.since(session.heard) >= MAX_SILENCE
+                || has_keepalives && now.steady.since(session.received_at) >= MAX_SILENCE
         })
     }
 

@@ -1,4 +1,4 @@
-//! The beginning of an elected home: the sites that could vote, and the prefixes that wait for them.
+//! The bootstrap of an elected home: the sites that could vote, and the prefixes that wait for them.
 
 use quipu_store::{ELECTED, ELECTIONS, Store, Voter, elect_home, has_first_voters};
 
@@ -13,12 +13,14 @@ pub(crate) fn tick(links: &VoteLinks, homes: &Homes, peers: &Peers, cx: &mut Cx<
         return;
     }
     if cx.store.format() >= ELECTIONS {
-        links.iter().for_each(|(name, hello)| {
-            _ = members::set_witness(cx.store, name, Some(&hello.address))
-        });
+        for (name, hello) in links.iter() {
+            members::set_witness(cx.store, name, Some(&hello.address));
+        }
     }
+
     let candidates = candidates(links, peers, cx);
     cx.store.peers.note_candidates(candidates);
+
     let decides = homes.readiness.decides(cx.store, cx.replica);
     for (prefix, _) in cx.store.awaited_elections() {
         let site = cx
@@ -38,8 +40,8 @@ pub(crate) fn tick(links: &VoteLinks, homes: &Homes, peers: &Peers, cx: &mut Cx<
     }
 }
 
-/// Hands a prefix of this site to the elected home, and returns true. Only the home of all keys can begin a
-/// chain, so the prefix may have to move there first.
+/// Hands a prefix of this site to the elected home, and returns true. Only the home of all keys can create a
+/// Raft group, so the prefix may have to move there first.
 fn elect(prefix: &[u8], store: &mut Store) -> bool {
     if store.homes.chain().is_none() && !has_first_voters(store) {
         return false;
@@ -47,6 +49,7 @@ fn elect(prefix: &[u8], store: &mut Store) -> bool {
     if elect_home(store, prefix) {
         return true;
     }
+
     let founder = store
         .homes
         .home_of(b"")
@@ -65,31 +68,29 @@ fn elect(prefix: &[u8], store: &mut Store) -> bool {
 
 /// Returns this site, the members that are in sync with it, and then the witnesses.
 fn candidates(links: &VoteLinks, peers: &Peers, cx: &Cx<'_>) -> Vec<Voter> {
-    let own =
-        Some(cx.store.directories.own()).filter(|_| cx.replica.settings().role == Role::Voter);
-    let others = members::others(cx.store).into_iter().map(|name| {
+    let mut candidates = Vec::new();
+    let mut add = |name, directory, is_witness| {
+        // A site without a directory number has no durable identity as a voter.
+        if directory != 0 {
+            candidates.push(Voter {
+                name,
+                directory,
+                is_witness,
+            });
+        }
+    };
+
+    if cx.replica.settings().role == Role::Voter {
+        add(cx.name(), cx.store.directories.own(), false);
+    }
+    for name in members::others(cx.store) {
         let is_fit = peers.was_in_sync(name) && peers.is_reachable(name.as_str(), cx.store);
-        (
-            name,
-            peers
-                .get_linked(name)
-                .filter(|_| is_fit)
-                .and_then(Peer::voter),
-            false,
-        )
-    });
-    let witnesses = links
-        .iter()
-        .map(|(name, hello)| (name, Some(hello.directory), true));
-    let all = std::iter::once((cx.name(), own, false))
-        .chain(others)
-        .chain(witnesses);
-    all.filter_map(|(name, directory, is_witness)| {
-        Some(Voter {
-            name,
-            directory: directory.filter(|number| *number != 0)?,
-            is_witness,
-        })
-    })
-    .collect()
+        if is_fit && let Some(directory) = peers.get_linked(name).and_then(Peer::voter) {
+            add(name, directory, false);
+        }
+    }
+    for (name, hello) in links.iter() {
+        add(name, hello.directory, true);
+    }
+    candidates
 }

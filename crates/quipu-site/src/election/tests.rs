@@ -378,7 +378,7 @@ fn the_home_becomes_fixed_on_request_and_when_two_sites_are_left() {
 
 #[test]
 fn elections_resume_after_a_site_that_is_alive_was_forgotten() {
-    // In the second case, only a prefix is elected, and another site than its leader can begin a chain.
+    // In the second case, only a prefix is elected, and another site than its leader can begin a Raft group.
     for lines in [
         &[][..],
         &[

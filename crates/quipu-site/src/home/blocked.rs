@@ -12,7 +12,7 @@ use super::ReplyTo;
 use super::escrow::{Buyers, Escrow};
 use crate::protocol::Task;
 
-/// The blocked clients of a home. A *ticket* is a client's place in the order of arrival.
+/// The blocked clients of a home. A *ticket* is a client's position in the order of arrival.
 #[derive(Default)]
 pub(crate) struct Blocked {
     last: u64,
@@ -35,6 +35,7 @@ pub(super) struct BlockedClient {
 }
 
 impl Blocked {
+    /// Adds a client, unless it is blocked already.
     pub(super) fn add(
         &mut self,
         to: ReplyTo,
@@ -42,16 +43,21 @@ impl Blocked {
         escrow: &mut Escrow,
         store: &mut Store,
     ) {
-        let Some(command) = task.waits().filter(|_| !self.has(to.id())) else {
+        let Some(command) = task.waits() else {
             return;
         };
+        if self.has(to.id()) {
+            return;
+        }
         let Ok(database) = store.database(task.database) else {
             return;
         };
+
         if let Some(args) = with_places(store, database, command, &task.arguments()) {
             // The client waits for what comes after the present entries.
             task.commands[0].splice(1.., args.into_iter().map(ByteBuf::from));
         }
+
         let wanted = Wanted::of(store, database, command, &task.arguments());
         self.last += 1;
         self.insert(self.last, BlockedClient { to, task, wanted }, escrow, store);
@@ -66,13 +72,15 @@ impl Blocked {
     pub(super) fn remove_if(
         &mut self,
         store: &mut Store,
-        goes: impl Fn(&BlockedClient, &Store) -> bool,
+        should_remove: impl Fn(&BlockedClient, &Store) -> bool,
     ) {
-        let gone = self
+        let tickets: Vec<u64> = self
             .clients
             .iter()
-            .filter(|(_, client)| goes(client, store));
-        for ticket in gone.map(|(ticket, _)| *ticket).collect::<Vec<_>>() {
+            .filter(|(_, client)| should_remove(client, store))
+            .map(|(ticket, _)| *ticket)
+            .collect();
+        for ticket in tickets {
             self.take(ticket, store);
         }
     }
@@ -80,6 +88,7 @@ impl Blocked {
     pub(super) fn take(&mut self, ticket: u64, store: &mut Store) -> Option<BlockedClient> {
         let client = self.clients.remove(&ticket)?;
         self.tickets.remove(&client.to.id());
+
         for (name, wanted) in &client.wanted {
             store.watches.end_wait(name);
             let Some(kinds) = self.keys.get_mut(name) else {
@@ -105,19 +114,19 @@ impl Blocked {
             let Some(mut client) = self.take(ticket, store) else {
                 continue;
             };
+
             let database = store.database(client.task.database);
             if let (Some(command), Ok(database)) = (client.task.waits(), database) {
                 client.wanted = Wanted::of(store, database, command, &client.task.arguments());
             }
             self.insert(ticket, client, escrow, store);
-            self.clients[&ticket]
-                .wanted
-                .iter()
-                .for_each(|(name, _)| store.watches.note_ready(name));
+            for (name, _) in &self.clients[&ticket].wanted {
+                store.watches.note_ready(name);
+            }
         }
     }
 
-    /// Notes that a key has something for its clients, but that the site cannot decide yet.
+    /// Records that a key has something for its clients, but that the site cannot decide yet.
     pub(super) fn stall(&mut self, name: &[u8]) {
         self.stalled.insert(name.to_vec());
     }
@@ -158,6 +167,7 @@ impl Blocked {
         self.keys.get(name)?.get(wanted)?.first().copied()
     }
 
+    /// Returns the clients that wait for units of a bounded counter.
     pub(crate) fn buyers(&self, name: &[u8]) -> Buyers {
         let tickets = self
             .keys
@@ -185,7 +195,7 @@ impl Blocked {
         let is_buyer = client.task.units().is_some();
         for (name, wanted) in &client.wanted {
             if is_buyer {
-                escrow.note_buyer(name);
+                escrow.add_buyer(name);
             }
             store.watches.await_key(name);
             self.keys

@@ -108,6 +108,7 @@ pub(crate) fn homes_of(store: &Store, kind: TopicKind, name: &[u8]) -> TopicHome
             optional: Vec::new(),
         };
     }
+
     let literal = literal_prefix(name);
     let mut homes = TopicHomes {
         required: home(literal),
@@ -174,12 +175,9 @@ pub(crate) fn answer(store: &Store, audience: &Audience, call: &[&[u8]], out: &m
 /// Writes the number of clients at all linked sites that receive a message.
 pub(super) fn write_receivers(audience: &Audience, message: Publication<'_>, out: &mut dyn Output) {
     let Publication { kind, channel, .. } = message;
-    write_count(
-        audience
-            .local_receivers(kind, channel)
-            .saturating_add(audience.remote_receivers(kind, channel)),
-        out,
-    );
+    let local = audience.local_receivers(kind, channel);
+    let remote = audience.remote_receivers(kind, channel);
+    write_count(local.saturating_add(remote), out);
 }
 
 fn write_count(count: u64, out: &mut dyn Output) {

@@ -1,4 +1,6 @@
-//! The escrow protocol of stocks: units move to the site that has buyers for them.
+//! The escrow protocol of bounded counters (*stocks*): units move to the site whose clients need them.
+//!
+//! A *buyer* is a client that waits to take units, and a *sale* is such a decrement.
 //!
 //! - **A site that has too few units asks all linked ones at once.** Each transfers what it can, and answers
 //!   with its version. Once all of that is known here, the site knows exactly what the other one has kept.
@@ -76,7 +78,7 @@ pub(super) struct Verdict {
 }
 
 impl Escrow {
-    pub(super) fn note_buyer(&mut self, stock: &[u8]) {
+    pub(super) fn add_buyer(&mut self, stock: &[u8]) {
         self.rounds.entry(stock.to_vec()).or_default();
     }
 
@@ -91,8 +93,8 @@ impl Escrow {
         }
     }
 
-    /// Judges the buyers of a stock if its round is over, and begins the next round for the remaining ones.
-    pub(super) fn judge(
+    /// Checks the buyers of a stock if its round is over, and begins the next round for the remaining ones.
+    pub(super) fn check_buyers(
         &mut self,
         name: &[u8],
         buyers: &Buyers,
@@ -106,21 +108,26 @@ impl Escrow {
         else {
             return Verdict::default();
         };
+
         let stock = stock_of(cx.store, name);
         let mut verdict = Verdict::default();
         let mut wanted: i64 = 0;
         for &(ticket, units) in &buyers.all {
-            let refusal = || {
+            // Only a round that began after the buyer's arrival can refuse it.
+            let refusal = if ticket <= round.newest {
                 stock.refusal(units, |site: &str| {
                     round.has_answered(NodeName::new(site), cx.store)
                 })
+            } else {
+                None
             };
-            match (ticket <= round.newest).then(refusal).flatten() {
+            match refusal {
                 Some(refusal) => verdict.refused.push((ticket, refusal)),
                 None => wanted = wanted.saturating_add(units),
             }
             verdict.can_sell |= units <= stock.here;
         }
+
         if wanted > 0 {
             self.last += 1;
             let needed = (wanted - stock.here).max(0);
@@ -173,8 +180,8 @@ impl Escrow {
         }
     }
 
-    /// Notes the answer of a site, which has transferred what it could up to this version.
-    pub(crate) fn note_grant(
+    /// Records the answer of a site, which has transferred what it could up to this version.
+    pub(crate) fn receive_grant(
         &mut self,
         site: NodeName,
         stock: &[u8],
@@ -226,13 +233,16 @@ pub(crate) fn grant(
     if cx.replica.is_loading() {
         return;
     }
+
     let here = stock_of(cx.store, stock).here;
     let needed = demand.needed.max(0);
-    let count = here.min(needed.saturating_add(demand.more.min((here - needed) / 2).max(0)));
+    let extra = demand.more.min((here - needed) / 2).max(0);
+    let count = here.min(needed.saturating_add(extra));
     let keeps = !buyers.all.is_empty() && cx.name() < site;
     if count > 0 && !keeps && give_stock(cx.store, stock, count, site.as_str()) {
         cx.commit();
     }
+
     let version = wire::encode(&cx.store.frontier());
     let version = Bytes::new(&version);
     cx.send(
@@ -247,9 +257,11 @@ pub(crate) fn grant(
 
 /// Returns the error for a buyer who has found too few units, if there is no other site that could be asked.
 pub(super) fn refuse_at_once(task: &Task, store: &Store, peers: &Peers) -> Option<String> {
-    let units = task
-        .units()
-        .filter(|_| peers.reading(EXTENDED_MESSAGES).next().is_none())?;
+    let units = task.units()?;
+    if peers.reading(EXTENDED_MESSAGES).next().is_some() {
+        return None;
+    }
+
     let name = store.database(task.database).ok()?.name_of(&task.key);
     stock_of(store, &name).refusal(units, |_| false)
 }

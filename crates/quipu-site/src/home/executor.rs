@@ -87,6 +87,7 @@ impl Executor {
         self.guard.as_ref().map(|guard| (guard.gauges().clock)())
     }
 
+    /// Executes a task, and returns the recorded reply.
     pub(super) fn run(
         &self,
         task: &Task,
@@ -100,6 +101,7 @@ impl Executor {
                 .as_ref()
                 .and_then(|guard| guard.gauges().allocated),
         );
+
         let mut reply = Recording::default();
         if let Some(watched) = &task.watched {
             load_watched(task, store, scope.source.as_deref_mut());
@@ -110,6 +112,7 @@ impl Executor {
             }
             reply.array(task.commands.len());
         }
+
         let limit = self
             .max_reply
             .map_or(MAX_REPLY, |bytes| bytes.min(MAX_REPLY));
@@ -127,9 +130,12 @@ impl Executor {
             readiness,
             scope,
         };
+
         let mut batch = None;
         for (index, args) in task.commands.iter().enumerate() {
-            if let Some(reads) = client.reads.as_ref().filter(|_| is_list_reads(args)) {
+            if let Some(reads) = &client.reads
+                && is_list_reads(args)
+            {
                 reads.write(&mut reply);
                 continue;
             }
@@ -154,14 +160,14 @@ impl Executor {
                 batch.note(&args, task.commands.len() - 1 - index, error);
             }
         }
+
         if let Some(args) = batch.as_ref().and_then(BatchErrors::command) {
             client.execute(CommandSpec::find(&args), &args, &mut Recording::default());
         }
         if client.has_written {
-            task.watched
-                .iter()
-                .flatten()
-                .for_each(|(name, _)| announce_watched(client.scope.store, name));
+            for (name, _) in task.watched.iter().flatten() {
+                announce_watched(client.scope.store, name);
+            }
         }
         reply.0
     }
@@ -170,22 +176,21 @@ impl Executor {
 /// Copies the keys that a task watches into a draft. Does nothing if there is no `source`.
 pub(super) fn load_watched(task: &Task, store: &mut Store, source: Option<&mut Store>) {
     if let Some(source) = source {
-        task.watched
-            .iter()
-            .flatten()
-            .for_each(|(name, _)| draft::load(store, source, name));
+        for (name, _) in task.watched.iter().flatten() {
+            draft::load(store, source, name);
+        }
     }
 }
 
-/// Adds again what the commands of a task have taken, beginning with the last. Returns false if nothing.
+/// Puts back what a task has taken for a client that has gone, last command first. Returns false if it took nothing.
 pub(crate) fn put_back(task: &Task, result: &[u8], store: &mut Store) -> bool {
-    let Some(database) = store
-        .database(task.database)
-        .ok()
-        .filter(|_| task.can_put_back())
-    else {
+    let Ok(database) = store.database(task.database) else {
         return false;
     };
+    if !task.can_put_back() {
+        return false;
+    }
+
     let mut has_added = false;
     let calls: Vec<_> = task.commands.iter().zip(split_replies(result)).collect();
     for (args, reply) in calls.into_iter().rev() {
@@ -215,6 +220,7 @@ pub(crate) fn put_back(task: &Task, result: &[u8], store: &mut Store) -> bool {
     has_added
 }
 
+/// Returns a recorded error.
 pub(super) fn error(text: &str) -> Vec<u8> {
     record(|reply| reply.error(text))
 }
@@ -241,6 +247,7 @@ pub(super) fn decode(recorded: &[u8]) -> Vec<Reply> {
     replies.take()
 }
 
+/// Returns all bulk strings in a reply, in order.
 fn texts(reply: &Reply) -> Vec<Vec<u8>> {
     match reply {
         Reply::Bulk(text) => vec![text.clone()],
@@ -251,7 +258,11 @@ fn texts(reply: &Reply) -> Vec<Vec<u8>> {
 
 /// Returns the command that adds again what another one has taken.
 fn addition_of(args: &[&[u8]], mut taken: Vec<Vec<u8>>) -> Option<Vec<Vec<u8>>> {
-    let command = CommandSpec::find(args).filter(|_| !taken.is_empty())?;
+    if taken.is_empty() {
+        return None;
+    }
+
+    let command = CommandSpec::find(args)?;
     let undo = command.undo(&args[1..])?;
     // The reply names the key if the call can have several.
     let key = if command.key_range == KeyRange::FIRST {
@@ -296,6 +307,7 @@ impl TaskCaller<'_> {
                 "OOM this transaction needs too much memory at the home: the command has not run",
             );
         }
+
         let begin = reply.0.len();
         if command.is_some_and(|command| command.hands_out(&args[1..])) {
             if begin >= self.limit {
@@ -303,6 +315,7 @@ impl TaskCaller<'_> {
             }
             return self.execute(command, args, reply);
         }
+
         let limit = (begin + MIN_REPLY).max(if self.is_full { 0 } else { self.limit });
         if !reply.within(limit, |reply| self.execute(command, args, reply)) {
             self.is_full = true;
@@ -319,6 +332,7 @@ impl TaskCaller<'_> {
         let Some(count) = self.gauges().and_then(|gauges| gauges.allocated) else {
             return true;
         };
+
         let allocated = i128::from(count()) - i128::from(draft::copied_bytes(self.scope.store));
         let ceiling = self
             .ceiling
@@ -345,7 +359,7 @@ impl TaskCaller<'_> {
                 }
                 match Script::begin(self.scope.store, command, &args[1..]) {
                     Ok(mut script) => script.run_at_once(self, out),
-                    Err(problem) => out.error(&problem),
+                    Err(error) => out.error(&error),
                 }
             }
             Some(command) => self.call(command, args, out),
@@ -353,10 +367,10 @@ impl TaskCaller<'_> {
                 run_function_command(self.scope.store, &args[1..], out);
             }
             None if SCRIPT.is_called_by(args) => {
-                run_script_command(self.scope.store, &args[1..], out)
+                run_script_command(self.scope.store, &args[1..], out);
             }
             None if SELECT.is_called_by(args) => {
-                self.select(args.get(1).copied().unwrap_or_default(), out)
+                self.select(args.get(1).copied().unwrap_or_default(), out);
             }
             None if is_stateless(args) => run_stateless(self, args, out),
             None if self.call_other(args, out) => {}
@@ -373,7 +387,7 @@ impl TaskCaller<'_> {
                 self.database = number;
                 out.status("OK");
             }
-            Err(problem) => out.error(problem),
+            Err(error) => out.error(error),
         }
     }
 
@@ -382,8 +396,8 @@ impl TaskCaller<'_> {
         let TaskScope {
             store, peers, out, ..
         } = &mut self.scope;
-        if let Some(problem) = channels::refusal(store, args) {
-            return reply.error(&problem);
+        if let Some(error) = channels::refusal(store, args) {
+            return reply.error(&error);
         }
         let Publication {
             kind,
@@ -405,22 +419,19 @@ impl Caller for TaskCaller<'_> {
     }
 
     fn call(&mut self, command: &'static CommandSpec, args: &[&[u8]], out: &mut dyn Output) {
-        if self
-            .scope
-            .replica
-            .refusal(command.grows && !self.scope.store.scripts.allows_oom())
-            .is_some()
-        {
+        let grows = command.grows && !self.scope.store.scripts.allows_oom();
+        if self.scope.replica.refusal(grows).is_some() {
             return out
                 .error("OOM command not allowed when used memory > 'maxmemory' of the home.");
         }
-        if let Err(problem) = self.admit(args) {
-            return out.error(&problem);
+        if let Err(error) = self.admit(args) {
+            return out.error(&error);
         }
         let database = match self.scope.store.database(self.database) {
             Ok(database) => database,
-            Err(problem) => return out.error(problem),
+            Err(error) => return out.error(error),
         };
+
         self.has_written |= command.writes;
         let call = CommandCall {
             database,
@@ -433,8 +444,8 @@ impl Caller for TaskCaller<'_> {
             replica,
             ..
         } = &mut self.scope;
-        if let Some(problem) = self.readiness.refusal(call, store, replica) {
-            return out.error(&problem);
+        if let Some(error) = self.readiness.refusal(call, store, replica) {
+            return out.error(&error);
         }
 
         let mut run = |out: &mut dyn Output| match source {
@@ -443,7 +454,7 @@ impl Caller for TaskCaller<'_> {
         };
         match &mut self.reads {
             Some(reads) if self.is_in_script => {
-                reads.observe(self.database, command, args, out, &mut run)
+                reads.observe(self.database, command, args, out, &mut run);
             }
             _ => run(out),
         }
@@ -453,10 +464,14 @@ impl Caller for TaskCaller<'_> {
         if self.is_in_script && self.guard.is_some_and(|guard| guard.hides(args[0])) {
             return Err(HIDDEN_COMMAND.to_owned());
         }
-        let guard = self.guard.filter(|_| !self.task.user.is_empty());
-        guard
-            .and_then(|guard| guard.refuse(&self.task.user, args, self.task.waits().is_some()))
-            .map_or(Ok(()), Err)
+
+        if let Some(guard) = self.guard
+            && !self.task.user.is_empty()
+            && let Some(error) = guard.refuse(&self.task.user, args, self.task.waits().is_some())
+        {
+            return Err(error);
+        }
+        Ok(())
     }
 
     fn allows(&self, args: &[&[u8]]) -> Option<bool> {
@@ -487,10 +502,10 @@ impl Caller for TaskCaller<'_> {
             return false;
         }
         match (self.admit(args), Publication::of_call(args)) {
-            (Err(problem), _) => out.error(&problem),
+            (Err(error), _) => out.error(&error),
             (Ok(()), Some(message)) => self.publish(args, message, out),
             (Ok(()), None) => {
-                channels::answer(self.scope.store, &self.scope.peers.audience, args, out)
+                channels::answer(self.scope.store, &self.scope.peers.audience, args, out);
             }
         }
         true

@@ -33,7 +33,7 @@ pub(super) struct Inbox {
     /// The keys of the requests that belonged to another home, by serial number, until they have a result.
     skipped: BTreeMap<u64, ByteBuf>,
     /// The time of the latest heartbeat on the present link, and the time before which no request runs.
-    heard: Option<SteadyTime>,
+    last_heartbeat: Option<SteadyTime>,
     paused_until: SteadyTime,
     /// The scripts that have arrived over the present link.
     pub(super) scripts: LinkScripts,
@@ -57,7 +57,7 @@ pub(super) struct ReceivedRequest {
 }
 
 impl Inbox {
-    /// Notes the incarnation that asks. Returns true if it is another one than before.
+    /// Records the incarnation that asks. Returns true if it is another one than before.
     pub(super) fn set_incarnation(&mut self, incarnation: ReplicaId) -> bool {
         self.incarnation.replace(incarnation) != Some(incarnation)
     }
@@ -77,7 +77,7 @@ impl Inbox {
         }
     }
 
-    /// Adds the digests that have arrived behind a request.
+    /// Adds the digests that have arrived after a request.
     pub(super) fn add_previews(&mut self, serial: u64, previews: PreviewDigests) {
         // This limits their memory by that of the task.
         let fits = |request: &&mut ReceivedRequest| previews.len() <= request.task.commands.len();
@@ -86,12 +86,9 @@ impl Inbox {
         }
     }
 
-    pub(super) fn note_heartbeat(&mut self, now: SteadyTime) {
-        if self
-            .heard
-            .replace(now)
-            .is_some_and(|earlier| now.since(earlier) >= STALL)
-        {
+    pub(super) fn record_heartbeat(&mut self, now: SteadyTime) {
+        let earlier = self.last_heartbeat.replace(now);
+        if earlier.is_some_and(|earlier| now.since(earlier) >= STALL) {
             self.paused_until = now + PAUSE_AFTER_STALL;
         }
     }
@@ -99,7 +96,7 @@ impl Inbox {
     /// Forgets what belongs to a link that has ended.
     pub(super) fn unlink(&mut self) {
         self.scripts = LinkScripts::default();
-        self.heard = None;
+        self.last_heartbeat = None;
     }
 
     /// Takes the oldest request, if the store has its version, and no cancellation is expected.
@@ -107,6 +104,7 @@ impl Inbox {
         if now < self.paused_until {
             return None;
         }
+
         let can_run = |serial: &mut u64| {
             self.requests
                 .get(serial)
@@ -118,7 +116,7 @@ impl Inbox {
         Some(request)
     }
 
-    /// Notes a request that this site does not run now. Its site sends it again after the move of its home.
+    /// Records a request that this site does not run now. Its site sends it again after the move of its home.
     pub(super) fn skip(&mut self, serial: u64, task: &Task) {
         if task.waits().is_none() {
             self.skipped.insert(serial, task.key.clone());
@@ -132,6 +130,7 @@ impl Inbox {
                 && *serial >= to.before
                 && !store.answers.is_answered(to.incarnation, *serial)
         });
+
         let is_here = |key: &[u8]| {
             store
                 .homes
@@ -149,14 +148,14 @@ impl Inbox {
         self.bytes = 0;
     }
 
-    pub(super) const fn note_result(&mut self, reply: &[u8]) {
+    pub(super) const fn count_result(&mut self, reply: &[u8]) {
         let bytes = reply.len() + size_of::<(ReplicaId, u64, u64)>();
         self.uncommitted += bytes;
         self.unconfirmed += bytes;
     }
 
-    /// Notes that all results are in the WAL before this position.
-    pub(super) fn note_commit(&mut self, end: WalOffset) {
+    /// Records that all results are in the WAL before this position.
+    pub(super) fn on_commit(&mut self, end: WalOffset) {
         if self.has_uncommitted() {
             self.committed
                 .push_back((end, std::mem::take(&mut self.uncommitted)));

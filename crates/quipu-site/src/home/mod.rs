@@ -18,7 +18,7 @@
 //! - `requests.rs`: this site's requests. `orphans.rs`: those of earlier runs. `inbox.rs`: others'.
 //! - `executor.rs`: runs a task. `watch.rs`: compares watched keys. `scripts.rs`: scripts by hash.
 //! - `previews.rs`: keeps the replies of reads out of the results. `script_reads.rs`: reads for tracking clients.
-//! - `blocked.rs`: clients that wait for an element. `escrow.rs`: units of stocks. `channels.rs`: Pub/Sub.
+//! - `blocked.rs`: clients that wait for an element. `escrow.rs`: units of bounded counters. `channels.rs`: Pub/Sub.
 //!
 //! Imports: `protocol`, `replica`, `replication`, `wal`.
 
@@ -162,6 +162,7 @@ impl Homes {
             out,
             ..
         } = scope;
+
         let decides = self.readiness.decides(store, replica);
         let is_home = task.commands.is_empty() || !is_elsewhere(&task, store, replica);
         let runs_here = is_home && (decides || task.waits_everywhere()) && !replica.is_loading();
@@ -184,6 +185,7 @@ impl Homes {
                 return Ok(error(&refusal));
             }
         }
+
         if !self.has_room_for(&task) {
             return Ok(error(Task::NO_ROOM));
         }
@@ -212,6 +214,7 @@ impl Homes {
         if self.requests.is_empty() {
             return;
         }
+
         if self.decides(cx) && !cx.replica.is_loading() {
             cx.store.set_time(cx.now.wall.0);
             self.decide_own(peers, cx);
@@ -231,7 +234,7 @@ impl Homes {
         self.requests.bytes() < self.limits.open && task.size() <= MAX_REQUEST
     }
 
-    /// Sorts requests and blocked clients anew if a home has moved. A home that was briefly away forgot them.
+    /// Sorts requests and blocked clients again if a home has moved. A home that was briefly away forgot them.
     fn follow_moves(&mut self, cx: &mut Cx<'_>) {
         let revision = Some((cx.store.id(), cx.store.homes.revision()));
         if self.sorted_by != revision {
@@ -275,14 +278,11 @@ impl Homes {
         store: &mut Store,
     ) {
         let name = incarnation.node;
-        if self
-            .inboxes
-            .entry(name)
-            .or_default()
-            .set_incarnation(incarnation)
-        {
+        let inbox = self.inboxes.entry(name).or_default();
+        if inbox.set_incarnation(incarnation) {
             self.forget_received(name, store);
         }
+
         let version = Arc::new(version);
         let known = peers.get_linked(name).map_or(WalOffset::MAX, Peer::known);
         let inbox = self.inboxes.entry(name).or_default();
@@ -317,11 +317,11 @@ impl Homes {
         }
     }
 
-    pub(crate) fn note_heartbeat(&mut self, name: NodeName, now: Now) {
+    pub(crate) fn record_heartbeat(&mut self, name: NodeName, now: Now) {
         self.inboxes
             .entry(name)
             .or_default()
-            .note_heartbeat(now.steady);
+            .record_heartbeat(now.steady);
     }
 
     /// Receives a script that a peer's requests call by its hash, or its removal.
@@ -344,18 +344,19 @@ impl Homes {
         self.answered.pop_first()
     }
 
-    /// Ends the own requests that have a result, executes the received ones, and judges buyers.
+    /// Ends the own requests that have a result, executes the received ones, and checks the buyers of bounded counters.
     pub(crate) fn serve(&mut self, peers: &Peers, cx: &mut Cx<'_>) {
         self.requests.take_results(&mut self.blocked, cx);
         self.orphans.settle(peers, cx);
         self.positions.note(cx.wal.end(), cx.now);
         self.follow_moves(cx);
+
         let has_work =
             cx.store.watches.has_ready() || self.blocked.is_stalled() || self.has_requests();
         if has_work && !cx.replica.is_loading() {
             cx.store.set_time(cx.now.wall.0);
             if cx.source.is_none() {
-                // Other sites take the changes before a result for those of its request.
+                // Other sites attribute the changes before a result to its request.
                 self.commit_results(cx);
                 cx.commit();
             }
@@ -363,7 +364,7 @@ impl Homes {
             self.serve_blocked(peers, cx);
             self.serve_inboxes(peers, cx);
         }
-        self.judge_buyers(peers, cx);
+        self.check_buyers(peers, cx);
     }
 
     /// Serves the blocked clients for whom there are elements now, and commits the results.
@@ -373,14 +374,14 @@ impl Homes {
     }
 
     /// Refuses the buyers for whom there are too few units, and begins the next round for the others.
-    pub(crate) fn judge_buyers(&mut self, peers: &Peers, cx: &mut Cx<'_>) {
+    pub(crate) fn check_buyers(&mut self, peers: &Peers, cx: &mut Cx<'_>) {
         for stock in self.escrow.stocks() {
             let buyers = self.blocked.buyers(&stock);
             if buyers.all.is_empty() {
                 self.escrow.expire(&stock, cx.now.steady);
             } else if self.decides(cx) {
                 // A site that does not have what the linked ones know may not even know all members.
-                let verdict = self.escrow.judge(&stock, &buyers, peers, cx);
+                let verdict = self.escrow.check_buyers(&stock, &buyers, peers, cx);
                 for (ticket, refusal) in verdict.refused {
                     if let Some(buyer) = self.blocked.take(ticket, cx.store) {
                         self.reply(buyer.to, error(&refusal), cx);
@@ -402,6 +403,7 @@ impl Homes {
         self.readiness.decides(cx.store, cx.replica)
     }
 
+    /// Forgets the requests and the blocked clients of a site.
     fn forget_received(&mut self, name: NodeName, store: &mut Store) {
         self.blocked
             .remove_if(store, |client, _| client.to.incarnation.node == name);
@@ -435,17 +437,19 @@ impl Homes {
         if incarnation == cx.store.id() {
             return self.requests.end_own(number, reply, &mut self.blocked, cx);
         }
+
         cx.store.answer(incarnation, number, before, &reply);
         self.inboxes
             .entry(incarnation.node)
             .or_default()
-            .note_result(&reply);
+            .count_result(&reply);
         self.answered.insert(incarnation.node);
     }
 
     /// Executes a task. Its keyspace events also go to the site that has asked.
     fn run_for(&self, to: ReplyTo, task: &Task, peers: &Peers, cx: &mut Cx<'_>) -> Vec<u8> {
-        let client = Some(to.incarnation.node).filter(|site| *site != cx.name());
+        let site = to.incarnation.node;
+        let client = (site != cx.name()).then_some(site);
         cx.store.events.set_client(client);
         let reply = self.run(task, peers, cx);
         cx.store.events.set_client(None);
@@ -479,9 +483,9 @@ impl Homes {
         if self.inboxes.values().any(Inbox::has_uncommitted) {
             cx.commit();
             cx.hold_back_results();
-            self.inboxes
-                .values_mut()
-                .for_each(|inbox| inbox.note_commit(cx.wal.end()));
+            for inbox in self.inboxes.values_mut() {
+                inbox.on_commit(cx.wal.end());
+            }
         }
     }
 
@@ -507,6 +511,7 @@ impl Homes {
         self.commit_results(cx);
     }
 
+    /// Executes a received request, unless it has a result already, belongs to another home, or is out of order.
     fn serve_request(&mut self, request: ReceivedRequest, peers: &Peers, cx: &mut Cx<'_>) {
         let ReceivedRequest {
             version,
@@ -527,6 +532,7 @@ impl Homes {
                 && !is_elsewhere(&task, cx.store, cx.replica)
                 && !self.blocked.has(to.id())
         };
+
         if cx.store.answers.is_answered(to.incarnation, to.number) {
             return;
         }
@@ -534,6 +540,7 @@ impl Homes {
         if !is_for_us || inbox.would_overtake(to, cx.store) {
             return inbox.skip(to.number, &task);
         }
+
         inbox.scripts.provide(&task, cx.store);
         self.blocked.remove(to.id(), cx.store);
         if versioned_keys(&task).next().is_some() {
@@ -570,6 +577,7 @@ impl Homes {
             if !wanted.is_offered(cx.store, name) {
                 continue;
             }
+
             // `XREAD` decides nothing, unless its key has a home.
             let only_reads = |task: &Task| {
                 task.waits().is_some_and(|command| !command.writes)
@@ -579,14 +587,13 @@ impl Homes {
                 self.blocked.stall(name);
                 continue;
             }
+
             if let Some(client) = self.blocked.take(ticket, cx.store) {
                 self.serve_client(client, peers, cx);
             }
-            firsts.extend(
-                self.blocked
-                    .first(name, &wanted)
-                    .map(|ticket| (ticket, wanted)),
-            );
+            if let Some(next) = self.blocked.first(name, &wanted) {
+                firsts.insert((next, wanted));
+            }
         }
     }
 
@@ -600,6 +607,7 @@ impl Homes {
         {
             return;
         }
+
         if is_remote && self.is_congested(to.incarnation.node, peers, cx) {
             // The task is a received request again, and runs once its site is no longer congested.
             let request = ReceivedRequest {
@@ -615,13 +623,14 @@ impl Homes {
                 .or_default()
                 .add(request);
         }
+
         let reply = self.run_for(to, &task, peers, cx);
         self.reply(to, reply, cx);
     }
 
     /// Returns true if a site has to confirm results before it gets more.
     fn is_congested(&mut self, name: NodeName, peers: &Peers, cx: &Cx<'_>) -> bool {
-        // The results in a draft's earlier frames count towards its leader's limit on open entries.
+        // The results in a draft's earlier frames count towards its leader's limit on unapplied entries.
         let known = if cx.source.is_some() {
             WalOffset::MAX
         } else {

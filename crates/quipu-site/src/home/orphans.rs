@@ -36,19 +36,23 @@ impl Orphans {
                 .or_default()
                 .insert((incarnation, serial), task.clone());
         }
+
         let bytes = postcard::to_extend(&all, vec![FORMAT])
             .expect("a task has no part that cannot be encoded");
         (!all.is_empty()).then_some(bytes)
     }
 
-    /// Decodes saved requests, whose results can come after this WAL position. Returns false if damaged.
+    /// Decodes saved requests, whose results can come after this WAL position. Returns false if they are corrupt.
     pub(crate) fn adopt(&mut self, bytes: &[u8], position: WalOffset) -> bool {
         let [..=FORMAT, bytes @ ..] = bytes else {
             return false;
         };
-        postcard::from_bytes(bytes)
-            .map(|requests| *self = Self { requests, position })
-            .is_ok()
+        let Ok(requests) = postcard::from_bytes(bytes) else {
+            return false;
+        };
+
+        *self = Self { requests, position };
+        true
     }
 
     /// Puts back the elements in new results of these requests.
@@ -56,6 +60,7 @@ impl Orphans {
         if self.requests.is_empty() || cx.replica.is_loading() {
             return;
         }
+
         self.position = wal::scan(cx.wal, self.position, |frame| {
             for (id, reply) in results_of(&frame.bytes) {
                 if let Some(task) = self
@@ -67,6 +72,7 @@ impl Orphans {
                 }
             }
         });
+
         // A home forgets the requests of an ended link, so it has no more results once its frames are here.
         let mut awaited = members::others(cx.store);
         awaited.retain(|name| !peers.was_in_sync(*name));
@@ -76,11 +82,9 @@ impl Orphans {
                 .started()
                 .is_none_or(|started| report.time < started + OPEN_FOR)
         };
-        awaited.extend(
-            ChainReport::of(cx.store)
-                .is_some_and(is_open)
-                .then(|| NodeName::new(ELECTED)),
-        );
+        if ChainReport::of(cx.store).is_some_and(is_open) {
+            awaited.push(NodeName::new(ELECTED));
+        }
         self.requests
             .retain(|home, _| awaited.contains(&NodeName::new(home)));
     }

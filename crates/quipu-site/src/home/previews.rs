@@ -30,6 +30,10 @@ impl Previews {
         };
         let mut previews = Vec::new();
         for (at, args) in task.commands.iter().enumerate() {
+            if room == 0 {
+                break;
+            }
+
             let args = arg_slices(args);
             let is_read = |command: &&CommandSpec| {
                 !command.writes
@@ -37,15 +41,13 @@ impl Previews {
                     && command.blocking.is_none()
                     && command.is_store()
             };
-            let Some(command) = CommandSpec::find(&args)
-                .filter(is_read)
-                .filter(|_| room > 0)
-            else {
+            let Some(command) = CommandSpec::find(&args).filter(is_read) else {
                 continue;
             };
+
             let mut reply = Recording::default();
             if !reply.within(room, |reply| {
-                quipu_store::run(store, database, command, &args[1..], reply)
+                quipu_store::run(store, database, command, &args[1..], reply);
             }) {
                 // Each further attempt could take as long.
                 break;
@@ -76,9 +78,8 @@ impl Previews {
         }
         let marker = status(SAME);
         replace(task.watched.is_some(), &result, |at, reply| {
-            find(&self.0, at)
-                .filter(|_| reply == marker)
-                .map(Vec::as_slice)
+            let preview = find(&self.0, at)?;
+            (reply == marker).then_some(preview.as_slice())
         })
     }
 }
@@ -90,9 +91,8 @@ pub(super) fn abbreviate(task: &Task, digests: &PreviewDigests, result: Vec<u8>)
     }
     let marker = status(SAME);
     replace(task.watched.is_some(), &result, |at, reply| {
-        find(digests, at)
-            .filter(|digest| **digest == digest_of_reply(reply))
-            .map(|_| &marker[..])
+        let digest = find(digests, at)?;
+        (*digest == digest_of_reply(reply)).then_some(&marker[..])
     })
 }
 
@@ -115,8 +115,6 @@ fn replace<'a>(
 }
 
 fn find<T>(by_index: &[(usize, T)], at: usize) -> Option<&T> {
-    by_index
-        .binary_search_by_key(&at, |(at, _)| *at)
-        .ok()
-        .map(|found| &by_index[found].1)
+    let found = by_index.binary_search_by_key(&at, |(at, _)| *at).ok()?;
+    Some(&by_index[found].1)
 }

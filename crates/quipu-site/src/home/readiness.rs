@@ -27,7 +27,7 @@ const MAX_START_DELAY: u64 = 10_000;
 /// The lag that a home's clock makes up for only slowly, in milliseconds. Beyond it, the clock jumps.
 pub(crate) const MAX_LAG: u64 = 50;
 
-/// The time after which a home tries again to prolong too many locks, in milliseconds.
+/// The time after which a home tries again to extend too many locks, in milliseconds.
 pub(crate) const CATCH_UP_INTERVAL: u64 = 30_000;
 
 /// The knowledge of a site about the decisions that it may lack.
@@ -154,12 +154,18 @@ impl Readiness {
     }
 
     /// Lets a read-only site serve its blocked clients. It decides nothing else.
-    pub(crate) const fn note_read_only(&mut self) {
+    pub(crate) const fn set_read_only(&mut self) {
         self.is_ready = true;
         self.follows = false;
     }
 
-    pub(crate) fn note_heartbeat(&mut self, name: NodeName, heartbeat: &Heartbeat, store: &Store) {
+    /// Records the changes that this site must get from the sender of a heartbeat before it decides.
+    pub(crate) fn record_heartbeat(
+        &mut self,
+        name: NodeName,
+        heartbeat: &Heartbeat,
+        store: &Store,
+    ) {
         let missing = || {
             heartbeat
                 .version
@@ -198,11 +204,13 @@ impl Readiness {
         if let Some(forced) = store.homes.take_forced() {
             self.await_linked(forced, sources.peers);
         }
+
         let waited = now.steady.since(*self.begun.get_or_insert(now.steady));
         self.checked = (sources.replica.is_loading(), sources.is_shared_log_open);
         if self.is_ready || sources.replica.is_loading() {
             return;
         }
+
         let is_early = waited < LINK_TIMEOUT && !self.is_forced;
         let awaits_absent = is_early || self.is_behind && !self.is_forced;
         self.ahead = self.sites_ahead(others, awaits_absent, store, sources);
@@ -211,6 +219,7 @@ impl Readiness {
         let is_only_absent =
             !is_early && !self.ahead.iter().any(|name| sources.peers.is_linked(*name));
         self.has_started |= is_ready || is_only_absent || waited >= MAX_START_DELAY;
+
         if is_ready {
             self.is_ready = true;
             self.is_behind = false;
@@ -230,6 +239,7 @@ impl Readiness {
         if replica.is_loading() || replica.only_reads() || replica.clock().is_unverified() {
             return;
         }
+
         // A move by force, a snapshot and the opening of the shared log do not wait for a tick.
         if store.homes.is_forced() || !self.is_ready && self.checked != (false, is_shared_log_open)
         {
@@ -239,6 +249,7 @@ impl Readiness {
         if self.has_lost_changes(store) {
             return;
         }
+
         while let Some(handover) = Handover::next(store, None, peers, now) {
             store.set_lag(handover.lag.max(store.lag()));
             self.follows = true;
@@ -250,7 +261,7 @@ impl Readiness {
 
     /// Lets the clock of a fixed home jump to its host's, so that the lags of several moves do not add up.
     ///
-    /// The locks are prolonged by as much. A site that lacks decisions would miss some of them, and waits.
+    /// The locks are extended by as much. A site that lacks decisions would miss some of them, and waits.
     fn catch_up(&mut self, store: &mut Store, replica: &Replica, now: Now) {
         if store.lag() <= MAX_LAG
             || now.steady < self.next_catch_up
@@ -291,6 +302,7 @@ impl Readiness {
         if prefixes.is_empty() || !self.is_ready || replica.is_loading() {
             return None;
         }
+
         // The store's clock may still be ahead of that of the previous home.
         let time = store.now().min(now.wall.before(store.lag()).0);
         let linked = members::others(store)
@@ -338,10 +350,11 @@ impl Readiness {
         store: &Store,
         replica: &Replica,
     ) -> Option<String> {
-        match self
-            .may_forward(store, replica)
-            .then(|| routing::place(store, call, true))?
-        {
+        if !self.may_forward(store, replica) {
+            return None;
+        }
+
+        match routing::place(store, call, true) {
             place if self.is_here(&place, store, replica) => None,
             Place::Home { site, .. } => {
                 let site = routing::shown(&site);
@@ -403,12 +416,11 @@ impl Readiness {
         } else {
             Vec::new()
         };
+
         let is_expected = |name: NodeName| {
-            let ended = peers
-                .get(name)
-                .and_then(Peer::unlinked)
-                .filter(|_| self.ahead.contains(&name));
-            let may_return = ended.is_some_and(|time| store.now() < time + LINK_TIMEOUT);
+            let ended = peers.get(name).and_then(Peer::unlinked);
+            let may_return = self.ahead.contains(&name)
+                && ended.is_some_and(|time| store.now() < time + LINK_TIMEOUT);
             awaits_absent && !on_shared_log.contains(&name)
                 || !self.is_forced && (may_return || self.has_lost_to(name, store))
         };
@@ -444,6 +456,7 @@ impl Readiness {
                 .any(|name| self.has_lost_to(*name, store))
     }
 
+    /// Returns true if a certain site has reported changes of this one that are missing here.
     fn has_lost_to(&self, name: NodeName, store: &Store) -> bool {
         let mut awaited = self
             .awaited
@@ -453,6 +466,7 @@ impl Readiness {
         awaited.any(|change| change.0.node == store.id().node && !store.knows_change(*change))
     }
 
+    /// Returns true if a site has reported, and this one has all changes that it awaits from it.
     fn has_all_of(&self, name: NodeName, store: &Store) -> bool {
         let awaited = self.awaited.get(&name);
         awaited.is_some_and(|(_, awaited)| awaited.iter().all(|change| store.knows_change(*change)))

@@ -36,10 +36,10 @@ const AGAIN_WAITING: u64 = 10_000;
 /// Bytes of a request for which it is sent again 1 ms later. On a slow link, it is still on its way.
 const BYTES_PER_MILLISECOND: usize = 16;
 
-/// Time between two looks for requests to send again, in milliseconds.
+/// Time between two scans for requests to send again, in milliseconds.
 const REPEAT_INTERVAL: u64 = 250;
 
-/// Maximum number of requests that one look sends again: of those that the home answers at once, and of those
+/// Maximum number of requests that one scan sends again: of those that the home answers at once, and of those
 /// that wait. A link loses nothing until it ends, so repeats are only a safeguard. Their traffic must not
 /// grow with the number of clients.
 const MAX_REPEATS: [usize; 2] = [16, 1];
@@ -83,14 +83,14 @@ struct Request {
     repeat: SteadyTime,
     /// True if the client waits for an element. It does not give up.
     waits: bool,
-    /// `None` while the home shall execute the request.
+    /// `None` while the home should execute the request.
     withdrawal: Option<Withdrawal>,
     /// The number of changes of each key that is watched by version, when the request began.
     changes: Vec<u64>,
     previews: Previews,
 }
 
-/// The reason for which a home shall not execute a request any more.
+/// The reason for which a home must not execute a request any more.
 #[derive(Clone, Copy, PartialEq, Eq)]
 pub(crate) enum Withdrawal {
     /// The wait is over. The client still takes an element that is on its way, or an empty reply.
@@ -104,11 +104,13 @@ pub(crate) enum Withdrawal {
 impl Request {
     /// Returns the task for this site's present version, unless the request is withdrawn.
     fn current_task(&self, store: &Store) -> Option<Arc<Task>> {
-        let mut task = self.withdrawal.is_none().then(|| Arc::clone(&self.task))?;
-        if !versioned_keys(&task)
-            .map(|name| store.watches.changes_of(name))
-            .eq(self.changes.iter().copied())
-        {
+        if self.withdrawal.is_some() {
+            return None;
+        }
+
+        let mut task = Arc::clone(&self.task);
+        let changes = versioned_keys(&self.task).map(|name| store.watches.changes_of(name));
+        if !changes.eq(self.changes.iter().copied()) {
             watch::settle(Arc::make_mut(&mut task), false);
         }
         Some(task)
@@ -116,6 +118,7 @@ impl Request {
 }
 
 impl Requests {
+    /// Opens a request, and returns its number.
     pub(crate) fn open(
         &mut self,
         mut task: Arc<Task>,
@@ -130,6 +133,7 @@ impl Requests {
         {
             watch::add_versions(Arc::make_mut(&mut task), store);
         }
+
         self.incarnation = Some(store.id());
         self.last += 1;
         let size = task.size();
@@ -149,6 +153,7 @@ impl Requests {
                 .collect(),
             task,
         };
+
         if !request.waits {
             self.timed.insert(self.last);
         }
@@ -221,13 +226,13 @@ impl Requests {
     /// Sends the due requests to a home that reads this format.
     pub(super) fn send(&mut self, home: NodeName, format: u8, cx: &mut Cx<'_>) {
         let incarnation = cx.store.id();
-        if !self
-            .outboxes
-            .get_mut(&home)
-            .is_some_and(|outbox| outbox.prepare(incarnation, cx.now.steady))
-        {
+        let Some(outbox) = self.outboxes.get_mut(&home) else {
+            return;
+        };
+        if !outbox.prepare(incarnation, cx.now.steady) {
             return;
         }
+
         let mut requests = Vec::new();
         let mut size = 0;
         while size < MAX_BATCH
@@ -236,6 +241,7 @@ impl Requests {
             size += task.size();
             requests.push((serial, task));
         }
+
         let needs_all = requests
             .iter()
             .any(|(_, task)| versioned_keys(task).next().is_some());
@@ -245,11 +251,13 @@ impl Requests {
             cx.store.frontier()
         });
         let version = Bytes::new(&version);
+
         let digests = |(serial, _): &(u64, _)| {
             let digests = self.open.get(self.sent.get(serial)?)?.previews.digests();
             (!digests.is_empty()).then_some((*serial, digests))
         };
         let previews: Vec<_> = requests.iter().filter_map(digests).collect();
+
         let requests = requests
             .iter()
             .map(|(serial, task)| (*serial, Cow::Borrowed(&**task)))
@@ -282,13 +290,8 @@ impl Requests {
             .get_mut(&store.id().node)?
             .unsent
             .pop_first()?;
-        Some((
-            number,
-            self.open
-                .get(&number)?
-                .current_task(store)
-                .map(Arc::unwrap_or_clone),
-        ))
+        let task = self.open.get(&number)?.current_task(store);
+        Some((number, task.map(Arc::unwrap_or_clone)))
     }
 
     /// Ends the requests whose results have arrived in the frames of their homes.
@@ -304,6 +307,7 @@ impl Requests {
             }
             self.incarnation = Some(cx.store.id());
         }
+
         for (serial, reply) in cx.store.answers.take_results() {
             if let Some(number) = self.sent.get(&serial) {
                 cx.store.tracking.note_request(serial, *number);
@@ -312,6 +316,7 @@ impl Requests {
         }
     }
 
+    /// Ends a request that this site has decided.
     pub(super) fn end_own(
         &mut self,
         number: u64,
@@ -333,27 +338,26 @@ impl Requests {
             let Some(request) = self.open.get_mut(&number) else {
                 continue;
             };
+
             let silence = peers.silence_of(request.home.as_str(), cx.store);
             request.present = request
                 .present
                 .max(silence.map_or(SteadyTime::ZERO, |silence| now.before(silence)));
-            if let Some((_, time)) = self
-                .outboxes
-                .get(&request.home)
-                .map(|outbox| outbox.answered)
-                .filter(|(answered, _)| *answered < number)
-            {
-                // The home works through a pipeline.
-                request.since = request.since.max(time);
+            if let Some(outbox) = self.outboxes.get(&request.home) {
+                let (answered, time) = outbox.answered;
+                // The home is working through a pipeline, so the timeout starts at its latest result.
+                if answered < number {
+                    request.since = request.since.max(time);
+                }
             }
+
             if now.since(request.present) >= max_silence(request.home.as_str())
                 || now.since(request.since) >= TIMEOUT
             {
-                let outcome = request
-                    .serial
-                    .map_or(Outcome::Refused(request.home.to_string()), |_| {
-                        Outcome::Unknown
-                    });
+                let outcome = match request.serial {
+                    Some(_) => Outcome::Unknown,
+                    None => Outcome::Refused(request.home.to_string()),
+                };
                 self.withdraw(number, Withdrawal::Cancelled, blocked, cx.store, cx.replica);
                 cx.out.push(Effect::Answer(number, outcome));
             }
@@ -426,6 +430,7 @@ impl Requests {
         let outbox = self.outboxes.get_mut(&home)?;
         let number = outbox.unsent.pop_first()?;
         let request = self.open.get_mut(&number)?;
+
         let cancellation = || {
             Arc::new(Task {
                 key: request.task.key.clone(),
@@ -438,6 +443,7 @@ impl Requests {
             .prepare(&mut task, format, cx.store, |script| {
                 cx.out.push(Effect::Send(home, script.encode().into()));
             });
+
         if request.serial.is_none() && home.as_str() == ELECTED && cx.store.format() >= PREVIEWS {
             request.previews = Previews::of(
                 &task,
@@ -446,13 +452,14 @@ impl Requests {
             );
             self.preview_bytes += request.previews.bytes();
         }
+
         let serial = *request.serial.get_or_insert_with(|| {
             self.last_serial += 1;
             self.sent.insert(self.last_serial, number);
             self.last_serial
         });
         let waits = request.waits && request.withdrawal.is_none();
-        request.repeat = outbox.note_sent(number, task.size(), waits, cx.now.steady);
+        request.repeat = outbox.record_sent(number, task.size(), waits, cx.now.steady);
         Some((serial, task))
     }
 
@@ -465,6 +472,7 @@ impl Requests {
                 .entry(request.home)
                 .and_modify(|outbox| outbox.answered = (number, cx.now.steady));
         }
+
         match request.withdrawal {
             Some(Withdrawal::Cancelled) => _ = put_back(&request.task, &reply, cx.store),
             Some(Withdrawal::Recalled) if reply.is_empty() => {}
@@ -491,7 +499,9 @@ impl Requests {
             (self.incarnation.unwrap_or_else(|| store.id()), number),
             store,
         );
-        versioned_keys(&request.task).for_each(|name| store.watches.unwatch(name));
+        for name in versioned_keys(&request.task) {
+            store.watches.unwatch(name);
+        }
         Some(request)
     }
 }
@@ -521,8 +531,14 @@ impl RequestQueue {
         }
     }
 
-    /// Notes that a request of this size was sent, and returns the time at which it is sent again.
-    fn note_sent(&mut self, number: u64, size: usize, waits: bool, now: SteadyTime) -> SteadyTime {
+    /// Records that a request of this size was sent, and returns the time at which it is sent again.
+    fn record_sent(
+        &mut self,
+        number: u64,
+        size: usize,
+        waits: bool,
+        now: SteadyTime,
+    ) -> SteadyTime {
         let repeat =
             now + if waits { AGAIN_WAITING } else { AGAIN } + (size / BYTES_PER_MILLISECOND) as u64;
         self.repeats[usize::from(waits)].insert((repeat, number));
@@ -538,6 +554,7 @@ impl RequestQueue {
                 self.unsent.extend(due.map(|(_, number)| number));
             }
         }
+
         // A message of a new incarnation, even an empty one, makes the home forget the earlier one's clients.
         let is_due = !self.unsent.is_empty()
             || self

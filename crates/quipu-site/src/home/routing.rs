@@ -71,6 +71,7 @@ pub(crate) fn place(store: &Store, call: CommandCall<'_>, reads_here: bool) -> P
         }
         false => Mode::Strong,
     };
+
     match command.only_key(arguments) {
         Some(key) => place_of(store, key, from),
         None if matches!(command.name, "flushall" | "flushdb" | "swapdb") => {
@@ -87,6 +88,7 @@ fn place_of_all_keys(store: &Store) -> Place {
     let is_default = |prefix: &[u8]| {
         presets().any(|preset| preset.is_default && preset.prefix.as_bytes() == prefix)
     };
+
     let mut strong = store
         .homes
         .modes()
@@ -104,7 +106,10 @@ fn place_of_all_keys(store: &Store) -> Place {
     // A home that is cut off would go on deciding about keys that seem to be gone.
     let first = site_of(store, key);
     let is_absent = |prefix: &[u8]| {
-        let home = site_of(store, prefix).filter(|_| store.homes.mode_of(prefix) == Mode::Strong);
+        if store.homes.mode_of(prefix) != Mode::Strong {
+            return false;
+        }
+        let home = site_of(store, prefix);
         home != first && home.is_some_and(|site| !store.is_present(site))
     };
     if chosen.any(is_absent)
@@ -131,10 +136,11 @@ fn place_of_keys(store: &Store, call: CommandCall<'_>, from: Mode) -> Place {
 /// Returns a key's place for a command that runs at the home in the mode `from`, and in stronger ones.
 #[inline]
 pub(crate) fn place_of(store: &Store, key: &[u8], from: Mode) -> Place {
-    match (store.homes.mode_of(key) >= from)
-        .then(|| site_of(store, key))
-        .flatten()
-    {
+    if store.homes.mode_of(key) < from {
+        return Place::Everywhere;
+    }
+
+    match site_of(store, key) {
         Some(site) => Place::Home {
             site: site.to_owned(),
             key: key.to_vec(),
@@ -150,7 +156,10 @@ pub(crate) fn home_of<'a>(task: &Task, store: &'a Store, replica: &Replica) -> O
     let is_bound = task
         .waits_from()
         .is_none_or(|from| store.homes.mode_of(&task.key) >= from);
-    site_of(store, &task.key).filter(|_| is_bound && !replica.only_reads())
+    if !is_bound || replica.only_reads() {
+        return None;
+    }
+    site_of(store, &task.key)
 }
 
 fn site_of<'a>(store: &'a Store, key: &[u8]) -> Option<&'a str> {
@@ -161,6 +170,7 @@ fn site_of<'a>(store: &'a Store, key: &[u8]) -> Option<&'a str> {
         .filter(|site| !site.is_empty())
 }
 
+/// Returns true if another site is the home of a task.
 pub(super) fn is_elsewhere(task: &Task, store: &Store, replica: &Replica) -> bool {
     home_of(task, store, replica).is_some_and(|site| site != store.id().node.as_str())
 }

@@ -122,7 +122,7 @@ pub(crate) fn undeclared_reads(
     reads.iter().map(|read| repeat(read, store)).collect()
 }
 
-/// Runs a read on the site's own store. Returns `None` if it is no valid read.
+/// Runs a read on the site's own store. Returns `None` if it is not a valid read.
 fn repeat(read: &ListedRead, store: &mut Store) -> Option<UndeclaredRead> {
     let args = arg_slices(&read.args);
     let command = CommandSpec::find(&args).filter(|command| command.takes(args.len()))?;

@@ -52,6 +52,7 @@ impl LinkScripts {
             let Some((hash, by_text)) = called_script(&task.commands[at]) else {
                 continue;
             };
+
             let text = store.scripts.text(hash);
             // A script that was flushed here is removed there, too.
             if self.texts.contains_key(hash) == text.is_some() {
@@ -84,8 +85,9 @@ impl LinkScripts {
 /// Returns the hash by which a command calls a script, and the command that takes the text in its place.
 fn called_script(args: &[ByteBuf]) -> Option<(&[u8], &'static str)> {
     let [name, hash, ..] = args else { return None };
-    let mut forms = [("evalsha", "eval"), ("evalsha_ro", "eval_ro")].into_iter();
-    forms
-        .find(|(by_hash, _)| name.eq_ignore_ascii_case(by_hash.as_bytes()))
-        .map(|(_, by_text)| (&hash[..], by_text))
+    let commands = [("evalsha", "eval"), ("evalsha_ro", "eval_ro")];
+    let (_, by_text) = commands
+        .into_iter()
+        .find(|(by_hash, _)| name.eq_ignore_ascii_case(by_hash.as_bytes()))?;
+    Some((&hash[..], by_text))
 }

@@ -148,7 +148,7 @@ impl Pair {
                     );
                 }
                 Effect::Answer(number, other) => {
-                    _ = self.answers.insert((at, number), format!("{other:?}"))
+                    _ = self.answers.insert((at, number), format!("{other:?}"));
                 }
                 _ => {}
             }

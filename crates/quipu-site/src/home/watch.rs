@@ -83,6 +83,7 @@ impl Positions {
     }
 }
 
+/// Returns true if these bytes are a digest of content, and not one of the markers.
 pub(super) fn is_digest(bytes: &[u8; 20]) -> bool {
     ![BY_VERSION, ALSO_BY_VERSION, CHANGED].contains(bytes)
 }
@@ -101,18 +102,19 @@ pub(crate) fn digest(name: &[u8], store: &mut Store) -> [u8; 20] {
 
 /// Makes a task watch its small keys by version, too.
 pub(super) fn add_versions(task: &mut Task, store: &Store) {
-    if let Some(watched) = task
-        .watched
-        .as_mut()
-        .filter(|_| store.format() >= FORMAT_BY_VERSION)
-    {
-        let small = watched.iter().filter(|(_, digest)| is_digest(digest));
-        watched.extend(
-            small
-                .map(|(name, _)| (name.clone(), ALSO_BY_VERSION))
-                .collect::<Vec<_>>(),
-        );
+    if store.format() < FORMAT_BY_VERSION {
+        return;
     }
+    let Some(watched) = &mut task.watched else {
+        return;
+    };
+
+    let markers: Vec<_> = watched
+        .iter()
+        .filter(|(_, digest)| is_digest(digest))
+        .map(|(name, _)| (name.clone(), ALSO_BY_VERSION))
+        .collect();
+    watched.extend(markers);
 }
 
 /// Returns the stored names of the keys that a task watches by version.
@@ -140,11 +142,15 @@ pub(super) fn settle(task: &mut Task, is_unchanged: bool) {
         return;
     };
     let is_versioned = |digest: &[u8; 20]| [BY_VERSION, ALSO_BY_VERSION].contains(digest);
-    watched.retain(|(_, digest)| !(is_unchanged && is_versioned(digest)));
-    watched
-        .iter_mut()
-        .filter(|(_, digest)| is_versioned(digest))
-        .for_each(|(_, digest)| *digest = CHANGED);
+    if is_unchanged {
+        watched.retain(|(_, digest)| !is_versioned(digest));
+    } else {
+        for (_, digest) in watched {
+            if is_versioned(digest) {
+                *digest = CHANGED;
+            }
+        }
+    }
 }
 
 /// The result of a search for changes.
@@ -165,6 +171,7 @@ fn search(
     let mut checked = version.clone();
     let mut position = start.max(cx.wal.begin());
     let mut size = 0;
+
     let mut check = |frame: &Frame| {
         size += frame.bytes.len();
         let number = checked.of(frame.incarnation);
@@ -176,6 +183,7 @@ fn search(
         }
         (frame.last > number && affects(&frame.bytes, names)).then_some(SearchResult::Change)
     };
+
     while position < cx.wal.end()
         && let Some(Entry { frame, next, .. }) = cx.wal.read(position)
     {
@@ -184,11 +192,12 @@ fn search(
             return Some(result);
         }
     }
+
     // The proposals of an elected home are not in the WAL yet.
-    let proposed = draft::open_frames(cx.store).find_map(check);
-    proposed.or_else(|| {
-        checked
-            .includes(&cx.store.version())
-            .then_some(SearchResult::Nothing)
-    })
+    if let Some(result) = draft::open_frames(cx.store).find_map(check) {
+        return Some(result);
+    }
+    checked
+        .includes(&cx.store.version())
+        .then_some(SearchResult::Nothing)
 }

@@ -9,13 +9,13 @@ use crate::replica::Cx;
 use crate::replication::{Peer, Peers};
 use crate::shared_log::SharedLog;
 
-/// Maximum number of strings that are written anew at a time. They can be long.
+/// Maximum number of strings that are rewritten at a time. They can be long.
 const MAX_REWRITTEN: usize = 100;
 
 /// Time between two requests of a read replica for the same strings, in milliseconds.
 const ASK_EVERY: u64 = 1000;
 
-/// Folds the edits that no site can still precede, and writes the strings anew on which sites may differ.
+/// Folds the edits that no site can still precede, and rewrites the strings on which sites may differ.
 /// `others` includes the sites that are joining over links.
 pub(super) fn fold(
     others: &[NodeName],
@@ -37,7 +37,7 @@ pub(super) fn fold(
     }
 }
 
-/// Folds edits at a read replica. It gets no heartbeats, so it takes old edits for known everywhere. It cannot
+/// Folds edits at a read replica. It gets no heartbeats, so it assumes that all sites know old edits. It cannot
 /// write, so it asks a member to end its conflicts. `asked` is the time of its last requests.
 pub(super) fn fold_read_only(members: &[NodeName], asked: &mut SteadyTime, cx: &mut Cx<'_>) {
     if !cx.store.keys.has_edits() || cx.replica.is_loading() {
@@ -64,6 +64,7 @@ pub(super) fn fold_read_only(members: &[NodeName], asked: &mut SteadyTime, cx: &
     }
 }
 
+/// Returns the changes that all these sites have, and the time that all their clocks have reached.
 fn progress(sites: &[NodeName], peers: &Peers, store: &Store) -> CommonProgress {
     let clocks = sites
         .iter()

@@ -28,6 +28,7 @@ pub(crate) fn expire(
     if replica.only_reads() || replica.clock().is_unverified() {
         return false;
     }
+
     let mut others = members::others(store);
     let hidden = others
         .iter()
@@ -40,6 +41,8 @@ pub(crate) fn expire(
         &peers.known_by_all(&others, store),
         MAX_EXPIRED,
     );
+
+    // Absent members hold back the removal above, but not that of keys that they never received.
     if let Some((since, until)) = Absence::new(store, peers, shared_log).common(store, peers) {
         others.retain(|name| peers.is_linked(*name));
         count = count.max(store.expire(
@@ -65,9 +68,9 @@ pub(crate) fn announce_absence(peers: &mut Peers, shared_log: Option<&SharedLog>
             time: absence.until,
             members,
         };
-        peers
-            .reading(EXTENDED_MESSAGES)
-            .for_each(|name| cx.send(name, &message));
+        for name in peers.reading(EXTENDED_MESSAGES) {
+            cx.send(name, &message);
+        }
     }
 }
 
@@ -86,6 +89,7 @@ impl Absence {
         let absent = members::others(store)
             .into_iter()
             .filter(|name| !peers.is_linked(*name));
+
         let since = |name| {
             let unlinked = peers.get(name).and_then(Peer::unlinked).unwrap_or(started);
             match shared_log {
@@ -95,6 +99,7 @@ impl Absence {
                 Some(shared_log) => unlinked.max(shared_log.silent_since(name)),
             }
         };
+
         let until = shared_log.map_or(now, |shared_log| shared_log.silent_until(now));
         Self {
             since: absent.map(|name| (name, since(name))).collect(),
@@ -106,12 +111,11 @@ impl Absence {
     /// all linked sites have reached. Returns `None` if no member is absent, or if one of them may be linked
     /// to another site. Format 4 does not tell.
     fn common(&self, store: &Store, peers: &Peers) -> Option<(u64, u64)> {
-        let mut since = self
-            .since
-            .values()
-            .copied()
-            .max()
-            .filter(|_| store.format() >= EXTENDED_MESSAGES)?;
+        if store.format() < EXTENDED_MESSAGES {
+            return None;
+        }
+
+        let mut since = self.since.values().copied().max()?;
         let mut until = self.until;
         for (_, peer) in peers.linked() {
             let (time, theirs) = peer.absent();
@@ -120,11 +124,10 @@ impl Absence {
                 since = since.max(*theirs.get(name)?);
             }
         }
+
         // The clocks of the absent members are not known.
-        Some((
-            since.saturating_add(MAX_CLOCK_SKEW),
-            until.saturating_sub(MAX_CLOCK_SKEW),
-        ))
-        .filter(|(since, until)| since < until)
+        let since = since.saturating_add(MAX_CLOCK_SKEW);
+        let until = until.saturating_sub(MAX_CLOCK_SKEW);
+        (since < until).then_some((since, until))
     }
 }

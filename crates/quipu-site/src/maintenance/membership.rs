@@ -24,7 +24,7 @@ pub(crate) struct Membership {
 }
 
 impl Membership {
-    /// Notes the other members, and writes the newest format that every site can read. Until then, each site
+    /// Records the other members, and writes the newest format that every site can read. Until then, each site
     /// can return to the previous release. A member that is not linked could run that one by now.
     pub(crate) fn update(&mut self, others: &[NodeName], peers: &Peers, cx: &mut Cx<'_>) {
         others.clone_into(&mut self.others);
@@ -34,6 +34,7 @@ impl Membership {
             .with_joining(others)
             .filter(|name| reads(*name) < newest)
             .collect();
+
         if !cx.replica.is_loading() {
             cx.store.write_format(
                 self.outdated
@@ -42,8 +43,9 @@ impl Membership {
                     .map(reads)
                     .fold(newest, u8::min),
             );
-            self.has_set_modes =
-                self.has_set_modes || members::set_modes(cx.store, &cx.replica.settings().modes);
+            if !self.has_set_modes {
+                self.has_set_modes = members::set_modes(cx.store, &cx.replica.settings().modes);
+            }
         }
     }
 
@@ -53,6 +55,7 @@ impl Membership {
             return;
         }
         self.next_dial = cx.now.steady + cx.random(DIAL_EVERY);
+
         let members = members::addresses(cx.store);
         let is_absent = |name| {
             name != cx.store.id().node && !peers.is_linked(name) && votes.get(name).is_none()
@@ -71,6 +74,7 @@ impl Membership {
                 .cloned()
                 .map(Effect::Dial),
         );
+
         // A witness knows only the sites that it has met.
         let witnesses = members::witnesses(cx.store)
             .into_iter()

@@ -40,12 +40,14 @@ pub(crate) fn collect_garbage(
     cx: &mut Cx<'_>,
 ) {
     peers.fold_incarnations(others, cx.store);
+
     // `FLUSHALL` can be one change if this site lacks nothing that a member may have forgotten. A site
     // without a disk may have nobody to ask, and a snapshot does not tell what the flush must leave.
     let is_in_sync = |name: &NodeName| peers.get_linked(*name).is_some_and(Peer::was_in_sync);
     cx.store
         .recent
         .allow_flush(!cx.replica.uses_shared_log() && others.iter().all(is_in_sync));
+
     if others.iter().all(|name| peers.get(*name).is_some()) {
         // A site can have flushed before it was forgotten, and return.
         let has_change =
@@ -54,6 +56,7 @@ pub(crate) fn collect_garbage(
             .recent
             .forget(has_change, peers.versions().next().is_none());
     }
+
     drop(cx.store.keys.take_lazy_free());
     peers.collect_read_keys(cx.store);
     quipu_store::settle_disputes(cx.store);
@@ -107,7 +110,7 @@ mod tests {
                 paris.store.version(),
             )
         };
-        // Tokyo's clock has passed the expiry, but a client there could still prolong it.
+        // Tokyo's clock has passed the expiry, but a client there could still extend it.
         let (expired, version) = expired_after(&VersionVector::default(), 5000, 5000);
         assert_eq!(expired, 1);
         // Tokyo knows the expiry, but its clock is set back, so clients there still see the key.

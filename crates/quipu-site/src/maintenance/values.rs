@@ -39,10 +39,12 @@ struct Asked {
 }
 
 impl ValueRequests {
+    /// Asks linked sites for missing values, and gives up those that no member has.
     pub(crate) fn request(&mut self, peers: &Peers, cx: &mut Cx<'_>) {
         if cx.replica.is_loading() {
             return;
         }
+
         let now = cx.now.steady;
         let missing = cx.store.missing();
         // Two sites that go on patching the same key could otherwise exchange its value all the time.
@@ -61,12 +63,18 @@ impl ValueRequests {
             }
             asked.next > now || is_missing(key)
         });
-        let members = (!missing.is_empty()).then(|| members::names(cx.store));
+
         // A value can only count as lost while all members are linked.
-        let members = members.filter(|all| {
-            all.iter()
-                .all(|name| *name == cx.name() || peers.is_linked(*name))
-        });
+        let members = if missing.is_empty() {
+            None
+        } else {
+            let all = members::names(cx.store);
+            let are_linked = all
+                .iter()
+                .all(|name| *name == cx.name() || peers.is_linked(*name));
+            are_linked.then_some(all)
+        };
+
         let mut count = 0;
         for (key, author) in missing {
             let asked = self.keys.entry(key.clone()).or_insert(Asked {
@@ -78,20 +86,22 @@ impl ValueRequests {
                 None => asked.complete = now,
                 Some(members) if now.since(asked.complete) >= LOST => {
                     // One site settles the value for all: the author's, or the first if that was forgotten.
-                    let judge = if members.contains(&author) {
+                    let decider = if members.contains(&author) {
                         Some(&author)
                     } else {
                         members.first()
                     };
-                    if judge == Some(&cx.name()) {
+                    if decider == Some(&cx.name()) {
                         cx.store.give_up(&key);
                     }
                 }
                 Some(_) => {}
             }
+
             if count == MAX_KEYS || asked.next > now {
                 continue;
             }
+
             count += 1;
             asked.next = now + AGAIN;
             let is_late = now.since(asked.since) >= AUTHOR_ONLY;
@@ -100,9 +110,9 @@ impl ValueRequests {
                 .filter(|name| *name == author || is_late || !peers.is_linked(author));
             // Usually the author of the other change lacks the value as well, and asks first.
             let unlinked = (cx.replica.only_reads() && is_late).then_some(author);
-            linked
-                .chain(unlinked)
-                .for_each(|name| cx.send(name, &Message::MissingValue(Bytes::new(&key))));
+            for name in linked.chain(unlinked) {
+                cx.send(name, &Message::MissingValue(Bytes::new(&key)));
+            }
         }
     }
 }

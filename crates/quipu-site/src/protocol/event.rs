@@ -31,7 +31,7 @@ pub enum Input<'a> {
     SharedLog(EngineReply<'a>),
 }
 
-/// A request of a site to its world.
+/// A request of a site to its runtime.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Effect {
     /// Send a message to a linked site. Messages arrive in order until the link ends. Read replicas have no
@@ -59,7 +59,7 @@ pub enum Effect {
         payload: Vec<u8>,
     },
     /// A peer's subscribers now count, up to this [barrier](crate::Audience::add_barrier). Confirm it to the
-    /// peer behind all messages that were published so far.
+    /// peer after all messages that were published so far.
     Subscribers(NodeName, u64),
     /// Show the operator the state of the link to a site, unless that is the latest known state.
     LinkState(NodeName, Cow<'static, str>),
@@ -95,6 +95,7 @@ pub struct Reason {
 }
 
 impl Reason {
+    /// Creates a reason for the operator of this site.
     pub(crate) fn local(text: impl Into<String>) -> Self {
         Self {
             text: text.into(),
@@ -111,7 +112,7 @@ impl Reason {
     }
 
     /// Creates the reason for a message that cannot be decoded, whatever the error.
-    pub(crate) fn damaged<E>(_: E) -> Self {
+    pub(crate) fn corrupt<E>(_: E) -> Self {
         Self::local("a damaged message")
     }
 }
@@ -136,7 +137,7 @@ pub enum SnapshotStep {
 /// A request to the engine.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum EngineRequest {
-    /// Begin a session. The world no longer answers earlier requests.
+    /// Begin a session. The runtime no longer answers earlier requests.
     Begin,
     /// Append a message of this site if its last one has this position. 0 means that the shared log has none.
     Append(u64, Vec<u8>),

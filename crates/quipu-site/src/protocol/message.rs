@@ -32,7 +32,7 @@ pub enum Message<'a> {
         version: &'a Bytes,
         /// The wall clock, up to which the site has hidden expired keys.
         time: u64,
-        /// The steady clock.
+        /// The monotonic clock.
         sent: SteadyTime,
         /// `sent` of the latest heartbeat that the site has received from the other end.
         arrived: SteadyTime,
@@ -83,7 +83,7 @@ pub enum Message<'a> {
     /// Channels and patterns whose number of subscribers at the other site has changed. A new link begins
     /// with all of them. Each has true for a pattern, the name and the number. Since format 5.
     Subscribers(#[serde(borrow)] Vec<(bool, &'a Bytes, u64)>),
-    /// The other site has buyers for a stock and lacks units. Since format 5.
+    /// The other site lacks units of a bounded counter for its clients. Since format 5.
     EscrowRequest {
         /// The stored name.
         stock: &'a Bytes,
@@ -138,7 +138,7 @@ pub enum Message<'a> {
     },
     /// A heartbeat, a vote or an acknowledgement among the sites of an elected home. Since format 6.
     Raft {
-        /// The chain that the message is about.
+        /// The Raft group that the message is about.
         chain: ReplicaId,
         /// The message.
         #[serde(borrow)]
@@ -146,7 +146,7 @@ pub enum Message<'a> {
     },
     /// Like [`Message::Raft`], but with entries. They travel behind the frames that they have seen.
     Entries {
-        /// The chain that the message is about.
+        /// The Raft group that the message is about.
         chain: ReplicaId,
         /// The message.
         #[serde(borrow)]
@@ -162,11 +162,11 @@ pub enum Message<'a> {
         session: u64,
     },
     /// A read replica could not merge the edits of the string under this key exactly. The receiver writes the
-    /// string anew for all. The request is repeated until then. Since format 7.
+    /// string again for all. The request is repeated until then. Since format 7.
     EditConflict(&'a Bytes),
 }
 
-/// A numbered message on its way to the leader. Unlike a link, that way can lose messages without ending.
+/// A numbered message for the leader. Unlike a link, the route to the leader can lose messages without ending.
 #[derive(Clone, Copy, Serialize, Deserialize)]
 pub struct Envelope<'a> {
     /// The site whose clients ask.
@@ -183,7 +183,7 @@ pub struct Envelope<'a> {
 /// The state of a site that has refused a snapshot.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Divergence {
-    /// The steady clock, as in the heartbeat.
+    /// The monotonic clock, as in the heartbeat.
     pub(crate) sent: SteadyTime,
     /// True if no member can supply what the site lacks.
     pub(crate) needs_merge: bool,
@@ -248,7 +248,7 @@ impl<'a> Message<'a> {
         encode_bytes(3, chunk)
     }
 
-    /// Decodes a message. Returns `None` if the bytes are damaged.
+    /// Decodes a message. Returns `None` if the bytes are corrupt.
     pub fn decode(bytes: &'a [u8]) -> Option<Self> {
         postcard::from_bytes(bytes).ok()
     }
@@ -287,7 +287,7 @@ pub enum Role {
     Voter = 0,
     /// The site has the content, but never votes.
     NonVoter = 1,
-    /// The site only votes. It has no content, and is no member.
+    /// The site only votes. It has no content, and is not a member.
     Witness = 2,
 }
 
@@ -313,7 +313,7 @@ pub struct Hello {
     /// The [number](crate::data_dir::identify) of the site's directory. It follows the formats.
     #[serde(skip)]
     pub directory: u64,
-    /// The checksum of the site's list of peers while it could help to found a cluster, or else 0. It follows
+    /// The checksum of the site's list of peers while it could help to bootstrap a cluster, or else 0. It follows
     /// the directory, unless it is 0 and nothing follows. Since format 6.
     #[serde(skip)]
     pub founding: u32,
@@ -354,6 +354,7 @@ impl Hello {
         if first != Self::BEGIN {
             return Err(FrameError::Version(first));
         }
+
         let malformed = |_| FrameError::Malformed { at: 1 };
         let (mut hello, rest) = postcard::take_from_bytes::<Self>(rest).map_err(malformed)?;
         if let [oldest, newest, ref rest @ ..] = *rest {

@@ -53,14 +53,15 @@ impl RaftMessage<'_> {
 pub struct RaftHeartbeat {
     pub(crate) sender: Voter,
     pub(crate) term: Term,
-    /// The chain's clock, if the sender is the leader of the term.
+    /// The group's clock, if the sender is the leader of the term.
     pub(crate) leader_clock: Option<WallTime>,
     /// The latest entry that the sender accepted in that entry's own term, and has on disk.
     pub(crate) acknowledged: Position,
     /// The latest entry that the sender has applied, which is therefore committed.
     pub(crate) applied: Position,
-    /// The leader of the term, if the sender is it or hears it.
+    /// The leader of the term, if the sender is the leader or is in contact with it.
     pub(crate) leader: Option<Voter>,
+    /// True if the sender has received a heartbeat of the receiver within the election timeout.
     pub(crate) hears_receiver: bool,
     pub(crate) may_vote: bool,
     pub(crate) is_loading: bool,

@@ -60,16 +60,15 @@ impl Task {
 
     /// Returns the weakest mode in which the task runs at the home, if it is a command that waits.
     pub(crate) fn waits_from(&self) -> Option<Mode> {
-        self.waits().map(|command| {
-            if command.has_home() {
-                Mode::Decisions
-            } else {
-                Mode::Strong
-            }
+        let command = self.waits()?;
+        Some(if command.has_home() {
+            Mode::Decisions
+        } else {
+            Mode::Strong
         })
     }
 
-    /// Returns the number of units that the only command takes from a stock.
+    /// Returns the number of units that the only command takes from a bounded counter.
     pub(crate) fn units(&self) -> Option<i64> {
         self.can_wait()?.units(&self.arguments())
     }
@@ -99,13 +98,11 @@ impl Task {
             .iter()
             .flatten()
             .chain(self.watched.iter().flatten().map(|(name, _)| name));
-        size_of::<Self>()
-            + self.key.len()
-            + args
-                .map(|arg| size_of::<ByteBuf>() + arg.len())
-                .sum::<usize>()
+        let arg_bytes: usize = args.map(|arg| size_of::<ByteBuf>() + arg.len()).sum();
+        size_of::<Self>() + self.key.len() + arg_bytes
     }
 
+    /// Returns the only command, if it is one that can block. A transaction never blocks.
     fn can_wait(&self) -> Option<&'static CommandSpec> {
         #[cfg(test)]
         crate::testing::count_work();

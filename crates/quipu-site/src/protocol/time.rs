@@ -1,4 +1,4 @@
-//! The time of a site, and what it tells other sites about its clocks.
+//! The time of a site, and what it sends other sites about its clocks.
 
 use std::ops::{Add, AddAssign};
 
@@ -82,9 +82,9 @@ pub struct Now {
 /// The clocks of a site, for another one.
 #[derive(Clone, Copy, Debug, Serialize, Deserialize)]
 pub struct Reading {
-    /// The sender's steady clock.
+    /// The sender's monotonic clock.
     pub(crate) sent: SteadyTime,
-    /// The least that the receiver's steady clock showed at that moment, or 0 if that is unknown.
+    /// The least that the receiver's monotonic clock showed at that moment, or 0 if that is unknown.
     pub(crate) echo: SteadyTime,
     /// The time that the sender uses, and its host's wall clock.
     pub(crate) time: WallTime,

@@ -75,7 +75,8 @@ impl<'a> Publication<'a> {
 
     /// Encodes the message for another server.
     pub fn encode(&self) -> Vec<u8> {
-        let (channel, payload) = (Bytes::new(self.channel), Bytes::new(self.payload));
+        let channel = Bytes::new(self.channel);
+        let payload = Bytes::new(self.payload);
         match self.kind {
             TopicKind::ShardChannel => Message::ShardPublished { channel, payload }.encode(),
             TopicKind::Channel | TopicKind::Pattern => {

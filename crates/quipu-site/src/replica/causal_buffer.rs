@@ -39,7 +39,7 @@ impl CausalBuffer {
         self.early.retain(|_, frames| !frames.is_empty());
     }
 
-    /// Applies the waiting frames after the store has got changes otherwise. Returns the frames for the WAL.
+    /// Applies the waiting frames after the store has received changes in another way. Returns the frames for the WAL.
     pub(super) fn retry(&mut self, store: &mut Store) -> Vec<Frame> {
         let mut learned = Vec::new();
         self.stuck = None;
@@ -95,7 +95,7 @@ impl CausalBuffer {
     fn apply_firsts(&mut self, store: &mut Store, learned: &mut Vec<Frame>) {
         for author in self.early.keys().copied().collect::<Vec<_>>() {
             while let Some((_, frame)) = self.early.get_mut(&author).and_then(BTreeMap::pop_first) {
-                // A waiting frame with damaged changes is dropped. It is sent again.
+                // A waiting frame with corrupt changes is dropped. It is sent again.
                 if self.add(store, frame, learned) == Ok(true) {
                     break;
                 }
@@ -120,6 +120,7 @@ impl CausalBuffer {
             Receipt::Forgotten => self.stuck = Some(frame.incarnation),
             Receipt::Early => {}
         }
+
         self.early
             .entry(frame.incarnation)
             .or_default()

@@ -30,6 +30,7 @@ impl Confirmed {
         if let Some((_, reached)) = self.next.take_if(|(end, _)| *end <= written) {
             self.version = reached;
         }
+
         let current = store.version();
         let own = version_up_to(store.id(), current.of(store.id()));
         if wal.end() <= written {

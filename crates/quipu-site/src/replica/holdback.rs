@@ -1,31 +1,32 @@
 //! Own frames that no other site may get before they are durable.
 //!
 //! After a crash, a home must know the results that it has sent. After a power cut, a site must know which
-//! units of a stock it has sold or transferred, or it would sell them again. For the same reason, it must know
-//! that it has handed its keys to an elected home.
+//! units of a bounded counter it has sold or transferred, or it would sell them again. For the same reason,
+//! it must know that it has handed its keys to an elected home.
 
 use crate::protocol::WalOffset;
 use crate::wal::Wal;
 
-/// The positions in the WAL that hold frames back.
+/// The positions in the WAL that must be durable before own frames are sent.
 #[derive(Default)]
 pub(crate) struct Holdback {
     /// The end of the WAL after the latest result of a request.
     results: WalOffset,
     /// The end of the WAL after the latest sale or transfer, of units or of keys.
     escrow: WalOffset,
-    /// True while a start would count the directory as behind. Results may then leave unsynced.
+    /// True while a start would count the directory as behind. Results may then be sent unsynced.
     is_marked: bool,
+    /// True if frames were held back since the last call of `take_withheld`.
     has_withheld: bool,
 }
 
 impl Holdback {
-    pub(super) const fn note_results(&mut self, end: WalOffset) {
+    pub(super) const fn record_results(&mut self, end: WalOffset) {
         assert!(end.0 >= self.results.0, "the WAL has shrunk below a result");
         self.results = end;
     }
 
-    pub(super) const fn note_escrow(&mut self, end: WalOffset) {
+    pub(super) const fn record_escrow(&mut self, end: WalOffset) {
         assert!(end.0 >= self.escrow.0, "the WAL has shrunk below a sale");
         self.escrow = end;
     }

@@ -12,12 +12,12 @@ use crate::settings::{ON_SHARED_LOG, Settings};
 /// The beginning of the field for a witness. Its name follows, and the value is its address.
 const WITNESS: &[u8] = b"\0witness:";
 
+/// Returns all members with their addresses.
 pub(crate) fn addresses(store: &Store) -> BTreeMap<String, String> {
     let text = |bytes: &[u8]| String::from_utf8_lossy(bytes).into_owned();
-    let pairs = store
+    store
         .reserved_pairs()
-        .map(|(name, address)| (text(name), text(&address)));
-    pairs
+        .map(|(name, address)| (text(name), text(&address)))
         .filter(|(name, _)| !name.is_empty() && !name.starts_with('\0'))
         .collect()
 }
@@ -29,6 +29,7 @@ pub(crate) fn names(store: &Store) -> Vec<NodeName> {
         .collect()
 }
 
+/// Returns the names of the members other than this site.
 pub(crate) fn others(store: &Store) -> Vec<NodeName> {
     names(store)
         .into_iter()
@@ -36,11 +37,13 @@ pub(crate) fn others(store: &Store) -> Vec<NodeName> {
         .collect()
 }
 
+/// Returns the members that use a shared log.
 pub(crate) fn on_shared_log(store: &Store) -> Vec<NodeName> {
-    let members = addresses(store)
+    addresses(store)
         .into_iter()
-        .filter(|(_, address)| address.starts_with(ON_SHARED_LOG));
-    members.map(|(name, _)| NodeName::new(&name)).collect()
+        .filter(|(_, address)| address.starts_with(ON_SHARED_LOG))
+        .map(|(name, _)| NodeName::new(&name))
+        .collect()
 }
 
 /// Returns the cluster's number, or 0 if the site has not joined one.
@@ -51,8 +54,8 @@ pub(crate) fn cluster(store: &Store) -> u64 {
         .unwrap_or(0)
 }
 
-/// Founds a cluster. This site becomes its home, unless its format is that of a release without homes.
-pub(crate) fn found(store: &mut Store, number: u64, settings: &Settings) {
+/// Creates a cluster. This site becomes its home, unless its format is that of a release without homes.
+pub(crate) fn create_cluster(store: &mut Store, number: u64, settings: &Settings) {
     store.write_reserved(b"", number.to_string().as_bytes());
     if settings.format >= HOMES {
         store.write_format(settings.format);
@@ -82,16 +85,19 @@ pub(crate) fn witness_address(store: &Store, name: NodeName) -> Option<String> {
 /// Sets the address of a witness, or removes the witness. Returns false if nothing had to change.
 pub(crate) fn set_witness(store: &mut Store, name: NodeName, address: Option<&str>) -> bool {
     let field = [WITNESS, name.as_str().as_bytes()].concat();
+    if witness_address(store, name).as_deref() == address {
+        return false;
+    }
+
     match address {
-        _ if witness_address(store, name).as_deref() == address => return false,
         Some(address) => store.write_reserved(&field, address.as_bytes()),
         None => store.remove_reserved(&field),
     }
     true
 }
 
-/// Binds a witness to the cluster of a site, and notes that site's address for dialling.
-pub(crate) fn note_site_of_witness(store: &mut Store, site: &Hello) {
+/// Binds a witness to the cluster of a site, and records that site's address for dialling.
+pub(crate) fn record_site_of_witness(store: &mut Store, site: &Hello) {
     let name = NodeName::new(&site.site);
     for (field, value) in [
         ("", &site.cluster.to_string()),
@@ -152,6 +158,7 @@ pub(crate) fn prefixes_of(store: &Store, site: &str) -> Vec<Vec<u8>> {
         .collect()
 }
 
+/// Returns true if this site is a member with this address.
 pub(super) fn has_address(store: &Store, address: &str) -> bool {
     store
         .reserved_field(store.id().node.as_str().as_bytes())
@@ -159,6 +166,7 @@ pub(super) fn has_address(store: &Store, address: &str) -> bool {
         == Some(address.as_bytes())
 }
 
+/// Makes this site a member with this address.
 pub(crate) fn set_address(store: &mut Store, address: &str) {
     store.write_reserved(store.id().node.as_str().as_bytes(), address.as_bytes());
 }

@@ -1,4 +1,4 @@
-//! The local replica: the way of changes into the store and the WAL, and whether clients may use the content.
+//! The local replica: how changes enter the store and the WAL, and whether clients may use the content.
 //!
 //! - `causal_buffer.rs`: frames that came too early. `members.rs`: the cluster's number and its sites.
 //! - `confirmed.rs`: the version that heartbeats confirm. `holdback.rs`: own frames that await the disk.
@@ -58,7 +58,7 @@ pub(crate) struct Replica {
 }
 
 impl Replica {
-    /// Creates the state for a store read from disk. One without a cluster founds one, or waits for data.
+    /// Creates the state for a store read from disk. One without a cluster creates one, or waits for data.
     pub(crate) fn new(
         store: &mut Store,
         buffer: CausalBuffer,
@@ -79,26 +79,30 @@ impl Replica {
             settings,
         };
         store.races.note_recovered();
-        // The first tick knows more.
+        // The first tick decides whether a flush can be a single change.
         store.recent.allow_flush(false);
+
         if replica.is_witness() {
             replica.refusal = Some(Refusal::Loading);
         } else if members::cluster(store) == 0 {
             match replica.settings.cluster {
-                Some(number) => members::found(store, number.get(), &replica.settings),
+                Some(number) => members::create_cluster(store, number.get(), &replica.settings),
                 None => replica.refusal = Some(Refusal::Loading),
             }
         }
+
         replica.register(store);
         replica
     }
 
+    /// Appends the store's changes since the last commit to the WAL.
     pub(crate) fn commit(&mut self, store: &mut Store, wal: &mut dyn Wal, now: Now) {
         for frame in store.take_frames() {
             wal.append(frame, now.steady);
         }
+        // Both flags must be reset, so this is `|` and not `||`.
         if store.directories.take_traded() | store.homes.take_handed_to_chain() {
-            self.holdback.note_escrow(wal.end());
+            self.holdback.record_escrow(wal.end());
         }
     }
 
@@ -128,7 +132,7 @@ impl Replica {
         is_due
     }
 
-    /// Notes whether a start would count the data directory as behind. Results may then leave unwritten.
+    /// Records whether a start would count the data directory as behind. Results may then be sent unwritten.
     pub(crate) const fn note_marked(&mut self, is_marked: bool) {
         self.holdback.note_marked(is_marked);
     }
@@ -142,12 +146,14 @@ impl Replica {
     /// may not write yet. Others may have forgotten the site while it was away.
     pub(crate) fn register(&self, store: &mut Store) {
         let may_write = !(self.is_loading() || self.only_reads || self.clock.is_unverified());
-        if may_write && !members::has_address(store, &self.settings.address) {
+        if !may_write {
+            return;
+        }
+
+        if !members::has_address(store, &self.settings.address) {
             members::set_address(store, &self.settings.address);
         }
-        if may_write {
-            store.declare_event_filter();
-        }
+        store.declare_event_filter();
     }
 
     /// Returns the reason for which a command is refused. `grows` is true if it can need more memory.
@@ -218,6 +224,7 @@ impl Cx<'_> {
         self.out.push(Effect::Send(to, message.encode().into()));
     }
 
+    /// Shows the operator the state of a link.
     pub(crate) fn show(&mut self, link: NodeName, state: impl Into<Cow<'static, str>>) {
         self.out.push(Effect::LinkState(link, state.into()));
     }
@@ -230,10 +237,10 @@ impl Cx<'_> {
         }
     }
 
-    /// Notes that the WAL ends with the result of a request. Own frames are held back until it is durable.
+    /// Records that the WAL ends with the result of a request. Own frames are held back until it is durable.
     pub(crate) fn hold_back_results(&mut self) {
         if self.source.is_none() {
-            self.replica.holdback.note_results(self.wal.end());
+            self.replica.holdback.record_results(self.wal.end());
         }
     }
 
@@ -247,6 +254,7 @@ impl Cx<'_> {
         self.replica.confirmed.advance(self.store, self.wal)
     }
 
+    /// Draws a number from the site's seeded generator.
     pub(crate) fn random(&mut self, range: impl RangeBounds<u64>) -> u64 {
         self.replica.rng.u64(range)
     }
@@ -262,6 +270,7 @@ impl Cx<'_> {
         Ok(())
     }
 
+    /// Applies the buffered frames that a merge has unblocked.
     pub(crate) fn retry_buffered(&mut self) {
         let learned = self.replica.buffer.retry(self.store);
         self.append(learned);
@@ -277,10 +286,9 @@ impl Cx<'_> {
 
     /// Returns a new incarnation of this site and a seed, for the store that a snapshot fills.
     pub(crate) fn new_incarnation(&mut self) -> (ReplicaId, u64) {
-        (
-            ReplicaId::new(self.name(), self.random(..)),
-            self.random(..),
-        )
+        let incarnation = ReplicaId::new(self.name(), self.random(..));
+        let seed = self.random(..);
+        (incarnation, seed)
     }
 
     /// Applies the whole WAL to another store. Returns the frames that are too early for it.
@@ -289,7 +297,7 @@ impl Cx<'_> {
         let mut buffer = CausalBuffer::default();
         // The WAL holds only valid frames.
         wal::scan(self.wal, WalOffset::ZERO, |frame| {
-            _ = buffer.replay(store, frame.bytes.clone())
+            _ = buffer.replay(store, frame.bytes.clone());
         });
         buffer
     }
@@ -315,14 +323,17 @@ impl Cx<'_> {
         if self.replica.buffer.stuck().is_some() {
             self.commit();
         }
-        // One of the buffered frames behind a flush can be another one.
+        // One of the buffered frames after a flush can be another one.
         while let Some(flush) = self.replica.buffer.stuck() {
             let is_unseen = self.store.is_unseen(&flush.bytes);
             let mut unseen = Vec::new();
             wal::scan(self.wal, WalOffset::ZERO, |frame| {
-                unseen.extend(is_unseen(frame).then(|| frame.clone()));
+                if is_unseen(frame) {
+                    unseen.push(frame.clone());
+                }
             });
             drop(is_unseen);
+
             let learned = self.replica.buffer.free(self.store, unseen);
             if learned.is_empty() {
                 return;
@@ -344,6 +355,7 @@ impl Cx<'_> {
     }
 }
 
+/// Returns the version with the changes of one incarnation up to a number.
 pub(crate) fn version_up_to(incarnation: ReplicaId, number: u64) -> VersionVector {
     let last = NonZeroU64::new(number).map(|number| Dot::new(incarnation, number));
     last.map(VersionVector::up_to).unwrap_or_default()

@@ -17,6 +17,7 @@ pub(crate) struct TimeChange {
 }
 
 impl Replica {
+    /// Begins to check the host's clock.
     #[cold]
     pub(crate) fn start_clock(&mut self, store: &Store, now: Now) {
         let voters = self.voters(members::others(store).len());
@@ -24,17 +25,17 @@ impl Replica {
             .start(now, voters, WallTime(store.latest_write()), self.is_new());
     }
 
+    /// Takes a reading of the host's clocks.
     #[inline]
     pub(crate) fn read_clock(&mut self, now: Now) -> Option<Due> {
         self.clock.read(now)
     }
 
-    /// Notes the number of other members. Returns true if clients now wait for their clocks.
+    /// Records the number of other members. Returns true if clients now wait for their clocks.
     pub(crate) fn tick_clock(&mut self, members: usize) -> (bool, Option<Due>) {
-        (
-            self.clock.set_members(self.voters(members)),
-            self.clock.tick(self.is_new()),
-        )
+        let awaits_clocks = self.clock.set_members(self.voters(members));
+        let due = self.clock.tick(self.is_new());
+        (awaits_clocks, due)
     }
 
     /// Returns the reading to send to a linked site, if one is due.
@@ -76,6 +77,7 @@ impl Replica {
         let Some((WallTime(now), has_jumped)) = self.clock.decide(due) else {
             return TimeChange::default();
         };
+
         let is_ahead = store.now() > now.saturating_add(MAX_CLOCK_SKEW);
         if is_ahead {
             store.set_time_back(now);
@@ -87,6 +89,7 @@ impl Replica {
         if was_unverified {
             self.register(store);
         }
+
         TimeChange {
             needs_snapshot: is_ahead && !self.is_loading(),
             has_jumped,
@@ -103,6 +106,7 @@ impl Replica {
         if self.only_reads { 0 } else { members }
     }
 
+    /// Returns true for a future member that still waits for its cluster's content.
     fn is_new(&self) -> bool {
         self.is_loading() && !self.only_reads
     }

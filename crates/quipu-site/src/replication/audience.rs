@@ -39,13 +39,14 @@ struct RemoteAudience {
 }
 
 impl Audience {
-    /// Notes that this site has one subscriber of a topic more, or one less.
+    /// Records that a topic has gained or lost one subscriber at this site.
     pub fn note(&mut self, kind: TopicKind, name: &[u8], has_grown: bool) {
         let number = self
             .here
             .of(kind, name)
             .saturating_add_signed(if has_grown { 1 } else { -1 });
         self.here.set(kind, name, number);
+
         for site in self.sites.values_mut().filter(|site| site.knows(kind)) {
             // Short subscriptions leave nothing behind, so a slow link holds no more names than both sites know.
             let topic = (kind, name.to_vec());
@@ -109,11 +110,12 @@ impl Audience {
 
     /// Sends the next changed numbers to a site, if there are any. Returns true if it then has all.
     pub(crate) fn send(&mut self, to: NodeName, out: &mut Vec<Effect>) -> bool {
-        let has_news =
+        let has_unsent =
             |site: &&mut RemoteAudience| !site.unsent.is_empty() || site.unsent_barrier.is_some();
-        let Some(site) = self.sites.get_mut(&to).filter(has_news) else {
+        let Some(site) = self.sites.get_mut(&to).filter(has_unsent) else {
             return true;
         };
+
         let mut topics = Vec::new();
         let mut bytes = 0;
         while bytes < MAX_MESSAGE
@@ -122,6 +124,7 @@ impl Audience {
             bytes += NAME_OVERHEAD + topic.1.len();
             topics.push(topic);
         }
+
         let counts = topics
             .iter()
             .map(|(kind, name)| (*kind, Bytes::new(name), self.here.of(*kind, name)));
@@ -139,10 +142,12 @@ impl Audience {
                     .collect(),
             )
         };
+
         out.push(Effect::Send(to, message.encode().into()));
         is_complete
     }
 
+    /// Records the number of subscribers that another site reports for a topic.
     pub(crate) fn learn(&mut self, from: NodeName, kind: TopicKind, name: &[u8], number: u64) {
         if let Some(site) = self.sites.get_mut(&from) {
             site.counts.set(kind, name, number);
@@ -212,12 +217,12 @@ impl Audience {
 impl RemoteAudience {
     /// Returns true if the site is linked, and its release exchanges the numbers of this kind.
     fn knows(&self, kind: TopicKind) -> bool {
-        self.format
-            >= Some(if kind == TopicKind::ShardChannel {
-                BARRIERS
-            } else {
-                EXTENDED_MESSAGES
-            })
+        let first_format = if kind == TopicKind::ShardChannel {
+            BARRIERS
+        } else {
+            EXTENDED_MESSAGES
+        };
+        self.format >= Some(first_format)
     }
 }
 

@@ -21,7 +21,7 @@ pub(crate) const MAX_SILENCE: u64 = 2000;
 /// Time without a leader after which the elected home counts as unreachable, in milliseconds.
 const MAX_VACANCY: u64 = 5000;
 
-/// Returns the time without a sign after which a site counts as unreachable, in milliseconds.
+/// Returns the time without a heartbeat after which a site counts as unreachable, in milliseconds.
 pub(crate) fn max_silence(site: &str) -> u64 {
     if site == ELECTED {
         MAX_VACANCY
@@ -37,15 +37,16 @@ const GAP: u64 = 2000;
 /// Time for which a site that has begun to join may still become a member, in milliseconds.
 pub(crate) const JOINS_WITHIN: u64 = 3_600_000;
 
-/// The other sites. One that is joining is linked, but no member yet.
+/// The other sites. One that is joining is linked, but not a member yet.
 #[derive(Default)]
 pub(crate) struct Peers {
     pub(crate) audience: Audience,
     all: BTreeMap<NodeName, Peer>,
     /// The latest known versions of the sites that were forgotten here.
     forgotten: BTreeMap<NodeName, VersionVector>,
-    /// This site's version at its start, and true once all members have it.
+    /// This site's version at its start.
     at_start: VersionVector,
+    /// True once all members have that version, and the earlier incarnations are folded.
     has_folded: bool,
     /// The wall clock soon after the start.
     started: Option<u64>,
@@ -73,6 +74,7 @@ impl Peers {
         let refused = |text: &str| Err(Reason::for_both(text));
         let name = NodeName::new(&theirs.site);
         let me = store.id().node;
+
         if theirs.incarnation == store.id() {
             return refused("this address leads back to the same site");
         }
@@ -106,6 +108,7 @@ impl Peers {
         if self.is_linked(name) {
             return Ok(false);
         }
+
         self.forgotten.remove(&name);
         store.expect_others(true);
         store.peers.note_linked(name.as_str(), true);
@@ -122,7 +125,7 @@ impl Peers {
         Ok(true)
     }
 
-    /// Drops the state of a site that is no member any more.
+    /// Drops the state of a site that is no longer a member.
     pub(crate) fn forget(&mut self, name: NodeName) {
         let version = self.all.remove(&name).map(|peer| peer.version);
         self.forgotten.insert(name, version.unwrap_or_default());
@@ -155,30 +158,32 @@ impl Peers {
     /// Sends the latest message about keys that were read here, unless the site has it.
     pub(crate) fn send_read_keys(&mut self, name: NodeName, cx: &mut Cx<'_>) {
         let (number, message) = &self.read_keys;
-        let peer = self
-            .all
-            .get_mut(&name)
-            .filter(|peer| peer.reads() >= EXTENDED_MESSAGES);
-        if peer.is_some_and(|peer| std::mem::replace(&mut peer.read_keys, *number) != *number) {
+        let Some(peer) = self.all.get_mut(&name) else {
+            return;
+        };
+
+        if peer.reads() >= EXTENDED_MESSAGES && peer.read_keys != *number {
+            peer.read_keys = *number;
             cx.out.push(Effect::Send(name, message.clone().into()));
         }
     }
 
     /// Returns the first position of the WAL that a linked site or one of these members can need.
     pub(crate) fn needed(&mut self, members: &[NodeName], store: &Store) -> WalOffset {
-        let has_stranger = members.iter().any(|name| !self.all.contains_key(name));
-        let peers = self
-            .all
-            .iter_mut()
-            .filter(|(name, peer)| peer.is_linked() || members.contains(name));
-        peers.map(|(_, peer)| peer.needed(store)).fold(
-            if has_stranger {
-                WalOffset::ZERO
-            } else {
-                WalOffset::MAX
-            },
-            WalOffset::min,
-        )
+        // A member that was not linked since the start may need the whole WAL.
+        let has_unknown = members.iter().any(|name| !self.all.contains_key(name));
+        let mut needed = if has_unknown {
+            WalOffset::ZERO
+        } else {
+            WalOffset::MAX
+        };
+
+        for (name, peer) in &mut self.all {
+            if peer.is_linked() || members.contains(name) {
+                needed = needed.min(peer.needed(store));
+            }
+        }
+        needed
     }
 
     /// Lets the store fold the increments of this site's earlier incarnations, once all members have them. A
@@ -203,14 +208,18 @@ impl Peers {
     pub(crate) fn restart_absences(&mut self, time: u64) {
         self.started = self.started.map(|_| time);
         self.vacant_since = self.vacant_since.map(|_| time);
-        self.all
-            .values_mut()
-            .for_each(|peer| peer.unlinked = peer.unlinked.map(|_| time));
+        for peer in self.all.values_mut() {
+            peer.unlinked = peer.unlinked.map(|_| time);
+        }
     }
 
-    /// Notes whether the elected home lacks a leader that this site can reach.
-    pub(crate) fn note_vacancy(&mut self, is_vacant: bool, store: &Store) {
-        self.vacant_since = is_vacant.then(|| self.vacant_since.unwrap_or_else(|| store.now()));
+    /// Records whether the elected home lacks a leader that this site can reach.
+    pub(crate) fn set_vacant(&mut self, is_vacant: bool, store: &Store) {
+        if is_vacant {
+            self.vacant_since.get_or_insert_with(|| store.now());
+        } else {
+            self.vacant_since = None;
+        }
     }
 
     pub(crate) fn get_mut(&mut self, name: NodeName) -> Option<&mut Peer> {
@@ -284,13 +293,10 @@ impl Peers {
                     .unlinked
                     .is_some_and(|since| now < since + JOINS_WITHIN)
         };
-        let strangers = self
+        let joining = self
             .iter()
             .filter(move |(name, peer)| !members.contains(name) && is_recent(peer));
-        members
-            .iter()
-            .copied()
-            .chain(strangers.map(|(name, _)| name))
+        members.iter().copied().chain(joining.map(|(name, _)| name))
     }
 
     /// Returns true if no linked site on the shared log has a name before this one.
@@ -303,7 +309,7 @@ impl Peers {
         self.started
     }
 
-    /// Returns the time since a site's latest sign in ms, or `None` if it is neither this one nor linked.
+    /// Returns the time since a site's latest heartbeat in ms, or `None` if it is neither this one nor linked.
     pub(crate) fn silence_of(&self, site: &str, store: &Store) -> Option<u64> {
         if site == store.id().node.as_str() {
             return Some(0);
@@ -314,11 +320,9 @@ impl Peers {
                     .map_or(0, |since| store.now().saturating_sub(since)),
             );
         }
-        Some(
-            store
-                .now()
-                .saturating_sub(self.get_linked(NodeName::new(site))?.heard()),
-        )
+
+        let peer = self.get_linked(NodeName::new(site))?;
+        Some(store.now().saturating_sub(peer.heard()))
     }
 
     pub(crate) fn is_reachable(&self, site: &str, store: &Store) -> bool {
@@ -336,11 +340,9 @@ impl Peers {
 
     /// Returns the changes that this site and all these others have, and that an elected home has seen.
     pub(crate) fn known_by_all(&self, others: &[NodeName], store: &Store) -> VersionVector {
+        let version = ChainReport::version(store).unwrap_or_else(|| store.version());
         let mut common = VersionVector::default();
-        for (incarnation, number) in ChainReport::version(store)
-            .unwrap_or_else(|| store.version())
-            .iter()
-        {
+        for (incarnation, number) in version.iter() {
             let known = others.iter().map(|name| {
                 self.get(*name)
                     .map_or(0, |peer| peer.version.of(incarnation))
@@ -479,7 +481,7 @@ impl Peer {
         self.time
     }
 
-    /// Returns the site's steady clock in the latest heartbeat over this link, or 0.
+    /// Returns the site's monotonic clock in the latest heartbeat over this link, or 0.
     pub(crate) const fn arrived(&self) -> SteadyTime {
         self.arrived
     }
@@ -514,8 +516,8 @@ impl Peer {
         self.incarnation = Some(hello.incarnation);
         self.linked_as = self.incarnation;
         self.reads = hello.formats.1;
-        self.voter =
-            Some(hello.directory).filter(|directory| *directory != 0 && hello.role == Role::Voter);
+        let can_vote = hello.directory != 0 && hello.role == Role::Voter;
+        self.voter = can_vote.then_some(hello.directory);
         self.arrived = SteadyTime::ZERO;
         self.progress.rewind();
         if hello.cluster == 0 && !is_on_shared_log {
@@ -540,14 +542,14 @@ impl Peer {
         self.heard = time;
     }
 
-    /// Notes the time in a clock reading. Later reports of absences would seem outdated if it went back.
-    pub(crate) fn note_time(&mut self, time: u64) {
+    /// Handles the time in a clock reading. Later reports of absences would seem outdated if it went back.
+    pub(crate) fn on_clock_reading(&mut self, time: u64) {
         if self.absent.0 > time.saturating_add(MAX_CLOCK_SKEW) {
             self.absent = Default::default();
         }
     }
 
-    pub(crate) fn note_absent(&mut self, time: u64, members: &[(&str, u64)]) {
+    pub(crate) fn record_absent(&mut self, time: u64, members: &[(&str, u64)]) {
         if self.absent.0 <= time {
             self.absent = (
                 time,
@@ -569,7 +571,8 @@ impl Peer {
             arrived,
         } = heartbeat;
         self.progress
-            .note_version(incarnation, &version, arrived, cx.now.steady);
+            .record_version(incarnation, &version, arrived, cx.now.steady);
+
         // A heartbeat can be overtaken by a later one.
         if !self.writes_as(incarnation) || sent >= self.arrived {
             self.heard = cx.store.now();
@@ -582,26 +585,29 @@ impl Peer {
                 self.version = version;
                 self.was_in_sync |= has_ours;
                 if !cx.replica.is_loading() {
-                    cx.show(
-                        name,
-                        if cx.replica.clock().is_wrong(name) {
-                            CLOCKS_DIFFER
-                        } else {
-                            IN_SYNC
-                        },
-                    );
+                    let state = if cx.replica.clock().is_wrong(name) {
+                        CLOCKS_DIFFER
+                    } else {
+                        IN_SYNC
+                    };
+                    cx.show(name, state);
                 }
             }
         }
+
         // Clients may wait for this. If the WAL lacks something, the next frames to send show it.
         self.pass_known(cx);
     }
 
+    /// Sends a heartbeat with this site's encoded version.
     pub(crate) fn send_heartbeat(&mut self, name: NodeName, version: &[u8], cx: &mut Cx<'_>) {
-        // After a snapshot, the site writes as a new incarnation, and its progress begins anew.
-        if let Some(until) = self.snapshot_until.filter(|_| self.has_snapshot()) {
+        // After a snapshot, the site writes as a new incarnation, and its progress starts over.
+        if let Some(until) = self.snapshot_until
+            && self.has_snapshot()
+        {
             self.progress.pass(until);
         }
+
         let incarnation = cx.store.id();
         let version = Bytes::new(version);
         let time = cx.store.now();
@@ -618,39 +624,39 @@ impl Peer {
         );
     }
 
-    /// Sends what the site lacks, unless the shared log brings them. Returns false if a read fails.
-    /// `owns_chain` is as in [`Sender`].
+    /// Sends the frames that the site lacks, unless the shared log brings them. Returns false if a read fails.
+    /// `owns_group` is as in [`Sender`].
     pub(crate) fn send_frames(
         &mut self,
         name: NodeName,
         room: usize,
-        owns_chain: bool,
+        owns_group: bool,
         cx: &mut Cx<'_>,
     ) -> bool {
         let me = cx.name();
         // A voter accepts a proposal only with its causal past.
-        let absent = self
-            .absent
-            .1
-            .keys()
-            .copied()
-            .filter(|_| cx.store.homes.chain().is_some());
-        let urgent: Vec<NodeName> = absent.collect();
+        let urgent: Vec<NodeName> = if cx.store.homes.chain().is_some() {
+            self.absent.1.keys().copied().collect()
+        } else {
+            Vec::new()
+        };
         let sender = Sender {
             name: me,
             until: cx.sendable(),
-            owns_chain,
+            owns_group,
             urgent: &urgent,
         };
+
         self.is_idle = true;
         if self.is_on_shared_log {
             self.pass_known(cx);
             return true;
         }
         if self.backlog.has_data {
-            self.progress.note_queued(cx.now.steady);
+            self.progress.on_queued(cx.now.steady);
             return true;
         }
+
         let mut send = |frame: &Frame| {
             cx.out
                 .push(Effect::Send(name, Message::encode_frame(&frame.bytes)));
@@ -666,8 +672,9 @@ impl Peer {
             }
             return false;
         };
+
         self.is_idle = size == 0 && !self.progress.is_reading();
-        self.note_known(cx);
+        self.update_known(cx);
         if self.has_gap(cx) {
             let reason = format!("{name} lacks changes that the log of {me} no longer has");
             self.begin_snapshot(name, &reason, cx);
@@ -698,6 +705,7 @@ impl Peer {
         if matches!(self.transfer, Transfer::Wanted) {
             self.snapshot_until = Some(cx.wal.end());
         }
+
         self.is_idle = self.backlog.has_data;
         match self.transfer {
             _ if self.is_idle => {}
@@ -719,7 +727,7 @@ impl Peer {
             }
             // The rest of the snapshot would be that of another content.
             Transfer::Chunk(.., flushes) if flushes != cx.store.flushes() => {
-                self.transfer = Transfer::Wanted
+                self.transfer = Transfer::Wanted;
             }
             Transfer::Chunk(from, source, flushes) => {
                 let (chunk, next) = cx.store.snapshot_chunk(from, room);
@@ -756,6 +764,7 @@ impl Peer {
         self.needed.min(self.known)
     }
 
+    /// Returns true if the site has reported all changes of its latest snapshot, or was sent none.
     fn has_snapshot(&self) -> bool {
         self.reported().includes(&self.snapshot_version)
     }
@@ -771,16 +780,19 @@ impl Peer {
             self.gap = None;
             return false;
         }
-        cx.now.steady.since(*self.gap.get_or_insert(cx.now.steady)) >= GAP
+
+        let since = *self.gap.get_or_insert(cx.now.steady);
+        cx.now.steady.since(since) >= GAP
     }
 
+    /// Advances the position up to which the site has the WAL.
     fn pass_known(&mut self, cx: &mut Cx<'_>) {
         if self.progress.pass_known(cx.wal).is_ok() {
-            self.note_known(cx);
+            self.update_known(cx);
         }
     }
 
-    fn note_known(&mut self, cx: &mut Cx<'_>) {
+    fn update_known(&mut self, cx: &mut Cx<'_>) {
         if self.known != self.progress.known() {
             self.known = self.progress.known();
             cx.out.push(Effect::Confirmed);

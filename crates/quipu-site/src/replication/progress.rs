@@ -41,14 +41,14 @@ pub(crate) struct Sender<'a> {
     /// The position up to which others may have the site's own frames.
     pub(crate) until: WalOffset,
     /// True if the frames of the elected home count as the site's own, because the peer gets no proposals.
-    pub(crate) owns_chain: bool,
+    pub(crate) owns_group: bool,
     /// The authors whose frames are passed on at once, because the peer has no link to them.
     pub(crate) urgent: &'a [NodeName],
 }
 
 impl Sender<'_> {
     fn owns(&self, author: NodeName) -> bool {
-        author == self.name || self.owns_chain && author.as_str() == ELECTED
+        author == self.name || self.owns_group && author.as_str() == ELECTED
     }
 }
 
@@ -66,7 +66,7 @@ pub(crate) struct FrameProgress {
     others: WalOffset,
     in_flight: usize,
     /// The time of the peer's last progress.
-    heard: SteadyTime,
+    last_progress: SteadyTime,
     /// The time at which frames were last sent.
     sent: SteadyTime,
     /// Frames can only be lost if a heartbeat that was sent after this time has arrived.
@@ -75,7 +75,7 @@ pub(crate) struct FrameProgress {
     arrived: SteadyTime,
     /// The latest call of [`FrameProgress::next`] has read [`STEPS`] frames, and there may be more to send.
     is_reading: bool,
-    /// The first frame that the peer lacked at the latest look.
+    /// The first frame that the peer lacked at the latest check.
     lacked: Option<Lacked>,
 }
 
@@ -93,7 +93,7 @@ impl FrameProgress {
     /// Records the version that the peer reports at the time `now`. `peer` is the id that it
     /// writes as. `arrived` is the time of this site's latest heartbeat that had arrived there, or 0. The
     /// clock of this site measures all times, and never goes back.
-    pub(crate) fn note_version(
+    pub(crate) fn record_version(
         &mut self,
         peer: ReplicaId,
         version: &VersionVector,
@@ -107,10 +107,11 @@ impl FrameProgress {
                 ..Self::default()
             };
         }
+
         self.arrived = self.arrived.max(arrived);
         if !self.version.includes(version) {
             self.version.join(version);
-            self.heard = now;
+            self.last_progress = now;
             self.in_flight = 0;
             self.in_transit = self.sent;
         }
@@ -123,11 +124,11 @@ impl FrameProgress {
         self.in_flight = 0;
     }
 
-    /// Notes that frames still wait in the link. Heartbeats overtake them, and so do not prove a loss.
-    pub(crate) const fn note_queued(&mut self, now: SteadyTime) {
+    /// Records that frames still wait in the link. Heartbeats overtake them, and so do not prove a loss.
+    pub(crate) const fn on_queued(&mut self, now: SteadyTime) {
         self.sent = now;
         self.in_transit = now;
-        self.heard = now;
+        self.last_progress = now;
     }
 
     /// Returns all changes that the peer has reported.
@@ -135,7 +136,7 @@ impl FrameProgress {
         &self.version
     }
 
-    /// Notes that the peer has every frame before a position.
+    /// Records that the peer has every frame before a position.
     pub(crate) fn pass(&mut self, position: WalOffset) {
         self.known = self.known.max(position);
     }
@@ -173,12 +174,13 @@ impl FrameProgress {
 
         let timeout = AGAIN_AFTER + self.in_flight as u64 / BYTES_PER_MS;
         if self.known == wal.end() {
-            self.heard = now;
-        } else if now.since(self.heard) >= timeout && self.arrived > self.in_transit {
+            self.last_progress = now;
+        } else if now.since(self.last_progress) >= timeout && self.arrived > self.in_transit {
             debug!(peer = ?self.incarnation, from = %self.known, "resending unconfirmed frames");
             self.rewind();
-            self.heard = now;
+            self.last_progress = now;
         }
+
         self.own = self.own.max(self.known);
         self.others = self.others.max(self.known);
         let mut size = 0;
@@ -189,6 +191,7 @@ impl FrameProgress {
             size += frame.bytes.len();
             send(frame);
         }
+
         if size > 0 {
             if self.in_flight == 0 {
                 self.in_transit = now;
@@ -199,12 +202,12 @@ impl FrameProgress {
         self.is_reading = steps == 0;
         if self.is_reading && size == 0 {
             // The peer cannot make progress before something is found. Beginning again would then never end.
-            self.heard = now;
+            self.last_progress = now;
         }
         Ok(size)
     }
 
-    /// Notes the frames that the peer has. Returns the number of frames that can still be read.
+    /// Skips the frames that the peer has. Returns the number of frames that can still be read.
     ///
     /// # Errors
     /// [`Forgotten`] if the peer lacks a frame that the WAL no longer has.
@@ -233,6 +236,7 @@ impl FrameProgress {
         Ok(steps)
     }
 
+    /// Returns the next frame to send: one of another site that is overdue, or else an own one.
     fn next_frame<'a>(
         &mut self,
         wal: &'a mut dyn Wal,
@@ -254,6 +258,7 @@ impl FrameProgress {
                 return Ok(Some(wal.read(at).ok_or(Forgotten)?.frame));
             }
         }
+
         while self.own < me.until && *steps > 0 {
             *steps -= 1;
             let at = self.own;
@@ -272,17 +277,18 @@ impl FrameProgress {
         if position >= wal.end() {
             return Ok(None);
         }
-        if let Some(lacked) = self
-            .lacked
-            .as_ref()
-            .filter(|lacked| lacked.position == position)
+
+        if let Some(lacked) = &self.lacked
+            && lacked.position == position
         {
             return Ok((!self.lacks(&lacked.last)).then_some(lacked.next));
         }
+
         let Entry { frame, next, .. } = wal.skim(position).ok_or(Forgotten)?;
         if !self.lacks(&(frame.incarnation, frame.last)) {
             return Ok(Some(next));
         }
+
         // The WAL holds only valid frames.
         let mut needs = frame.seen().unwrap_or_default();
         needs.push((frame.incarnation, frame.first - 1));
@@ -305,18 +311,12 @@ impl FrameProgress {
             return !self.version.includes(version);
         }
         // The peer has all earlier frames of the WAL, so whatever else this frame builds on is older.
-        self.lacked.as_ref().is_some_and(
-            |Lacked {
-                 position,
-                 last,
-                 needs,
-                 ..
-             }| {
-                *position == self.known
-                    && self.lacks(last)
-                    && needs.iter().any(|change| self.lacks(change))
-            },
-        )
+        let Some(lacked) = &self.lacked else {
+            return false;
+        };
+        lacked.position == self.known
+            && self.lacks(&lacked.last)
+            && lacked.needs.iter().any(|change| self.lacks(change))
     }
 
     fn lacks(&self, (incarnation, number): &(ReplicaId, u64)) -> bool {
@@ -345,10 +345,10 @@ mod tests {
         fn with_frames(count: usize) -> Self {
             let mut link = Self::default();
             let mut store = store("paris", 1);
-            (0..count).for_each(|_| {
+            for _ in 0..count {
                 link.wal
-                    .append(write(&mut store, "INCR k").remove(0), SteadyTime::ZERO)
-            });
+                    .append(write(&mut store, "INCR k").remove(0), SteadyTime::ZERO);
+            }
             link
         }
 
@@ -358,7 +358,7 @@ mod tests {
             let version = last
                 .map(|(frame, _)| version_up_to(frame.incarnation, frame.last))
                 .unwrap_or_default();
-            self.peer.note_version(
+            self.peer.record_version(
                 ReplicaId::new("tokyo".into(), 1),
                 &version,
                 SteadyTime(arrived),
@@ -371,12 +371,12 @@ mod tests {
             let own = Sender {
                 name: "paris".into(),
                 until: self.wal.end(),
-                owns_chain: false,
+                owns_group: false,
                 urgent: &[],
             };
             self.peer
                 .next(&mut self.wal, own, SteadyTime(now), usize::MAX, &mut |_| {
-                    sent += 1
+                    sent += 1;
                 })
                 .unwrap();
             sent
@@ -405,7 +405,7 @@ mod tests {
         assert_eq!(link.send(100), 1);
         link.wal.reads = 0;
         for now in (200..=60_000).step_by(100) {
-            link.peer.note_queued(SteadyTime(now));
+            link.peer.on_queued(SteadyTime(now));
             link.hear(0, now, now);
             link.peer.pass_known(&mut link.wal).unwrap();
         }

@@ -36,22 +36,22 @@ struct LinkSyncs {
 }
 
 impl Syncs {
-    /// Notes that a client waits until the WAL is on this site's disk up to a position.
+    /// Records that a client waits until the WAL is on this site's disk up to a position.
     pub fn request_here(&mut self, position: WalOffset) {
         self.here = self.here.max(position);
     }
 
-    /// Notes that a client waits until peers have the WAL on their disks up to a position.
+    /// Records that a client waits until peers have the WAL on their disks up to a position.
     pub fn request_elsewhere(&mut self, position: WalOffset) {
         self.elsewhere = self.elsewhere.max(position);
     }
 
-    /// Returns true if the world should sync the WAL now.
+    /// Returns true if the runtime should sync the WAL now.
     pub fn is_due(&self, wal: &impl Wal) -> bool {
         self.here > WalOffset::ZERO && self.here > wal.synced()
     }
 
-    /// Notes that the disk has made progress. Returns true if clients or links have waited for it.
+    /// Records that the disk has made progress. Returns true if clients or links have waited for it.
     pub fn note_progress(&mut self, wal: &impl Wal) -> bool {
         let has_waited = self.here > WalOffset::ZERO;
         if !self.is_due(wal) {
@@ -76,11 +76,13 @@ impl Syncs {
         {
             return;
         }
+
         let link = self.links.entry(name).or_default();
         if link.asked == link.synced && link.synced < self.elsewhere.min(peer.known()) {
             link.asked = peer.known();
             cx.send(name, &Message::SyncRequest(link.asked));
         }
+
         // A snapshot that the site has received is not in its WAL.
         let is_synced = |(_, end): &mut (WalOffset, WalOffset)| {
             *end <= cx.wal.synced() && !cx.replica.is_loading()

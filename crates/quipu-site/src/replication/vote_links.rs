@@ -23,6 +23,7 @@ impl VoteLinks {
         let refused = |text: &str| Err(Reason::for_both(text));
         let name = NodeName::new(&theirs.site);
         let ours = members::cluster(store);
+
         if theirs.incarnation == store.id() {
             return refused("this address leads back to the same site");
         }
@@ -43,12 +44,12 @@ impl VoteLinks {
         if replica.is_witness() && theirs.role == Role::Witness {
             return refused("both sites are witnesses: a witness links only to sites with content");
         }
-        if if replica.is_witness() {
+        let site_cluster = if replica.is_witness() {
             theirs.cluster
         } else {
             ours
-        } == 0
-        {
+        };
+        if site_cluster == 0 {
             return refused("a witness links to a site only after that has joined a cluster");
         }
         if ours != 0 && theirs.cluster != 0 && ours != theirs.cluster {
@@ -59,8 +60,9 @@ impl VoteLinks {
         if self.0.contains_key(&name) {
             return Ok(false);
         }
+
         if replica.is_witness() {
-            members::note_site_of_witness(store, theirs);
+            members::record_site_of_witness(store, theirs);
         }
         self.0.insert(name, theirs.clone());
         Ok(true)

@@ -21,7 +21,7 @@ const INTERVAL: u64 = 2000;
 #[derive(Default)]
 pub(super) struct Keepalives {
     /// The time at which each site's latest message was read.
-    heard: BTreeMap<NodeName, u64>,
+    last_read: BTreeMap<NodeName, u64>,
     /// The number and time of an own message that was not read yet.
     unread: Option<(u64, u64)>,
     read_until: u64,
@@ -32,10 +32,10 @@ pub(super) struct Keepalives {
 }
 
 impl Keepalives {
-    /// Notes the members, and whether one of them has no link.
+    /// Records the members, and whether one of them has no link.
     pub(super) fn tick(&mut self, is_open: bool, peers: &Peers, store: &Store) {
         let others = members::others(store);
-        self.heard.retain(|name, _| others.contains(name));
+        self.last_read.retain(|name, _| others.contains(name));
         self.is_needed =
             store.format() >= KEEPALIVES && others.iter().any(|name| !peers.is_linked(*name));
         if is_open {
@@ -43,18 +43,21 @@ impl Keepalives {
         }
     }
 
-    pub(super) fn note_made(&mut self, number: u64, time: u64) {
+    /// Records the number and time of a message that this site appends.
+    pub(super) fn on_append(&mut self, number: u64, time: u64) {
         self.unread.get_or_insert((number, time));
     }
 
-    pub(super) fn note_own(&mut self, number: u64) {
+    /// Records that this site has read one of its own messages, and with it all earlier ones.
+    pub(super) fn on_own_read(&mut self, number: u64) {
         if let Some((_, time)) = self.unread.take_if(|(unread, _)| *unread <= number) {
             self.read_until = time;
         }
     }
 
-    pub(super) fn note_site(&mut self, site: NodeName, time: u64) {
-        self.heard.insert(site, time);
+    /// Records the time at which a message of a site was read.
+    pub(super) fn on_site_read(&mut self, site: NodeName, time: u64) {
+        self.last_read.insert(site, time);
     }
 
     /// Returns true if a message is due, after this many milliseconds without one.
@@ -64,12 +67,15 @@ impl Keepalives {
 
     /// Returns the time since which the shared log has brought a member nothing from this site.
     pub(super) fn silent_since(&self, name: NodeName, is_open: bool) -> u64 {
-        let heard = self.heard.get(&name).map_or(0, |heard| heard + INTERVAL);
+        let last_read = self
+            .last_read
+            .get(&name)
+            .map_or(0, |last_read| last_read + INTERVAL);
         // Without a session, the member's messages do not arrive here, but this site appends nothing either.
         if is_open {
-            heard
+            last_read
         } else {
-            heard.max(self.open_until)
+            last_read.max(self.open_until)
         }
     }
 

@@ -29,7 +29,7 @@ pub(super) struct Loss {
 }
 
 impl Loss {
-    /// Notes the positions of the engine's first and last message, at the beginning of a session.
+    /// Records the positions of the engine's first and last message, at the beginning of a session.
     pub(super) const fn begin(&mut self, first: u64, last: u64) {
         self.until = first - 1;
         if self.read > last {
@@ -37,30 +37,33 @@ impl Loss {
         }
     }
 
-    /// Notes that the engine has used positions again, so that what was read says nothing.
+    /// Forgets what was read, because the engine has reused positions.
     pub(super) const fn forget_read(&mut self) {
         self.read = 0;
     }
 
-    pub(super) fn note_removed(&mut self, position: u64) {
+    pub(super) fn record_removed(&mut self, position: u64) {
         self.until = self.until.max(position);
     }
 
-    /// Notes that there is no gap. `read` is the last position read, unless the site lacks a snapshot.
-    pub(super) fn note_closed(&mut self, read: Option<u64>, cx: &mut Cx<'_>) {
-        self.read = read.map_or(self.read, |read| read.max(self.until));
+    /// Records that there is no gap. `read` is the last position read, unless the site lacks a snapshot.
+    pub(super) fn on_gap_closed(&mut self, read: Option<u64>, cx: &mut Cx<'_>) {
+        if let Some(read) = read {
+            self.read = read.max(self.until);
+        }
         if self.since.take().is_some() {
             show(IN_SYNC, cx);
         }
     }
 
-    /// Notes that there is a gap. Returns true if the site must read the shared log again: a new session
+    /// Records that there is a gap. Returns true if the site must read the shared log again: a new session
     /// finds the newest snapshot, and appends the lost frames that this site has.
-    pub(super) fn note_gap(&mut self, cx: &mut Cx<'_>) -> bool {
+    pub(super) fn on_gap(&mut self, cx: &mut Cx<'_>) -> bool {
         if self.has_missed() && self.reread < self.until {
             self.reread = self.until;
             return true;
         }
+
         self.since.get_or_insert(Now {
             wall: WallTime(cx.store.now()),
             ..cx.now
@@ -87,6 +90,7 @@ impl Loss {
         if !self.has_missed() {
             return is_first || has_waited;
         }
+
         // A peer's time advances only while this site has all changes of that peer.
         let is_past = |name| {
             peers

@@ -12,7 +12,7 @@
 //! - **Messages are removed only if the previous snapshot covers them.** Online sites can then read on.
 //! - **The shared log belongs to the cluster that its first message names,** even if two sites race.
 //!
-//! Read replicas append nothing, are no members and have no links. Nobody knows them, so there can be many.
+//! Read replicas append nothing, are not members and have no links. Nobody knows them, so there can be many.
 //!
 //! A new site loads the newest snapshot, and then reads the messages after it. `save.rs` writes snapshots,
 //! `parts.rs` splits contents, `loss.rs` handles removed messages, and `keepalive.rs` absent members.
@@ -49,7 +49,7 @@ use save::{Saver, Title};
 
 pub(crate) use keepalive::KEEPALIVES;
 
-const DAMAGED: &str = "a damaged snapshot";
+const CORRUPT: &str = "a damaged snapshot";
 
 const DIVERGED: &str = "this site and the shared log's snapshot each lack changes of the other: \
     keep this data directory, which has writes that the log lacks, and start the site with a new one";
@@ -67,13 +67,13 @@ const SYNCED_AFTER: u64 = 300_000;
 #[derive(Default)]
 pub(crate) struct SharedLog {
     /// True while the site leads the elected home. It then appends committed entries like its own frames.
-    pub(crate) owns_chain: bool,
+    pub(crate) owns_group: bool,
     stage: Stage,
     /// The time at which the next session begins.
     next_session: SteadyTime,
     /// The position of the message that began the session.
     fence: u64,
-    /// The site that sent the very first message. It founds the cluster, unless it has one.
+    /// The site that sent the very first message. It creates the cluster, unless it has one.
     founder: Option<NodeName>,
     /// The cluster that owns the shared log, or 0 if it is not known yet. Messages of others are ignored.
     owner: u64,
@@ -93,7 +93,7 @@ pub(crate) struct SharedLog {
     read: Mark,
     /// The changes that were read in the shared log. What was only appended can be lost when a session ends.
     seen: VersionVector,
-    /// The sites that have begun a session without a cluster and are no members yet, and when that was read.
+    /// The sites that have begun a session without a cluster and are not members yet, and when that was read.
     joining: BTreeMap<NodeName, SteadyTime>,
     incoming: Incoming,
     loss: Loss,
@@ -137,7 +137,7 @@ struct Mark {
 /// The beginning of a message's content. Frames follow.
 #[derive(Serialize, Deserialize)]
 struct Head<'a> {
-    /// The cluster's number, or 0 without one. The very first message names the one that its site founds.
+    /// The cluster's number, or 0 without one. The very first message names the one that its site creates.
     cluster: u64,
     incarnation: ReplicaId,
     /// A number that makes the message unique. Otherwise the loss of what came before could be overlooked.
@@ -168,17 +168,17 @@ impl SharedLog {
         match reply {
             EngineReply::Failed => self.end_session(cx.now.steady + cx.random(RETRY)),
             EngineReply::Began { first, last, own } => self.begin_session(first, last, own, cx),
-            EngineReply::Appended(position) => self.note_appended(position, cx),
+            EngineReply::Appended(position) => self.on_appended(position, cx),
             EngineReply::Read(messages) => self.read_all(messages, snapshots, cx),
             EngineReply::Part(part) => self.load(part, snapshots, peers, cx),
             EngineReply::Saved => {
                 if let Some((position, version)) = self.saver.resume(self.read, cx) {
                     self.is_snapshot_ahead = false;
-                    self.note_snapshot(position, version, true, cx.now);
+                    self.record_snapshot(position, version, true, cx.now);
                 }
             }
             EngineReply::Room => self.append_frames(cx),
-            EngineReply::Removed(position) => self.loss.note_removed(position),
+            EngineReply::Removed(position) => self.loss.record_removed(position),
         }
     }
 
@@ -198,11 +198,13 @@ impl SharedLog {
                 !members.contains(name) && cx.now.steady < *since + JOINS_WITHIN
             });
         }
+
         self.keepalives.tick(self.is_open(), peers, cx.store);
         self.append_frames(cx);
         if !self.is_open() || self.reload_if_behind(cx) {
             return;
         }
+
         let is_first = peers.is_first_on_shared_log(cx.name());
         let is_due = if self.has_gap() {
             self.loss.may_close_gap(is_first, peers, cx)
@@ -236,6 +238,7 @@ impl SharedLog {
         if self.stage < Stage::Reading || read < self.fence {
             return;
         }
+
         if self.stage == Stage::Reading {
             self.stage = Stage::Open;
             if self.lacks_snapshot(cx.store) {
@@ -245,6 +248,7 @@ impl SharedLog {
                 show(IN_SYNC, cx);
             }
         }
+
         self.check_gap(cx);
         let is_complete =
             self.is_open() && !self.is_incomplete() && cx.replica.buffer().stuck().is_none();
@@ -254,16 +258,18 @@ impl SharedLog {
         {
             return;
         }
+
         let is_founder =
             self.founder == Some(cx.name()) && self.newest.is_none() && !cx.replica.only_reads();
         if members::cluster(cx.store) == 0 && is_founder {
-            members::found(cx.store, self.owner, cx.replica.settings());
+            members::create_cluster(cx.store, self.owner, cx.replica.settings());
         }
         if members::cluster(cx.store) != 0 {
             cx.replica.open(cx.store);
         }
     }
 
+    /// Returns true while frames can be appended.
     pub(crate) fn is_open(&self) -> bool {
         self.stage == Stage::Open
     }
@@ -273,7 +279,7 @@ impl SharedLog {
         self.is_open().then_some(self.progress.known())
     }
 
-    /// Returns the changes that each site which is no member yet has before it writes. A new site reads up to its
+    /// Returns the changes that each site which is not a member yet has before it writes. A new site reads up to its
     /// first message, so these are the changes that were read here without meeting such a message.
     pub(crate) fn preceding_joins(&self) -> VersionVector {
         if self.joining.is_empty() {
@@ -312,19 +318,22 @@ impl SharedLog {
         if !(first..=last).contains(&self.read.position) {
             self.forget(cx.now);
         }
+
         self.own = own;
         self.loss.begin(first, last);
         self.incoming.refresh(cx.now.steady);
         if cx.replica.only_reads() {
             // A snapshot can cover the last message.
-            return self.note_fence(last + 1, cx);
+            return self.set_fence(last + 1, cx);
         }
+
         self.stage = Stage::Fencing;
-        let founded = if last == 0 { cx.random(1..) } else { 0 };
-        self.append(founded, &[], VersionVector::default(), cx);
+        // The very first message chooses the number of the cluster.
+        let new_cluster = if last == 0 { cx.random(1..) } else { 0 };
+        self.append(new_cluster, &[], VersionVector::default(), cx);
     }
 
-    fn note_fence(&mut self, position: u64, cx: &mut Cx<'_>) {
+    fn set_fence(&mut self, position: u64, cx: &mut Cx<'_>) {
         self.stage = Stage::Choosing;
         self.fence = position;
         request(EngineRequest::Load, cx);
@@ -353,41 +362,50 @@ impl SharedLog {
     /// Takes back what the site assumed of messages that it has not read.
     fn reset_progress(&mut self, now: Now) {
         self.incarnation += 1;
-        self.note_stored(&self.seen.clone(), now);
+        self.record_stored(&self.seen.clone(), now);
     }
 
-    fn note_stored(&mut self, version: &VersionVector, now: Now) {
+    /// Records that the shared log has these changes.
+    fn record_stored(&mut self, version: &VersionVector, now: Now) {
         let incarnation = ReplicaId::new(NodeName::new(ON_SHARED_LOG), self.incarnation);
         self.progress
-            .note_version(incarnation, version, now.steady, now.steady);
+            .record_version(incarnation, version, now.steady, now.steady);
     }
 
-    fn note_seen(&mut self, version: &VersionVector, now: Now) {
+    /// Records changes that were read in the shared log or in its snapshot.
+    fn record_seen(&mut self, version: &VersionVector, now: Now) {
         self.seen.join(version);
-        self.note_stored(version, now);
+        self.record_stored(version, now);
     }
 
     fn check_gap(&mut self, cx: &mut Cx<'_>) {
         if !self.has_gap() {
-            let read = Some(self.read.position).filter(|_| !self.lacks_snapshot(cx.store));
-            self.loss.note_closed(read, cx);
-        } else if self.loss.note_gap(cx) {
+            let read = if self.lacks_snapshot(cx.store) {
+                None
+            } else {
+                Some(self.read.position)
+            };
+            self.loss.on_gap_closed(read, cx);
+        } else if self.loss.on_gap(cx) {
             self.forget(cx.now);
             self.end_session(cx.now.steady);
         }
     }
 
+    /// Appends the frames that the shared log lacks.
     fn append_frames(&mut self, cx: &mut Cx<'_>) {
         if !self.is_open() || self.appending.is_some() || cx.replica.only_reads() {
             return;
         }
+
         cx.commit();
         let own = Sender {
             name: cx.name(),
             until: cx.sendable(),
-            owns_chain: self.owns_chain,
+            owns_group: self.owns_group,
             urgent: &[],
         };
+
         let mut frames = Vec::new();
         let mut last = VersionVector::default();
         let mut add = |frame: &Frame| {
@@ -402,6 +420,7 @@ impl SharedLog {
         if sent.is_err() || self.progress.lacks_forgotten(cx.wal, &cx.store.version()) {
             self.saver.require();
         }
+
         let announces = self
             .newest
             .as_ref()
@@ -412,29 +431,28 @@ impl SharedLog {
         }
     }
 
-    /// Appends frames up to the version `last`. A site without a cluster names the one it would found.
-    fn append(&mut self, founded: u64, frames: &[u8], last: VersionVector, cx: &mut Cx<'_>) {
+    /// Appends frames up to the version `last`. A site without a cluster names the one it would create.
+    fn append(&mut self, new_cluster: u64, frames: &[u8], last: VersionVector, cx: &mut Cx<'_>) {
         self.messages += 1;
-        self.keepalives.note_made(self.messages, cx.store.now());
+        self.keepalives.on_append(self.messages, cx.store.now());
         let announced = self.newest.as_ref().filter(|newest| newest.is_unannounced);
         let announced = announced.map(|newest| (newest.position, wire::encode(&newest.version)));
+
+        let cluster = match members::cluster(cx.store) {
+            0 => new_cluster,
+            number => number,
+        };
         let head = Head {
-            cluster: Some(members::cluster(cx.store))
-                .filter(|number| *number != 0)
-                .unwrap_or(founded),
+            cluster,
             incarnation: cx.store.id(),
             number: self.messages,
             snapshot: announced
                 .as_ref()
                 .map(|(position, version)| (*position, Bytes::new(version))),
         };
-        self.outgoing.begin(
-            [
-                &postcard::to_allocvec(&head).expect("a head can be encoded"),
-                frames,
-            ]
-            .concat(),
-        );
+        let head = postcard::to_allocvec(&head).expect("a head can be encoded");
+
+        self.outgoing.begin([&head, frames].concat());
         self.appending = Some((last, announced.is_some()));
         self.append_part(cx);
     }
@@ -448,20 +466,21 @@ impl SharedLog {
         true
     }
 
-    fn note_appended(&mut self, position: u64, cx: &mut Cx<'_>) {
+    fn on_appended(&mut self, position: u64, cx: &mut Cx<'_>) {
         self.own = position;
         self.outgoing.acknowledge(cx.now.steady);
         if self.append_part(cx) {
             return;
         }
+
         if let Some((version, has_announced)) = self.appending.take() {
-            self.note_stored(&version, cx.now);
-            if let Some(newest) = self.newest.as_mut().filter(|_| has_announced) {
+            self.record_stored(&version, cx.now);
+            if has_announced && let Some(newest) = &mut self.newest {
                 newest.is_unannounced = false;
             }
         }
         if self.stage == Stage::Fencing {
-            self.note_fence(position, cx);
+            self.set_fence(position, cx);
         }
         // Clients may wait for this.
         cx.out.push(Effect::Confirmed);
@@ -471,6 +490,7 @@ impl SharedLog {
     fn read_all(&mut self, messages: &[StoredMessage], snapshots: &mut Snapshots, cx: &mut Cx<'_>) {
         for stored in messages {
             let checksum = crc32fast::hash(&stored.message);
+            // Another message at a known position shows that the engine has lost its end.
             if stored.position == self.read.position
                 && self.read.checksum.is_some_and(|before| before != checksum)
             {
@@ -491,6 +511,7 @@ impl SharedLog {
                 return self.end_session(cx.now.steady + 10 * RETRY.end);
             }
         }
+
         self.open_if_caught_up(cx);
         if !self.is_incomplete() {
             snapshots.open_if_complete(cx.store, cx.replica);
@@ -500,74 +521,75 @@ impl SharedLog {
         }
     }
 
-    /// Notes the next message, and returns the content that it completes.
+    /// Records the next message, and returns the content that it completes.
     fn assemble(&mut self, stored: &StoredMessage, checksum: u32, cx: &Cx<'_>) -> Option<Vec<u8>> {
         if stored.position == 1 {
             self.founder = Some(stored.site);
         }
         if stored.position > self.read.position + 1 {
-            self.loss.note_removed(stored.position - 1);
+            self.loss.record_removed(stored.position - 1);
             self.incoming = Incoming::default();
         }
+
         self.read = Mark {
             position: stored.position,
             checksum: Some(checksum),
         };
-        self.keepalives.note_site(stored.site, cx.store.now());
-        self.saver.note_message(stored.message.len());
-        self.incoming
-            .add(stored, cx.now.steady)
-            .unwrap_or_else(|Orphan| {
-                self.loss.note_removed(stored.position);
-                None
-            })
+        self.keepalives.on_site_read(stored.site, cx.store.now());
+        self.saver.count_message(stored.message.len());
+
+        let added = self.incoming.add(stored, cx.now.steady);
+        if let Err(Orphan) = added {
+            // The first part of this content was removed.
+            self.loss.record_removed(stored.position);
+        }
+        added.unwrap_or(None)
     }
 
+    /// Applies the frames and the announcement in a complete content.
     fn apply(&mut self, content: &[u8], cx: &mut Cx<'_>) -> Result<(), Reason> {
         let (head, mut rest) =
-            postcard::take_from_bytes::<Head<'_>>(content).map_err(Reason::damaged)?;
+            postcard::take_from_bytes::<Head<'_>>(content).map_err(Reason::corrupt)?;
         self.check_cluster(head.cluster, cx.store)?;
         if ![0, self.owner].contains(&head.cluster) {
             return Ok(());
         }
+
         if head.cluster == 0 {
             self.joining.insert(head.incarnation.node, cx.now.steady);
         }
+
         // The first part of the snapshot has shown what was there when the session began.
         let is_new = self.read.position + u64::from(cx.replica.only_reads()) > self.fence;
-        if let Some((position, version)) = head.snapshot.filter(|_| is_new) {
-            self.note_snapshot(
-                position,
-                wire::decode(version).map_err(Reason::damaged)?,
-                false,
-                cx.now,
-            );
+        if is_new && let Some((position, version)) = head.snapshot {
+            let version = wire::decode(version).map_err(Reason::corrupt)?;
+            self.record_snapshot(position, version, false, cx.now);
         }
         let is_own = head.incarnation == cx.store.id();
         if is_own {
-            self.keepalives.note_own(head.number);
+            self.keepalives.on_own_read(head.number);
         }
+
         let mut last = VersionVector::default();
         while !rest.is_empty() {
             let (bytes, more) =
-                postcard::take_from_bytes::<&Bytes>(rest).map_err(Reason::damaged)?;
+                postcard::take_from_bytes::<&Bytes>(rest).map_err(Reason::corrupt)?;
             rest = more;
             let frame = Frame::from_bytes(bytes.to_vec())?;
             // A message that comes late can follow others that the engine has lost.
-            if frame.first
-                <= self
-                    .seen
-                    .of(frame.incarnation)
-                    .max(last.of(frame.incarnation))
-                    + 1
-            {
+            let seen = self
+                .seen
+                .of(frame.incarnation)
+                .max(last.of(frame.incarnation));
+            if frame.first <= seen + 1 {
                 last.join(&version_up_to(frame.incarnation, frame.last));
             }
             if !is_own {
                 cx.learn(frame.bytes)?;
             }
         }
-        self.note_seen(&last, cx.now);
+
+        self.record_seen(&last, cx.now);
         Ok(())
     }
 
@@ -585,9 +607,9 @@ impl SharedLog {
         ))
     }
 
-    fn note_snapshot(&mut self, position: u64, version: VersionVector, is_own: bool, now: Now) {
-        self.note_seen(&version, now);
-        self.saver.note_snapshot(position, now.steady);
+    fn record_snapshot(&mut self, position: u64, version: VersionVector, is_own: bool, now: Now) {
+        self.record_seen(&version, now);
+        self.saver.record_snapshot(position, now.steady);
         self.newest = Some(Newest {
             position,
             version,
@@ -633,6 +655,7 @@ impl SharedLog {
         self.end_session(now.steady);
     }
 
+    /// Returns true if the newest snapshot has changes that this site lacks.
     fn lacks_snapshot(&self, store: &Store) -> bool {
         self.newest
             .as_ref()
@@ -649,8 +672,9 @@ impl SharedLog {
         let title: Option<Title<'_>> = title
             .map(postcard::from_bytes)
             .transpose()
-            .map_err(|_| DAMAGED)?;
+            .map_err(|_| CORRUPT)?;
         let position = title.as_ref().map_or(0, |title| title.mark.position);
+
         if self.covered() > position {
             // The engine has lost the newest snapshot.
             self.forget(cx.now);
@@ -659,11 +683,12 @@ impl SharedLog {
         if self.is_snapshot_ahead {
             self.saver.require();
         }
+
         if let Some(title) = title {
             self.check_cluster(title.cluster, cx.store)
                 .map_err(|reason| reason.text)?;
-            let version: VersionVector = wire::decode(title.version).map_err(|_| DAMAGED)?;
-            self.note_snapshot(position, version.clone(), false, cx.now);
+            let version: VersionVector = wire::decode(title.version).map_err(|_| CORRUPT)?;
+            self.record_snapshot(position, version.clone(), false, cx.now);
             self.checksum = title.mark.checksum;
             if members::cluster(cx.store) == 0 || self.must_load {
                 self.stage = Stage::Loading;
@@ -679,6 +704,7 @@ impl SharedLog {
                 self.reset_progress(cx.now);
             }
         }
+
         self.begin_to_read(cx);
         Ok(())
     }
@@ -691,7 +717,7 @@ impl SharedLog {
         cx: &mut Cx<'_>,
     ) -> Result<(), String> {
         let (incarnation, seed) = cx.new_incarnation();
-        match part.and_then(Message::decode).ok_or(DAMAGED)? {
+        match part.and_then(Message::decode).ok_or(CORRUPT)? {
             Message::SnapshotHead(head) => {
                 let store =
                     Store::restore(incarnation, seed, head).map_err(|error| error.to_string())?;
@@ -700,19 +726,20 @@ impl SharedLog {
             Message::SnapshotChunk(chunk) => {
                 self.loading
                     .as_mut()
-                    .ok_or(DAMAGED)?
+                    .ok_or(CORRUPT)?
                     .add_chunk(chunk)
                     .map_err(|error| error.to_string())?;
             }
             Message::SnapshotEnd(version) => {
-                let target = wire::decode(version).map_err(|_| DAMAGED)?;
-                let store = self.loading.take().ok_or(DAMAGED)?;
-                let newest = self.newest.as_ref().filter(|_| !self.is_snapshot_ahead);
-                let mark = newest.map(|newest| Mark {
-                    position: newest.position,
-                    checksum: self.checksum,
-                });
-                self.read = mark.unwrap_or_default();
+                let target = wire::decode(version).map_err(|_| CORRUPT)?;
+                let store = self.loading.take().ok_or(CORRUPT)?;
+                self.read = match &self.newest {
+                    Some(newest) if !self.is_snapshot_ahead => Mark {
+                        position: newest.position,
+                        checksum: self.checksum,
+                    },
+                    _ => Mark::default(),
+                };
                 self.incoming = Incoming::default();
                 if !snapshots.install(*store, target, peers, cx) {
                     return Err(DIVERGED.to_owned());
@@ -720,13 +747,13 @@ impl SharedLog {
                 self.begin_to_read(cx);
                 return Ok(());
             }
-            _ => return Err(DAMAGED.to_owned()),
+            _ => return Err(CORRUPT.to_owned()),
         }
         request(EngineRequest::LoadMore, cx);
         Ok(())
     }
 
-    /// Reads on behind the last message. That message comes again, to be compared.
+    /// Continues to read after the last message. That message comes again, to be compared.
     fn begin_to_read(&mut self, cx: &mut Cx<'_>) {
         self.stage = Stage::Reading;
         self.must_load = false;
@@ -742,6 +769,7 @@ fn request(request: EngineRequest, cx: &mut Cx<'_>) {
     cx.out.push(Effect::SharedLog(request));
 }
 
+/// Shows the operator the state of the shared log.
 fn show(state: impl Into<Cow<'static, str>>, cx: &mut Cx<'_>) {
     cx.show(NodeName::new("log"), state);
 }

@@ -66,11 +66,13 @@ impl OutgoingContent {
         self.sent = 0;
     }
 
+    /// Returns the next message, unless the content is complete.
     pub(super) fn next(&mut self, now: SteadyTime) -> Option<Vec<u8>> {
         let part = self.content[self.sent..].chunks(self.limit).next()?;
         let is_last = self.sent + part.len() == self.content.len();
         let flags = if self.sent == 0 { FIRST } else { 0 } | if is_last { LAST } else { 0 };
         let message = [&[flags], part].concat();
+
         self.sent += part.len();
         self.in_flight = part.len();
         self.latest = now;
@@ -80,6 +82,7 @@ impl OutgoingContent {
         Some(message)
     }
 
+    /// Records that the latest message is stored, and adapts the part size to the time that this took.
     pub(super) fn acknowledge(&mut self, now: SteadyTime) {
         let size = std::mem::take(&mut self.in_flight);
         let time = now.since(self.latest);
@@ -126,6 +129,7 @@ impl Incoming {
             Some((_, content)) => content,
             None => return Err(Orphan),
         };
+
         content.extend_from_slice(part);
         if flags & LAST != 0 {
             return Ok(Some(content));
@@ -136,7 +140,9 @@ impl Incoming {
 
     /// Restarts the timeouts, after a time in which nothing could be read.
     pub(super) fn refresh(&mut self, now: SteadyTime) {
-        self.0.values_mut().for_each(|(time, _)| *time = now);
+        for (time, _) in self.0.values_mut() {
+            *time = now;
+        }
     }
 
     /// Drops the contents whose authors have stopped. They would prevent every further snapshot.

@@ -53,6 +53,7 @@ enum SaveStep {
     End,
     /// The shared log must have the WAL up to this position.
     Waits(WalOffset),
+    /// The engine was asked to complete the snapshot.
     Ends,
 }
 
@@ -65,11 +66,12 @@ impl Saver {
         self.saving = None;
     }
 
-    pub(super) const fn note_message(&mut self, size: usize) {
+    pub(super) const fn count_message(&mut self, size: usize) {
         self.grown += size as u64;
     }
 
-    pub(super) fn note_snapshot(&mut self, position: u64, now: SteadyTime) {
+    /// Records a complete snapshot of any site.
+    pub(super) fn record_snapshot(&mut self, position: u64, now: SteadyTime) {
         self.covered.get_or_insert((position, now));
         self.grown = 0;
     }
@@ -92,7 +94,7 @@ impl Saver {
         match (&mut self.saving, begin) {
             // An older snapshot must not take the place of one that another site has completed meanwhile.
             (Some(saving), _) if saving.mark.position < newest && !self.is_required => {
-                self.cancel()
+                self.cancel();
             }
             (Some(saving), _) if matches!(saving.next, SaveStep::Waits(end) if known >= end) => {
                 saving.next = SaveStep::Ends;
@@ -152,6 +154,7 @@ impl Saver {
                 )
             }
         };
+
         saving.next = next;
         saving.size += part.len() as u64;
         request(EngineRequest::Save(SnapshotStep::Part(part.into())), cx);
@@ -176,6 +179,7 @@ impl Saver {
         self.is_required = false;
         self.size = saving.size;
         self.flushes = saving.source.1;
+
         if let Some((before, _)) = self
             .covered
             .take_if(|(_, since)| cx.now.steady >= *since + SYNCED_AFTER)

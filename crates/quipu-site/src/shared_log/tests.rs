@@ -159,7 +159,7 @@ impl World {
         for effect in self.sites[at].at(self.now).step_and_save(input) {
             match effect {
                 Effect::SharedLog(begin @ EngineRequest::Begin) => {
-                    self.nodes[at].requests = [begin].into()
+                    self.nodes[at].requests = [begin].into();
                 }
                 Effect::SharedLog(request) => self.nodes[at].requests.push_back(request),
                 Effect::LinkState(_, text) => self.nodes[at].state = text.into_owned(),

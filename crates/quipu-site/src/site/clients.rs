@@ -112,7 +112,12 @@ impl Site {
 
     /// Returns the error for a script that publishes on a strong channel with another home.
     pub fn refuse_message(&self, call: &[&[u8]]) -> Option<String> {
-        channels::refusal(&self.store, call).filter(|_| !self.only_reads())
+        let refusal = channels::refusal(&self.store, call)?;
+        if self.only_reads() {
+            None
+        } else {
+            Some(refusal)
+        }
     }
 
     /// Returns the other sites that must know a subscription before it is confirmed.
@@ -185,13 +190,14 @@ impl Site {
         if !self.is_reachable(home) {
             return Err(home.to_owned());
         }
+
         Ok(self
             .homes
             .requests
             .open(task, &mut self.store, &self.replica, now))
     }
 
-    /// Returns the site to which an open request goes. The world should offer room to its link at once.
+    /// Returns the site to which an open request goes. The runtime should offer room to its link at once.
     pub fn asked_site(&self, number: u64) -> Option<NodeName> {
         self.homes
             .requests
@@ -207,7 +213,7 @@ impl Site {
             .is_some_and(|home| home.as_str() == ELECTED)
     }
 
-    /// Takes a site for whose clients there are new results. The world should offer room to its link at once.
+    /// Takes a site for whose clients there are new results. The runtime should offer room to its link at once.
     pub fn take_answered_site(&mut self) -> Option<NodeName> {
         self.homes
             .take_answered()
@@ -269,7 +275,7 @@ impl Site {
             .is_some_and(|home| self.is_reachable(home.as_str()))
     }
 
-    /// Notes that the client of a request has gone.
+    /// Records that the client of a request has gone.
     pub fn abandon(&mut self, number: u64) {
         let Homes {
             requests, blocked, ..
@@ -299,7 +305,7 @@ impl Site {
                 .map_or(0, |homes| homes.blocked.len())
     }
 
-    /// Returns true if buyers of a stock wait for other sites.
+    /// Returns true if clients wait for units of a bounded counter from other sites.
     pub fn has_buyers(&self) -> bool {
         self.homes.escrow.has_buyers()
     }
@@ -325,7 +331,7 @@ impl Site {
         self.homes.readiness.states(&self.store, &self.peers)
     }
 
-    /// Notes that the data directory may lack changes that other sites have. Call it before the first tick.
+    /// Records that the data directory may lack changes that other sites have. Call it before the first tick.
     /// As a home, the site then decides nothing until it has caught up with every member.
     pub fn note_behind(&mut self) {
         if !self.only_reads() {
@@ -338,7 +344,7 @@ impl Site {
         self.homes.readiness.is_behind()
     }
 
-    /// Notes whether a start would call [`Site::note_behind`]. Meanwhile, peers may have unlogged results.
+    /// Records whether a start would call [`Site::note_behind`]. Meanwhile, peers may have unlogged results.
     pub const fn note_marked(&mut self, is_marked: bool) {
         self.replica.note_marked(is_marked);
     }
@@ -364,7 +370,7 @@ impl Site {
             .hand_over(&mut self.store, sources, now)
     }
 
-    /// Transfers all units of the stocks at some cells to another site. Returns false if none can.
+    /// Transfers all units of the bounded counters at some cells to another site. Returns false if none can.
     pub fn give_stocks_away(&mut self, cells: Range<u32>) -> bool {
         escrow::give_stocks_away(cells, &mut self.store, &self.peers)
     }
@@ -403,7 +409,7 @@ impl Site {
             .save(&self.homes.requests, self.store.id())
     }
 
-    /// Takes over what [`Site::save_orphans`] has returned, before the first link. Returns false if damaged.
+    /// Takes over what [`Site::save_orphans`] has returned, before the first link. Returns false if it is corrupt.
     pub fn adopt_orphans(&mut self, bytes: &[u8], wal: &impl Wal) -> bool {
         self.homes.orphans.adopt(bytes, wal.end())
     }
@@ -461,12 +467,12 @@ impl Site {
         self.election.hand_over(cx)
     }
 
-    /// Notes whether the WAL cannot be written, or its fsync hangs. The site neither leads nor stands meanwhile.
+    /// Records whether the WAL cannot be written, or its fsync hangs. The site neither leads nor campaigns meanwhile.
     pub const fn note_unwritable(&mut self, is_unwritable: bool) {
         self.election.note_unwritable(is_unwritable);
     }
 
-    /// Returns true if this site only votes. It counts as [loading](Site::is_loading) for ever.
+    /// Returns true if this site only votes. It counts as [loading](Site::is_loading) forever.
     pub const fn is_witness(&self) -> bool {
         self.replica.is_witness()
     }

@@ -28,7 +28,7 @@ impl Site {
             formats: (OLDEST, self.replica.settings().format),
             directory: self.store.directories.own(),
             founding: if self.is_unattached() {
-                self.founding.offer()
+                self.bootstrap.offer()
             } else {
                 0
             },
@@ -36,14 +36,14 @@ impl Site {
         }
     }
 
-    /// Notes the first message of another site as soon as it arrives, before that site is authenticated.
+    /// Records the first message of another site as soon as it arrives, before that site is authenticated.
     pub fn note_hello(&mut self, theirs: &Hello, now: Now) {
-        self.founding.note_hello(theirs, now.steady);
+        self.bootstrap.note_hello(theirs, now.steady);
     }
 
-    /// Notes the first message of the authenticated site at `address`, which was dialled at the time `asked`.
+    /// Records the first message of the authenticated site at `address`, which was dialled at the time `asked`.
     pub fn note_answer(&mut self, address: &str, theirs: &Hello, asked: Now, now: Now) {
-        self.founding
+        self.bootstrap
             .note_answer(address, theirs, asked.steady, now.steady);
     }
 
@@ -66,6 +66,7 @@ impl Site {
         } else {
             self.peers.link(theirs, &mut self.store, &self.replica)?
         };
+
         if is_new {
             self.election.link(name);
         }
@@ -75,19 +76,19 @@ impl Site {
         Ok(is_new)
     }
 
-    /// Sets the backlog of a link for the next [`Room`](crate::Input::Room). A world with one queue has none.
+    /// Sets the backlog of a link for the next [`Room`](crate::Input::Room). A runtime with one queue has none.
     pub fn note_backlog(&mut self, name: NodeName, backlog: Backlog) {
         self.peers.update(name, |peer| peer.note_backlog(backlog));
     }
 
-    /// Notes that a site counts as alive now, although a script at either end holds up its heartbeats.
+    /// Records that a site counts as alive now, although a script at either end holds up its heartbeats.
     pub fn note_alive(&mut self, name: NodeName) {
         self.peers
             .update(name, |peer| peer.note_alive(self.store.now()));
         self.election.note_alive(name);
     }
 
-    /// Notes that data arrives from a site. Its heartbeats for elections can be queued behind that data.
+    /// Records that data arrives from a site. Its heartbeats for elections can be queued behind that data.
     pub fn note_traffic(&mut self, name: NodeName) {
         self.election.note_alive(name);
     }
@@ -95,15 +96,16 @@ impl Site {
     /// Returns whether a voter can take part in elections, as far as this site can tell.
     pub fn presence_of(&self, voter: &Voter) -> Presence {
         let directory = if voter.name == self.name() {
-            Some(self.store.directories.own())
-                .filter(|_| self.replica.settings().role != Role::NonVoter)
+            let can_vote = self.replica.settings().role != Role::NonVoter;
+            can_vote.then_some(self.store.directories.own())
         } else if let Some(hello) = self.election.links.get(voter.name) {
-            Some(hello.directory).filter(|_| hello.role != Role::NonVoter)
+            (hello.role != Role::NonVoter).then_some(hello.directory)
         } else if self.is_reachable(voter.name.as_str()) {
             self.peer(voter.name).and_then(Peer::voter)
         } else {
             return Presence::Unreachable;
         };
+
         if directory != Some(voter.directory) {
             Presence::Replaced
         } else if self.election.is_stalled(voter.name, self.name()) {
@@ -137,7 +139,7 @@ impl Site {
         self.replica.holdback().has_unwritten_results(wal)
     }
 
-    /// Returns true if the WAL has sales or transfers of stocks that are not on disk.
+    /// Returns true if the WAL has sales or transfers of bounded counters that are not on disk.
     pub fn has_unsynced_escrow(&self, wal: &impl Wal) -> bool {
         self.replica.holdback().has_unsynced_escrow(wal)
     }
@@ -203,11 +205,13 @@ impl Site {
         room: usize,
         io: &mut Io<'_>,
     ) -> Result<(), Reason> {
+        // A link with a witness carries only Raft's messages.
         if self.election.links.get(name).is_some() {
             self.election
                 .send_entries(name, room, &mut io.cx(&mut self.store, &mut self.replica));
             return Ok(());
         }
+
         let takes_readings =
             self.peers.is_linked(name) && self.exchanges_readings(name) == Some(true);
         let Self {
@@ -223,9 +227,11 @@ impl Site {
         if takes_readings && let Some(reading) = cx.replica.next_reading(name) {
             cx.send(name, &Message::Clock(reading));
         }
+
         cx.commit();
         let version = wire::encode(&cx.confirmed());
         let may_request_snapshot = snapshots.rejoin.may_request_snapshot(name, peers, cx);
+
         // A request finds the subscribers that this site had when it was made.
         let has_requests = peers
             .get(name)
@@ -234,6 +240,7 @@ impl Site {
         let Some(peer) = peers.get_mut(name).filter(|peer| peer.is_linked()) else {
             return Ok(());
         };
+
         if peer.gets_snapshot() {
             return peer.send_snapshot(name, room, cx);
         }
@@ -245,11 +252,12 @@ impl Site {
         snapshots
             .rejoin
             .send(name, snapshots.is_receiving(), peers, cx);
-        let owns_chain = election.feeds(Some(name));
-        if peers
+
+        let owns_group = election.feeds(Some(name));
+        let is_wal_readable = peers
             .get_mut(name)
-            .is_some_and(|peer| peer.send_frames(name, room, owns_chain, cx))
-        {
+            .is_some_and(|peer| peer.send_frames(name, room, owns_group, cx));
+        if is_wal_readable {
             if peers.get(name).is_some_and(|peer| !peer.backlog().has_data) {
                 election.send_entries(name, room, cx);
             }
@@ -258,7 +266,7 @@ impl Site {
                 homes.send_requests(name, peers, cx);
                 election.send_requests(name, homes, peers, cx);
             }
-            homes.judge_buyers(peers, cx);
+            homes.check_buyers(peers, cx);
             homes.escrow.send(name, cx);
         }
         Ok(())
@@ -270,7 +278,7 @@ impl Site {
         message: &[u8],
         io: &mut Io<'_>,
     ) -> Result<(), Reason> {
-        let decode = |version: &[u8]| wire::decode(version).map_err(Reason::damaged);
+        let decode = |version: &[u8]| wire::decode(version).map_err(Reason::corrupt);
         let Self {
             store,
             replica,
@@ -281,13 +289,13 @@ impl Site {
             ..
         } = self;
         let cx = &mut io.cx(store, replica);
-        match Message::decode(message)
-            .ok_or(())
-            .map_err(Reason::damaged)?
-        {
+
+        let message = Message::decode(message).ok_or_else(|| Reason::corrupt(()))?;
+        match message {
             Message::Raft { chain, message } | Message::Entries { chain, message } => {
                 election.receive(name, chain, message, peers, cx);
             }
+            // A link with a witness carries nothing else.
             _ if election.links.get(name).is_some() => {}
             Message::ForLeader(envelope) => election.receive_envelope(name, envelope, peers, cx)?,
             Message::SessionLost { site, session } => election.receive_lost(site, session, cx),
@@ -309,7 +317,7 @@ impl Site {
             }
             Message::Frame(frame) => cx.learn(frame[..].into())?,
             Message::Absent { time, members } => {
-                peers.update(name, |peer| peer.note_absent(time, &members))
+                peers.update(name, |peer| peer.record_absent(time, &members));
             }
             Message::Problem(problem) => cx.show(name, problem.to_owned()),
             Message::Stuck => peers.update(name, |peer| refill(name, peer, cx)),
@@ -327,8 +335,9 @@ impl Site {
                 for (kind, topic, number) in counts {
                     peers.audience.learn(name, kind, topic, number);
                 }
-                cx.out
-                    .extend(barrier.map(|barrier| Effect::Subscribers(name, barrier)));
+                if let Some(barrier) = barrier {
+                    cx.out.push(Effect::Subscribers(name, barrier));
+                }
             }
             Message::SyncRequest(position) => self.syncs.receive_request(name, position, cx.wal),
             Message::Synced(position) => {
@@ -359,7 +368,7 @@ impl Site {
                 }
             }
             Message::Script { hash, text } => {
-                homes.receive_script(name, hash, text.map(|text| &text[..]))
+                homes.receive_script(name, hash, text.map(|text| &text[..]));
             }
             Message::EscrowRequest {
                 stock,
@@ -386,18 +395,19 @@ impl Site {
             } => {
                 homes
                     .escrow
-                    .note_grant(name, stock, number, decode(version)?);
+                    .receive_grant(name, stock, number, decode(version)?);
             }
             Message::SnapshotHead(head) => {
                 let (incarnation, seed) = cx.new_incarnation();
-                let store = Store::restore(incarnation, seed, head).map_err(Reason::damaged)?;
+                let store = Store::restore(incarnation, seed, head).map_err(Reason::corrupt)?;
                 snapshots.receive_head(name, store, peers);
             }
             Message::SnapshotChunk(chunk) => snapshots.receive_chunk(name, chunk)?,
             Message::SnapshotEnd(version) => {
-                snapshots.receive_end(name, decode(version)?, peers, cx)?
+                snapshots.receive_end(name, decode(version)?, peers, cx)?;
             }
         }
+
         self.open_if_complete();
         if let Some(peer) = self.peers.get(name) {
             self.syncs
@@ -429,14 +439,14 @@ impl Site {
                 },
             );
         }
-        self.homes.note_heartbeat(name, io.now);
-        self.election
-            .leader_homes_mut()
-            .into_iter()
-            .for_each(|homes| homes.note_heartbeat(name, io.now));
+
+        self.homes.record_heartbeat(name, io.now);
+        if let Some(homes) = self.election.leader_homes_mut() {
+            homes.record_heartbeat(name, io.now);
+        }
         self.homes
             .readiness
-            .note_heartbeat(name, &heartbeat, &self.store);
+            .record_heartbeat(name, &heartbeat, &self.store);
         self.peers.receive_heartbeat(
             name,
             heartbeat,

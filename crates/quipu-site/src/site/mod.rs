@@ -3,7 +3,7 @@
 //! This file has the inputs, the tick and the consequences of the clock's decisions. `links.rs` has what
 //! links send and receive, and `clients.rs` what the host calls for its clients.
 //!
-//! Imports: `clock`, `consensus`, `election`, `founding`, `home`, `maintenance`, `protocol`, `replica`,
+//! Imports: `bootstrap`, `clock`, `consensus`, `election`, `home`, `maintenance`, `protocol`, `replica`,
 //! `replication`, `settings`, `shared_log`, `snapshot`, `wal`.
 
 mod clients;
@@ -14,10 +14,10 @@ use std::collections::BTreeMap;
 use quipu_crdt::{NodeName, VersionVector};
 use quipu_store::{ChainReport, Frame, FrameError, Store};
 
+use crate::bootstrap::Bootstrap;
 use crate::clock::{ClockState, Due};
 use crate::consensus::RaftLog;
 use crate::election::{self, Election};
-use crate::founding::Founding;
 use crate::home::Homes;
 use crate::home::readiness::Sources;
 use crate::maintenance::{self, Membership, ValueRequests, expiry};
@@ -31,7 +31,7 @@ use crate::wal::Wal;
 
 /// One site of a replicated store.
 ///
-/// Commands of clients go straight to the [`store`](Site::store). The world calls [`Site::commit`] after each
+/// Commands of clients go straight to the [`store`](Site::store). The runtime calls [`Site::commit`] after each
 /// batch of them, and [`Site::step`] with all other events. It carries out the effects in their order.
 pub struct Site {
     /// The content.
@@ -44,7 +44,7 @@ pub struct Site {
     pub(crate) shared_log: Option<SharedLog>,
     pub(crate) homes: Homes,
     pub(crate) election: Election,
-    founding: Founding,
+    bootstrap: Bootstrap,
     membership: Membership,
     missing_values: ValueRequests,
 }
@@ -57,7 +57,7 @@ pub struct Opened {
     pub waiting: CausalBuffer,
     /// The position up to which the newest snapshot covers the WAL.
     pub last_snapshot: WalOffset,
-    /// The vote and the open entries of an elected home.
+    /// The vote and the unapplied entries of an elected home.
     pub log: RaftLog,
 }
 
@@ -65,11 +65,12 @@ impl Opened {
     /// Applies the next record of the WAL.
     ///
     /// # Errors
-    /// [`FrameError`] if the bytes are no valid record.
+    /// [`FrameError`] if the bytes are not a valid record.
     pub fn replay(&mut self, bytes: &[u8]) -> Result<(), FrameError> {
         let Some(record) = Frame::local_record(bytes) else {
             return self.waiting.replay(&mut self.store, bytes.into());
         };
+
         let applied = self
             .log
             .chain()
@@ -126,7 +127,7 @@ impl Site {
             log,
         } = directory;
         let version = store.version();
-        let founding = Founding::new(
+        let bootstrap = Bootstrap::new(
             &settings,
             version == VersionVector::default() && waiting.is_empty(),
         );
@@ -137,7 +138,7 @@ impl Site {
             snapshots: Snapshots::new(last_snapshot),
             shared_log: replica.uses_shared_log().then(SharedLog::default),
             election: Election::new(log),
-            founding,
+            bootstrap,
             membership: Membership::default(),
             syncs: Syncs::default(),
             missing_values: ValueRequests::default(),
@@ -158,13 +159,14 @@ impl Site {
             now: self.read_clock(now),
             out,
         };
+
         let cx = &mut io.cx(&mut self.store, &mut self.replica);
         match input {
             Input::Tick if cx.replica.is_witness() => self.tick_witness(io),
             Input::Tick => self.tick(io),
             Input::Poll => self.poll(io),
             Input::SnapshotRoom => self.snapshots.save_chunk(&mut self.peers, cx),
-            Input::SnapshotSaved(position, size) => self.snapshots.note_saved(position, size),
+            Input::SnapshotSaved(position, size) => self.snapshots.on_saved(position, size),
             Input::Full(is_full) => self.replica.set_full(is_full),
             Input::Unlinked(name) => {
                 self.election.unlink(name, cx);
@@ -173,7 +175,7 @@ impl Site {
             }
             Input::SharedLog(reply) => {
                 if let Some(shared_log) = &mut self.shared_log {
-                    shared_log.owns_chain = self.election.feeds(None);
+                    shared_log.owns_group = self.election.feeds(None);
                     shared_log.receive(reply, &mut self.snapshots, &mut self.peers, cx);
                 }
                 self.serve_requests(io);
@@ -181,15 +183,17 @@ impl Site {
             Input::Received(name, message) => {
                 let result = self.receive(name, message, io);
                 self.serve_requests(io);
-                io.out
-                    .extend(result.err().map(|reason| Effect::Unlink(name, reason)));
+                if let Err(reason) = result {
+                    io.out.push(Effect::Unlink(name, reason));
+                }
             }
             Input::Room(name, room) => {
-                let result = self.send(name, room, io);
-                io.out
-                    .extend(result.err().map(|reason| Effect::Unlink(name, reason)));
+                if let Err(reason) = self.send(name, room, io) {
+                    io.out.push(Effect::Unlink(name, reason));
+                }
             }
         }
+
         self.election.checkpoint(
             self.snapshots.begun(),
             &mut io.cx(&mut self.store, &mut self.replica),
@@ -197,13 +201,13 @@ impl Site {
         self.request_sync(io.wal);
     }
 
-    /// Returns true if the world should step [`Input::Poll`] after a commit: the leader has work.
+    /// Returns true if the runtime should step [`Input::Poll`] after a commit: the leader has work.
     #[inline]
     pub fn needs_poll(&self) -> bool {
         self.election.needs_poll(&self.homes, &self.store)
     }
 
-    /// Removes some expired values that no member can prolong any more. Returns true if there may be more.
+    /// Removes some expired values that no member can extend any more. Returns true if there may be more.
     /// Each tick does this once; a server can do it again between its clients.
     pub fn expire(&mut self, now: Now) -> bool {
         expiry::expire(
@@ -220,14 +224,14 @@ impl Site {
         self.snapshots.request();
     }
 
-    /// Leaves the cluster and founds a new one of its own. The old one's sites refuse links to it.
+    /// Leaves the cluster and creates a new one of its own. The old one's sites refuse links to it.
     pub fn leave(&mut self, number: u64) {
         members::leave(&mut self.store, number);
         // After damage to the old WAL, the site would rejoin the old cluster, and nobody would fill the gap.
         self.snapshots.request();
     }
 
-    /// Removes a member, so that the WAL is no longer kept for it. Returns false if it is none.
+    /// Removes a member, so that the WAL is no longer kept for it. Returns false if it is not a member.
     ///
     /// # Errors
     /// The reason for which the site cannot be removed.
@@ -245,6 +249,7 @@ impl Site {
                 "the site to forget is linked: stop it first, and wait five seconds for its link to end",
             );
         }
+
         if members::set_witness(&mut self.store, name, None) {
             return Ok(true);
         }
@@ -279,7 +284,7 @@ impl Site {
         self.replica.is_loading()
     }
 
-    /// Returns true if the site only reads the shared log. Its world must refuse all writes of clients.
+    /// Returns true if the site only reads the shared log. Its runtime must refuse all writes of clients.
     #[inline]
     pub const fn only_reads(&self) -> bool {
         self.replica.only_reads()
@@ -316,20 +321,24 @@ impl Site {
     fn tick(&mut self, io: &mut Io<'_>) {
         self.assert_wal(io.wal);
         self.store.set_time(io.now.wall.0);
-        self.found_if_agreed(io);
+        self.bootstrap_if_agreed(io);
         self.open_if_complete();
         self.replica.register(&mut self.store);
+
         let cx = &mut io.cx(&mut self.store, &mut self.replica);
         cx.commit();
         cx.free_stuck_at_start();
         self.snapshots.save_if_due(&mut self.peers, cx);
+
         let others = members::others(cx.store);
         self.tick_clock(&others);
         self.maintain(&others, io);
+
         let cx = &mut io.cx(&mut self.store, &mut self.replica);
         election::start::tick(&self.election.links, &self.homes, &self.peers, cx);
         self.election.tick(&self.peers, cx);
         self.serve_requests(io);
+
         let cx = &mut io.cx(&mut self.store, &mut self.replica);
         if let Some(shared_log) = &mut self.shared_log {
             shared_log.tick(&self.peers, cx);
@@ -339,7 +348,8 @@ impl Site {
 
     /// Stops the site if a start could not restore its content from the newest snapshot and the WAL.
     fn assert_wal(&self, wal: &dyn Wal) {
-        let (begin, end) = (wal.begin(), wal.end());
+        let begin = wal.begin();
+        let end = wal.end();
         let snapshot = self.snapshots.newest();
         assert!(
             snapshot <= end,
@@ -373,10 +383,11 @@ impl Site {
         self.is_loading() && self.cluster() == 0 && self.peers.linked_names().next().is_none()
     }
 
-    fn found_if_agreed(&mut self, io: &mut Io<'_>) {
-        if self.is_unattached() && self.founding.tick(self.store.id(), io.now.steady) {
+    /// Creates the cluster if the bootstrap has chosen this site.
+    fn bootstrap_if_agreed(&mut self, io: &mut Io<'_>) {
+        if self.is_unattached() && self.bootstrap.tick(self.store.id(), io.now.steady) {
             let number = io.cx(&mut self.store, &mut self.replica).random(1..);
-            members::found(&mut self.store, number, self.replica.settings());
+            members::create_cluster(&mut self.store, number, self.replica.settings());
             self.replica.open(&mut self.store);
         }
     }
@@ -398,22 +409,27 @@ impl Site {
         } = self;
         let cx = &mut io.cx(store, replica);
         snapshots.rejoin.tick(others, peers, cx);
+
         let releasable = shared_log
             .as_mut()
             .map_or(WalOffset::MAX, |log| log.needed(cx))
             .min(snapshots.newest());
-        if let Some(shared_log) = shared_log.as_mut().filter(|_| cx.replica.only_reads()) {
-            homes.readiness.note_read_only();
+        if let Some(shared_log) = shared_log
+            && cx.replica.only_reads()
+        {
+            homes.readiness.set_read_only();
             maintenance::collect_read_only(others, missing_values, cx);
             cx.out.push(Effect::DropWalBefore(releasable));
             missing_values.request(peers, cx);
             // There may be no message to wait for.
             return shared_log.open_if_caught_up(cx);
         }
+
         membership.update(others, peers, cx);
         peers.audience.retain_members(others);
         maintenance::trim_wal(releasable, others, peers, cx);
         maintenance::collect_garbage(others, peers, shared_log.as_ref(), cx);
+
         let sources = Sources {
             replica: cx.replica,
             peers,
@@ -421,6 +437,7 @@ impl Site {
         };
         homes.readiness.check(others, cx.store, sources, cx.now);
         homes.readiness.reduce_lag(cx.store, cx.now);
+
         expiry::expire(cx.store, cx.replica, peers, shared_log.as_ref(), cx.now);
         expiry::announce_absence(peers, shared_log.as_ref(), cx);
         missing_values.request(peers, cx);
@@ -444,6 +461,7 @@ impl Site {
         }
     }
 
+    /// Asks for the fsync that Raft waits for.
     fn request_sync(&mut self, wal: &dyn Wal) {
         let position = self.election.needs_synced();
         if position > WalOffset::ZERO && position > wal.synced() {
@@ -451,6 +469,7 @@ impl Site {
         }
     }
 
+    /// Confirms the moves of homes to this site, as far as it is ready for them.
     fn take_over(&mut self, now: Now) {
         let is_shared_log_open = self.known_to_shared_log().is_some();
         let sources = Sources {
@@ -474,7 +493,7 @@ impl Site {
         }
     }
 
-    /// Sets the store's time for the next commands. A world with real clocks calls this before the first
+    /// Sets the store's time for the next commands. A runtime with real clocks calls this before the first
     /// step, and before each batch of commands. Until the first call, the site takes the wall clock as it is.
     #[inline]
     pub fn set_time(&mut self, now: Now) {
@@ -486,7 +505,7 @@ impl Site {
         self.store.set_time(now.wall.0);
     }
 
-    /// Tells the site whether its world has a connection. On a slow link, a handshake takes seconds.
+    /// Tells the site whether its runtime has a connection. On a slow link, a handshake takes seconds.
     pub const fn expect_link(&mut self, is_connected: bool) {
         self.replica.expect_link(is_connected);
     }
@@ -496,7 +515,7 @@ impl Site {
         self.replica.take_clock_events()
     }
 
-    /// Returns true while the site waits for a peer's clock. Its world must hold back client commands.
+    /// Returns true while the site waits for a peer's clock. Its runtime must hold back client commands.
     #[inline]
     pub const fn is_clock_unverified(&self) -> bool {
         self.replica.clock().is_unverified()
@@ -534,7 +553,7 @@ impl Site {
     fn receive_reading(&mut self, name: NodeName, reading: Reading) {
         if let Some(due) = self.replica.receive_reading(name, reading) {
             self.peers
-                .update(name, |peer| peer.note_time(reading.time.0));
+                .update(name, |peer| peer.on_clock_reading(reading.time.0));
             self.decide_time(due);
         }
     }
@@ -555,6 +574,7 @@ impl Site {
         if change.has_jumped {
             peers.restart_absences(store.now());
         }
+
         let own = replica.clock().state().error.map(|_| store.id().node);
         let wrong = peers
             .linked_names()

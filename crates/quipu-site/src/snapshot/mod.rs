@@ -22,7 +22,7 @@ pub(crate) struct Snapshots {
     pub(crate) rejoin: Rejoin,
     /// The incomplete snapshots from linked sites.
     incoming: BTreeMap<NodeName, Box<Store>>,
-    /// The unfinished snapshot, and the place at which its next chunk begins.
+    /// The unfinished snapshot, and the cursor at which its next chunk begins.
     unfinished: Option<(WalOffset, Cursor)>,
     /// The latest snapshot that was begun, and the latest that was completed or given up.
     begun: Option<WalOffset>,
@@ -77,9 +77,11 @@ impl Snapshots {
             return;
         };
         cx.commit();
+        // A flush has made the chunks so far obsolete.
         if self.flushes != cx.store.flushes() {
             return self.begin(peers, cx);
         }
+
         let (chunk, next) = cx.store.snapshot_chunk(from, cx.replica.settings().chunk);
         cx.out.push(Effect::Snapshot(SnapshotStep::Part(chunk)));
         self.unfinished = next.map(|next| (position, next));
@@ -88,10 +90,12 @@ impl Snapshots {
         }
     }
 
-    /// Notes that a snapshot is durable and has this size, or could not be written.
-    pub(crate) fn note_saved(&mut self, position: WalOffset, size: Option<u64>) {
+    /// Records that a snapshot is durable and has this size, or could not be written.
+    pub(crate) fn on_saved(&mut self, position: WalOffset, size: Option<u64>) {
         self.ended = self.ended.max(Some(position));
-        if let Some(size) = size.filter(|_| position >= self.newest) {
+        if let Some(size) = size
+            && position >= self.newest
+        {
             self.newest = position;
             self.size = size;
             self.awaited.take_if(|awaited| *awaited <= position);
@@ -106,9 +110,10 @@ impl Snapshots {
     }
 
     pub(crate) fn receive_chunk(&mut self, name: NodeName, chunk: &[u8]) -> Result<(), Reason> {
-        self.incoming.get_mut(&name).map_or(Ok(()), |snapshot| {
-            snapshot.add_chunk(chunk).map_err(Reason::damaged)
-        })
+        match self.incoming.get_mut(&name) {
+            Some(snapshot) => snapshot.add_chunk(chunk).map_err(Reason::corrupt),
+            None => Ok(()),
+        }
     }
 
     /// Uses the complete snapshot of a linked site, in place of the content or beside it, or refuses it. Its
@@ -127,10 +132,12 @@ impl Snapshots {
             // Loading it would interrupt the clients. The peer sends another one if its WAL is not enough.
             return self.rejoin.refuse(name, target, peers, cx);
         }
+
         let buffer = cx.replay_wal(&mut snapshot);
         if !can_replace(&snapshot, cx) && !self.rejoin.begin_merge(name, peers, cx) {
             return self.rejoin.refuse(name, target, peers, cx);
         }
+
         cx.replace_store(*snapshot, buffer, target);
         self.rejoin.accept(name);
         peers.update(name, Peer::forget_snapshot);
@@ -200,12 +207,14 @@ impl Snapshots {
             self.next = SteadyTime::MAX;
             return;
         }
+
         cx.commit();
         if self.awaited.is_some() && self.ended >= Some(cx.wal.end()) && !cx.replica.only_reads() {
             // A snapshot is known by its position, so its end would look like that of the previous one.
             members::set_address(cx.store, &cx.replica.settings().address);
             cx.commit();
         }
+
         cx.out.push(Effect::Snapshot(SnapshotStep::Begin));
         cx.out.push(Effect::Snapshot(SnapshotStep::Part(
             cx.store.snapshot_head().into(),
@@ -261,7 +270,7 @@ mod tests {
                         );
                     }
                     Message::SnapshotChunk(chunk) => {
-                        snapshots.last_mut().unwrap().add_chunk(chunk).unwrap()
+                        snapshots.last_mut().unwrap().add_chunk(chunk).unwrap();
                     }
                     _ => return assert!(snapshots.last().unwrap().has(RESERVED)),
                 }

@@ -21,7 +21,7 @@ use crate::replication::{Peer, Peers};
 /// The first format whose releases merge snapshots.
 const MERGES: u8 = 6;
 
-/// Delay before a site asks for a merge that it needs, in ms. It hears of the other such sites meanwhile.
+/// Delay before a site asks for a merge that it needs, in ms. It learns of the other such sites meanwhile.
 const MERGE_DELAY: u64 = 1000;
 
 /// Time for which a [`Divergence`] is valid, in milliseconds of the heartbeats of its sender.
@@ -61,7 +61,7 @@ struct Refused {
 }
 
 impl Rejoin {
-    /// Begins anew with a site. `is_joining` is true if this one is empty.
+    /// Resets the state for a new link to a site. `is_joining` is true if this one is empty.
     pub(crate) fn link(&mut self, name: NodeName, is_joining: bool) {
         self.links.insert(
             name,
@@ -116,7 +116,7 @@ impl Rejoin {
         self.is_merging = false;
     }
 
-    /// Notes that a site's snapshot has replaced the content.
+    /// Records that a site's snapshot has replaced the content.
     pub(super) fn accept(&mut self, name: NodeName) {
         self.needs_merge = None;
         if let Some(link) = self.links.get_mut(&name) {
@@ -135,7 +135,7 @@ impl Rejoin {
         }
     }
 
-    /// Notes that a site's snapshot with the version `target` is not used.
+    /// Records that a site's snapshot with the version `target` is not used.
     ///
     /// # Errors
     /// The sites cannot merge their snapshots, so an operator must act.
@@ -149,6 +149,7 @@ impl Rejoin {
         let link = self.links.entry(name).or_default();
         let is_joining = std::mem::take(&mut link.is_joining);
         link.refused = None;
+
         // Incomplete content cannot be merged.
         let is_valid = cx.replica.has_reached_target(cx.store) != Some(false);
         if !(can_merge(name, peers, cx) && (is_valid || is_joining || self.is_merging)) {
@@ -157,6 +158,7 @@ impl Rejoin {
                  directory and --peer"
             )));
         }
+
         let ours = (!is_joining && !cx.replica.is_loading()).then(|| cx.store.version());
         link.refused = Some(Refused {
             target,
@@ -172,6 +174,7 @@ impl Rejoin {
         if self.refusals(peers).next().is_none() {
             return;
         }
+
         let version = cx.store.version();
         let mut has_progress = false;
         for (name, link) in &mut self.links {
@@ -189,8 +192,11 @@ impl Rejoin {
                     .get(*name)
                     .is_some_and(|peer| peer.reported().includes(ours))
             });
-            link.refused = Some(refused).filter(|_| lacked > 0);
+            if lacked > 0 {
+                link.refused = Some(refused);
+            }
         }
+
         let Some(name) = self.diverged(peers).next() else {
             return;
         };
@@ -222,7 +228,7 @@ impl Rejoin {
         }
     }
 
-    /// Sends a peer this site's state, if it has news. `is_receiving` is true while a snapshot arrives.
+    /// Sends a peer this site's state, if a flag is set. `is_receiving` is true while a snapshot arrives.
     pub(crate) fn send(&self, name: NodeName, is_receiving: bool, peers: &Peers, cx: &mut Cx<'_>) {
         let has_refused = self.refusals(peers).any(|(other, _)| other == name);
         let state = Divergence {
@@ -280,14 +286,19 @@ impl Rejoin {
     /// Returns the site whose next snapshot is merged here. Only one site merges at a time, because the
     /// results of two merges would have to be merged again.
     fn merge_partner(&self, peers: &Peers, cx: &Cx<'_>) -> Option<NodeName> {
-        self.needs_merge
-            .filter(|since| cx.now.steady >= *since + MERGE_DELAY)?;
+        let since = self.needs_merge?;
+        if cx.now.steady < since + MERGE_DELAY {
+            return None;
+        }
+
         let state = |name| self.state_of(name, peers).unwrap_or_default();
         let goes_first = |name: &NodeName| {
             state(*name).is_merging || *name > cx.name() && state(*name).needs_merge
         };
-        let partner = self.diverged(peers).find(|name| state(*name).needs_merge);
-        partner.filter(|_| !self.links.keys().any(goes_first))
+        if self.links.keys().any(goes_first) {
+            return None;
+        }
+        self.diverged(peers).find(|name| state(*name).needs_merge)
     }
 
     /// Returns the state of a linked site, unless it is outdated.
@@ -297,6 +308,7 @@ impl Rejoin {
     }
 }
 
+/// Returns true if this site and a peer can agree on a merge.
 fn can_merge(name: NodeName, peers: &Peers, cx: &Cx<'_>) -> bool {
     let common = peers
         .get(name)

@@ -152,7 +152,7 @@ fn run(seed: u64) -> Result<usize, String> {
             87..90 => {
                 _ = process
                     .keeper
-                    .note(process.writer.segments(), process.writer.synced())
+                    .note(process.writer.segments(), process.writer.synced());
             }
             90..93 => disk.set_room(if rng.bool() {
                 rng.usize(..300)

@@ -520,9 +520,9 @@ impl World {
             Event::Clock => {
                 self.places[site].lead = self.rng.i64(-8..8) * 3_000;
                 if self.rng.bool() {
-                    self.cuts.clear()
+                    self.cuts.clear();
                 } else {
-                    self.cut(site)
+                    self.cut(site);
                 }
             }
             Event::Upgrade => self.install(site),

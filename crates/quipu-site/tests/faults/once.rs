@@ -12,9 +12,9 @@ impl World {
     /// Changes a list or a stream, or a counter whose steps have ids.
     pub(crate) fn change_another(&mut self, site: usize) {
         if self.rng.bool() {
-            self.change_list(site)
+            self.change_list(site);
         } else {
-            self.count_once(site)
+            self.count_once(site);
         }
     }
 

@@ -174,7 +174,7 @@ impl SharedLog {
                     SnapshotStep::Begin => session.snapshot.clear(),
                     SnapshotStep::Part(part) => session.snapshot.push(part.into_vec()),
                     SnapshotStep::End(_) => {
-                        engine.snapshot = Some(std::mem::take(&mut session.snapshot))
+                        engine.snapshot = Some(std::mem::take(&mut session.snapshot));
                     }
                 }
                 Answer::Saved

@@ -245,7 +245,7 @@ impl World {
             other => {
                 _ = self
                     .problem
-                    .get_or_insert(format!("s{at} replies to a buyer with {other:?}"))
+                    .get_or_insert(format!("s{at} replies to a buyer with {other:?}"));
             }
         }
     }

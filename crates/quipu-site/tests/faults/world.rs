@@ -473,7 +473,7 @@ impl World {
             Effect::Answer(number, outcome) => self.end_call(at, number, &outcome),
             Effect::SharedLog(ask) => self.ask_engine(at, ask),
             Effect::DropWalBefore(position) => {
-                self.places[at].directory.drop_wal_before(position.0)
+                self.places[at].directory.drop_wal_before(position.0);
             }
             Effect::LinkState(name, state) => {
                 self.has_merged |= state.ends_with("merging");

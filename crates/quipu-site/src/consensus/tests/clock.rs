@@ -1,4 +1,4 @@
-//! The chain's clock across a change of the leader.
+//! The group's clock across a change of the leader.
 
 use super::cluster::TestCluster;
 use super::{A, B, C};

@@ -404,7 +404,7 @@ impl TestCluster {
                 .committed
                 .iter()
                 .skip(self.sites[at].host.applied.len());
-            let is_complete = unapplied.all(|entry| raft.open().any(|open| open == entry));
+            let is_complete = unapplied.all(|entry| raft.unapplied().any(|open| open == entry));
             assert!(
                 is_complete,
                 "the leader of term {} lacks a committed entry",
@@ -430,6 +430,6 @@ impl TestCluster {
         }
         host.applied.push(entry.clone());
         host.wal.push(Written::Applied(entry));
-        raft.note_applied(host.position(), &host.voters(), host);
+        raft.on_applied(host.position(), &host.voters(), host);
     }
 }

@@ -16,12 +16,12 @@ fn a_failover_takes_less_than_three_seconds_at_a_round_trip_of_200_ms() {
             cluster
                 .wires
                 .iter_mut()
-                .for_each(|wires| wires[A].is_silent = true)
+                .for_each(|wires| wires[A].is_silent = true);
         },
         |cluster| {
             cluster.wires[A]
                 .iter_mut()
-                .for_each(|wire| wire.is_silent = true)
+                .for_each(|wire| wire.is_silent = true);
         },
     ];
     for (seed, kinds) in (0..30).zip(["vvv", "vvvvv", "vvw"].into_iter().cycle()) {
@@ -150,7 +150,7 @@ fn a_voter_without_a_link_to_the_leader_deposes_nobody_and_uses_a_relay() {
     );
     assert_eq!(cluster.raft(C).route(), Some(cluster.name(B)));
     assert_eq!(cluster.raft(C).relayed_leader(), Some(cluster.name(A)));
-    assert!(cluster.raft(C).hears_leader(cluster.name(B)));
+    assert!(cluster.raft(C).reaches_leader(cluster.name(B)));
 
     cluster.heal();
     cluster.wires[C][A].is_silent = true;

@@ -19,7 +19,7 @@ pub(super) struct Machine {
     pub(super) may_vote: bool,
     pub(super) is_loading: bool,
     pub(super) steady: u64,
-    /// The wall clock minus the steady clock.
+    /// The wall clock minus the monotonic clock.
     pub(super) skew: u64,
     pub(super) sync_time: u64,
     pub(super) wal: Vec<Written>,

@@ -5,7 +5,7 @@ use quipu_store::{Position, Rope, Term};
 use super::cluster::TestCluster;
 use super::machine::Written;
 use super::{A, B, C, D, E};
-use crate::consensus::stream::{MAX_HELD_BYTES, MAX_OPEN_BYTES};
+use crate::consensus::stream::{MAX_HELD_BYTES, MAX_UNAPPLIED_BYTES};
 use crate::consensus::{RaftEntry, RaftLog};
 use crate::protocol::WallTime;
 
@@ -31,7 +31,12 @@ fn a_minority_commits_nothing_and_its_entries_are_dropped() {
     cluster.heal();
     cluster.run(500);
     assert!(!cluster.is_committed(lost));
-    assert!(cluster.sites.iter().all(|site| site.raft.open_bytes() == 0));
+    assert!(
+        cluster
+            .sites
+            .iter()
+            .all(|site| site.raft.unapplied_bytes() == 0)
+    );
 }
 
 #[test]
@@ -173,7 +178,7 @@ fn lost_entries_are_sent_again_and_others_only_once() {
 
 #[test]
 fn open_and_held_entries_are_limited_in_bytes() {
-    const SIZE: usize = MAX_OPEN_BYTES / 2;
+    const SIZE: usize = MAX_UNAPPLIED_BYTES / 2;
     let mut cluster = TestCluster::scripted("vv");
     cluster.sites[B].host.is_loading = true;
     for accepts in [true, false, false] {
@@ -253,7 +258,7 @@ fn a_planted_truncation_of_a_committed_entry_stops_at_an_assertion() {
     let mut cluster = TestCluster::led("vvv");
     cluster.propose(A);
     cluster.with(A, |raft, _| {
-        let committed = raft.open().last().unwrap().clone();
+        let committed = raft.unapplied().last().unwrap().clone();
         raft.log.commit(committed.position);
         _ = raft.log.append(committed);
     });

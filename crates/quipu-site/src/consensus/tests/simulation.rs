@@ -1,4 +1,4 @@
-//! Random faults, and damaged input. A failure prints its seed. `QUIPU_RAFT_SEEDS` sets the number of runs.
+//! Random faults, and corrupt input. A failure prints its seed. `QUIPU_RAFT_SEEDS` sets the number of runs.
 
 use fastrand::Rng;
 use quipu_store::{Position, Term};
@@ -89,7 +89,7 @@ fn inject_fault(cluster: &mut TestCluster, rng: &mut Rng) {
         16 => {
             cluster.with(at, |raft, host| {
                 host.wal
-                    .extend(raft.checkpoint().into_iter().map(Written::Record))
+                    .extend(raft.checkpoint().into_iter().map(Written::Record));
             });
         }
         17..=19 => cluster.heal(),
@@ -122,7 +122,7 @@ fn damage(bytes: &[u8], rng: &mut Rng) -> Vec<u8> {
             _ = bytes.splice(
                 at..=at,
                 postcard::to_allocvec(&(u64::MAX - rng.u64(..2))).unwrap(),
-            )
+            );
         }
         2 => bytes[at] = rng.u8(..),
         _ => bytes[at] = rng.u8(..4),
@@ -166,7 +166,7 @@ fn damaged_messages_cause_no_panic() {
                 raft.tick(&members, host);
                 raft.send_entries(members[*from], 1000, host);
                 if let Some(position) = raft.next_committed().map(|entry| entry.position) {
-                    raft.note_applied(position, &host.voters(), host);
+                    raft.on_applied(position, &host.voters(), host);
                 }
                 _ = (raft.next_voters(), raft.status(), raft.route());
             });

@@ -36,7 +36,7 @@ impl Cluster {
         for effect in self.sites[at].at(self.now).step_and_save(input) {
             match effect {
                 Effect::Send(to, bytes) => {
-                    self.step(index(to), Input::Received(NAMES[at].into(), &bytes))
+                    self.step(index(to), Input::Received(NAMES[at].into(), &bytes));
                 }
                 Effect::Unlink(name, reason) => {
                     assert!(!reason.is_for_both, "{}", reason.text);

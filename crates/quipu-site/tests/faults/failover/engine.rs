@@ -52,7 +52,7 @@ pub(super) fn perform(cluster: &mut Cluster, action: EngineAction) {
     match action.content {
         // What a process has appended may still arrive after its end.
         Transit::Request(request @ EngineRequest::Append(..)) => {
-            serve(cluster, at, session, request)
+            serve(cluster, at, session, request);
         }
         _ if !is_current => {}
         Transit::Request(ref request) if cluster.nats.log.must_wait(request) => {
@@ -60,7 +60,7 @@ pub(super) fn perform(cluster: &mut Cluster, action: EngineAction) {
         }
         Transit::Request(request) => serve(cluster, at, session, request),
         Transit::Answer(_) if cluster.network.is_isolated(at) || !cluster.is_awake(at) => {
-            fail(cluster, at)
+            fail(cluster, at);
         }
         Transit::Answer(answer) => {
             if matches!(answer, Answer::Failed) {

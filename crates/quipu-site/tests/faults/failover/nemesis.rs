@@ -227,7 +227,7 @@ impl Cluster {
         let downtime = self.rng.u64(1..=longest);
         match fault {
             Fault::Kill | Fault::PowerCut => {
-                self.crash(at, fault == Fault::PowerCut, Some(downtime))
+                self.crash(at, fault == Fault::PowerCut, Some(downtime));
             }
             Fault::Blackout => (0..count).for_each(|at| {
                 let downtime = self.rng.u64(1..500);
@@ -270,7 +270,7 @@ impl Cluster {
                 self.nemesis.backups.insert(at, backup);
             }
             Fault::Restore | Fault::Wipe => {
-                self.replace_directory(at, fault == Fault::Restore, downtime)
+                self.replace_directory(at, fault == Fault::Restore, downtime);
             }
             Fault::Forget => {
                 self.crash(at, false, Some(500 + downtime));

@@ -2,7 +2,7 @@
 
 use quipu_crdt::ReplicaId;
 
-use super::{BETWEEN_ROUNDS, Founding, HANDSHAKE};
+use super::{BETWEEN_ROUNDS, Bootstrap, HANDSHAKE};
 use crate::protocol::SteadyTime;
 use crate::testing::{Host, store};
 use crate::{Hello, Input, Settings};
@@ -123,7 +123,7 @@ fn the_list_follows_what_earlier_releases_read() {
 /// A running site, reduced to what the founding depends on.
 struct Process {
     incarnation: ReplicaId,
-    founding: Founding,
+    founding: Bootstrap,
     /// The cluster whose snapshot is on its way, and the time of its arrival.
     snapshot: Option<(u64, u64)>,
 }
@@ -166,7 +166,7 @@ impl World {
 
     fn start(&mut self, at: usize) {
         let incarnation = ReplicaId::new(NAMES[at].into(), self.random.u64(..));
-        let founding = Founding::new(&settings(NAMES[at], &NAMES), self.volumes[at] == 0);
+        let founding = Bootstrap::new(&settings(NAMES[at], &NAMES), self.volumes[at] == 0);
         self.processes[at].get_or_insert(Process {
             incarnation,
             founding,

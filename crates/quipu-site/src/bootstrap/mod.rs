@@ -1,8 +1,8 @@
-//! The founding of a cluster by new sites that all have the same list of peers, which includes themselves.
+//! The bootstrap of a cluster by new sites that all have the same list of peers, which includes themselves.
 //!
 //! A new site cannot tell a first start from the loss of its disk, so it must ask the others:
 //!
-//! - **Only the site at the lowest address founds.** It knows that address as its own when it hears itself.
+//! - **Only the site at the lowest address creates the cluster.** It recognizes that address by reaching itself there.
 //!   Sites with another list could choose another founder, so their answers do not count.
 //! - **Every address must answer** as a distinct site that has no cluster and is not joining one. A majority
 //!   would not do: the absent site could be the only one that still has the data.
@@ -24,15 +24,15 @@ use crate::protocol::{Hello, Role, SteadyTime};
 use crate::settings::{ON_SHARED_LOG, Settings};
 
 /// The minimum time between the two rounds of answers, in milliseconds. Members of a cluster dial absent
-/// members more often, so those that are not in the list are heard meanwhile.
+/// members more often, so those that are not in the list connect meanwhile.
 const BETWEEN_ROUNDS: u64 = 1500;
 
 /// The time for which a hello from a cluster counts as a link, in milliseconds. A handshake times out sooner.
 const HANDSHAKE: u64 = 10_000;
 
-/// A site's part in the founding. All times are those of its steady clock.
+/// A site's part in the bootstrap. All times are those of its monotonic clock.
 #[derive(Default)]
-pub(crate) struct Founding {
+pub(crate) struct Bootstrap {
     /// The addresses of all sites, each with its latest answers. Empty if this site takes no part.
     sites: BTreeMap<String, Option<Answers>>,
     /// The checksum of the addresses, or 0 if there are none.
@@ -47,11 +47,11 @@ struct Answers {
     incarnation: ReplicaId,
     /// The arrival of the first answer.
     first: SteadyTime,
-    /// The time at which the question for the latest answer was sent.
+    /// The time at which the request for the latest answer was sent.
     asked: SteadyTime,
 }
 
-impl Founding {
+impl Bootstrap {
     /// Creates the state. `is_empty` is false if the data directory has any changes.
     pub(crate) fn new(settings: &Settings, is_empty: bool) -> Self {
         let sites: BTreeMap<_, _> = settings
@@ -64,6 +64,7 @@ impl Founding {
         if !is_template || !is_empty || settings.address.starts_with(ON_SHARED_LOG) {
             return Self::default();
         }
+
         let addresses: Vec<&str> = sites.keys().map(String::as_str).collect();
         Self {
             list: crc32fast::hash(addresses.join(",").as_bytes()).max(1),
@@ -72,14 +73,14 @@ impl Founding {
         }
     }
 
-    /// Notes the hello of any site, even one that is not authenticated yet.
+    /// Records the hello of any site, even one that is not authenticated yet.
     pub(crate) fn note_hello(&mut self, theirs: &Hello, now: SteadyTime) {
         if theirs.cluster != 0 {
             self.paused_until = Some(now + HANDSHAKE);
         }
     }
 
-    /// Notes the hello of the authenticated site at `address`, which was dialled at the time `asked`.
+    /// Records the hello of the authenticated site at `address`, which was dialled at the time `asked`.
     pub(crate) fn note_answer(
         &mut self,
         address: &str,
@@ -94,6 +95,7 @@ impl Founding {
         let Some(answers) = self.sites.get_mut(address) else {
             return;
         };
+
         let incarnation = theirs.incarnation;
         let first = answers
             .filter(|earlier| earlier.incarnation == incarnation)
@@ -105,7 +107,7 @@ impl Founding {
         });
     }
 
-    /// Returns true if this site, which has neither a cluster nor a link, must found the cluster now.
+    /// Returns true if this site, which has neither a cluster nor a link, must create the cluster now.
     pub(crate) fn tick(&mut self, me: ReplicaId, now: SteadyTime) -> bool {
         self.paused_until = self.paused_until.filter(|until| now < *until);
         let Some(all) = self
@@ -116,16 +118,17 @@ impl Founding {
         else {
             return false;
         };
-        let mut incarnations = BTreeSet::new();
+
         let first_round_end = all.iter().map(|answers| answers.first).max().unwrap_or(now);
-        self.paused_until.is_none()
-            && all.first().is_some_and(|lowest| lowest.incarnation == me)
-            && all
-                .iter()
-                .all(|answers| incarnations.insert(answers.incarnation))
-            && all
-                .iter()
-                .all(|answers| answers.asked >= first_round_end + BETWEEN_ROUNDS)
+        let mut incarnations = BTreeSet::new();
+        let is_lowest = all.first().is_some_and(|lowest| lowest.incarnation == me);
+        let are_distinct = all
+            .iter()
+            .all(|answers| incarnations.insert(answers.incarnation));
+        let have_answered_twice = all
+            .iter()
+            .all(|answers| answers.asked >= first_round_end + BETWEEN_ROUNDS);
+        self.paused_until.is_none() && is_lowest && are_distinct && have_answered_twice
     }
 
     /// Returns [`Hello::founding`] for this site while it has neither a cluster nor a link.
