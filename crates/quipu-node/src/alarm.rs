@@ -7,6 +7,7 @@ use crate::time::Time;
 #[derive(Debug, Default)]
 pub(crate) struct Alarm {
     set_for: Option<Time>,
+    /// The number of the live timer.
     number: u64,
 }
 

@@ -6,8 +6,8 @@ use std::sync::Arc;
 use std::task::Poll;
 use std::time::Duration;
 
+use crate::coroutine::Line;
 use crate::message::{ErrorKind, Reply};
-use crate::talk::Line;
 use crate::time::Time;
 use crate::value::Value;
 
@@ -128,7 +128,7 @@ impl KvError {
         self.kind().is_definite()
     }
 
-    /// The kind of error with which a service answers, and a node whose client asked for this one operation.
+    /// The kind of error on the wire. A service answers with it, and so does a node that relays a single operation.
     pub const fn kind(&self) -> ErrorKind {
         match self {
             Self::KeyDoesNotExist => ErrorKind::KeyDoesNotExist,
@@ -139,7 +139,7 @@ impl KvError {
         }
     }
 
-    /// The description for people, without the kind.
+    /// The human-readable description, without the kind.
     pub fn text(&self) -> &str {
         match self {
             Self::KeyDoesNotExist => "key does not exist",
@@ -270,12 +270,13 @@ impl Clock for Line {
     }
 }
 
-/// Runs futures concurrently and returns their outputs in order. Use it to ask several questions in parallel.
+/// Runs futures concurrently and returns their outputs in order. Use it to send several RPCs in parallel.
 pub async fn all<F: Future>(futures: impl IntoIterator<Item = F>) -> Vec<F::Output> {
     let mut running: Vec<_> = futures
         .into_iter()
         .map(|future| (Box::pin(future), None))
         .collect();
+
     poll_fn(|context| {
         let mut pending = false;
         for (future, output) in &mut running {
@@ -293,13 +294,14 @@ pub async fn all<F: Future>(futures: impl IntoIterator<Item = F>) -> Vec<F::Outp
         }
     })
     .await;
+
     running
         .into_iter()
         .filter_map(|(_, output)| output)
         .collect()
 }
 
-/// The typed client of one service. It asks on a [`Line`] and waits at most `timeout` for each answer.
+/// The typed client of one service. It sends RPCs through a [`Line`] and waits at most `timeout` for each answer.
 /// [`KvClient::until`] adds a deadline.
 #[derive(Clone, Debug)]
 pub struct KvClient {
@@ -349,16 +351,17 @@ impl KvClient {
         }
     }
 
-    /// Asks any question.
+    /// Sends any request, and waits for its answer.
     pub async fn ask(&self, request: KvRequest) -> Result<Answer, KvError> {
         let left = self
             .deadline
             .map_or(self.timeout, |deadline| deadline.since(self.line.now()));
-        let patience = left.max(self.grace).min(self.timeout);
-        if patience.is_zero() {
+        let timeout = left.max(self.grace).min(self.timeout);
+        if timeout.is_zero() {
             return Err(KvError::Refused("no time left to ask".into()));
         }
-        self.line.ask(self.service, request, patience).await
+
+        self.line.ask(self.service, request, timeout).await
     }
 }
 
@@ -377,13 +380,11 @@ impl Kv for KvClient {
     }
 
     async fn write(&self, key: &str, value: Value) -> Result<(), KvError> {
-        match self
-            .ask(KvRequest::Write {
-                key: key.into(),
-                value,
-            })
-            .await?
-        {
+        let request = KvRequest::Write {
+            key: key.into(),
+            value,
+        };
+        match self.ask(request).await? {
             Answer::Written => Ok(()),
             other => Err(unexpected("write_ok", &other)),
         }

@@ -1,17 +1,17 @@
-//! The contract of a node, conversations with key-value services, and the built-in nodes.
+//! The contract of a node, clients of key-value services, and the built-in nodes.
 //!
 //! A node is a state machine: it takes one [`Event`] and returns ordered [`Effect`]s. It reads no clock, uses no
 //! ambient randomness and does no I/O, so the same node runs in virtual time, over stdin and stdout, and in a short
-//! test. [`Node`] documents the contract between a node and its world. This page shows how to write a node.
+//! test. [`Node`] documents the contract between a node and its runtime. This page shows how to write a node.
 //!
 //! # A node
 //!
 //! A node has one method. It changes the node's state and pushes effects to [`Cx`]: [`Cx::reply`] to a client,
 //! [`Cx::send`] to a peer, [`Cx::ask`] a service, [`Cx::set_timer`], [`Cx::persist`]. Effects after a `persist` wait
-//! until the record is durable. A world runs the node in a [`Seat`].
+//! until the record is durable. A runtime runs the node in a [`NodeHost`].
 //!
 //! ```
-//! use quipu_node::{Cx, Effect, Event, Identity, Node, NodeId, Reply, ReplyTo, Request, Rng, Seat, Time};
+//! use quipu_node::{Cx, Effect, Event, Identity, Node, NodeHost, NodeId, Reply, ReplyTo, Request, Rng, Time};
 //!
 //! /// Counts its own adds, and forgets them when it crashes.
 //! #[derive(Default)]
@@ -19,7 +19,7 @@
 //!
 //! impl Node for Tally {
 //!     fn step(&mut self, cx: &mut Cx<'_>, event: Event) {
-// This node ignores peers, timers and answers.
+//!         // This node ignores peers, timers and answers.
 //!         let Event::Request { from, request } = event else { return };
 //!         let reply = match request {
 //!             Request::Add(delta) => {
@@ -33,15 +33,15 @@
 //!     }
 //! }
 //!
-//! // A world of one node: hand in events, carry out effects.
+//! // A runtime for one node: it delivers events and carries out effects.
 //! let me = NodeId::new("n0");
 //! let identity = Identity { me: me.clone(), nodes: [me].into(), boot: 1 };
-//! let mut seat = Seat::new(Box::new(Tally::default()), identity, Rng::new(1));
+//! let mut host = NodeHost::new(Box::new(Tally::default()), identity, Rng::new(1));
 //! let mut replies = Vec::new();
 //! for (msg_id, request) in [(1, Request::Add(3)), (2, Request::Add(4)), (3, Request::Read)] {
 //!     let from = ReplyTo { client: "c1".into(), msg_id, deadline: Time::from_millis(4500) };
 //!     let mut effects = Vec::new();
-//!     seat.step(Time::ZERO, Event::Request { from, request }, &mut effects);
+//!     host.step(Time::ZERO, Event::Request { from, request }, &mut effects);
 //!     for effect in effects {
 //!         match effect {
 //!             Effect::Reply { reply, .. } => replies.push(reply),
@@ -54,11 +54,11 @@
 //!
 //! # A node that uses a store
 //!
-//! A sequence of questions and answers is easiest to read as one function. A *talk* is an `async fn` that asks through
-//! a [`Line`]. The node keeps it in [`Talks`], passes each answer to it, and polls it inside its own step. There is no
-//! executor and no thread. [`nodes::PerRequest`] makes a node of one such function.
+//! A sequence of RPCs is easiest to read as one function. A *coroutine* is an `async fn` that sends them through a
+//! [`Line`]. The node keeps it in [`Coroutines`], passes each answer to it, and polls it inside its own step. There is
+//! no executor and no thread. [`nodes::PerRequest`] makes a node of one such function.
 //!
-//! Every question ends with an answer, or with [`KvError::Unknown`] after its timeout. **Errors say what the caller may
+//! Every RPC ends with an answer, or with [`KvError::Unknown`] after its timeout. **Errors say what the caller may
 //! do**: after `Unknown` the operation may have happened or may still happen; after the other errors it did not happen.
 //! Converted into a [`Reply`], an error tells the client the same.
 //!
@@ -66,13 +66,13 @@
 //! use std::time::Duration;
 //! use quipu_node::nodes::{Call, PerRequest};
 //! use quipu_node::{
-//!     Answer, Effect, Event, Identity, Kv, KvClient, KvError, KvRequest, NodeId, Reply, ReplyTo, Request, Rng, Seat,
-//!     Time, Value,
+//!     Answer, Effect, Event, Identity, Kv, KvClient, KvError, KvRequest, NodeHost, NodeId, Reply, ReplyTo, Request,
+//!     Rng, Time, Value,
 //! };
 //!
 //! /// A counter that loses updates: two adds may read the same sum.
 //! async fn serve(call: Call, request: Request) -> Reply {
-// Waits at most a second for each answer, and never beyond the client's deadline.
+//!     // Waits at most a second for each answer, and never beyond the client's deadline.
 //!     let kv = KvClient::seq_kv(call.line.clone(), Duration::from_secs(1)).until(call.deadline);
 //!     let served = match request {
 //!         Request::Add(delta) => add(&kv, delta).await.map(|()| Reply::AddOk),
@@ -89,9 +89,9 @@
 //!
 //! let me = NodeId::new("n0");
 //! let identity = Identity { me: me.clone(), nodes: [me].into(), boot: 1 };
-//! let mut seat = Seat::new(Box::new(PerRequest::new(serve)), identity, Rng::new(1));
+//! let mut host = NodeHost::new(Box::new(PerRequest::new(serve)), identity, Rng::new(1));
 //!
-//! // A world with a store of one key that answers at once.
+//! // A runtime with a store of one key that answers at once.
 //! let mut sum: Option<Value> = None;
 //! let mut replies = Vec::new();
 //! for (msg_id, request) in [(1, Request::Add(3)), (2, Request::Add(4)), (3, Request::Read)] {
@@ -99,7 +99,7 @@
 //!     let mut events = vec![Event::Request { from, request }];
 //!     while let Some(event) = events.pop() {
 //!         let mut effects = Vec::new();
-//!         seat.step(Time::ZERO, event, &mut effects);
+//!         host.step(Time::ZERO, event, &mut effects);
 //!         for effect in effects {
 //!             match effect {
 //!                 Effect::Reply { reply, .. } => replies.push(reply),
@@ -121,7 +121,7 @@
 //!
 //! # Rules
 //!
-//! - **Answer each request once and in time.** [`ReplyTo::deadline`] is 4.5 s after arrival; the world drops later
+//! - **Answer each request once and in time.** [`ReplyTo::deadline`] is 4.5 s after arrival; the runtime drops later
 //!   answers. Limit every wait ([`KvClient::until`]) and every loop.
 //! - **Report errors honestly.** [`ErrorKind::is_definite`] means that nothing happened and nothing will. After other
 //!   errors the operation may have happened.
@@ -144,19 +144,33 @@
 //!
 //! `quipu-maelstrom` does not enable the feature, so a program that depends on it alone has no store either.
 //!
+//! # Names
+//!
+//! Some types have a second, standard name. Both names denote the same type.
+//!
+//! | standard name | original name |
+//! |---|---|
+//! | [`NodeHost`] | [`Seat`] |
+//! | [`Coroutines`] | [`Talks`] |
+//! | [`RpcId`] | [`QuestionId`] |
+//! | [`PendingRpcs`] | [`OpenQuestions`] |
+//! | [`nodes::Safeguard`] | [`nodes::Remedy`] |
+//!
 //! # Code map
-//! - `node.rs`: the trait `Node`, events, effects, timers and `Cx`. `seat.rs`: the data that a world keeps for each
+//! - `node.rs`: the trait `Node`, events, effects, timers and `Cx`. `host.rs`: the data that a runtime keeps for each
 //!   node. `rng.rs`, `time.rs`: randomness and time as arguments.
 //! - `message.rs`: requests, replies, messages between nodes, and error codes. `transaction.rs`: the operations of a
 //!   transaction. `logs.rs`: requests to logs. `value/`: keys, values and payloads without a schema.
-//! - `kv.rs`: the key-value services and their client. `talk.rs`: conversations as `async fn`.
+//! - `kv.rs`: the key-value services and their client. `coroutine.rs`: sequences of RPCs as `async fn`.
 //! - `gossip/`: spreads any lattice to all nodes.
-//! - `nodes/`: the built-in nodes, one file or folder each. `built_in.rs` lists them, and `kind.rs` those of the first
-//!   release. `replica.rs` holds the shared part of the nodes with causal types, `batch.rs` combines requests, `fence.rs`
-//!   has the usual attempts to avoid old reads.
+//! - `nodes/`: the built-in nodes, one file or directory each. `built_in.rs` lists them, and `kind.rs` those of the
+//!   first release. `replica.rs` holds the shared part of the nodes with causal types, `batch.rs` combines requests,
+//!   and `fence.rs` has the usual attempts to avoid stale reads.
 
 mod alarm;
+mod coroutine;
 mod gossip;
+mod host;
 mod kv;
 mod logs;
 mod message;
@@ -165,22 +179,21 @@ mod message_fields;
 mod node;
 pub mod nodes;
 mod rng;
-mod seat;
-mod talk;
 mod time;
 mod transaction;
 mod value;
 
+pub use coroutine::{Coroutines, Line, Talks};
 pub use gossip::{Gossip, GossipSettings, GossipState, Overlay, Receipt, Replicated};
+pub use host::{NodeHost, OpenQuestions, PendingRpcs, Seat};
 pub use kv::{Answer, Clock, Kv, KvClient, KvError, KvRequest, Oracle, Service, all};
 pub use logs::{LogMessages, LogOffsets, LogReply, LogRequest};
 pub use message::{Change, ChangeKind, ErrorKind, PeerMessage, Reply, Request};
 pub use node::{
-    Cx, Effect, Event, Identity, Node, NodeId, QuestionId, REPLY_WITHIN, Record, ReplyTo, Timer,
+    Cx, Effect, Event, Identity, Node, NodeId, QuestionId, REPLY_WITHIN, Record, ReplyTo, RpcId,
+    Timer,
 };
 pub use rng::Rng;
-pub use seat::{OpenQuestions, Seat};
-pub use talk::{Line, Talks};
 pub use time::Time;
 pub use transaction::{MicroKind, MicroOperation};
 pub use value::Value;

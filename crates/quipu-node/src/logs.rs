@@ -1,5 +1,5 @@
-//! Requests to logs in the manner of Kafka, and their replies. A log is a list of messages, each with an offset. Offsets
-//! grow, but may have gaps.
+//! Requests to Kafka-style logs, and their replies. A log is a list of messages, each with an offset. Offsets grow, but
+//! may have gaps.
 
 use std::collections::BTreeMap;
 use std::fmt;
@@ -73,13 +73,15 @@ impl fmt::Display for LogRequest {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
             Self::Send { key, message } => write!(f, "send {message} to log {key}"),
-            Self::Poll(offsets) => write!(f, "poll {}", shown(offsets, "from")),
-            Self::CommitOffsets(offsets) => write!(f, "commit_offsets {}", shown(offsets, "at")),
+            Self::Poll(offsets) => write!(f, "poll {}", describe_offsets(offsets, "from")),
+            Self::CommitOffsets(offsets) => {
+                write!(f, "commit_offsets {}", describe_offsets(offsets, "at"))
+            }
             Self::ListCommittedOffsets(keys) => {
                 write!(
                     f,
                     "list_committed_offsets {}",
-                    few(keys.iter().map(|key| format!("log {key}")))
+                    summarize(keys.iter().map(|key| format!("log {key}")))
                 )
             }
         }
@@ -93,13 +95,13 @@ impl fmt::Display for LogReply {
             Self::Sent(offset) => write!(f, "at {offset}"),
             Self::OffsetsCommitted => Ok(()),
             Self::CommittedOffsets(offsets) if offsets.is_empty() => f.write_str("none"),
-            Self::CommittedOffsets(offsets) => f.write_str(&shown(offsets, "at")),
+            Self::CommittedOffsets(offsets) => f.write_str(&describe_offsets(offsets, "at")),
             Self::Polled(logs) => match logs.values().map(Vec::len).sum() {
                 0 => f.write_str("nothing"),
-                1..=SHOWN_MAX => {
+                1..=MAX_SHOWN => {
                     let message =
                         |(offset, message): &(u64, Value)| format!("{message} at {offset}");
-                    f.write_str(&few(logs.iter().map(|(key, messages)| {
+                    f.write_str(&summarize(logs.iter().map(|(key, messages)| {
                         let messages: Vec<_> = messages.iter().map(message).collect();
                         format!("log {key} has {}", messages.join(", "))
                     })))
@@ -111,18 +113,20 @@ impl fmt::Display for LogReply {
 }
 
 /// The number of messages or logs that are written one by one.
-const SHOWN_MAX: usize = 4;
+const MAX_SHOWN: usize = 4;
 
-fn shown(offsets: &LogOffsets, preposition: &str) -> String {
-    few(offsets
-        .iter()
-        .map(|(key, offset)| format!("log {key} {preposition} {offset}")))
+fn describe_offsets(offsets: &LogOffsets, preposition: &str) -> String {
+    summarize(
+        offsets
+            .iter()
+            .map(|(key, offset)| format!("log {key} {preposition} {offset}")),
+    )
 }
 
 /// Lists a few logs, and only counts many.
-fn few(logs: impl Iterator<Item = String>) -> String {
+fn summarize(logs: impl Iterator<Item = String>) -> String {
     let logs: Vec<_> = logs.collect();
-    if logs.len() > SHOWN_MAX {
+    if logs.len() > MAX_SHOWN {
         format!("{} logs", logs.len())
     } else {
         logs.join(", ")

@@ -14,7 +14,7 @@ use crate::node::NodeId;
 use crate::transaction::MicroOperation;
 use crate::value::Value;
 
-/// A client's request, decoded by the world. Nodes never see the wire format.
+/// A client's request, decoded by the runtime. Nodes never see the wire format.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Request {
     /// Sends the same payload back. Answer: [`Reply::Echo`].
@@ -148,7 +148,7 @@ pub enum Reply {
     Error {
         /// The kind of error, by what the client may do about it.
         kind: ErrorKind,
-        /// A description for people.
+        /// A human-readable description.
         text: Arc<str>,
     },
 }
@@ -202,7 +202,7 @@ impl ChangeKind {
 }
 
 impl Reply {
-    /// Creates an error reply. `text` is for people.
+    /// Creates an error reply. `text` is a human-readable message.
     pub fn error(kind: ErrorKind, text: impl Into<Arc<str>>) -> Self {
         Self::Error {
             kind,
@@ -298,7 +298,7 @@ impl ErrorKind {
     }
 }
 
-/// A message between nodes, serialised as a map with a `type`, so that a world can use any wire format.
+/// A message between nodes, serialised as a map with a `type`, so that a runtime can use any wire format.
 ///
 /// Every message may be lost, duplicated, delayed and reordered. Each variant documents the consequences.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]

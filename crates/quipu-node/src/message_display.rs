@@ -52,7 +52,7 @@ impl fmt::Display for Reply {
             Self::BroadcastOk => f.write_str("broadcast_ok"),
             Self::AddOk => f.write_str("add_ok"),
             Self::Counter(value) => write!(f, "read_ok {value}"),
-            Self::Elements(items) if items.len() <= LIST_MAX => {
+            Self::Elements(items) if items.len() <= MAX_LISTED => {
                 write!(f, "read_ok {}", List(items.iter()))
             }
             Self::Messages(items) | Self::Elements(items) => {
@@ -92,10 +92,8 @@ impl fmt::Display for PeerMessage {
                 receipt,
                 ..
             } => {
-                let (pull, receipt) = (
-                    if *pull { " pull" } else { "" },
-                    if receipt.is_some() { " +ok" } else { "" },
-                );
+                let pull = if *pull { " pull" } else { "" };
+                let receipt = if receipt.is_some() { " +ok" } else { "" };
                 write!(f, "delta {state}{pull}{receipt}")
             }
             Self::GossipReceipt { .. } => f.write_str("delta_ok"),
@@ -133,14 +131,14 @@ struct List<I>(I);
 impl<T: fmt::Display, I: Iterator<Item = T> + Clone> fmt::Display for List<I> {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.write_str("{")?;
-        for (index, item) in self.0.clone().take(LIST_MAX).enumerate() {
+        for (index, item) in self.0.clone().take(MAX_LISTED).enumerate() {
             write!(f, "{}{item}", if index == 0 { "" } else { ", " })?;
         }
         match self.0.clone().count() {
-            count if count > LIST_MAX => write!(f, ", {} more}}", count - LIST_MAX),
+            count if count > MAX_LISTED => write!(f, ", {} more}}", count - MAX_LISTED),
             _ => f.write_str("}"),
         }
     }
 }
 
-const LIST_MAX: usize = 8;
+const MAX_LISTED: usize = 8;

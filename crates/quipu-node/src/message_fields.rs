@@ -56,42 +56,42 @@ impl TryFrom<PeerFields> for PeerMessage {
         let PeerFields { receipt, pull, .. } = fields;
         Ok(match fields.kind {
             Kind::GossipDelta => Self::GossipDelta {
-                boot: there(fields.boot, "boot")?,
-                base: there(fields.base, "base")?,
-                upto: there(fields.upto, "upto")?,
-                state: there(fields.state, "state")?,
+                boot: required(fields.boot, "boot")?,
+                base: required(fields.base, "base")?,
+                upto: required(fields.upto, "upto")?,
+                state: required(fields.state, "state")?,
                 pull,
                 receipt,
             },
             Kind::GossipReceipt => Self::GossipReceipt {
-                boot: there(fields.boot, "boot")?,
-                receipt: there(receipt, "receipt")?,
+                boot: required(fields.boot, "boot")?,
+                receipt: required(receipt, "receipt")?,
             },
             Kind::GossipDigest => Self::GossipDigest {
-                boot: there(fields.boot, "boot")?,
-                upto: there(fields.upto, "upto")?,
-                fingerprint: there(fields.fingerprint, "fingerprint")?,
+                boot: required(fields.boot, "boot")?,
+                upto: required(fields.upto, "upto")?,
+                fingerprint: required(fields.fingerprint, "fingerprint")?,
             },
             Kind::RightsWanted => Self::RightsWanted {
-                replica: there(fields.replica, "replica")?,
-                amount: there(fields.amount, "amount")?,
+                replica: required(fields.replica, "replica")?,
+                amount: required(fields.amount, "amount")?,
             },
             Kind::ChainProposal => Self::ChainProposal {
-                boot: there(fields.boot, "boot")?,
-                count: there(fields.count, "count")?,
-                sum: there(fields.sum, "sum")?,
+                boot: required(fields.boot, "boot")?,
+                count: required(fields.count, "count")?,
+                sum: required(fields.sum, "sum")?,
                 replaces: fields.replaces,
             },
             Kind::ChainLink => Self::ChainLink {
-                link: there(fields.link, "link")?,
+                link: required(fields.link, "link")?,
             },
             Kind::LogMessage => Self::LogMessage {
-                boot: there(fields.boot, "boot")?,
-                count: there(fields.count, "count")?,
-                key: there(fields.key, "key")?,
+                boot: required(fields.boot, "boot")?,
+                count: required(fields.count, "count")?,
+                key: required(fields.key, "key")?,
                 content: fields.content.unwrap_or(Value::Null),
             },
-            // Null is a content, and reads as none.
+            // Serde reads a null content as `None`.
             Kind::Custom => Self::Custom {
                 content: fields.content.unwrap_or(Value::Null),
             },
@@ -99,6 +99,6 @@ impl TryFrom<PeerFields> for PeerMessage {
     }
 }
 
-fn there<T>(field: Option<T>, name: &str) -> Result<T, String> {
+fn required<T>(field: Option<T>, name: &str) -> Result<T, String> {
     field.ok_or_else(|| format!("missing field `{name}`"))
 }

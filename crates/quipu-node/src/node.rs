@@ -1,4 +1,4 @@
-//! The contract between a node and its world: events, effects and guarantees.
+//! The contract between a node and its runtime: events, effects and guarantees.
 
 use std::fmt;
 use std::sync::Arc;
@@ -13,13 +13,13 @@ use crate::time::Time;
 
 /// A state machine that takes an event and returns ordered effects.
 ///
-/// # Guarantees of the world
+/// # Guarantees of the runtime
 /// - [`Event::Start`] comes first and once. A crash drops the node. The restarted node is a new value that gets its own
 ///   `Start`, with the durable records and a new [`Cx::boot`] number.
 /// - Events come one at a time: nothing else happens while `step` runs.
 /// - [`Cx::now`] never goes back.
 /// - Every [`Cx::ask`] gets exactly one [`Event::Answer`]: the service's answer, or [`KvError::Unknown`] after the
-///   timeout. The world drops later answers.
+///   timeout. The runtime drops later answers.
 /// - Messages to peers and services, and their answers, may be lost, duplicated, delayed and reordered.
 /// - A timer fires once, never early, and carries the value that it was set with.
 ///
@@ -57,7 +57,7 @@ pub enum Event {
         /// The message.
         message: PeerMessage,
     },
-    /// The outcome of an earlier [`Cx::ask`]. Each question has exactly one.
+    /// The outcome of an earlier [`Cx::ask`]. Each RPC has exactly one.
     Answer {
         /// The number that [`Cx::ask`] returned.
         question: QuestionId,
@@ -73,7 +73,7 @@ pub enum Event {
     },
 }
 
-/// An output of a node. The world carries out effects in order.
+/// An output of a node. The runtime carries out effects in order.
 #[derive(Clone, Debug, PartialEq)]
 pub enum Effect {
     /// Makes a record durable before any later effect happens.
@@ -92,13 +92,13 @@ pub enum Effect {
         /// The reply.
         reply: Reply,
     },
-    /// Sends a question to a service.
+    /// Sends an RPC to a service.
     Ask {
         /// The number that the answer carries.
         question: QuestionId,
         /// The service.
         service: Service,
-        /// The question.
+        /// The RPC.
         request: KvRequest,
         /// The longest wait for an answer. After it, the answer is [`KvError::Unknown`].
         timeout: Duration,
@@ -115,7 +115,7 @@ pub enum Effect {
 /// The purpose of a timer. Its number identifies stale timers.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub enum Timer {
-    /// The end of a pause in a talk. Pass it to [`crate::Talks::timer`].
+    /// The end of a pause in a coroutine. Pass it to [`crate::Talks::timer`].
     Talk(QuestionId),
     /// The next round of anti-entropy.
     Round(u64),
@@ -168,7 +168,7 @@ pub struct ReplyTo {
     pub client: Arc<str>,
     /// The number that the client gave its request.
     pub msg_id: i64,
-    /// The latest time for the reply. The world drops later replies, because Maelstrom silences a node whose reply
+    /// The latest time for the reply. The runtime drops later replies, because Maelstrom silences a node whose reply
     /// comes more than 5 s after the request.
     pub deadline: Time,
 }
@@ -176,7 +176,11 @@ pub struct ReplyTo {
 /// The time between a request's arrival and its deadline. Maelstrom's clients wait 5 s.
 pub const REPLY_WITHIN: Duration = Duration::from_millis(4500);
 
-/// The number of a question, counted from the node's start.
+/// The standard name of [`QuestionId`]. Only the original name works as a constructor.
+pub type RpcId = QuestionId;
+
+/// The number of an RPC, counted from the node's start.
+#[doc(alias = "RpcId")]
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct QuestionId(pub u64);
 
@@ -196,7 +200,7 @@ pub struct Identity {
     pub boot: u64,
 }
 
-/// The context of one step: the node's view of its world, and the list of its effects.
+/// The context of one step: the node's view of its runtime, and the list of its effects.
 #[derive(Debug)]
 pub struct Cx<'a> {
     pub(crate) now: Time,
@@ -225,7 +229,7 @@ impl Cx<'_> {
         self.effects.push(Effect::Reply { to, reply });
     }
 
-    /// Sends a question to a service. The answer comes as [`Event::Answer`] with the returned number.
+    /// Sends an RPC to a service. The answer comes as [`Event::Answer`] with the returned number.
     pub fn ask(&mut self, service: Service, request: KvRequest, timeout: Duration) -> QuestionId {
         let question = self.next_question();
         self.effects.push(Effect::Ask {

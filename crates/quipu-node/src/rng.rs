@@ -1,4 +1,4 @@
-//! A seeded random number generator, passed to nodes by their world.
+//! A seeded random number generator, passed to nodes by their runtime.
 
 use core::time::Duration;
 

@@ -1,36 +1,36 @@
-//! Points in time, passed to nodes by their world.
+//! Points in time, passed to nodes by their runtime.
 
 use core::fmt;
 use core::ops::{Add, Sub};
 use core::time::Duration;
 
-/// A point in time: nanoseconds since the world started.
+/// A point in time: nanoseconds since the runtime started.
 ///
-/// Time is virtual in the simulator and monotonic in a real world. It is never wall-clock time, so a clock that is set
-/// back cannot reorder events. The span between two points is a [`Duration`].
+/// Time is virtual in the simulator and monotonic in a real process. It is never wall-clock time, so a clock that is
+/// set back cannot reorder events. The span between two points is a [`Duration`].
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct Time(u64);
 
 impl Time {
-    /// The start of the world.
+    /// The start of the runtime.
     pub const ZERO: Self = Self(0);
 
-    /// The point `nanos` nanoseconds after the start of the world.
+    /// The point `nanos` nanoseconds after the start of the runtime.
     pub const fn from_nanos(nanos: u64) -> Self {
         Self(nanos)
     }
 
-    /// The point `millis` milliseconds after the start of the world.
+    /// The point `millis` milliseconds after the start of the runtime.
     pub const fn from_millis(millis: u64) -> Self {
         Self(millis * 1_000_000)
     }
 
-    /// Nanoseconds since the start of the world.
+    /// Nanoseconds since the start of the runtime.
     pub const fn as_nanos(self) -> u64 {
         self.0
     }
 
-    /// Seconds since the start of the world, for output and plots.
+    /// Seconds since the start of the runtime, for output and plots.
     pub fn as_secs_f64(self) -> f64 {
         self.0 as f64 / 1e9
     }

@@ -57,15 +57,19 @@ impl MicroOperation {
             .collect()
     }
 
-    /// Describes operations for people: `read 1 = 5, write 2 = 7`. Without results, it is `read 1, write 2 = 7`.
+    /// Describes operations: `read 1 = 5, write 2 = 7`. Without results, it is `read 1, write 2 = 7`.
     pub fn describe(operations: &[Self], with_results: bool) -> String {
-        let words = |Self { kind, key, value }: &Self| match kind {
+        let describe_one = |Self { kind, key, value }: &Self| match kind {
             MicroKind::Read if with_results => format!("read {key} = {value}"),
             MicroKind::Read => format!("read {key}"),
             MicroKind::Write => format!("write {key} = {value}"),
             MicroKind::Append => format!("append {value} to {key}"),
         };
-        operations.iter().map(words).collect::<Vec<_>>().join(", ")
+        operations
+            .iter()
+            .map(describe_one)
+            .collect::<Vec<_>>()
+            .join(", ")
     }
 }
 
@@ -85,6 +89,7 @@ impl TryFrom<Value> for MicroOperation {
                 .into_iter()
                 .find(|kind| name.as_text() == Some(kind.name()))
         };
+
         if let Some([name, key, value]) = value.as_list()
             && let Some(kind) = kind_of(name)
         {

@@ -16,7 +16,7 @@ pub(super) fn fingerprint<S: Hash>(state: &S) -> u64 {
     hasher.finish() >> 1
 }
 
-/// The same for a state that is serialised instead of hashed. Equal states have equal bytes.
+/// Returns the fingerprint of a state's serialised bytes. Equal states have equal bytes.
 pub(super) fn fingerprint_of_bytes<S: Serialize>(state: &S) -> u64 {
     // Serialising into memory cannot fail, because every type knows its length in advance.
     let bytes = postcard::to_allocvec(state).expect("plain data can always be written");
@@ -25,8 +25,7 @@ pub(super) fn fingerprint_of_bytes<S: Serialize>(state: &S) -> u64 {
     hasher.finish() >> 1
 }
 
-/// The same for a text. Its characters are known by their number for each replica, so that its history need not be
-/// packed.
+/// Returns the fingerprint of a text. The version identifies its characters, so the history need not be serialised.
 pub(super) fn fingerprint_of_text(text: &Text) -> u64 {
     let version = text.version();
     fingerprint_of_bytes(&(&version, text.since(&version), text.to_string()))

@@ -8,7 +8,7 @@ use super::wire::Receipt;
 use crate::time::Time;
 
 /// The maximum number of acknowledged ranges beyond a gap. Further ranges are not remembered and are sent again.
-const PIECES: usize = 64;
+const MAX_RANGES: usize = 64;
 
 /// The state of the exchange with one peer.
 ///
@@ -23,26 +23,28 @@ const PIECES: usize = 64;
 pub(super) struct Link {
     boot: Option<u64>,
     /// The log position at which a restart of the peer was noticed. Receipts that end before it do not count.
-    forgot_at: u64,
+    restart_position: u64,
     acked: u64,
+    /// Acknowledged ranges beyond a gap: the end of each range by its base.
     ahead: BTreeMap<u64, u64>,
     /// The log has been sent up to this position.
     pub(super) sent: u64,
-    /// The number of consecutive sends without a sign of arrival.
+    /// The number of consecutive sends without an answer.
     pub(super) failures: u32,
     /// The time of the next retry.
     pub(super) retry_at: Option<Time>,
-    owed: Option<(Receipt, Time)>,
+    /// The receipt that has not been sent yet, and the time at which it is due.
+    pending_receipt: Option<(Receipt, Time)>,
 }
 
 impl Link {
     /// Records the peer's incarnation. If it differs from the known one, forgets all positions, takes a new position
-    /// from `turn`, and returns true.
-    pub(super) fn meet(&mut self, boot: u64, turn: impl FnOnce() -> u64) -> bool {
+    /// from `advance`, and returns true.
+    pub(super) fn observe_boot(&mut self, boot: u64, advance: impl FnOnce() -> u64) -> bool {
         let restarted = self.boot.is_some_and(|known| known != boot);
         if restarted {
             *self = Self {
-                forgot_at: turn(),
+                restart_position: advance(),
                 ..Self::default()
             };
         }
@@ -61,21 +63,24 @@ impl Link {
     }
 
     /// Records that the peer has the log from `base` to `upto`.
-    pub(super) fn has(&mut self, base: u64, upto: u64) {
-        if upto < self.forgot_at {
+    pub(super) fn acknowledge(&mut self, base: u64, upto: u64) {
+        if upto < self.restart_position {
             return;
         }
+
         if base <= self.acked {
             self.acked = self.acked.max(upto);
-        } else if self.ahead.len() < PIECES {
-            let piece = self.ahead.entry(base).or_default();
-            *piece = upto.max(*piece);
+        } else if self.ahead.len() < MAX_RANGES {
+            let range = self.ahead.entry(base).or_default();
+            *range = upto.max(*range);
         }
-        while let Some(piece) = self.ahead.first_entry() {
-            if *piece.key() > self.acked {
+
+        // Absorb the ranges whose gap has closed.
+        while let Some(range) = self.ahead.first_entry() {
+            if *range.key() > self.acked {
                 break;
             }
-            self.acked = self.acked.max(piece.remove());
+            self.acked = self.acked.max(range.remove());
         }
         self.sent = self.sent.max(self.acked);
     }
@@ -83,37 +88,40 @@ impl Link {
     /// Records that the peer has answered. If a retry was planned and is still needed, it is due after a full span.
     pub(super) fn answered(&mut self, now: Time, retry_after: Duration) {
         self.failures = 0;
-        self.retry_at = self
-            .retry_at
-            .filter(|_| self.acked < self.sent)
-            .map(|_| now + retry_after);
+        let is_retry_needed = self.retry_at.is_some() && self.acked < self.sent;
+        self.retry_at = is_retry_needed.then(|| now + retry_after);
     }
 
     /// Schedules a receipt for `due`, merged with the pending one if possible. If there is a gap between the two,
     /// returns the pending one, which must be sent now.
-    pub(super) fn owe(&mut self, receipt: Receipt, due: Time) -> Option<Receipt> {
-        let Some((owed, since)) = self.owed else {
-            self.owed = Some((receipt, due));
+    pub(super) fn schedule_receipt(&mut self, receipt: Receipt, due: Time) -> Option<Receipt> {
+        let Some((pending_receipt, since)) = self.pending_receipt else {
+            self.pending_receipt = Some((receipt, due));
             return None;
         };
-        let merged = owed.merged(receipt);
-        self.owed = Some(merged.map_or((receipt, due), |merged| (merged, since)));
-        if merged.is_some() { None } else { Some(owed) }
+
+        if let Some(merged) = pending_receipt.merged(receipt) {
+            self.pending_receipt = Some((merged, since));
+            None
+        } else {
+            self.pending_receipt = Some((receipt, due));
+            Some(pending_receipt)
+        }
     }
 
     /// Takes the pending receipt, to include it in a message.
-    pub(super) fn take_owed(&mut self) -> Option<Receipt> {
-        self.owed.take().map(|(receipt, _)| receipt)
+    pub(super) fn take_pending_receipt(&mut self) -> Option<Receipt> {
+        self.pending_receipt.take().map(|(receipt, _)| receipt)
     }
 
     /// The time at which the pending receipt must be sent on its own.
-    pub(super) fn owed_at(&self) -> Option<Time> {
-        self.owed.map(|(_, due)| due)
+    pub(super) fn receipt_due_at(&self) -> Option<Time> {
+        self.pending_receipt.map(|(_, due)| due)
     }
 
     /// The next time at which something is due for this peer.
     pub(super) fn due(&self) -> Option<Time> {
-        self.retry_at.into_iter().chain(self.owed_at()).min()
+        self.retry_at.into_iter().chain(self.receipt_due_at()).min()
     }
 }
 
@@ -128,34 +136,34 @@ mod tests {
     #[test]
     fn receipts_count_in_any_order_once_the_gap_is_closed() {
         let mut link = Link::default();
-        link.has(3, 5);
-        link.has(1, 2);
+        link.acknowledge(3, 5);
+        link.acknowledge(1, 2);
         assert_eq!(link.acked(), 0);
-        link.has(0, 1);
+        link.acknowledge(0, 1);
         assert_eq!(link.acked(), 2);
-        link.has(2, 3);
+        link.acknowledge(2, 3);
         assert_eq!((link.acked(), link.sent), (5, 5));
-        link.has(0, 4);
+        link.acknowledge(0, 4);
         assert_eq!(link.acked(), 5, "an old receipt takes nothing back");
     }
 
     #[test]
     fn a_delta_that_a_restarted_peer_acknowledges_says_nothing_of_what_was_before_it() {
         let mut link = Link::default();
-        assert!(!link.meet(7, || unreachable!("it was not known in another life")));
-        link.has(0, 5);
-        assert!(link.meet(8, || 7));
-        link.has(5, 7);
+        assert!(!link.observe_boot(7, || unreachable!("it was not known in another life")));
+        link.acknowledge(0, 5);
+        assert!(link.observe_boot(8, || 7));
+        link.acknowledge(5, 7);
         assert_eq!(link.acked(), 0);
-        link.has(0, 6);
+        link.acknowledge(0, 6);
         assert_eq!(
             link.acked(),
             0,
             "a state from before the restart was noticed is no ground to stand on"
         );
-        link.has(0, 7);
+        link.acknowledge(0, 7);
         assert_eq!(link.acked(), 7);
-        assert!(!link.meet(8, || unreachable!("it was not restarted")));
+        assert!(!link.observe_boot(8, || unreachable!("it was not restarted")));
         assert_eq!(link.acked(), 7);
     }
 
@@ -167,13 +175,13 @@ mod tests {
             retry_at: Some(Time::from_millis(5)),
             ..Link::default()
         };
-        link.has(0, 2);
+        link.acknowledge(0, 2);
         link.answered(Time::from_millis(100), Duration::from_millis(7));
         assert_eq!(
             (link.failures, link.retry_at, link.due()),
             (0, Some(Time::from_millis(107)), link.retry_at)
         );
-        link.has(2, 3);
+        link.acknowledge(2, 3);
         link.answered(Time::from_millis(100), Duration::from_millis(7));
         assert_eq!((link.retry_at, link.due()), (None, None));
         link.sent = 4;
@@ -184,11 +192,11 @@ mod tests {
     #[test]
     fn gaps_that_never_close_take_no_more_than_their_room() {
         let mut link = Link::default();
-        for piece in 1..1000 {
-            link.has(2 * piece, 2 * piece + 1);
+        for range in 1..1000 {
+            link.acknowledge(2 * range, 2 * range + 1);
         }
-        assert_eq!(link.ahead.len(), PIECES);
-        link.has(0, 5000);
+        assert_eq!(link.ahead.len(), MAX_RANGES);
+        link.acknowledge(0, 5000);
         assert_eq!((link.acked(), link.ahead.len()), (5000, 0));
     }
 
@@ -196,27 +204,34 @@ mod tests {
     fn receipts_owed_become_one_if_no_gap_lies_between_them() {
         let mut link = Link::default();
         let (soon, later) = (Time::from_millis(1), Time::from_millis(2));
-        assert_eq!(link.owe(receipt(3, 5), soon), None);
-        assert_eq!(link.owe(receipt(0, 3), later), None);
-        assert_eq!(link.owed_at(), Some(soon), "the first one's time counts");
+        assert_eq!(link.schedule_receipt(receipt(3, 5), soon), None);
+        assert_eq!(link.schedule_receipt(receipt(0, 3), later), None);
         assert_eq!(
-            link.owe(receipt(8, 9), later),
+            link.receipt_due_at(),
+            Some(soon),
+            "the first one's time counts"
+        );
+        assert_eq!(
+            link.schedule_receipt(receipt(8, 9), later),
             Some(receipt(0, 5)),
             "a gap: the first goes out by itself"
         );
-        assert_eq!(link.take_owed(), Some(receipt(8, 9)));
-        assert_eq!(link.take_owed(), None);
+        assert_eq!(link.take_pending_receipt(), Some(receipt(8, 9)));
+        assert_eq!(link.take_pending_receipt(), None);
     }
 
     #[test]
     fn receipts_for_different_lives_are_never_one() {
         let mut link = Link::default();
-        link.owe(receipt(0, 3), Time::ZERO);
-        let other_life = Receipt {
+        link.schedule_receipt(receipt(0, 3), Time::ZERO);
+        let other_incarnation = Receipt {
             of: 2,
             base: 0,
             upto: 9,
         };
-        assert_eq!(link.owe(other_life, Time::ZERO), Some(receipt(0, 3)));
+        assert_eq!(
+            link.schedule_receipt(other_incarnation, Time::ZERO),
+            Some(receipt(0, 3))
+        );
     }
 }

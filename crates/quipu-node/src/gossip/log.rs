@@ -58,7 +58,7 @@ impl<S: Lattice> DeltaLog<S> {
     }
 
     /// Seals all entries and returns a new position that no earlier message covers.
-    pub(super) fn turn(&mut self) -> u64 {
+    pub(super) fn advance(&mut self) -> u64 {
         self.seal();
         self.append(None, &S::default());
         self.seal()
@@ -67,21 +67,18 @@ impl<S: Lattice> DeltaLog<S> {
     /// Adds a delta. It is joined with the unsealed entry of the same source, if there is one, so the log grows with
     /// the number of pushes and not with the number of changes.
     pub(super) fn append(&mut self, source: Option<Source>, delta: &S) {
-        let open = usize::try_from(self.head() - self.sealed).unwrap_or(usize::MAX);
-        if let Some(entry) = self
-            .entries
-            .iter_mut()
-            .rev()
-            .take(open)
-            .find(|entry| entry.source == source)
-        {
+        let unsealed = usize::try_from(self.head() - self.sealed).unwrap_or(usize::MAX);
+        let mut newest = self.entries.iter_mut().rev().take(unsealed);
+        if let Some(entry) = newest.find(|entry| entry.source == source) {
             entry.delta.join(delta);
             return;
         }
+
         self.entries.push_back(Entry {
             source,
             delta: delta.clone(),
         });
+
         if self.entries.len() > self.capacity {
             self.entries.pop_front();
             self.dropped += 1;
@@ -93,13 +90,14 @@ impl<S: Lattice> DeltaLog<S> {
     /// reaches back to `base`.
     pub(super) fn since(&self, base: u64, known_by: Option<Source>) -> Option<S> {
         let skip = usize::try_from(base.checked_sub(self.dropped)?).ok()?;
-        let lacking = |entry: &&Entry<S>| entry.source.is_none() || entry.source != known_by;
+        let is_missing = |entry: &&Entry<S>| entry.source.is_none() || entry.source != known_by;
         let mut deltas = self
             .entries
             .iter()
             .skip(skip)
-            .filter(lacking)
+            .filter(is_missing)
             .map(|entry| &entry.delta);
+
         // Most often there is one delta. It is cheaper to copy than to join.
         let first = deltas.next().cloned().unwrap_or_default();
         Some(deltas.fold(first, Lattice::joined))
@@ -117,7 +115,7 @@ mod tests {
     }
 
     const PEER: Option<Source> = Some(Source { peer: 1, boot: 7 });
-    const ITS_NEXT_LIFE: Option<Source> = Some(Source { peer: 1, boot: 8 });
+    const RESTARTED_PEER: Option<Source> = Some(Source { peer: 1, boot: 8 });
 
     #[test]
     fn changes_between_two_pushes_share_an_entry_per_source() {
@@ -134,10 +132,10 @@ mod tests {
     #[test]
     fn a_turn_gives_a_number_that_was_not_there_and_no_news() {
         let mut log = DeltaLog::new(10);
-        assert_eq!((log.turn(), log.turn()), (1, 2));
+        assert_eq!((log.advance(), log.advance()), (1, 2));
         log.append(None, &set(&[1]));
         assert_eq!(
-            (log.turn(), log.since(2, None), log.since(3, None)),
+            (log.advance(), log.since(2, None), log.since(3, None)),
             (4, Some(set(&[1])), Some(set(&[])))
         );
     }
@@ -148,7 +146,7 @@ mod tests {
         log.append(None, &set(&[1]));
         log.append(PEER, &set(&[2]));
         assert_eq!(log.since(0, PEER), Some(set(&[1])));
-        assert_eq!(log.since(0, ITS_NEXT_LIFE), Some(set(&[1, 2])));
+        assert_eq!(log.since(0, RESTARTED_PEER), Some(set(&[1, 2])));
         assert_eq!(
             log.since(0, None),
             Some(set(&[1, 2])),

@@ -48,7 +48,7 @@ use link::Link;
 use log::DeltaLog;
 
 /// The number of consecutive rounds that may be postponed while deltas keep arriving.
-const PUT_OFF: u32 = 4;
+const MAX_POSTPONED_ROUNDS: u32 = 4;
 
 /// A replicated state, and the engine that spreads it.
 ///
@@ -62,15 +62,16 @@ pub struct Gossip<S> {
     log: DeltaLog<S>,
     /// One link per node, in the order of all nodes. The link to the node itself is unused.
     links: Vec<Link>,
-    numbers: BTreeMap<NodeId, usize>,
+    /// The index of each node in `links`.
+    indices: BTreeMap<NodeId, usize>,
     me: usize,
     neighbours: Vec<usize>,
     /// True if the neighbours may lack a change that was not sent to them.
     push_wanted: bool,
     /// The earliest time of the next push.
-    push_from: Time,
+    next_push_at: Time,
     /// The earliest time at which a link has something due.
-    links_from: Time,
+    links_due_at: Time,
     rounds: Rounds,
     flush_alarm: Alarm,
     retry_alarm: Alarm,
@@ -83,31 +84,33 @@ struct Rounds {
     due: Time,
     interval: Duration,
     /// True if the state has changed since the last round was due.
-    moved: bool,
-    put_off: u32,
+    has_changed: bool,
+    /// The number of consecutive rounds that were postponed.
+    postponed: u32,
 }
 
 impl<S: Replicated> Gossip<S> {
     /// Creates the gossip of an empty state. It is inactive until [`Gossip::start`].
     pub fn new(settings: GossipSettings) -> Self {
-        let atom = Duration::from_millis(1);
+        let minimum = Duration::from_millis(1);
         let settings = GossipSettings {
-            interval: settings.interval.max(atom),
-            retry_after: settings.retry_after.max(atom),
-            retry_at_most: settings.retry_at_most.max(atom),
+            interval: settings.interval.max(minimum),
+            retry_after: settings.retry_after.max(minimum),
+            retry_at_most: settings.retry_at_most.max(minimum),
             ..settings
         };
+
         Self {
             settings,
             state: S::default(),
             log: DeltaLog::new(settings.buffer),
             links: Vec::new(),
-            numbers: BTreeMap::new(),
+            indices: BTreeMap::new(),
             me: 0,
             neighbours: Vec::new(),
             push_wanted: false,
-            push_from: Time::ZERO,
-            links_from: Time::ZERO,
+            next_push_at: Time::ZERO,
+            links_due_at: Time::ZERO,
             rounds: Rounds {
                 interval: settings.interval,
                 ..Rounds::default()
@@ -120,19 +123,20 @@ impl<S: Replicated> Gossip<S> {
 
     /// Starts with the state recovered from earlier incarnations, and asks a neighbour for newer changes.
     pub fn start(&mut self, cx: &mut Cx<'_>, recovered: &S) {
-        self.numbers = cx.nodes().iter().cloned().zip(0..).collect();
+        self.indices = cx.nodes().iter().cloned().zip(0..).collect();
         self.links = cx.nodes().iter().map(|_| Link::default()).collect();
-        self.me = self.numbers.get(cx.me()).copied().unwrap_or(0);
+        self.me = self.indices.get(cx.me()).copied().unwrap_or(0);
         self.neighbours = self.settings.overlay.neighbours(self.me, cx.nodes(), None);
-        self.rounds.due = cx.now()
-            + self
-                .settings
-                .interval
-                .mul_f64(0.5 + 0.5 * cx.rng().fraction());
+
+        // A random offset keeps the nodes' rounds apart.
+        let jitter = 0.5 + 0.5 * cx.rng().fraction();
+        self.rounds.due = cx.now() + self.settings.interval.mul_f64(jitter);
+
         if !recovered.is_bottom() {
             self.state.join(recovered);
-            self.note(None, recovered);
+            self.log_delta(None, recovered);
         }
+
         if let Some(neighbour) = cx.rng().pick(&self.neighbours).copied() {
             self.send_digest(cx, neighbour);
         }
@@ -160,19 +164,19 @@ impl<S: Replicated> Gossip<S> {
     pub fn update<E>(&mut self, change: impl FnOnce(&mut S) -> Result<S, E>) -> Result<(), E> {
         let delta = change(&mut self.state)?;
         if !delta.is_bottom() {
-            self.note(None, &delta);
+            self.log_delta(None, &delta);
         }
         Ok(())
     }
 
-    /// Handles a peer's message and returns what the state has gained, if anything. Messages of other protocols or from
-    /// unknown nodes have no effect.
+    /// Handles a peer's message and returns the part that was new, if any. Messages of other protocols or from unknown
+    /// nodes have no effect.
     pub fn peer(&mut self, cx: &mut Cx<'_>, from: &NodeId, message: PeerMessage) -> Option<S> {
-        let peer = self
-            .numbers
-            .get(from)
-            .copied()
-            .filter(|peer| *peer != self.me)?;
+        let peer = *self.indices.get(from)?;
+        if peer == self.me {
+            return None;
+        }
+
         match message {
             PeerMessage::GossipDelta {
                 boot,
@@ -182,28 +186,27 @@ impl<S: Replicated> Gossip<S> {
                 pull,
                 receipt,
             } => {
-                self.meet(peer, boot);
+                self.observe_boot(peer, boot);
                 if let Some(receipt) = receipt {
                     self.on_receipt(cx, peer, receipt);
                 }
+
                 let state = S::from_wire(state)?;
-                let news = self.take_in(peer, &state);
-                self.owe(
-                    cx,
-                    peer,
-                    Receipt {
-                        of: boot,
-                        base,
-                        upto,
-                    },
-                );
+                let new_part = self.merge_from(peer, &state);
+
+                let acknowledgement = Receipt {
+                    of: boot,
+                    base,
+                    upto,
+                };
+                self.schedule_receipt(cx, peer, acknowledgement);
                 if pull {
                     self.answer_pull(cx, peer, &state);
                 }
-                news
+                new_part
             }
             PeerMessage::GossipReceipt { boot, receipt } => {
-                self.meet(peer, boot);
+                self.observe_boot(peer, boot);
                 self.on_receipt(cx, peer, receipt);
                 None
             }
@@ -212,17 +215,13 @@ impl<S: Replicated> Gossip<S> {
                 upto,
                 fingerprint,
             } => {
-                self.meet(peer, boot);
-                self.on_digest(
-                    cx,
-                    peer,
-                    Receipt {
-                        of: boot,
-                        base: 0,
-                        upto,
-                    },
-                    fingerprint,
-                );
+                self.observe_boot(peer, boot);
+                let receipt = Receipt {
+                    of: boot,
+                    base: 0,
+                    upto,
+                };
+                self.on_digest(cx, peer, receipt, fingerprint);
                 None
             }
             PeerMessage::RightsWanted { .. }
@@ -246,20 +245,22 @@ impl<S: Replicated> Gossip<S> {
     /// Does everything that is due and sets the timers. Must be called once, at the end of every step.
     pub fn settle(&mut self, cx: &mut Cx<'_>) {
         let now = cx.now();
-        if self.push_wanted && now >= self.push_from {
+
+        if self.push_wanted && now >= self.next_push_at {
             self.push_all(cx);
         }
-        if now >= self.links_from {
-            self.tend_links(cx);
+        if now >= self.links_due_at {
+            self.poll_links(cx);
         }
         if now >= self.rounds.due && self.links.len() > 1 {
             self.round(cx);
         }
+
         if self.push_wanted {
-            self.flush_alarm.set(cx, self.push_from, Timer::Flush);
+            self.flush_alarm.set(cx, self.next_push_at, Timer::Flush);
         }
-        if self.links_from < FAR {
-            self.retry_alarm.set(cx, self.links_from, Timer::Retry);
+        if self.links_due_at < NEVER {
+            self.retry_alarm.set(cx, self.links_due_at, Timer::Retry);
         }
         if self.links.len() > 1 {
             self.round_alarm.set(cx, self.rounds.due, Timer::Round);
@@ -267,26 +268,26 @@ impl<S: Replicated> Gossip<S> {
     }
 
     /// Adds a delta to the log. The state must already contain it.
-    fn note(&mut self, source: Option<log::Source>, delta: &S) {
+    fn log_delta(&mut self, source: Option<log::Source>, delta: &S) {
         self.log.append(source, delta);
-        self.rounds.moved = true;
+        self.rounds.has_changed = true;
         self.push_wanted = true;
     }
 
     /// Records the peer's incarnation. If it is a new one, the peer may have lost its state and must receive it again.
-    fn meet(&mut self, peer: usize, boot: u64) {
-        self.push_wanted |= self.links[peer].meet(boot, || self.log.turn());
+    fn observe_boot(&mut self, peer: usize, boot: u64) {
+        self.push_wanted |= self.links[peer].observe_boot(boot, || self.log.advance());
     }
 
     /// Joins a peer's state. Returns the part that was new, which is also the only part that is passed on.
-    fn take_in(&mut self, peer: usize, state: &S) -> Option<S> {
-        let news = state.difference(&self.state);
-        if news.is_bottom() {
+    fn merge_from(&mut self, peer: usize, state: &S) -> Option<S> {
+        let new_part = state.difference(&self.state);
+        if new_part.is_bottom() {
             return None;
         }
-        self.state.join(&news);
-        self.note(self.links[peer].as_source(peer), &news);
-        Some(news)
+        self.state.join(&new_part);
+        self.log_delta(self.links[peer].as_source(peer), &new_part);
+        Some(new_part)
     }
 
     fn on_receipt(&mut self, cx: &mut Cx<'_>, peer: usize, receipt: Receipt) {
@@ -295,32 +296,34 @@ impl<S: Replicated> Gossip<S> {
         {
             return;
         }
+
         let link = &mut self.links[peer];
         // Pushes to the peer were suspended while it did not answer.
         self.push_wanted |= link.failures > 0;
-        link.has(receipt.base, receipt.upto);
+        link.acknowledge(receipt.base, receipt.upto);
         link.answered(cx.now(), self.settings.retry_after);
     }
 
     /// Schedules a receipt for the peer.
-    fn owe(&mut self, cx: &mut Cx<'_>, peer: usize, receipt: Receipt) {
+    fn schedule_receipt(&mut self, cx: &mut Cx<'_>, peer: usize, receipt: Receipt) {
         let due = cx.now() + self.settings.acknowledge_after;
-        if let Some(first) = self.links[peer].owe(receipt, due) {
+        if let Some(first) = self.links[peer].schedule_receipt(receipt, due) {
             send_receipt(cx, peer, first);
         }
-        self.links_from = self.links_from.min(due);
+        self.links_due_at = self.links_due_at.min(due);
     }
 
+    /// Answers a digest: with a receipt if the fingerprints are equal, otherwise with the changes that the peer lacks.
     fn on_digest(&mut self, cx: &mut Cx<'_>, peer: usize, receipt: Receipt, theirs: u64) {
         if theirs == self.state.fingerprint() {
             let head = self.log.seal();
             let link = &mut self.links[peer];
-            link.has(0, head);
+            link.acknowledge(0, head);
             link.answered(cx.now(), self.settings.retry_after);
-            link.take_owed();
+            link.take_pending_receipt();
             send_receipt(cx, peer, receipt);
         } else {
-            let (base, delta) = self.lacking(peer, self.links[peer].acked());
+            let (base, delta) = self.missing_delta(peer, self.links[peer].acked());
             self.send_delta(cx, peer, base, delta, true);
         }
     }
@@ -328,11 +331,12 @@ impl<S: Replicated> Gossip<S> {
     /// Answers a delta that came with `pull`: sends the changes that the peer lacks.
     fn answer_pull(&mut self, cx: &mut Cx<'_>, peer: usize, known: &S) {
         self.links[peer].answered(cx.now(), self.settings.retry_after);
-        let (base, delta) = self.lacking(peer, self.links[peer].acked());
+        let (base, delta) = self.missing_delta(peer, self.links[peer].acked());
         let delta = delta.difference(known);
+
         if delta.is_bottom() {
             let head = self.log.seal();
-            self.links[peer].has(base, head);
+            self.links[peer].acknowledge(base, head);
         } else {
             self.send_delta(cx, peer, base, delta, false);
         }
@@ -340,20 +344,21 @@ impl<S: Replicated> Gossip<S> {
 
     /// The changes that a peer lacks if it has the log up to `base`. If the log does not reach back that far, this is
     /// the full state, with base 0.
-    fn lacking(&self, peer: usize, base: u64) -> (u64, S) {
-        let source = self.links[peer].as_source(peer);
-        let delta = if base == 0 {
-            None
-        } else {
-            self.log.since(base, source)
-        };
-        delta.map_or_else(|| (0, self.state.clone()), |delta| (base, delta))
+    fn missing_delta(&self, peer: usize, base: u64) -> (u64, S) {
+        if base != 0 {
+            let source = self.links[peer].as_source(peer);
+            if let Some(delta) = self.log.since(base, source) {
+                return (base, delta);
+            }
+        }
+        (0, self.state.clone())
     }
 
     /// Sends all neighbours the changes that they have not been sent. Neighbours that do not answer wait for their
     /// retry.
     fn push_all(&mut self, cx: &mut Cx<'_>) {
         self.push_wanted = false;
+
         let mut pushed = false;
         for index in 0..self.neighbours.len() {
             let peer = self.neighbours[index];
@@ -363,7 +368,7 @@ impl<S: Replicated> Gossip<S> {
         }
         // If nothing was sent, the next push need not wait for the end of a flush span.
         if pushed {
-            self.push_from = cx.now() + self.settings.flush;
+            self.next_push_at = cx.now() + self.settings.flush;
         }
     }
 
@@ -373,33 +378,44 @@ impl<S: Replicated> Gossip<S> {
         if self.links[peer].sent >= head {
             return false;
         }
-        let (base, delta) = self.lacking(peer, self.links[peer].sent);
+
+        let (base, delta) = self.missing_delta(peer, self.links[peer].sent);
         if delta.is_bottom() {
             // All changes came from this peer.
-            self.links[peer].has(base, head);
+            self.links[peer].acknowledge(base, head);
             self.links[peer].sent = head;
             return false;
         }
+
         self.send_delta(cx, peer, base, delta, false);
         true
     }
 
     /// Retries unacknowledged pushes, sends receipts that are overdue, and computes the time of the next call.
-    fn tend_links(&mut self, cx: &mut Cx<'_>) {
+    fn poll_links(&mut self, cx: &mut Cx<'_>) {
         let now = cx.now();
         for peer in 0..self.links.len() {
             if self.links[peer].retry_at.is_some_and(|due| due <= now) {
                 self.retry(cx, peer);
             }
-            if self.links[peer].owed_at().is_some_and(|due| due <= now)
-                && let Some(receipt) = self.links[peer].take_owed()
+            if self.links[peer]
+                .receipt_due_at()
+                .is_some_and(|due| due <= now)
+                && let Some(receipt) = self.links[peer].take_pending_receipt()
             {
                 send_receipt(cx, peer, receipt);
             }
         }
-        self.links_from = self.links.iter().filter_map(Link::due).min().unwrap_or(FAR);
+
+        self.links_due_at = self
+            .links
+            .iter()
+            .filter_map(Link::due)
+            .min()
+            .unwrap_or(NEVER);
     }
 
+    /// Sends a neighbour's unacknowledged deltas again.
     fn retry(&mut self, cx: &mut Cx<'_>, peer: usize) {
         let link = &mut self.links[peer];
         link.retry_at = None;
@@ -413,7 +429,7 @@ impl<S: Replicated> Gossip<S> {
     }
 
     /// The span until the next retry. It doubles with each failure and has 10 % jitter.
-    fn retry_span(&self, cx: &mut Cx<'_>, peer: usize) -> Duration {
+    fn retry_delay(&self, cx: &mut Cx<'_>, peer: usize) -> Duration {
         let doublings = self.links[peer].failures.min(16);
         let span = self.settings.retry_after.saturating_mul(1 << doublings);
         let at_most = self.settings.retry_at_most.max(self.settings.retry_after);
@@ -423,33 +439,33 @@ impl<S: Replicated> Gossip<S> {
     /// Runs or postpones one round of anti-entropy.
     fn round(&mut self, cx: &mut Cx<'_>) {
         let settings = self.settings;
-        let cut_off = self
+        let has_silent_neighbour = self
             .neighbours
             .iter()
             .any(|peer| self.links[*peer].failures > 0);
-        let moved = std::mem::take(&mut self.rounds.moved);
-        // While deltas keep arriving, fingerprints differ only because some deltas are still under way.
-        let put_off = moved && !cut_off && self.rounds.put_off < PUT_OFF;
-        if put_off {
-            self.rounds.put_off += 1;
+        let has_changed = std::mem::take(&mut self.rounds.has_changed);
+
+        // While deltas keep arriving, fingerprints differ only because some deltas are still in flight.
+        let should_postpone =
+            has_changed && !has_silent_neighbour && self.rounds.postponed < MAX_POSTPONED_ROUNDS;
+        if should_postpone {
+            self.rounds.postponed += 1;
         } else {
-            self.rounds.put_off = 0;
+            self.rounds.postponed = 0;
             for _ in 0..settings.fanout {
                 if let Some(peer) = choose_peer(cx, &self.links, self.me, self.log.head()) {
                     self.send_digest(cx, peer);
                 }
             }
         }
-        self.rounds.interval = match (cut_off, moved) {
+
+        self.rounds.interval = match (has_silent_neighbour, has_changed) {
             (true, _) => settings.interval / 4,
             (false, true) => settings.interval,
             (false, false) => (self.rounds.interval * 2).min(settings.interval * 4),
         };
-        self.rounds.due = cx.now()
-            + self
-                .rounds
-                .interval
-                .mul_f64(0.9 + 0.2 * cx.rng().fraction());
+        let jitter = 0.9 + 0.2 * cx.rng().fraction();
+        self.rounds.due = cx.now() + self.rounds.interval.mul_f64(jitter);
     }
 
     fn send_digest(&mut self, cx: &mut Cx<'_>, peer: usize) {
@@ -458,7 +474,8 @@ impl<S: Replicated> Gossip<S> {
             upto: self.log.seal(),
             fingerprint: self.state.fingerprint(),
         };
-        // Retries already detect whether a neighbour answers.
+
+        // A digest counts as a failure until it is answered. For neighbours, retries already detect silence.
         if !self.neighbours.contains(&peer) {
             self.links[peer].failures = self.links[peer].failures.saturating_add(1);
         }
@@ -470,14 +487,16 @@ impl<S: Replicated> Gossip<S> {
     fn send_delta(&mut self, cx: &mut Cx<'_>, peer: usize, base: u64, delta: S, pull: bool) {
         let upto = self.log.seal();
         let neighbour = self.neighbours.contains(&peer);
-        let retry_at = cx.now() + self.retry_span(cx, peer);
+        let retry_at = cx.now() + self.retry_delay(cx, peer);
+
         let link = &mut self.links[peer];
-        let receipt = link.take_owed();
+        let receipt = link.take_pending_receipt();
         link.sent = link.sent.max(upto);
         if neighbour {
             link.retry_at.get_or_insert(retry_at);
-            self.links_from = self.links_from.min(retry_at);
+            self.links_due_at = self.links_due_at.min(retry_at);
         }
+
         let message = PeerMessage::GossipDelta {
             boot: cx.boot(),
             base,
@@ -491,7 +510,7 @@ impl<S: Replicated> Gossip<S> {
 }
 
 /// A time later than all others.
-const FAR: Time = Time::from_nanos(u64::MAX);
+const NEVER: Time = Time::from_nanos(u64::MAX);
 
 /// Chooses a random peer, normally one that answers and is not known to have everything. One choice in four is
 /// among all peers.
@@ -507,6 +526,7 @@ fn choose_peer(cx: &mut Cx<'_>, links: &[Link], me: usize, head: u64) -> Option<
         .copied()
         .filter(|peer| links[*peer].acked() < head)
         .collect();
+
     let choice = if answering.is_empty() || cx.rng().chance(0.25) {
         peers
     } else if behind.is_empty() {

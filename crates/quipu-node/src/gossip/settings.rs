@@ -77,10 +77,8 @@ impl Overlay {
         given: Option<&BTreeMap<NodeId, Vec<NodeId>>>,
     ) -> Vec<usize> {
         let count = nodes.len();
-        match (
-            self,
-            given.and_then(|topology| topology.get(nodes.get(me)?)),
-        ) {
+        let given = given.and_then(|topology| topology.get(nodes.get(me)?));
+        match (self, given) {
             (Self::Given, Some(names)) => (0..count)
                 .filter(|node| *node != me && names.contains(&nodes[*node]))
                 .collect(),

@@ -130,7 +130,7 @@ fn spans_between_tries_double_up_to_a_bound_and_are_never_quite_the_same() {
     ] {
         desk.gossip.links[1].failures = failures;
         let mut span = || {
-            desk.act(|gossip, cx| gossip.retry_span(cx, 1))
+            desk.act(|gossip, cx| gossip.retry_delay(cx, 1))
                 .0
                 .as_secs_f64()
         };
@@ -163,7 +163,7 @@ fn rounds_come_often_while_a_neighbour_is_silent_and_seldom_while_nothing_change
     };
     let mut desk = Desk::new(3, 0, 1, settings);
     let about = |span: f64, seconds: f64| {
-        assert!((0.9 * seconds..=1.1 * seconds).contains(&span), "{span}")
+        assert!((0.9 * seconds..=1.1 * seconds).contains(&span), "{span}");
     };
     for seconds in [8.0, 16.0, 16.0, 16.0] {
         about(desk.round().1, seconds);
@@ -192,7 +192,7 @@ fn a_round_is_put_off_four_times_while_news_keep_coming_unless_a_neighbour_is_si
     let mut digests = |moves: bool, failures: u32| {
         let counts: Vec<usize> = (0..10)
             .map(|element| {
-                desk.gossip.rounds.moved = moves;
+                desk.gossip.rounds.has_changed = moves;
                 desk.gossip.links[1].failures = failures;
                 desk.now = Time::from_millis(element);
                 desk.round().0
@@ -221,12 +221,12 @@ fn a_round_goes_to_one_who_answers_and_lacks_something_and_now_and_then_to_anyon
     let mut desk = Desk::with_defaults(4, 1);
     desk.add(1);
     desk.gossip.links[0].failures = 1;
-    desk.gossip.links[2].has(0, desk.gossip.log.head());
+    desk.gossip.links[2].acknowledge(0, desk.gossip.log.head());
     // One choice in four is among all peers.
     let [silent, me, has_all, lacks] = desk.choices();
     assert_eq!(me, 0);
     assert!((100..240).contains(&silent) && (100..240).contains(&has_all) && lacks > 1500);
-    desk.gossip.links[3].has(0, desk.gossip.log.head());
+    desk.gossip.links[3].acknowledge(0, desk.gossip.log.head());
     let [silent, me, has_all, too] = desk.choices();
     assert_eq!(me, 0);
     assert!((100..240).contains(&silent) && has_all > 800 && too > 800);
@@ -296,7 +296,7 @@ fn a_peer_that_is_met_again_makes_no_push_unless_it_was_restarted() {
         (false, 6, true),
     ] {
         desk.gossip.push_wanted = wanted;
-        desk.gossip.meet(1, boot);
+        desk.gossip.observe_boot(1, boot);
         assert_eq!(desk.gossip.push_wanted, then);
     }
 }
@@ -305,9 +305,9 @@ fn a_peer_that_is_met_again_makes_no_push_unless_it_was_restarted() {
 fn a_retry_sends_what_is_open_to_a_neighbour_and_brings_rounds_forward() {
     let quarter = GossipSettings::default().interval / 4;
     let tend = |desk: &mut Desk, peer: usize| {
-        (desk.now, desk.gossip.rounds.due) = (Time::from_millis(10_000), FAR);
+        (desk.now, desk.gossip.rounds.due) = (Time::from_millis(10_000), NEVER);
         desk.gossip.links[peer].retry_at = Some(desk.now);
-        let ((), effects) = desk.act(Gossip::tend_links);
+        let ((), effects) = desk.act(Gossip::poll_links);
         (
             messages(&effects),
             desk.gossip.links[peer].failures,
@@ -316,16 +316,20 @@ fn a_retry_sends_what_is_open_to_a_neighbour_and_brings_rounds_forward() {
     };
     // The hub n0 is a neighbour of n1; n2 is not.
     let mut desk = Desk::with_defaults(3, 1);
-    assert_eq!(tend(&mut desk, 0), (0, 0, FAR), "nothing is open");
+    assert_eq!(tend(&mut desk, 0), (0, 0, NEVER), "nothing is open");
     desk.add(1);
     for peer in [0, 2] {
         desk.gossip.links[peer].sent = desk.gossip.log.seal();
     }
-    assert_eq!(tend(&mut desk, 2), (0, 0, FAR));
+    assert_eq!(tend(&mut desk, 2), (0, 0, NEVER));
     let soon = Time::from_millis(10_000) + quarter;
     assert_eq!(tend(&mut desk, 0), (1, 1, soon));
-    desk.gossip.links[0].has(0, desk.gossip.log.head());
-    assert_eq!(tend(&mut desk, 0), (0, 1, FAR), "nothing is open any more");
+    desk.gossip.links[0].acknowledge(0, desk.gossip.log.head());
+    assert_eq!(
+        tend(&mut desk, 0),
+        (0, 1, NEVER),
+        "nothing is open any more"
+    );
 }
 
 #[test]
@@ -351,7 +355,7 @@ fn a_receipt_waits_for_a_message_that_it_can_ride_on() {
         upto: 1,
     };
     let ((), effects) = desk.act(|gossip, cx| {
-        gossip.owe(cx, 1, receipt);
+        gossip.schedule_receipt(cx, 1, receipt);
         gossip.settle(cx);
     });
     let after = GossipSettings::default().acknowledge_after;
@@ -367,7 +371,7 @@ fn news_are_not_told_to_whom_they_came_from() {
     let mut desk = Desk::with_defaults(2, 0);
     desk.add(1);
     let head = desk.gossip.log.seal();
-    desk.gossip.links[1].has(0, head);
+    desk.gossip.links[1].acknowledge(0, head);
     let state = Elements::from_iter([Value::from(2_i64)]);
     let (boot, base, upto) = (5, 0, 1);
     let sent = state.clone().into();
@@ -380,12 +384,12 @@ fn news_are_not_told_to_whom_they_came_from() {
         receipt: None,
     };
     let peer = desk.identity.nodes[1].clone();
-    let (news, effects) = desk.act(|gossip, cx| {
-        let news = gossip.peer(cx, &peer, message);
+    let (new_part, effects) = desk.act(|gossip, cx| {
+        let new_part = gossip.peer(cx, &peer, message);
         gossip.settle(cx);
-        news
+        new_part
     });
-    assert_eq!((news, messages(&effects)), (Some(state), 0));
+    assert_eq!((new_part, messages(&effects)), (Some(state), 0));
     assert_eq!(
         desk.gossip.links[1].acked(),
         desk.gossip.log.head(),

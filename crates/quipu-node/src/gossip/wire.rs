@@ -69,17 +69,17 @@ pub trait Replicated: Lattice + fmt::Debug + Send + Into<GossipState> + 'static 
 macro_rules! replicated {
     (@open boxed $state:ident) => { *$state };
     (@open plain $state:ident) => { $state };
-    ($($place:ident: $size:ident $type:ty, $fingerprint:path;)*) => {$(
+    ($($variant:ident: $size:ident $type:ty, $fingerprint:path;)*) => {$(
         impl From<$type> for GossipState {
             fn from(state: $type) -> Self {
-                Self::$place(state.into())
+                Self::$variant(state.into())
             }
         }
 
         impl Replicated for $type {
             fn from_wire(state: GossipState) -> Option<Self> {
                 match state {
-                    GossipState::$place(state) => Some(replicated!(@open $size state)),
+                    GossipState::$variant(state) => Some(replicated!(@open $size state)),
                     _ => None,
                 }
             }
@@ -115,31 +115,27 @@ impl fmt::Display for GossipState {
                 Some(element) if elements.len() == 1 => write!(f, "{{{element}}}"),
                 _ => write!(f, "{} elements", elements.len()),
             },
-            Self::OrSet(set) => write!(f, "{}{}", few(set.iter()), Gone(&**set)),
+            Self::OrSet(set) => write!(f, "{}{}", summarize(set.iter()), RemovedCount(&**set)),
             Self::MvRegister(register) => {
-                write!(
-                    f,
-                    "{}{}",
-                    few(register.siblings().map(|(_, value)| value)),
-                    Gone(&**register)
-                )
+                let values = register.siblings().map(|(_, value)| value);
+                write!(f, "{}{}", summarize(values), RemovedCount(&**register))
             }
             Self::Cart(cart) => {
                 let line = |(product, quantity): (&Arc<str>, u128)| format!("{quantity} {product}");
                 let order = cart
                     .orders()
                     .map(|(dot, _)| format!("order of {}", dot.replica.node));
-                write!(
-                    f,
-                    "{}{}",
-                    few(cart.lines().map(line).chain(order)),
-                    Gone(&**cart)
-                )
+                let items = cart.lines().map(line).chain(order);
+                write!(f, "{}{}", summarize(items), RemovedCount(&**cart))
             }
             Self::BoundedCounter(counter) => {
                 let holder =
                     |(replica, rights): &(ReplicaId, u128)| format!("{} {rights}", replica.node);
-                write!(f, "rights {}", few(counter.holders().iter().map(holder)))
+                write!(
+                    f,
+                    "rights {}",
+                    summarize(counter.holders().iter().map(holder))
+                )
             }
             // A delta whose insertions refer to characters outside of it shows no text.
             Self::Text(text) if text.is_empty() => f.write_str("edits"),
@@ -149,12 +145,12 @@ impl fmt::Display for GossipState {
 }
 
 /// Lists up to three elements by name, and more by their number.
-fn few<T: fmt::Display>(things: impl Iterator<Item = T>) -> String {
-    let things: Vec<T> = things.collect();
-    if things.len() > 3 {
-        return format!("{} elements", things.len());
+fn summarize<T: fmt::Display>(items: impl Iterator<Item = T>) -> String {
+    let items: Vec<T> = items.collect();
+    if items.len() > 3 {
+        return format!("{} elements", items.len());
     }
-    let names: Vec<_> = things.iter().map(ToString::to_string).collect();
+    let names: Vec<_> = items.iter().map(ToString::to_string).collect();
     format!("{{{}}}", names.join(", "))
 }
 
@@ -167,9 +163,9 @@ fn shortened(text: &str) -> String {
 }
 
 /// The number of changes that a state marks as removed.
-struct Gone<'a, S: quipu_crdt::DotStore>(&'a Causal<S>);
+struct RemovedCount<'a, S: quipu_crdt::DotStore>(&'a Causal<S>);
 
-impl<S: quipu_crdt::DotStore> fmt::Display for Gone<'_, S> {
+impl<S: quipu_crdt::DotStore> fmt::Display for RemovedCount<'_, S> {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let mut alive = 0;
         self.0.store().for_each_dot(&mut |_| alive += 1);

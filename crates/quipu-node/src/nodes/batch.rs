@@ -40,9 +40,8 @@ impl Batch {
     /// The time at which the first request must be given up.
     pub(super) fn give_up_at(&self, settings: &Settings) -> Option<Time> {
         let adds = self.adds.iter().map(|add| add.from.deadline);
-        let first = adds
-            .chain(self.reads.iter().map(|from| from.deadline))
-            .min()?;
+        let reads = self.reads.iter().map(|from| from.deadline);
+        let first = adds.chain(reads).min()?;
         Some(settings.give_up_at(first))
     }
 

@@ -44,7 +44,8 @@ impl BoundedCounterNode {
                 Reply::Counter(self.stock.state().value().try_into().unwrap_or(i128::MAX))
             }
             other => match Count::of_request(other) {
-                Some(count) => count.map_or_else(|error| error, |count| self.count(cx, count)),
+                Some(Ok(count)) => self.count(cx, count),
+                Some(Err(reply)) => reply,
                 None => Reply::not_served_by_counter(other),
             },
         }
@@ -52,7 +53,8 @@ impl BoundedCounterNode {
 
     /// Changes or reads the counter under a key. Its value is the sum of all rights to it.
     fn count(&mut self, cx: &mut Cx<'_>, Count { key, delta }: Count) -> Reply {
-        let (me, amount) = (slot(cx.me(), key), delta.unsigned_abs());
+        let me = slot(cx.me(), key);
+        let amount = delta.unsigned_abs();
         let changed = match delta {
             0 => Ok(()),
             1.. => self
@@ -64,14 +66,17 @@ impl BoundedCounterNode {
                 .change(cx, |stock, _| stock.decrement(me, amount))
                 .map(drop),
         };
+
         if let Err(mut error) = changed {
             if let RightsError::Insufficient(refusal) = &mut error {
+                // Only rights to the same key can help.
                 refusal
                     .elsewhere
                     .retain(|(holder, _)| holder.incarnation == key);
             }
             return refuse(cx, me, &error);
         }
+
         let rights = cx
             .nodes()
             .iter()
@@ -86,6 +91,7 @@ impl BoundedCounterNode {
                 .stock
                 .change(cx, |stock, me| Ok(stock.increment(me, amount)?));
         }
+
         if self.stock.state().rights(self.stock.id()) < amount.into() {
             self.inherit(cx);
         }
@@ -103,10 +109,12 @@ impl BoundedCounterNode {
 
     /// Transfers half of this node's rights to a peer, or the amount asked for if that is more, but never more than it
     /// has.
-    fn give(&mut self, cx: &mut Cx<'_>, from: &NodeId, to: ReplicaId, asked: u64) {
+    fn transfer_rights(&mut self, cx: &mut Cx<'_>, from: &NodeId, to: ReplicaId, asked: u64) {
+        // Accept only a request of another node for one of its own replicas.
         if to.node.as_str() != from.as_str() || from == cx.me() || !cx.nodes().contains(from) {
             return;
         }
+
         let mine = if is_slot(to) {
             slot(cx.me(), to.incarnation)
         } else {
@@ -115,6 +123,7 @@ impl BoundedCounterNode {
         let rights = self.stock.state().rights(mine);
         let amount = rights.min((rights / 2).max(asked.into()));
         let amount = u64::try_from(amount).unwrap_or(u64::MAX);
+
         // The amount is available, so this fails only if the numbers of this incarnation are exhausted.
         let _ = self
             .stock
@@ -139,6 +148,7 @@ fn refuse(cx: &mut Cx<'_>, replica: ReplicaId, error: &RightsError) -> Reply {
                 let amount = u64::try_from(amount).unwrap_or(refusal.asked);
                 cx.send(holder, PeerMessage::RightsWanted { replica, amount });
             }
+
             if refusal.is_total_too_small() {
                 ErrorKind::PreconditionFailed
             } else {
@@ -161,7 +171,7 @@ impl Node for BoundedCounterNode {
                 from,
                 message: PeerMessage::RightsWanted { replica, amount },
             } => {
-                self.give(cx, &from, replica, amount);
+                self.transfer_rights(cx, &from, replica, amount);
             }
             Event::Start { recovered } => {
                 self.stock.step(cx, Event::Start { recovered });

@@ -39,7 +39,7 @@ pub enum BuiltIn {
 }
 
 impl BuiltIn {
-    const LATER: [Self; 8] = [
+    const ADDED_LATER: [Self; 8] = [
         Self::Leader,
         Self::LeaderCas,
         Self::LeaderLock,
@@ -52,7 +52,10 @@ impl BuiltIn {
 
     /// All built-in nodes.
     pub fn all() -> impl Iterator<Item = Self> {
-        NodeKind::ALL.into_iter().map(Self::Kind).chain(Self::LATER)
+        NodeKind::ALL
+            .into_iter()
+            .map(Self::Kind)
+            .chain(Self::ADDED_LATER)
     }
 
     /// The name on the command line.
@@ -115,10 +118,16 @@ impl BuiltIn {
 
     /// The node that serves a workload if none is chosen. `None` if no node serves it.
     pub fn by_default(workload: &str) -> Option<Self> {
-        NodeKind::by_default(workload).map(Self::Kind).or_else(|| {
-            let mut able = Self::serving(workload);
-            able.find(|node| *node == Self::Kind(NodeKind::Gossip))
-        })
+        if let Some(kind) = NodeKind::by_default(workload) {
+            return Some(Self::Kind(kind));
+        }
+        // The workload `counters` is newer than the table of `NodeKind`.
+        Self::serving(workload).find(|node| *node == Self::Kind(NodeKind::Gossip))
+    }
+
+    /// The safeguards that can be left out with [`Settings::without`]. The standard name of [`Self::remedies`].
+    pub const fn safeguards(self) -> &'static [Remedy] {
+        self.remedies()
     }
 
     /// The parts of the node that can be left out with [`Settings::without`].

@@ -46,25 +46,32 @@ impl CartNode {
             Request::Read => return self.read(),
             other => return Reply::not_served(&other),
         };
-        changed.unwrap_or_else(refusal)
+        changed.unwrap_or_else(error_reply)
     }
 
     fn read(&self) -> Reply {
-        let shown = |quantity: u128| u64::try_from(quantity).unwrap_or(u64::MAX);
+        let saturated = |quantity: u128| u64::try_from(quantity).unwrap_or(u64::MAX);
         let lines = self.cart.state().lines();
-        let lines = lines.map(|(product, quantity)| (Arc::clone(product), shown(quantity)));
+        let lines = lines.map(|(product, quantity)| (Arc::clone(product), saturated(quantity)));
         Reply::Lines(Arc::new(lines.collect()))
     }
 
-    fn add(&mut self, cx: &mut Cx<'_>, product: Arc<str>, quantity: u64) -> Result<Reply, Refused> {
+    fn add(
+        &mut self,
+        cx: &mut Cx<'_>,
+        product: Arc<str>,
+        quantity: u64,
+    ) -> Result<Reply, RequestError> {
         if !self.additions {
+            // The bug that the safeguard prevents: read, add, write.
             let seen = self.cart.state().quantity(&product);
             let sum = u64::try_from(seen)
                 .unwrap_or(u64::MAX)
                 .saturating_add(quantity);
             return self.set(cx, ChangeKind::AddItem, product, sum);
         }
-        let quantity = small(quantity)?;
+
+        let quantity = checked_quantity(quantity)?;
         self.change(cx, ChangeKind::AddItem, |cart, writer| {
             cart.add(writer, product, quantity)
         })
@@ -76,8 +83,8 @@ impl CartNode {
         kind: ChangeKind,
         product: Arc<str>,
         quantity: u64,
-    ) -> Result<Reply, Refused> {
-        let quantity = small(quantity)?;
+    ) -> Result<Reply, RequestError> {
+        let quantity = checked_quantity(quantity)?;
         self.change(cx, kind, |cart, writer| {
             cart.set_quantity(writer, product, quantity)
         })
@@ -91,33 +98,33 @@ impl CartNode {
             &mut Cart<Arc<str>>,
             &mut quipu_crdt::Writer<'_>,
         ) -> Result<Cart<Arc<str>>, CartError>,
-    ) -> Result<Reply, Refused> {
+    ) -> Result<Reply, RequestError> {
         let delta = self
             .cart
             .change(cx, |cart, me| cart.change(me, change))
-            .map_err(Refused::Cart)?;
+            .map_err(RequestError::Cart)?;
         Ok(Reply::Changed(change_of(kind, &delta)))
     }
 }
 
 /// The reason why a request was not carried out.
 #[derive(Clone, Copy)]
-enum Refused {
+enum RequestError {
     Cart(CartError),
     TooMany(u64),
 }
 
-fn small(quantity: u64) -> Result<u32, Refused> {
-    u32::try_from(quantity).map_err(|_| Refused::TooMany(quantity))
+fn checked_quantity(quantity: u64) -> Result<u32, RequestError> {
+    u32::try_from(quantity).map_err(|_| RequestError::TooMany(quantity))
 }
 
-fn refusal(refused: Refused) -> Reply {
-    match refused {
-        Refused::Cart(CartError::Empty) => {
+fn error_reply(error: RequestError) -> Reply {
+    match error {
+        RequestError::Cart(CartError::Empty) => {
             Reply::error(ErrorKind::PreconditionFailed, CartError::Empty.to_string())
         }
-        Refused::Cart(error) => Reply::error(ErrorKind::Abort, error.to_string()),
-        Refused::TooMany(quantity) => Reply::error(
+        RequestError::Cart(error) => Reply::error(ErrorKind::Abort, error.to_string()),
+        RequestError::TooMany(quantity) => Reply::error(
             ErrorKind::Malformed,
             format!(
                 "the quantity {quantity} is too large; the limit is {}",

@@ -13,7 +13,7 @@
 //! arrives before the answer to the first, it looks like any other refusal, and a plain sum contains nothing to tell
 //! them apart.
 
-use super::failure::{Failure, read_int_patiently};
+use super::failure::{Failure, read_int_with_retries};
 use super::lossy::read_fenced;
 use super::per_request::{Call, PerRequest};
 use super::settings::Settings;
@@ -30,12 +30,16 @@ pub fn cas(settings: &Settings) -> impl Node + use<> {
             let kv = settings.client(Service::SeqKv, &call);
             match request {
                 Request::Add(delta) => {
-                    let added = add(&kv, delta, settings.attempts, settings.blind_retry).await;
-                    added.map_or_else(Reply::from, |()| Reply::AddOk)
+                    match add(&kv, delta, settings.attempts, settings.blind_retry).await {
+                        Ok(()) => Reply::AddOk,
+                        Err(failure) => failure.into(),
+                    }
                 }
                 Request::Read => {
-                    let sum = read_fenced(&kv, &call.line, &call.identity, &settings).await;
-                    sum.map_or_else(Reply::from, |sum| Reply::Counter(sum.into()))
+                    match read_fenced(&kv, &call.line, &call.identity, &settings).await {
+                        Ok(sum) => Reply::Counter(sum.into()),
+                        Err(failure) => failure.into(),
+                    }
                 }
                 other => Reply::not_served_by_counter(&other),
             }
@@ -43,12 +47,14 @@ pub fn cas(settings: &Settings) -> impl Node + use<> {
     })
 }
 
+/// Reads the sum and swaps it for the increased one, until a swap succeeds or the attempts run out.
 async fn add<K: Kv>(kv: &K, delta: i64, attempts: u32, blind_retry: bool) -> Result<(), Failure> {
     // With blind retry: true after the answer to a swap was lost, so the add may have been made.
     let mut unsettled = false;
-    let mut last = KvError::PreconditionFailed;
+    let mut last_error = KvError::PreconditionFailed;
+
     for _ in 0..attempts {
-        let sum = read_int_patiently(kv, KEY, attempts).await;
+        let sum = read_int_with_retries(kv, KEY, attempts).await;
         let sum = sum.map_err(|error| Failure::after(error, unsettled))?;
         let Some(increased) = sum.checked_add(delta) else {
             return Err(if unsettled {
@@ -57,15 +63,19 @@ async fn add<K: Kv>(kv: &K, delta: i64, attempts: u32, blind_retry: bool) -> Res
                 Failure::Overflow
             });
         };
-        match kv
+
+        let swapped = kv
             .compare_and_swap(KEY, sum.into(), increased.into(), true)
-            .await
-        {
+            .await;
+        match swapped {
             Ok(()) => return Ok(()),
-            Err(error @ (KvError::PreconditionFailed | KvError::KeyDoesNotExist)) => last = error,
+            // Another add came first, or the read was stale.
+            Err(error @ (KvError::PreconditionFailed | KvError::KeyDoesNotExist)) => {
+                last_error = error;
+            }
             Err(error @ (KvError::Unknown(_) | KvError::Malformed(_))) if blind_retry => {
                 unsettled = true;
-                last = error;
+                last_error = error;
             }
             Err(error) => {
                 let unsettled = unsettled || !error.is_definite();
@@ -73,5 +83,6 @@ async fn add<K: Kv>(kv: &K, delta: i64, attempts: u32, blind_retry: bool) -> Res
             }
         }
     }
-    Err(Failure::after(last, unsettled))
+
+    Err(Failure::after(last_error, unsettled))
 }

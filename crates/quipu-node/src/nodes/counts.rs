@@ -19,7 +19,7 @@ pub struct Count {
 const KIND: &str = "count";
 
 /// The key of the only counter of the workloads without keys. It may fall below zero.
-pub(super) const ALONE: u64 = u64::MAX;
+pub(super) const UNKEYED: u64 = u64::MAX;
 
 impl Count {
     /// The request of a client.
@@ -39,27 +39,33 @@ impl Count {
         let Request::Custom { kind, fields } = request else {
             return None;
         };
+        if **kind != *KIND {
+            return None;
+        }
+
         let field = |name: &str| fields.get(name).and_then(Value::as_int);
-        let key = field("key")
-            .and_then(|key| u32::try_from(key).ok())
-            .map(u64::from);
+        let key = field("key").and_then(|key| u32::try_from(key).ok());
         let delta = field("delta").and_then(|delta| i64::try_from(delta).ok());
-        (**kind == *KIND).then(|| {
-            let count = key.zip(delta).map(|(key, delta)| Self { key, delta });
+        let (Some(key), Some(delta)) = (key, delta) else {
             let text = "`count` needs a `key` below 2^32 and an integer `delta`";
-            count.ok_or_else(|| Reply::error(ErrorKind::Malformed, text))
-        })
+            return Some(Err(Reply::error(ErrorKind::Malformed, text)));
+        };
+
+        Some(Ok(Self {
+            key: key.into(),
+            delta,
+        }))
     }
 
     /// The operation in any request to a counter, with or without a key.
     pub(super) fn of_any(request: &Request) -> Result<Self, Reply> {
         match request {
             Request::Add(delta) => Ok(Self {
-                key: ALONE,
+                key: UNKEYED,
                 delta: *delta,
             }),
             Request::Read => Ok(Self {
-                key: ALONE,
+                key: UNKEYED,
                 delta: 0,
             }),
             other => {
@@ -70,9 +76,9 @@ impl Count {
 
     /// The counter's new value, if the operation is allowed.
     pub(super) fn applied_to(self, value: i64) -> Option<i64> {
-        value
-            .checked_add(self.delta)
-            .filter(|next| *next >= 0 || self.delta >= 0 || self.key == ALONE)
+        let next = value.checked_add(self.delta)?;
+        let is_allowed = next >= 0 || self.delta >= 0 || self.key == UNKEYED;
+        is_allowed.then_some(next)
     }
 }
 
@@ -116,7 +122,7 @@ pub(super) fn slot(node: &NodeId, key: u64) -> ReplicaId {
     ReplicaId::new(NodeName::new(node.as_str()), key)
 }
 
-/// True if a replica is one of [`slot`]. Boot numbers have 63 random bits.
+/// Returns true if [`slot`] created the replica. Keys have 32 bits, while boot numbers have 63 random bits.
 pub(super) const fn is_slot(replica: ReplicaId) -> bool {
     replica.incarnation <= u32::MAX as u64
 }

@@ -23,7 +23,7 @@ impl Failure {
         Self::after(error, false)
     }
 
-    /// A failure of the single question that makes the change.
+    /// A failure of the single RPC that makes the change.
     pub(super) fn of_change(error: KvError) -> Self {
         let unsettled = !error.is_definite();
         Self::after(error, unsettled)
@@ -62,21 +62,21 @@ impl From<Failure> for Reply {
 }
 
 /// Reads the value under `key`, if there is one. Retries while no answer comes, with at most `attempts` attempts.
-pub(super) async fn read_patiently<K: Kv>(
+pub(super) async fn read_with_retries<K: Kv>(
     kv: &K,
     key: &str,
     attempts: u32,
 ) -> Result<Option<Value>, KvError> {
-    let mut last = KvError::Refused("no attempt was allowed".into());
+    let mut last_error = KvError::Refused("no attempt was allowed".into());
     for _ in 0..attempts {
         match kv.read(key).await {
             Ok(value) => return Ok(Some(value)),
             Err(KvError::KeyDoesNotExist) => return Ok(None),
-            Err(error @ KvError::Unknown(_)) => last = error,
+            Err(error @ KvError::Unknown(_)) => last_error = error,
             Err(error) => return Err(error),
         }
     }
-    Err(last)
+    Err(last_error)
 }
 
 /// Converts a stored value to an integer. A missing key counts as 0.
@@ -88,12 +88,12 @@ pub(super) fn int_of(key: &str, value: Option<&Value>) -> Result<i64, KvError> {
     })
 }
 
-/// Reads the integer under `key`, or 0 if there is no such key. Retries like [`read_patiently`].
-pub(super) async fn read_int_patiently<K: Kv>(
+/// Reads the integer under `key`, or 0 if there is no such key. Retries like [`read_with_retries`].
+pub(super) async fn read_int_with_retries<K: Kv>(
     kv: &K,
     key: &str,
     attempts: u32,
 ) -> Result<i64, KvError> {
-    let value = read_patiently(kv, key, attempts).await?;
+    let value = read_with_retries(kv, key, attempts).await?;
     int_of(key, value.as_ref())
 }

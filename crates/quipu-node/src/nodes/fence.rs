@@ -8,7 +8,7 @@
 use std::fmt;
 use std::str::FromStr;
 
-use super::failure::read_patiently;
+use super::failure::read_with_retries;
 use super::settings::UnknownName;
 use crate::{Clock, Identity, Kv, KvError, Value};
 
@@ -71,7 +71,8 @@ impl Fence {
             Self::Constant => Value::Int(1),
             Self::Random => clock.random_below(100).into(),
         };
-        write_patiently(kv, &format!("fence-{}", identity.me), &value, attempts).await
+
+        write_with_retries(kv, &format!("fence-{}", identity.me), &value, attempts).await
     }
 
     /// Reads one key behind the fence. Returns `None` if there is no such key.
@@ -81,42 +82,44 @@ impl Fence {
         key: &str,
         attempts: u32,
     ) -> Result<Option<Value>, KvError> {
-        let mut last = KvError::Refused("no attempt was allowed".into());
+        let mut last_error = KvError::Refused("no attempt was allowed".into());
         for _ in 0..attempts {
-            let Some(value) = read_patiently(kv, key, attempts).await? else {
+            let Some(value) = read_with_retries(kv, key, attempts).await? else {
                 return Ok(None);
             };
             if self != Self::Identity {
                 return Ok(Some(value));
             }
-            match kv
+
+            // The identity swap: it checks that the key still holds the value, at least in some state.
+            let swapped = kv
                 .compare_and_swap(key, value.clone(), value.clone(), false)
-                .await
-            {
+                .await;
+            match swapped {
                 Ok(()) => return Ok(Some(value)),
                 Err(error @ KvError::Refused(_)) => return Err(error),
-                Err(error) => last = error,
+                Err(error) => last_error = error,
             }
         }
-        Err(last)
+        Err(last_error)
     }
 }
 
 /// Writes a value that may safely be written twice. Retries while no answer comes, with at most `attempts` attempts.
-async fn write_patiently<K: Kv>(
+async fn write_with_retries<K: Kv>(
     kv: &K,
     key: &str,
     value: &Value,
     attempts: u32,
 ) -> Result<(), KvError> {
-    let mut last = KvError::Refused("no attempt was allowed".into());
+    let mut last_error = KvError::Refused("no attempt was allowed".into());
     for _ in 0..attempts {
         match kv.write(key, value.clone()).await {
-            Err(error @ KvError::Unknown(_)) => last = error,
+            Err(error @ KvError::Unknown(_)) => last_error = error,
             other => return other,
         }
     }
-    Err(last)
+    Err(last_error)
 }
 
 impl fmt::Display for Fence {

@@ -34,12 +34,13 @@ impl FullState {
         }
     }
 
-    /// Checks, then changes. Two nodes that see the last piece both take it.
+    /// Checks the counter, then changes it. Two nodes that both see the last item both take it.
     fn serve(&mut self, cx: &mut Cx<'_>, count: Count) -> Outcome {
         let before = value_of(&self.state, cx, count.key);
         if count.delta == 0 {
             return Outcome::Done(before);
         }
+
         let me = slot(cx.me(), count.key);
         let Some(after) = count.applied_to(before) else {
             return Outcome::Empty;
@@ -47,6 +48,7 @@ impl FullState {
         if self.state.add(me, count.delta).is_err() {
             return Outcome::Empty;
         }
+
         cx.persist(encode(me, self.state.of(me)));
         Outcome::Done(after)
     }
@@ -55,24 +57,23 @@ impl FullState {
     fn round(&mut self, cx: &mut Cx<'_>) {
         let mut peers: Vec<NodeId> = cx.peers().cloned().collect();
         cx.rng().shuffle(&mut peers);
+
         for peer in peers.iter().take(self.fanout) {
-            let (boot, state) = (cx.boot(), GossipState::Counter(self.state.clone()));
-            cx.send(
-                peer,
-                PeerMessage::GossipDelta {
-                    boot,
-                    base: 0,
-                    upto: 0,
-                    state,
-                    pull: false,
-                    receipt: None,
-                },
-            );
+            let message = PeerMessage::GossipDelta {
+                boot: cx.boot(),
+                base: 0,
+                upto: 0,
+                state: GossipState::Counter(self.state.clone()),
+                pull: false,
+                receipt: None,
+            };
+            cx.send(peer, message);
         }
-        self.plan(cx);
+
+        self.schedule_round(cx);
     }
 
-    fn plan(&mut self, cx: &mut Cx<'_>) {
+    fn schedule_round(&mut self, cx: &mut Cx<'_>) {
         self.rounds += 1;
         let after = cx.rng().exponential(self.interval);
         cx.set_timer(after, Timer::Round(self.rounds));
@@ -84,19 +85,18 @@ impl Node for FullState {
         match event {
             Event::Start { recovered } => {
                 let me = NodeName::new(cx.me().as_str());
-                recovered
-                    .iter()
-                    .filter_map(|record| decode(me, record))
-                    .for_each(|own| self.state.join(&own));
-                self.plan(cx);
+                for own in recovered.iter().filter_map(|record| decode(me, record)) {
+                    self.state.join(&own);
+                }
+                self.schedule_round(cx);
             }
             Event::Request { from, request } => {
-                let served = Count::of_any(&request).map(|count| self.serve(cx, count));
-                let adds = matches!(request, Request::Add(_));
-                cx.reply(
-                    from,
-                    served.map_or_else(|error| error, |outcome| outcome.to_reply(adds)),
-                );
+                let is_unkeyed_add = matches!(request, Request::Add(_));
+                let reply = match Count::of_any(&request) {
+                    Ok(count) => self.serve(cx, count).to_reply(is_unkeyed_add),
+                    Err(reply) => reply,
+                };
+                cx.reply(from, reply);
             }
             Event::Peer {
                 message:

@@ -49,10 +49,12 @@ impl GossipCounter {
     fn start(&mut self, cx: &mut Cx<'_>, recovered: &[Record]) {
         let node = NodeName::new(cx.me().as_str());
         self.replica = ReplicaId::new(node, cx.boot());
+
         let mut counter = PnCounter::default();
         for slot in recovered.iter().filter_map(|record| decode(node, record)) {
             counter.join(&slot);
         }
+
         self.gossip.start(cx, &counter);
     }
 
@@ -61,9 +63,8 @@ impl GossipCounter {
             Request::Add(change) => self.add(cx, *change),
             Request::Read => Reply::Counter(self.gossip.state().value()),
             other => match Count::of_request(other) {
-                Some(count) => {
-                    count.map_or_else(|error| error, |count| self.count(cx, count).to_reply(false))
-                }
+                Some(Ok(count)) => self.count(cx, count).to_reply(false),
+                Some(Err(reply)) => reply,
                 None => Reply::not_served_by_counter(other),
             },
         };
@@ -76,15 +77,16 @@ impl GossipCounter {
         if count.delta == 0 {
             return Outcome::Done(before);
         }
-        let me = slot(cx.me(), count.key);
-        let mut add = || {
-            self.gossip
-                .update(|counter| counter.add(me, count.delta))
-                .is_ok()
-        };
-        let Some(after) = count.applied_to(before).filter(|_| add()) else {
+
+        let Some(after) = count.applied_to(before) else {
             return Outcome::Empty;
         };
+        let me = slot(cx.me(), count.key);
+        let updated = self.gossip.update(|counter| counter.add(me, count.delta));
+        if updated.is_err() {
+            return Outcome::Empty;
+        }
+
         cx.persist(encode(me, self.gossip.state().of(me)));
         Outcome::Done(after)
     }
@@ -96,6 +98,7 @@ impl GossipCounter {
         if let Err(overflow) = self.gossip.update(|counter| counter.add(replica, change)) {
             return Reply::error(ErrorKind::Abort, overflow.to_string());
         }
+
         if self.settings.durable && change != 0 {
             cx.persist(encode(replica, self.gossip.state().of(replica)));
         }
@@ -114,6 +117,7 @@ impl Node for GossipCounter {
             Event::Timer(timer) => self.gossip.timer(timer),
             Event::Answer { .. } | Event::Durable { .. } => {}
         }
+
         self.gossip.settle(cx);
     }
 }
@@ -131,16 +135,14 @@ pub(super) fn encode(replica: ReplicaId, (added, taken): (u64, u64)) -> Record {
 
 /// Decodes a record. Returns `None` if [`encode`] did not create it.
 pub(super) fn decode(node: NodeName, record: &Record) -> Option<PnCounter> {
-    let bytes: &[u8; 24] = record.0.as_slice().try_into().ok()?;
-    let number = |at: usize| {
-        bytes[at..at + 8]
-            .iter()
-            .rev()
-            .fold(0, |number, byte| number << 8 | u64::from(*byte))
+    let ([incarnation, added, taken], []) = record.0.as_chunks::<8>() else {
+        return None;
     };
+
+    let replica = ReplicaId::new(node, u64::from_le_bytes(*incarnation));
     Some(PnCounter::of_slot(
-        ReplicaId::new(node, number(0)),
-        number(8),
-        number(16),
+        replica,
+        u64::from_le_bytes(*added),
+        u64::from_le_bytes(*taken),
     ))
 }

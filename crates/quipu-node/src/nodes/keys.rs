@@ -11,10 +11,10 @@
 use std::sync::Arc;
 
 use super::batch::Batch;
-use super::failure::{Failure, int_of, read_int_patiently};
+use super::failure::{Failure, int_of, read_int_with_retries};
 use super::settings::Settings;
 use crate::{
-    Clock, Cx, Event, Identity, Kv, KvClient, Node, Reply, ReplyTo, Request, Talks, Value, all,
+    Clock, Coroutines, Cx, Event, Identity, Kv, KvClient, Node, Reply, ReplyTo, Request, Value, all,
 };
 
 /// The counter with one key per node.
@@ -23,10 +23,12 @@ pub struct Keys {
     settings: Settings,
     /// The adds that wait for the current write.
     waiting: Batch,
+    /// True while a write is in flight.
     adding: bool,
-    talks: Talks<Ended>,
+    coroutines: Coroutines<Ended>,
 }
 
+/// The result of a coroutine.
 #[derive(Debug)]
 enum Ended {
     Added(Batch, Result<i64, Failure>),
@@ -41,14 +43,16 @@ impl Keys {
             settings,
             waiting: Batch::default(),
             adding: false,
-            talks: Talks::new(),
+            coroutines: Coroutines::new(),
         }
     }
 
+    /// Starts to write the waiting adds, unless a write is in flight.
     fn start_add(&mut self, cx: &mut Cx<'_>) -> Option<Ended> {
         if self.adding {
             return None;
         }
+
         let give_up_at = self.waiting.give_up_at(&self.settings)?;
         let mut batch = std::mem::take(&mut self.waiting);
         let key = key_of(cx.me().as_str());
@@ -57,8 +61,9 @@ impl Keys {
             attempts,
             ..
         } = self.settings;
+
         self.adding = true;
-        self.talks.start(cx, |line| async move {
+        self.coroutines.start(cx, |line| async move {
             let kv = KvClient::seq_kv(line, question_timeout).until(give_up_at);
             let added = add(&kv, &key, &mut batch, attempts).await;
             Ended::Added(batch, added)
@@ -68,7 +73,7 @@ impl Keys {
     fn start_read(&mut self, cx: &mut Cx<'_>, from: ReplyTo) -> Option<Ended> {
         let settings = self.settings.clone();
         let identity = Arc::new(cx.identity.clone());
-        self.talks.start(cx, |line| async move {
+        self.coroutines.start(cx, |line| async move {
             let give_up_at = settings.give_up_at(from.deadline);
             let kv = KvClient::seq_kv(line.clone(), settings.question_timeout).until(give_up_at);
             let sum = read(&kv, &line, &identity, &settings).await;
@@ -76,12 +81,13 @@ impl Keys {
         })
     }
 
+    /// Answers the requests of a coroutine that has ended. The next one may end at once too, hence the loop.
     fn finish(&mut self, cx: &mut Cx<'_>, ended: Option<Ended>) {
         let mut next = ended;
         while let Some(ended) = next.take() {
             match ended {
                 Ended::Read(from, sum) => {
-                    cx.reply(from, sum.map_or_else(Reply::from, Reply::Counter))
+                    cx.reply(from, sum.map_or_else(Reply::from, Reply::Counter));
                 }
                 Ended::Added(mut batch, added) => {
                     batch.answer_adds(cx, &added);
@@ -104,10 +110,11 @@ impl Node for Keys {
                 self.waiting.push(cx, from, &request);
                 self.start_add(cx)
             }
-            Event::Answer { question, result } => self.talks.answer(cx, question, result),
-            Event::Timer(timer) => self.talks.timer(cx, timer),
+            Event::Answer { question, result } => self.coroutines.answer(cx, question, result),
+            Event::Timer(timer) => self.coroutines.timer(cx, timer),
             Event::Start { .. } | Event::Peer { .. } | Event::Durable { .. } => None,
         };
+
         self.finish(cx, ended);
     }
 }
@@ -116,8 +123,9 @@ fn key_of(node: &str) -> String {
     format!("total-{node}")
 }
 
+/// Adds a batch to this node's total, and returns the new total.
 async fn add<K: Kv>(kv: &K, key: &str, batch: &mut Batch, attempts: u32) -> Result<i64, Failure> {
-    let total = read_int_patiently(kv, key, attempts)
+    let total = read_int_with_retries(kv, key, attempts)
         .await
         .map_err(Failure::before_change)?;
     let increased = batch.apply(total, false);
@@ -127,6 +135,7 @@ async fn add<K: Kv>(kv: &K, key: &str, batch: &mut Batch, attempts: u32) -> Resu
     Ok(increased)
 }
 
+/// Reads the totals of all nodes in parallel, and returns their sum.
 async fn read<K: Kv, C: Clock>(
     kv: &K,
     clock: &C,
@@ -140,12 +149,17 @@ async fn read<K: Kv, C: Clock>(
         .raise(kv, clock, identity, attempts)
         .await
         .map_err(Failure::before_change)?;
+
     let totals = all(identity.nodes.iter().map(|node| async move {
         let key = key_of(node.as_str());
-        int_of(&key, fence.read(kv, &key, attempts).await?.as_ref())
-    }));
-    let totals = totals.await.into_iter().map(|total| total.map(i128::from));
-    totals
-        .sum::<Result<i128, _>>()
-        .map_err(Failure::before_change)
+        let value = fence.read(kv, &key, attempts).await?;
+        int_of(&key, value.as_ref())
+    }))
+    .await;
+
+    let mut sum = 0;
+    for total in totals {
+        sum += i128::from(total.map_err(Failure::before_change)?);
+    }
+    Ok(sum)
 }

@@ -257,6 +257,11 @@ impl NodeKind {
             .or_else(|| Self::serving(workload).next())
     }
 
+    /// The safeguards that can be left out with [`Settings::without`]. The standard name of [`Self::remedies`].
+    pub const fn safeguards(self) -> &'static [Remedy] {
+        self.remedies()
+    }
+
     /// The parts of the node that can be left out with [`Settings::without`].
     pub const fn remedies(self) -> &'static [Remedy] {
         use Remedy::{
@@ -333,7 +338,7 @@ impl NodeKind {
             Self::Store => Box::new(StoreNode::new(settings, Serves::Counter)),
             #[cfg(feature = "store")]
             Self::StoreSet => Box::new(StoreNode::new(settings, Serves::Set)),
-            // The variants exist in any case. Otherwise a crate that enables the feature would break the matches of another.
+            // The variants always exist. Otherwise enabling the feature would break the matches of other crates.
             #[cfg(not(feature = "store"))]
             Self::Store | Self::StoreSet => Box::new(super::PerRequest::new(|_, _| async {
                 let text = "this node needs the feature `store` of quipu-node";

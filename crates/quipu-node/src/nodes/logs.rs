@@ -14,7 +14,7 @@
 
 use std::sync::Arc;
 
-use super::failure::{Failure, read_patiently};
+use super::failure::{Failure, read_with_retries};
 use super::per_request::{Call, PerRequest};
 use super::settings::Settings;
 use crate::{
@@ -33,10 +33,12 @@ pub fn logs(settings: &Settings, swaps: bool) -> impl Node + use<> {
             swaps,
         };
         let tag = call.line.random_below(u64::MAX);
+
         async move {
             let Request::Log(request) = request else {
                 return Reply::not_served(&request);
             };
+
             let served = match request {
                 LogRequest::Send { key, message } => {
                     store.send(&key, message, tag).await.map(LogReply::Sent)
@@ -62,11 +64,14 @@ struct Store {
 }
 
 impl Store {
+    /// Appends a message to a log, and returns its offset.
     async fn send(&self, key: &str, message: Value, tag: u64) -> Result<u64, Failure> {
         let tag = self.swaps.then(|| tag.into());
         let entry = Value::List([message].into_iter().chain(tag).collect());
-        let append = |held: Option<&Value>| {
-            let log = list(held);
+
+        let append = |stored: Option<&Value>| {
+            let log = list(stored);
+            // An earlier attempt may have succeeded unnoticed.
             if let Some(offset) = log.iter().rposition(|known| *known == entry) {
                 return (None, offset as u64);
             }
@@ -78,20 +83,25 @@ impl Store {
 
     async fn poll(&self, offsets: &LogOffsets) -> Result<LogMessages, Failure> {
         let read = offsets.iter().map(|(key, from)| async move {
-            let held = self.read(&log_key(key)).await?;
-            let messages = (0..)
-                .zip(list(held.as_ref()))
-                .filter(|(offset, _)| offset >= from);
-            let content = |entry: &Value| list(Some(entry)).first().cloned().unwrap_or(Value::Null);
-            let messages = messages.map(|(offset, entry)| (offset, content(entry)));
-            Ok((Arc::clone(key), messages.collect::<Vec<_>>()))
+            let stored = self.read(&log_key(key)).await?;
+            let mut messages = Vec::new();
+            for (offset, entry) in (0..).zip(list(stored.as_ref())) {
+                if offset >= *from {
+                    // An entry is the message, followed by its tag.
+                    let message = list(Some(entry)).first().cloned().unwrap_or(Value::Null);
+                    messages.push((offset, message));
+                }
+            }
+            Ok((Arc::clone(key), messages))
         });
+
         let logs: Vec<Result<_, Failure>> = all(read).await;
         if let Some(Err(failure)) = logs.first()
             && logs.iter().all(Result::is_err)
         {
             return Err(failure.clone());
         }
+
         // A poll may leave out logs. So a lost answer about one of them does not hold up the others.
         Ok(logs
             .into_iter()
@@ -102,14 +112,15 @@ impl Store {
 
     async fn commit(&self, offsets: &LogOffsets) -> Result<(), Failure> {
         let commit = offsets.iter().map(|(key, offset)| async move {
-            let grow = |held: Option<&Value>| {
-                let is_higher = held
+            let grow = |stored: Option<&Value>| {
+                let is_higher = stored
                     .and_then(Value::as_int)
                     .is_none_or(|known| known < i128::from(*offset));
                 (is_higher.then(|| (*offset).into()), ())
             };
             self.change(&commit_key(key), grow).await
         });
+
         let committed: Result<(), Failure> = all(commit).await.into_iter().collect();
         committed.map_err(|failure| match failure {
             // The offsets of other logs may be stored.
@@ -120,11 +131,12 @@ impl Store {
 
     async fn committed(&self, keys: &[Arc<str>]) -> Result<LogOffsets, Failure> {
         let read = keys.iter().map(|key| async move {
-            let held = self.read(&commit_key(key)).await?;
-            let offset = held.and_then(|held| u64::try_from(held.as_int()?).ok());
+            let stored = self.read(&commit_key(key)).await?;
+            let offset = stored.and_then(|stored| u64::try_from(stored.as_int()?).ok());
             Ok(offset.map(|offset| (Arc::clone(key), offset)))
         });
         let offsets: Vec<Result<_, Failure>> = all(read).await;
+
         let mut committed = LogOffsets::new();
         for offset in offsets {
             if let Some((key, offset)) = offset? {
@@ -135,13 +147,13 @@ impl Store {
     }
 
     async fn read(&self, key: &str) -> Result<Option<Value>, Failure> {
-        read_patiently(&self.kv, key, self.attempts)
+        read_with_retries(&self.kv, key, self.attempts)
             .await
             .map_err(Failure::before_change)
     }
 
-    /// Changes the value under `key`. `next` returns the new value and the result. It returns no new value if the held
-    /// one already contains the change.
+    /// Changes the value under `key`. `next` returns the new value and the result. It returns no new value if the
+    /// stored one already contains the change.
     async fn change<T: Send>(
         &self,
         key: &str,
@@ -149,20 +161,23 @@ impl Store {
     ) -> Result<T, Failure> {
         // True after a swap without an answer.
         let mut unsettled = false;
+
         for _ in 0..self.attempts {
-            let held = read_patiently(&self.kv, key, self.attempts).await;
-            let held = held.map_err(|error| Failure::after(error, unsettled))?;
-            let (value, result) = next(held.as_ref());
+            let stored = read_with_retries(&self.kv, key, self.attempts).await;
+            let stored = stored.map_err(|error| Failure::after(error, unsettled))?;
+            let (value, result) = next(stored.as_ref());
             let Some(value) = value else {
                 return Ok(result);
             };
+
             let changed = if self.swaps {
                 self.kv
-                    .compare_and_swap(key, held.unwrap_or(Value::Null), value, true)
+                    .compare_and_swap(key, stored.unwrap_or(Value::Null), value, true)
                     .await
             } else {
                 self.kv.write(key, value).await
             };
+
             match changed {
                 Ok(()) => return Ok(result),
                 Err(KvError::PreconditionFailed | KvError::KeyDoesNotExist) => {}
@@ -170,6 +185,7 @@ impl Store {
                 Err(_) => unsettled = true,
             }
         }
+
         Err(Failure::after(KvError::PreconditionFailed, unsettled))
     }
 }
@@ -182,6 +198,7 @@ fn commit_key(key: &str) -> String {
     format!("committed-{key}")
 }
 
+/// The items of a list. A missing value, or one of another type, counts as an empty list.
 fn list(value: Option<&Value>) -> &[Value] {
     match value {
         Some(Value::List(items)) => items,

@@ -4,7 +4,7 @@
 //! stock test loses hundreds. The loss is left unrepaired on purpose. Fenced reads also show the wrong sum, but all
 //! nodes show the same one.
 
-use super::failure::{Failure, int_of, read_int_patiently};
+use super::failure::{Failure, int_of, read_int_with_retries};
 use super::per_request::{Call, PerRequest};
 use super::settings::Settings;
 use crate::{Clock, Identity, Kv, Node, Reply, Request, Service};
@@ -19,13 +19,15 @@ pub fn lossy(settings: &Settings) -> impl Node + use<> {
         async move {
             let kv = settings.client(Service::SeqKv, &call);
             match request {
-                Request::Add(delta) => {
-                    let added = add(&kv, delta, settings.attempts).await;
-                    added.map_or_else(Reply::from, |()| Reply::AddOk)
-                }
+                Request::Add(delta) => match add(&kv, delta, settings.attempts).await {
+                    Ok(()) => Reply::AddOk,
+                    Err(failure) => failure.into(),
+                },
                 Request::Read => {
-                    let sum = read_fenced(&kv, &call.line, &call.identity, &settings).await;
-                    sum.map_or_else(Reply::from, |sum| Reply::Counter(sum.into()))
+                    match read_fenced(&kv, &call.line, &call.identity, &settings).await {
+                        Ok(sum) => Reply::Counter(sum.into()),
+                        Err(failure) => failure.into(),
+                    }
                 }
                 other => Reply::not_served_by_counter(&other),
             }
@@ -34,10 +36,12 @@ pub fn lossy(settings: &Settings) -> impl Node + use<> {
 }
 
 async fn add<K: Kv>(kv: &K, delta: i64, attempts: u32) -> Result<(), Failure> {
-    let sum = read_int_patiently(kv, KEY, attempts)
+    let sum = read_int_with_retries(kv, KEY, attempts)
         .await
         .map_err(Failure::before_change)?;
     let increased = sum.checked_add(delta).ok_or(Failure::Overflow)?;
+
+    // The bug: this write overwrites every add that was made since the read.
     kv.write(KEY, increased.into())
         .await
         .map_err(Failure::of_change)
@@ -55,7 +59,8 @@ pub(super) async fn read_fenced<K: Kv, C: Clock>(
     } = *settings;
     let read = async {
         fence.raise(kv, clock, identity, attempts).await?;
-        int_of(KEY, fence.read(kv, KEY, attempts).await?.as_ref())
+        let value = fence.read(kv, KEY, attempts).await?;
+        int_of(KEY, value.as_ref())
     };
     read.await.map_err(Failure::before_change)
 }

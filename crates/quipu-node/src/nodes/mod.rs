@@ -1,4 +1,4 @@
-//! The built-in nodes, one file or folder each.
+//! The built-in nodes, one file or directory each.
 
 mod batch;
 mod bounded_counter;
@@ -63,7 +63,7 @@ pub use owned_logs::OwnedLogs;
 pub use per_request::{Call, PerRequest};
 pub use quorum::Quorum;
 pub use registers::registers;
-pub use settings::{Remedy, Settings, UnknownName};
+pub use settings::{Remedy, Safeguard, Settings, UnknownName};
 pub use slots::Slots;
 #[cfg(feature = "store")]
 pub use store::StoreNode;

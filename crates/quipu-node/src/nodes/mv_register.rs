@@ -91,12 +91,14 @@ impl Node for MvRegisterNode {
 fn to_value(context: &CausalContext) -> Value {
     let mut writes: Vec<(String, Vec<Value>)> = Vec::new();
     for dot in context.dots() {
-        let (replica, number) = (dot.replica.to_string(), Value::from(dot.counter.get()));
+        let replica = dot.replica.to_string();
+        let number = Value::from(dot.counter.get());
         match writes.last_mut() {
             Some((last, numbers)) if *last == replica => numbers.push(number),
             _ => writes.push((replica, vec![number])),
         }
     }
+
     Value::map(
         writes
             .into_iter()
@@ -109,6 +111,7 @@ fn from_value(context: &Value) -> Option<ReadContext> {
     let Value::Map(replicas) = context else {
         return None;
     };
+
     let mut dots = CausalContext::default();
     for (replica, numbers) in replicas.iter() {
         let replica: ReplicaId = replica.parse().ok()?;

@@ -19,7 +19,7 @@ use crate::{Cx, Event, Node, PeerMessage, Reply, Request, Value};
 #[derive(Debug)]
 pub struct OrSetNode {
     set: Replica<Causal<OrSet<Value>>>,
-    contexts: bool,
+    applies_removals: bool,
 }
 
 impl OrSetNode {
@@ -27,7 +27,7 @@ impl OrSetNode {
     pub fn new(settings: &Settings) -> Self {
         Self {
             set: Replica::new(settings, Records::Own),
-            contexts: settings.has(Remedy::Context),
+            applies_removals: settings.has(Remedy::Context),
         }
     }
 
@@ -61,14 +61,9 @@ impl Node for OrSetNode {
                 let reply = self.request(cx, request);
                 cx.reply(from, reply);
             }
-            Event::Peer { from, message } if !self.contexts => {
-                self.set.step(
-                    cx,
-                    Event::Peer {
-                        from,
-                        message: without_removals(message),
-                    },
-                );
+            Event::Peer { from, message } if !self.applies_removals => {
+                let message = without_removals(message);
+                self.set.step(cx, Event::Peer { from, message });
             }
             other => self.set.step(cx, other),
         }

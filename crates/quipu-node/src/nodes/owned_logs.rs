@@ -38,12 +38,13 @@ pub struct OwnedLogs {
     /// The same messages by log and offset.
     logs: BTreeMap<Arc<str>, BTreeMap<u64, Value>>,
     /// The offsets of the messages by boot number and count.
-    placed: BTreeMap<(u64, u64), u64>,
+    offsets_by_id: BTreeMap<(u64, u64), u64>,
     committed: LogOffsets,
     /// True if commits are entries too, each a pair of log and offset.
     shares_commits: bool,
     /// The clients that wait until their message is in its log, by count.
     waiting: BTreeMap<u64, (ReplyTo, Arc<str>, Value)>,
+    /// The number of messages that clients have sent to this incarnation.
     count: u64,
 }
 
@@ -62,7 +63,7 @@ impl OwnedLogs {
             settings: settings.clone(),
             entries: Replica::new(settings, Records::Own),
             logs: BTreeMap::new(),
-            placed: BTreeMap::new(),
+            offsets_by_id: BTreeMap::new(),
             committed: LogOffsets::new(),
             shares_commits: false,
             waiting: BTreeMap::new(),
@@ -83,7 +84,7 @@ impl OwnedLogs {
             LogRequest::Send { key, message } => {
                 self.count += 1;
                 self.waiting.insert(self.count, (from, key, message));
-                return self.pass_on(cx, self.count);
+                return self.forward(cx, self.count);
             }
             LogRequest::Poll(offsets) => LogReply::Polled(self.poll(offsets)),
             LogRequest::CommitOffsets(offsets) => {
@@ -119,19 +120,30 @@ impl OwnedLogs {
 
     /// The messages without a gap from each offset on. Gossip may deliver later messages first.
     fn poll(&self, offsets: LogOffsets) -> LogMessages {
-        let messages = |(key, from): (Arc<str>, u64)| {
-            let known = (0..).zip(self.logs.get(&key)?.range(from..));
-            let next = known.take_while(|(distance, (offset, _))| *offset - from == *distance);
-            let next: Vec<_> = next
-                .map(|(_, (offset, message))| (*offset, message.clone()))
-                .collect();
-            (!next.is_empty()).then_some((key, next))
-        };
-        offsets.into_iter().filter_map(messages).collect()
+        let mut polled = LogMessages::new();
+        for (key, from) in offsets {
+            let Some(log) = self.logs.get(&key) else {
+                continue;
+            };
+
+            let mut messages = Vec::new();
+            for (offset, message) in log.range(from..) {
+                let is_next = *offset - from == messages.len() as u64;
+                if !is_next {
+                    break;
+                }
+                messages.push((*offset, message.clone()));
+            }
+
+            if !messages.is_empty() {
+                polled.insert(key, messages);
+            }
+        }
+        polled
     }
 
     /// Sends a client's message to the owner of its log, or appends it if that is this node.
-    fn pass_on(&mut self, cx: &mut Cx<'_>, count: u64) {
+    fn forward(&mut self, cx: &mut Cx<'_>, count: u64) {
         let Some((from, key, content)) = self.waiting.get(&count) else {
             return;
         };
@@ -144,7 +156,10 @@ impl OwnedLogs {
             }
             return;
         }
-        let (key, content, boot) = (Arc::clone(key), content.clone(), cx.boot());
+
+        let key = Arc::clone(key);
+        let content = content.clone();
+        let boot = cx.boot();
         let owner = owner(cx.nodes(), &key).clone();
         if owner == *cx.me() {
             self.append(cx, key, content, (boot, count));
@@ -159,6 +174,8 @@ impl OwnedLogs {
                 },
             );
         }
+
+        // A local append has answered the client already.
         if self.waiting.contains_key(&count) {
             cx.set_timer(RESEND_AFTER, Timer::Deadline(count));
         }
@@ -166,11 +183,13 @@ impl OwnedLogs {
 
     /// Appends a message to a log of this node, unless it is there already.
     fn append(&mut self, cx: &mut Cx<'_>, key: Arc<str>, message: Value, id: (u64, u64)) {
-        if self.placed.contains_key(&id) || owner(cx.nodes(), &key) != cx.me() {
+        if self.offsets_by_id.contains_key(&id) || owner(cx.nodes(), &key) != cx.me() {
             return;
         }
+
         let last = self.logs.get(&key).and_then(|log| log.last_key_value());
         let offset = last.map_or(0, |(last, _)| last.saturating_add(1));
+
         let entry = Entry {
             key,
             offset,
@@ -178,15 +197,15 @@ impl OwnedLogs {
             id,
         }
         .into_value();
-        let Ok(made) = self
+        let Ok(delta) = self
             .entries
             .change(cx, |entries, _| Ok::<_, Infallible>(entries.insert(entry)));
-        self.learn(cx, &made);
+        self.apply_delta(cx, &delta);
     }
 
-    /// Sorts new messages into their logs, and answers the clients that have sent them. Applies new commits.
-    fn learn(&mut self, cx: &mut Cx<'_>, news: &GSet<Value>) {
-        for entry in news {
+    /// Applies new commits, sorts new messages into their logs, and answers the clients that have sent them.
+    fn apply_delta(&mut self, cx: &mut Cx<'_>, delta: &GSet<Value>) {
+        for entry in delta {
             if let Some([Value::Text(key), offset]) = entry.as_list()
                 && let Some(offset) = offset
                     .as_int()
@@ -195,17 +214,20 @@ impl OwnedLogs {
                 self.raise_committed(Arc::clone(key), offset);
             }
         }
-        for Entry {
-            key,
-            offset,
-            message,
-            id,
-        } in news.iter().filter_map(Entry::of)
-        {
+
+        for entry in delta.iter().filter_map(Entry::from_value) {
+            let Entry {
+                key,
+                offset,
+                message,
+                id,
+            } = entry;
             self.logs.entry(key).or_default().insert(offset, message);
-            self.placed.insert(id, offset);
-            if id.0 == cx.boot()
-                && let Some((from, ..)) = self.waiting.remove(&id.1)
+            self.offsets_by_id.insert(id, offset);
+
+            let (boot, count) = id;
+            if boot == cx.boot()
+                && let Some((from, ..)) = self.waiting.remove(&count)
             {
                 cx.reply(from, Reply::Log(LogReply::Sent(offset)));
             }
@@ -234,15 +256,15 @@ impl Node for OwnedLogs {
                 self.append(cx, key, content, (boot, count));
             }
             Event::Peer { from, message } => {
-                if let Some(news) = self.entries.peer(cx, &from, message) {
-                    self.learn(cx, &news);
+                if let Some(delta) = self.entries.peer(cx, &from, message) {
+                    self.apply_delta(cx, &delta);
                 }
             }
-            Event::Timer(Timer::Deadline(count)) => self.pass_on(cx, count),
+            Event::Timer(Timer::Deadline(count)) => self.forward(cx, count),
             Event::Start { .. } => {
                 self.entries.step(cx, event);
                 let recovered = self.entries.state().clone();
-                self.learn(cx, &recovered);
+                self.apply_delta(cx, &recovered);
             }
             other => self.entries.step(cx, other),
         }
@@ -279,13 +301,14 @@ impl Entry {
     }
 
     /// Reads an entry. Returns `None` if [`Entry::into_value`] did not create it.
-    fn of(value: &Value) -> Option<Self> {
+    fn from_value(value: &Value) -> Option<Self> {
         let Value::List(parts) = value else {
             return None;
         };
         let [Value::Text(key), offset, message, boot, count] = &**parts else {
             return None;
         };
+
         let number = |value: &Value| u64::try_from(value.as_int()?).ok();
         let id = (number(boot)?, number(count)?);
         Some(Self {

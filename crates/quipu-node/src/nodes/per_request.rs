@@ -4,14 +4,14 @@ use std::fmt;
 use std::future::Future;
 use std::sync::Arc;
 
+use crate::coroutine::{Coroutines, Line};
 use crate::node::{Cx, Event, Identity, Node, ReplyTo};
-use crate::talk::{Line, Talks};
 use crate::{Reply, Request, Time};
 
 /// The context of a request, passed to the handler.
 #[derive(Clone, Debug)]
 pub struct Call {
-    /// The line to ask services on. It also pauses and gives the time.
+    /// The coroutine's handle for RPCs, pauses and the time.
     pub line: Line,
     /// The identity of this node.
     pub identity: Arc<Identity>,
@@ -25,7 +25,7 @@ pub struct Call {
 /// requests.
 pub struct PerRequest<H> {
     handler: H,
-    talks: Talks<(ReplyTo, Reply)>,
+    coroutines: Coroutines<(ReplyTo, Reply)>,
 }
 
 impl<H, F> PerRequest<H>
@@ -37,7 +37,7 @@ where
     pub const fn new(handler: H) -> Self {
         Self {
             handler,
-            talks: Talks::new(),
+            coroutines: Coroutines::new(),
         }
     }
 }
@@ -52,22 +52,21 @@ where
             Event::Request { from, request } => {
                 let identity = Arc::new(cx.identity.clone());
                 let handler = &self.handler;
-                self.talks.start(cx, |line| {
-                    let reply = handler(
-                        Call {
-                            line,
-                            identity,
-                            deadline: from.deadline,
-                        },
-                        request,
-                    );
+                self.coroutines.start(cx, |line| {
+                    let call = Call {
+                        line,
+                        identity,
+                        deadline: from.deadline,
+                    };
+                    let reply = handler(call, request);
                     async move { (from, reply.await) }
                 })
             }
-            Event::Answer { question, result } => self.talks.answer(cx, question, result),
-            Event::Timer(timer) => self.talks.timer(cx, timer),
+            Event::Answer { question, result } => self.coroutines.answer(cx, question, result),
+            Event::Timer(timer) => self.coroutines.timer(cx, timer),
             Event::Start { .. } | Event::Peer { .. } | Event::Durable { .. } => None,
         };
+
         if let Some((to, reply)) = ended {
             cx.reply(to, reply);
         }
@@ -77,7 +76,7 @@ where
 impl<H> fmt::Debug for PerRequest<H> {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.debug_struct("PerRequest")
-            .field("talks", &self.talks)
+            .field("talks", &self.coroutines)
             .finish_non_exhaustive()
     }
 }

@@ -10,7 +10,7 @@ use std::collections::BTreeMap;
 use std::time::Duration;
 
 use super::counts::{Count, Outcome};
-use super::leader::{LeaderMessage as Message, Seen, decode, encode, first_number};
+use super::leader::{Deduplicator, LeaderMessage as Message, decode, encode, first_number};
 use super::settings::Settings;
 use crate::{Cx, Event, Node, NodeId, Record, ReplyTo, Request, Timer};
 
@@ -21,15 +21,17 @@ pub struct Quorum {
     values: BTreeMap<u64, i64>,
     /// At the leader: changes that a majority does not have yet, by position.
     pending: BTreeMap<u64, Entry>,
+    /// At the leader: the position of the newest change.
     position: u64,
-    applied: Seen,
-    /// The number of records written and durable since the start.
+    applied: Deduplicator,
+    /// The number of records written since the start.
     written: u64,
     /// At the leader: the position of each change that is not durable here yet, by the number of its record.
     unsynced: BTreeMap<u64, u64>,
     /// At any node: the operations of its own clients. True for an `add` without a key.
     ops: BTreeMap<u64, (ReplyTo, Count, bool)>,
-    started: u64,
+    /// The number of the most recent operation.
+    last_op: u64,
 }
 
 /// A change that waits for a majority.
@@ -38,7 +40,7 @@ struct Entry {
     origin: NodeId,
     op: u64,
     value: i64,
-    kept_by: Vec<NodeId>,
+    stored_by: Vec<NodeId>,
 }
 
 impl Quorum {
@@ -49,11 +51,11 @@ impl Quorum {
             values: BTreeMap::new(),
             pending: BTreeMap::new(),
             position: 0,
-            applied: Seen::default(),
+            applied: Deduplicator::default(),
             written: 0,
             unsynced: BTreeMap::new(),
             ops: BTreeMap::new(),
-            started: 0,
+            last_op: 0,
         }
     }
 
@@ -63,8 +65,10 @@ impl Quorum {
             let value = self.values.entry(key).or_default();
             *value = value.saturating_add(delta);
         }
-        self.started = first_number(cx, recovered);
-        self.position = self.started;
+
+        self.last_op = first_number(cx, recovered);
+        self.position = self.last_op;
+        // `first_number` has written one record.
         self.written = 1;
     }
 
@@ -73,11 +77,13 @@ impl Quorum {
             Ok(count) => count,
             Err(reply) => return cx.reply(from, reply),
         };
-        self.started += 1;
-        let op = self.started;
+
+        self.last_op += 1;
+        let op = self.last_op;
         self.ops
             .insert(op, (from, count, matches!(request, Request::Add(_))));
         cx.set_timer(self.answer_within, Timer::Deadline(op));
+
         let Count { key, delta } = count;
         let leader = cx.nodes()[0].clone();
         let message = if delta == 0 {
@@ -85,33 +91,33 @@ impl Quorum {
         } else {
             Message::Apply { op, key, delta }
         };
-        self.tell(cx, &leader, message);
+        self.send(cx, &leader, message);
     }
 
-    fn tell(&mut self, cx: &mut Cx<'_>, to: &NodeId, message: Message) {
+    fn send(&mut self, cx: &mut Cx<'_>, to: &NodeId, message: Message) {
         if to == cx.me() {
             let me = to.clone();
-            self.hear(cx, &me, message);
+            self.on_message(cx, &me, message);
         } else {
             cx.send(to, message.to_message());
         }
     }
 
-    fn hear(&mut self, cx: &mut Cx<'_>, from: &NodeId, message: Message) {
-        let leads = cx.nodes()[0] == *cx.me();
+    fn on_message(&mut self, cx: &mut Cx<'_>, from: &NodeId, message: Message) {
+        let is_leader = cx.nodes()[0] == *cx.me();
         match message {
-            Message::Read { op, key } if leads => {
+            Message::Read { op, key } if is_leader => {
                 let value = self.values.get(&key).copied().unwrap_or(0);
-                self.tell(cx, from, Message::Value { op, value });
+                self.send(cx, from, Message::Value { op, value });
             }
-            Message::Apply { op, key, delta } if leads && self.applied.is_new(from, op) => {
+            Message::Apply { op, key, delta } if is_leader && self.applied.is_new(from, op) => {
                 self.order(cx, from, op, Count { key, delta });
             }
-            Message::Keep { op, key, delta } if !leads => {
+            Message::Keep { op, key, delta } if !is_leader => {
                 cx.persist(encode(key, delta));
-                self.tell(cx, from, Message::Kept { op });
+                self.send(cx, from, Message::Kept { op });
             }
-            Message::Kept { op } => self.kept(cx, op, from.clone()),
+            Message::Kept { op } => self.on_stored(cx, op, from.clone()),
             Message::Value { op, value } | Message::Done { op, value } => {
                 self.end(cx, op, Outcome::Done(value));
             }
@@ -125,8 +131,9 @@ impl Quorum {
         let Count { key, delta } = count;
         let before = self.values.get(&key).copied().unwrap_or(0);
         let Some(value) = count.applied_to(before) else {
-            return self.tell(cx, origin, Message::Empty { op });
+            return self.send(cx, origin, Message::Empty { op });
         };
+
         self.values.insert(key, value);
         self.position += 1;
         let position = self.position;
@@ -136,56 +143,59 @@ impl Quorum {
                 origin: origin.clone(),
                 op,
                 value,
-                kept_by: Vec::new(),
+                stored_by: Vec::new(),
             },
         );
-        for peer in cx.peers().cloned().collect::<Vec<_>>() {
-            cx.send(
-                &peer,
-                Message::Keep {
-                    op: position,
-                    key,
-                    delta,
-                }
-                .to_message(),
-            );
+
+        // Send before persisting: effects after a record wait until it is durable.
+        let peers: Vec<NodeId> = cx.peers().cloned().collect();
+        for peer in &peers {
+            let keep = Message::Keep {
+                op: position,
+                key,
+                delta,
+            };
+            cx.send(peer, keep.to_message());
         }
+
         cx.persist(encode(key, delta));
         self.written += 1;
         self.unsynced.insert(self.written, position);
     }
 
-    fn kept(&mut self, cx: &mut Cx<'_>, position: u64, by: NodeId) {
+    /// Records that a node has a change durably, and acknowledges the change once a majority has it.
+    fn on_stored(&mut self, cx: &mut Cx<'_>, position: u64, by: NodeId) {
         let Some(entry) = self.pending.get_mut(&position) else {
             return;
         };
-        if !entry.kept_by.contains(&by) {
-            entry.kept_by.push(by);
+        if !entry.stored_by.contains(&by) {
+            entry.stored_by.push(by);
         }
-        if entry.kept_by.len() > cx.nodes().len() / 2
-            && let Some(Entry {
-                origin, op, value, ..
-            }) = self.pending.remove(&position)
-        {
-            self.tell(cx, &origin, Message::Done { op, value });
+
+        let has_majority = entry.stored_by.len() > cx.nodes().len() / 2;
+        if has_majority && let Some(entry) = self.pending.remove(&position) {
+            let done = Message::Done {
+                op: entry.op,
+                value: entry.value,
+            };
+            self.send(cx, &entry.origin, done);
         }
     }
 
     /// Counts the leader among the nodes that have its durable changes.
-    fn synced(&mut self, cx: &mut Cx<'_>, records: u64) {
-        while let Some(first) = self
-            .unsynced
-            .first_entry()
-            .filter(|first| *first.key() <= records)
+    fn on_durable(&mut self, cx: &mut Cx<'_>, records: u64) {
+        while let Some(first) = self.unsynced.first_entry()
+            && *first.key() <= records
         {
-            let (position, me) = (first.remove(), cx.me().clone());
-            self.kept(cx, position, me);
+            let position = first.remove();
+            let me = cx.me().clone();
+            self.on_stored(cx, position, me);
         }
     }
 
     fn end(&mut self, cx: &mut Cx<'_>, op: u64, outcome: Outcome) {
-        if let Some((from, _, adds)) = self.ops.remove(&op) {
-            cx.reply(from, outcome.to_reply(adds));
+        if let Some((from, _, is_unkeyed_add)) = self.ops.remove(&op) {
+            cx.reply(from, outcome.to_reply(is_unkeyed_add));
         }
     }
 }
@@ -196,28 +206,26 @@ impl Node for Quorum {
             Event::Start { recovered } => self.start(cx, &recovered),
             Event::Request { from, request } => self.request(cx, from, &request),
             Event::Peer { from, message } => {
-                if let Some(message) =
-                    Message::of_message(&message).filter(|_| cx.nodes().contains(&from))
+                if cx.nodes().contains(&from)
+                    && let Some(message) = Message::of_message(&message)
                 {
-                    self.hear(cx, &from, message);
+                    self.on_message(cx, &from, message);
                 }
             }
             Event::Timer(Timer::Deadline(op)) => {
-                let reads = self
+                // A read changes nothing, so its failure is definite.
+                let is_read = self
                     .ops
                     .get(&op)
                     .is_some_and(|(_, count, _)| count.delta == 0);
-                self.end(
-                    cx,
-                    op,
-                    if reads {
-                        Outcome::Failed
-                    } else {
-                        Outcome::Unknown
-                    },
-                );
+                let outcome = if is_read {
+                    Outcome::Failed
+                } else {
+                    Outcome::Unknown
+                };
+                self.end(cx, op, outcome);
             }
-            Event::Durable { records } => self.synced(cx, records),
+            Event::Durable { records } => self.on_durable(cx, records),
             Event::Timer(_) | Event::Answer { .. } => {}
         }
     }

@@ -1,9 +1,9 @@
-//! `lin-kv` and `stale-kv`: registers by key. Each request of a client becomes one question to a store.
+//! `lin-kv` and `stale-kv`: registers by key. Each request of a client becomes one RPC to a store.
 //!
 //! In the linearizable store, the registers are linearizable too. In the sequentially consistent one, a read may show an
 //! old value, and a write of a value that is already in an old state has no effect.
 //!
-//! A network that delivers a question twice breaks both, because the second copy of a write may undo a later one.
+//! A network that delivers an RPC twice breaks both, because the second copy of a write may undo a later one.
 
 use super::per_request::{Call, PerRequest};
 use super::settings::Settings;

@@ -25,8 +25,9 @@ pub(super) struct Replica<S> {
     id: ReplicaId,
     earlier: Vec<ReplicaId>,
     records: Records,
-    /// The changes received from peers since the last record. Used only with [`Records::WithGround`].
+    /// The changes received from peers since the last record. Used only with [`Records::WithDependencies`].
     unrecorded: Vec<S>,
+    /// False without [`Remedy::Incarnation`].
     incarnations: bool,
 }
 
@@ -36,7 +37,7 @@ pub(super) enum Records {
     /// The changes made by this node.
     Own,
     /// The changes made by this node, and everything they may refer to: all changes received from peers by then.
-    WithGround,
+    WithDependencies,
 }
 
 impl<S: Replicated + Serialize + DeserializeOwned> Replica<S> {
@@ -80,6 +81,7 @@ impl<S: Replicated + Serialize + DeserializeOwned> Replica<S> {
             made = change(state, id)?;
             Ok(made.clone())
         })?;
+
         if self.incarnations && !made.is_bottom() {
             cx.persist(encode(
                 id.incarnation,
@@ -102,21 +104,21 @@ impl<S: Replicated + Serialize + DeserializeOwned> Replica<S> {
         }
     }
 
-    /// Passes a peer's message to gossip, and returns what the state has gained, if anything.
+    /// Passes a peer's message to gossip, and returns the part that was new, if any.
     pub(super) fn peer(
         &mut self,
         cx: &mut Cx<'_>,
         from: &NodeId,
         message: PeerMessage,
     ) -> Option<S> {
-        let news = self.gossip.peer(cx, from, message)?;
-        if self.records == Records::WithGround {
-            match self.unrecorded.get_mut(APART - 1) {
-                Some(last) => last.join(&news),
-                None => self.unrecorded.push(news.clone()),
+        let delta = self.gossip.peer(cx, from, message)?;
+        if self.records == Records::WithDependencies {
+            match self.unrecorded.get_mut(MAX_UNJOINED - 1) {
+                Some(last) => last.join(&delta),
+                None => self.unrecorded.push(delta.clone()),
             }
         }
-        Some(news)
+        Some(delta)
     }
 
     /// Sends everything that is due. Must be called once, at the end of every step.
@@ -127,21 +129,23 @@ impl<S: Replicated + Serialize + DeserializeOwned> Replica<S> {
     fn start(&mut self, cx: &mut Cx<'_>, recovered: &[Record]) {
         let node = NodeName::new(cx.me().as_str());
         self.id = ReplicaId::new(node, if self.incarnations { cx.boot() } else { 0 });
+
         let mut state = S::default();
         for (incarnation, record) in recovered.iter().filter_map(decode::<S>) {
             state.join(&record);
-            let life = ReplicaId::new(node, incarnation);
-            if life != self.id && !self.earlier.contains(&life) {
-                self.earlier.push(life);
+            let replica = ReplicaId::new(node, incarnation);
+            if replica != self.id && !self.earlier.contains(&replica) {
+                self.earlier.push(replica);
             }
         }
+
         self.gossip.start(cx, &state);
     }
 }
 
-/// The number of changes of peers that are kept apart. A few small changes are written faster than their join, but many
-/// take more memory.
-const APART: usize = 8;
+/// The maximum number of peers' deltas that are buffered separately. Further ones are joined into the last. A few small
+/// deltas are written faster than their join, but many take more memory.
+const MAX_UNJOINED: usize = 8;
 
 /// The version of the record format, stored in the first byte.
 const VERSION: u8 = 1;
@@ -163,13 +167,18 @@ fn encode<'a, S: Serialize + 'a>(
 fn decode<S: Lattice + DeserializeOwned>(record: &Record) -> Option<(u64, S)> {
     let ((version, incarnation), mut rest) =
         postcard::take_from_bytes::<(u8, u64)>(&record.0).ok()?;
+
+    if version != VERSION {
+        return None;
+    }
+
     let mut state = S::default();
-    while version == VERSION && !rest.is_empty() {
+    while !rest.is_empty() {
         let (delta, after) = postcard::take_from_bytes::<S>(rest).ok()?;
         state.join(&delta);
         rest = after;
     }
-    (version == VERSION).then_some((incarnation, state))
+    Some((incarnation, state))
 }
 
 /// Lists the changes that a delta makes and removes, by name.

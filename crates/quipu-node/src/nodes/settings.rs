@@ -65,13 +65,17 @@ impl Settings {
             .until(self.give_up_at(call.deadline))
     }
 
-    /// Returns true unless the remedy is left out.
+    /// Returns true unless the safeguard is switched off.
     pub(super) fn has(&self, remedy: Remedy) -> bool {
         self.without != Some(remedy)
     }
 }
 
-/// A part of a node that solves one particular problem. Leave it out to see the problem.
+/// The standard name of [`Remedy`].
+pub type Safeguard = Remedy;
+
+/// A safeguard: a part of a node that solves one particular problem. Leave it out to see the problem.
+#[doc(alias = "Safeguard")]
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub enum Remedy {
     /// `chain`, `slots`: after a lost answer, the node checks whether the change was made before it retries. Without
@@ -108,7 +112,7 @@ pub enum Remedy {
 }
 
 impl Remedy {
-    /// All remedies.
+    /// All safeguards.
     pub const ALL: [Self; 10] = [
         Self::Settling,
         Self::Barrier,

@@ -22,7 +22,7 @@ const ROUND: Duration = Duration::from_millis(200);
 const FLUSH: Duration = Duration::from_millis(20);
 
 /// The maximum size of a message to a peer, in bytes of frames.
-const MESSAGE: usize = 64 << 10;
+const MAX_MESSAGE_BYTES: usize = 64 << 10;
 
 const COUNTER: &[u8] = b"counter";
 const SET: &[u8] = b"set";
@@ -46,14 +46,14 @@ pub struct StoreNode {
     wal: MemoryWal,
     /// Number of frames that were passed to the disk.
     persisted: usize,
-    peers: Vec<Other>,
+    peers: Vec<RemoteNode>,
     rounds: u64,
-    flushes: bool,
+    is_flush_scheduled: bool,
     lacks_incarnation: bool,
 }
 
 /// Another node.
-struct Other {
+struct RemoteNode {
     id: NodeId,
     name: NodeName,
     /// The incarnation of the node to which this one is linked.
@@ -75,7 +75,7 @@ impl StoreNode {
             persisted: 0,
             peers: Vec::new(),
             rounds: 0,
-            flushes: false,
+            is_flush_scheduled: false,
             lacks_incarnation: !settings.has(super::Remedy::Incarnation),
         }
     }
@@ -85,12 +85,14 @@ impl StoreNode {
         let me = ReplicaId::new(NodeName::new(cx.me().as_str()), incarnation);
         self.site = open(me, cx.boot(), &mut self.wal, recovered);
         self.persisted = self.wal.frames.len();
-        let other = |id: &NodeId| Other {
+
+        let other = |id: &NodeId| RemoteNode {
             id: id.clone(),
             name: NodeName::new(id.as_str()),
             incarnation: None,
         };
         self.peers = cx.peers().map(other).collect();
+
         self.record(cx);
         self.send(cx, true);
         self.next_round(cx);
@@ -102,9 +104,9 @@ impl StoreNode {
     }
 
     /// Executes a command.
-    fn call(&mut self, words: &[&[u8]]) -> Answer {
+    fn call(&mut self, args: &[&[u8]]) -> Answer {
         let mut replies = Replies::default();
-        execute(&mut self.site.store, Database::STORED, words, &mut replies);
+        execute(&mut self.site.store, Database::STORED, args, &mut replies);
         replies.take().pop().unwrap_or(Answer::Null)
     }
 
@@ -136,6 +138,7 @@ impl StoreNode {
         let Ok(member) = postcard::to_allocvec(element) else {
             return Reply::error(ErrorKind::Malformed, "this element cannot be stored");
         };
+
         let names = |store: &Store| {
             store
                 .additions(SET, &member)
@@ -143,6 +146,7 @@ impl StoreNode {
                 .map(|dot| dot.to_string().into())
                 .collect()
         };
+
         let removed = names(&self.site.store);
         let command: &[u8] = if kind == ChangeKind::Add {
             b"SADD"
@@ -150,6 +154,7 @@ impl StoreNode {
             b"SREM"
         };
         self.call(&[command, SET, &member]);
+
         Reply::Changed(Change {
             kind,
             added: names(&self.site.store),
@@ -199,24 +204,27 @@ impl StoreNode {
         if new.is_empty() {
             return;
         }
+
         if !self.lacks_incarnation {
             for (frame, _) in new {
                 cx.persist(Record(frame.bytes.to_vec()));
             }
         }
         self.persisted = self.wal.frames.len();
-        if !self.flushes {
-            self.flushes = true;
+
+        if !self.is_flush_scheduled {
+            self.is_flush_scheduled = true;
             cx.set_timer(FLUSH, Timer::Flush(0));
         }
     }
 
     /// Passes an event to the site, and returns the messages that it sends.
-    fn pass(&mut self, cx: &mut Cx<'_>, input: Input<'_>) -> Vec<Vec<u8>> {
+    fn step_site(&mut self, cx: &mut Cx<'_>, input: Input<'_>) -> Vec<Vec<u8>> {
         let mut effects = Vec::new();
         self.site
             .step(input, &mut self.wal, clocks(cx), &mut effects);
         self.persist(cx);
+
         let message = |effect| match effect {
             Effect::Send(_, message) => Some(message.into_vec()),
             // All nodes know each other, and the WAL is kept forever.
@@ -225,13 +233,13 @@ impl StoreNode {
         effects.into_iter().filter_map(message).collect()
     }
 
-    /// Sends every peer the frames that it lacks, and in each round also a heartbeat. A message begins with the site's first
-    /// message on a link, because any message can be the first that arrives.
+    /// Sends every peer the frames that it lacks, and in each round also a heartbeat. Every message includes the site's
+    /// handshake, because any message can be the first that arrives.
     fn send(&mut self, cx: &mut Cx<'_>, is_round: bool) {
         let hello = Value::text(to_hex(&self.site.hello(0, Vec::new()).encode()));
         for at in 0..self.peers.len() {
             let name = self.peers[at].name;
-            let messages = self.pass(cx, Input::Room(name, MESSAGE));
+            let messages = self.step_site(cx, Input::Room(name, MAX_MESSAGE_BYTES));
             if is_round || !self.site.peer(name).is_none_or(Peer::is_idle) {
                 let messages = messages
                     .iter()
@@ -252,18 +260,22 @@ impl StoreNode {
             .and_then(Value::as_text)
             .and_then(from_hex);
         let hello = hello.and_then(|hello| Hello::decode(&hello).ok());
+
         let (Some(hello), Some(other)) =
             (hello, self.peers.iter_mut().find(|other| other.id == *from))
         else {
             return;
         };
+
         let name = other.name;
+        // The peer is new or has restarted, so the link starts again.
         if other.incarnation != Some(hello.incarnation) {
             other.incarnation = Some(hello.incarnation);
-            self.pass(cx, Input::Unlinked(name));
-            // Nodes have names of their own and the same cluster, so nothing speaks against the link.
+            self.step_site(cx, Input::Unlinked(name));
+            // Nodes have distinct names and belong to one cluster, so the site cannot refuse the link.
             let _ = self.site.link(&hello);
         }
+
         let Some(Value::List(messages)) = content.get("messages") else {
             return;
         };
@@ -272,7 +284,7 @@ impl StoreNode {
             .filter_map(Value::as_text)
             .filter_map(from_hex)
         {
-            self.pass(cx, Input::Received(name, &message));
+            self.step_site(cx, Input::Received(name, &message));
         }
     }
 }
@@ -282,15 +294,16 @@ fn open(me: ReplicaId, seed: u64, wal: &mut MemoryWal, recovered: Vec<Record>) -
     let mut store = Store::new(me, seed);
     let mut waiting = CausalBuffer::default();
     for record in recovered {
-        // Ignore damaged records. Peers may still have their content.
+        // Ignore corrupt records. Peers may still have their content.
         if let Ok(frame) = Frame::from_bytes(record.0)
             && waiting.replay(&mut store, frame.bytes.clone()).is_ok()
         {
             wal.append(frame, SteadyTime::ZERO);
         }
     }
+
     let settings = Settings {
-        chunk: MESSAGE,
+        chunk: MAX_MESSAGE_BYTES,
         ..Settings::new(me.node.as_str())
     };
     Site::open(
@@ -316,11 +329,11 @@ impl Node for StoreNode {
                 self.receive(cx, &from, &content);
             }
             Event::Timer(Timer::Flush(_)) => {
-                self.flushes = false;
+                self.is_flush_scheduled = false;
                 self.send(cx, false);
             }
             Event::Timer(Timer::Round(round)) if round == self.rounds => {
-                self.pass(cx, Input::Tick);
+                self.step_site(cx, Input::Tick);
                 self.record(cx);
                 self.send(cx, true);
                 self.next_round(cx);

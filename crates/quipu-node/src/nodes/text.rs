@@ -19,21 +19,21 @@ use crate::{Cx, Event, Node, Reply, Request};
 pub struct TextNode {
     text: Replica<Text>,
     /// The visible text. It is created by the first request after a change and shared by later ones.
-    shown: Option<Arc<str>>,
+    visible: Option<Arc<str>>,
 }
 
 impl TextNode {
     /// Creates an empty text.
     pub fn new(settings: &Settings) -> Self {
         Self {
-            text: Replica::new(settings, Records::WithGround),
-            shown: None,
+            text: Replica::new(settings, Records::WithDependencies),
+            visible: None,
         }
     }
 
-    fn shown(&mut self) -> Arc<str> {
+    fn visible(&mut self) -> Arc<str> {
         Arc::clone(
-            self.shown
+            self.visible
                 .get_or_insert_with(|| self.text.state().to_string().into()),
         )
     }
@@ -42,29 +42,30 @@ impl TextNode {
         let changed = match request {
             Request::Insert { position, text } => self.insert(cx, *position, text),
             Request::Delete { position, length } => self.delete(cx, *position, *length),
-            Request::Read => Ok(Reply::Text(self.shown())),
+            Request::Read => Ok(Reply::Text(self.visible())),
             other => return Reply::not_served(other),
         };
-        changed.unwrap_or_else(|error| refusal(&error))
+        changed.unwrap_or_else(|error| error_reply(&error))
     }
 
     fn insert(&mut self, cx: &mut Cx<'_>, position: u64, text: &str) -> Result<Reply, TextError> {
-        self.text
-            .change(cx, |state, me| state.insert(me, place(position), text))?;
-        self.shown = None;
+        self.text.change(cx, |state, me| {
+            state.insert(me, char_offset(position), text)
+        })?;
+        self.visible = None;
         Ok(inserted(
-            self.shown().chars(),
+            self.visible().chars(),
             position,
             text.chars().count(),
         ))
     }
 
     fn delete(&mut self, cx: &mut Cx<'_>, position: u64, length: u64) -> Result<Reply, TextError> {
-        let shown = self.shown();
-        let range = place(position)..place(position.saturating_add(length));
+        let visible = self.visible();
+        let range = char_offset(position)..char_offset(position.saturating_add(length));
         self.text.change(cx, |state, me| state.delete(me, range))?;
-        self.shown = None;
-        Ok(deleted(shown.chars(), position, length))
+        self.visible = None;
+        Ok(deleted(visible.chars(), position, length))
     }
 }
 
@@ -77,7 +78,7 @@ impl Node for TextNode {
             }
             Event::Peer { from, message } => {
                 if self.text.peer(cx, &from, message).is_some() {
-                    self.shown = None;
+                    self.visible = None;
                 }
             }
             other => self.text.step(cx, other),
@@ -86,7 +87,7 @@ impl Node for TextNode {
     }
 }
 
-fn place(position: u64) -> Offset {
+fn char_offset(position: u64) -> Offset {
     Offset::Chars(count(position))
 }
 
@@ -95,29 +96,29 @@ pub(super) fn count(number: u64) -> usize {
     usize::try_from(number).unwrap_or(usize::MAX)
 }
 
-/// Returns the reply to an insertion of `length` characters. `shown` is the text after the insertion.
+/// Returns the reply to an insertion of `length` characters. `visible` is the text after the insertion.
 pub(super) fn inserted(
-    mut shown: impl Iterator<Item = char>,
+    mut visible: impl Iterator<Item = char>,
     position: u64,
     length: usize,
 ) -> Reply {
     let after = count(position)
         .checked_sub(1)
-        .and_then(|index| shown.by_ref().nth(index));
+        .and_then(|index| visible.by_ref().nth(index));
     Reply::Inserted {
         after,
-        before: shown.nth(length),
+        before: visible.nth(length),
     }
 }
 
-/// Returns the reply to a deletion. `shown` is the text before the deletion.
-pub(super) fn deleted(shown: impl Iterator<Item = char>, position: u64, length: u64) -> Reply {
-    let text: String = shown.skip(count(position)).take(count(length)).collect();
+/// Returns the reply to a deletion. `visible` is the text before the deletion.
+pub(super) fn deleted(visible: impl Iterator<Item = char>, position: u64, length: u64) -> Reply {
+    let text: String = visible.skip(count(position)).take(count(length)).collect();
     Reply::Deleted(Arc::from(text))
 }
 
 /// Returns the reply to an edit that cannot be made.
-fn refusal(error: &TextError) -> Reply {
+fn error_reply(error: &TextError) -> Reply {
     let kind = match error {
         TextError::OutOfRange { .. } => ErrorKind::PreconditionFailed,
         _ => ErrorKind::Abort,

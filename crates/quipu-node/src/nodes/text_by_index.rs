@@ -28,7 +28,7 @@ impl TextByIndex {
     }
 
     fn request(&mut self, cx: &mut Cx<'_>, request: &Request) -> Reply {
-        let shown = self.replay();
+        let visible = self.replay();
         let (end, edit, insert) = match request {
             Request::Insert { position, text } => {
                 (*position, Value::Text(text.clone()), Some(text))
@@ -36,23 +36,27 @@ impl TextByIndex {
             Request::Delete { position, length } => {
                 (position.saturating_add(*length), Value::from(*length), None)
             }
-            Request::Read => return Reply::Text(shown.into_iter().collect::<String>().into()),
+            Request::Read => return Reply::Text(visible.into_iter().collect::<String>().into()),
             other => return Reply::not_served(other),
         };
-        if count(end) > shown.len() {
-            let text = format!("character {end} is beyond the end at {}", shown.len());
+
+        if count(end) > visible.len() {
+            let text = format!("character {end} is beyond the end at {}", visible.len());
             return Reply::error(ErrorKind::PreconditionFailed, text);
         }
+
         let (Request::Insert { position, .. } | Request::Delete { position, .. }) = request else {
             return Reply::not_served(request);
         };
+
         self.put(cx, *position, edit);
         match insert {
             Some(text) => inserted(self.replay().into_iter(), *position, text.chars().count()),
-            None => deleted(shown.into_iter(), *position, end - position),
+            None => deleted(visible.into_iter(), *position, end - position),
         }
     }
 
+    /// Adds an edit as `[number, author, position, text or length]`. The set sorts edits by these fields.
     fn put(&mut self, cx: &mut Cx<'_>, position: u64, edit: Value) {
         let author = Value::from(self.edits.id().to_string().as_str());
         let number = self
@@ -63,6 +67,7 @@ impl TextByIndex {
             .max()
             .map_or(1, |last| last + 1);
         let entry = Value::List([Value::Int(number), author, Value::from(position), edit].into());
+
         let Ok(_) = self
             .edits
             .change(cx, |edits, _| Ok::<_, Infallible>(edits.insert(entry)));
@@ -70,25 +75,26 @@ impl TextByIndex {
 
     /// The text that results from all edits, in the order of their numbers.
     fn replay(&self) -> Vec<char> {
-        let mut shown: Vec<char> = Vec::new();
+        let mut visible: Vec<char> = Vec::new();
         for edit in self.edits.state() {
             let Value::List(parts) = edit else { continue };
             let [_, _, Value::Int(position), edit] = &**parts else {
                 continue;
             };
-            let at = usize::try_from(*position).unwrap_or(0).min(shown.len());
+
+            let at = usize::try_from(*position).unwrap_or(0).min(visible.len());
             match edit {
-                Value::Text(text) => drop(shown.splice(at..at, text.chars())),
+                Value::Text(text) => drop(visible.splice(at..at, text.chars())),
                 Value::Int(length) => {
                     let end = at
                         .saturating_add(usize::try_from(*length).unwrap_or(0))
-                        .min(shown.len());
-                    shown.drain(at..end);
+                        .min(visible.len());
+                    visible.drain(at..end);
                 }
                 _ => {}
             }
         }
-        shown
+        visible
     }
 }
 

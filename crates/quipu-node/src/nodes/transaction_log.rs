@@ -50,17 +50,21 @@ impl TransactionLog {
                 "this node has registers, not lists",
             );
         }
+
         let results = (0..operations.len())
             .map(|index| self.result(operations, index))
             .collect();
         let writes: Vec<MicroOperation> = of_kind(MicroKind::Write).cloned().collect();
         let has_conflict =
             self.checks_late && writes.iter().any(|write| self.is_contested(cx, &write.key));
+
+        // The bug of `dirty-txn`: the writes are appended even if the transaction is refused below.
         if !writes.is_empty()
             && let Err(full) = self.append(cx, &writes)
         {
             return Reply::error(ErrorKind::Abort, full.to_string());
         }
+
         if has_conflict {
             return Reply::error(
                 ErrorKind::TransactionConflict,
@@ -76,13 +80,15 @@ impl TransactionLog {
         if operation.kind != MicroKind::Read {
             return operation.clone();
         }
+
         let own = operations[..index]
             .iter()
             .rev()
             .find(|earlier| earlier.kind == MicroKind::Write && earlier.key == operation.key);
-        let value = own
-            .map(|write| &write.value)
-            .or_else(|| Some(self.last_write(&operation.key)?.1));
+        let value = match own {
+            Some(write) => Some(&write.value),
+            None => self.last_write(&operation.key).map(|(_, value)| value),
+        };
         MicroOperation {
             value: value.cloned().unwrap_or(Value::Null),
             ..operation.clone()
@@ -93,25 +99,17 @@ impl TransactionLog {
     fn append(&mut self, cx: &mut Cx<'_>, writes: &[MicroOperation]) -> Result<(), CounterFull> {
         let now = millis(cx.now());
         self.log.change(cx, |log, me| {
-            let newest =
-                log.iter()
-                    .next_back()
-                    .and_then(|transaction| match transaction.as_list()? {
-                        [millis, counter, ..] => Some((
-                            millis.as_int()?.try_into().ok()?,
-                            counter.as_int()?.try_into().ok()?,
-                        )),
-                        _ => None,
-                    });
+            // The new timestamp must be later than every timestamp in the log.
+            let newest = log.iter().next_back().and_then(timestamp_of);
             let time = HybridClock::resume(newest.unwrap_or_default().into(), 0).tick(now)?;
-            let (replica, writes) = (
+
+            let transaction = [
+                time.millis.into(),
+                u64::from(time.counter).into(),
                 Value::text(me.to_string()),
                 MicroOperation::to_value(writes),
-            );
-            let counter = u64::from(time.counter);
-            Ok(log.insert(Value::List(
-                [time.millis.into(), counter.into(), replica, writes].into(),
-            )))
+            ];
+            Ok(log.insert(Value::List(transaction.into())))
         })?;
         Ok(())
     }
@@ -139,6 +137,16 @@ impl TransactionLog {
         let recent = i128::from(millis(cx.now() - RECENT));
         at.as_int() > Some(recent) && replica.as_text() != Some(&self.log.id().to_string())
     }
+}
+
+/// The timestamp of a transaction in the log: milliseconds and counter.
+fn timestamp_of(transaction: &Value) -> Option<(u64, u32)> {
+    let [millis, counter, ..] = transaction.as_list()? else {
+        return None;
+    };
+    let millis = millis.as_int()?.try_into().ok()?;
+    let counter = counter.as_int()?.try_into().ok()?;
+    Some((millis, counter))
 }
 
 const fn millis(time: Time) -> u64 {

@@ -7,10 +7,10 @@
 //! The price is contention. Of the transactions that write at the same time, one succeeds and the others start again,
 //! so there can be no more of them than the store can answer one after the other.
 //!
-//! A network that delivers a question twice breaks both. When the refusal of the second copy arrives before the answer
+//! A network that delivers an RPC twice breaks both. When the refusal of the second copy arrives before the answer
 //! to the first, the transaction is executed again.
 
-use super::failure::{Failure, read_patiently};
+use super::failure::{Failure, read_with_retries};
 use super::per_request::{Call, PerRequest};
 use super::settings::Settings;
 use crate::{
@@ -42,30 +42,32 @@ async fn transact<K: Kv>(
     attempts: u32,
 ) -> Result<Reply, Failure> {
     for _ in 0..attempts {
-        let before = read_patiently(kv, KEY, attempts)
+        let before = read_with_retries(kv, KEY, attempts)
             .await
             .map_err(Failure::before_change)?;
         let before = before.unwrap_or(Value::Null);
+
         let mut database = Database::from_value(&before);
         let results = operations
             .iter()
             .map(|operation| database.execute(operation))
             .collect();
-        if operations
+
+        let is_read_only = operations
             .iter()
-            .all(|operation| operation.kind == MicroKind::Read)
-        {
+            .all(|operation| operation.kind == MicroKind::Read);
+        if is_read_only {
             return Ok(Reply::Transacted(results));
         }
-        match kv
-            .compare_and_swap(KEY, before, database.into_value(), true)
-            .await
-        {
+
+        let after = database.into_value();
+        match kv.compare_and_swap(KEY, before, after, true).await {
             Ok(()) => return Ok(Reply::Transacted(results)),
             Err(KvError::PreconditionFailed | KvError::KeyDoesNotExist) => {}
             Err(error) => return Err(Failure::of_change(error)),
         }
     }
+
     Ok(Reply::error(
         ErrorKind::TransactionConflict,
         "other transactions were always faster",
@@ -87,20 +89,21 @@ impl Database {
 
     /// The value under a key.
     fn get(&self, key: &Value) -> Option<&Value> {
-        self.0[self.place(key).ok()?].as_list()?.last()
+        let index = self.index_of(key).ok()?;
+        self.0[index].as_list()?.last()
     }
 
     fn insert(&mut self, key: Value, value: Value) {
-        let place = self.place(&key);
+        let found = self.index_of(&key);
         let pair = Value::List([key, value].into());
-        match place {
-            Ok(place) => self.0[place] = pair,
-            Err(place) => self.0.insert(place, pair),
+        match found {
+            Ok(index) => self.0[index] = pair,
+            Err(index) => self.0.insert(index, pair),
         }
     }
 
     /// The index of a key, or the one where it belongs.
-    fn place(&self, key: &Value) -> Result<usize, usize> {
+    fn index_of(&self, key: &Value) -> Result<usize, usize> {
         self.0
             .binary_search_by(|pair| pair.as_list().and_then(<[Value]>::first).cmp(&Some(key)))
     }

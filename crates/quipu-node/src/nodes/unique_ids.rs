@@ -9,7 +9,7 @@ use crate::{Cx, Event, Node, Reply, Request, Value};
 /// has no `-`, so an identifier has only one reading.
 #[derive(Debug, Default)]
 pub struct UniqueIds {
-    made: u64,
+    generated: u64,
 }
 
 impl Node for UniqueIds {
@@ -26,11 +26,11 @@ impl Node for UniqueIds {
 
 impl UniqueIds {
     fn next(&mut self, cx: &Cx<'_>) -> Value {
-        self.made += 1;
+        self.generated += 1;
         let mut id = format!("{}-", cx.me());
         push_base_36(&mut id, cx.boot());
         id.push('-');
-        push_base_36(&mut id, self.made);
+        push_base_36(&mut id, self.generated);
         Value::text(id)
     }
 }

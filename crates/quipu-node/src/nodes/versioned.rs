@@ -26,7 +26,7 @@
 //! twice, and a late or duplicated CAS cannot overwrite a newer map. An add is acknowledged only when it is in the
 //! store. A restarted node therefore needs no state: it starts a new session, and its old entry stays in the sum.
 //! A session's name must never repeat, or an old version would confirm a new request; so it includes a random number.
-//! Partitions between nodes have no effect, because nodes talk only to the store.
+//! Partitions between nodes have no effect, because nodes communicate only to the store.
 //!
 //! # Cost
 //! A request takes at least two round trips to the store, and the map grows by one entry per session. All requests
@@ -122,9 +122,8 @@ async fn publish(
             decode(&old).ok_or_else(|| KvError::Malformed(format!("{KEY} is {old}").into()))?;
 
         // An earlier attempt may have succeeded unnoticed, or a later request may have overtaken this one.
-        if entries
-            .get(session)
-            .is_some_and(|stored| stored.version >= entry.version)
+        if let Some(stored) = entries.get(session)
+            && stored.version >= entry.version
         {
             return Ok(sum(&entries));
         }
@@ -132,11 +131,8 @@ async fn publish(
         // A conflict and a timeout need the same handling: read again, and check the version.
         // With `true`, the CAS creates the key if it is missing.
         entries.insert(session.into(), entry);
-        if kv
-            .compare_and_swap(KEY, old, encode(&entries), true)
-            .await
-            .is_ok()
-        {
+        let new = encode(&entries);
+        if kv.compare_and_swap(KEY, old, new, true).await.is_ok() {
             return Ok(sum(&entries));
         }
     }
@@ -156,13 +152,11 @@ fn sum(entries: &Entries) -> i128 {
 
 fn encode(entries: &Entries) -> Value {
     Value::map(entries.iter().map(|(session, entry)| {
-        (
-            session.clone(),
-            Value::map([
-                ("version", entry.version.into()),
-                ("total", entry.total.into()),
-            ]),
-        )
+        let fields = [
+            ("version", entry.version.into()),
+            ("total", entry.total.into()),
+        ];
+        (session.clone(), Value::map(fields))
     }))
 }
 

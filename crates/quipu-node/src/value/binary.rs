@@ -11,7 +11,7 @@ use serde::{Deserialize, Deserializer, Serialize, Serializer};
 use super::Value;
 
 /// The maximum nesting depth of lists and maps. It is the limit of `serde_json`.
-const DEPTH: u8 = 128;
+const MAX_DEPTH: u8 = 128;
 
 pub(super) fn serialize<S: Serializer>(value: &Value, serializer: S) -> Result<S::Ok, S::Error> {
     let mut pair = serializer.serialize_tuple(2)?;
@@ -37,7 +37,7 @@ impl Serialize for Entries<'_> {
 }
 
 pub(super) fn deserialize<'de, D: Deserializer<'de>>(deserializer: D) -> Result<Value, D::Error> {
-    Nested(DEPTH).deserialize(deserializer)
+    Nested(MAX_DEPTH).deserialize(deserializer)
 }
 
 /// A value with a limit on the nesting depth below it.
@@ -69,6 +69,8 @@ impl<'de> Visitor<'de> for PairVisitor {
                 .ok_or_else(|| A::Error::custom("values are nested too deeply"))
         };
         let missing = || A::Error::custom("a value without content");
+
+        // The numbers are those of `Value::rank`.
         Ok(match kind {
             0 => next(&mut pair).map(|()| Value::Null)?,
             1 => Value::Bool(next(&mut pair)?),

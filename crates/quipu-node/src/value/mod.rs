@@ -51,10 +51,9 @@ impl Value {
         if let Ok(int) = digits.parse() {
             return Some(Self::Int(int));
         }
-        let (sign, significant) = (
-            &digits[..digits.len() - unsigned.len()],
-            unsigned.trim_start_matches('0'),
-        );
+
+        let sign = &digits[..digits.len() - unsigned.len()];
+        let significant = unsigned.trim_start_matches('0');
         Some(Self::BigInt(format!("{sign}{significant}").into()))
     }
 
@@ -129,7 +128,7 @@ impl Ord for Value {
     }
 }
 
-/// Compares large contents. Often they are the same one.
+/// Compares lists or maps. Clones share their content, so equal pointers often save the comparison.
 fn compare<T: Ord + ?Sized>(a: &Arc<T>, b: &Arc<T>) -> Ordering {
     if Arc::ptr_eq(a, b) {
         Ordering::Equal
@@ -193,7 +192,7 @@ impl From<&str> for Value {
 }
 
 impl fmt::Display for Value {
-    /// Writes the value for people: `{sum: 3, tag: n1-7}`.
+    /// Writes the value in a human-readable form: `{sum: 3, tag: n1-7}`.
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
             Self::Null => f.write_str("null"),
@@ -316,13 +315,13 @@ impl<'de> Visitor<'de> for ValueVisitor {
         while let Some((key, value)) = map.next_entry::<Arc<str>, Value>()? {
             entries.insert(key, value);
         }
-        let digits = if entries.len() == 1 {
-            entries.get(LONG_INTEGER).and_then(Value::as_text)
-        } else {
-            None
-        };
-        Ok(digits
-            .and_then(Value::integer)
-            .unwrap_or_else(|| Value::Map(Arc::new(entries))))
+
+        if entries.len() == 1
+            && let Some(digits) = entries.get(LONG_INTEGER).and_then(Value::as_text)
+            && let Some(integer) = Value::integer(digits)
+        {
+            return Ok(integer);
+        }
+        Ok(Value::Map(Arc::new(entries)))
     }
 }

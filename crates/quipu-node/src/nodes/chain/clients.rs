@@ -22,7 +22,7 @@ pub(in crate::nodes) struct Clients {
     /// The number of the last operation that is known to be in the chain.
     settled: u64,
     /// True after the store could not be used, until the next request.
-    is_hopeless: bool,
+    is_store_unavailable: bool,
     waiting: VecDeque<Waiting>,
 }
 
@@ -45,12 +45,13 @@ impl Clients {
             },
             replaces: None,
         };
+
         Self {
             me,
             proposal,
             sent: 0,
             settled: 0,
-            is_hopeless: false,
+            is_store_unavailable: false,
             waiting: VecDeque::new(),
         }
     }
@@ -69,9 +70,11 @@ impl Clients {
             Request::Read => None,
             other => return cx.reply(from, Reply::not_served_by_counter(other)),
         };
+
         self.proposal.tally.count += u64::from(delta.is_some() || is_counted);
         self.proposal.tally.sum += i128::from(delta.unwrap_or(0));
-        self.is_hopeless = false;
+        self.is_store_unavailable = false;
+
         self.waiting.push_back(Waiting {
             number: self.proposal.tally.count,
             from,
@@ -84,8 +87,12 @@ impl Clients {
     /// This includes adds whose clients were given up on, if the adds have left the node. Otherwise they would take
     /// effect at the next request, which may come much later.
     pub(in crate::nodes) fn proposal(&self) -> Option<&Proposal> {
-        let is_open = self.settled < self.sent && !self.is_hopeless;
-        (is_open || !self.waiting.is_empty()).then_some(&self.proposal)
+        let has_unsettled = self.settled < self.sent && !self.is_store_unavailable;
+        if has_unsettled || !self.waiting.is_empty() {
+            Some(&self.proposal)
+        } else {
+            None
+        }
     }
 
     /// Records that the tally has left the node and can no longer be withdrawn.
@@ -110,55 +117,48 @@ impl Clients {
     /// Answers the adds that are in the chain, and returns the reads that are.
     pub(in crate::nodes) fn settle(&mut self, cx: &mut Cx<'_>, link: &Link) -> Vec<ReplyTo> {
         let count = match link.tally(&self.me) {
-            Some(standing) if standing.boot == self.proposal.tally.boot => standing.count,
+            Some(stored) if stored.boot == self.proposal.tally.boot => stored.count,
             // The tally belongs to an earlier incarnation and must be replaced.
-            standing => {
-                self.proposal.replaces = standing.map(|standing| standing.boot);
+            stored => {
+                self.proposal.replaces = stored.map(|stored| stored.boot);
                 0
             }
         };
         self.settled = count;
+
         let mut reads = Vec::new();
-        while self
-            .waiting
-            .front()
-            .is_some_and(|first| first.number <= count)
-        {
-            if let Some(Waiting { from, delta, .. }) = self.waiting.pop_front() {
-                match delta {
-                    Some(_) => cx.reply(from, Reply::AddOk),
-                    None => reads.push(from),
-                }
+        while let Some(request) = self.waiting.pop_front_if(|first| first.number <= count) {
+            match request.delta {
+                Some(_) => cx.reply(request.from, Reply::AddOk),
+                None => reads.push(request.from),
             }
         }
         reads
     }
 
-    /// Gives up on all requests because the store cannot be used. `why` is for people.
-    pub(in crate::nodes) fn give_up_all(&mut self, cx: &mut Cx<'_>, why: &Arc<str>) {
-        self.give_up(cx, cx.now() + 2 * REPLY_WITHIN, why);
-        self.is_hopeless = true;
+    /// Gives up on all requests because the store cannot be used. `reason` is a human-readable message.
+    pub(in crate::nodes) fn give_up_all(&mut self, cx: &mut Cx<'_>, reason: &Arc<str>) {
+        // Every deadline is at most `REPLY_WITHIN` away, so this covers all requests.
+        self.give_up(cx, cx.now() + 2 * REPLY_WITHIN, reason);
+        self.is_store_unavailable = true;
     }
 
-    /// Answers the requests that cannot wait beyond `until` with an error. `why` is for people.
-    pub(in crate::nodes) fn give_up(&mut self, cx: &mut Cx<'_>, until: Time, why: &Arc<str>) {
+    /// Answers the requests that cannot wait beyond `until` with an error. `reason` is a human-readable message.
+    pub(in crate::nodes) fn give_up(&mut self, cx: &mut Cx<'_>, until: Time, reason: &Arc<str>) {
         while self.give_up_at().is_some_and(|at| at <= until) {
-            let Some(Waiting {
-                number,
-                from,
-                delta,
-            }) = self.waiting.pop_front()
-            else {
+            let Some(request) = self.waiting.pop_front() else {
                 return;
             };
-            let failure = match delta {
-                Some(_) if number <= self.sent => Failure::Unknown(Arc::clone(why)),
-                delta => {
-                    self.proposal.tally.sum -= i128::from(delta.unwrap_or(0));
-                    Failure::NotDone(Arc::clone(why))
-                }
+
+            let failure = if request.delta.is_some() && request.number <= self.sent {
+                // The add has left the node, so it may still get into the chain.
+                Failure::Unknown(Arc::clone(reason))
+            } else {
+                // No other node has seen the add, so it can be withdrawn. A read changes nothing.
+                self.proposal.tally.sum -= i128::from(request.delta.unwrap_or(0));
+                Failure::NotDone(Arc::clone(reason))
             };
-            cx.reply(from, failure.into());
+            cx.reply(request.from, failure.into());
         }
     }
 

@@ -34,47 +34,46 @@ pub(in crate::nodes) struct Link {
 }
 
 /// The limit of an incarnation's count. It leaves room for further operations without overflow.
-const COUNT_END: u64 = 1 << 48;
+const COUNT_LIMIT: u64 = 1 << 48;
 
 impl Proposal {
-    /// Returns true if the proposal may replace `standing`, the node's tally in the chain.
+    /// Returns true if the proposal may replace `stored`, the node's tally in the chain.
     ///
     /// A tally may only be replaced by a longer one of the same incarnation, or by one of an incarnation that has seen
     /// it.
-    fn follows(&self, standing: Option<&Tally>) -> bool {
-        match standing {
-            Some(standing) if standing.boot == self.tally.boot => standing.count < self.tally.count,
-            standing => standing.map(|standing| standing.boot) == self.replaces,
+    fn follows(&self, stored: Option<&Tally>) -> bool {
+        match stored {
+            Some(stored) if stored.boot == self.tally.boot => stored.count < self.tally.count,
+            stored => stored.map(|stored| stored.boot) == self.replaces,
         }
     }
 }
 
 impl Tally {
     /// Creates another node's tally. Returns `None` if the count is impossibly high.
-    pub(in crate::nodes) fn stated(boot: u64, count: u64, sum: i128) -> Option<Self> {
-        (count < COUNT_END).then_some(Self { boot, count, sum })
+    pub(in crate::nodes) fn checked(boot: u64, count: u64, sum: i128) -> Option<Self> {
+        (count < COUNT_LIMIT).then_some(Self { boot, count, sum })
     }
 
     fn parse(value: &Value) -> Option<Self> {
-        let (count, sum) = totals(value)?;
-        Self::stated(natural(value, "boot")?, count, sum)
+        let (count, sum) = parse_totals(value)?;
+        Self::checked(u64_field(value, "boot")?, count, sum)
     }
 }
 
 impl Link {
     /// Parses a stored value. Only nodes write the key, but an unexpected value must not crash a node.
     pub(in crate::nodes) fn parse(value: Value) -> Result<Self, KvError> {
-        match totals(&value).zip(tallies(&value)) {
-            Some(((count, sum), last)) => Ok(Self {
-                value,
-                count,
-                sum,
-                last,
-            }),
-            None => Err(KvError::Malformed(
-                format!("`{value}` is not a link of the chain").into(),
-            )),
-        }
+        let (Some((count, sum)), Some(last)) = (parse_totals(&value), parse_tallies(&value)) else {
+            let message = format!("`{value}` is not a link of the chain");
+            return Err(KvError::Malformed(message.into()));
+        };
+        Ok(Self {
+            value,
+            count,
+            sum,
+            last,
+        })
     }
 
     /// Creates the link after `base`, or the first link, with all proposals that may follow. Returns `None` if there
@@ -83,31 +82,41 @@ impl Link {
         base: Option<&Self>,
         proposals: impl IntoIterator<Item = (&'w Arc<str>, &'w Proposal)>,
     ) -> Option<Self> {
-        let (mut count, mut sum) = base.map_or((0, 0), |base| (base.count, base.sum));
+        let mut count = base.map_or(0, |base| base.count);
+        let mut sum = base.map_or(0, |base| base.sum);
         let mut last = base.map_or_else(BTreeMap::new, |base| base.last.clone());
+
         let mut is_new = false;
         for (node, proposal) in proposals {
-            let standing = last.get(node);
-            if !proposal.follows(standing) {
+            let stored = last.get(node);
+            if !proposal.follows(stored) {
                 continue;
             }
-            let counted = standing.filter(|standing| standing.boot == proposal.tally.boot);
-            let counted = counted.map_or((0, 0), |counted| (counted.count, counted.sum));
-            count = count.saturating_add(proposal.tally.count - counted.0);
+
+            // Tallies are running totals. Add only the part that the link does not contain yet.
+            let (old_count, old_sum) = match stored {
+                Some(old) if old.boot == proposal.tally.boot => (old.count, old.sum),
+                _ => (0, 0),
+            };
+            count = count.saturating_add(proposal.tally.count - old_count);
             // 128 bits have room for 2^64 of the largest deltas.
-            sum = sum.wrapping_add(proposal.tally.sum.wrapping_sub(counted.1));
+            sum = sum.wrapping_add(proposal.tally.sum.wrapping_sub(old_sum));
             last.insert(Arc::clone(node), proposal.tally);
             is_new = true;
         }
-        is_new.then(|| Self {
-            value: value_of(count, sum, &last),
+
+        if !is_new {
+            return None;
+        }
+        Some(Self {
+            value: encode_link(count, sum, &last),
             count,
             sum,
             last,
         })
     }
 
-    /// The stored form of the link.
+    /// The link as it is written to the store.
     pub(in crate::nodes) const fn value(&self) -> &Value {
         &self.value
     }
@@ -127,57 +136,62 @@ impl Link {
         self.last.get(node)
     }
 
-    /// Returns true if the proposal is done with: this link contains it, or it may not follow the link.
-    pub(in crate::nodes) fn ends(&self, node: &str, proposal: &Proposal) -> bool {
+    /// Returns true if the proposal needs no more work: this link contains it, or it may not follow the link.
+    pub(in crate::nodes) fn resolves(&self, node: &str, proposal: &Proposal) -> bool {
         !proposal.follows(self.last.get(node))
     }
 }
 
-fn tallies(link: &Value) -> Option<BTreeMap<Arc<str>, Tally>> {
+fn parse_tallies(link: &Value) -> Option<BTreeMap<Arc<str>, Tally>> {
     let Value::Map(last) = link.get("last")? else {
         return None;
     };
-    let mut tallies = BTreeMap::new();
+
+    let mut parse_tallies = BTreeMap::new();
     for (node, tally) in last.iter() {
-        tallies.insert(Arc::clone(node), Tally::parse(tally)?);
+        parse_tallies.insert(Arc::clone(node), Tally::parse(tally)?);
     }
-    Some(tallies)
+    Some(parse_tallies)
 }
 
-fn value_of(count: u64, sum: i128, last: &BTreeMap<Arc<str>, Tally>) -> Value {
-    let tally =
-        |(node, tally): (&Arc<str>, &Tally)| (Arc::clone(node), Value::map(fields_of(tally)));
-    let last = Value::map(last.iter().map(tally));
+fn encode_link(count: u64, sum: i128, last: &BTreeMap<Arc<str>, Tally>) -> Value {
+    let last = Value::map(
+        last.iter()
+            .map(|(node, tally)| (Arc::clone(node), encode_tally(tally))),
+    );
     Value::map([
         ("count", count.into()),
-        ("sum", stored(sum)),
+        ("sum", encode_sum(sum)),
         ("last", last),
     ])
 }
 
-fn fields_of(tally: &Tally) -> [(&'static str, Value); 3] {
-    [
+fn encode_tally(tally: &Tally) -> Value {
+    Value::map([
         ("boot", tally.boot.into()),
         ("count", tally.count.into()),
-        ("sum", stored(tally.sum)),
-    ]
+        ("sum", encode_sum(tally.sum)),
+    ])
 }
 
-/// The stored form of an integer: text if it exceeds 64 bits, which JSON would turn into a floating-point number.
-fn stored(sum: i128) -> Value {
-    i64::try_from(sum).map_or_else(|_| Value::text(sum.to_string()), Value::from)
+/// Encodes a sum. One that exceeds 64 bits becomes text, because JSON would turn it into a floating-point number.
+fn encode_sum(sum: i128) -> Value {
+    match i64::try_from(sum) {
+        Ok(small) => Value::from(small),
+        Err(_) => Value::text(sum.to_string()),
+    }
 }
 
-/// The count and the sum in a map.
-fn totals(map: &Value) -> Option<(u64, i128)> {
+/// Parses the fields `count` and `sum` of a link or a tally.
+fn parse_totals(map: &Value) -> Option<(u64, i128)> {
     let sum = match map.get("sum")? {
         Value::Text(digits) => digits.parse().ok()?,
         sum => sum.as_int()?,
     };
-    Some((natural(map, "count")?, sum))
+    Some((u64_field(map, "count")?, sum))
 }
 
-fn natural(map: &Value, key: &str) -> Option<u64> {
+fn u64_field(map: &Value, key: &str) -> Option<u64> {
     map.get(key)?
         .as_int()
         .and_then(|int| u64::try_from(int).ok())

@@ -41,7 +41,7 @@
 //! states forever. On Maelstrom's store, writing a new value moves the caller to the newest state, so a node writes
 //! before it reads.
 //!
-//! Timeouts adapt to the time that answers take (`patience.rs`). A request that is helped needs two round trips within
+//! Timeouts adapt to the store's round-trip time (`timeout.rs`). A request that is helped needs two round trips within
 //! the 4.5 s that a client waits. The writer therefore sends the next swap before the last one is answered
 //! (`writer.rs`).
 //!
@@ -49,8 +49,8 @@
 
 mod clients;
 mod link;
-mod patience;
 mod peers;
+mod timeout;
 mod writer;
 
 use std::time::Duration;
@@ -66,7 +66,7 @@ use crate::{Cx, Event, Node, NodeId, PeerMessage, Reply, Time, Timer};
 /// The key of the chain.
 const KEY: &str = "chain";
 
-/// The time that a node waits for help, in addition to five answers of the store. Two answers are needed; the rest
+/// The time that a node waits for help, in addition to five round trips to the store. Two are needed; the rest
 /// allows for queues and varying latency.
 const GRACE: Duration = Duration::from_millis(100);
 
@@ -111,7 +111,7 @@ impl Chain {
         };
     }
 
-    fn hear(&mut self, cx: &mut Cx<'_>, from: &NodeId, message: PeerMessage) {
+    fn on_peer_message(&mut self, cx: &mut Cx<'_>, from: &NodeId, message: PeerMessage) {
         match message {
             PeerMessage::ChainProposal {
                 boot,
@@ -121,39 +121,43 @@ impl Chain {
             } => {
                 // The sender has read the tally that it replaces, so a chain exists.
                 if replaces.is_some() && self.writer.seen().is_none() {
-                    self.writer.doubt();
+                    self.writer.mark_stale();
                 }
-                let Some(tally) =
-                    Tally::stated(boot, count, sum).filter(|_| cx.nodes().contains(from))
-                else {
+
+                if !cx.nodes().contains(from) {
+                    return;
+                }
+                let Some(tally) = Tally::checked(boot, count, sum) else {
                     return;
                 };
-                self.peers.want(from, Proposal { tally, replaces });
+                self.peers.add_proposal(from, Proposal { tally, replaces });
             }
             PeerMessage::ChainLink { link } => {
                 let Ok(link) = Link::parse(link) else { return };
+
                 let replaced = self.clients.proposal().map(|proposal| proposal.replaces);
                 self.writer.learn(link);
                 self.settle(cx);
+
                 // A proposal that does not name this node's earlier incarnation cannot follow its tally.
-                if self
-                    .clients
-                    .proposal()
-                    .is_some_and(|proposal| Some(proposal.replaces) != replaced)
+                if let Some(proposal) = self.clients.proposal()
+                    && Some(proposal.replaces) != replaced
                 {
                     self.ask_for_help(cx);
                 }
             }
             _ => return,
         }
+
         self.peers
-            .heard(cx.now(), from, self.clients.proposal().is_some());
+            .on_message_from(cx.now(), from, self.clients.proposal().is_some());
     }
 
+    /// Sends this node's proposal to a helper, if there is one.
     fn ask_for_help(&mut self, cx: &mut Cx<'_>) {
-        let patience = self.patience();
+        let help_timeout = self.help_timeout();
         if let Some(proposal) = self.clients.proposal()
-            && self.peers.ask(cx, proposal, patience)
+            && self.peers.ask(cx, proposal, help_timeout)
         {
             self.clients.sent();
         }
@@ -167,19 +171,26 @@ impl Chain {
         for from in self.clients.settle(cx, link) {
             cx.reply(from, Reply::Counter(link.sum()));
         }
-        self.peers.tell(cx, link);
+        self.peers.send_link(cx, link);
     }
 
-    fn go_on(&mut self, cx: &mut Cx<'_>) {
+    /// Answers or times out waiting requests, swaps if necessary, and sets the timer. Runs at the end of every step.
+    fn advance(&mut self, cx: &mut Cx<'_>) {
         self.settle(cx);
         self.clients
             .give_up(cx, cx.now(), &"no answer from the store in time".into());
-        let next = if self.peers.proposals().is_empty() {
+
+        // A node that others ask for help swaps at once. Otherwise it waits for its own helper first.
+        let helped_until = if self.peers.proposals().is_empty() {
             self.helped_until(cx.now())
         } else {
             None
         };
-        let next = next.or_else(|| self.write(cx));
+        let next = match helped_until {
+            Some(until) => Some(until),
+            None => self.write(cx),
+        };
+
         if let Some(due) = self.clients.give_up_at().into_iter().chain(next).min() {
             self.alarm.set(cx, due, Timer::Retry);
         }
@@ -191,42 +202,46 @@ impl Chain {
         if own.is_none() && self.peers.proposals().is_empty() {
             return None;
         }
+
         let me = cx.me().to_text();
         let proposals = self
             .peers
             .proposals()
             .iter()
             .chain(own.as_ref().map(|own| (&me, own)));
-        match self.writer.go_on(cx, proposals) {
+
+        match self.writer.advance(cx, proposals) {
             Progress::Sent => {
                 self.clients.sent();
                 None
             }
             Progress::Until(at) => Some(at),
-            Progress::Waits => None,
+            Progress::Waiting => None,
         }
     }
 
     /// The time until which the node relies on another one. `None` if it swaps for itself or has nothing to do.
     fn helped_until(&mut self, now: Time) -> Option<Time> {
-        let patience = self.patience();
-        let until = self.clients.waiting_since()? + patience;
-        if self.peers.has_helper(now, patience) && until > now {
+        let help_timeout = self.help_timeout();
+        let until = self.clients.waiting_since()? + help_timeout;
+
+        if self.peers.has_helper(now, help_timeout) && until > now {
             self.has_taken_over = false;
             return Some(until);
         }
+
         if self.peers.may_have_helpers() && !self.has_taken_over {
-            // Perhaps the link was made, but lost on its way here. Reading the chain tells, and also measures how long
-            // the store takes to answer.
+            // Perhaps the link was made, but lost on its way here. Reading the chain shows that, and also measures
+            // the round-trip time.
             self.has_taken_over = true;
-            self.writer.doubt();
+            self.writer.mark_stale();
         }
         None
     }
 
     /// The time that a node waits for help.
-    fn patience(&self) -> Duration {
-        GRACE + self.writer.answer_takes() * 5
+    fn help_timeout(&self) -> Duration {
+        GRACE + self.writer.round_trip_time() * 5
     }
 }
 
@@ -235,23 +250,24 @@ impl Node for Chain {
         match event {
             Event::Start { .. } => self.start(cx),
             Event::Request { from, request } => {
-                self.clients
-                    .push(cx, from, &request, self.settings.has(Remedy::Barrier));
+                let reads_are_counted = self.settings.has(Remedy::Barrier);
+                self.clients.push(cx, from, &request, reads_are_counted);
                 self.ask_for_help(cx);
             }
-            Event::Peer { from, message } => self.hear(cx, &from, message),
+            Event::Peer { from, message } => self.on_peer_message(cx, &from, message),
             Event::Answer { question, result } => match self.writer.answer(cx, question, &result) {
-                Outcome::NotAsked | Outcome::Open | Outcome::Seen => {}
+                Outcome::Unrelated | Outcome::Pending | Outcome::Seen => {}
                 Outcome::Lost if self.settings.has(Remedy::Settling) => {}
                 Outcome::Lost => self.clients.count_again(),
-                Outcome::Hopeless(why) => {
-                    self.peers.forget();
-                    self.clients.give_up_all(cx, &why);
+                Outcome::Unavailable(reason) => {
+                    self.peers.clear_proposals();
+                    self.clients.give_up_all(cx, &reason);
                 }
             },
             Event::Timer(Timer::Retry(number)) => self.alarm.fired(number),
             Event::Timer(_) | Event::Durable { .. } => {}
         }
-        self.go_on(cx);
+
+        self.advance(cx);
     }
 }

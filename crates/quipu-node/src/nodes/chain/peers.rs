@@ -10,19 +10,39 @@ use crate::{Cx, NodeId, PeerMessage, Time};
 /// The state of the exchange with other nodes. By default there are no other nodes, and the node works alone.
 #[derive(Debug, Default)]
 pub(super) struct Peers {
-    /// The nodes before this one, in the order of all nodes. Each has the time since which it owes an answer.
-    helpers: Vec<(NodeId, Option<Time>)>,
+    /// The nodes before this one, in the order of all nodes.
+    helpers: Vec<Helper>,
     /// The tallies that other nodes ask this node to put into the chain.
     proposals: BTreeMap<Arc<str>, Proposal>,
     /// The tally of each of these nodes in the last link that was sent to it.
-    told: BTreeMap<Arc<str>, Option<Tally>>,
+    last_sent: BTreeMap<Arc<str>, Option<Tally>>,
+}
+
+/// A node that this one may ask to put its tally into the chain.
+#[derive(Debug)]
+struct Helper {
+    id: NodeId,
+    /// The time since which this node has waited for the helper's answer, if it waits for one.
+    awaited_since: Option<Time>,
+}
+
+impl Helper {
+    /// Returns true unless an answer has been outstanding for `timeout` or longer.
+    fn is_responsive(&self, now: Time, timeout: Duration) -> bool {
+        self.awaited_since.is_none_or(|since| since + timeout > now)
+    }
 }
 
 impl Peers {
     pub(super) fn new(cx: &Cx<'_>) -> Self {
         let before = cx.nodes().iter().take_while(|node| *node != cx.me());
         Self {
-            helpers: before.map(|node| (node.clone(), None)).collect(),
+            helpers: before
+                .map(|node| Helper {
+                    id: node.clone(),
+                    awaited_since: None,
+                })
+                .collect(),
             ..Self::default()
         }
     }
@@ -37,73 +57,79 @@ impl Peers {
         !self.helpers.is_empty()
     }
 
-    /// Returns true if a helper is expected to answer: it has not owed an answer for `patience` or longer.
-    pub(super) fn has_helper(&self, now: Time, patience: Duration) -> bool {
+    /// Returns true if any helper is expected to answer.
+    pub(super) fn has_helper(&self, now: Time, help_timeout: Duration) -> bool {
         self.helpers
             .iter()
-            .any(|(_, owing)| owing.is_none_or(|since| since + patience > now))
+            .any(|helper| helper.is_responsive(now, help_timeout))
     }
 
     /// Sends the proposal to the first helper that is expected to answer, and to those before it, which may have
     /// recovered. Returns false if there are no helpers.
-    pub(super) fn ask(&mut self, cx: &mut Cx<'_>, proposal: &Proposal, patience: Duration) -> bool {
+    pub(super) fn ask(
+        &mut self,
+        cx: &mut Cx<'_>,
+        proposal: &Proposal,
+        help_timeout: Duration,
+    ) -> bool {
         let Proposal {
             tally: Tally { boot, count, sum },
             replaces,
         } = *proposal;
         let now = cx.now();
-        for (helper, owing) in &mut self.helpers {
-            cx.send(
-                helper,
-                PeerMessage::ChainProposal {
-                    boot,
-                    count,
-                    sum,
-                    replaces,
-                },
-            );
-            if *owing.get_or_insert(now) + patience > now {
+
+        for helper in &mut self.helpers {
+            let message = PeerMessage::ChainProposal {
+                boot,
+                count,
+                sum,
+                replaces,
+            };
+            cx.send(&helper.id, message);
+
+            helper.awaited_since.get_or_insert(now);
+            if helper.is_responsive(now, help_timeout) {
                 break;
             }
         }
+
         !self.helpers.is_empty()
     }
 
-    /// Records a message from a node. If this node `still_waits`, the other one owes it another answer from now on.
-    pub(super) fn heard(&mut self, now: Time, from: &NodeId, still_waits: bool) {
-        if let Some((_, owing)) = self.helpers.iter_mut().find(|(helper, _)| helper == from) {
-            *owing = still_waits.then_some(now);
+    /// Records a message from a node. If this node `is_still_waiting` for another answer, the timeout starts again.
+    pub(super) fn on_message_from(&mut self, now: Time, from: &NodeId, is_still_waiting: bool) {
+        if let Some(helper) = self.helpers.iter_mut().find(|helper| helper.id == *from) {
+            helper.awaited_since = is_still_waiting.then_some(now);
         }
     }
 
     /// Adds the proposal of another node.
-    pub(super) fn want(&mut self, from: &NodeId, proposal: Proposal) {
+    pub(super) fn add_proposal(&mut self, from: &NodeId, proposal: Proposal) {
         self.proposals.insert(from.to_text(), proposal);
     }
 
-    /// Sends a link to the nodes that have new requests in it, and to those whose proposals are done with.
-    pub(super) fn tell(&mut self, cx: &mut Cx<'_>, link: &Link) {
-        let Self {
-            proposals, told, ..
-        } = self;
-        proposals.retain(|node, proposal| {
-            let (tally, ends) = (link.tally(node).copied(), link.ends(node, proposal));
+    /// Sends a link to the nodes that have new requests in it, and to those whose proposals it resolves.
+    pub(super) fn send_link(&mut self, cx: &mut Cx<'_>, link: &Link) {
+        self.proposals.retain(|node, proposal| {
+            let tally = link.tally(node).copied();
+            let is_resolved = link.resolves(node, proposal);
+
             // A busy node has proposed more since. The requests in the link need not wait for the later ones.
-            if ends || tally.is_some() && told.get(node) != Some(&tally) {
-                told.insert(Arc::clone(node), tally);
-                cx.send(
-                    &NodeId::new(Arc::clone(node)),
-                    PeerMessage::ChainLink {
-                        link: link.value().clone(),
-                    },
-                );
+            let has_progress = tally.is_some() && self.last_sent.get(node) != Some(&tally);
+            if is_resolved || has_progress {
+                self.last_sent.insert(Arc::clone(node), tally);
+                let message = PeerMessage::ChainLink {
+                    link: link.value().clone(),
+                };
+                cx.send(&NodeId::new(Arc::clone(node)), message);
             }
-            !ends
+
+            !is_resolved
         });
     }
 
     /// Drops the proposals of other nodes.
-    pub(super) fn forget(&mut self) {
+    pub(super) fn clear_proposals(&mut self) {
         self.proposals.clear();
     }
 }

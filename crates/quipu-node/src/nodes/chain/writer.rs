@@ -4,16 +4,16 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use super::link::{Link, Proposal};
-use super::patience::Patience;
+use super::timeout::AdaptiveTimeout;
 use crate::nodes::settings::Settings;
 use crate::{Answer, Cx, KvError, KvRequest, QuestionId, Service, Time, Value};
 
 /// The shortest time between two swaps. A store that is close has answered the first one by then.
-const LEAST_PAUSE: Duration = Duration::from_millis(10);
+const MIN_PAUSE: Duration = Duration::from_millis(10);
 
-/// The maximum number of swaps under way, each made from the link before it. They are spread evenly over the time that
+/// The maximum number of swaps in flight, each made from the link before it. They are spread evenly over the time that
 /// an answer takes, so a request waits at most an eighth of that time for the next swap.
-const LINKS_UNDER_WAY: u32 = 8;
+const MAX_LINKS_IN_FLIGHT: u32 = 8;
 
 /// The writer of one chain.
 #[derive(Debug)]
@@ -21,22 +21,24 @@ pub(in crate::nodes) struct Writer {
     key: Value,
     /// The node's own key. Writing to it moves the node to the store's newest state.
     barrier: Value,
+    /// The number of consecutive failures after which the store counts as unavailable.
     attempts: u32,
     /// The last link known to be in the chain. `None` means that the chain is assumed to be empty.
     seen: Option<Link>,
     /// True if `seen` may be outdated, so that the chain must be read.
     is_stale: bool,
-    look: Option<(QuestionId, Time)>,
-    /// The swaps under way, in the order of sending.
+    /// The read of the chain that is in flight, and the time at which it was sent.
+    read: Option<(QuestionId, Time)>,
+    /// The swaps in flight, in the order of sending.
     swaps: Vec<Swap>,
     /// The time since which there are proposals that no link has carried so far.
-    wanted: Option<Time>,
-    /// The number of consecutive questions without progress.
+    pending_since: Option<Time>,
+    /// The number of consecutive RPCs without progress.
     failures: u32,
-    patience: Patience,
+    timeout: AdaptiveTimeout,
 }
 
-/// A swap under way.
+/// A swap in flight.
 #[derive(Debug)]
 struct Swap {
     question: QuestionId,
@@ -47,16 +49,16 @@ struct Swap {
 /// The result of handling an answer.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(in crate::nodes) enum Outcome {
-    /// The writer did not ask the question, or the answer no longer matters.
-    NotAsked,
+    /// The writer did not send the RPC, or the answer no longer matters.
+    Unrelated,
     /// There is no result yet.
-    Open,
-    /// The chain was seen in a state that it had since the question. [`Writer::seen`] returns its last link.
+    Pending,
+    /// The writer has read the chain, or its swap has succeeded. [`Writer::seen`] returns its last link.
     Seen,
     /// A swap has no answer.
     Lost,
-    /// The store cannot be used. The text is for people.
-    Hopeless(Arc<str>),
+    /// The store cannot be used. The text is a human-readable message.
+    Unavailable(Arc<str>),
 }
 
 /// The writer's progress with the proposals.
@@ -65,7 +67,7 @@ pub(in crate::nodes) enum Progress {
     /// All proposals were sent just now.
     Sent,
     /// The writer waits for an answer or has nothing to do.
-    Waits,
+    Waiting,
     /// The writer must be called again at this time.
     Until(Time),
 }
@@ -78,11 +80,11 @@ impl Writer {
             attempts: settings.attempts,
             seen: None,
             is_stale: false,
-            look: None,
+            read: None,
             swaps: Vec::new(),
-            wanted: None,
+            pending_since: None,
             failures: 0,
-            patience: Patience::new(settings.question_timeout),
+            timeout: AdaptiveTimeout::new(settings.question_timeout),
         }
     }
 
@@ -91,14 +93,14 @@ impl Writer {
         self.seen.as_ref()
     }
 
-    /// The time that the store takes to answer.
-    pub(in crate::nodes) fn answer_takes(&self) -> Duration {
-        self.patience.takes()
+    /// The average round-trip time to the store.
+    pub(in crate::nodes) fn round_trip_time(&self) -> Duration {
+        self.timeout.average()
     }
 
     /// The timeout for an answer of the store.
     pub(in crate::nodes) fn answer_timeout(&self) -> Duration {
-        self.patience.timeout()
+        self.timeout.current()
     }
 
     /// Records a link that is in the chain.
@@ -116,82 +118,93 @@ impl Writer {
     }
 
     /// Makes the writer read the chain before the next swap.
-    pub(in crate::nodes) const fn doubt(&mut self) {
+    pub(in crate::nodes) const fn mark_stale(&mut self) {
         self.is_stale = true;
     }
 
     /// Works towards a link that contains all proposals.
-    pub(in crate::nodes) fn go_on<'w>(
+    pub(in crate::nodes) fn advance<'w>(
         &mut self,
         cx: &mut Cx<'_>,
         proposals: impl Iterator<Item = (&'w Arc<str>, &'w Proposal)> + Clone,
     ) -> Progress {
-        if self.look.is_some() || self.is_stale && !self.swaps.is_empty() {
-            return Progress::Waits;
+        // Finish any read first. A stale writer reads once its swaps have ended.
+        if self.read.is_some() || (self.is_stale && !self.swaps.is_empty()) {
+            return Progress::Waiting;
         }
         if self.is_stale {
-            self.look(cx);
-            return Progress::Waits;
+            self.read(cx);
+            return Progress::Waiting;
         }
+
+        // Build on the newest link, even if its swap is still in flight.
         let newest = self
             .swaps
             .last()
             .map(|swap| &swap.to)
             .or(self.seen.as_ref());
         let Some(next) = Link::after(newest, proposals) else {
-            return Progress::Waits;
+            return Progress::Waiting;
         };
+
         let bases = self.bases();
-        if bases.len() > LINKS_UNDER_WAY as usize {
-            return Progress::Waits;
+        if bases.len() > MAX_LINKS_IN_FLIGHT as usize {
+            return Progress::Waiting;
         }
-        let send_at = *self.wanted.get_or_insert(cx.now()) + self.pause();
+
+        let send_at = *self.pending_since.get_or_insert(cx.now()) + self.pause();
         if cx.now() < send_at {
             return Progress::Until(send_at);
         }
+
+        // Swaps in flight may be lost or overtaken, so send one from each value that the key may hold.
+        // At most one of them can succeed.
         for from in bases {
             self.swap(cx, from.as_ref(), next.clone());
         }
-        self.wanted = None;
+        self.pending_since = None;
         Progress::Sent
     }
 
-    /// The time that proposals wait for others to join them. It is zero unless a swap is under way.
+    /// The time that proposals wait for others to join them. It is zero unless a swap is in flight.
     fn pause(&self) -> Duration {
         if self.swaps.is_empty() {
             Duration::ZERO
         } else {
-            LEAST_PAUSE.max(self.patience.takes() / LINKS_UNDER_WAY)
+            MIN_PAUSE.max(self.timeout.average() / MAX_LINKS_IN_FLIGHT)
         }
     }
 
-    /// Handles an answer, if its question came from this writer.
+    /// Handles an answer, if its RPC came from this writer.
     pub(in crate::nodes) fn answer(
         &mut self,
         cx: &Cx<'_>,
         question: QuestionId,
         result: &Result<Answer, KvError>,
     ) -> Outcome {
-        if let Some((_, asked)) = self.look.take_if(|(look, _)| *look == question) {
-            self.note(cx, asked, result);
-            return self.looked(result.clone());
+        if let Some((_, asked)) = self.read.take_if(|(read, _)| *read == question) {
+            self.record_round_trip(cx, asked, result);
+            return self.on_read(result.clone());
         }
+
         let Some(index) = self.swaps.iter().position(|swap| swap.question == question) else {
-            return Outcome::NotAsked;
+            return Outcome::Unrelated;
         };
         let Swap { sent, to, .. } = self.swaps.remove(index);
-        self.note(cx, sent, result);
-        self.swapped(&to, result.clone())
+        self.record_round_trip(cx, sent, result);
+        self.on_swap(&to, result.clone())
     }
 
-    fn note(&mut self, cx: &Cx<'_>, asked: Time, result: &Result<Answer, KvError>) {
+    /// Updates the adaptive timeout with the result of an RPC that was sent at `asked`.
+    fn record_round_trip(&mut self, cx: &Cx<'_>, asked: Time, result: &Result<Answer, KvError>) {
         match result {
-            Err(KvError::Unknown(_)) => self.patience.unanswered(),
-            _ => self.patience.answered(cx.now().since(asked)),
+            Err(KvError::Unknown(_)) => self.timeout.record_timeout(),
+            _ => self.timeout.record_answer(cx.now().since(asked)),
         }
     }
 
-    fn looked(&mut self, result: Result<Answer, KvError>) -> Outcome {
+    /// Handles the result of reading the chain.
+    fn on_read(&mut self, result: Result<Answer, KvError>) -> Outcome {
         let seen = match result {
             Ok(Answer::Value(value)) => Link::parse(value).map(Some),
             Ok(other) => Err(KvError::Malformed(
@@ -200,25 +213,31 @@ impl Writer {
             Err(KvError::KeyDoesNotExist) => Ok(None),
             Err(error) => Err(error),
         };
+
         match seen {
             Ok(seen) => {
                 self.seen = seen;
                 self.is_stale = false;
                 Outcome::Seen
             }
-            Err(error @ KvError::Unknown(_)) => self.failed(&error, Outcome::Open),
-            Err(error) => Outcome::Hopeless(error.to_string().into()),
+            Err(error @ KvError::Unknown(_)) => self.record_failure(&error, Outcome::Pending),
+            Err(error) => Outcome::Unavailable(error.to_string().into()),
         }
     }
 
-    fn swapped(&mut self, to: &Link, result: Result<Answer, KvError>) -> Outcome {
+    /// Handles the result of a swap to the link `to`.
+    fn on_swap(&mut self, to: &Link, result: Result<Answer, KvError>) -> Outcome {
         let Err(error) = result else {
             self.swaps.retain(|swap| swap.to.count() > to.count());
             self.seen = Some(to.clone());
-            (self.is_stale, self.failures) = (false, 0);
+            self.is_stale = false;
+            self.failures = 0;
             return Outcome::Seen;
         };
-        if !self.swaps.iter().any(|swap| swap.to.count() == to.count()) {
+
+        // Several swaps may lead to the same link. It has failed only when the last of them has.
+        let has_other_swap = self.swaps.iter().any(|swap| swap.to.count() == to.count());
+        if !has_other_swap {
             if error.is_definite() {
                 // The swaps failed from every link that the key could have held, so another node has changed it. Or a
                 // duplicate of a successful swap was refused, and its answer came first.
@@ -226,54 +245,54 @@ impl Writer {
             }
             self.is_stale = self.swaps.is_empty();
         }
+
         let outcome = if error.is_definite() {
-            Outcome::Open
+            Outcome::Pending
         } else {
             Outcome::Lost
         };
-        self.failed(&error, outcome)
+        self.record_failure(&error, outcome)
     }
 
-    /// Counts a question that brought no progress.
-    fn failed(&mut self, error: &KvError, outcome: Outcome) -> Outcome {
+    /// Counts an RPC that brought no progress.
+    fn record_failure(&mut self, error: &KvError, outcome: Outcome) -> Outcome {
         self.failures += 1;
         if self.failures < self.attempts {
             return outcome;
         }
+
         self.failures = 0;
-        Outcome::Hopeless(error.to_string().into())
+        Outcome::Unavailable(error.to_string().into())
     }
 
     /// Reads the key. A sequentially consistent store may return an old state to callers that only read. Maelstrom's
     /// store moves callers that change something to the newest state, so the node first writes a new value to its own
     /// key. If that write fails, the read may be stale. Then the next swap is refused, which does no harm.
-    fn look(&mut self, cx: &mut Cx<'_>) {
-        let timeout = self.patience.timeout();
-        let value = format!("{:x}-{}", cx.boot(), cx.next_question().0)
-            .as_str()
-            .into();
-        cx.ask(
-            Service::SeqKv,
-            KvRequest::Write {
-                key: self.barrier.clone(),
-                value,
-            },
-            timeout,
-        );
+    fn read(&mut self, cx: &mut Cx<'_>) {
+        let timeout = self.timeout.current();
+
+        let unique = format!("{:x}-{}", cx.boot(), cx.next_question().0);
+        let barrier = KvRequest::Write {
+            key: self.barrier.clone(),
+            value: Value::text(unique),
+        };
+        cx.ask(Service::SeqKv, barrier, timeout);
+
         let request = KvRequest::Read {
             key: self.key.clone(),
         };
-        self.look = Some((cx.ask(Service::SeqKv, request, timeout), cx.now()));
+        let question = cx.ask(Service::SeqKv, request, timeout);
+        self.read = Some((question, cx.now()));
     }
 
-    /// The values that the key can have if no other node has changed it: the last link seen, and those under way.
+    /// The values that the key can have if no other node has changed it: the last link seen, and those in flight.
     fn bases(&self) -> Vec<Option<Link>> {
         let mut bases = vec![self.seen.clone()];
+        let mut newest_count = self.seen.as_ref().map(Link::count);
         for Swap { to, .. } in &self.swaps {
-            if bases
-                .last()
-                .is_some_and(|last| last.as_ref().is_none_or(|last| last.count() < to.count()))
-            {
+            // Several swaps may lead to the same link. List it once.
+            if newest_count.is_none_or(|count| count < to.count()) {
+                newest_count = Some(to.count());
                 bases.push(Some(to.clone()));
             }
         }
@@ -288,7 +307,8 @@ impl Writer {
             to: to.value().clone(),
             create_if_not_exists: from.is_none(),
         };
-        let question = cx.ask(Service::SeqKv, request, self.patience.timeout());
+
+        let question = cx.ask(Service::SeqKv, request, self.timeout.current());
         self.swaps.push(Swap {
             question,
             sent: cx.now(),

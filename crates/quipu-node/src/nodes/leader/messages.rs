@@ -1,6 +1,6 @@
 //! Messages between a leader and the other nodes, as short lists of numbers.
 //!
-//! Every message may be lost. A question without an answer is given up after the time of its operation and never
+//! Every message may be lost. An RPC without an answer is given up after the time of its operation and never
 //! repeated, so nothing is done twice.
 
 use std::fmt;
@@ -122,8 +122,8 @@ pub enum LeaderMessage {
     },
 }
 
-/// The number that stands for the first kind. Lists of other nodes rarely begin with such numbers, so that traces can
-/// name these messages. All kinds take one byte.
+/// The tag of the first kind of message. The lists of other nodes rarely begin with such a number, so traces can
+/// recognise these messages. Every tag fits into one byte.
 const FIRST: i64 = 50;
 
 impl LeaderMessage {
@@ -150,6 +150,7 @@ impl LeaderMessage {
             Self::Keep { op, key, delta } => (12, op, &[key.into(), delta.into()]),
             Self::Kept { op } => (13, op, &[]),
         };
+
         let content = [Value::from(FIRST + kind), Value::from(op)]
             .iter()
             .chain(rest)
@@ -160,7 +161,7 @@ impl LeaderMessage {
         }
     }
 
-    /// The content of a message. `None` if it has another form.
+    /// Decodes a message. Returns `None` if [`LeaderMessage::to_message`] did not create it.
     pub fn of_message(message: &PeerMessage) -> Option<Self> {
         let PeerMessage::Custom {
             content: Value::List(content),
@@ -168,10 +169,12 @@ impl LeaderMessage {
         else {
             return None;
         };
+
         let number = |at: usize| content.get(at)?.as_int();
         let unsigned = |at: usize| number(at).and_then(|number| u64::try_from(number).ok());
         let signed = |at: usize| number(at).and_then(|number| i64::try_from(number).ok());
         let op = unsigned(1)?;
+
         Some(match signed(0)?.checked_sub(FIRST)? {
             0 => Self::Read {
                 op,

@@ -1,24 +1,25 @@
 //! `leader` and its variants: counters at one node, which the others ask.
 //!
-//! The first node of the cluster is the leader. The variants differ in the conversation between an add and the leader.
-//! The leader has the same conversation with itself, without the network.
+//! The first node of the cluster is the leader. The variants differ in the protocol between an add and the leader.
+//! The leader uses the same protocol with itself, without the network.
 
-mod home;
 mod messages;
+mod store;
 
 use std::collections::{BTreeMap, VecDeque};
 use std::time::Duration;
 
-pub(super) use home::{Seen, decode, encode};
 pub use messages::LeaderMessage;
+pub(super) use store::{Deduplicator, decode, encode};
 
-use home::Home;
+use store::LeaderStore;
 
 use super::counts::{Count, Outcome};
 use super::settings::Settings;
 use crate::{Cx, Event, Node, NodeId, Record, ReplyTo, Request, Timer};
 
-/// The conversation of an add with the leader.
+/// The protocol between an add and the leader.
+#[doc(alias = "Protocol")]
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 #[non_exhaustive]
 pub enum Conversation {
@@ -59,7 +60,7 @@ impl Default for LeaderSettings {
 }
 
 impl LeaderSettings {
-    /// The settings of a conversation, as far as they are among those of all nodes.
+    /// Creates the settings for a protocol. The lease, fencing and deadline come from `settings`.
     pub fn new(conversation: Conversation, settings: &Settings) -> Self {
         Self {
             conversation,
@@ -78,16 +79,17 @@ impl LeaderSettings {
 /// A node that cannot reach the leader serves nobody. If the answer to a change is lost, its outcome is unknown.
 ///
 /// *Restart.* The leader's values are durable. Every start is a record too, and the numbers of operations and tokens go
-/// on after it, so that an answer to an earlier life of a node has no effect. Without a disk, a killed leader loses
-/// everything.
+/// on after it, so that an answer to an earlier incarnation of a node has no effect. Without a disk, a killed leader
+/// loses everything.
 #[derive(Debug)]
 pub struct Leader {
     settings: LeaderSettings,
-    home: Home,
+    store: LeaderStore,
     ops: BTreeMap<u64, Op>,
-    started: u64,
+    /// The number of the most recent operation.
+    last_op: u64,
     /// Messages between the leader and itself that are not processed yet.
-    own: VecDeque<LeaderMessage>,
+    loopback: VecDeque<LeaderMessage>,
 }
 
 /// A pending operation.
@@ -95,7 +97,9 @@ pub struct Leader {
 struct Op {
     from: ReplyTo,
     count: Count,
-    adds: bool,
+    /// True for an `add` without a key, whose reply carries no value.
+    is_unkeyed_add: bool,
+    /// The number of refusals so far. The back-off doubles with each.
     refusals: u32,
     stage: Stage,
 }
@@ -116,19 +120,19 @@ enum Stage {
 impl Leader {
     /// Creates a node without operations.
     pub fn new(settings: LeaderSettings) -> Self {
-        let home = Home::new(settings.lease, settings.fencing);
+        let store = LeaderStore::new(settings.lease, settings.fencing);
         Self {
             settings,
-            home,
+            store,
             ops: BTreeMap::new(),
-            started: 0,
-            own: VecDeque::new(),
+            last_op: 0,
+            loopback: VecDeque::new(),
         }
     }
 
     fn start(&mut self, cx: &mut Cx<'_>, recovered: &[Record]) {
-        self.started = first_number(cx, recovered);
-        self.home.start(recovered, self.started);
+        self.last_op = first_number(cx, recovered);
+        self.store.start(recovered, self.last_op);
     }
 
     fn request(&mut self, cx: &mut Cx<'_>, from: ReplyTo, request: &Request) {
@@ -136,56 +140,60 @@ impl Leader {
             Ok(count) => count,
             Err(reply) => return cx.reply(from, reply),
         };
-        self.started += 1;
-        let adds = matches!(request, Request::Add(_));
+
+        self.last_op += 1;
+        let is_unkeyed_add = matches!(request, Request::Add(_));
         self.ops.insert(
-            self.started,
+            self.last_op,
             Op {
                 from,
                 count,
-                adds,
+                is_unkeyed_add,
                 refusals: 0,
                 stage: Stage::Asked,
             },
         );
-        cx.set_timer(self.settings.answer_within, Timer::Deadline(self.started));
-        self.begin(cx, self.started);
+
+        cx.set_timer(self.settings.answer_within, Timer::Deadline(self.last_op));
+        self.begin(cx, self.last_op);
     }
 
     /// Sends the first message of an operation, or the first message again after a refusal.
     fn begin(&mut self, cx: &mut Cx<'_>, op: u64) {
-        let Some(open) = self.ops.get_mut(&op) else {
+        let Some(operation) = self.ops.get_mut(&op) else {
             return;
         };
-        open.stage = Stage::Asked;
-        let Count { key, delta } = open.count;
+        operation.stage = Stage::Asked;
+
+        let Count { key, delta } = operation.count;
         let message = match self.settings.conversation {
             _ if delta == 0 => LeaderMessage::Read { op, key },
             Conversation::Write | Conversation::Swap => LeaderMessage::Read { op, key },
             Conversation::Lock => LeaderMessage::Lock { op, key },
             Conversation::Add => {
-                open.stage = Stage::Sent;
+                operation.stage = Stage::Sent;
                 LeaderMessage::Apply { op, key, delta }
             }
         };
-        self.tell_leader(cx, message);
+        self.send_to_leader(cx, message);
     }
 
-    fn tell_leader(&mut self, cx: &mut Cx<'_>, message: LeaderMessage) {
+    fn send_to_leader(&mut self, cx: &mut Cx<'_>, message: LeaderMessage) {
         let leader = cx.nodes()[0].clone();
-        self.tell(cx, &leader, message);
+        self.send(cx, &leader, message);
     }
 
-    fn tell(&mut self, cx: &mut Cx<'_>, to: &NodeId, message: LeaderMessage) {
+    /// Sends a message. One to this node itself is queued until the end of the step.
+    fn send(&mut self, cx: &mut Cx<'_>, to: &NodeId, message: LeaderMessage) {
         if to == cx.me() {
-            self.own.push_back(message);
+            self.loopback.push_back(message);
         } else {
             cx.send(to, message.to_message());
         }
     }
 
     /// Processes a message to the leader if this is the leader, or an answer from it.
-    fn hear(&mut self, cx: &mut Cx<'_>, from: &NodeId, message: LeaderMessage) {
+    fn on_message(&mut self, cx: &mut Cx<'_>, from: &NodeId, message: LeaderMessage) {
         match message {
             LeaderMessage::Value { op, value } => self.on_value(cx, op, value, 0),
             // If the operation was given up, the leader learns this from a message that crossed this one.
@@ -194,48 +202,51 @@ impl Leader {
             LeaderMessage::Empty { op } => self.end(cx, op, Outcome::Empty),
             LeaderMessage::Refused { op } => self.on_refusal(cx, op),
             to_leader if cx.nodes()[0] == *cx.me() => {
-                for (to, answer) in self.home.hear(cx, from, to_leader) {
-                    self.tell(cx, &to, answer);
+                for (to, answer) in self.store.on_message(cx, from, to_leader) {
+                    self.send(cx, &to, answer);
                 }
             }
             _ => {}
         }
     }
 
+    /// Handles the value that an operation has read. `token` is 0 unless the value came with a lock.
     fn on_value(&mut self, cx: &mut Cx<'_>, op: u64, value: i64, token: u64) {
-        let Some(open) = self
-            .ops
-            .get_mut(&op)
-            .filter(|open| open.stage == Stage::Asked)
-        else {
+        let Some(operation) = self.ops.get_mut(&op) else {
             return;
         };
-        if open.count.delta == 0 {
+        if operation.stage != Stage::Asked {
+            return;
+        }
+
+        if operation.count.delta == 0 {
             return self.end(cx, op, Outcome::Done(value));
         }
-        open.stage = Stage::Computing { value, token };
+
+        operation.stage = Stage::Computing { value, token };
         cx.set_timer(self.settings.compute, Timer::Retry(op));
     }
 
     /// Continues after the computation or the back-off.
-    fn go_on(&mut self, cx: &mut Cx<'_>, op: u64) {
-        let Some(open) = self.ops.get_mut(&op) else {
+    fn resume(&mut self, cx: &mut Cx<'_>, op: u64) {
+        let Some(operation) = self.ops.get_mut(&op) else {
             return;
         };
-        let Stage::Computing { value: from, token } = open.stage else {
-            if open.stage == Stage::BackingOff {
-                self.begin(cx, op);
-            }
-            return;
+        let (from, token) = match operation.stage {
+            Stage::Computing { value, token } => (value, token),
+            Stage::BackingOff => return self.begin(cx, op),
+            Stage::Asked | Stage::Sent => return,
         };
-        let key = open.count.key;
-        let Some(to) = open.count.applied_to(from) else {
+
+        let key = operation.count.key;
+        let Some(to) = operation.count.applied_to(from) else {
             if self.settings.conversation == Conversation::Lock {
-                self.tell_leader(cx, LeaderMessage::Leave { op, key });
+                self.send_to_leader(cx, LeaderMessage::Leave { op, key });
             }
             return self.end(cx, op, Outcome::Empty);
         };
-        open.stage = Stage::Sent;
+
+        operation.stage = Stage::Sent;
         let message = match self.settings.conversation {
             Conversation::Swap => LeaderMessage::Swap { op, key, from, to },
             Conversation::Lock => LeaderMessage::Commit {
@@ -246,23 +257,25 @@ impl Leader {
             },
             Conversation::Write | Conversation::Add => LeaderMessage::Write { op, key, value: to },
         };
-        self.tell_leader(cx, message);
+        self.send_to_leader(cx, message);
     }
 
+    /// Backs off after the leader has refused a change.
     fn on_refusal(&mut self, cx: &mut Cx<'_>, op: u64) {
-        let Some(open) = self
-            .ops
-            .get_mut(&op)
-            .filter(|open| open.stage == Stage::Sent)
-        else {
+        let Some(operation) = self.ops.get_mut(&op) else {
             return;
         };
-        open.stage = Stage::BackingOff;
+        if operation.stage != Stage::Sent {
+            return;
+        }
+
+        operation.stage = Stage::BackingOff;
         let span = self
             .settings
             .backoff
-            .saturating_mul(1 << open.refusals.min(16));
-        open.refusals += 1;
+            .saturating_mul(1 << operation.refusals.min(16));
+        operation.refusals += 1;
+
         // Drawn evenly between zero and the whole span: full jitter.
         let pause = cx
             .rng()
@@ -272,29 +285,35 @@ impl Leader {
 
     /// Answers the client. Later messages for this operation find no operation.
     fn end(&mut self, cx: &mut Cx<'_>, op: u64, outcome: Outcome) {
-        if let Some(Op { from, adds, .. }) = self.ops.remove(&op) {
-            cx.reply(from, outcome.to_reply(adds));
+        if let Some(Op {
+            from,
+            is_unkeyed_add,
+            ..
+        }) = self.ops.remove(&op)
+        {
+            cx.reply(from, outcome.to_reply(is_unkeyed_add));
         }
     }
 
     /// Gives up an operation. A change without an answer may still be carried out.
     fn give_up(&mut self, cx: &mut Cx<'_>, op: u64) {
-        let Some(open) = self.ops.get(&op) else {
+        let Some(operation) = self.ops.get(&op) else {
             return;
         };
-        let (Count { key, delta }, stage) = (open.count, open.stage);
+        let Count { key, delta } = operation.count;
+        let stage = operation.stage;
+
+        // Release the lock, or leave its queue.
         if self.settings.conversation == Conversation::Lock && delta != 0 && stage != Stage::Sent {
-            self.tell_leader(cx, LeaderMessage::Leave { op, key });
+            self.send_to_leader(cx, LeaderMessage::Leave { op, key });
         }
-        self.end(
-            cx,
-            op,
-            if stage == Stage::Sent {
-                Outcome::Unknown
-            } else {
-                Outcome::Failed
-            },
-        );
+
+        let outcome = if stage == Stage::Sent {
+            Outcome::Unknown
+        } else {
+            Outcome::Failed
+        };
+        self.end(cx, op, outcome);
     }
 }
 
@@ -304,34 +323,37 @@ impl Node for Leader {
             Event::Start { recovered } => self.start(cx, &recovered),
             Event::Request { from, request } => self.request(cx, from, &request),
             Event::Peer { from, message } => {
-                if let Some(message) =
-                    LeaderMessage::of_message(&message).filter(|_| cx.nodes().contains(&from))
+                if cx.nodes().contains(&from)
+                    && let Some(message) = LeaderMessage::of_message(&message)
                 {
-                    self.hear(cx, &from, message);
+                    self.on_message(cx, &from, message);
                 }
             }
-            Event::Timer(Timer::Retry(op)) => self.go_on(cx, op),
+            Event::Timer(Timer::Retry(op)) => self.resume(cx, op),
             Event::Timer(Timer::Deadline(op)) => self.give_up(cx, op),
             Event::Timer(Timer::Round(token)) => {
-                for (to, answer) in self.home.lease_ended(cx, token) {
-                    self.tell(cx, &to, answer);
+                for (to, answer) in self.store.lease_ended(cx, token) {
+                    self.send(cx, &to, answer);
                 }
             }
             Event::Timer(_) | Event::Answer { .. } | Event::Durable { .. } => {}
         }
+
         let me = cx.me().clone();
-        while let Some(message) = self.own.pop_front() {
-            self.hear(cx, &me, message);
+        while let Some(message) = self.loopback.pop_front() {
+            self.on_message(cx, &me, message);
         }
     }
 }
 
-/// The number after which a node numbers its operations. Each life has its own range, because each start is a record.
+/// Records this start as an empty record, and returns the number after which the node numbers its operations. The
+/// upper 32 bits count the earlier starts, so each incarnation has its own range.
 pub(super) fn first_number(cx: &mut Cx<'_>, recovered: &[Record]) -> u64 {
     cx.persist(Record(Vec::new()));
-    let lives = recovered
+
+    let earlier_starts = recovered
         .iter()
         .filter(|record| record.0.is_empty())
         .count();
-    (lives as u64) << 32
+    (earlier_starts as u64) << 32
 }

@@ -49,26 +49,32 @@ impl<K: Kv, C: Clock> Acquire<'_, K, C> {
         // The last record of another node, and the time since which it has not changed.
         let mut watched: Option<(Value, Time)> = None;
         let mut mean = MIN_PAUSE;
-        for tries in 0_u64.. {
-            if tries > 1 {
+
+        for attempt in 0_u64.. {
+            if attempt > 1 {
                 self.back_off(&mut mean).await?;
             }
+
             let create = from == free;
-            match self
+            let swapped = self
                 .kv
                 .compare_and_swap(KEY, from, record.value.clone(), create)
-                .await
-            {
+                .await;
+            match swapped {
                 Ok(()) => return Ok(record),
                 Err(error @ KvError::Refused(_)) => return Err(Failure::before_change(error)),
                 // The swap was refused, or its answer was lost. The read below tells which.
                 Err(_) => {}
             }
+
+            // Poll the lock until it is ours, free, or may be broken. The next swap starts from that value.
             from = loop {
                 match self.kv.read(KEY).await {
-                    Ok(there) if there == record.value => return Ok(record),
-                    Ok(there) if there == free || self.may_break(&record, &there, &mut watched) => {
-                        break there;
+                    Ok(stored) if stored == record.value => return Ok(record),
+                    Ok(stored)
+                        if stored == free || self.may_break(&record, &stored, &mut watched) =>
+                    {
+                        break stored;
                     }
                     Ok(_) | Err(KvError::Unknown(_)) => self.back_off(&mut mean).await?,
                     Err(KvError::KeyDoesNotExist) => break free.clone(),
@@ -83,25 +89,28 @@ impl<K: Kv, C: Clock> Acquire<'_, K, C> {
     fn may_break(
         &self,
         record: &Record,
-        there: &Value,
+        stored: &Value,
         watched: &mut Option<(Value, Time)>,
     ) -> bool {
-        if there.get("holder").and_then(Value::as_text) == Some(&record.holder) {
+        if stored.get("holder").and_then(Value::as_text) == Some(&record.holder) {
             return true;
         }
+
         match watched {
-            Some((value, since)) if value == there => self.clock.now().since(*since) >= self.lease,
+            Some((value, since)) if value == stored => self.clock.now().since(*since) >= self.lease,
             _ => {
-                *watched = Some((there.clone(), self.clock.now()));
+                *watched = Some((stored.clone(), self.clock.now()));
                 false
             }
         }
     }
 
+    /// Pauses for a random time around `mean`, and doubles `mean`. Fails at the deadline if the pause would pass it.
     async fn back_off(&self, mean: &mut Duration) -> Result<(), Failure> {
         let bound = u64::try_from(mean.as_nanos().saturating_mul(2)).unwrap_or(u64::MAX);
         let span = Duration::from_nanos(1 + self.clock.random_below(bound));
         *mean = (*mean * 2).min(MAX_PAUSE);
+
         if self.clock.now() + span >= self.give_up_at {
             let left = self.give_up_at.since(self.clock.now());
             self.clock.pause(left).await;
@@ -109,6 +118,7 @@ impl<K: Kv, C: Clock> Acquire<'_, K, C> {
                 "other nodes held the lock until the deadline".into(),
             ));
         }
+
         self.clock.pause(span).await;
         Ok(())
     }

@@ -30,7 +30,7 @@ use self::work::Work;
 use super::batch::Batch;
 use super::failure::Failure;
 use super::settings::Settings;
-use crate::{Cx, Event, KvClient, Line, Node, Service, Talks, Time};
+use crate::{Coroutines, Cx, Event, KvClient, Line, Node, Service, Time};
 
 /// The minimum time to wait for answers to messages that must be sent even after the deadline.
 const GRACE: Duration = Duration::from_millis(100);
@@ -49,14 +49,15 @@ pub struct Locked {
     /// The number of nonces used since the start.
     nonces: u64,
     /// The time at which the lock was last acquired.
-    taken: Time,
+    acquired_at: Time,
     /// The moving average of the time that the work under the lock takes. Requests with less than twice this time left
     /// are not served.
-    work_takes: Duration,
+    average_work_time: Duration,
     /// The current activity: acquiring the lock, working, releasing it, or resting. There is at most one.
-    talks: Talks<Ended>,
+    coroutines: Coroutines<Ended>,
 }
 
+/// The result of a coroutine. Each one starts the next in this cycle.
 enum Ended {
     Acquired(Result<Record, Failure>),
     Worked {
@@ -75,59 +76,63 @@ impl Locked {
             settings: settings.clone(),
             waiting: Batch::default(),
             nonces: 0,
-            taken: Time::ZERO,
-            work_takes: Duration::ZERO,
-            talks: Talks::new(),
+            acquired_at: Time::ZERO,
+            average_work_time: Duration::ZERO,
+            coroutines: Coroutines::new(),
         }
     }
 
-    /// Starts to acquire the lock if requests are waiting and nothing else is under way.
+    /// Starts to acquire the lock if requests are waiting and no coroutine is running.
     fn start_acquire(&mut self, cx: &mut Cx<'_>) -> Option<Ended> {
-        if !self.talks.is_empty() {
+        if !self.coroutines.is_empty() {
             return None;
         }
         let give_up_at = self.waiting.give_up_at(&self.settings)?;
+
         self.nonces += 1;
         let record = Record::new(
             cx.me().to_text(),
             &format!("{:x}-{}", cx.boot(), self.nonces),
         );
+
         let Settings {
             question_timeout,
             lease,
             ..
         } = self.settings;
-        self.talks.start(cx, |line| async move {
+        self.coroutines.start(cx, |line| async move {
             let kv = KvClient::seq_kv(line.clone(), question_timeout).until(give_up_at);
-            Ended::Acquired(
-                Acquire {
-                    kv: &kv,
-                    clock: &line,
-                    lease,
-                    give_up_at,
-                }
-                .run(record)
-                .await,
-            )
+            let acquire = Acquire {
+                kv: &kv,
+                clock: &line,
+                lease,
+                give_up_at,
+            };
+            Ended::Acquired(acquire.run(record).await)
         })
     }
 
     /// Carries out all waiting requests under the lock.
     fn start_work(&mut self, cx: &mut Cx<'_>, record: Record) -> Option<Ended> {
+        // Refuse the requests that the work would not finish in time.
         let mut late = self
             .waiting
-            .take_overdue(&self.settings, cx.now() + self.work_takes * 2);
+            .take_overdue(&self.settings, cx.now() + self.average_work_time * 2);
         let no_time = Failure::NotDone("the lock was acquired too late".into());
         late.answer_adds::<()>(cx, &Err(no_time.clone()));
         late.answer_reads(cx, &Err(no_time));
+
         let Some(give_up_at) = self.waiting.give_up_at(&self.settings) else {
             return self.start_release(cx, record);
         };
+
         let mut batch = std::mem::take(&mut self.waiting);
         let settings = self.settings.clone();
-        self.talks.start(cx, |line| async move {
+        self.coroutines.start(cx, |line| async move {
             let client = |service| client(&line, service, &settings, give_up_at);
-            let (kv, oracle) = (client(Service::SeqKv), client(Service::LinTso));
+            let kv = client(Service::SeqKv);
+            let oracle = client(Service::LinTso);
+
             let mut work = Work {
                 kv: &kv,
                 batch: &mut batch,
@@ -149,18 +154,16 @@ impl Locked {
 
     /// Releases the lock. The requests that arrive meanwhile must still be answered in time.
     fn start_release(&mut self, cx: &mut Cx<'_>, record: Record) -> Option<Ended> {
-        let patience = cx.now() + self.settings.question_timeout * 2;
-        let give_up_at = self
-            .waiting
-            .give_up_at(&self.settings)
-            .map_or(patience, |first| first.min(patience));
+        let latest = cx.now() + self.settings.question_timeout * 2;
+        let give_up_at = match self.waiting.give_up_at(&self.settings) {
+            Some(first) => first.min(latest),
+            None => latest,
+        };
+
         let settings = self.settings.clone();
-        self.talks.start(cx, |line| async move {
-            release(
-                &client(&line, Service::SeqKv, &settings, give_up_at).with_grace(GRACE),
-                record,
-            )
-            .await;
+        self.coroutines.start(cx, |line| async move {
+            let kv = client(&line, Service::SeqKv, &settings, give_up_at).with_grace(GRACE);
+            release(&kv, record).await;
             Ended::Released
         })
     }
@@ -168,39 +171,44 @@ impl Locked {
     /// Leaves the lock to other nodes for about as long as this node held it. Otherwise the last holder would always
     /// win.
     fn start_rest(&mut self, cx: &mut Cx<'_>) -> Option<Ended> {
-        let held = cx.now().since(self.taken).min(MAX_REST);
+        let held = cx.now().since(self.acquired_at).min(MAX_REST);
+
+        // Between 0.5 and 1.5 times as long, at random.
         let mut rest = held / 2 + held * u32::try_from(cx.rng().below(1000)).unwrap_or(500) / 1000;
         if let Some(give_up_at) = self.waiting.give_up_at(&self.settings) {
             // Waiting requests must still be answered in time.
             rest = rest.min(give_up_at.since(cx.now()) / 2);
         }
+
         if rest.is_zero() {
             return Some(Ended::Rested);
         }
-        self.talks.start(cx, |line| async move {
+        self.coroutines.start(cx, |line| async move {
             line.pause(rest).await;
             Ended::Rested
         })
     }
 
+    /// Starts the activity that follows the one that has ended. It may end at once too, hence the loop.
     fn finish(&mut self, cx: &mut Cx<'_>, ended: Option<Ended>) {
         let mut next = ended;
         while let Some(ended) = next.take() {
             next = match ended {
                 Ended::Acquired(Ok(record)) => {
-                    self.taken = cx.now();
+                    self.acquired_at = cx.now();
                     self.start_work(cx, record)
                 }
                 Ended::Acquired(Err(failure)) => {
-                    let refused =
-                        matches!(failure, Failure::NotDone(_)) && self.give_up_is_over(cx.now());
-                    let mut overdue = if refused {
+                    let timed_out = matches!(failure, Failure::NotDone(_))
+                        && self.has_overdue_request(cx.now());
+                    let mut overdue = if timed_out {
                         // Requests with little time left would make the next attempt too short as well.
-                        let too_late = cx.now() + (self.work_takes * 4).min(MAX_ALLOWANCE);
+                        let too_late = cx.now() + (self.average_work_time * 4).min(MAX_ALLOWANCE);
                         self.waiting.take_overdue(&self.settings, too_late)
                     } else {
                         std::mem::take(&mut self.waiting)
                     };
+
                     overdue.answer_adds::<()>(cx, &Err(failure.clone()));
                     overdue.answer_reads(cx, &Err(failure));
                     self.start_acquire(cx)
@@ -210,8 +218,9 @@ impl Locked {
                     mut batch,
                     result,
                 } => {
-                    let took = cx.now().since(self.taken).min(MAX_REST);
-                    self.work_takes = (self.work_takes + took) / 2;
+                    let took = cx.now().since(self.acquired_at).min(MAX_REST);
+                    self.average_work_time = (self.average_work_time + took) / 2;
+
                     batch.answer_adds(cx, &result);
                     batch.answer_reads(cx, &result.map(i128::from));
                     self.start_release(cx, record)
@@ -222,7 +231,7 @@ impl Locked {
         }
     }
 
-    fn give_up_is_over(&self, now: Time) -> bool {
+    fn has_overdue_request(&self, now: Time) -> bool {
         self.waiting
             .give_up_at(&self.settings)
             .is_some_and(|give_up_at| give_up_at <= now)
@@ -236,10 +245,11 @@ impl Node for Locked {
                 self.waiting.push(cx, from, &request);
                 self.start_acquire(cx)
             }
-            Event::Answer { question, result } => self.talks.answer(cx, question, result),
-            Event::Timer(timer) => self.talks.timer(cx, timer),
+            Event::Answer { question, result } => self.coroutines.answer(cx, question, result),
+            Event::Timer(timer) => self.coroutines.timer(cx, timer),
             Event::Start { .. } | Event::Peer { .. } | Event::Durable { .. } => None,
         };
+
         self.finish(cx, ended);
     }
 }

@@ -1,7 +1,7 @@
 //! The operations that a node carries out while it holds the lock.
 
 use crate::nodes::batch::Batch;
-use crate::nodes::failure::{Failure, read_int_patiently, read_patiently};
+use crate::nodes::failure::{Failure, read_int_with_retries, read_with_retries};
 use crate::{Kv, KvError, Oracle, Value};
 
 const KEY: &str = "counter";
@@ -16,12 +16,13 @@ pub(super) struct Work<'a, K> {
 impl<K: Kv> Work<'_, K> {
     /// Reads the sum and overwrites it. The write uses `late`, a client that may still ask after the deadline.
     pub(super) async fn run_unfenced(&mut self, late: &K) -> Result<i64, Failure> {
-        let sum = read_int_patiently(self.kv, KEY, self.attempts)
+        let sum = read_int_with_retries(self.kv, KEY, self.attempts)
             .await
             .map_err(Failure::before_change)?;
         if self.batch.adds.is_empty() {
             return Ok(sum);
         }
+
         let increased = self.batch.apply(sum, false);
         late.write(KEY, increased.into())
             .await
@@ -32,18 +33,22 @@ impl<K: Kv> Work<'_, K> {
     /// Draws a token, reads the record, and swaps it for one with this token.
     pub(super) async fn run_fenced<O: Oracle>(&mut self, oracle: &O) -> Result<i64, Failure> {
         let token = self.token(oracle).await.map_err(Failure::before_change)?;
+
         // True once a swap was sent whose outcome is unknown.
         let mut unsettled = false;
         // True from a refusal until the record was read again. The refused swap may be a duplicate of one that
         // succeeded.
         let mut refused = false;
         let mut last_error = KvError::Refused("no attempt was allowed".into());
+
         for _ in 0..self.attempts {
             let after = |error| Failure::after(error, unsettled || refused);
-            let there = read_patiently(self.kv, KEY, self.attempts)
+            let stored = read_with_retries(self.kv, KEY, self.attempts)
                 .await
                 .map_err(after)?;
-            let (sum, newest) = parse(there.as_ref()).map_err(after)?;
+            let (sum, newest) = parse(stored.as_ref()).map_err(after)?;
+
+            // The record carries this token if an earlier swap succeeded. A batch of reads needs no swap.
             if newest == Some(token) || (newest <= Some(token) && self.batch.adds.is_empty()) {
                 return Ok(sum);
             }
@@ -52,13 +57,15 @@ impl<K: Kv> Work<'_, K> {
                     "the lock was broken and a newer holder has written".into(),
                 )));
             }
+
             let increased = self.batch.apply(sum, unsettled);
             let next = Value::map([("value", Value::from(increased)), ("token", token.into())]);
-            let create = there.is_none();
+            let create = stored.is_none();
             let swapped = self
                 .kv
-                .compare_and_swap(KEY, there.unwrap_or(Value::Null), next, create)
+                .compare_and_swap(KEY, stored.unwrap_or(Value::Null), next, create)
                 .await;
+
             match swapped {
                 Ok(()) => return Ok(increased),
                 Err(error @ KvError::Refused(_)) => return Err(Failure::after(error, unsettled)),
@@ -69,18 +76,20 @@ impl<K: Kv> Work<'_, K> {
                 }
             }
         }
+
         Err(Failure::after(last_error, unsettled || refused))
     }
 
+    /// Draws a fencing token. Retries after a timeout, because a skipped token does no harm.
     async fn token<O: Oracle>(&self, oracle: &O) -> Result<u64, KvError> {
-        let mut last = KvError::Refused("no attempt was allowed".into());
+        let mut last_error = KvError::Refused("no attempt was allowed".into());
         for _ in 0..self.attempts {
             match oracle.timestamp().await {
-                Err(error @ KvError::Unknown(_)) => last = error,
+                Err(error @ KvError::Unknown(_)) => last_error = error,
                 other => return other,
             }
         }
-        Err(last)
+        Err(last_error)
     }
 }
 
@@ -97,6 +106,7 @@ fn parse(record: Option<&Value>) -> Result<(i64, Option<u64>), KvError> {
         .get("token")
         .and_then(Value::as_int)
         .and_then(|token| u64::try_from(token).ok());
+
     match (sum, token) {
         (Some(sum), Some(token)) => Ok((sum, Some(token))),
         _ => Err(KvError::Malformed(

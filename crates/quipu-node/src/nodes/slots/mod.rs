@@ -19,11 +19,11 @@ use std::fmt;
 use std::sync::Arc;
 
 use super::chain::{Clients, Link, MARGIN, Outcome, Progress, Writer};
-use super::failure::{Failure, read_patiently};
+use super::failure::{Failure, read_with_retries};
 use super::settings::{Remedy, Settings};
 use crate::alarm::Alarm;
 use crate::{
-    Cx, Event, Kv, KvClient, KvError, Node, NodeId, Reply, ReplyTo, Request, Talks, Timer, all,
+    Coroutines, Cx, Event, Kv, KvClient, KvError, Node, NodeId, Reply, ReplyTo, Request, Timer, all,
 };
 
 /// The counter with one slot per node. See the [module documentation](self).
@@ -34,12 +34,12 @@ pub struct Slots {
     writer: Writer,
     /// The newest value seen of each node's slot, in the order of `Cx::nodes`.
     floors: Vec<Option<Link>>,
-    passes: Talks<Pass>,
+    scans: Coroutines<Scan>,
     alarm: Alarm,
 }
 
 /// The result of reading the slots of all other nodes, for some reads.
-struct Pass {
+struct Scan {
     readers: Vec<ReplyTo>,
     result: Result<Vec<Option<Link>>, Failure>,
 }
@@ -53,7 +53,7 @@ impl Slots {
             clients: Clients::new("".into(), 0),
             writer: Writer::new("", "", settings),
             floors: Vec::new(),
-            passes: Talks::new(),
+            scans: Coroutines::new(),
             alarm: Alarm::default(),
         }
     }
@@ -69,47 +69,54 @@ impl Slots {
         self.floors = vec![None; cx.nodes().len()];
     }
 
-    /// Continues with everything that waits.
-    fn go_on(&mut self, cx: &mut Cx<'_>) {
+    /// Answers or times out waiting requests, swaps if necessary, and sets the timer. Runs at the end of every step.
+    fn advance(&mut self, cx: &mut Cx<'_>) {
         if let Some(link) = self.writer.seen() {
             let readers = self.clients.settle(cx, link);
-            self.look_around(cx, readers);
+            self.start_scan(cx, readers);
         }
+
         let now = cx.now();
         self.clients
             .give_up(cx, now, &"no answer from the store in time".into());
+
         let mut due = self.clients.give_up_at();
         if let Some(proposal) = self.clients.proposal().copied() {
             let me = cx.me().to_text();
-            match self.writer.go_on(cx, [(&me, &proposal)].into_iter()) {
+            match self.writer.advance(cx, [(&me, &proposal)].into_iter()) {
                 Progress::Sent => self.clients.sent(),
                 Progress::Until(at) => due = Some(due.map_or(at, |due| due.min(at))),
-                Progress::Waits => {}
+                Progress::Waiting => {}
             }
         }
+
         if let Some(due) = due {
             self.alarm.set(cx, due, Timer::Retry);
         }
     }
 
     /// Reads the slots of the other nodes, to answer `readers`.
-    fn look_around(&mut self, cx: &mut Cx<'_>, readers: Vec<ReplyTo>) {
+    fn start_scan(&mut self, cx: &mut Cx<'_>, readers: Vec<ReplyTo>) {
         let Some(first) = readers.first() else { return };
         let give_up_at = first.deadline - MARGIN;
-        let (nodes, me) = (Arc::clone(cx.nodes()), cx.me().clone());
-        let (timeout, attempts) = (self.writer.answer_timeout(), self.settings.attempts);
-        let pass = self.passes.start(cx, |line| async move {
+        let nodes = Arc::clone(cx.nodes());
+        let me = cx.me().clone();
+        let timeout = self.writer.answer_timeout();
+        let attempts = self.settings.attempts;
+
+        let scan = self.scans.start(cx, |line| async move {
             let kv = KvClient::seq_kv(line, timeout).until(give_up_at);
             let result = read_others(&kv, &nodes, &me, attempts)
                 .await
                 .map_err(Failure::before_change);
-            Pass { readers, result }
+            Scan { readers, result }
         });
-        self.finish(cx, pass);
+        self.finish(cx, scan);
     }
 
-    fn finish(&mut self, cx: &mut Cx<'_>, pass: Option<Pass>) {
-        let Some(Pass { readers, result }) = pass else {
+    /// Answers the reads of a scan, if it has ended.
+    fn finish(&mut self, cx: &mut Cx<'_>, scan: Option<Scan>) {
+        let Some(Scan { readers, result }) = scan else {
             return;
         };
         let reply = match result {
@@ -123,20 +130,19 @@ impl Slots {
 
     /// Records the slots that were read, and returns the sum of the newest values.
     fn sum(&mut self, cx: &Cx<'_>, mut seen: Vec<Option<Link>>) -> i128 {
-        if let Some(own) = cx
-            .nodes()
-            .iter()
-            .position(|node| node == cx.me())
-            .and_then(|me| seen.get_mut(me))
-        {
+        // The scan skips this node's slot, which the writer knows.
+        let me = cx.nodes().iter().position(|node| node == cx.me());
+        if let Some(own) = me.and_then(|me| seen.get_mut(me)) {
             *own = self.writer.seen().cloned();
         }
+
         let count = |slot: &Option<Link>| slot.as_ref().map(Link::count);
         for (floor, slot) in self.floors.iter_mut().zip(seen) {
             if count(floor) < count(&slot) || !self.settings.has(Remedy::Floors) {
                 *floor = slot;
             }
         }
+
         self.floors.iter().flatten().map(Link::sum).sum()
     }
 }
@@ -149,30 +155,31 @@ impl Node for Slots {
                 from,
                 request: Request::Read,
             } if !self.settings.has(Remedy::Barrier) => {
-                self.look_around(cx, vec![from]);
+                self.start_scan(cx, vec![from]);
             }
             Event::Request { from, request } => self.clients.push(cx, from, &request, true),
             Event::Answer { question, result } => match self.writer.answer(cx, question, &result) {
-                Outcome::NotAsked => {
-                    let pass = self.passes.answer(cx, question, result);
-                    self.finish(cx, pass);
+                Outcome::Unrelated => {
+                    let scan = self.scans.answer(cx, question, result);
+                    self.finish(cx, scan);
                 }
-                Outcome::Open | Outcome::Seen => {}
+                Outcome::Pending | Outcome::Seen => {}
                 Outcome::Lost => {
                     if !self.settings.has(Remedy::Settling) {
                         self.clients.count_again();
                     }
                 }
-                Outcome::Hopeless(why) => self.clients.give_up_all(cx, &why),
+                Outcome::Unavailable(reason) => self.clients.give_up_all(cx, &reason),
             },
             Event::Timer(Timer::Retry(number)) => self.alarm.fired(number),
             Event::Timer(timer) => {
-                let pass = self.passes.timer(cx, timer);
-                self.finish(cx, pass);
+                let scan = self.scans.timer(cx, timer);
+                self.finish(cx, scan);
             }
             Event::Peer { .. } | Event::Durable { .. } => {}
         }
-        self.go_on(cx);
+
+        self.advance(cx);
     }
 }
 
@@ -202,10 +209,8 @@ async fn read_others<K: Kv>(
         if node == me {
             return Ok(None);
         }
-        read_patiently(kv, &key_of(node), attempts)
-            .await?
-            .map(Link::parse)
-            .transpose()
+        let value = read_with_retries(kv, &key_of(node), attempts).await?;
+        value.map(Link::parse).transpose()
     }));
     slots.await.into_iter().collect()
 }

@@ -225,7 +225,7 @@ impl World {
                 self.step(node, Event::Timer(timer));
             }
             Happening::Durable { node, boot } if self.places[node].boot == boot => {
-                self.became_durable(node)
+                self.became_durable(node);
             }
             _ => {}
         }
@@ -273,7 +273,7 @@ impl World {
                 assert!(twice.is_none(), "a request was answered twice");
             }
             Effect::SetTimer { after, timer } => {
-                self.plan(after, Happening::Timer { node, boot, timer })
+                self.plan(after, Happening::Timer { node, boot, timer });
             }
             Effect::Ask { .. } => panic!("these nodes ask no service"),
         }

@@ -1,11 +1,11 @@
-//! Sequential conversations with a service, written as `async fn`s that run inside a node's step.
+//! Coroutines: sequences of RPCs, written as `async fn`s that run inside a node's step.
 //!
-//! A **talk** takes its inputs by value and a [`Line`] to ask on, and returns a value. The node keeps the talk, passes
-//! each answer to it, and polls it in the same synchronous step with a no-op waker. The node needs no executor and no
-//! locks, and none of its state is borrowed across an await. The world sees the same effects as from a hand-written
-//! state machine.
+//! A coroutine takes its inputs by value and a [`Line`] for its RPCs, and returns a value. The node keeps the
+//! coroutine, passes each answer to it, and polls it in the same synchronous step with a no-op waker. The node needs no
+//! executor and no locks, and none of its state is borrowed across an await. The runtime sees the same effects as from
+//! a hand-written state machine.
 //!
-//! A talk may only await its line. It panics if it awaits anything else, because it would never be woken.
+//! A coroutine may only await its `Line`. It panics if it awaits anything else, because it would never be woken.
 
 use std::collections::BTreeMap;
 use std::fmt;
@@ -20,35 +20,48 @@ use crate::node::{Cx, Effect, QuestionId, Timer};
 use crate::rng::Rng;
 use crate::time::Time;
 
-/// The open talks of a node. `T` is the result of a talk: normally everything that the node needs to apply it.
+/// The standard name of [`Talks`].
+pub type Coroutines<T> = Talks<T>;
+
+/// The running coroutines of a node. `T` is the result of one: normally everything that the node needs to apply it.
 ///
-/// Start a talk with [`Talks::start`]. Pass every [`crate::Event::Answer`] to [`Talks::answer`] and every
-/// [`Timer::Talk`] to [`Talks::timer`]. Each of them returns the talk's result if the talk has ended.
+/// Start a coroutine with [`Talks::start`]. Pass every [`crate::Event::Answer`] to [`Talks::answer`] and every
+/// [`Timer::Talk`] to [`Talks::timer`]. Each of them returns the coroutine's result if it has ended.
+#[doc(alias = "Coroutines")]
 pub struct Talks<T> {
-    open: BTreeMap<u64, Talk<T>>,
+    /// The suspended coroutines by number.
+    open: BTreeMap<u64, Coroutine<T>>,
+    /// The coroutine that waits for each RPC.
     asked: BTreeMap<QuestionId, u64>,
+    /// The number of coroutines started so far.
     started: u64,
 }
 
-struct Talk<T> {
+struct Coroutine<T> {
     future: Pin<Box<dyn Future<Output = T> + Send>>,
     line: Line,
 }
 
-/// A talk's connection to its node. It asks questions, pauses, and gives the time and random numbers. Clones share it.
+/// A coroutine's handle to its node. It sends RPCs, pauses, and gives the time and random numbers. Clones share it.
 #[derive(Clone)]
 pub struct Line {
     shared: Arc<Mutex<Exchange>>,
 }
 
-/// The state shared by a talk and its node. Normally one question is open; several are open when asked in parallel.
+/// The state shared by a coroutine and its node.
+///
+/// An RPC gets its [`QuestionId`] only when the node dispatches it, so its future identifies it by a *ticket*.
 #[derive(Debug)]
 struct Exchange {
     now: Time,
     rng: Rng,
+    /// The last ticket that was issued.
     asked: u64,
+    /// The RPCs and pauses that the node has not dispatched yet, with their tickets.
     outgoing: Vec<(u64, Outgoing)>,
+    /// The tickets of the RPCs in flight. There are several if the coroutine sends them in parallel.
     open: BTreeMap<QuestionId, u64>,
+    /// The answers that their futures have not taken yet, by ticket.
     arrived: BTreeMap<u64, Result<Answer, KvError>>,
 }
 
@@ -63,7 +76,7 @@ enum Outgoing {
 }
 
 impl<T> Talks<T> {
-    /// Creates an empty set of talks.
+    /// Creates an empty set of coroutines.
     pub const fn new() -> Self {
         Self {
             open: BTreeMap::new(),
@@ -72,18 +85,18 @@ impl<T> Talks<T> {
         }
     }
 
-    /// Starts a talk. Returns its result if it ended without asking anything.
-    pub fn start<F>(&mut self, cx: &mut Cx<'_>, talk: impl FnOnce(Line) -> F) -> Option<T>
+    /// Starts a coroutine. Returns its result if it ended without waiting.
+    pub fn start<F>(&mut self, cx: &mut Cx<'_>, coroutine: impl FnOnce(Line) -> F) -> Option<T>
     where
         F: Future<Output = T> + Send + 'static,
     {
         let line = Line::new(cx.now(), cx.rng().fork());
-        let future: Pin<Box<dyn Future<Output = T> + Send>> = Box::pin(talk(line.clone()));
+        let future: Pin<Box<dyn Future<Output = T> + Send>> = Box::pin(coroutine(line.clone()));
         self.started += 1;
-        self.poll(cx, self.started, Talk { future, line })
+        self.poll(cx, self.started, Coroutine { future, line })
     }
 
-    /// Passes an answer to the talk that asked. Returns the talk's result if it has ended.
+    /// Passes an answer to the coroutine that asked. Returns the coroutine's result if it has ended.
     pub fn answer(
         &mut self,
         cx: &mut Cx<'_>,
@@ -91,53 +104,55 @@ impl<T> Talks<T> {
         result: Result<Answer, KvError>,
     ) -> Option<T> {
         let id = self.asked.remove(&question)?;
-        let talk = self.open.remove(&id)?;
-        talk.line.deliver(question, result);
-        self.poll(cx, id, talk)
+        let coroutine = self.open.remove(&id)?;
+        coroutine.line.deliver(question, result);
+        self.poll(cx, id, coroutine)
     }
 
-    /// Ends the pause that a [`Timer::Talk`] was set for. Returns the talk's result if it has ended.
+    /// Ends the pause that a [`Timer::Talk`] was set for. Returns the coroutine's result if it has ended.
     pub fn timer(&mut self, cx: &mut Cx<'_>, timer: Timer) -> Option<T> {
         match timer {
-            // A pause is a question that the clock answers. The content of the answer is ignored.
+            // A pause is an RPC that the clock answers. The content of the answer is ignored.
             Timer::Talk(question) => self.answer(cx, question, Ok(Answer::Written)),
             _ => None,
         }
     }
 
-    /// The number of open talks.
+    /// The number of running coroutines.
     pub fn len(&self) -> usize {
         self.open.len()
     }
 
-    /// Returns true if no talk is open.
+    /// Returns true if no coroutine is running.
     pub fn is_empty(&self) -> bool {
         self.open.is_empty()
     }
 
-    fn poll(&mut self, cx: &mut Cx<'_>, id: u64, mut talk: Talk<T>) -> Option<T> {
-        talk.line.lock().now = cx.now();
-        let polled = talk
+    /// Runs a coroutine until it ends or waits. One that waits is kept, and its RPCs are sent.
+    fn poll(&mut self, cx: &mut Cx<'_>, id: u64, mut coroutine: Coroutine<T>) -> Option<T> {
+        coroutine.line.lock().now = cx.now();
+        let polled = coroutine
             .future
             .as_mut()
             .poll(&mut Context::from_waker(Waker::noop()));
+
         match polled {
             Poll::Ready(result) => {
-                // The talk did not wait for these questions. Their answers will be ignored.
-                for question in talk.line.forget_open() {
+                // The coroutine did not wait for these RPCs. Their answers will be ignored.
+                for question in coroutine.line.forget_open() {
                     self.asked.remove(&question);
                 }
                 Some(result)
             }
             Poll::Pending => {
-                talk.line.dispatch(cx, |question| {
+                coroutine.line.dispatch(cx, |question| {
                     self.asked.insert(question, id);
                 });
                 assert!(
-                    talk.line.is_waiting(),
+                    coroutine.line.is_waiting(),
                     "a talk awaited something that is not its line"
                 );
-                self.open.insert(id, talk);
+                self.open.insert(id, coroutine);
                 None
             }
         }
@@ -160,25 +175,25 @@ impl<T> fmt::Debug for Talks<T> {
 }
 
 impl Line {
-    /// Asks a service. The question is sent when the talk next awaits. To ask several questions in parallel, create all
-    /// futures first and then await them one by one.
+    /// Sends an RPC to a service when the coroutine next awaits. To send several in parallel, create all futures first
+    /// and then await them one by one.
     pub fn ask(
         &self,
         service: Service,
         request: KvRequest,
         timeout: Duration,
     ) -> impl Future<Output = Result<Answer, KvError>> + Send + use<> {
-        self.put(Outgoing::Ask {
+        self.enqueue(Outgoing::Ask {
             service,
             request,
             timeout,
         })
     }
 
-    /// Waits for a span.
+    /// Waits for a duration.
     pub async fn pause(&self, span: Duration) {
         // The answer has no content.
-        let _ = self.put(Outgoing::Pause(span)).await;
+        let _ = self.enqueue(Outgoing::Pause(span)).await;
     }
 
     /// The current time.
@@ -186,7 +201,7 @@ impl Line {
         self.lock().now
     }
 
-    /// A random number below `bound`, from this talk's own generator.
+    /// A random number below `bound`, from this coroutine's own generator.
     pub fn random_below(&self, bound: u64) -> u64 {
         self.lock().rng.below(bound)
     }
@@ -205,19 +220,20 @@ impl Line {
         }
     }
 
-    fn put(&self, outgoing: Outgoing) -> Asked {
+    fn enqueue(&self, outgoing: Outgoing) -> PendingAnswer {
         let mut exchange = self.lock();
         exchange.asked += 1;
         let ticket = exchange.asked;
         exchange.outgoing.push((ticket, outgoing));
         drop(exchange);
-        Asked {
+
+        PendingAnswer {
             line: self.clone(),
             ticket,
         }
     }
 
-    /// Turns the talk's questions into effects, and passes their numbers to `on_question`.
+    /// Turns the coroutine's RPCs into effects, and passes their numbers to `on_question`.
     fn dispatch(&self, cx: &mut Cx<'_>, mut on_question: impl FnMut(QuestionId)) {
         let mut exchange = self.lock();
         for (ticket, outgoing) in std::mem::take(&mut exchange.outgoing) {
@@ -236,6 +252,7 @@ impl Line {
                     question
                 }
             };
+
             exchange.open.insert(question, ticket);
             on_question(question);
         }
@@ -257,7 +274,7 @@ impl Line {
     }
 
     fn lock(&self) -> MutexGuard<'_, Exchange> {
-        // Only one thread uses a talk. The mutex makes the futures `Send`, which real engines need.
+        // Only one thread uses a coroutine. The mutex makes the futures `Send`, which real engines need.
         self.shared.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }
@@ -268,13 +285,13 @@ impl fmt::Debug for Line {
     }
 }
 
-/// The future answer to one question.
-struct Asked {
+/// The future answer to one RPC.
+struct PendingAnswer {
     line: Line,
     ticket: u64,
 }
 
-impl Future for Asked {
+impl Future for PendingAnswer {
     type Output = Result<Answer, KvError>;
 
     fn poll(self: Pin<&mut Self>, _: &mut Context<'_>) -> Poll<Self::Output> {

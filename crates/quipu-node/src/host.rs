@@ -1,4 +1,4 @@
-//! The data that a world keeps for each node.
+//! The data that a runtime keeps for each node.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -6,9 +6,16 @@ use crate::node::{Cx, Effect, Event, Identity, Node, QuestionId};
 use crate::rng::Rng;
 use crate::time::Time;
 
-/// A node with the data that its world keeps between steps: identity, randomness, and the number of questions.
+/// The standard name of [`Seat`].
+pub type NodeHost = Seat;
+
+/// The standard name of [`OpenQuestions`].
+pub type PendingRpcs = OpenQuestions;
+
+/// A node host: a node with the data that its runtime keeps between steps (identity, randomness, number of RPCs).
 ///
-/// Both worlds (the simulator and stdin/stdout) run nodes through this type, so a node behaves the same in both.
+/// Both runtimes (the simulator and stdin/stdout) run nodes through this type, so a node behaves the same in both.
+#[doc(alias = "NodeHost")]
 pub struct Seat {
     node: Box<dyn Node>,
     identity: Identity,
@@ -17,7 +24,7 @@ pub struct Seat {
 }
 
 impl Seat {
-    /// Creates a seat. The first [`Seat::step`] must be [`Event::Start`].
+    /// Creates a host. The first [`Seat::step`] must be [`Event::Start`].
     pub fn new(node: Box<dyn Node>, identity: Identity, rng: Rng) -> Self {
         Self {
             node,
@@ -29,22 +36,14 @@ impl Seat {
 
     /// Passes one event to the node and appends its effects to `effects` in order.
     pub fn step(&mut self, now: Time, event: Event, effects: &mut Vec<Effect>) {
-        let Self {
-            node,
-            identity,
-            rng,
-            questions,
-        } = self;
-        node.step(
-            &mut Cx {
-                now,
-                identity,
-                rng,
-                questions,
-                effects,
-            },
-            event,
-        );
+        let mut cx = Cx {
+            now,
+            identity: &self.identity,
+            rng: &mut self.rng,
+            questions: &mut self.questions,
+            effects,
+        };
+        self.node.step(&mut cx, event);
     }
 
     /// The node's identity.
@@ -53,10 +52,11 @@ impl Seat {
     }
 }
 
-/// The open questions of a node, each with its deadline.
+/// The pending RPCs of a node, each with its deadline.
 ///
-/// A world inserts a question on [`Effect::Ask`], removes it when the answer arrives, and takes out expired ones.
-/// Duplicate and late answers find no open question and are dropped. So each question gets exactly one answer.
+/// A runtime inserts an RPC on [`Effect::Ask`], removes it when the answer arrives, and takes out expired ones.
+/// Duplicate and late answers find no open RPC and are dropped. So each RPC gets exactly one answer.
+#[doc(alias = "PendingRpcs")]
 #[derive(Debug, Default)]
 pub struct OpenQuestions {
     deadlines: BTreeMap<QuestionId, Time>,
@@ -64,13 +64,13 @@ pub struct OpenQuestions {
 }
 
 impl OpenQuestions {
-    /// Opens a question until `deadline`.
+    /// Opens an RPC until `deadline`.
     pub fn insert(&mut self, question: QuestionId, deadline: Time) {
         self.deadlines.insert(question, deadline);
         self.by_deadline.insert((deadline, question));
     }
 
-    /// Closes a question. Returns false if it was not open: the answer is a duplicate, late, or was never asked for.
+    /// Closes an RPC. Returns false if it was not open: the answer is a duplicate, late, or was never asked for.
     pub fn remove(&mut self, question: QuestionId) -> bool {
         match self.deadlines.remove(&question) {
             Some(deadline) => self.by_deadline.remove(&(deadline, question)),
@@ -78,12 +78,12 @@ impl OpenQuestions {
         }
     }
 
-    /// Returns true if the question has neither been answered nor expired.
+    /// Returns true if the RPC has neither been answered nor expired.
     pub fn is_open(&self, question: QuestionId) -> bool {
         self.deadlines.contains_key(&question)
     }
 
-    /// Closes and returns the next question whose deadline has passed at `now`.
+    /// Closes and returns the next RPC whose deadline has passed at `now`.
     pub fn pop_expired(&mut self, now: Time) -> Option<QuestionId> {
         let &(deadline, question) = self.by_deadline.first()?;
         if deadline > now {
@@ -93,7 +93,7 @@ impl OpenQuestions {
         Some(question)
     }
 
-    /// The earliest deadline of all open questions.
+    /// The earliest deadline of all open RPCs.
     pub fn next_deadline(&self) -> Option<Time> {
         self.by_deadline.first().map(|(deadline, _)| *deadline)
     }

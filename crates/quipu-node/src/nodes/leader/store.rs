@@ -12,14 +12,14 @@ pub(super) type Answer = (NodeId, Message);
 
 /// The store. It carries out one message at a time, which makes it linearizable.
 #[derive(Debug)]
-pub(super) struct Home {
+pub(super) struct LeaderStore {
     values: BTreeMap<u64, i64>,
     locks: BTreeMap<u64, Lock>,
     /// The last token granted. Tokens only grow, also after a restart.
-    tokens: u64,
+    last_token: u64,
     lease: Duration,
     fencing: bool,
-    applied: Seen,
+    applied: Deduplicator,
 }
 
 /// One counter's lock.
@@ -38,26 +38,31 @@ struct Claim {
     op: u64,
 }
 
-impl Home {
+impl LeaderStore {
     pub(super) fn new(lease: Duration, fencing: bool) -> Self {
         Self {
             values: BTreeMap::new(),
             locks: BTreeMap::new(),
-            tokens: 0,
+            last_token: 0,
             lease,
             fencing,
-            applied: Seen::default(),
+            applied: Deduplicator::default(),
         }
     }
 
     /// Recovers the values from the durable records, and grants tokens after `first`.
     pub(super) fn start(&mut self, recovered: &[Record], first: u64) {
         self.values.extend(recovered.iter().filter_map(decode));
-        self.tokens = first;
+        self.last_token = first;
     }
 
     /// Carries out a message and returns the answers, which the caller sends.
-    pub(super) fn hear(&mut self, cx: &mut Cx<'_>, from: &NodeId, message: Message) -> Vec<Answer> {
+    pub(super) fn on_message(
+        &mut self,
+        cx: &mut Cx<'_>,
+        from: &NodeId,
+        message: Message,
+    ) -> Vec<Answer> {
         let mut answers = Vec::new();
         let mut answer = |message| answers.push((from.clone(), message));
         match message {
@@ -124,6 +129,7 @@ impl Home {
         answers
     }
 
+    /// Writes the value of a lock's holder and releases the lock. With fencing, an expired token is refused.
     fn commit(
         &mut self,
         cx: &mut Cx<'_>,
@@ -135,8 +141,10 @@ impl Home {
         if lock.token == token && lock.holder.is_some() {
             lock.holder = None;
         } else if self.fencing {
-            return answers.push((from.clone(), Message::Refused { op }));
+            answers.push((from.clone(), Message::Refused { op }));
+            return;
         }
+
         self.put(cx, key, value);
         answers.push((from.clone(), Message::Done { op, value }));
         self.grant(cx, key, answers);
@@ -152,17 +160,17 @@ impl Home {
         let Some(claim) = lock.waiting.pop_front() else {
             return;
         };
-        self.tokens += 1;
-        lock.token = self.tokens;
+
+        self.last_token += 1;
+        lock.token = self.last_token;
         cx.set_timer(self.lease, Timer::Round(lock.token));
-        answers.push((
-            claim.node.clone(),
-            Message::Granted {
-                op: claim.op,
-                token: lock.token,
-                value,
-            },
-        ));
+
+        let granted = Message::Granted {
+            op: claim.op,
+            token: lock.token,
+            value,
+        };
+        answers.push((claim.node.clone(), granted));
         lock.holder = Some(claim);
     }
 
@@ -177,7 +185,7 @@ impl Home {
     }
 }
 
-/// The record of a counter and a number, 8 bytes each.
+/// Encodes a counter's key and a number as a record, 8 bytes each.
 pub(in crate::nodes) fn encode(key: u64, number: i64) -> Record {
     Record(
         key.to_le_bytes()
@@ -196,26 +204,28 @@ pub(in crate::nodes) fn decode(record: &Record) -> Option<(u64, i64)> {
     ))
 }
 
-/// The numbers of the last operations of each node, to notice a message that arrives twice.
+/// Detects duplicate messages by the numbers of each node's most recent operations.
 #[derive(Debug, Default)]
-pub(in crate::nodes) struct Seen(BTreeMap<NodeId, VecDeque<u64>>);
+pub(in crate::nodes) struct Deduplicator(BTreeMap<NodeId, VecDeque<u64>>);
 
-/// The number of operations that are remembered of each node.
-const REMEMBERED: usize = 256;
+/// The number of operations that are remembered for each node.
+const WINDOW: usize = 256;
 
-impl Seen {
-    /// Notes an operation. Returns false if it was noted before, or is so old that this is not known.
+impl Deduplicator {
+    /// Records an operation. Returns false if it is a duplicate, or too old to tell.
     pub(in crate::nodes) fn is_new(&mut self, from: &NodeId, op: u64) -> bool {
         let seen = self.0.entry(from.clone()).or_default();
-        if seen.len() == REMEMBERED && seen.front().is_some_and(|first| op < *first) {
+        if seen.len() == WINDOW && seen.front().is_some_and(|first| op < *first) {
             return false;
         }
+
         // The numbers are in ascending order.
         let Err(at) = seen.binary_search(&op) else {
             return false;
         };
+
         seen.insert(at, op);
-        if seen.len() > REMEMBERED {
+        if seen.len() > WINDOW {
             seen.pop_front();
         }
         true
