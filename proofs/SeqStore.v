@@ -26,7 +26,7 @@
 
     Rust: the same definition as a check stands in [crates/quipu-sim/src/services/replay.rs]; the store that is
     as unhelpful as the definition allows in [crates/quipu-sim/src/services/adversary.rs]; what an operation
-    comes to in [crates/quipu-sim/src/services/judge.rs].
+    comes to in [crates/quipu-sim/src/services/evaluate.rs].
 
     Left out: operations on several keys (there are none), and deleting keys (likewise). *)
 

@@ -4,7 +4,7 @@ use std::collections::VecDeque;
 
 use quipu_node::{Effect, Record};
 
-/// One node's disk. The world reports when a sync has finished; the disk has no clock.
+/// One node's disk. The simulator reports when a sync has finished; the disk has no clock.
 ///
 /// Records become durable in the order written. An effect after a record waits here until the record is durable, and
 /// so does everything after it.
@@ -21,7 +21,7 @@ pub(crate) struct Disk {
 }
 
 impl Disk {
-    /// Writes a record; a sync is now under way for it.
+    /// Writes a record; its sync starts now.
     pub(crate) fn write(&mut self, record: Record) {
         self.unsynced.push_back(record);
         self.written += 1;
@@ -41,13 +41,13 @@ impl Disk {
     pub(crate) fn synced(&mut self) -> (u64, Vec<Effect>) {
         self.durable.extend(self.unsynced.pop_front());
         self.synced += 1;
+
         let mut released = Vec::new();
-        while self
+        while let Some((_, effect)) = self
             .waiting
-            .front()
-            .is_some_and(|(record, _)| *record <= self.synced)
+            .pop_front_if(|(record, _)| *record <= self.synced)
         {
-            released.extend(self.waiting.pop_front().map(|(_, effect)| effect));
+            released.push(effect);
         }
         (self.synced, released)
     }

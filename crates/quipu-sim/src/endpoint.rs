@@ -69,7 +69,7 @@ impl FromStr for Endpoint {
     }
 }
 
-/// Plain decimal digits without leading zeros: a name has one spelling only.
+/// Parses decimal digits. Leading zeros are refused, so that a name has only one spelling.
 fn number<N: FromStr>(digits: &str) -> Option<N> {
     let plain = digits.bytes().all(|byte| byte.is_ascii_digit());
     let canonical = digits == "0" || !digits.starts_with('0');

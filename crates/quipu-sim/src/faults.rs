@@ -9,18 +9,18 @@ use serde::{Deserialize, Serialize};
 
 use crate::endpoint::Endpoint;
 
-/// A fault, or the end of one. Displays in words.
+/// A fault, or the end of one.
 ///
 /// Each fault names its nodes, so a list of faults replays without randomness. A fault that does not apply (killing a
 /// dead node, resuming a running one) changes nothing.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case")]
 pub enum Fault {
-    /// Some nodes stop hearing others; adds to partitions already there.
+    /// Some nodes stop receiving messages from others. Existing partitions remain.
     Partition(Partition),
     /// All partitions end.
     Heal,
-    /// The nodes cannot reach the key-value services; adds to those that already cannot.
+    /// The nodes cannot reach the key-value services. Nodes that were cut off before stay cut off.
     StorePartition(Vec<u16>),
     /// All nodes reach the services again.
     StoreHeal,
@@ -56,13 +56,13 @@ pub enum PartitionKind {
     One,
     /// Two random halves; with an odd number of nodes one has one node more.
     Majority,
-    /// Fewer than a third of the nodes, as many as that allows, are cut off: of three nodes none.
+    /// The largest group of fewer than a third of the nodes is cut off. With three nodes, that group is empty.
     MinorityThird,
-    /// Every node hears a majority, each a different one. Nodes are arranged in a random ring and hear their nearest
-    /// neighbours. If a majority is an even number, one side has one more, so that cuts are one-way: of three nodes, a
-    /// does not hear b, b does not hear c, and c does not hear a.
+    /// Every node receives from a majority, each from a different one: its nearest neighbours in a random ring. If a
+    /// majority is an even number, one side has one more, so that cuts are one-way. With three nodes, a receives
+    /// nothing from b, b nothing from c, and c nothing from a.
     MajoritiesRing,
-    /// One random node does not hear one other, which still hears it. Not among Maelstrom's.
+    /// One direction of one random link is cut. Maelstrom does not have this kind.
     OneWay,
 }
 
@@ -115,6 +115,7 @@ impl Partition {
     pub fn of_kind(kind: PartitionKind, node_count: u16, rng: &mut Rng) -> Self {
         let mut nodes: Vec<u16> = (0..node_count).collect();
         rng.shuffle(&mut nodes);
+
         let cut = match kind {
             PartitionKind::One => 1.min(nodes.len()),
             PartitionKind::Majority => nodes.len() / 2,
@@ -135,6 +136,7 @@ impl Partition {
                 };
             }
         };
+
         let (left, right) = nodes.split_at(cut);
         Self {
             kind,
@@ -158,7 +160,7 @@ impl Partition {
         }
     }
 
-    /// Cuts one direction: `receiver` no longer hears `sender`.
+    /// Cuts one direction: messages from `sender` no longer reach `receiver`.
     pub fn one_way(receiver: u16, sender: u16) -> Self {
         let mut blocked = BTreeMap::new();
         block(&mut blocked, receiver, &[sender]);
@@ -175,15 +177,15 @@ impl Partition {
             .flat_map(|(receiver, senders)| senders.iter().map(|sender| (*receiver, *sender)))
     }
 
-    /// The two sides, if it cuts all nodes it names into two sides that do not hear each other at all; the smaller
-    /// side first.
+    /// The two sides, the smaller one first, if the partition cuts exactly the links between two groups of nodes.
     fn sides(&self) -> Option<(BTreeSet<u16>, BTreeSet<u16>)> {
         let (_, right) = self
             .blocked
             .iter()
             .find(|(_, senders)| !senders.is_empty())?;
         let left = self.blocked.get(right.first()?)?;
-        let faces = |side: &BTreeSet<u16>, other| {
+
+        let is_cut_from = |side: &BTreeSet<u16>, other| {
             side.iter()
                 .all(|node| self.blocked.get(node) == Some(other))
         };
@@ -192,9 +194,13 @@ impl Partition {
             .values()
             .filter(|senders| !senders.is_empty())
             .count();
-        if !faces(left, right) || !faces(right, left) || left.len() + right.len() != named {
+        if !is_cut_from(left, right)
+            || !is_cut_from(right, left)
+            || left.len() + right.len() != named
+        {
             return None;
         }
+
         if left.len() <= right.len() {
             Some((left.clone(), right.clone()))
         } else {
@@ -214,14 +220,14 @@ fn between(left: &[u16], right: &[u16]) -> BTreeMap<u16, BTreeSet<u16>> {
     blocked
 }
 
-/// Sets the senders that a receiver does not hear, if there are any.
+/// Sets the senders whose messages a receiver loses, if there are any.
 fn block(blocked: &mut BTreeMap<u16, BTreeSet<u16>>, receiver: u16, senders: &[u16]) {
     if !senders.is_empty() {
         blocked.insert(receiver, senders.iter().copied().collect());
     }
 }
 
-/// Each node hears the majority around it in the ring. The most distant nodes are cut off.
+/// Each node receives from the majority around it in the ring. The most distant nodes are cut off.
 fn ring(nodes: &[u16]) -> BTreeMap<u16, BTreeSet<u16>> {
     let count = nodes.len();
     let majority = count / 2 + 1;
@@ -237,8 +243,8 @@ fn ring(nodes: &[u16]) -> BTreeMap<u16, BTreeSet<u16>> {
 }
 
 impl fmt::Display for Partition {
-    /// `n0 cut off from n1, n2`, or single links: `n1 -/- n2` cut both ways, `n1 -/-> n2` one way (n2 does not
-    /// hear n1).
+    /// Writes `n0 cut off from n1, n2`, or single links: `n1 -/- n2` is cut both ways, and `n1 -/-> n2` only from n1
+    /// to n2.
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         if let Some((left, right)) = self.sides() {
             if left.len() + right.len() == 2 {
@@ -251,6 +257,7 @@ impl fmt::Display for Partition {
             }
             return write!(f, "{} cut off from {}", names(&left), names(&right));
         }
+
         let mut links = Vec::new();
         for (receiver, sender) in self.cuts() {
             let mutual = self
@@ -263,6 +270,7 @@ impl fmt::Display for Partition {
                 links.push(format!("n{receiver} -/- n{sender}"));
             }
         }
+
         if links.is_empty() {
             f.write_str("a partition without effect")
         } else {

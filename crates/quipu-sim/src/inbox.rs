@@ -16,14 +16,17 @@ pub(crate) struct Inbox<P> {
     pub(crate) picked: Option<Envelope<P>>,
     /// Read and being processed, in the order of arrival.
     pub(crate) arriving: VecDeque<(Time, Envelope<P>)>,
+    /// The arrival time of the message that was read last. Later ones may not overtake it.
     pub(crate) last_arrival: Time,
     /// The number of messages at the front of `arriving` that would have arrived by now if the destination were not
     /// held.
     pub(crate) overdue: usize,
+    /// True while deliveries are suspended, because the node is paused.
     pub(crate) held: bool,
+    /// True while the node is dead.
     pub(crate) down: bool,
     /// Counts how often the queue was emptied.
-    pub(crate) life: u32,
+    pub(crate) generation: u32,
 }
 
 /// A message in a queue.
@@ -51,9 +54,9 @@ impl<P> Inbox<P> {
             .collect()
     }
 
-    /// Empties the inbox. Moves that were scheduled for it become void, because the life counter grows.
+    /// Empties the inbox and starts a new generation, which cancels the actions that were scheduled for it.
     pub(crate) fn drop_all(&mut self) -> Vec<Envelope<P>> {
-        self.life += 1;
+        self.generation += 1;
         self.overdue = 0;
         let read = self.arriving.drain(..).map(|(_, envelope)| envelope);
         let mut dropped: Vec<Envelope<P>> = read.chain(self.picked.take()).collect();
@@ -74,7 +77,7 @@ impl<P> Default for Inbox<P> {
             overdue: 0,
             held: false,
             down: false,
-            life: 0,
+            generation: 0,
         }
     }
 }

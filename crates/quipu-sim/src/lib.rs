@@ -1,4 +1,4 @@
-//! The simulated world: virtual clock, network, faults, disks and key-value services.
+//! A deterministic simulator: virtual clock, network, faults, disks and key-value services.
 //!
 //! This crate is internal to Quipu: its items may change in any release.
 //!
@@ -48,7 +48,7 @@
 //!     sim.run_until(sim.now() + Duration::from_secs(5)).expect("every request is answered").reply
 //! };
 //!
-//! // While n2 is cut off, it does not hear the news.
+//! // While n2 is cut off, it does not receive the message.
 //! sim.inject(&Fault::Partition(Partition::isolating(&[2], 3)));
 //! assert_eq!(ask(&mut sim, 0, Request::Broadcast("news".into())), Reply::BroadcastOk);
 //! assert!(sim.run_until(Time::from_millis(1_000)).is_none());
@@ -62,17 +62,17 @@
 //! ```
 //!
 //! # Code map
-//! - `world.rs`: [`Sim`], the world. Send requests, let time pass, inject a [`Fault`], read the trace.
-//!   `world/agenda.rs` holds timers and deadlines, `world/place.rs` the state of one node.
+//! - `world.rs`: [`Sim`], the runtime. Send requests, let time pass, inject a [`Fault`], read the trace.
+//!   `world/scheduler.rs` holds timers and deadlines, `world/machine.rs` the state of one node.
 //! - `network.rs`: [`Network`], with latency, loss, duplication, reordering, partitions and message counts. It has no
-//!   clock of its own, so the world of child processes uses it too. `inbox.rs`: the queue of one destination.
+//!   clock of its own, so the runtime for child processes uses it too. `inbox.rs`: the queue of one destination.
 //!   `latency.rs`: distributions.
 //! - `faults.rs`: faults as values; [`Partition`] selects the links to cut. `disk.rs`: the records that survive a
 //!   crash.
 //! - `services.rs`: [`Services`], the four key-value services; [`SeqKvModel`] selects how old the answers of `seq-kv`
 //!   may be. `services/versions.rs` models Maelstrom's store, `services/adversary.rs` gives the least helpful answer
 //!   that sequential consistency allows, and `services/replicas.rs` is `lww-kv`.
-//! - `trace.rs`: the events of a run, for stories and diagrams. `message.rs`: the content of messages.
+//! - `trace.rs`: the events of a run, for reports and diagrams. `message.rs`: the content of messages.
 //!
 //! # Limits
 //! Clients, workloads and checkers belong to the caller. Bandwidth, message size and Byzantine nodes are not simulated.

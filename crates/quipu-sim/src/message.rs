@@ -23,21 +23,21 @@ pub enum Message {
     },
     /// A message between nodes.
     Peer(PeerMessage),
-    /// A node's question to a service.
+    /// A node's RPC to a service.
     Ask {
         /// The node's number for it.
         question: QuestionId,
-        /// The life of the node, which a crash ends.
-        life: u32,
-        /// The question.
+        /// The incarnation of the node: the number of its crashes so far.
+        incarnation: u32,
+        /// The RPC.
         request: KvRequest,
     },
     /// The service's answer.
     Answer {
-        /// The number of the question.
+        /// The number of the RPC.
         question: QuestionId,
-        /// The life of the node that asked.
-        life: u32,
+        /// The incarnation of the node that asked.
+        incarnation: u32,
         /// The answer.
         result: Result<Answer, KvError>,
     },

@@ -6,7 +6,7 @@
 //! delays faster ones behind it. Messages with a client at either end have no latency. Maelstrom's partitions only
 //! affect messages between nodes.
 //!
-//! Two worlds use it: the simulator and the world of child processes. Both pass the time, ask [`Network::next_due`]
+//! Two runtimes use it: the simulator and the one for child processes. Both pass the time, ask [`Network::next_due`]
 //! for the next event, and call [`Network::poll`] for past events.
 //!
 //! Beyond Maelstrom's command line, it can lose, duplicate and reorder messages between nodes, and between nodes and
@@ -111,34 +111,38 @@ pub struct Network<P> {
     config: NetworkConfig,
     rng: Rng,
     slow: bool,
+    /// The cut links, as (receiver, sender).
     blocked: BTreeSet<(u16, u16)>,
     /// The nodes without a connection to the services.
-    storeless: BTreeSet<u16>,
+    cut_off_from_services: BTreeSet<u16>,
     nodes: Vec<Inbox<P>>,
     services: [Inbox<P>; Service::ALL.len()],
     clients: BTreeMap<u32, Inbox<P>>,
-    moves: BinaryHeap<Reverse<Move>>,
-    wandering: BTreeMap<u64, Queued<P>>,
+    actions: BinaryHeap<Reverse<Action>>,
+    /// Messages that have not joined a queue yet, by the order number of the action that enqueues them.
+    delayed: BTreeMap<u64, Queued<P>>,
     /// Lost messages that [`Network::poll`] has not reported yet.
     lost: VecDeque<(Time, Envelope<P>, LossCause)>,
+    /// The number of the last message.
     sent: u64,
+    /// The last order number. These numbers break ties between equal times.
     order: u64,
     stats: NetworkStats,
 }
 
 /// A scheduled action of the network. The order number sorts simultaneous actions by their creation.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
-struct Move {
+struct Action {
     at: Time,
     order: u64,
     to: Endpoint,
-    /// Actions of an earlier life of the inbox are void.
-    life: u32,
-    kind: MoveKind,
+    /// Actions of an earlier generation of the inbox are ignored.
+    generation: u32,
+    kind: ActionKind,
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
-enum MoveKind {
+enum ActionKind {
     /// A delayed message joins the queue.
     Queue,
     /// The deadline of the message the reader holds.
@@ -148,7 +152,7 @@ enum MoveKind {
 }
 
 /// The mean delay before a reordered or duplicated message queues.
-const WANDERING_MEAN: Duration = Duration::from_millis(60);
+const MEAN_EXTRA_DELAY: Duration = Duration::from_millis(60);
 
 /// The factor by which latencies grow on a slow network.
 const SLOW_SCALE: u32 = 10;
@@ -161,12 +165,12 @@ impl<P: Clone> Network<P> {
             rng,
             slow: false,
             blocked: BTreeSet::new(),
-            storeless: BTreeSet::new(),
+            cut_off_from_services: BTreeSet::new(),
             nodes: Vec::new(),
             services: std::array::from_fn(|_| Inbox::default()),
             clients: BTreeMap::new(),
-            moves: BinaryHeap::new(),
-            wandering: BTreeMap::new(),
+            actions: BinaryHeap::new(),
+            delayed: BTreeMap::new(),
             lost: VecDeque::new(),
             sent: 0,
             order: 0,
@@ -186,33 +190,35 @@ impl<P: Clone> Network<P> {
             copy: false,
             payload,
         };
+
+        // Messages to and from clients have no latency and no faults.
         if from.is_client() || to.is_client() {
             self.order += 1;
-            self.queue(
-                now,
-                Queued {
-                    deadline: now,
-                    order: self.order,
-                    envelope,
-                },
-            );
+            let queued = Queued {
+                deadline: now,
+                order: self.order,
+                envelope,
+            };
+            self.queue(now, queued);
             return self.sent;
         }
+
         if self.rng.chance(self.config.duplicate) {
             let copy = Envelope {
                 copy: true,
                 ..envelope.clone()
             };
-            self.wander(now, copy);
+            self.delay(now, copy);
         }
+
         if self.rng.chance(self.config.loss) {
             self.lost.push_back((now, envelope, LossCause::Loss));
         } else if self.rng.chance(self.config.reorder) {
-            self.wander(now, envelope);
+            self.delay(now, envelope);
         } else {
             let queued = self.with_latency(now, envelope);
             if self.config.apart && queued.deadline > now {
-                self.travel(queued.deadline, queued);
+                self.enqueue_at(queued.deadline, queued);
             } else {
                 self.queue(now, queued);
             }
@@ -224,28 +230,29 @@ impl<P: Clone> Network<P> {
     pub fn next_due(&self) -> Option<Time> {
         match self.lost.front() {
             Some((at, ..)) => Some(*at),
-            None => self.moves.peek().map(|next| next.0.at),
+            None => self.actions.peek().map(|next| next.0.at),
         }
     }
 
-    /// The next event until `now`. Call it again until it returns none.
+    /// Returns the next event up to `now`. Call it again until it returns `None`.
     pub fn poll(&mut self, now: Time) -> Option<Passage<P>> {
         loop {
             if let Some((_, envelope, cause)) = self.lost.pop_front() {
                 return Some(Passage::Lost { envelope, cause });
             }
-            if self.moves.peek()?.0.at > now {
+
+            if self.actions.peek()?.0.at > now {
                 return None;
             }
-            let Reverse(next) = self.moves.pop()?;
-            if let Some(envelope) = self.carry_out(now, next) {
+            let Reverse(next) = self.actions.pop()?;
+            if let Some(envelope) = self.run_action(now, next) {
                 self.stats.count_received(envelope.from, envelope.to);
                 return Some(Passage::Delivered(envelope));
             }
         }
     }
 
-    /// From now on the node `receiver` hears nothing from the node `sender`.
+    /// Drops all messages from the node `sender` to the node `receiver` from now on.
     pub fn block(&mut self, receiver: u16, sender: u16) {
         self.blocked.insert((receiver, sender));
     }
@@ -257,12 +264,12 @@ impl<P: Clone> Network<P> {
 
     /// From now on no message passes between the node and any service.
     pub fn block_services(&mut self, node: u16) {
-        self.storeless.insert(node);
+        self.cut_off_from_services.insert(node);
     }
 
     /// Connects all nodes with the services again.
     pub fn heal_services(&mut self) {
-        self.storeless.clear();
+        self.cut_off_from_services.clear();
     }
 
     /// Makes the latencies of later messages ten times as long, or normal again.
@@ -275,25 +282,23 @@ impl<P: Clone> Network<P> {
         let to = Endpoint::Node(node);
         let inbox = self.inbox(to);
         inbox.held = hold;
-        let life = inbox.life;
-        let overdue: Vec<Time> = if hold {
-            Vec::new()
-        } else {
-            inbox.take_overdue()
-        };
-        for at in overdue {
-            self.schedule(at, to, life, MoveKind::Arrive);
+        if hold {
+            return;
+        }
+
+        let generation = inbox.generation;
+        for at in inbox.take_overdue() {
+            self.schedule(at, to, generation, ActionKind::Arrive);
         }
     }
 
     /// Drops everything queued for a node, because it crashed.
     pub fn drop_queue(&mut self, node: u16) {
         let dropped = self.inbox(Endpoint::Node(node)).drop_all();
-        self.lost.extend(
-            dropped
-                .into_iter()
-                .map(|envelope| (envelope.sent_at, envelope, LossCause::Down)),
-        );
+        for envelope in dropped {
+            self.lost
+                .push_back((envelope.sent_at, envelope, LossCause::Down));
+        }
     }
 
     /// Marks a node as dead or alive. A dead node loses its queue and receives nothing.
@@ -309,27 +314,33 @@ impl<P: Clone> Network<P> {
         self.stats
     }
 
-    fn carry_out(&mut self, now: Time, next: Move) -> Option<Envelope<P>> {
-        if next.kind == MoveKind::Queue {
-            let mut queued = self.wandering.remove(&next.order)?;
+    /// Runs a scheduled action. Returns the message that it delivers, if any.
+    fn run_action(&mut self, now: Time, next: Action) -> Option<Envelope<P>> {
+        if next.kind == ActionKind::Queue {
+            let mut queued = self.delayed.remove(&next.order)?;
             queued.deadline = queued.deadline.max(now);
             self.queue(now, queued);
             return None;
         }
+
         let inbox = self.inbox(next.to);
-        if inbox.life != next.life {
+        if inbox.generation != next.generation {
             return None;
         }
-        if next.kind == MoveKind::Ready {
+
+        if next.kind == ActionKind::Ready {
             let envelope = inbox.picked.take()?;
             self.process(now, envelope);
             self.read(now, next.to);
             return None;
         }
+
+        // The remaining kind is `Arrive`.
         if inbox.held {
             inbox.overdue += 1;
             return None;
         }
+
         let down = inbox.down;
         let envelope = inbox.arrive()?;
         if down {
@@ -351,16 +362,16 @@ impl<P: Clone> Network<P> {
     }
 
     /// Delays a message before it queues. In the queue it would block the reader and all other messages.
-    fn wander(&mut self, now: Time, envelope: Envelope<P>) {
+    fn delay(&mut self, now: Time, envelope: Envelope<P>) {
         let queued = self.with_latency(now, envelope);
-        let at = now + self.rng.uniform(WANDERING_MEAN);
-        self.travel(at, queued);
+        let at = now + self.rng.uniform(MEAN_EXTRA_DELAY);
+        self.enqueue_at(at, queued);
     }
 
     /// Schedules a message to join its queue at `at`. Until then it is in no queue.
-    fn travel(&mut self, at: Time, queued: Queued<P>) {
-        self.schedule(at, queued.envelope.to, 0, MoveKind::Queue);
-        self.wandering.insert(self.order, queued);
+    fn enqueue_at(&mut self, at: Time, queued: Queued<P>) {
+        self.schedule(at, queued.envelope.to, 0, ActionKind::Queue);
+        self.delayed.insert(self.order, queued);
     }
 
     fn queue(&mut self, now: Time, queued: Queued<P>) {
@@ -382,13 +393,10 @@ impl<P: Clone> Network<P> {
             if inbox.picked.is_some() {
                 return;
             }
-            let Some(Queued {
-                deadline, envelope, ..
-            }) = inbox.queue.pop()
-            else {
+            let Some(queued) = inbox.queue.pop() else {
                 return;
             };
-            self.pick_up(now, deadline, envelope);
+            self.pick_up(now, queued.deadline, queued.envelope);
         }
     }
 
@@ -402,8 +410,8 @@ impl<P: Clone> Network<P> {
         } else {
             let inbox = self.inbox(to);
             inbox.picked = Some(envelope);
-            let life = inbox.life;
-            self.schedule(deadline, to, life, MoveKind::Ready);
+            let generation = inbox.generation;
+            self.schedule(deadline, to, generation, ActionKind::Ready);
         }
     }
 
@@ -411,21 +419,23 @@ impl<P: Clone> Network<P> {
     fn process(&mut self, now: Time, envelope: Envelope<P>) {
         let to = envelope.to;
         let hop = self.config.hop / 2 + self.rng.uniform(self.config.hop / 2);
+
         let inbox = self.inbox(to);
         let at = inbox.last_arrival.max(now + hop);
         inbox.last_arrival = at;
         inbox.arriving.push_back((at, envelope));
-        let life = inbox.life;
-        self.schedule(at, to, life, MoveKind::Arrive);
+
+        let generation = inbox.generation;
+        self.schedule(at, to, generation, ActionKind::Arrive);
     }
 
-    fn schedule(&mut self, at: Time, to: Endpoint, life: u32, kind: MoveKind) {
+    fn schedule(&mut self, at: Time, to: Endpoint, generation: u32, kind: ActionKind) {
         self.order += 1;
-        self.moves.push(Reverse(Move {
+        self.actions.push(Reverse(Action {
             at,
             order: self.order,
             to,
-            life,
+            generation,
             kind,
         }));
     }
@@ -436,7 +446,9 @@ impl<P: Clone> Network<P> {
                 !self.blocked.is_empty() && self.blocked.contains(&(receiver, sender))
             }
             (Endpoint::Node(node), Endpoint::Service(_))
-            | (Endpoint::Service(_), Endpoint::Node(node)) => self.storeless.contains(&node),
+            | (Endpoint::Service(_), Endpoint::Node(node)) => {
+                self.cut_off_from_services.contains(&node)
+            }
             _ => false,
         }
     }

@@ -29,17 +29,17 @@ impl NetworkStats {
         // The network creates duplicates, so they do not count as sent. Each sent message is a distinct one.
         self.all.send_count += 1;
         self.all.msg_count += 1;
-        let sort = self.sort(from, to);
-        sort.send_count += 1;
-        sort.msg_count += 1;
+        let category = self.category(from, to);
+        category.send_count += 1;
+        category.msg_count += 1;
     }
 
     pub(crate) const fn count_received(&mut self, from: Endpoint, to: Endpoint) {
         self.all.recv_count += 1;
-        self.sort(from, to).recv_count += 1;
+        self.category(from, to).recv_count += 1;
     }
 
-    const fn sort(&mut self, from: Endpoint, to: Endpoint) -> &mut MessageCounts {
+    const fn category(&mut self, from: Endpoint, to: Endpoint) -> &mut MessageCounts {
         if from.is_client() || to.is_client() {
             &mut self.clients
         } else {

@@ -6,7 +6,7 @@
 //! freedom: like the original, bugs included; randomly; or as unhelpfully as allowed.
 
 mod adversary;
-mod judge;
+mod evaluate;
 mod order;
 mod replicas;
 mod versions;
@@ -24,11 +24,11 @@ use quipu_node::{Answer, KvError, KvRequest, Rng, Service, Value};
 
 use crate::endpoint::Endpoint;
 use adversary::Adversary;
-use judge::{judge, key_of};
+use evaluate::{evaluate, key_of};
 use replicas::Replicas;
 use versions::{Lookback, Versions};
 
-/// The use that `seq-kv` makes of the freedom of sequential consistency.
+/// The way in which `seq-kv` uses the freedom of sequential consistency.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Default)]
 pub enum SeqKvModel {
     /// Like Maelstrom, including its bugs. A request sees a random one of the last 32 states that is not older than
@@ -65,7 +65,7 @@ impl FromStr for SeqKvModel {
     }
 }
 
-/// Knowledge of the adversary about a caller.
+/// The adversary's knowledge about a caller.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Default)]
 pub enum Intent {
     /// Nothing.
@@ -80,8 +80,8 @@ pub enum Intent {
 pub struct Served {
     /// The answer. None if the service does not know such a request, or chose not to carry it out.
     pub answer: Option<Result<Answer, KvError>>,
-    /// The state that the caller saw, for stories and causes. Only `seq-kv` and `lin-kv` report it, and only if asked
-    /// to.
+    /// The state that the caller saw, for reports. Only `seq-kv` and `lin-kv` provide it, and only if
+    /// [`Services::set_observing`] is on.
     pub observation: Option<Box<Observation>>,
 }
 
@@ -165,7 +165,7 @@ enum SeqKv {
 }
 
 /// The largest number of missed changes that are reported.
-pub(crate) const MISSED_TOLD: usize = 32;
+pub(crate) const MAX_MISSED_REPORTED: usize = 32;
 
 impl Services {
     /// Empty services. All their randomness comes from `rng`.
@@ -226,13 +226,15 @@ impl Services {
                 observation: None,
             };
         };
+
         let held = self.lin_kv.get(key).cloned();
-        let verdict = judge(held.as_ref(), request);
-        let changed = verdict.change(held.as_ref()).is_some();
+        let evaluation = evaluate(held.as_ref(), request);
+        let changed = evaluation.change(held.as_ref()).is_some();
         self.lin_kv_changes += u64::from(changed);
-        if let Some(value) = verdict.put {
+        if let Some(value) = evaluation.put {
             self.lin_kv.insert(key.clone(), value);
         }
+
         let newest = self.lin_kv_changes;
         let observation = self.observing.then(|| {
             Box::new(Observation {
@@ -246,7 +248,7 @@ impl Services {
             })
         });
         Served {
-            answer: Some(verdict.answer),
+            answer: Some(evaluation.answer),
             observation,
         }
     }

@@ -1,4 +1,4 @@
-//! The trace of a run, for diagrams and stories.
+//! The trace of a run, for diagrams and reports.
 
 use quipu_node::Time;
 
@@ -19,7 +19,7 @@ pub struct TraceEvent {
     pub to: Endpoint,
     /// The kind of event.
     pub kind: TraceKind,
-    /// The message, or the fault, in words.
+    /// The message, or the fault, as text.
     pub label: String,
 }
 

@@ -1,4 +1,4 @@
-//! The world: nodes, network, services, disks, and one clock that jumps from event to event.
+//! The simulator: nodes, network, services, disks, and one clock that jumps from event to event.
 //!
 //! A run is a function of its seed, including the order of simultaneous events. Each part (network, services, boot
 //! numbers, every node) has its own random generator, so an additional draw in one part changes nothing in the
@@ -7,8 +7,8 @@
 //! Clients are not simulated here. The caller sends requests and takes the replies ([`Sim::request`],
 //! [`Sim::run_until`]).
 
-mod agenda;
-mod place;
+mod machine;
+mod scheduler;
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -27,10 +27,10 @@ use crate::network::{Envelope, LossCause, Network, NetworkConfig, Passage};
 use crate::network_stats::NetworkStats;
 use crate::services::{SeqKvModel, Services};
 use crate::trace::{TraceEvent, TraceKind};
-use agenda::{Agenda, Errand, Task};
-use place::Place;
+use machine::Machine;
+use scheduler::{Job, Scheduler, Task};
 
-/// The configuration of a world.
+/// The configuration of a simulation.
 #[derive(Clone, Debug, PartialEq)]
 pub struct SimConfig {
     /// The number of nodes: n0, n1, ...
@@ -71,7 +71,7 @@ pub struct ClientReply {
     pub reply: Reply,
 }
 
-/// A reply that a node gave after its deadline. The world dropped it.
+/// A reply that a node gave after its deadline. The simulator dropped it.
 #[derive(Clone, Debug, PartialEq)]
 pub struct LateReply {
     /// The late node.
@@ -90,11 +90,13 @@ pub struct Sim {
     now: Time,
     network: Network<Message>,
     services: Services,
-    boots: Rng,
-    make: Box<dyn Fn() -> Box<dyn Node> + Send>,
+    /// The generator of boot numbers.
+    boot_rng: Rng,
+    make_node: Box<dyn Fn() -> Box<dyn Node> + Send>,
     names: Arc<[NodeId]>,
-    places: Vec<Place>,
-    agenda: Agenda,
+    machines: Vec<Machine>,
+    scheduler: Scheduler,
+    /// The name of each client, cached so that a request does not allocate it.
     clients: BTreeMap<u32, Arc<str>>,
     late: Vec<LateReply>,
     trace: Vec<TraceEvent>,
@@ -105,34 +107,43 @@ pub struct Sim {
 }
 
 impl Sim {
-    /// A cluster of nodes made by `make`, all started at time zero. The run depends only on `seed` and on the calls
-    /// with their times.
-    pub fn new(config: SimConfig, seed: u64, make: Box<dyn Fn() -> Box<dyn Node> + Send>) -> Self {
+    /// A cluster of nodes made by `make_node`, all started at time zero. The run depends only on `seed` and on the
+    /// calls with their times.
+    pub fn new(
+        config: SimConfig,
+        seed: u64,
+        make_node: Box<dyn Fn() -> Box<dyn Node> + Send>,
+    ) -> Self {
+        // The order of these forks is part of every seed's meaning.
         let mut rng = Rng::new(seed);
         let network = Network::new(config.network.clone(), rng.fork());
         let mut services = Services::new(config.seq_kv, rng.fork());
         services.set_observing(config.trace);
-        let boots = rng.fork();
+        let boot_rng = rng.fork();
         let names = (0..config.nodes)
             .map(|node| NodeId::new(format!("n{node}")))
             .collect();
-        let places = (0..config.nodes).map(|_| Place::new(rng.fork())).collect();
+        let machines = (0..config.nodes)
+            .map(|_| Machine::new(rng.fork()))
+            .collect();
+
         let mut sim = Self {
             config,
             now: Time::ZERO,
             network,
             services,
-            boots,
-            make,
+            boot_rng,
+            make_node,
             names,
-            places,
-            agenda: Agenda::default(),
+            machines,
+            scheduler: Scheduler::default(),
             clients: BTreeMap::new(),
             late: Vec::new(),
             trace: Vec::new(),
             sent: Vec::new(),
             effects: Vec::new(),
         };
+
         for node in 0..sim.config.nodes {
             sim.start(node);
         }
@@ -163,24 +174,25 @@ impl Sim {
         );
     }
 
-    /// Lets time pass until a reply reaches a client and returns it, or until `until` and returns none.
+    /// Advances time until a reply reaches a client, and returns the reply. Returns `None` once the time is `until`.
     pub fn run_until(&mut self, until: Time) -> Option<ClientReply> {
         loop {
             let message = self.network.next_due();
-            let errand = self.agenda.next_due();
-            let next = [message, errand].into_iter().flatten().min();
+            let job = self.scheduler.next_due();
+            let next = [message, job].into_iter().flatten().min();
             let Some(next) = next.filter(|next| *next <= until) else {
                 self.now = self.now.max(until);
                 return None;
             };
             self.now = self.now.max(next);
-            // If a message and an errand are due at the same time, the errand comes first.
-            if errand == Some(next) {
-                if let Some(errand) = self.agenda.pop() {
-                    self.run_errand(errand);
+
+            // If a message and a job are due at the same time, the job comes first.
+            if job == Some(next) {
+                if let Some(job) = self.scheduler.pop() {
+                    self.run_job(job);
                 }
             } else if let Some(passage) = self.network.poll(self.now)
-                && let Some(reply) = self.pass(passage)
+                && let Some(reply) = self.on_passage(passage)
             {
                 return Some(reply);
             }
@@ -191,8 +203,9 @@ impl Sim {
     pub fn inject(&mut self, fault: &Fault) {
         if self.config.trace {
             let nobody = Endpoint::Node(0);
-            self.note(0, nobody, nobody, TraceKind::Fault, fault.to_string());
+            self.record_trace(0, nobody, nobody, TraceKind::Fault, fault.to_string());
         }
+
         match fault {
             Fault::Partition(partition) => {
                 for (receiver, sender) in partition.cuts() {
@@ -208,21 +221,19 @@ impl Sim {
             Fault::StoreHeal => self.network.heal_services(),
             Fault::Slow => self.network.set_slow(true),
             Fault::Fast => self.network.set_slow(false),
-            Fault::Kill(nodes) => self.each(nodes, Self::kill),
-            Fault::Restart(nodes) => self.each(nodes, Self::restart),
-            Fault::Pause(nodes) => self.each(nodes, Self::pause),
-            Fault::Resume(nodes) => self.each(nodes, Self::resume),
+            Fault::Kill(nodes) => self.for_each_node(nodes, Self::kill),
+            Fault::Restart(nodes) => self.for_each_node(nodes, Self::restart),
+            Fault::Pause(nodes) => self.for_each_node(nodes, Self::pause),
+            Fault::Resume(nodes) => self.for_each_node(nodes, Self::resume),
         }
     }
 
     /// Deletes the durable records of a dead node. Does nothing to a node that is alive.
     pub fn erase_disk(&mut self, node: u16) {
-        if let Some(place) = self
-            .places
-            .get_mut(usize::from(node))
-            .filter(|place| !place.is_alive())
+        if let Some(machine) = self.machines.get_mut(usize::from(node))
+            && !machine.is_alive()
         {
-            place.disk = Disk::default();
+            machine.disk = Disk::default();
         }
     }
 
@@ -246,7 +257,8 @@ impl Sim {
         &self.late
     }
 
-    fn each(&mut self, nodes: &[u16], change: fn(&mut Self, u16)) {
+    /// Applies `change` to those of the nodes that exist.
+    fn for_each_node(&mut self, nodes: &[u16], change: fn(&mut Self, u16)) {
         for node in nodes {
             if *node < self.config.nodes {
                 change(self, *node);
@@ -255,135 +267,138 @@ impl Sim {
     }
 
     fn start(&mut self, node: u16) {
-        let boot = self.boots.next_u64() >> 1;
-        let recovered = self.places[usize::from(node)].seat((self.make)(), &self.names, node, boot);
+        let boot = self.boot_rng.next_u64() >> 1;
+        let machine = &mut self.machines[usize::from(node)];
+        let recovered = machine.start((self.make_node)(), &self.names, node, boot);
         self.step(node, Event::Start { recovered });
     }
 
     fn kill(&mut self, node: u16) {
-        if self.places[usize::from(node)].crash() {
-            self.note_node(node, TraceKind::Crashed);
+        if self.machines[usize::from(node)].crash() {
+            self.record_node_event(node, TraceKind::Crashed);
             self.network.set_down(node, true);
             self.network.set_hold(node, false);
         }
     }
 
     fn restart(&mut self, node: u16) {
-        if !self.places[usize::from(node)].is_alive() {
-            self.note_node(node, TraceKind::Restarted);
+        if !self.machines[usize::from(node)].is_alive() {
+            self.record_node_event(node, TraceKind::Restarted);
             self.network.set_down(node, false);
             self.start(node);
         }
     }
 
     fn pause(&mut self, node: u16) {
-        if self.places[usize::from(node)].pause() {
-            self.note_node(node, TraceKind::Paused);
+        if self.machines[usize::from(node)].pause() {
+            self.record_node_event(node, TraceKind::Paused);
             self.network.set_hold(node, true);
         }
     }
 
     fn resume(&mut self, node: u16) {
-        let Some(missed) = self.places[usize::from(node)].resume() else {
+        let Some(missed) = self.machines[usize::from(node)].resume() else {
             return;
         };
-        self.note_node(node, TraceKind::Resumed);
+        self.record_node_event(node, TraceKind::Resumed);
         self.network.set_hold(node, false);
-        // Messages and errands that waited are due in the past, so they come at once and in their original order.
+
+        // Messages and jobs that waited are due in the past, so they come at once and in their original order.
         for (at, task) in missed {
-            let life = self.places[usize::from(node)].life();
-            self.agenda.push(at, Errand { node, life, task });
+            self.schedule(at, node, task);
         }
     }
 
-    /// Carries out an errand at one node, unless the node has crashed since. A paused node does it later.
-    fn run_errand(&mut self, errand: Errand) {
-        let Errand { node, life, task } = errand;
-        let place = &mut self.places[usize::from(node)];
-        if place.life() != life {
+    /// Schedules a task for the current incarnation of a node.
+    fn schedule(&mut self, at: Time, node: u16, task: Task) {
+        let incarnation = self.machines[usize::from(node)].incarnation();
+        self.scheduler.push(
+            at,
+            Job {
+                node,
+                incarnation,
+                task,
+            },
+        );
+    }
+
+    /// Runs a job at one node, unless the node has crashed since. A paused node runs it later.
+    fn run_job(&mut self, job: Job) {
+        let Job {
+            node,
+            incarnation,
+            task,
+        } = job;
+        let machine = &mut self.machines[usize::from(node)];
+        if machine.incarnation() != incarnation {
             return;
         }
-        let Some(task) = place.take_up(self.now, task) else {
+        let Some(task) = machine.run_or_defer(self.now, task) else {
             return;
         };
+
         match task {
             Task::Timer(timer) => self.step(node, Event::Timer(timer)),
             Task::Synced => {
-                let (records, released) = place.disk.synced();
+                let (records, released) = machine.disk.synced();
                 for effect in released {
-                    self.carry_out(node, effect);
+                    self.apply_effect(node, effect);
                 }
                 self.step(node, Event::Durable { records });
             }
             Task::Expire => {
-                while let Some(question) = self.places[usize::from(node)]
-                    .questions
-                    .pop_expired(self.now)
+                while let Some(question) =
+                    self.machines[usize::from(node)].rpcs.pop_expired(self.now)
                 {
                     let result = Err(KvError::Unknown("no answer in time".into()));
                     self.step(node, Event::Answer { question, result });
                 }
-                self.watch_questions(node, true);
+                self.schedule_expiry(node, true);
             }
         }
     }
 
-    /// Makes sure that the node wakes when its next question expires. `woken` is true if it just woke for this.
-    fn watch_questions(&mut self, node: u16, woken: bool) {
-        let place = &mut self.places[usize::from(node)];
-        if let Some(at) = place.next_wake(woken) {
-            let life = place.life();
-            self.agenda.push(
-                at,
-                Errand {
-                    node,
-                    life,
-                    task: Task::Expire,
-                },
-            );
+    /// Makes sure that the node wakes when its next RPC expires. `woken` is true if it just woke for this.
+    fn schedule_expiry(&mut self, node: u16, woken: bool) {
+        let machine = &mut self.machines[usize::from(node)];
+        if let Some(at) = machine.next_wake(woken) {
+            self.schedule(at, node, Task::Expire);
         }
     }
 
+    /// Passes an event to a node and applies its effects. Those that follow a record wait at the disk.
     fn step(&mut self, node: u16, event: Event) {
         let mut effects = std::mem::take(&mut self.effects);
-        self.places[usize::from(node)].step(self.now, event, &mut effects);
+        self.machines[usize::from(node)].step(self.now, event, &mut effects);
+
         for effect in effects.drain(..) {
-            let disk = &mut self.places[usize::from(node)].disk;
+            let disk = &mut self.machines[usize::from(node)].disk;
             if let Effect::Persist(record) = effect {
                 disk.write(record);
-                let life = self.places[usize::from(node)].life();
-                self.agenda.push(
-                    self.now + self.config.disk_sync,
-                    Errand {
-                        node,
-                        life,
-                        task: Task::Synced,
-                    },
-                );
+                self.schedule(self.now + self.config.disk_sync, node, Task::Synced);
             } else if let Some(effect) = disk.gate(effect) {
-                self.carry_out(node, effect);
+                self.apply_effect(node, effect);
             }
         }
+
         self.effects = effects;
     }
 
-    fn carry_out(&mut self, node: u16, effect: Effect) {
+    fn apply_effect(&mut self, node: u16, effect: Effect) {
         let from = Endpoint::Node(node);
-        let life = self.places[usize::from(node)].life();
+        let incarnation = self.machines[usize::from(node)].incarnation();
+
         match effect {
+            // `step` has given records to the disk.
             Effect::Persist(_) => {}
-            Effect::Send { to, message } => match to.as_str().parse() {
-                Ok(to) => self.send(from, to, Message::Peer(message)),
-                Err(_) => {
-                    self.note(
-                        0,
-                        from,
-                        from,
-                        TraceKind::Lost(LossCause::NoSuchNode),
-                        format!("to {to}"),
-                    );
+            Effect::Send { to, message } => {
+                if let Ok(to) = to.as_str().parse() {
+                    self.send(from, to, Message::Peer(message));
+                } else {
+                    let kind = TraceKind::Lost(LossCause::NoSuchNode);
+                    self.record_trace(0, from, from, kind, format!("to {to}"));
                 }
-            },
+            }
             Effect::Reply { to, reply } => self.reply(node, &to, reply),
             Effect::Ask {
                 question,
@@ -391,29 +406,20 @@ impl Sim {
                 request,
                 timeout,
             } => {
-                self.places[usize::from(node)]
-                    .questions
+                self.machines[usize::from(node)]
+                    .rpcs
                     .insert(question, self.now + timeout);
-                self.watch_questions(node, false);
-                self.send(
-                    from,
-                    Endpoint::Service(service),
-                    Message::Ask {
-                        question,
-                        life,
-                        request,
-                    },
-                );
+                self.schedule_expiry(node, false);
+
+                let message = Message::Ask {
+                    question,
+                    incarnation,
+                    request,
+                };
+                self.send(from, Endpoint::Service(service), message);
             }
             Effect::SetTimer { after, timer } => {
-                self.agenda.push(
-                    self.now + after,
-                    Errand {
-                        node,
-                        life,
-                        task: Task::Timer(timer),
-                    },
-                );
+                self.schedule(self.now + after, node, Task::Timer(timer));
             }
         }
     }
@@ -426,8 +432,10 @@ impl Sim {
         let Ok(Endpoint::Client(client)) = to.client.parse() else {
             return;
         };
-        let open = self.places[usize::from(node)].close_request(client, msg_id);
+
+        let open = self.machines[usize::from(node)].close_request(client, msg_id);
         let late_by = self.now.since(deadline);
+
         if open && late_by.is_zero() {
             return self.send(
                 Endpoint::Node(node),
@@ -435,6 +443,7 @@ impl Sim {
                 Message::Reply { msg_id, reply },
             );
         }
+
         if !late_by.is_zero() {
             self.late.push(LateReply {
                 node,
@@ -443,9 +452,11 @@ impl Sim {
                 late_by,
             });
         }
+
         if self.config.trace {
-            let (from, to) = (Endpoint::Node(node), Endpoint::Client(client));
-            self.note(0, from, to, TraceKind::Unwanted, reply.to_string());
+            let from = Endpoint::Node(node);
+            let to = Endpoint::Client(client);
+            self.record_trace(0, from, to, TraceKind::Unwanted, reply.to_string());
         }
     }
 
@@ -455,25 +466,30 @@ impl Sim {
         } else {
             String::new()
         };
+
         if matches!(to, Endpoint::Node(node) if node >= self.config.nodes) {
-            return self.note(0, from, to, TraceKind::Lost(LossCause::NoSuchNode), label);
+            return self.record_trace(0, from, to, TraceKind::Lost(LossCause::NoSuchNode), label);
         }
-        let kept = self.config.trace.then(|| message.clone());
+
+        let copy = self.config.trace.then(|| message.clone());
         let id = self.network.send(self.now, from, to, message);
-        self.sent.extend(kept.map(|message| (id, message)));
-        self.note(id, from, to, TraceKind::Sent, label);
+        if let Some(copy) = copy {
+            self.sent.push((id, copy));
+        }
+        self.record_trace(id, from, to, TraceKind::Sent, label);
     }
 
     /// Records the fate of a message, and delivers it if it arrived.
-    fn pass(&mut self, passage: Passage<Message>) -> Option<ClientReply> {
+    fn on_passage(&mut self, passage: Passage<Message>) -> Option<ClientReply> {
         let (envelope, kind) = match passage {
             Passage::Delivered(envelope) if envelope.copy => (envelope, TraceKind::Duplicated),
             Passage::Delivered(envelope) => (envelope, TraceKind::Received),
             Passage::Lost { envelope, cause } => (envelope, TraceKind::Lost(cause)),
         };
+
         let lost = matches!(kind, TraceKind::Lost(_));
         if self.config.trace {
-            self.note(
+            self.record_trace(
                 envelope.id,
                 envelope.from,
                 envelope.to,
@@ -481,9 +497,11 @@ impl Sim {
                 envelope.payload.to_string(),
             );
         }
+
         if lost { None } else { self.deliver(envelope) }
     }
 
+    /// Hands a message to its destination. Returns it if it is a reply to a client.
     fn deliver(&mut self, envelope: Envelope<Message>) -> Option<ClientReply> {
         let Envelope {
             id,
@@ -492,6 +510,7 @@ impl Sim {
             payload,
             ..
         } = envelope;
+
         match (from, to, payload) {
             (Endpoint::Node(node), Endpoint::Client(client), Message::Reply { msg_id, reply }) => {
                 return Some(ClientReply {
@@ -511,9 +530,9 @@ impl Sim {
                         .entry(client)
                         .or_insert_with(|| from.to_string().into()),
                 );
-                let reads = request == Request::Read;
-                let to = self.places[usize::from(node)]
-                    .open_request(self.now, name, client, msg_id, reads);
+                let is_read = request == Request::Read;
+                let to = self.machines[usize::from(node)]
+                    .open_request(self.now, name, client, msg_id, is_read);
                 self.step(node, Event::Request { from: to, request });
             }
             (Endpoint::Node(peer), Endpoint::Node(node), Message::Peer(message)) => {
@@ -525,23 +544,24 @@ impl Sim {
                 Endpoint::Service(service),
                 Message::Ask {
                     question,
-                    life,
+                    incarnation,
                     request,
                 },
             ) => {
-                self.serve(id, node, service, question, life, &request);
+                self.serve(id, node, service, question, incarnation, &request);
             }
             (
                 _,
                 Endpoint::Node(node),
                 Message::Answer {
                     question,
-                    life,
+                    incarnation,
                     result,
                 },
             ) => {
-                let place = &mut self.places[usize::from(node)];
-                if place.life() == life && place.questions.remove(question) {
+                // Drop answers that are duplicated, late, or meant for an earlier incarnation.
+                let machine = &mut self.machines[usize::from(node)];
+                if machine.incarnation() == incarnation && machine.rpcs.remove(question) {
                     self.step(node, Event::Answer { question, result });
                 }
             }
@@ -551,43 +571,53 @@ impl Sim {
         None
     }
 
+    /// Runs a node's request at a service, and sends the answer back.
     fn serve(
         &mut self,
         id: u64,
         node: u16,
         service: Service,
         question: QuestionId,
-        life: u32,
+        incarnation: u32,
         request: &KvRequest,
     ) {
-        let (caller, server) = (Endpoint::Node(node), Endpoint::Service(service));
+        let caller = Endpoint::Node(node);
+        let server = Endpoint::Service(service);
+
         // With message loss, a swap may be repeated or a lock never released, so no caller's intent is reliable.
         let reliable = self.config.network.loss <= 0.0;
-        let intent = self.places[usize::from(node)].intent(self.now, life, question, reliable);
+        let intent =
+            self.machines[usize::from(node)].intent(self.now, incarnation, question, reliable);
         let outcome = self.services.handle(service, caller, request, intent);
+
         if let Some(observation) = outcome.observation {
             let label = observation.to_string();
-            self.note(id, server, caller, TraceKind::Observed(observation), label);
+            self.record_trace(id, server, caller, TraceKind::Observed(observation), label);
         }
+
         if let Some(result) = outcome.answer {
-            self.send(
-                server,
-                caller,
-                Message::Answer {
-                    question,
-                    life,
-                    result,
-                },
-            );
+            let message = Message::Answer {
+                question,
+                incarnation,
+                result,
+            };
+            self.send(server, caller, message);
         }
     }
 
-    fn note_node(&mut self, node: u16, kind: TraceKind) {
+    fn record_node_event(&mut self, node: u16, kind: TraceKind) {
         let node = Endpoint::Node(node);
-        self.note(0, node, node, kind, String::new());
+        self.record_trace(0, node, node, kind, String::new());
     }
 
-    fn note(&mut self, id: u64, from: Endpoint, to: Endpoint, kind: TraceKind, label: String) {
+    fn record_trace(
+        &mut self,
+        id: u64,
+        from: Endpoint,
+        to: Endpoint,
+        kind: TraceKind,
+        label: String,
+    ) {
         if self.config.trace {
             self.trace.push(TraceEvent {
                 at: self.now,

@@ -13,7 +13,7 @@
 //!
 //! **Locks.** A swap that takes a lock also goes into the past, into the first gap in which the lock was free, if the
 //! caller is known to release it ([`Intent::ReadsOnly`]). The release is inserted into the order at once, as a
-//! *debt*, and all operations of the caller in the meantime go in between. If one of them has no valid place there,
+//! *debt*, and all operations of the caller in the meantime go in between. If one of them has no valid position there,
 //! the store does nothing and does not answer, which is allowed. If a debt is never paid because the caller crashed,
 //! the order has no explanation; code that declares an intent is responsible for it.
 //!
@@ -23,9 +23,9 @@ use std::collections::BTreeMap;
 
 use quipu_node::{Answer, KvError, KvRequest, Value};
 
-use super::judge::{Verdict, judge, key_of};
-use super::order::{Order, Place};
-use super::{Intent, MISSED_TOLD, Observation, Served, StoreChange};
+use super::evaluate::{Evaluation, evaluate, key_of};
+use super::order::{Order, Position};
+use super::{Intent, MAX_MISSED_REPORTED, Observation, Served, StoreChange};
 use crate::endpoint::Endpoint;
 
 /// The store.
@@ -42,12 +42,12 @@ struct History {
     /// The values put under the key, including unchanged ones.
     puts: Vec<Put>,
     /// The operations whose answer depends on the value: reads, and swaps of any outcome.
-    looks: Vec<Place>,
+    reads: Vec<Position>,
 }
 
 #[derive(Clone, Debug)]
 struct Put {
-    place: Place,
+    position: Position,
     by: Endpoint,
     to: Value,
 }
@@ -56,26 +56,26 @@ struct Put {
 #[derive(Clone, Debug)]
 struct Caller {
     /// Its last operation.
-    place: Place,
+    position: Position,
     /// True if its last swap was refused by an old state.
     refused: bool,
     debt: Option<Debt>,
 }
 
-/// A caller that took `key` in the past and has to write `owed` back. If it already did, that write is at `place`.
+/// A lock that a caller took in the past. It has to write `owed` back to `key`; that write is already at `position`.
 #[derive(Clone, Debug)]
 struct Debt {
     key: Value,
     owed: Value,
-    place: Place,
+    position: Position,
 }
 
 /// The store's decision about one operation.
 #[derive(Debug)]
 pub(super) struct Decision {
     pub(super) answer: Result<Answer, KvError>,
-    /// The operation's place in the store's order.
-    pub(super) place: Place,
+    /// The operation's position in the store's order.
+    pub(super) position: Position,
     changed: bool,
 }
 
@@ -88,7 +88,7 @@ impl Adversary {
         }
     }
 
-    /// Carries out one request. None if the store does not know such a request, or will not carry it out.
+    /// Carries out one request. There is no answer if the store does not know such a request, or will not carry it out.
     pub(super) fn handle(
         &mut self,
         caller: Endpoint,
@@ -109,7 +109,7 @@ impl Adversary {
         }
     }
 
-    /// Finds the operation's place in the order, and puts it there.
+    /// Finds the operation's position in the order, and puts it there.
     pub(super) fn decide(
         &mut self,
         caller: Endpoint,
@@ -117,75 +117,82 @@ impl Adversary {
         intent: Intent,
     ) -> Option<Decision> {
         let key = key_of(request)?;
-        let stands = self.caller(caller);
-        let held = self.held(key, stands.place);
-        let here = judge(held, request);
+        let state = self.caller(caller);
+        let held = self.held(key, state.position);
+        let here = evaluate(held, request);
         let changes = here.change(held).is_some();
-        if stands.debt.is_some() {
-            return self.decide_in_debt(caller, stands, request, here, changes);
+
+        if state.debt.is_some() {
+            return self.decide_in_debt(caller, state, request, here, changes);
         }
-        let lawful = if changes {
-            self.is_unseen_after(key, stands.place)
+
+        let is_allowed = if changes {
+            self.is_unseen_after(key, state.position)
         } else {
-            !self.refuses_too_long(key, &stands, request, &here)
+            !self.refuses_too_long(key, &state, request, &here)
         };
-        if lawful {
-            return Some(self.place_here(caller, stands, request, here, changes));
+        if is_allowed {
+            return Some(self.insert_at_caller(caller, state, request, here, changes));
         }
+
         if intent == Intent::ReadsOnly
-            && let Some(gap) = self.gap(key, &stands, request)
+            && let Some(gap) = self.gap(key, &state, request)
         {
-            return self.borrow(caller, stands, request, gap);
+            return self.borrow(caller, state, request, gap);
         }
-        Some(self.place_newest(caller, stands, key, request))
+        Some(self.insert_at_newest(caller, state, key, request))
     }
 
-    /// Directly after the caller's last operation.
-    fn place_here(
+    /// Inserts the operation directly after the caller's last one.
+    fn insert_at_caller(
         &mut self,
         caller: Endpoint,
-        mut stands: Caller,
+        mut state: Caller,
         request: &KvRequest,
-        here: Verdict,
+        here: Evaluation,
         changed: bool,
     ) -> Decision {
-        let place = self.order.insert_after(stands.place);
-        self.record(caller, place, request, here.put);
-        stands.place = place;
+        let position = self.order.insert_after(state.position);
+        self.record(caller, position, request, here.put);
+
+        state.position = position;
         if let KvRequest::CompareAndSwap { .. } = request {
-            stands.refused = here.answer.is_err();
+            state.refused = here.answer.is_err();
         }
-        self.callers.insert(caller, stands);
+
+        self.callers.insert(caller, state);
         Decision {
             answer: here.answer,
-            place,
+            position,
             changed,
         }
     }
 
-    /// After every operation on the key so far; if refused there, after every operation at all.
-    fn place_newest(
+    /// Inserts the operation after all operations on its key. If it is refused there, it goes to the very end.
+    fn insert_at_newest(
         &mut self,
         caller: Endpoint,
-        mut stands: Caller,
+        mut state: Caller,
         key: &Value,
         request: &KvRequest,
     ) -> Decision {
         let held = self.newest(key);
-        let verdict = judge(held, request);
-        let changed = verdict.change(held).is_some();
-        let before = match verdict.answer {
-            Ok(_) => self.order.later(stands.place, self.touched(key)),
+        let evaluation = evaluate(held, request);
+        let changed = evaluation.change(held).is_some();
+        let before = match evaluation.answer {
+            Ok(_) => self.order.later(state.position, self.last_use(key)),
             Err(_) => self.order.last(),
         };
-        let place = self.order.insert_after(before);
-        self.record(caller, place, request, verdict.put);
-        stands.place = place;
-        stands.refused = false;
-        self.callers.insert(caller, stands);
+
+        let position = self.order.insert_after(before);
+        self.record(caller, position, request, evaluation.put);
+
+        state.position = position;
+        state.refused = false;
+        self.callers.insert(caller, state);
         Decision {
-            answer: verdict.answer,
-            place,
+            answer: evaluation.answer,
+            position,
             changed,
         }
     }
@@ -194,69 +201,72 @@ impl Adversary {
     fn refuses_too_long(
         &self,
         key: &Value,
-        stands: &Caller,
+        state: &Caller,
         request: &KvRequest,
-        here: &Verdict,
+        here: &Evaluation,
     ) -> bool {
         let KvRequest::CompareAndSwap { .. } = request else {
             return false;
         };
         match here.answer {
             Err(KvError::KeyDoesNotExist) => self.newest(key).is_some(),
-            Err(_) => stands.refused,
+            Err(_) => state.refused,
             Ok(_) => false,
         }
     }
 
-    /// The first place, from where the caller stands, at which the key held what the swap expects, lost it later, and
-    /// holds it again now.
-    fn gap(&self, key: &Value, stands: &Caller, request: &KvRequest) -> Option<Place> {
+    /// Finds a gap for a lock: the first position, from the caller's on, at which the key held what the swap expects,
+    /// lost it later, and holds it again now.
+    fn gap(&self, key: &Value, state: &Caller, request: &KvRequest) -> Option<Position> {
         let KvRequest::CompareAndSwap { from, to, .. } = request else {
             return None;
         };
         if from == to || self.newest(key) != Some(from) {
             return None;
         }
+
         let history = self.keys.get(key)?;
         let (earlier, later) = history
             .puts
-            .split_at(self.puts_until(history, stands.place));
+            .split_at(self.puts_until(history, state.position));
         let (_, ended) = later.split_last()?;
         if earlier.last().is_some_and(|put| put.to == *from) {
-            return Some(stands.place);
+            return Some(state.position);
         }
         ended
             .iter()
             .find(|put| put.to == *from)
-            .map(|put| put.place)
+            .map(|put| put.position)
     }
 
     /// Takes the key in the past and immediately records that it is given back there.
     fn borrow(
         &mut self,
         caller: Endpoint,
-        mut stands: Caller,
+        mut state: Caller,
         request: &KvRequest,
-        gap: Place,
+        gap: Position,
     ) -> Option<Decision> {
         let KvRequest::CompareAndSwap { key, from, to, .. } = request else {
             return None;
         };
-        let place = self.order.insert_after(gap);
-        let back = self.order.insert_after(place);
-        self.record(caller, place, request, Some(to.clone()));
+
+        let position = self.order.insert_after(gap);
+        let back = self.order.insert_after(position);
+        self.record(caller, position, request, Some(to.clone()));
         self.record(caller, back, request, Some(from.clone()));
-        stands.place = place;
-        stands.refused = false;
-        stands.debt = Some(Debt {
+
+        state.position = position;
+        state.refused = false;
+        state.debt = Some(Debt {
             key: key.clone(),
             owed: from.clone(),
-            place: back,
+            position: back,
         });
-        self.callers.insert(caller, stands);
+        self.callers.insert(caller, state);
         Some(Decision {
             answer: Ok(Answer::Swapped),
-            place,
+            position,
             changed: true,
         })
     }
@@ -265,48 +275,51 @@ impl Adversary {
     fn decide_in_debt(
         &mut self,
         caller: Endpoint,
-        mut stands: Caller,
+        mut state: Caller,
         request: &KvRequest,
-        here: Verdict,
+        here: Evaluation,
         changes: bool,
     ) -> Option<Decision> {
         let key = key_of(request)?;
         if !changes {
-            return Some(self.place_here(caller, stands, request, here, false));
+            return Some(self.insert_at_caller(caller, state, request, here, false));
         }
-        let debt = stands.debt.as_ref()?;
+
+        let debt = state.debt.as_ref()?;
         if *key == debt.key {
             if here.put.as_ref() != Some(&debt.owed) {
                 return None;
             }
-            let place = debt.place;
-            stands.place = place;
-            stands.refused = false;
-            stands.debt = None;
-            self.callers.insert(caller, stands);
+
+            let position = debt.position;
+            state.position = position;
+            state.refused = false;
+            state.debt = None;
+            self.callers.insert(caller, state);
             return Some(Decision {
                 answer: here.answer,
-                place,
+                position,
                 changed: true,
             });
         }
-        let lawful = self.is_unseen_after(key, stands.place);
-        lawful.then(|| self.place_here(caller, stands, request, here, true))
+
+        let is_allowed = self.is_unseen_after(key, state.position);
+        is_allowed.then(|| self.insert_at_caller(caller, state, request, here, true))
     }
 
     fn caller(&self, caller: Endpoint) -> Caller {
         let newcomer = || Caller {
-            place: Order::START,
+            position: Order::START,
             refused: false,
             debt: None,
         };
         self.callers.get(&caller).cloned().unwrap_or_else(newcomer)
     }
 
-    /// The value of the key directly after `place`.
-    fn held(&self, key: &Value, place: Place) -> Option<&Value> {
+    /// The value of the key directly after `position`.
+    fn held(&self, key: &Value, position: Position) -> Option<&Value> {
         let history = self.keys.get(key)?;
-        let count = self.puts_until(history, place);
+        let count = self.puts_until(history, position);
         history.puts[..count].last().map(|put| &put.to)
     }
 
@@ -315,91 +328,107 @@ impl Adversary {
     }
 
     /// The last operation on the key.
-    fn touched(&self, key: &Value) -> Place {
+    fn last_use(&self, key: &Value) -> Position {
         let Some(history) = self.keys.get(key) else {
             return Order::START;
         };
-        let put = history.puts.last().map_or(Order::START, |put| put.place);
-        let look = history.looks.last().map_or(Order::START, |look| *look);
-        self.order.later(put, look)
+        let put = history.puts.last().map_or(Order::START, |put| put.position);
+        let read = history.reads.last().map_or(Order::START, |read| *read);
+        self.order.later(put, read)
     }
 
-    /// True if a change of the key directly after `place` contradicts no answer: no later operation uses the key, or
+    /// True if a change of the key directly after `position` contradicts no answer: no later operation uses the key, or
     /// the next one is a write, which does not depend on the old value.
-    fn is_unseen_after(&self, key: &Value, place: Place) -> bool {
+    fn is_unseen_after(&self, key: &Value, position: Position) -> bool {
         let Some(history) = self.keys.get(key) else {
             return true;
         };
-        let label = |place: Option<Place>| place.map_or(u64::MAX, |place| self.order.label(place));
+
+        let label = |position: Option<Position>| {
+            position.map_or(u64::MAX, |position| self.order.label(position))
+        };
         let put = history
             .puts
-            .get(self.puts_until(history, place))
-            .map(|put| put.place);
-        let look = history.looks.get(self.looks_until(history, place)).copied();
-        // A swap is both a put and a look, at one place.
-        look.is_none() && put.is_none() || label(put) < label(look)
+            .get(self.puts_until(history, position))
+            .map(|put| put.position);
+        let read = history
+            .reads
+            .get(self.reads_until(history, position))
+            .copied();
+        // A swap is both a put and a read, at one position.
+        (read.is_none() && put.is_none()) || label(put) < label(read)
     }
 
-    /// The number of puts at or before `place`.
-    fn puts_until(&self, history: &History, place: Place) -> usize {
-        let label = self.order.label(place);
+    /// The number of puts at or before `position`.
+    fn puts_until(&self, history: &History, position: Position) -> usize {
+        let label = self.order.label(position);
         history
             .puts
-            .partition_point(|put| self.order.label(put.place) <= label)
+            .partition_point(|put| self.order.label(put.position) <= label)
     }
 
-    /// The number of looks at or before `place`.
-    fn looks_until(&self, history: &History, place: Place) -> usize {
-        let label = self.order.label(place);
+    /// The number of reads at or before `position`.
+    fn reads_until(&self, history: &History, position: Position) -> usize {
+        let label = self.order.label(position);
         history
-            .looks
-            .partition_point(|look| self.order.label(*look) <= label)
+            .reads
+            .partition_point(|read| self.order.label(*read) <= label)
     }
 
     /// Records an operation and the value that it put under its key.
-    fn record(&mut self, by: Endpoint, place: Place, request: &KvRequest, put: Option<Value>) {
+    fn record(
+        &mut self,
+        by: Endpoint,
+        position: Position,
+        request: &KvRequest,
+        put: Option<Value>,
+    ) {
         let Some(key) = key_of(request) else {
             return;
         };
+
         if !self.keys.contains_key(key) {
             self.keys.insert(key.clone(), History::default());
         }
         let Some(history) = self.keys.get(key) else {
             return;
         };
-        let (puts, looks) = (
-            self.puts_until(history, place),
-            self.looks_until(history, place),
-        );
+        let puts = self.puts_until(history, position);
+        let reads = self.reads_until(history, position);
+
         if let Some(history) = self.keys.get_mut(key) {
             if let Some(to) = put {
-                history.puts.insert(puts, Put { place, by, to });
+                history.puts.insert(puts, Put { position, by, to });
             }
             if !matches!(request, KvRequest::Write { .. }) {
-                history.looks.insert(looks, place);
+                history.reads.insert(reads, position);
             }
         }
     }
 
-    /// Counts the changes before and after the operation's place. Walks over all changes: for stories only.
+    /// Counts the changes before and after the operation's position. Visits all changes, so it is only for reports.
     fn observe(&self, request: &KvRequest, decision: &Decision) -> Observation {
-        let here = self.order.label(decision.place);
+        let here = self.order.label(decision.position);
+
+        // The puts of other operations on the same key, newest first.
         let others = || {
             let history = key_of(request).and_then(|key| self.keys.get(key));
             let puts = history.map_or(&[][..], |history| &history.puts);
             puts.iter()
                 .rev()
-                .map(|put| (self.order.label(put.place), &put.to))
+                .map(|put| (self.order.label(put.position), &put.to))
                 .filter(|(label, _)| *label != here)
         };
         let held = others()
             .find(|(label, _)| *label < here)
             .map(|(_, value)| value.clone());
         let latest = others().next().map(|(_, value)| value.clone());
+
+        // All changes of all keys, in the store's order.
         let mut changes: Vec<(u64, StoreChange)> = Vec::new();
         for (key, history) in &self.keys {
             let mut from = None;
-            for Put { place, by, to } in &history.puts {
+            for Put { position, by, to } in &history.puts {
                 if from.as_ref() == Some(to) {
                     continue;
                 }
@@ -410,17 +439,18 @@ impl Adversary {
                     from: from.replace(to.clone()),
                     to: to.clone(),
                 };
-                changes.push((self.order.label(*place), change));
+                changes.push((self.order.label(*position), change));
             }
         }
         changes.sort_by_key(|(label, _)| *label);
+
         let picked = changes.partition_point(|(label, _)| *label <= here);
         let newest = changes.len();
-        let told = picked.max(newest.saturating_sub(MISSED_TOLD));
+        let first_reported = picked.max(newest.saturating_sub(MAX_MISSED_REPORTED));
         let missed = changes
             .into_iter()
             .zip(1..)
-            .skip(told)
+            .skip(first_reported)
             .map(|((_, change), state)| StoreChange { state, ..change });
         Observation {
             request: request.clone(),

@@ -10,7 +10,7 @@ const N2: Endpoint = Endpoint::Node(2);
 /// An adversary with all its requests and answers.
 struct Recorded {
     store: Adversary,
-    done: Vec<(Place, Done)>,
+    done: Vec<(Position, Done)>,
 }
 
 impl Recorded {
@@ -34,7 +34,7 @@ impl Recorded {
             request: request.clone(),
             answer: decision.answer.clone(),
         };
-        self.done.push((decision.place, done));
+        self.done.push((decision.position, done));
         Some(decision.answer)
     }
 
@@ -53,7 +53,7 @@ impl Recorded {
     /// Checks that the store's own order explains every answer.
     fn check(mut self) -> Result<(), String> {
         self.done
-            .sort_by_key(|(place, _)| self.store.order.label(*place));
+            .sort_by_key(|(position, _)| self.store.order.label(*position));
         explains(
             &self
                 .done

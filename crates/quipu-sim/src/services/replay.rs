@@ -21,9 +21,9 @@ pub(super) fn explains(order: &[Done]) -> Result<(), String> {
     let mut map = BTreeMap::new();
     let mut last = BTreeMap::new();
     for done in order {
-        let lawful = answer(&mut map, &done.request);
-        if lawful != done.answer {
-            return Err(format!("{done:?} should be {lawful:?}"));
+        let expected = answer(&mut map, &done.request);
+        if expected != done.answer {
+            return Err(format!("{done:?} should be {expected:?}"));
         }
         if last
             .insert(done.caller, done.serial)

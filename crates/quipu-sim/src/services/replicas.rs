@@ -7,9 +7,9 @@ use std::collections::BTreeMap;
 
 use quipu_node::{Answer, KvError, KvRequest, Rng, Value};
 
-use super::judge::{judge, key_of};
+use super::evaluate::{evaluate, key_of};
 
-/// The replicas. Maelstrom has two, unlike its documentation.
+/// The replicas. Maelstrom has two, although its documentation says otherwise.
 #[derive(Debug)]
 pub(super) struct Replicas([Replica; 2]);
 
@@ -32,19 +32,21 @@ impl Replicas {
         rng: &mut Rng,
     ) -> Option<Result<Answer, KvError>> {
         let key = key_of(request)?;
+
         let source = rng.index(self.0.len());
         let target = rng.index(self.0.len());
         if source != target {
             self.merge(source, target);
         }
+
         let replica = &mut self.0[rng.index(2)];
         let held = replica.entries.get(key).map(|(_, value)| value);
-        let verdict = judge(held, &without_creation(request));
-        if let Some(value) = verdict.put {
+        let evaluation = evaluate(held, &without_creation(request));
+        if let Some(value) = evaluation.put {
             replica.entries.insert(key.clone(), (replica.clock, value));
             replica.clock += 1;
         }
-        Some(verdict.answer)
+        Some(evaluation.answer)
     }
 
     fn merge(&mut self, source: usize, target: usize) {

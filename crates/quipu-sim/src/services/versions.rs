@@ -15,8 +15,8 @@ use std::collections::{BTreeMap, VecDeque};
 
 use quipu_node::{KvRequest, Rng, Value};
 
-use super::judge::{judge, key_of};
-use super::{MISSED_TOLD, Observation, Served, StoreChange};
+use super::evaluate::{evaluate, key_of};
+use super::{MAX_MISSED_REPORTED, Observation, Served, StoreChange};
 use crate::endpoint::Endpoint;
 
 /// Number of states kept.
@@ -36,8 +36,11 @@ pub(super) enum Lookback {
 pub(super) struct Versions {
     lookback: Lookback,
     newest: u64,
+    /// The versions of each key, oldest first, each with the state that created it.
     keys: BTreeMap<Value, VecDeque<(u64, Value)>>,
+    /// The state that each caller saw last.
     callers: BTreeMap<Endpoint, u64>,
+    /// The most recent changes, for observations.
     recent: VecDeque<StoreChange>,
 }
 
@@ -52,7 +55,7 @@ impl Versions {
         }
     }
 
-    /// Carries out one request. None if the store does not know such a request.
+    /// Carries out one request. There is no answer if the store does not know such a request.
     pub(super) fn handle(
         &mut self,
         caller: Endpoint,
@@ -66,21 +69,25 @@ impl Versions {
                 observation: None,
             };
         };
+
+        // First try the request on a random state. The modulo is Maelstrom's ring; it matters only with `Wraps`.
         let picked = self.pick(caller, rng);
         let state = self.newest - (self.newest - picked) % STATES;
         let held = self.held(key, state);
-        let verdict = judge(held, request);
-        if verdict.change(held).is_none() {
+        let evaluation = evaluate(held, request);
+        if evaluation.change(held).is_none() {
             self.callers.insert(caller, picked);
             let observation = observing.then(|| Box::new(self.observe(request, key, state)));
             return Served {
-                answer: Some(verdict.answer),
+                answer: Some(evaluation.answer),
                 observation,
             };
         }
+
+        // The request would change that state, so it runs again on the newest one.
         let held = self.held(key, self.newest).cloned();
-        let verdict = judge(held.as_ref(), request);
-        let change = verdict.change(held.as_ref()).cloned();
+        let evaluation = evaluate(held.as_ref(), request);
+        let change = evaluation.change(held.as_ref()).cloned();
         let observation = observing.then(|| {
             Box::new(Observation {
                 request: request.clone(),
@@ -92,6 +99,7 @@ impl Versions {
                 changed: change.is_some(),
             })
         });
+
         self.newest += 1;
         self.callers.insert(caller, self.newest);
         if let Some(to) = change {
@@ -100,12 +108,14 @@ impl Versions {
             }
             self.put(key, to);
         }
+
         Served {
-            answer: Some(verdict.answer),
+            answer: Some(evaluation.answer),
             observation,
         }
     }
 
+    /// Draws a state between the one that the caller saw last and the newest.
     fn pick(&self, caller: Endpoint, rng: &mut Rng) -> u64 {
         let seen = self.callers.get(&caller).copied().unwrap_or(0);
         let oldest = match self.lookback {
@@ -119,6 +129,7 @@ impl Versions {
         (self.newest + 1).saturating_sub(STATES)
     }
 
+    /// The value of a key in a state.
     fn held(&self, key: &Value, state: u64) -> Option<&Value> {
         let versions = self.keys.get(key)?;
         versions
@@ -147,7 +158,7 @@ impl Versions {
     }
 
     fn remember(&mut self, by: Endpoint, key: &Value, from: Option<Value>, to: &Value) {
-        if self.recent.len() == MISSED_TOLD {
+        if self.recent.len() == MAX_MISSED_REPORTED {
             self.recent.pop_front();
         }
         self.recent.push_back(StoreChange {

@@ -58,7 +58,7 @@ fn run(network: &mut Network<u32>, end: Time) -> Vec<(Time, u32, Option<LossCaus
         match network.poll(at) {
             Some(Passage::Delivered(envelope)) => passages.push((at, envelope.payload, None)),
             Some(Passage::Lost { envelope, cause }) => {
-                passages.push((at, envelope.payload, Some(cause)))
+                passages.push((at, envelope.payload, Some(cause)));
             }
             None => {}
         }

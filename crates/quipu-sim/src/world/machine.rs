@@ -1,60 +1,61 @@
-//! The world's state for one node: the node while it lives, its disk, and its open requests.
+//! The simulator's state for one node: the node while it runs, its disk, and its open requests.
 
 use std::sync::Arc;
 
 use quipu_node::{
-    Effect, Event, Identity, Node, NodeId, OpenQuestions, QuestionId, REPLY_WITHIN, Record,
-    ReplyTo, Rng, Seat, Time,
+    Effect, Event, Identity, Node, NodeHost, NodeId, PendingRpcs, QuestionId, REPLY_WITHIN, Record,
+    ReplyTo, Rng, Time,
 };
 
-use super::agenda::Task;
+use super::scheduler::Task;
 use crate::disk::Disk;
 use crate::services::Intent;
 
-/// One node's place in the world. It outlives the node's crashes.
-pub(super) struct Place {
-    seat: Option<Seat>,
+/// The simulated machine of one node. It outlives the node's crashes.
+pub(super) struct Machine {
+    /// The running node; `None` after a crash.
+    host: Option<NodeHost>,
     rng: Rng,
-    /// Counts crashes. Anything that belongs to an earlier life is void.
-    life: u32,
+    /// The number of crashes. Timers and answers of an earlier incarnation are ignored.
+    incarnation: u32,
     paused: bool,
     /// Work that became due while the node was paused, with its time, in order.
     missed: Vec<(Time, Task)>,
     requests: Vec<OpenRequest>,
-    /// The next time at which the world looks for expired questions.
+    /// The next time at which the simulator looks for expired RPCs.
     wake: Option<Time>,
-    pub(super) questions: OpenQuestions,
+    pub(super) rpcs: PendingRpcs,
     pub(super) disk: Disk,
 }
 
-/// From this number of open requests on, expired ones are forgotten.
-const MANY_REQUESTS: usize = 64;
+/// The number of open requests at which expired ones are dropped.
+const PRUNE_THRESHOLD: usize = 64;
 
 /// A request that the node has not answered.
 struct OpenRequest {
     client: u32,
     msg_id: i64,
     deadline: Time,
-    reads: bool,
+    is_read: bool,
 }
 
-impl Place {
+impl Machine {
     pub(super) fn new(rng: Rng) -> Self {
         Self {
-            seat: None,
+            host: None,
             rng,
-            life: 0,
+            incarnation: 0,
             paused: false,
             missed: Vec::new(),
             requests: Vec::new(),
             wake: None,
-            questions: OpenQuestions::default(),
+            rpcs: PendingRpcs::default(),
             disk: Disk::default(),
         }
     }
 
-    /// Puts a new node here and returns the records on its disk.
-    pub(super) fn seat(
+    /// Installs a new node and returns the records on its disk.
+    pub(super) fn start(
         &mut self,
         node: Box<dyn Node>,
         names: &Arc<[NodeId]>,
@@ -67,46 +68,51 @@ impl Place {
             nodes: Arc::clone(names),
             boot,
         };
-        self.seat = Some(Seat::new(node, identity, self.rng.fork()));
+        self.host = Some(NodeHost::new(node, identity, self.rng.fork()));
         self.disk.recovered()
     }
 
     pub(super) const fn is_alive(&self) -> bool {
-        self.seat.is_some()
+        self.host.is_some()
     }
 
-    pub(super) const fn life(&self) -> u32 {
-        self.life
+    pub(super) const fn incarnation(&self) -> u32 {
+        self.incarnation
     }
 
-    /// Ends the node's life. False if it was already dead.
+    /// Crashes the node. Returns false if it was already dead.
     pub(super) fn crash(&mut self) -> bool {
-        let lived = self.seat.take().is_some();
-        self.life += 1;
+        let was_alive = self.host.take().is_some();
+        self.incarnation += 1;
         self.paused = false;
         self.missed.clear();
         self.requests.clear();
         self.wake = None;
-        self.questions = OpenQuestions::default();
+        self.rpcs = PendingRpcs::default();
         self.disk.crash();
-        lived
+        was_alive
     }
 
-    /// Pauses the node. False if it was already paused or dead.
+    /// Pauses the node. Returns false if it was already paused or dead.
     pub(super) const fn pause(&mut self) -> bool {
-        let runs = self.seat.is_some() && !self.paused;
-        self.paused |= runs;
-        runs
+        if self.host.is_none() || self.paused {
+            return false;
+        }
+        self.paused = true;
+        true
     }
 
-    /// Resumes the node and returns the work it missed. None if it was not paused.
+    /// Resumes the node and returns the work it missed. Returns `None` if it was not paused.
     pub(super) fn resume(&mut self) -> Option<Vec<(Time, Task)>> {
-        let paused = std::mem::take(&mut self.paused);
-        paused.then(|| std::mem::take(&mut self.missed))
+        if !self.paused {
+            return None;
+        }
+        self.paused = false;
+        Some(std::mem::take(&mut self.missed))
     }
 
-    /// Returns work that is due, unless the node is paused; then it is kept.
-    pub(super) fn take_up(&mut self, now: Time, task: Task) -> Option<Task> {
+    /// Returns a due task if the node can run it now. A paused node keeps it for later.
+    pub(super) fn run_or_defer(&mut self, now: Time, task: Task) -> Option<Task> {
         if self.paused {
             self.missed.push((now, task));
             return None;
@@ -115,18 +121,19 @@ impl Place {
     }
 
     pub(super) fn step(&mut self, now: Time, event: Event, effects: &mut Vec<Effect>) {
-        if let Some(seat) = &mut self.seat {
-            seat.step(now, event, effects);
+        if let Some(host) = &mut self.host {
+            host.step(now, event, effects);
         }
     }
 
-    /// The next time to look for expired questions, if it is earlier than already planned. `woken` is true if that
+    /// The next time to look for expired RPCs, if it is earlier than already planned. `woken` is true if that
     /// plan just came due.
     pub(super) fn next_wake(&mut self, woken: bool) -> Option<Time> {
         if woken {
             self.wake = None;
         }
-        let next = self.questions.next_deadline()?;
+
+        let next = self.rpcs.next_deadline()?;
         if self.wake.is_some_and(|planned| planned <= next) {
             return None;
         }
@@ -134,23 +141,25 @@ impl Place {
         Some(next)
     }
 
+    /// Records a client's request, and returns the address for its reply.
     pub(super) fn open_request(
         &mut self,
         now: Time,
         name: Arc<str>,
         client: u32,
         msg_id: i64,
-        reads: bool,
+        is_read: bool,
     ) -> ReplyTo {
         let deadline = now + REPLY_WITHIN;
-        if self.requests.len() >= MANY_REQUESTS {
+        if self.requests.len() >= PRUNE_THRESHOLD {
             self.requests.retain(|open| open.deadline >= now);
         }
+
         self.requests.push(OpenRequest {
             client,
             msg_id,
             deadline,
-            reads,
+            is_read,
         });
         ReplyTo {
             client: name,
@@ -159,22 +168,23 @@ impl Place {
         }
     }
 
-    /// Marks a request as answered. False if it was not open.
+    /// Marks a request as answered. Returns false if it was not open.
     pub(super) fn close_request(&mut self, client: u32, msg_id: i64) -> bool {
         let found = self
             .requests
             .iter()
             .position(|open| (open.client, open.msg_id) == (client, msg_id));
-        found
-            .map(|index| self.requests.swap_remove(index))
-            .is_some()
+        if let Some(index) = found {
+            self.requests.swap_remove(index);
+        }
+        found.is_some()
     }
 
-    /// The intent of the node that asked this question. It is known if the node serves only reads and still waits.
+    /// The intent of the node that sent this RPC. It is known if the node serves only reads and still waits.
     pub(super) fn intent(
         &self,
         now: Time,
-        life: u32,
+        incarnation: u32,
         question: QuestionId,
         reliable: bool,
     ) -> Intent {
@@ -183,8 +193,9 @@ impl Place {
             .iter()
             .filter(|open| open.deadline >= now)
             .peekable();
-        let waits = self.life == life && self.questions.is_open(question);
-        if reliable && waits && current.peek().is_some() && current.all(|open| open.reads) {
+        let waits = self.incarnation == incarnation && self.rpcs.is_open(question);
+
+        if reliable && waits && current.peek().is_some() && current.all(|open| open.is_read) {
             Intent::ReadsOnly
         } else {
             Intent::Unknown

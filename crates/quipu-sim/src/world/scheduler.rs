@@ -1,4 +1,4 @@
-//! Scheduled work of nodes: timers, finished syncs, expiring questions.
+//! Scheduled work of nodes: timers, finished syncs, expiring RPCs.
 
 use std::cmp::{Ordering, Reverse};
 use std::collections::BinaryHeap;
@@ -7,16 +7,16 @@ use quipu_node::{Time, Timer};
 
 /// All scheduled work, ordered by time and then by insertion.
 #[derive(Debug, Default)]
-pub(super) struct Agenda {
+pub(super) struct Scheduler {
     entries: BinaryHeap<Reverse<Entry>>,
     order: u64,
 }
 
-/// Work for one node in one of its lives. It is void after that life.
+/// Work for one incarnation of a node. It is dropped if the node crashes first.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) struct Errand {
+pub(super) struct Job {
     pub(super) node: u16,
-    pub(super) life: u32,
+    pub(super) incarnation: u32,
     pub(super) task: Task,
 }
 
@@ -27,7 +27,7 @@ pub(super) enum Task {
     Timer(Timer),
     /// The oldest unsynced record is durable.
     Synced,
-    /// Look for expired questions.
+    /// Look for expired RPCs.
     Expire,
 }
 
@@ -35,16 +35,16 @@ pub(super) enum Task {
 struct Entry {
     at: Time,
     order: u64,
-    errand: Errand,
+    job: Job,
 }
 
-impl Agenda {
-    pub(super) fn push(&mut self, at: Time, errand: Errand) {
+impl Scheduler {
+    pub(super) fn push(&mut self, at: Time, job: Job) {
         self.order += 1;
         self.entries.push(Reverse(Entry {
             at,
             order: self.order,
-            errand,
+            job,
         }));
     }
 
@@ -52,8 +52,8 @@ impl Agenda {
         self.entries.peek().map(|entry| entry.0.at)
     }
 
-    pub(super) fn pop(&mut self) -> Option<Errand> {
-        self.entries.pop().map(|entry| entry.0.errand)
+    pub(super) fn pop(&mut self) -> Option<Job> {
+        self.entries.pop().map(|entry| entry.0.job)
     }
 }
 
