@@ -35,7 +35,7 @@ pub const fn name_of(kind: ErrorKind) -> &'static str {
     row(kind).2
 }
 
-/// The kind of a code, or none if the code is a program's own: such an error is indefinite.
+/// The kind of a code. Returns `None` for a code outside the table; such an error is indefinite.
 pub fn kind_of_code(code: i64) -> Option<ErrorKind> {
     ERROR_CODES
         .iter()

@@ -12,7 +12,7 @@ use quipu_node::Value;
 use serde::de::{self, Deserialize, Deserializer, IgnoredAny, MapAccess, Visitor};
 use serde_json::value::RawValue;
 
-use crate::message::{parse_body, why};
+use crate::message::{describe_json_error, parse_body};
 use crate::value::has_long_integer;
 
 /// A message whose body is not parsed yet. Other fields of the line are skipped.
@@ -42,18 +42,21 @@ pub(crate) struct Fields<'a> {
 impl<'a> Fields<'a> {
     /// Reads a body, or returns an explanation of what is wrong with it.
     pub(crate) fn parse(text: &'a str) -> Result<Self, String> {
-        let mut body: Self = serde_json::from_str(text).map_err(|error| why(&error))?;
+        let mut body: Self =
+            serde_json::from_str(text).map_err(|error| describe_json_error(&error))?;
+
+        // `serde_json` has rounded long integers, so take the values from the slower, exact parser.
         if has_long_integer(text) {
             let exact = parse_body(text)?;
             for (key, value) in &mut body.others {
                 value.clone_from(&exact[&*key.0]);
             }
         }
+
         Ok(body)
     }
 
-    /// The message number of a body that [`Fields::parse`] rejected, if it can be found, so that the sender can be
-    /// told.
+    /// The message number of a body that [`Fields::parse`] rejected, if it can be found. An error reply needs it.
     ///
     /// Everything else is skipped unread, because it may be the reason for the rejection: a number out of range, or
     /// endless lists.
@@ -69,12 +72,12 @@ impl<'a> Fields<'a> {
             .flatten()
     }
 
-    /// The message's type, or nothing if it has none.
+    /// The message's type; empty if it has none.
     pub(crate) fn kind(&self) -> &str {
         self.kind.as_ref().map_or("", |kind| &kind.0)
     }
 
-    /// Takes a field out.
+    /// Removes a field and returns its value.
     pub(crate) fn take(&mut self, key: &str) -> Option<Value> {
         // The last of several equal keys counts, as everywhere in JSON.
         let index = self.others.iter().rposition(|(name, _)| name.0 == key)?;
@@ -113,15 +116,20 @@ impl<'de> Visitor<'de> for FieldsVisitor {
         while let Some(key) = map.next_key::<Text<'de>>()? {
             match &*key.0 {
                 "type" => {
-                    body.kind = Some(map.next_value().map_err(|error| field("type", &error))?)
+                    body.kind = Some(
+                        map.next_value()
+                            .map_err(|error| field_error("type", &error))?,
+                    );
                 }
                 "msg_id" => {
-                    body.msg_id = map.next_value().map_err(|error| field("msg_id", &error))?
+                    body.msg_id = map
+                        .next_value()
+                        .map_err(|error| field_error("msg_id", &error))?;
                 }
                 "in_reply_to" => {
                     body.in_reply_to = map
                         .next_value()
-                        .map_err(|error| field("in_reply_to", &error))?;
+                        .map_err(|error| field_error("in_reply_to", &error))?;
                 }
                 _ => body.others.push((key, map.next_value()?)),
             }
@@ -154,7 +162,7 @@ impl<'de> Visitor<'de> for SalvageVisitor {
     }
 }
 
-fn field<E: de::Error>(name: &str, error: &E) -> E {
+fn field_error<E: de::Error>(name: &str, error: &E) -> E {
     E::custom(format_args!("`{name}`: {error}"))
 }
 

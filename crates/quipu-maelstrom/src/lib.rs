@@ -1,4 +1,4 @@
-//! Maelstrom's wire protocol, and the world that runs any node over stdin and stdout.
+//! Maelstrom's wire protocol, and the runtime that runs any node over stdin and stdout.
 //!
 //! Write a node as a state machine ([`Node`]) or as one async function per request ([`PerRequest`]). [`serve`] makes it
 //! a program that Maelstrom or `quipu test --bin` can run. This example is the usual first attempt at a counter on
@@ -53,25 +53,25 @@
 //!
 //! This is the path of an `add` through the process `quipu node cas`:
 //!
-//! 1. The world reads `{"id":7,"src":"c5","dest":"n1","body":{"type":"add","delta":3,"msg_id":2}}` from stdin.
+//! 1. The runtime reads `{"id":7,"src":"c5","dest":"n1","body":{"type":"add","delta":3,"msg_id":2}}` from stdin.
 //! 2. It decodes the line into `Event::Request` with `Request::Add(3)` and a `ReplyTo`: client, message number, and
 //!    deadline. A malformed body is answered with error 12 and never reaches the node.
-//! 3. It passes the event to the node's `Seat`, which calls `Node::step` with the time, the node's randomness and an
-//!    empty list of effects.
-//! 4. The node starts a talk, which asks `seq-kv` for the sum. The question becomes `Effect::Ask`. The world writes it
-//!    to stdout as a `read` message and remembers it.
-//! 5. The answer arrives as a line and becomes `Event::Answer`. The talk asks for a compare-and-swap to the increased
-//!    sum. After a refusal it reads the sum again.
-//! 6. When `cas_ok` arrives, the talk ends and the node pushes `Effect::Reply`. The world checks the deadline and
-//!    prints `add_ok`.
+//! 3. It passes the event to the node's `NodeHost`, which calls `Node::step` with the time, the node's randomness and
+//!    an empty list of effects.
+//! 4. The node starts a coroutine, which asks `seq-kv` for the sum. The RPC becomes `Effect::Ask`. The runtime writes
+//!    it to stdout as a `read` message and remembers it.
+//! 5. The answer arrives as a line and becomes `Event::Answer`. The coroutine asks for a compare-and-swap to the
+//!    increased sum. After a refusal it reads the sum again.
+//! 6. When `cas_ok` arrives, the coroutine ends and the node pushes `Effect::Reply`. The runtime checks the deadline
+//!    and prints `add_ok`.
 //!
 //! In the simulator, steps 3 to 6 are the same. A queue of events in virtual time replaces the lines.
 //!
 //! # Code map
-//! - `message.rs`: a line as a harness sees it. `fields.rs`: a line as a node sees it. `request.rs`, `reply_shape.rs`
+//! - `message.rs`: a line as a harness sees it. `fields.rs`: a line as a node sees it. `request.rs`, `reply_shape.rs`,
 //!   `service.rs` and `logs.rs` have the fields of each message, `reply.rs` the strict check of replies. `value.rs`:
 //!   data as JSON. `codes.rs`: error codes.
-//! - `stdio/`: the world behind stdin and stdout. `session.rs` is all of it except streams and clock.
+//! - `stdio/`: the runtime behind stdin and stdout. `session.rs` is all of it except streams and clock.
 
 mod codes;
 mod fields;
@@ -91,10 +91,10 @@ pub use message::{
 };
 pub use quipu_node::nodes::{Call, PerRequest};
 pub use quipu_node::{
-    Answer, Change, ChangeKind, Cx, ErrorKind, Event, Identity, Kv, KvClient, KvError, KvRequest,
-    Line, LogMessages, LogOffsets, LogReply, LogRequest, MicroKind, MicroOperation, Node, NodeId,
-    PeerMessage, REPLY_WITHIN, Record, Reply, ReplyTo, Request, Rng, Service, Talks, Time, Timer,
-    Value,
+    Answer, Change, ChangeKind, Coroutines, Cx, ErrorKind, Event, Identity, Kv, KvClient, KvError,
+    KvRequest, Line, LogMessages, LogOffsets, LogReply, LogRequest, MicroKind, MicroOperation,
+    Node, NodeId, PeerMessage, REPLY_WITHIN, Record, Reply, ReplyTo, Request, Rng, Service, Talks,
+    Time, Timer, Value,
 };
 pub use reply::{MalformedReply, check_reply, encode_reply, in_reply_to};
 pub use reply_shape::{ReplyShape, reply_fields};
@@ -102,5 +102,5 @@ pub use request::{
     Incoming, Init, MalformedRequest, decode_init, decode_request, encode_init, encode_request,
 };
 pub use service::{decode_answer, decode_kv_request, encode_answer, encode_kv_request};
-pub use stdio::{Serving, Session, run, run_with, serve, serve_with};
+pub use stdio::{ServeOptions, Serving, Session, run, run_with, serve, serve_with};
 pub use value::{from_json, to_json};

@@ -6,7 +6,7 @@ use quipu_node::{LogMessages, LogOffsets, LogReply, LogRequest, Value};
 
 use crate::fields::Fields;
 use crate::reply_shape::{ReplyShape, list};
-use crate::request::{MalformedRequest, not_a, required, text};
+use crate::request::{MalformedRequest, required, text, wrong_type};
 
 /// The fields of a request.
 pub(crate) fn request_fields(request: &LogRequest) -> Vec<(&'static str, Value)> {
@@ -21,16 +21,14 @@ pub(crate) fn request_fields(request: &LogRequest) -> Vec<(&'static str, Value)>
             vec![("offsets", offsets_value(offsets))]
         }
         LogRequest::ListCommittedOffsets(keys) => {
-            vec![(
-                "keys",
-                Value::List(keys.iter().cloned().map(Value::Text).collect()),
-            )]
+            let keys = keys.iter().cloned().map(Value::Text).collect();
+            vec![("keys", Value::List(keys))]
         }
     }
 }
 
 /// Reads a request to logs.
-pub(crate) fn request_of(body: &mut Fields<'_>) -> Result<LogRequest, MalformedRequest> {
+pub(crate) fn parse_request(body: &mut Fields<'_>) -> Result<LogRequest, MalformedRequest> {
     let kind = body.kind().to_owned();
     Ok(match &*kind {
         "send" => {
@@ -47,13 +45,14 @@ pub(crate) fn request_of(body: &mut Fields<'_>) -> Result<LogRequest, MalformedR
                 keys.iter().map(name).collect()
             });
             LogRequest::ListCommittedOffsets(
-                names.ok_or_else(|| not_a(&kind, "keys", "a list of strings", &keys))?,
+                names.ok_or_else(|| wrong_type(&kind, "keys", "a list of strings", &keys))?,
             )
         }
         _ => {
             let value = required(body, &kind, "offsets")?;
-            let wanted = "an object from keys to offsets";
-            let offsets = offsets(&value).ok_or_else(|| not_a(&kind, "offsets", wanted, &value))?;
+            let expected = "an object from keys to offsets";
+            let offsets =
+                offsets(&value).ok_or_else(|| wrong_type(&kind, "offsets", expected, &value))?;
             if kind == "poll" {
                 LogRequest::Poll(offsets)
             } else {
@@ -63,7 +62,7 @@ pub(crate) fn request_of(body: &mut Fields<'_>) -> Result<LogRequest, MalformedR
     })
 }
 
-/// The form of a reply, and the values of its fields.
+/// The shape of a reply, and the values of its fields.
 pub(crate) fn reply_parts(reply: &LogReply) -> (ReplyShape, Vec<Value>) {
     match reply {
         LogReply::Sent(offset) => (ReplyShape::Send, vec![(*offset).into()]),
@@ -92,6 +91,7 @@ pub(crate) fn offsets(value: &Value) -> Option<LogOffsets> {
     let Value::Map(offsets) = value else {
         return None;
     };
+
     let mut read = LogOffsets::new();
     for (key, offset) in offsets.iter() {
         if let Ok(offset) = u64::try_from(offset.as_int()?) {
@@ -102,7 +102,7 @@ pub(crate) fn offsets(value: &Value) -> Option<LogOffsets> {
 }
 
 /// True for an object from keys to offsets that [`LogOffsets`] can hold, or -1 for none.
-pub(crate) fn are_small(offsets: &Value) -> bool {
+pub(crate) fn fit_log_offsets(offsets: &Value) -> bool {
     let Value::Map(offsets) = offsets else {
         return false;
     };
@@ -124,19 +124,18 @@ pub(crate) fn are_messages(value: &Value) -> bool {
 /// Reads an object from keys to lists of pairs: offset and message.
 pub(crate) fn messages(value: &Value) -> Option<LogMessages> {
     let Value::Map(logs) = value else { return None };
-    let pair = |pair: &Value| match pair {
-        Value::List(pair) => match &**pair {
-            [offset, message] => Some((u64::try_from(offset.as_int()?).ok()?, message.clone())),
-            _ => None,
-        },
-        _ => None,
+    let pair = |pair: &Value| {
+        let [offset, message] = pair.as_list()? else {
+            return None;
+        };
+        let offset = u64::try_from(offset.as_int()?).ok()?;
+        Some((offset, message.clone()))
     };
+
     let mut polled = LogMessages::new();
     for (key, messages) in logs.iter() {
-        polled.insert(
-            Arc::clone(key),
-            list(messages)?.iter().map(pair).collect::<Option<_>>()?,
-        );
+        let messages = list(messages)?.iter().map(pair).collect::<Option<_>>()?;
+        polled.insert(Arc::clone(key), messages);
     }
     Some(polled)
 }

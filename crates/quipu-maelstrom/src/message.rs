@@ -20,9 +20,9 @@ pub type Body = BTreeMap<Arc<str>, Value>;
 /// Reads the body of a message.
 ///
 /// # Errors
-/// Says what is wrong with it, in the words of the JSON parser.
+/// Returns the JSON parser's message, or the type of a value that is not an object.
 pub fn parse_body(text: &str) -> Result<Body, String> {
-    match from_json(text).map_err(|error| why(&error))? {
+    match from_json(text).map_err(|error| describe_json_error(&error))? {
         Value::Map(fields) => Ok(Arc::unwrap_or_clone(fields)),
         other => Err(format!("{} instead of an object", type_name(&other))),
     }
@@ -55,7 +55,7 @@ pub enum LineError {
     NotJson {
         /// The position at which it stops being JSON, in bytes from 1.
         column: usize,
-        /// The parser's complaint.
+        /// The parser's error message.
         why: String,
     },
     /// It is JSON, but not an object.
@@ -113,14 +113,15 @@ impl std::error::Error for LineError {}
 /// Reads one line, with or without its line feed, as a message.
 ///
 /// # Errors
-/// The first fault of the line. The keys are checked in the order `src`, `dest`, `body`, `id`, then the extra ones.
+/// Returns the first error in the line. The keys are checked in the order `src`, `dest`, `body`, `id`, then the rest.
 pub fn parse_line(line: &str) -> Result<Message, LineError> {
     if line.trim().is_empty() {
         return Err(LineError::Empty);
     }
+
     let not_json = |error: serde_json::Error| LineError::NotJson {
         column: error.column(),
-        why: why(&error),
+        why: describe_json_error(&error),
     };
     let mut fields = match from_json(line).map_err(not_json)? {
         Value::Map(fields) => Arc::unwrap_or_clone(fields),
@@ -130,28 +131,30 @@ pub fn parse_line(line: &str) -> Result<Message, LineError> {
             });
         }
     };
+
     let src = text(&mut fields, "src")?;
     let dest = text(&mut fields, "dest")?;
     let body = match fields.remove("body") {
         Some(Value::Map(body)) => Arc::unwrap_or_clone(body),
-        other => return Err(wrong("body", "an object", other.as_ref())),
+        other => return Err(type_error("body", "an object", other.as_ref())),
     };
     let id = match fields.remove("id") {
         Some(Value::Int(id)) => i64::try_from(id).ok(),
         None | Some(Value::BigInt(_)) => None,
-        Some(other) => return Err(wrong("id", "an integer", Some(&other))),
+        Some(other) => return Err(type_error("id", "an integer", Some(&other))),
     };
-    match fields.into_iter().next() {
-        Some((key, _)) => Err(LineError::ExtraKey {
+
+    if let Some(key) = fields.into_keys().next() {
+        return Err(LineError::ExtraKey {
             key: key.to_string(),
-        }),
-        None => Ok(Message {
-            id,
-            src,
-            dest,
-            body,
-        }),
+        });
     }
+    Ok(Message {
+        id,
+        src,
+        dest,
+        body,
+    })
 }
 
 /// A message whose body is still text, so that it can be forwarded unchanged.
@@ -173,16 +176,15 @@ pub fn parse_raw_line(line: &str) -> Result<RawMessage<'_>, LineError> {
             dest: frame.dest.0,
             body: frame.body.get().into(),
         }),
-        // The slow path finds the exact fault, or accepts the line after all (for keys given twice).
-        _ => parse_line(line).map(
-            |Message {
-                 src, dest, body, ..
-             }| RawMessage {
-                src: src.to_string().into(),
-                dest: dest.to_string().into(),
-                body: body_text(body).into(),
-            },
-        ),
+        // The slow path finds the exact error, or accepts the line after all (for duplicate keys).
+        _ => {
+            let message = parse_line(line)?;
+            Ok(RawMessage {
+                src: message.src.to_string().into(),
+                dest: message.dest.to_string().into(),
+                body: body_text(message.body).into(),
+            })
+        }
     }
 }
 
@@ -204,7 +206,7 @@ pub fn write_raw_line(out: &mut Vec<u8>, id: u64, src: &str, dest: &str, body: &
     out.extend_from_slice(b"}\n");
 }
 
-/// A message that is correct at first sight.
+/// A well-formed message, for the fast path of [`parse_raw_line`].
 #[derive(serde::Deserialize)]
 #[serde(deny_unknown_fields)]
 struct StrictFrame<'a> {
@@ -218,7 +220,7 @@ struct StrictFrame<'a> {
     _id: i64,
 }
 
-/// The name of a value's JSON type, for people.
+/// The name of a value's JSON type, for error messages.
 fn type_name(value: &Value) -> &'static str {
     match value {
         Value::Null => "null",
@@ -231,8 +233,8 @@ fn type_name(value: &Value) -> &'static str {
     }
 }
 
-/// The parser's complaint without the position that it appends. A line has only columns.
-pub(crate) fn why(error: &serde_json::Error) -> String {
+/// The parser's error message without the position that it appends, whose line number is always 1.
+pub(crate) fn describe_json_error(error: &serde_json::Error) -> String {
     let text = error.to_string();
     let why = text.split(" at line ").next().unwrap_or(&text);
     // Lines are checked before their strings are decoded, so the escape itself is complete.
@@ -247,11 +249,11 @@ pub(crate) fn why(error: &serde_json::Error) -> String {
 fn text(fields: &mut Body, field: &'static str) -> Result<Arc<str>, LineError> {
     match fields.remove(field) {
         Some(Value::Text(text)) => Ok(text),
-        other => Err(wrong(field, "a string", other.as_ref())),
+        other => Err(type_error(field, "a string", other.as_ref())),
     }
 }
 
-fn wrong(field: &'static str, expected: &'static str, got: Option<&Value>) -> LineError {
+fn type_error(field: &'static str, expected: &'static str, got: Option<&Value>) -> LineError {
     match got {
         None => LineError::Missing { field },
         Some(value) => LineError::WrongType {

@@ -47,6 +47,7 @@ pub(crate) fn write_body(
     Ok(())
 }
 
+/// Returns true for the keys that the protocol itself uses in a body.
 pub(crate) fn is_reserved(key: &str) -> bool {
     matches!(key, "type" | "msg_id" | "in_reply_to")
 }
@@ -83,55 +84,63 @@ impl std::error::Error for MalformedReply {}
 ///
 /// `null` counts as the empty list, as in Maelstrom. An error with a code outside the table comes back as
 /// [`ErrorKind::Crash`], which is also indefinite, with the code in its text. `init_ok` comes back as
-/// [`Reply::Custom`], and so does a reply of logs with offsets that [`quipu_node::LogReply`] cannot hold, such as negative ones.
+/// [`Reply::Custom`], and so does a log reply with offsets that [`quipu_node::LogReply`] cannot hold, such as negative
+/// ones.
 pub fn check_reply(shape: ReplyShape, body: &Body) -> Result<Reply, MalformedReply> {
-    let complain = |why: String| MalformedReply {
+    let malformed = |why: String| MalformedReply {
         expected: shape.to_string(),
         got: body_text(body.clone()),
         why,
     };
+
     match body.get("type") {
-        Some(Value::Text(got)) if &**got == "error" => return error_reply(body).map_err(complain),
+        Some(Value::Text(got)) if &**got == "error" => return error_reply(body).map_err(malformed),
         Some(Value::Text(got)) if &**got == shape.kind() => {}
         Some(other) => {
             let got = to_json(other);
-            return Err(complain(format!(
+            return Err(malformed(format!(
                 "the type is {got} instead of \"{}\"",
                 shape.kind()
             )));
         }
-        None => return Err(complain("`type` is missing".into())),
+        None => return Err(malformed("`type` is missing".into())),
     }
+
     if shape == ReplyShape::Init {
         return Ok(Reply::Custom {
             kind: shape.kind().into(),
             fields: Value::Map(Arc::new(body.clone())),
         });
     }
+
+    // Every key must be documented or reserved.
     let fields = shape.fields();
     for (key, value) in body {
         if !is_reserved(key) && fields.iter().all(|(name, _)| *name != &**key) {
-            return Err(complain(format!("extra key `{key}`")));
+            return Err(malformed(format!("extra key `{key}`")));
         }
         if matches!(&**key, "msg_id" | "in_reply_to") && !is_integer(value) {
-            return Err(complain(format!("`{key}` is not an integer")));
+            return Err(malformed(format!("`{key}` is not an integer")));
         }
     }
+
+    // Every documented field must be present, with the right type.
     let mut values = Vec::new();
     for (name, content) in fields {
         match body.get(*name) {
-            None => return Err(complain(format!("`{name}` is missing"))),
+            None => return Err(malformed(format!("`{name}` is missing"))),
             Some(value) if !content.fits(value) => {
-                return Err(complain(format!(
+                return Err(malformed(format!(
                     "`{name}` is not of the right type ({content})"
                 )));
             }
             Some(value) => values.push(value),
         }
     }
+
     shape
         .reply(&values)
-        .ok_or_else(|| complain("not of the documented form".into()))
+        .ok_or_else(|| malformed("not of the documented form".into()))
 }
 
 fn is_integer(value: &Value) -> bool {

@@ -1,7 +1,7 @@
 //! The documented forms of replies: type, fields, and the content of each field.
 //!
-//! A reply has one line in [`ReplyShape::form`], one in [`parts`] for the way out, and one in [`ReplyShape::reply`] for
-//! the way in.
+//! Each reply has one match arm in [`ReplyShape::schema`], one in [`parts`] for encoding, and one in
+//! [`ReplyShape::reply`] for decoding.
 
 use std::collections::BTreeMap;
 use std::fmt;
@@ -73,7 +73,7 @@ type Field = (&'static str, Content);
 
 impl ReplyShape {
     /// The type of the reply, and all its fields.
-    const fn form(self) -> (&'static str, &'static [Field]) {
+    const fn schema(self) -> (&'static str, &'static [Field]) {
         match self {
             Self::Init => ("init_ok", &[]),
             Self::Echo => ("echo_ok", &[("echo", Content::Anything)]),
@@ -119,11 +119,11 @@ impl ReplyShape {
     }
 
     pub(crate) const fn kind(self) -> &'static str {
-        self.form().0
+        self.schema().0
     }
 
     pub(crate) const fn fields(self) -> &'static [Field] {
-        self.form().1
+        self.schema().1
     }
 
     /// The reply with this content: the value of its only field, or a map of its fields. `None` if it has another form.
@@ -132,7 +132,8 @@ impl ReplyShape {
     pub fn of_content(self, content: &Value) -> Option<Reply> {
         match self.fields() {
             [] => self.reply(&[]),
-            [(_, allowed)] => allowed.fits(content).then(|| self.reply(&[content]))?,
+            [(_, allowed)] if allowed.fits(content) => self.reply(&[content]),
+            [_] => None,
             fields => {
                 let values: Option<Vec<_>> =
                     fields.iter().map(|(name, _)| content.get(name)).collect();
@@ -184,7 +185,7 @@ impl ReplyShape {
                 None => self.custom(values),
             },
             (Self::CommitOffsets, []) => Reply::Log(LogReply::OffsetsCommitted),
-            (Self::ListCommittedOffsets, [offsets]) if !logs::are_small(offsets) => {
+            (Self::ListCommittedOffsets, [offsets]) if !logs::fit_log_offsets(offsets) => {
                 self.custom(values)
             }
             (Self::ListCommittedOffsets, [offsets]) => {
@@ -213,6 +214,7 @@ pub(crate) fn parts(reply: &Reply) -> (&str, Vec<(&str, Value)>) {
     let texts = |texts: &[Arc<str>]| Value::List(texts.iter().cloned().map(Value::Text).collect());
     let character =
         |one: &Option<char>| one.map_or(Value::Null, |one| Value::text(one.to_string()));
+
     let (shape, values) = match reply {
         Reply::Echo(payload) => (ReplyShape::Echo, vec![payload.clone()]),
         Reply::Id(id) => (ReplyShape::Generate, vec![id.clone()]),
@@ -266,26 +268,21 @@ pub(crate) fn parts(reply: &Reply) -> (&str, Vec<(&str, Value)>) {
                 return (kind, vec![]);
             };
             let own = fields.iter().filter(|(key, _)| !is_reserved(key));
-            return (
-                kind,
-                own.map(|(key, value)| (&**key, value.clone())).collect(),
-            );
+            let fields = own.map(|(key, value)| (&**key, value.clone())).collect();
+            return (kind, fields);
         }
         Reply::Error { kind, text } => {
-            return (
-                "error",
-                vec![
-                    ("code", code_of(*kind).into()),
-                    ("text", Value::Text(Arc::clone(text))),
-                ],
-            );
+            let fields = vec![
+                ("code", code_of(*kind).into()),
+                ("text", Value::Text(Arc::clone(text))),
+            ];
+            return ("error", fields);
         }
     };
-    let (kind, fields) = shape.form();
-    (
-        kind,
-        fields.iter().map(|(name, _)| *name).zip(values).collect(),
-    )
+
+    let (kind, fields) = shape.schema();
+    let names = fields.iter().map(|(name, _)| *name);
+    (kind, names.zip(values).collect())
 }
 
 /// The fields of a reply without the reserved ones.
@@ -371,6 +368,7 @@ fn character(value: &Value) -> Option<Option<char>> {
     characters.next().is_none().then_some(Some(one))
 }
 
+/// The items of a list. Null counts as the empty list, as in Maelstrom.
 pub(crate) fn list(value: &Value) -> Option<Arc<[Value]>> {
     match value {
         Value::Null => Some(Arc::from([])),
@@ -406,6 +404,7 @@ fn quantities(value: &Value) -> Option<BTreeMap<Arc<str>, u64>> {
     let Value::Map(lines) = value else {
         return None;
     };
+
     let mut quantities = BTreeMap::new();
     for (product, quantity) in lines.iter() {
         quantities.insert(Arc::clone(product), u64::try_from(quantity.as_int()?).ok()?);

@@ -17,7 +17,7 @@ use crate::value::to_json;
 pub struct Incoming {
     /// The message number that the reply must name. Without one, no reply is possible.
     pub msg_id: Option<i64>,
-    /// The request, or the fault in it.
+    /// The request, or the reason why it is malformed.
     pub request: Result<Request, MalformedRequest>,
 }
 
@@ -58,7 +58,7 @@ pub fn decode_request(body: &str) -> Incoming {
     match Fields::parse(body) {
         Ok(fields) => Incoming {
             msg_id: fields.msg_id,
-            request: request_of(fields),
+            request: parse_request(fields),
         },
         Err(why) => Incoming {
             msg_id: Fields::salvage_msg_id(body),
@@ -75,33 +75,30 @@ pub fn decode_init(body: &str) -> Result<(i64, Init), MalformedRequest> {
         .ok_or_else(|| malformed("`init` needs an integer `msg_id`"))?;
     let node = match required(&mut fields, "init", "node_id")? {
         Value::Text(name) => NodeId::new(name),
-        other => return Err(not_a("init", "node_id", "a string", &other)),
+        other => return Err(wrong_type("init", "node_id", "a string", &other)),
     };
-    let nodes: Arc<[NodeId]> = names(
-        "init",
-        "node_ids",
-        &required(&mut fields, "init", "node_ids")?,
-    )?
-    .into();
-    if nodes.contains(&node) {
-        Ok((msg_id, Init { node, nodes }))
-    } else {
-        Err(malformed(format!(
+    let node_ids = required(&mut fields, "init", "node_ids")?;
+    let nodes: Arc<[NodeId]> = names("init", "node_ids", &node_ids)?.into();
+
+    if !nodes.contains(&node) {
+        return Err(malformed(format!(
             "`node_ids` of `init` does not name `{node}` itself"
-        )))
+        )));
     }
+    Ok((msg_id, Init { node, nodes }))
 }
 
 /// The body of a request as a harness writes it.
 pub fn encode_request(request: &Request, msg_id: i64) -> Body {
     let mut body = Body::new();
     let mut put = |key: &str, value: Value| drop(body.insert(key.into(), value));
+
     match request {
         Request::Echo(payload) => put("echo", payload.clone()),
         Request::Broadcast(message) => put("message", message.clone()),
         Request::Add(delta) => put("delta", (*delta).into()),
         Request::AddElement(element) | Request::RemoveElement(element) => {
-            put("element", element.clone())
+            put("element", element.clone());
         }
         Request::Write { value, context } => {
             put("value", value.clone());
@@ -128,9 +125,11 @@ pub fn encode_request(request: &Request, msg_id: i64) -> Body {
                 .map(|(node, list)| (node.to_text(), name_list(list)));
             put("topology", Value::map(neighbours));
         }
-        Request::Kv(request) => kv_fields(request)
-            .into_iter()
-            .for_each(|(key, value)| put(key, value)),
+        Request::Kv(request) => {
+            for (key, value) in kv_fields(request) {
+                put(key, value);
+            }
+        }
         Request::Log(request) => {
             for (key, value) in logs::request_fields(request) {
                 put(key, value);
@@ -147,6 +146,7 @@ pub fn encode_request(request: &Request, msg_id: i64) -> Body {
         }
         Request::Generate | Request::Checkout | Request::Read | Request::Custom { .. } => {}
     }
+
     put("type", request.kind().into());
     put("msg_id", msg_id.into());
     body
@@ -171,7 +171,7 @@ fn name_list(nodes: &[NodeId]) -> Value {
     )
 }
 
-fn request_of(mut body: Fields<'_>) -> Result<Request, MalformedRequest> {
+fn parse_request(mut body: Fields<'_>) -> Result<Request, MalformedRequest> {
     match body.kind() {
         "" => Err(malformed("`type` is missing")),
         "echo" => Ok(Request::Echo(required(&mut body, "echo", "echo")?)),
@@ -179,36 +179,24 @@ fn request_of(mut body: Fields<'_>) -> Result<Request, MalformedRequest> {
         "topology" => {
             topology(&required(&mut body, "topology", "topology")?).map(Request::Topology)
         }
-        "broadcast" => Ok(Request::Broadcast(required(
-            &mut body,
-            "broadcast",
-            "message",
-        )?)),
+        "broadcast" => required(&mut body, "broadcast", "message").map(Request::Broadcast),
         "add" => add(&mut body),
-        "remove" => Ok(Request::RemoveElement(required(
-            &mut body, "remove", "element",
-        )?)),
+        "remove" => required(&mut body, "remove", "element").map(Request::RemoveElement),
         "read" | "write" | "cas" if body.has("key") => key_value(&mut body).map(Request::Kv),
         "write" => {
             let value = required(&mut body, "write", "value")?;
-            Ok(Request::Write {
-                value,
-                context: body.take("context"),
-            })
+            let context = body.take("context");
+            Ok(Request::Write { value, context })
         }
         "insert" => {
             let position = count(&mut body, "insert", "position")?;
-            Ok(Request::Insert {
-                position,
-                text: text(&mut body, "insert", "text")?,
-            })
+            let text = text(&mut body, "insert", "text")?;
+            Ok(Request::Insert { position, text })
         }
         "delete" => {
             let position = count(&mut body, "delete", "position")?;
-            Ok(Request::Delete {
-                position,
-                length: count(&mut body, "delete", "length")?,
-            })
+            let length = count(&mut body, "delete", "length")?;
+            Ok(Request::Delete { position, length })
         }
         "add_item" => {
             let (product, quantity) = item(&mut body, "add_item")?;
@@ -218,29 +206,18 @@ fn request_of(mut body: Fields<'_>) -> Result<Request, MalformedRequest> {
             let (product, quantity) = item(&mut body, "set_quantity")?;
             Ok(Request::SetQuantity { product, quantity })
         }
-        "remove_item" => Ok(Request::RemoveItem(text(
-            &mut body,
-            "remove_item",
-            "product",
-        )?)),
+        "remove_item" => text(&mut body, "remove_item", "product").map(Request::RemoveItem),
         "checkout" => Ok(Request::Checkout),
         "read" => Ok(Request::Read),
         "send" | "poll" | "commit_offsets" | "list_committed_offsets" => {
-            logs::request_of(&mut body).map(Request::Log)
+            logs::parse_request(&mut body).map(Request::Log)
         }
         "txn" => {
             let operations = required(&mut body, "txn", "txn")?;
-            let wrong = || {
-                not_a(
-                    "txn",
-                    "txn",
-                    "a list of operations like [\"r\", 1, null]",
-                    &operations,
-                )
-            };
+            let expected = "a list of operations like [\"r\", 1, null]";
             MicroOperation::from_value(&operations)
                 .map(Request::Transact)
-                .ok_or_else(wrong)
+                .ok_or_else(|| wrong_type("txn", "txn", expected, &operations))
         }
         kind => {
             let kind = kind.into();
@@ -256,13 +233,14 @@ fn add(body: &mut Fields<'_>) -> Result<Request, MalformedRequest> {
     if let Some(element) = body.take("element") {
         return Ok(Request::AddElement(element));
     }
+
     let delta = body
         .take("delta")
         .ok_or_else(|| malformed("`add` needs a `delta` or an `element`"))?;
     let small = delta.as_int().and_then(|delta| i64::try_from(delta).ok());
     small
         .map(Request::Add)
-        .ok_or_else(|| not_a("add", "delta", "an integer of 64 bits", &delta))
+        .ok_or_else(|| wrong_type("add", "delta", "an integer of 64 bits", &delta))
 }
 
 fn key_value(body: &mut Fields<'_>) -> Result<KvRequest, MalformedRequest> {
@@ -293,37 +271,36 @@ pub(crate) fn text(
 ) -> Result<Arc<str>, MalformedRequest> {
     match required(body, kind, field)? {
         Value::Text(text) => Ok(text),
-        other => Err(not_a(kind, field, "a string", &other)),
+        other => Err(wrong_type(kind, field, "a string", &other)),
     }
 }
 
 fn count(body: &mut Fields<'_>, kind: &str, field: &str) -> Result<u64, MalformedRequest> {
     let value = required(body, kind, field)?;
     let count = value.as_int().and_then(|int| u64::try_from(int).ok());
-    count.ok_or_else(|| not_a(kind, field, "an integer from 0 to 2^64 - 1", &value))
+    count.ok_or_else(|| wrong_type(kind, field, "an integer from 0 to 2^64 - 1", &value))
 }
 
 fn topology(value: &Value) -> Result<BTreeMap<NodeId, Vec<NodeId>>, MalformedRequest> {
     let Value::Map(entries) = value else {
-        return Err(not_a("topology", "topology", "an object", value));
+        return Err(wrong_type("topology", "topology", "an object", value));
     };
+
     let mut neighbours = BTreeMap::new();
     for (node, list) in entries.iter() {
-        neighbours.insert(
-            NodeId::new(Arc::clone(node)),
-            names("topology", "topology", list)?,
-        );
+        let list = names("topology", "topology", list)?;
+        neighbours.insert(NodeId::new(Arc::clone(node)), list);
     }
     Ok(neighbours)
 }
 
 fn names(kind: &str, field: &str, list: &Value) -> Result<Vec<NodeId>, MalformedRequest> {
     let Value::List(items) = list else {
-        return Err(not_a(kind, field, "a list of names", list));
+        return Err(wrong_type(kind, field, "a list of names", list));
     };
     let name = |item: &Value| match item {
         Value::Text(name) => Ok(NodeId::new(Arc::clone(name))),
-        other => Err(not_a(kind, field, "a list of names", other)),
+        other => Err(wrong_type(kind, field, "a list of names", other)),
     };
     items.iter().map(name).collect()
 }
@@ -337,7 +314,7 @@ pub(crate) fn required(
         .ok_or_else(|| malformed(format!("`{kind}` needs the field `{field}`")))
 }
 
-pub(crate) fn not_a(kind: &str, field: &str, expected: &str, got: &Value) -> MalformedRequest {
+pub(crate) fn wrong_type(kind: &str, field: &str, expected: &str, got: &Value) -> MalformedRequest {
     // As JSON: `1.0` and "1" must not look like 1.
     let got = to_json(got);
     malformed(format!(
@@ -346,7 +323,7 @@ pub(crate) fn not_a(kind: &str, field: &str, expected: &str, got: &Value) -> Mal
     ))
 }
 
-/// The beginning of a text that may be long.
+/// The first 80 characters of a text.
 fn shortened(text: &str) -> String {
     match text.char_indices().nth(80) {
         Some((end, _)) => format!("{}...", &text[..end]),

@@ -1,4 +1,4 @@
-//! Questions to the key-value services and their answers, on both sides of the wire.
+//! RPCs to the key-value services and their answers, on both sides of the wire.
 
 use std::sync::Arc;
 
@@ -10,10 +10,10 @@ use crate::message::Body;
 use crate::reply::write_body;
 use crate::reply_shape::parts;
 
-/// Appends the body of a question to a service.
+/// Appends the body of an RPC to a service.
 ///
 /// # Errors
-/// The question contains a value that JSON cannot represent. The caller must then remove the partial output.
+/// The RPC contains a value that JSON cannot represent. The caller must then remove the partial output.
 pub fn encode_kv_request(
     request: &KvRequest,
     msg_id: i64,
@@ -22,7 +22,7 @@ pub fn encode_kv_request(
     write_body(request.kind(), ("msg_id", msg_id), kv_fields(request), out)
 }
 
-/// The fields of a question, without the reserved ones.
+/// The fields of an RPC, without the reserved ones.
 pub(crate) fn kv_fields(request: &KvRequest) -> Vec<(&'static str, Value)> {
     match request {
         KvRequest::Read { key } => vec![("key", key.clone())],
@@ -38,23 +38,23 @@ pub(crate) fn kv_fields(request: &KvRequest) -> Vec<(&'static str, Value)> {
                 ("from", from.clone()),
                 ("to", to.clone()),
             ];
-            fields.extend(
-                create_if_not_exists.then_some(("create_if_not_exists", Value::Bool(true))),
-            );
+            if *create_if_not_exists {
+                fields.push(("create_if_not_exists", Value::Bool(true)));
+            }
             fields
         }
         KvRequest::Timestamp => vec![],
     }
 }
 
-/// Reads a service's answer and the number of the question. None if it answers no question.
+/// Reads a service's answer and the number of its request. Returns `None` if the body has no such number.
 ///
 /// Errors 20 and 22 have types of their own. Any other definite error is [`KvError::Refused`], because the operation
 /// did not happen; any other indefinite one is [`KvError::Unknown`]. A body of another form is
 /// [`KvError::Malformed`].
 pub fn decode_answer(body: &str) -> Option<(i64, Result<Answer, KvError>)> {
     match Fields::parse(body) {
-        Ok(mut fields) => Some((fields.in_reply_to?, answer_of(&mut fields))),
+        Ok(mut fields) => Some((fields.in_reply_to?, parse_answer(&mut fields))),
         Err(why) => {
             let in_reply_to = Fields::salvage(body, "in_reply_to")?;
             Some((in_reply_to, Err(KvError::Malformed(why.into()))))
@@ -62,7 +62,7 @@ pub fn decode_answer(body: &str) -> Option<(i64, Result<Answer, KvError>)> {
     }
 }
 
-fn answer_of(fields: &mut Fields<'_>) -> Result<Answer, KvError> {
+fn parse_answer(fields: &mut Fields<'_>) -> Result<Answer, KvError> {
     match fields.kind() {
         "read_ok" => match fields.take("value") {
             Some(value) => Ok(Answer::Value(value)),
@@ -78,7 +78,7 @@ fn answer_of(fields: &mut Fields<'_>) -> Result<Answer, KvError> {
                 .map(Answer::Timestamp)
                 .ok_or_else(|| malformed("`ts_ok` without an integer `ts`"))
         }
-        "error" => Err(error_of(fields)),
+        "error" => Err(parse_error(fields)),
         "" => Err(malformed("an answer without a `type`")),
         other => Err(malformed(format!(
             "an answer of the unknown type `{other}`"
@@ -86,17 +86,19 @@ fn answer_of(fields: &mut Fields<'_>) -> Result<Answer, KvError> {
     }
 }
 
-fn error_of(fields: &mut Fields<'_>) -> KvError {
+fn parse_error(fields: &mut Fields<'_>) -> KvError {
     let code = fields
         .take("code")
         .and_then(|code| i64::try_from(code.as_int()?).ok());
     let Some(code) = code else {
         return malformed("an error without an integer `code`");
     };
+
     let text = match fields.take("text") {
         Some(Value::Text(text)) => text,
         _ => Arc::from(format!("error {code}")),
     };
+
     match kind_of_code(code) {
         Some(ErrorKind::KeyDoesNotExist) => KvError::KeyDoesNotExist,
         Some(ErrorKind::PreconditionFailed) => KvError::PreconditionFailed,
@@ -109,7 +111,7 @@ fn malformed(why: impl Into<Arc<str>>) -> KvError {
     KvError::Malformed(why.into())
 }
 
-/// Reads a question as a service does. None if the service does not know the type; it then sends no answer.
+/// Reads an RPC as a service does. None if the service does not know the type; it then sends no answer.
 ///
 /// A missing field counts as null, and `create_if_not_exists` as true unless it is null or false, as in Maelstrom.
 pub fn decode_kv_request(service: Service, body: &Body) -> Option<KvRequest> {
@@ -135,12 +137,13 @@ pub fn decode_kv_request(service: Service, body: &Body) -> Option<KvRequest> {
     }
 }
 
-/// The body of a service's answer. `in_reply_to` is the question's `msg_id` as it stood there, null if it had none.
+/// The body of a service's answer. `in_reply_to` is the request's `msg_id`, unchanged, or null if it had none.
 pub fn encode_answer(answer: &Result<Answer, KvError>, in_reply_to: &Value) -> Body {
     let reply = match answer {
         Ok(answer) => Reply::Kv(answer.clone()),
         Err(error) => Reply::error(error.kind(), error.text()),
     };
+
     let (kind, fields) = parts(&reply);
     let reserved = [("type", kind.into()), ("in_reply_to", in_reply_to.clone())];
     fields

@@ -16,7 +16,7 @@ use serde_json::value::RawValue;
 const LONG_DIGITS: usize = 19;
 
 /// Lists and maps nest to this depth, as in `serde_json`.
-const DEPTH: u8 = 128;
+const MAX_DEPTH: u8 = 128;
 
 /// Reads JSON. `1` and `1.0` stay different, and integers stay exact. Takes linear time; for nested long integers,
 /// the length of the text times their depth.
@@ -24,40 +24,44 @@ const DEPTH: u8 = 128;
 /// # Errors
 /// The text is not JSON, or nested too deeply.
 pub fn from_json(text: &str) -> Result<Value, Error> {
-    nested(text, DEPTH)
+    parse_nested(text, MAX_DEPTH)
 }
 
-fn nested(text: &str, depth: u8) -> Result<Value, Error> {
+fn parse_nested(text: &str, depth: u8) -> Result<Value, Error> {
     if !has_long_integer(text) {
         return serde_json::from_str(text);
     }
+
     let deeper = || {
         depth
             .checked_sub(1)
             .ok_or_else(|| <Error as de::Error>::custom("recursion limit exceeded"))
     };
+
     let text = text.trim();
     match text.as_bytes().first() {
         Some(b'[') => {
-            let (items, depth) = (serde_json::from_str::<Vec<&RawValue>>(text)?, deeper()?);
+            let items: Vec<&RawValue> = serde_json::from_str(text)?;
+            let depth = deeper()?;
             items
                 .into_iter()
-                .map(|item| nested(item.get(), depth))
+                .map(|item| parse_nested(item.get(), depth))
                 .collect::<Result<_, _>>()
                 .map(Value::List)
         }
         Some(b'{') => {
-            let (entries, depth) = (
-                serde_json::from_str::<BTreeMap<Arc<str>, &RawValue>>(text)?,
-                deeper()?,
-            );
+            let entries: BTreeMap<Arc<str>, &RawValue> = serde_json::from_str(text)?;
+            let depth = deeper()?;
             let mut map = BTreeMap::new();
             for (key, value) in entries {
-                map.insert(key, nested(value.get(), depth)?);
+                map.insert(key, parse_nested(value.get(), depth)?);
             }
             Ok(Value::Map(Arc::new(map)))
         }
-        _ => Value::integer(text).map_or_else(|| serde_json::from_str(text), Ok),
+        _ => match Value::integer(text) {
+            Some(integer) => Ok(integer),
+            None => serde_json::from_str(text),
+        },
     }
 }
 

@@ -14,7 +14,7 @@ const BLOCK_BYTES: usize = 1 << 16;
 
 /// The number of blocks that may wait. Beyond it the reader waits and the pipe fills. The limit bounds memory, and is
 /// high enough to record the arrival time of everything that a harness sends within seconds.
-const BLOCKS_WAITING_MAX: usize = 1024;
+const MAX_WAITING_BLOCKS: usize = 1024;
 
 /// Whole lines that arrived together.
 #[derive(Debug)]
@@ -37,7 +37,7 @@ pub(super) fn read_in_background(
     input: impl Read + Send + 'static,
     clock: Clock,
 ) -> Receiver<Block> {
-    let (sender, receiver) = sync_channel(BLOCKS_WAITING_MAX);
+    let (sender, receiver) = sync_channel(MAX_WAITING_BLOCKS);
     thread::spawn(move || read(input, clock, &sender));
     receiver
 }
@@ -45,7 +45,7 @@ pub(super) fn read_in_background(
 fn read(mut input: impl Read, clock: Clock, blocks: &SyncSender<Block>) {
     let mut buffer = vec![0; BLOCK_BYTES];
     // The beginning of an incomplete line. Only new bytes are searched for line feeds.
-    let mut beginning = Vec::new();
+    let mut partial_line = Vec::new();
     loop {
         let fresh = match input.read(&mut buffer) {
             Ok(count) => &buffer[..count],
@@ -53,18 +53,24 @@ fn read(mut input: impl Read, clock: Clock, blocks: &SyncSender<Block>) {
             Err(_) => &[],
         };
         let arrived = clock.now();
+
+        // Send everything up to the last line feed. At the end of the input, send the incomplete line too.
         let whole = match fresh.iter().rposition(|byte| *byte == b'\n') {
             Some(last) => last + 1,
             None if !fresh.is_empty() => {
-                beginning.extend_from_slice(fresh);
+                partial_line.extend_from_slice(fresh);
                 continue;
             }
             None => 0,
         };
-        let mut bytes = mem::replace(&mut beginning, fresh[whole..].to_vec());
+
+        let mut bytes = mem::replace(&mut partial_line, fresh[whole..].to_vec());
         bytes.extend_from_slice(&fresh[..whole]);
-        let goes_on = bytes.is_empty() || blocks.send(Block { arrived, bytes }).is_ok();
-        if fresh.is_empty() || !goes_on {
+
+        if !bytes.is_empty() && blocks.send(Block { arrived, bytes }).is_err() {
+            return;
+        }
+        if fresh.is_empty() {
             return;
         }
     }

@@ -33,11 +33,13 @@ where
     };
     let (seed, started, directory) = parse_start(&line).ok_or_else(|| unexpected(&line))?;
     env::set_current_dir(directory)?;
+
     let mut session = if records_in.is_some() {
         session(seed).with_records()
     } else {
         session(seed)
     };
+
     let mut records = None;
     loop {
         let log = std::mem::take(session.log());
@@ -52,6 +54,7 @@ where
         let Some(line) = lines.next().transpose()? else {
             return Ok(());
         };
+
         let (time, message) = parse_step(&line).ok_or_else(|| unexpected(&line))?;
         let now = Time::from_nanos(time.saturating_sub(started));
         if let Some(message) = message {
@@ -60,13 +63,15 @@ where
         if let (Some(directory), None) = (records_in, &records) {
             records = recover(&mut session, directory)?;
         }
+
         // A durable record can set a timer that is due at once, and a timer can persist a record.
         loop {
             session.advance(now);
             let batch = session.take_records();
-            let Some(file) = records.as_mut().filter(|_| !batch.is_empty()) else {
+            let Some(file) = &mut records else { break };
+            if batch.is_empty() {
                 break;
-            };
+            }
             file.append(&batch)?;
             session.synced(now);
         }
@@ -83,10 +88,10 @@ fn parse_start(line: &str) -> Option<(u64, u64, &str)> {
 /// Parses `step TIME` and `step TIME MESSAGE`.
 fn parse_step(line: &str) -> Option<(u64, Option<&str>)> {
     let rest = line.strip_prefix("step ")?;
-    let (time, message) = rest
-        .split_once(' ')
-        .map_or((rest, None), |(time, message)| (time, Some(message)));
-    Some((time.parse().ok()?, message))
+    match rest.split_once(' ') {
+        Some((time, message)) => Some((time.parse().ok()?, Some(message))),
+        None => Some((rest.parse().ok()?, None)),
+    }
 }
 
 fn unexpected(line: &str) -> io::Error {
@@ -104,10 +109,11 @@ fn answer(log: &[u8], output: &[u8], deadline: Option<u64>) -> Vec<u8> {
             answer.extend_from_slice(line);
         }
     }
-    let last = deadline.map_or_else(
-        || "wait\n".to_owned(),
-        |deadline| format!("wait {deadline}\n"),
-    );
+
+    let last = match deadline {
+        Some(deadline) => format!("wait {deadline}\n"),
+        None => "wait\n".to_owned(),
+    };
     answer.extend_from_slice(last.as_bytes());
     answer
 }

@@ -1,4 +1,4 @@
-//! The stdin/stdout world: one process, one node, one message per line.
+//! The stdin/stdout runtime: one process, one node, one message per line.
 //!
 //! A thread reads stdin into blocks of whole lines. A loop waits for the next block, timer or timeout, and passes it to
 //! the [`Session`]. It writes the output when no more input is waiting. So under load one write carries many answers,
@@ -28,16 +28,16 @@ use records::RecordFile;
 pub use session::Session;
 
 /// The size at which output is written even if more input is waiting.
-const OUTPUT_BYTES_MAX: usize = 1 << 16;
+const MAX_OUTPUT_BYTES: usize = 1 << 16;
 
 /// The longest time that output and log wait while more input is waiting. It keeps a flood of lines that need no answer
 /// from delaying the answers to others.
-const OUTPUT_WAITS_MAX: Duration = Duration::from_millis(10);
+const MAX_OUTPUT_DELAY: Duration = Duration::from_millis(10);
 
 /// Runs a node on stdin and stdout until stdin ends, as Maelstrom expects. `make` creates the node once `init` has
 /// arrived.
 ///
-/// Only messages are written to stdout. Faults in the input are logged to stderr. The exit code is 0 when stdin has
+/// Only messages are written to stdout. Errors in the input are logged to stderr. The exit code is 0 when stdin has
 /// ended, and 1 if stdout cannot be written.
 ///
 /// Under `quipu test --virtual`, the same program runs in the simulator, which supplies the time and the seed.
@@ -45,7 +45,11 @@ pub fn serve(make: impl FnOnce(&Identity) -> Box<dyn Node>) -> ExitCode {
     serve_with(&Serving::default(), make)
 }
 
+/// The standard name of [`Serving`].
+pub type ServeOptions = Serving;
+
 /// The options of [`serve_with`].
+#[doc(alias = "ServeOptions")]
 #[derive(Clone, Debug, Default)]
 pub struct Serving {
     /// The seed of the node's randomness. By default it comes from the operating system.
@@ -54,8 +58,8 @@ pub struct Serving {
     /// the same seed has the same boot number, which breaks the guarantee of [`Identity::boot`]. Set a seed only in
     /// experiments without restarts.
     pub seed: Option<u64>,
-    /// The folder for the node's records, stored in `NAME.records`. Each record is on the disk before any later effect
-    /// is written, and the node receives it at its next start. By default, records are lost with the process.
+    /// The directory for the node's records, stored in `NAME.records`. Each record is on the disk before any later
+    /// effect is written, and the node receives it at its next start. By default, records are lost with the process.
     pub records_in: Option<PathBuf>,
 }
 
@@ -64,6 +68,7 @@ pub struct Serving {
 pub fn serve_with(serving: &Serving, make: impl FnOnce(&Identity) -> Box<dyn Node>) -> ExitCode {
     let session = |seed| Session::new(make, serving.seed.unwrap_or(seed), serving.seed.is_some());
     let records_in = serving.records_in.as_deref();
+
     let served = if lock_step::is_requested() {
         lock_step::run(
             &mut io::stdin().lock(),
@@ -80,6 +85,7 @@ pub fn serve_with(serving: &Serving, make: impl FnOnce(&Identity) -> Box<dyn Nod
             records_in,
         )
     };
+
     match served {
         Ok(()) => ExitCode::SUCCESS,
         Err(error) => {
@@ -108,7 +114,7 @@ where
     run_with(input, output, log, session, None)
 }
 
-/// Like [`run`], but keeps the node's records in a folder, if there is one.
+/// Like [`run`], but keeps the node's records in a directory, if there is one.
 ///
 /// # Errors
 /// The output cannot be written, or the records cannot be read or written.
@@ -129,33 +135,36 @@ where
     } else {
         session
     };
-    let mut outside = Outside {
+    let mut sinks = Sinks {
         output,
         log,
         records: None,
         clock,
     };
+
     let mut flushed = clock.now();
     loop {
         match next_block(&blocks, clock, &session) {
             Wake::Input(block) => {
                 for line in block.lines() {
                     session.line(block.arrived, clock.now(), line);
-                    if let (Some(folder), None) = (records_in, &outside.records) {
-                        outside.records = recover(&mut session, folder)?;
+                    // The file's name depends on the node's, so it can be opened only after `init`.
+                    if let (Some(directory), None) = (records_in, &sinks.records) {
+                        sinks.records = recover(&mut session, directory)?;
                     }
-                    if session.output().len() >= OUTPUT_BYTES_MAX {
-                        outside.flush(&mut session)?;
+                    if session.output().len() >= MAX_OUTPUT_BYTES {
+                        sinks.flush(&mut session)?;
                     }
                 }
-                if session.has_output() && clock.now().since(flushed) >= OUTPUT_WAITS_MAX {
-                    outside.flush(&mut session)?;
+
+                if session.has_output() && clock.now().since(flushed) >= MAX_OUTPUT_DELAY {
+                    sinks.flush(&mut session)?;
                     flushed = clock.now();
                 }
             }
             Wake::Due => session.advance(clock.now()),
-            Wake::Idle => outside.flush(&mut session)?,
-            Wake::End => return outside.flush(&mut session),
+            Wake::Idle => sinks.flush(&mut session)?,
+            Wake::End => return sinks.flush(&mut session),
         }
     }
 }
@@ -169,6 +178,7 @@ enum Wake {
     End,
 }
 
+/// Returns the loop's next task. It blocks only if no input is waiting, nothing is due, and all output is written.
 fn next_block<M>(blocks: &Receiver<Block>, clock: Clock, session: &Session<M>) -> Wake
 where
     M: FnOnce(&Identity) -> Box<dyn Node>,
@@ -178,6 +188,7 @@ where
         Err(TryRecvError::Disconnected) => return Wake::End,
         Err(TryRecvError::Empty) => {}
     }
+
     let now = clock.now();
     let due = session.next_due();
     if due.is_some_and(|due| due <= now) {
@@ -186,6 +197,7 @@ where
     if session.has_output() {
         return Wake::Idle;
     }
+
     match due {
         None => blocks.recv().map_or(Wake::End, Wake::Input),
         Some(due) => match blocks.recv_timeout(due.since(now)) {
@@ -197,27 +209,27 @@ where
 }
 
 /// Passes the recovered records to the node, if `init` has arrived. Returns the file for new records.
-fn recover<M>(session: &mut Session<M>, folder: &Path) -> io::Result<Option<RecordFile>>
+fn recover<M>(session: &mut Session<M>, directory: &Path) -> io::Result<Option<RecordFile>>
 where
     M: FnOnce(&Identity) -> Box<dyn Node>,
 {
     let Some(node) = session.node() else {
         return Ok(None);
     };
-    let (file, recovered) = RecordFile::open(folder, node)?;
+    let (file, recovered) = RecordFile::open(directory, node)?;
     session.recover(recovered);
     Ok(Some(file))
 }
 
 /// The destinations of a session's output, log and records.
-struct Outside<O, L> {
+struct Sinks<O, L> {
     output: O,
     log: L,
     records: Option<RecordFile>,
     clock: Clock,
 }
 
-impl<O: Write, L: Write> Outside<O, L> {
+impl<O: Write, L: Write> Sinks<O, L> {
     /// Writes everything that waits. Records come first, so that later output is written only once they are on the
     /// disk.
     fn flush<M>(&mut self, session: &mut Session<M>) -> io::Result<()>
@@ -234,11 +246,13 @@ impl<O: Write, L: Write> Outside<O, L> {
                 session.synced(self.clock.now());
             }
         }
+
         if !session.log().is_empty() {
             // A log that cannot be written must not stop the node.
             let _ = self.log.write_all(session.log().as_bytes());
             session.log().clear();
         }
+
         self.output.write_all(session.output())?;
         session.output().clear();
         self.output.flush()
@@ -252,7 +266,7 @@ struct Clock {
 }
 
 impl Clock {
-    #[expect(clippy::disallowed_methods, reason = "this world is the clock")]
+    #[expect(clippy::disallowed_methods, reason = "this runtime provides the clock")]
     fn start() -> Self {
         Self {
             origin: Instant::now(),

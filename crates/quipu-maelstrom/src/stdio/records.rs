@@ -3,8 +3,8 @@
 //! The first line is followed by frames. Each frame contains all records that were synced together: the length of the
 //! body (4 bytes), a checksum of body and length (8 bytes), and then each record with its length, all little-endian. A
 //! frame is written only once the previous one is on the disk. So a broken frame at the end is an interrupted write. No
-//! effect that waited for it has happened, and it is dropped. A broken frame before an intact one is damage, and is
-//! reported as an error.
+//! effect that waited for it has happened, and it is dropped. A broken frame before an intact one is corruption, and
+//! is reported as an error.
 
 use std::fs::{File, OpenOptions};
 use std::io::{self, ErrorKind, Write};
@@ -28,30 +28,34 @@ pub(super) struct RecordFile {
 }
 
 impl RecordFile {
-    /// Opens the file of a node in `folder`, and reads its records. A missing file counts as empty and is not created
-    /// yet.
-    pub(super) fn open(folder: &Path, node: &NodeId) -> io::Result<(Self, Vec<Record>)> {
-        let path = folder.join(format!("{}.records", plain(node.as_str())));
+    /// Opens the file of a node in `directory`, and reads its records. A missing file counts as empty and is not
+    /// created yet.
+    pub(super) fn open(directory: &Path, node: &NodeId) -> io::Result<(Self, Vec<Record>)> {
+        let path = directory.join(format!("{}.records", escape_file_name(node.as_str())));
         let bytes = match std::fs::read(&path) {
             Ok(bytes) => bytes,
             Err(error) if error.kind() == ErrorKind::NotFound => {
                 return Ok((Self { path, file: None }, Vec::new()));
             }
-            Err(error) => return Err(explained(&path, "cannot be read", &error)),
+            Err(error) => return Err(with_path(&path, "cannot be read", &error)),
         };
-        let (records, sound) = read(&bytes).map_err(|damage| {
+
+        let (records, intact_len) = read(&bytes).map_err(|damage| {
             let text = format!(
                 "{} {damage}. Replace it by an intact copy, or remove it to start the node without records",
                 path.display()
             );
             io::Error::new(ErrorKind::InvalidData, text)
         })?;
-        if sound < bytes.len() {
+
+        // Drop an interrupted write, so that new frames follow intact ones.
+        if intact_len < bytes.len() {
             let cut = OpenOptions::new().write(true).open(&path);
-            cut.and_then(|file| file.set_len(sound as u64).and_then(|()| file.sync_all()))
-                .map_err(|error| {
-                    explained(&path, "cannot be truncated to its intact part", &error)
-                })?;
+            cut.and_then(|file| {
+                file.set_len(intact_len as u64)
+                    .and_then(|()| file.sync_all())
+            })
+            .map_err(|error| with_path(&path, "cannot be truncated to its intact part", &error))?;
         }
         Ok((Self { path, file: None }, records))
     }
@@ -59,7 +63,7 @@ impl RecordFile {
     /// Appends records. They are on the disk when this returns.
     pub(super) fn append(&mut self, records: &[Record]) -> io::Result<()> {
         let written = self.try_append(records);
-        written.map_err(|error| explained(&self.path, "cannot be written", &error))
+        written.map_err(|error| with_path(&self.path, "cannot be written", &error))
     }
 
     fn try_append(&mut self, records: &[Record]) -> io::Result<()> {
@@ -78,6 +82,7 @@ impl RecordFile {
                 none.insert(file)
             }
         };
+
         file.write_all(&frame(records)?)?;
         file.sync_data()
     }
@@ -88,11 +93,13 @@ fn frame(records: &[Record]) -> io::Result<Vec<u8>> {
         let length = u32::try_from(bytes).map(u32::to_le_bytes);
         length.map_err(|_| io::Error::new(ErrorKind::InvalidInput, "more than 4 GB at once"))
     };
+
     let mut body = Vec::new();
     for Record(record) in records {
         body.extend(length(record.len())?);
         body.extend(record);
     }
+
     let mut frame = length(body.len())?.to_vec();
     frame.extend(checksum(&body).to_le_bytes());
     frame.extend(body);
@@ -105,7 +112,7 @@ fn checksum(body: &[u8]) -> u64 {
     xxh3_64(body) ^ xxh3_64(&body.len().to_le_bytes())
 }
 
-/// Returns the records in a file and the length of its intact part, or a description of the damage.
+/// Returns the records in a file and the length of its intact part, or a description of the corruption.
 fn read(bytes: &[u8]) -> Result<(Vec<Record>, usize), String> {
     if !bytes.starts_with(FIRST_LINE) {
         // The very first write may have been interrupted.
@@ -116,11 +123,15 @@ fn read(bytes: &[u8]) -> Result<(Vec<Record>, usize), String> {
             Err("is not a record file of this version".into())
         };
     }
-    let (mut records, mut at) = (Vec::new(), FIRST_LINE.len());
+
+    let mut records = Vec::new();
+    let mut at = FIRST_LINE.len();
     while let Some(body) = body_at(bytes, at) {
-        records.extend(records_of(body).ok_or_else(|| format!("is damaged at byte {at}"))?);
+        records.extend(parse_records(body).ok_or_else(|| format!("is damaged at byte {at}"))?);
         at += HEADER_BYTES + body.len();
     }
+
+    // An intact frame further on shows that the broken one is not an interrupted write.
     match (at + 1..bytes.len()).find(|later| body_at(bytes, *later).is_some()) {
         Some(later) => Err(format!(
             "is damaged at byte {at}, but intact again from byte {later}"
@@ -137,7 +148,7 @@ fn body_at(bytes: &[u8], at: usize) -> Option<&[u8]> {
     (checksum(body) == u64::from_le_bytes(*check)).then_some(body)
 }
 
-fn records_of(mut body: &[u8]) -> Option<Vec<Record>> {
+fn parse_records(mut body: &[u8]) -> Option<Vec<Record>> {
     let mut records = Vec::new();
     while let Some((length, rest)) = body.split_first_chunk::<4>() {
         let (record, rest) =
@@ -149,18 +160,18 @@ fn records_of(mut body: &[u8]) -> Option<Vec<Record>> {
 }
 
 /// Converts a node's name for use in a file name. Characters other than letters and digits become their numbers.
-fn plain(node: &str) -> String {
-    let spelt = |char: char| {
+fn escape_file_name(node: &str) -> String {
+    let escape = |char: char| {
         if char.is_ascii_alphanumeric() {
             char.to_string()
         } else {
             format!("_{:x}_", u32::from(char))
         }
     };
-    node.chars().map(spelt).collect()
+    node.chars().map(escape).collect()
 }
 
-fn explained(path: &Path, what: &str, error: &io::Error) -> io::Error {
+fn with_path(path: &Path, what: &str, error: &io::Error) -> io::Error {
     io::Error::new(error.kind(), format!("{} {what}: {error}", path.display()))
 }
 

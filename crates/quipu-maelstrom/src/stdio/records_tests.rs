@@ -4,14 +4,14 @@ use std::fs;
 
 use super::*;
 
-/// A temporary folder that is deleted with the test.
+/// A temporary directory that is deleted with the test.
 struct Folder(PathBuf);
 
 impl Folder {
     fn new(test: &str) -> Self {
         let path =
             std::env::temp_dir().join(format!("quipu-records-{test}-{}", std::process::id()));
-        fs::create_dir_all(&path).expect("a temporary folder can be made");
+        fs::create_dir_all(&path).expect("a temporary directory can be made");
         Self(path)
     }
 
@@ -26,7 +26,7 @@ impl Folder {
 
 impl Drop for Folder {
     fn drop(&mut self) {
-        // A folder that cannot be deleted is harmless.
+        // A directory that cannot be deleted is harmless.
         let _ = fs::remove_dir_all(&self.0);
     }
 }
@@ -117,6 +117,6 @@ fn damage_before_the_end_is_an_error_that_says_what_to_do() {
 
 #[test]
 fn a_name_with_odd_characters_is_no_path() {
-    assert_eq!(plain("n1"), "n1");
-    assert_eq!(plain("../n1"), "_2e__2e__2f_n1");
+    assert_eq!(escape_file_name("n1"), "n1");
+    assert_eq!(escape_file_name("../n1"), "_2e__2e__2f_n1");
 }

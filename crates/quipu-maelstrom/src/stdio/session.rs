@@ -1,12 +1,12 @@
-//! The stdin/stdout world without clock, threads and streams: one node from `init` to the end of its input.
+//! The stdin/stdout runtime without clock, threads and streams: one node from `init` to the end of its input.
 //!
-//! A session receives lines and the time, and collects output. It keeps the world's side of the contract (see
+//! A session receives lines and the time, and collects output. It keeps the runtime's side of the contract (see
 //! [`Node`]):
 //! - It answers `init` and creates the node.
 //! - It delays [`Event::Start`] until the first valid message after `init`. Only such a message proves that all other
 //!   nodes have been initialised. Under Maelstrom, a message to a node that has not been initialised has an unknown
 //!   destination, and silences the sender for good.
-//! - It ends every question in time and drops late replies.
+//! - It times out every unanswered RPC and drops late replies.
 //! - It writes only to nodes, services and clients that it knows.
 //!
 //! A session does no file I/O. With [`Session::with_records`], it returns the records that the node persists, and the
@@ -18,8 +18,8 @@ use std::fmt::{Display, Write as _};
 use std::sync::Arc;
 
 use quipu_node::{
-    Effect, Event, Identity, KvError, Node, NodeId, OpenQuestions, QuestionId, REPLY_WITHIN,
-    Record, Reply, ReplyTo, Rng, Seat, Service, Time, Timer,
+    Effect, Event, Identity, KvError, Node, NodeHost, NodeId, PendingRpcs, QuestionId,
+    REPLY_WITHIN, Record, Reply, ReplyTo, Rng, Service, Time, Timer,
 };
 
 use crate::fields::{Frame, is_json};
@@ -27,13 +27,14 @@ use crate::reply::encode_reply;
 use crate::request::{Init, decode_init, decode_request};
 use crate::service::{decode_answer, encode_kv_request};
 
-/// A node and its world. The node is created when `init` arrives.
+/// A node and its runtime. The node is created when `init` arrives.
 pub struct Session<M> {
     make: Option<M>,
     seed: u64,
     mix_name: bool,
     keeps_records: bool,
     running: Option<Running>,
+    /// The number of input lines so far, for error messages.
     lines: u64,
     output: Vec<u8>,
     log: String,
@@ -65,7 +66,7 @@ impl<M: FnOnce(&Identity) -> Box<dyn Node>> Session<M> {
     pub fn node(&self) -> Option<&NodeId> {
         self.running
             .as_ref()
-            .map(|running| &running.seat.identity().me)
+            .map(|running| &running.host.identity().me)
     }
 
     /// Sets the records that were durable before this start. Must be called after `init` and before the next line.
@@ -89,7 +90,7 @@ impl<M: FnOnce(&Identity) -> Box<dyn Node>> Session<M> {
             running.events.push_back(Event::Durable {
                 records: running.persisted,
             });
-            running.settle(now, &mut self.output, &mut self.log);
+            running.run_events(now, &mut self.output, &mut self.log);
         }
     }
 
@@ -97,13 +98,13 @@ impl<M: FnOnce(&Identity) -> Box<dyn Node>> Session<M> {
     pub fn line(&mut self, arrived: Time, now: Time, line: &[u8]) {
         self.advance(now);
         self.lines += 1;
-        if let Err(why) = self.take_line(arrived, now, line) {
+        if let Err(why) = self.handle_line(arrived, now, line) {
             // Writing to a string cannot fail.
             let _ = writeln!(self.log, "input line {}: {why}", self.lines);
         }
     }
 
-    /// Fires the timers and expires the questions that are due.
+    /// Fires the timers and expires the RPCs that are due.
     pub fn advance(&mut self, now: Time) {
         if let Some(running) = &mut self.running {
             running.advance(now, &mut self.output, &mut self.log);
@@ -134,7 +135,7 @@ impl<M: FnOnce(&Identity) -> Box<dyn Node>> Session<M> {
         &mut self.log
     }
 
-    fn take_line(&mut self, arrived: Time, now: Time, line: &[u8]) -> Result<(), String> {
+    fn handle_line(&mut self, arrived: Time, now: Time, line: &[u8]) -> Result<(), String> {
         let text = std::str::from_utf8(line).map_err(|error| format!("not UTF-8: {error}"))?;
         let frame = serde_json::from_str::<Frame<'_>>(text).map_err(|error| {
             let what = if is_json(text) {
@@ -144,23 +145,29 @@ impl<M: FnOnce(&Identity) -> Box<dyn Node>> Session<M> {
             };
             format!("{what}: {error}")
         })?;
+
         match &mut self.running {
-            Some(running) => running.take(arrived, now, &frame, &mut self.output, &mut self.log),
+            Some(running) => {
+                running.handle_frame(arrived, now, &frame, &mut self.output, &mut self.log)
+            }
             None => self.init(&frame),
         }
     }
 
+    /// Handles a message that arrives before the node exists. Only `init` is accepted.
     fn init(&mut self, frame: &Frame<'_>) -> Result<(), String> {
         let body = frame.body.get();
         let incoming = decode_request(body);
         if !matches!(&incoming.request, Ok(request) if request.kind() == "init") {
             return Err("came before `init`: ignored".into());
         }
+
         match decode_init(body) {
             Ok((msg_id, init)) => {
                 let make = self.make.take().ok_or("a second `init`")?;
                 let mut running = Running::new(make, init, self.seed, self.mix_name);
                 running.keeps_records = self.keeps_records;
+
                 let ok = Reply::Custom {
                     kind: "init_ok".into(),
                     fields: quipu_node::Value::Null,
@@ -171,7 +178,7 @@ impl<M: FnOnce(&Identity) -> Box<dyn Node>> Session<M> {
             }
             Err(malformed) => {
                 if let Some(msg_id) = incoming.msg_id {
-                    let prefix = source(&frame.dest.0);
+                    let prefix = line_prefix(&frame.dest.0);
                     write_line(&mut self.output, &prefix, &frame.src.0, |out| {
                         encode_reply(&malformed.to_reply(), msg_id, out)
                     })?;
@@ -192,16 +199,17 @@ impl<M> std::fmt::Debug for Session<M> {
 
 /// A node after `init`.
 struct Running {
-    seat: Seat,
+    host: NodeHost,
     started: bool,
     /// The beginning of every line that the node writes: `{"src":"n1","dest":`.
     prefix: Vec<u8>,
     peers: BTreeMap<Arc<str>, NodeId>,
-    questions: OpenQuestions,
-    /// The message number of question 0. It is random for each start, so that an answer to an earlier process is not
+    rpcs: PendingRpcs,
+    /// The message number of RPC 0. It is random for each start, so that an answer to an earlier process is not
     /// taken for one to this process.
-    question_base: i64,
+    rpc_base: i64,
     timers: BTreeMap<(Time, u64), Timer>,
+    /// The number of timers set so far. It orders timers that are due at the same time.
     timers_set: u64,
     keeps_records: bool,
     /// The records that were durable before this start.
@@ -221,14 +229,16 @@ impl Running {
         seed: u64,
         mix_name: bool,
     ) -> Self {
-        let mut rng = Rng::new(if mix_name {
+        let seed = if mix_name {
             mix(seed, init.node.as_str())
         } else {
             seed
-        });
+        };
+        let mut rng = Rng::new(seed);
         let boot = rng.next_u64() >> 1;
         // Below 2^52, so that every JSON library represents the number exactly.
-        let question_base = rng.below(1 << 32).cast_signed() << 20;
+        let rpc_base = rng.below(1 << 32).cast_signed() << 20;
+
         let peers = init
             .nodes
             .iter()
@@ -239,15 +249,16 @@ impl Running {
             nodes: init.nodes,
             boot,
         };
-        let prefix = source(identity.me.as_str());
+        let prefix = line_prefix(identity.me.as_str());
         let node = make(&identity);
+
         Self {
-            seat: Seat::new(node, identity, rng),
+            host: NodeHost::new(node, identity, rng),
             started: false,
             prefix,
             peers,
-            questions: OpenQuestions::default(),
-            question_base,
+            rpcs: PendingRpcs::default(),
+            rpc_base,
             timers: BTreeMap::new(),
             timers_set: 0,
             keeps_records: false,
@@ -259,7 +270,8 @@ impl Running {
         }
     }
 
-    fn take(
+    /// Passes one message to the node, after [`Event::Start`] if it is the first.
+    fn handle_frame(
         &mut self,
         arrived: Time,
         now: Time,
@@ -267,26 +279,30 @@ impl Running {
         out: &mut Vec<u8>,
         log: &mut String,
     ) -> Result<(), String> {
-        let event = self.event_of(arrived, now, frame, out)?;
+        let event = self.decode_event(arrived, now, frame, out)?;
         if !self.started {
             self.started = true;
             let recovered = std::mem::take(&mut self.recovered);
             self.events.push_back(Event::Start { recovered });
         }
+
         self.events.extend(event);
-        self.settle(now, out, log);
+        self.run_events(now, out, log);
         Ok(())
     }
 
     /// Converts a message to an event. Returns `None` if the node need not know about it.
-    fn event_of(
+    fn decode_event(
         &mut self,
         arrived: Time,
         now: Time,
         frame: &Frame<'_>,
         out: &mut Vec<u8>,
     ) -> Result<Option<Event>, String> {
-        let (src, body) = (&*frame.src.0, frame.body.get());
+        let src = &*frame.src.0;
+        let body = frame.body.get();
+
+        // The sender determines the kind of message: a peer, a service, or else a client.
         if let Some(from) = self.peers.get(src) {
             let message = serde_json::from_str(body);
             let message = message.map_err(|error| format!("from {src}: {error}"))?;
@@ -295,16 +311,18 @@ impl Running {
                 message,
             }));
         }
+
         if Service::from_name(src).is_some() {
             let (msg_id, result) = decode_answer(body)
                 .ok_or_else(|| format!("from {src}: not an answer to anything"))?;
-            let question = QuestionId(msg_id.wrapping_sub(self.question_base).cast_unsigned());
-            // A question that is not open was answered before, has expired, or belongs to an earlier process.
-            return Ok(self
-                .questions
-                .remove(question)
-                .then_some(Event::Answer { question, result }));
+            let question = QuestionId(msg_id.wrapping_sub(self.rpc_base).cast_unsigned());
+            // An RPC that is not open was answered before, has expired, or belongs to an earlier process.
+            if !self.rpcs.remove(question) {
+                return Ok(None);
+            }
+            return Ok(Some(Event::Answer { question, result }));
         }
+
         let incoming = decode_request(body);
         let msg_id = incoming
             .msg_id
@@ -315,6 +333,7 @@ impl Running {
                 "from {src}: request {msg_id} waited too long, not carried out"
             ));
         }
+
         match incoming.request {
             Ok(request) if request.kind() == "init" => {
                 self.write_reply(src, msg_id, &Reply::not_served(&request), out)?;
@@ -335,49 +354,48 @@ impl Running {
         }
     }
 
+    /// Fires due timers and expires RPCs in the order of their times. At equal times, timers come first.
     fn advance(&mut self, now: Time, out: &mut Vec<u8>, log: &mut String) {
         loop {
-            let timer = self.timers.first_key_value().map(|(&(at, _), _)| at);
-            let question = self.questions.next_deadline();
-            let event = match (timer, question) {
-                (Some(at), other) if at <= now && other.is_none_or(|other| at <= other) => self
-                    .timers
-                    .pop_first()
-                    .map(|(_, timer)| Event::Timer(timer)),
-                _ => self
-                    .questions
-                    .pop_expired(now)
-                    .map(|question| Event::Answer {
-                        question,
-                        result: Err(KvError::Unknown("no answer in time".into())),
-                    }),
+            let timer_at = self.timers.first_key_value().map(|(&(at, _), _)| at);
+            let expiry_at = self.rpcs.next_deadline();
+            let is_timer_next =
+                timer_at.is_some_and(|at| at <= now && expiry_at.is_none_or(|expiry| at <= expiry));
+
+            let event = if is_timer_next && let Some((_, timer)) = self.timers.pop_first() {
+                Event::Timer(timer)
+            } else if let Some(question) = self.rpcs.pop_expired(now) {
+                let result = Err(KvError::Unknown("no answer in time".into()));
+                Event::Answer { question, result }
+            } else {
+                return;
             };
-            let Some(event) = event else { return };
+
             self.events.push_back(event);
-            self.settle(now, out, log);
+            self.run_events(now, out, log);
         }
     }
 
     fn next_due(&self) -> Option<Time> {
         let timer = self.timers.first_key_value().map(|(&(at, _), _)| at);
-        timer
-            .into_iter()
-            .chain(self.questions.next_deadline())
-            .min()
+        timer.into_iter().chain(self.rpcs.next_deadline()).min()
     }
 
     /// Passes the waiting events to the node and carries out its effects, until no event is left.
-    fn settle(&mut self, now: Time, out: &mut Vec<u8>, log: &mut String) {
+    fn run_events(&mut self, now: Time, out: &mut Vec<u8>, log: &mut String) {
         while let Some(event) = self.events.pop_front() {
             let mut effects = std::mem::take(&mut self.effects);
-            self.seat.step(now, event, &mut effects);
+            self.host.step(now, event, &mut effects);
+
             let persisted = self.persisted;
             for effect in effects.drain(..) {
-                if let Err(why) = self.carry_out(now, effect, out) {
+                if let Err(why) = self.apply_effect(now, effect, out) {
                     let _ = writeln!(log, "not written: {why}");
                 }
             }
             self.effects = effects;
+
+            // Without a file, records count as durable at once.
             if self.persisted > persisted && !self.keeps_records {
                 self.events.push_back(Event::Durable {
                     records: self.persisted,
@@ -386,7 +404,7 @@ impl Running {
         }
     }
 
-    fn carry_out(&mut self, now: Time, effect: Effect, out: &mut Vec<u8>) -> Result<(), String> {
+    fn apply_effect(&mut self, now: Time, effect: Effect, out: &mut Vec<u8>) -> Result<(), String> {
         match effect {
             Effect::Persist(record) => {
                 self.persisted += 1;
@@ -417,8 +435,8 @@ impl Running {
                 request,
                 timeout,
             } => {
-                self.questions.insert(question, now + timeout);
-                let msg_id = self.question_base.wrapping_add(question.0.cast_signed());
+                self.rpcs.insert(question, now + timeout);
+                let msg_id = self.rpc_base.wrapping_add(question.0.cast_signed());
                 write_line(out, &self.prefix, service.name(), |out| {
                     encode_kv_request(&request, msg_id, out)
                 })?;
@@ -445,7 +463,7 @@ impl Running {
 }
 
 /// The beginning of every line from `name`.
-fn source(name: &str) -> Vec<u8> {
+fn line_prefix(name: &str) -> Vec<u8> {
     format!("{{\"src\":{},\"dest\":", serde_json::Value::from(name)).into_bytes()
 }
 
@@ -464,6 +482,7 @@ fn write_line<E: Display>(
             out.extend_from_slice(b",\"body\":");
             body(out).map_err(|error| error.to_string())
         });
+
     match written {
         Ok(()) => out.extend_from_slice(b"}\n"),
         Err(_) => out.truncate(before),
