@@ -274,10 +274,12 @@ impl Node for OwnedLogs {
 
 /// The only node that appends to a log.
 fn owner<'a>(nodes: &'a [NodeId], key: &str) -> &'a NodeId {
-    let hash = key.bytes().fold(0_usize, |hash, byte| {
+    // With `usize`, WebAssembly would choose other owners than a 64-bit machine.
+    let hash = key.bytes().fold(0_u64, |hash, byte| {
         hash.wrapping_mul(31).wrapping_add(byte.into())
     });
-    &nodes[hash % nodes.len()]
+    let index = hash % nodes.len() as u64;
+    &nodes[usize::try_from(index).expect("an index is below the length")]
 }
 
 impl Entry {
