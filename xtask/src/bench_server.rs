@@ -110,7 +110,7 @@ impl Options {
                 "--only" => options.only.push(value()?.to_lowercase()),
                 "--quick" => options.is_quick = true,
                 part if PARTS.iter().any(|(name, _)| *name == part) => {
-                    options.parts.push(part.to_owned())
+                    options.parts.push(part.to_owned());
                 }
                 other => return Err(format!("`{other}` is no part or option")),
             }

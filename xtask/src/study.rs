@@ -58,9 +58,9 @@ fn files_in(folder: &Path) -> Result<Vec<PathBuf>, String> {
                 entry.map_err(|error| format!("cannot list {}: {error}", below.display()))?;
             let path = next.join(entry.file_name());
             if entry.path().is_dir() {
-                folders.push(path)
+                folders.push(path);
             } else {
-                files.push(path)
+                files.push(path);
             }
         }
     }

@@ -124,7 +124,7 @@ impl Launched {
             match Engine::connect(&self.url(), settings).await {
                 Ok(engine) => return Ok(engine),
                 Err(error) => {
-                    self.still_starting(&error, tokio::time::Instant::now() >= give_up)?
+                    self.still_starting(&error, tokio::time::Instant::now() >= give_up)?;
                 }
             }
             tokio::time::sleep(Duration::from_millis(50)).await;

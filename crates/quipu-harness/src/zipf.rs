@@ -32,9 +32,9 @@ impl Zipf {
         for _ in 0..50 {
             let middle = f64::midpoint(low, high);
             if Self::new(keys, middle).probabilities()[0] < share {
-                low = middle
+                low = middle;
             } else {
-                high = middle
+                high = middle;
             }
         }
         low

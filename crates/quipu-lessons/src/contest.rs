@@ -227,7 +227,7 @@ fn command(node: &Specimen, options: &Options, seeds: u64) -> Option<String> {
             options.nemesis_interval,
             Options::default().nemesis_interval,
         ),
-        { format!("--nemesis-interval {}", options.nemesis_interval) },
+        format!("--nemesis-interval {}", options.nemesis_interval),
     );
     add(
         differ(options.quiet_time, Options::default().quiet_time),

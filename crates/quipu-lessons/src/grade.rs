@@ -162,7 +162,7 @@ fn decide(
             stage: "requirements",
             done,
             total: 0,
-        })
+        });
     };
     let Assessment {
         unmet,

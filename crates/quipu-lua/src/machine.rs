@@ -346,19 +346,19 @@ impl Machine {
             Op::Method { to, x, y } => self.method(host, to, x, y)?,
             Op::Add { to, x, y } => self.arithmetic(host, to, (x, y), |x, y| x + y, Event::Add)?,
             Op::Subtract { to, x, y } => {
-                self.arithmetic(host, to, (x, y), |x, y| x - y, Event::Sub)?
+                self.arithmetic(host, to, (x, y), |x, y| x - y, Event::Sub)?;
             }
             Op::Multiply { to, x, y } => {
-                self.arithmetic(host, to, (x, y), |x, y| x * y, Event::Mul)?
+                self.arithmetic(host, to, (x, y), |x, y| x * y, Event::Mul)?;
             }
             Op::Divide { to, x, y } => {
-                self.arithmetic(host, to, (x, y), |x, y| x / y, Event::Div)?
+                self.arithmetic(host, to, (x, y), |x, y| x / y, Event::Div)?;
             }
             Op::Modulo { to, x, y } => {
-                self.arithmetic(host, to, (x, y), operators::modulo, Event::Mod)?
+                self.arithmetic(host, to, (x, y), operators::modulo, Event::Mod)?;
             }
             Op::Power { to, x, y } => {
-                self.arithmetic(host, to, (x, y), operators::power, Event::Pow)?
+                self.arithmetic(host, to, (x, y), operators::power, Event::Pow)?;
             }
             Op::Negate { to, x } => self.arithmetic(host, to, (x, x), |x, _| -x, Event::Unm)?,
             Op::Length { x, .. } => {

@@ -330,9 +330,9 @@ impl Meter {
     #[inline]
     pub(crate) fn release(&self, value: Value) {
         if value.is_nested() {
-            self.release_nested(value)
+            self.release_nested(value);
         } else {
-            value.discard()
+            value.discard();
         }
     }
 

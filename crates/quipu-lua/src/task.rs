@@ -133,7 +133,7 @@ impl Call<'_> {
         match task.as_mut().poll(&mut Context::from_waker(Waker::noop())) {
             Poll::Pending => return Ok(false),
             Poll::Ready(Ok(ref mut values)) => {
-                values.iter_mut().for_each(|value| self.give(value.take()))
+                values.iter_mut().for_each(|value| self.give(value.take()));
             }
             Poll::Ready(Err(problem)) => return Err(self.failure(problem)),
         }

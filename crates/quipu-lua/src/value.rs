@@ -198,9 +198,9 @@ impl Value {
         }
 
         if self.is_counted() {
-            drop_counted(self)
+            drop_counted(self);
         } else {
-            std::mem::forget(self)
+            std::mem::forget(self);
         }
     }
 

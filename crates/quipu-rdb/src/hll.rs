@@ -118,9 +118,9 @@ fn write_runs(ranks: &[u8], string: &mut Vec<u8>) -> bool {
         if run[0] == 0 {
             let [.., high, low] = (run.len() - 1).to_be_bytes();
             if run.len() <= 64 {
-                string.push(low)
+                string.push(low);
             } else {
-                string.extend([0x40 | high, low])
+                string.extend([0x40 | high, low]);
             }
         } else {
             for part in run.chunks(4) {

@@ -49,7 +49,7 @@ fn damage(honest: &[u8], rng: &mut fastrand::Rng) -> Vec<u8> {
                 _ = bytes.splice(
                     at..=at,
                     [0xff, 0xff, 0xff, 0xff, 0xff, 0xff, 0xff, 0xff, 0xff, 0x01],
-                )
+                );
             }
         }
     }

@@ -153,7 +153,7 @@ impl Watched {
         }
         match Message::of_message(message) {
             Some(Message::Swap { .. } | Message::Lock { .. } | Message::Apply { .. }) => {
-                tally.attempts += 1
+                tally.attempts += 1;
             }
             Some(Message::Granted { op, token, .. }) => {
                 let holder = (to.clone(), op);
@@ -230,9 +230,9 @@ impl Node for Watched {
             };
             let mut tally = self.shared.tally();
             if effects.iter().any(refuses) {
-                tally.fenced += 1
+                tally.fenced += 1;
             } else {
-                tally.overwrites += 1
+                tally.overwrites += 1;
             }
         }
         for effect in effects {

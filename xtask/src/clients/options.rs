@@ -85,7 +85,7 @@ impl Options {
                     options.runs = value()?
                         .split(',')
                         .map(Run::parse)
-                        .collect::<Result<_, _>>()?
+                        .collect::<Result<_, _>>()?;
                 }
                 _ if word.starts_with('-') => {
                     return Err(format!(

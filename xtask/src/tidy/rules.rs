@@ -58,7 +58,7 @@ pub(crate) fn of_text(text: &str) -> Vec<Breach> {
             breaches.push(Breach {
                 line: index + 1,
                 text,
-            })
+            });
         };
         for word in UNFINISHED.into_iter().filter(|word| has_word(line, word)) {
             breach(format!(

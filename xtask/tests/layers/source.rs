@@ -138,7 +138,7 @@ fn inherent_type(tokens: &[TokenTree]) -> Option<String> {
             "for" | "$" if depth == 0 => return None,
             "where" => break,
             word if depth == 0 && matches!(token, TokenTree::Ident(_)) => {
-                name = Some(word.to_owned())
+                name = Some(word.to_owned());
             }
             _ => {}
         }

@@ -140,7 +140,7 @@ pub(crate) fn accepted(text: &str) -> Result<BTreeSet<Break>, String> {
                     }));
                 }
                 (Some(("+ ", new)), Some(last)) if last.new.is_none() => {
-                    last.new = Some(new.to_owned())
+                    last.new = Some(new.to_owned());
                 }
                 _ => {
                     return Err(format!(

@@ -71,9 +71,9 @@ impl fmt::Display for AcceptableSums {
         for (index, (from, to)) in self.intervals.iter().take(SHOWN_MAX).enumerate() {
             let comma = if index > 0 { ", " } else { "" };
             if from == to {
-                write!(f, "{comma}{from}")?
+                write!(f, "{comma}{from}")?;
             } else {
-                write!(f, "{comma}{from} to {to}")?
+                write!(f, "{comma}{from} to {to}")?;
             }
         }
         match self.intervals.len().saturating_sub(SHOWN_MAX) {

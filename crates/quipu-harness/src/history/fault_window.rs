@@ -84,7 +84,7 @@ pub fn occurred(run: &Run) -> Vec<Occurred> {
             .find(|faults| faults.kind == window.kind)
         {
             Some(faults) => {
-                (faults.count, faults.duration) = (faults.count + 1, faults.duration + duration)
+                (faults.count, faults.duration) = (faults.count + 1, faults.duration + duration);
             }
             None => occurred.push(Occurred {
                 kind: window.kind,

@@ -57,7 +57,7 @@ impl LastRead {
             }
             Outcome::Ok(Reply::Text(text)) => self.length = count(text),
             Outcome::Ok(Reply::Deleted(text)) => {
-                self.length = self.length.saturating_sub(count(text))
+                self.length = self.length.saturating_sub(count(text));
             }
             Outcome::Info(_) => self.forget(),
             Outcome::Ok(_) => {}

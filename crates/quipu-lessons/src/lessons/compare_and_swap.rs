@@ -12,7 +12,7 @@ pub(crate) fn give(lab: &Lab<'_>) -> Result<Report, LessonError> {
     let (options, seeds) = (challenge(), lab.seeds(80));
     let fenced = |kind| {
         Specimen::built_in(kind, "--fence fresh", |settings| {
-            settings.fence = Fence::Fresh
+            settings.fence = Fence::Fresh;
         })
     };
     let (lossy, cas) = (fenced(NodeKind::Lossy), fenced(NodeKind::Cas));

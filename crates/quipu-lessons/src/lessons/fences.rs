@@ -16,14 +16,14 @@ pub(crate) fn give(lab: &Lab<'_>) -> Result<Report, LessonError> {
         ..kind.clone()
     };
     let fresh = Specimen::built_in(NodeKind::Cas, "--fence fresh", |settings| {
-        settings.fence = Fence::Fresh
+        settings.fence = Fence::Fresh;
     });
     let chain = Specimen::plain(NodeKind::Chain);
     let contest = Contest::run(lab, &fresh, &chain, &hostile, seeds)?;
     let mut table = Table::new(["counter", "on Maelstrom's store", "on the worst-case store"]);
     let mut rates: Vec<(Rate, Rate)> = Vec::new();
     let identity = Specimen::built_in(NodeKind::Cas, "--fence identity", |settings| {
-        settings.fence = Fence::Identity
+        settings.fence = Fence::Identity;
     });
     for node in [
         &identity,
@@ -62,7 +62,7 @@ pub(crate) fn give(lab: &Lab<'_>) -> Result<Report, LessonError> {
     claims.push(Claim::never(written));
     claims.push(Claim::new(
         "lock and fresh write fail on the worst-case store",
-        { locked_hostile.hits > 0 && written_hostile.hits > 0 },
+        locked_hostile.hits > 0 && written_hostile.hits > 0,
     ));
     Ok(Report {
         problem: vec![

@@ -10,7 +10,7 @@ use crate::specimen::Specimen;
 pub(crate) fn give(lab: &Lab<'_>) -> Result<Report, LessonError> {
     let options = challenge();
     let lossy = Specimen::built_in(NodeKind::Lossy, "--fence fresh", |settings| {
-        settings.fence = Fence::Fresh
+        settings.fence = Fence::Fresh;
     });
     let chain = Specimen::plain(NodeKind::Chain);
     let plain = Measured::of(
@@ -39,7 +39,7 @@ pub(crate) fn give(lab: &Lab<'_>) -> Result<Report, LessonError> {
     let kinds = &contest.failing.found.kinds;
     claims.push(Claim::new(
         "with current reads, every failure is a lost update",
-        { !kinds.is_empty() && kinds.keys().all(|kind| kind.starts_with("lost")) },
+        !kinds.is_empty() && kinds.keys().all(|kind| kind.starts_with("lost")),
     ));
     Ok(Report {
         problem: vec![

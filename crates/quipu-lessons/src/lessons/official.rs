@@ -18,7 +18,7 @@ pub(crate) fn give(lab: &Lab<'_>) -> Result<Report, LessonError> {
         ..challenge()
     };
     let random = Specimen::built_in(NodeKind::Cas, "--fence random", |settings| {
-        settings.fence = Fence::Random
+        settings.fence = Fence::Random;
     });
     let gossip = Specimen::plain(NodeKind::Gossip);
     let keys = Specimen::plain(NodeKind::Keys);
@@ -58,7 +58,7 @@ pub(crate) fn give(lab: &Lab<'_>) -> Result<Report, LessonError> {
     claims.push(Claim::never(&all.rate));
     claims.push(Claim::new(
         "the random write fails far less often than plain reads",
-        { contest.failing.rate.exceeds(&rare.rate) },
+        contest.failing.rate.exceeds(&rare.rate),
     ));
     Ok(Report {
         problem: vec!["Your node passes the test. Is it correct?".into()],

@@ -152,7 +152,7 @@ fn claims(calm: &[Sessions], cut: &[Sessions], shown: &[Option<i128>]) -> Vec<Cl
     ));
     claims.push(Claim::new(
         "with sticky sessions, every request succeeds while a node is cut off",
-        { cut[1].answered.hits == cut[1].answered.trials },
+        cut[1].answered.hits == cut[1].answered.trials,
     ));
     claims.push(Claim::new(
         "with synchronous replication, some requests fail while a node is cut off",
@@ -160,7 +160,7 @@ fn claims(calm: &[Sessions], cut: &[Sessions], shown: &[Option<i128>]) -> Vec<Cl
     ));
     claims.push(Claim::new(
         "writes take longer with synchronous replication than with sticky sessions",
-        { calm[3].write_millis > calm[1].write_millis },
+        calm[3].write_millis > calm[1].write_millis,
     ));
     claims
 }

@@ -27,7 +27,7 @@ pub(crate) fn give(lab: &Lab<'_>) -> Result<Report, LessonError> {
     let chain = Specimen::plain(NodeKind::Chain);
     let contest = Contest::run(lab, &blind, &chain, &options, seeds)?;
     let honest = Specimen::built_in(NodeKind::Cas, "--fence fresh", |settings| {
-        settings.fence = Fence::Fresh
+        settings.fence = Fence::Fresh;
     });
     let mut table = Table::new([
         "messages lost",

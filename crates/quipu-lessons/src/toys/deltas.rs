@@ -29,7 +29,7 @@ impl Node for DeltasOnce {
                 request: Request::Read,
             } => cx.reply(from, Reply::Counter(self.0)),
             Event::Request { from, request } => {
-                cx.reply(from, Reply::not_served_by_counter(&request))
+                cx.reply(from, Reply::not_served_by_counter(&request));
             }
             Event::Peer {
                 message: PeerMessage::Custom { content },

@@ -408,7 +408,7 @@ impl Compiler<'_> {
             let is_last = number + 1 == values.len();
             match (value, missing) {
                 (Expr::Call(call), Some(missing)) if is_last => {
-                    _ = self.call(call, missing as u8)?
+                    _ = self.call(call, missing as u8)?;
                 }
                 (Expr::Varargs, Some(missing)) if is_last => {
                     let to = self.take(missing)?;
@@ -567,7 +567,7 @@ impl Compiler<'_> {
                 _ = self.emit(Op::SetOuter {
                     index: *index,
                     x: value,
-                })
+                });
             }
             (Expr::Global(name), _) => {
                 let index = self.constant(self.unit.text(name.as_bytes())) as u32;

@@ -73,7 +73,7 @@ async fn write(
             maker.append(out, text.bytes())?;
         }
         Value::Table(table) if depth < DEEPEST => {
-            Box::pin(write_table(maker, table, out, depth)).await?
+            Box::pin(write_table(maker, table, out, depth)).await?;
         }
         _ => out.push(0xc0),
     }

@@ -232,7 +232,7 @@ impl Wanted {
         match self {
             Self::Captures => {}
             Self::Next(cursor) => {
-                cursor.with_list(|list| list[0].set(Value::from_index(end.max(begin + 1))))
+                cursor.with_list(|list| list[0].set(Value::from_index(end.max(begin + 1))));
             }
             Self::Positions => {
                 give(Value::from_index(begin + 1));

@@ -114,7 +114,7 @@ impl Activation<'_> {
                 Op::Equal { x, y, is } => self.equal(x, y, is)?,
                 Op::Less { x, y, is } => self.decide((self.number(x)? < self.number(y)?) == is),
                 Op::LessEqual { x, y, is } => {
-                    self.decide((self.number(x)? <= self.number(y)?) == is)
+                    self.decide((self.number(x)? <= self.number(y)?) == is);
                 }
                 Op::ForNext { at, to } => self.for_next(at, to),
                 Op::ForCall { at, results } => self.for_call(at, results)?,

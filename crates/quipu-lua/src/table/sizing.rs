@@ -193,9 +193,9 @@ fn bisect(mut low: usize, mut high: usize, has_value: impl Fn(usize) -> bool) ->
     while high - low > 1 {
         let middle = usize::midpoint(low, high);
         if has_value(middle) {
-            low = middle
+            low = middle;
         } else {
-            high = middle
+            high = middle;
         }
     }
     low

@@ -36,9 +36,9 @@ impl CommandSet {
         for place in catalog.family(command) {
             let bit = 1 << (place % 64);
             if is_allowed {
-                self.0[place / 64] |= bit
+                self.0[place / 64] |= bit;
             } else {
-                self.0[place / 64] &= !bit
+                self.0[place / 64] &= !bit;
             }
         }
     }

@@ -267,13 +267,13 @@ fn joined(rules: &[&str]) -> Result<Vec<String>, String> {
             Some((first, text)) => {
                 let text = format!("{text} {rule}");
                 if rule.ends_with(')') {
-                    whole.push(text)
+                    whole.push(text);
                 } else {
-                    open = Some((first, text))
+                    open = Some((first, text));
                 }
             }
             None if rule.starts_with('(') && !rule.ends_with(')') => {
-                open = Some((rule, (*rule).to_owned()))
+                open = Some((rule, (*rule).to_owned()));
             }
             None => whole.push((*rule).to_owned()),
         }

@@ -316,7 +316,7 @@ impl<'a> Connection<'a> {
                     self.set_time()?;
                 }
                 Stop::Wait(range, wait_for, millis) => {
-                    self.reply_after(range, &wait_for, millis).await?
+                    self.reply_after(range, &wait_for, millis).await?;
                 }
                 Stop::Saves(saves, sends) => {
                     if self.reply_after_saves(saves, sends).await? {

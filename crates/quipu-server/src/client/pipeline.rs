@@ -181,10 +181,10 @@ impl<'a> CommandBatch<'a> {
                     _,
                     key,
                     ..,
-                ] => [key, &[]],
+                ]
+                | [_, key] => [key, &[]],
                 // The score comes before the member.
                 [[b'z' | b'Z', ..], key, .., member] | [_, key, member, ..] => [key, member],
-                [_, key] => [key, &[]],
                 _ => [&[], &[]],
             });
             at += length;

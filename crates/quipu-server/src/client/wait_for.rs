@@ -107,7 +107,7 @@ impl WaitFor {
             Self::Independent(progress) => out.status(&progress.final_status()),
             Self::Version(version) if knows(shard, version) => out.status("OK"),
             Self::Version(_) => {
-                out.error("TIMEOUT this site does not have all changes of the token yet")
+                out.error("TIMEOUT this site does not have all changes of the token yet");
             }
             // The outcome stays with the shard, for the case that it exceeds the client's output limit.
             Self::Element(number) => match shard.requests.answer(*number).map(reply_of) {

@@ -515,7 +515,7 @@ impl Link {
                 self.wake.notify_one();
             }
             Signal::Holding(bytes) => {
-                self.held_there = usize::try_from(bytes).unwrap_or(usize::MAX)
+                self.held_there = usize::try_from(bytes).unwrap_or(usize::MAX);
             }
             Signal::After { .. } | Signal::Barrier(_) | Signal::Dropped { .. } => return Ok(None),
             // A chunk contains no chunk.

@@ -428,9 +428,9 @@ impl Output for Writer {
 
     fn number(&mut self, text: &str) {
         if self.is_resp3 {
-            self.line(b',', text.as_bytes())
+            self.line(b',', text.as_bytes());
         } else {
-            self.bulk(text.as_bytes())
+            self.bulk(text.as_bytes());
         }
     }
 
@@ -444,9 +444,9 @@ impl Output for Writer {
 
     fn big_number(&mut self, digits: &str) {
         if self.is_resp3 {
-            self.line(b'(', digits.as_bytes())
+            self.line(b'(', digits.as_bytes());
         } else {
-            self.bulk(digits.as_bytes())
+            self.bulk(digits.as_bytes());
         }
     }
 
@@ -474,9 +474,9 @@ impl Output for Writer {
 
     fn map(&mut self, pairs: usize) {
         if self.is_resp3 {
-            self.length(b'%', pairs)
+            self.length(b'%', pairs);
         } else {
-            self.length(b'*', 2 * pairs)
+            self.length(b'*', 2 * pairs);
         }
     }
 

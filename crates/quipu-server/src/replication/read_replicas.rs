@@ -264,7 +264,7 @@ pub(crate) async fn receive_all(
         let disconnect_all = || shard.global().broker.channels().disconnect_all();
         let receive = |site: &str, message: &[u8]| {
             shard.with(|shard, global| {
-                shard.receive_published(global, NodeName::new(site), message.to_vec())
+                shard.receive_published(global, NodeName::new(site), message.to_vec());
             })
         };
         let now = steady();

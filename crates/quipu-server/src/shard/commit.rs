@@ -30,7 +30,7 @@ impl Shard {
         self.site.commit(&mut self.wal, now());
         if self.site.needs_poll() {
             self.drive(global, |site, wal, effects| {
-                site.step(Input::Poll, wal, now(), effects)
+                site.step(Input::Poll, wal, now(), effects);
             });
         }
         self.publish_events(global);
@@ -150,7 +150,7 @@ impl Shard {
     pub(crate) fn step(&mut self, global: &mut Global, input: Input<'_>) {
         let is_message = matches!(input, Input::Received(..));
         let has_grown = self.drive(global, |site, wal, effects| {
-            site.step(input, wal, now(), effects)
+            site.step(input, wal, now(), effects);
         });
         if self.site.syncs.is_due(&self.wal) {
             self.request_commit();
@@ -270,7 +270,7 @@ impl Shard {
     pub(crate) fn transfer_leadership(&mut self, global: &mut Global) -> Option<NodeName> {
         let mut successor = None;
         self.drive(global, |site, wal, effects| {
-            successor = site.transfer_leadership(wal, now(), effects)
+            successor = site.transfer_leadership(wal, now(), effects);
         });
         self.commit(global);
         successor

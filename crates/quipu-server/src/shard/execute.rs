@@ -203,7 +203,7 @@ impl Shard {
     #[cold]
     fn serve_ready(&mut self, global: &mut Global) {
         self.drive(global, |site, wal, effects| {
-            site.serve_waiting(wal, now(), effects)
+            site.serve_waiting(wal, now(), effects);
         });
         self.request_commit();
     }

@@ -64,17 +64,17 @@ const DEFAULT_SECTIONS: &[(&str, InfoSection)] = &[
     ("Cluster", cluster),
     ("Queues", queues),
     ("Errorstats", |server, info| {
-        _ = server.command_stats.write_errors(&mut info.0)
+        _ = server.command_stats.write_errors(&mut info.0);
     }),
     ("Keyspace", keyspace),
 ];
 /// The sections that are only shown on request, as in Redis.
 const EXTRA_SECTIONS: &[(&str, InfoSection)] = &[
     ("Commandstats", |server, info| {
-        _ = server.command_stats.write_calls(&mut info.0)
+        _ = server.command_stats.write_calls(&mut info.0);
     }),
     ("Latencystats", |server, info| {
-        _ = server.command_stats.write_latencies(&mut info.0)
+        _ = server.command_stats.write_latencies(&mut info.0);
     }),
     ("Safety", safety),
 ];

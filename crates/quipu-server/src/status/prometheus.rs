@@ -46,6 +46,7 @@ pub(crate) fn text(server: &mut Server) -> String {
     server.command_stats.settle();
     let mut page = Page::default();
     totals(server, &mut page);
+    cpu_time(&mut page);
     calls(&server.command_stats, &mut page);
     http(&server.http, &mut page);
     replication(server, &mut page);
@@ -253,6 +254,9 @@ fn totals(
     ] {
         page.metric(name, help).value(value);
     }
+}
+
+fn cpu_time(page: &mut Page) {
     page.metric(
         "quipu_main_thread_seconds_total",
         "CPU time of the thread that executes commands",

@@ -284,7 +284,7 @@ impl TreeNode {
                 let mut second = split(cells, at);
                 match &mut second {
                     Some(second) if at >= cells.len() => {
-                        insert_cell(second, at - cells.len(), cell)
+                        insert_cell(second, at - cells.len(), cell);
                     }
                     _ => insert_cell(cells, at, cell),
                 }
@@ -302,7 +302,7 @@ impl TreeNode {
                 let mut second = split(children, next);
                 match &mut second {
                     Some(second) if next >= children.len() => {
-                        second.insert(next - children.len(), new)
+                        second.insert(next - children.len(), new);
                     }
                     _ => children.insert(next, new),
                 }

@@ -358,7 +358,7 @@ impl<S: SimplePosition> Sequence<S> {
             {
                 match edits.last_mut() {
                     Some((run, None)) if new.is_none() && run.end.index == start.index => {
-                        run.end = end
+                        run.end = end;
                     }
                     _ => edits.push((start..end, new)),
                 }

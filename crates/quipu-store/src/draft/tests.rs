@@ -343,7 +343,7 @@ fn scripts_belong_to_the_site_and_functions_wait_for_the_commit() {
     );
     let library = b"#!lua name=lib\nredis.register_function('f', function() return 7 end)";
     cluster.decide(|draft, _| {
-        crate::run_function_command(draft, &[b"LOAD", library], &mut Replies::default())
+        crate::run_function_command(draft, &[b"LOAD", library], &mut Replies::default());
     });
     assert_eq!(
         (
@@ -362,7 +362,7 @@ fn the_variables_of_a_library_belong_to_the_site() {
     let library =
         b"#!lua name=lib\nlocal n = 0 redis.register_function('f', function() n = n + 1 return n end)";
     cluster.decide(|draft, _| {
-        crate::run_function_command(draft, &[b"LOAD", library], &mut Replies::default())
+        crate::run_function_command(draft, &[b"LOAD", library], &mut Replies::default());
     });
     cluster.commit_all();
 

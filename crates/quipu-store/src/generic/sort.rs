@@ -58,7 +58,7 @@ impl<'a> Sort<'a> {
                 () if let Some(pattern) = options.value("by") => sort.by = Some(pattern),
                 () if let Some(pattern) = options.value("get") => sort.gets.push(pattern),
                 () if can_store && let Some(key) = options.value("store") => {
-                    sort.target = Some(key)
+                    sort.target = Some(key);
                 }
                 () => return Err(ErrorReply::SYNTAX),
             }

@@ -75,7 +75,7 @@ impl Keyspace {
         let mut conflicts = Vec::new();
         for cell in cells {
             self.change(cell, &mut |object| {
-                object.scalar.fold_edits(is_stable, history)
+                object.scalar.fold_edits(is_stable, history);
             });
             let conflict = self.conflict_at(cell);
             if let Some(is_reported) = self.edited.cells.get_mut(&cell) {
@@ -99,7 +99,7 @@ impl Keyspace {
                     || dot.incarnation() == last.incarnation() && dot <= last
             };
             self.change(cell, &mut |object| {
-                object.scalar.fold_edits(&is_known, history)
+                object.scalar.fold_edits(&is_known, history);
             });
         }
     }

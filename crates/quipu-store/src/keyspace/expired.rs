@@ -292,7 +292,7 @@ impl Object {
                 && self.counter_at(&at).is_some()
             {
                 self.with_scalar(&at, env.seed, |scalar| {
-                    scalar.remove_increments(incarnation, *last, total)
+                    scalar.remove_increments(incarnation, *last, total);
                 });
             }
         }

@@ -692,7 +692,7 @@ impl Keyspace {
         };
         if let Some(content) = self.content(RESERVED) {
             new.restore(RESERVED, |object| {
-                *object = content.to_object().into_owned()
+                *object = content.to_object().into_owned();
             });
         }
         let mut old = std::mem::replace(self, new);
@@ -706,7 +706,9 @@ impl Keyspace {
         let cell = self.find_or_insert(key);
         let mut change = Some(change);
         self.change(cell, &mut |object| {
-            change.take().map_or((), |change| change(object))
+            if let Some(change) = change.take() {
+                change(object);
+            }
         });
     }
 
@@ -721,7 +723,7 @@ impl Keyspace {
             && self.at(cell).is_some_and(|(_, content)| has_parts(content))
         {
             self.change(cell, &mut |object| {
-                object.parts.iter_mut().for_each(|part| part.share())
+                object.parts.iter_mut().for_each(|part| part.share());
             });
         }
     }
@@ -742,7 +744,7 @@ impl Keyspace {
         }
         let mut lazy_free = self.take_lazy_free();
         self.change(cell, &mut |object| {
-            std::mem::take(object).parts.remove_large(&mut lazy_free)
+            std::mem::take(object).parts.remove_large(&mut lazy_free);
         });
         self.lazy_free = lazy_free;
     }

@@ -290,7 +290,7 @@ impl Object {
                 }
             }
             Change::WriteFields { time, fields, .. } => {
-                self.write_fields(fields, *time, author, env)
+                self.write_fields(fields, *time, author, env);
             }
             Change::UntimedExpiry { key, field, .. } | Change::Field { key, field, .. } => {
                 let apply =
@@ -350,7 +350,7 @@ impl Object {
             }
             Change::Edit { time, edit, .. } => {
                 self.edit_string(author.dot, env, &|it| {
-                    it.edit(author.dot, *time, edit, env.history)
+                    it.edit(author.dot, *time, edit, env.history);
                 });
             }
             Change::Value {
@@ -361,7 +361,7 @@ impl Object {
                 if let Some(incarnation) = env.history.find(*incarnation) {
                     let dot = Dot::new(incarnation, (*number).max(1));
                     self.change_scalar_dyn(&Target::key(key), env, &|scalar| {
-                        scalar.state(dot, value)
+                        scalar.state(dot, value);
                     });
                 }
             }

@@ -43,7 +43,7 @@ impl<'a> Scan<'a> {
         while options.has_more() {
             match () {
                 () if scanned == Scanned::Fields && options.flag("novalues") => {
-                    scan.names_only = true
+                    scan.names_only = true;
                 }
                 () if let Some(pattern) = options.value("match") => scan.pattern = Some(pattern),
                 () if let Some(count) = options.value("count") => scan.count = saturating(count)?,

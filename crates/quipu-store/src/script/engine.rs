@@ -158,7 +158,7 @@ impl Lease {
 /// Frees the variables of the libraries that a store no longer has.
 pub(super) fn unload_deleted(store: &Store) {
     LOADED.with_borrow_mut(|loaded| {
-        loaded.retain(&store.scripts, |hash| store.libraries().contains(hash))
+        loaded.retain(&store.scripts, |hash| store.libraries().contains(hash));
     });
 }
 

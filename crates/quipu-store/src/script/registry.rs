@@ -111,7 +111,7 @@ fn named(call: &Call<'_>, options: &Table) -> Result<(LibraryFunction, Value), S
         match &*key {
             "function_name" => name = Some(text(call, &value).ok_or_else(|| wrong("string"))?),
             "description" => {
-                found.description = Some(text(call, &value).ok_or_else(|| wrong("string"))?)
+                found.description = Some(text(call, &value).ok_or_else(|| wrong("string"))?);
             }
             "callback" => callback = Some(function(&value).ok_or_else(|| wrong("function"))?),
             "flags" => {

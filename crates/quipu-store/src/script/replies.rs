@@ -344,7 +344,7 @@ impl Types {
             Value::Text(text) => out.bulk(text.bytes()),
             Value::Number(number) => out.integer(to_integer(number.get())),
             Value::False | Value::True if self.is_resp3 && self.are_all_known => {
-                out.boolean(value.is_true())
+                out.boolean(value.is_true());
             }
             Value::False if self.is_resp3 => out.integer(0),
             Value::True => out.integer(1),

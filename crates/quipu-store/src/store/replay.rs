@@ -154,7 +154,7 @@ impl Replay {
         match (change, change.field()) {
             (Change::Increment { by, .. }, field) => self.note_increment(key, field, by),
             (Change::Write { .. } | Change::Clear { .. }, Some(field)) => {
-                self.forget_increment(key, field)
+                self.forget_increment(key, field);
             }
             (
                 Change::Field {

@@ -214,7 +214,7 @@ mod tests {
     fn a_chunk_skips_a_limited_number_of_keys() {
         let mut paris = store("paris", 1);
         let write = |store: &mut Store, keys| {
-            (0..keys).for_each(|key| _ = say(store, &format!("INCR {key}")))
+            (0..keys).for_each(|key| _ = say(store, &format!("INCR {key}")));
         };
         write(&mut paris, 1000);
         paris.begin_save();

@@ -263,9 +263,9 @@ impl Store {
             for (index, key) in keys.iter().enumerate() {
                 self.keys.expect_cell(index);
                 if self.format < TIMED {
-                    self.clear(key)
+                    self.clear(key);
                 } else {
-                    self.free(key, since, until)
+                    self.free(key, since, until);
                 }
             }
         }

@@ -256,7 +256,7 @@ fn run_cases(text: &str, cases: &[Case<'_>], size: usize) {
         let changes = (0..case.runs()).map(|run| {
             case.steps.iter().for_each(|step| sites.step(step, run));
             sites.measure(case.line, run, &mut |work| {
-                measured(depths.next().unwrap(), work)
+                measured(depths.next().unwrap(), work);
             })
         });
         let changes: Vec<bool> = changes.collect();

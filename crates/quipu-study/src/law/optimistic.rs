@@ -27,9 +27,9 @@ pub(super) fn predict(times: &Times, setup: &Setup) -> Prediction {
     for _ in 0..60 {
         let middle = f64::midpoint(low, high);
         if middle * at(middle).0 > 1e3 * times.clients {
-            high = middle
+            high = middle;
         } else {
-            low = middle
+            low = middle;
         }
     }
     let goodput = low;

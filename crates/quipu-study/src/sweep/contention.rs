@@ -216,9 +216,9 @@ fn retry_policies(sweeps: &mut Sweeps<'_>) -> (Table, String) {
                     sample.history.messages as f64 / sample.history.counted.accepted.max(1) as f64;
                 if clients == 64 && compute == 0 {
                     if backoff {
-                        worst.0 = messages
+                        worst.0 = messages;
                     } else {
-                        worst.1 = messages
+                        worst.1 = messages;
                     }
                 }
                 table.row(vec![

@@ -92,7 +92,7 @@ impl CompareCommand {
         line.finish();
         match self.out {
             _ if study.sections.is_empty() => {
-                complain("interrupted before the first section was complete")
+                complain("interrupted before the first section was complete");
             }
             Some(folder) if study.interrupted && is_new == Some(false) => {
                 say(format!(

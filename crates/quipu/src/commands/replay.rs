@@ -161,7 +161,7 @@ impl ReplayCommand {
                 self.program.step_timeout = step_timeout.or(self.program.step_timeout);
             }
             (None, None) => {
-                self.node = NodeFlags::from_words(&node_arguments).map_err(Exit::usage)?
+                self.node = NodeFlags::from_words(&node_arguments).map_err(Exit::usage)?;
             }
         }
         self.subject().check(options.workload)?;

@@ -42,7 +42,7 @@ impl BackupCommand {
     pub(crate) fn run(&self) -> Result<ExitCode, Exit> {
         let mut line = LiveLine::new();
         let size = backup(&self.data, &self.directory, |size| {
-            line.tell(|| format!("{} MB", size >> 20))
+            line.tell(|| format!("{} MB", size >> 20));
         });
         line.finish();
         let size = size.map_err(Exit::crash)?;

@@ -90,7 +90,7 @@ fn a_string_is_received_waits_for_a_link_and_is_skipped_for_a_restarted_site_wit
             peak(&paris) - idle <= SIZE * 7 / 5,
             "{step}: {} MB",
             peak(&paris) - idle
-        )
+        );
     };
 
     // Another value occupies the link, so the frame is on disk before the link takes it.

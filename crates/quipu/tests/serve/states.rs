@@ -436,7 +436,7 @@ fn a_value_always_matches_the_positions_in_its_event() {
     let mut streams = [Page::new(&paris, "ada").events(&query), ada.events(&query)];
     std::thread::scope(|scope| {
         scope.spawn(|| {
-            (1..=LIKES).for_each(|number| _ = ada.send(number, &json!([["INCR", "likes"]])))
+            (1..=LIKES).for_each(|number| _ = ada.send(number, &json!([["INCR", "likes"]])));
         });
         for events in &mut streams {
             let mut position = 0;
@@ -569,7 +569,7 @@ fn rates_sizes_and_streams_are_limited() {
     let site = Site::start("paris", OPTIONS);
     let set = |settings: &str| {
         site.client()
-            .expect(&[(&format!("CONFIG SET {settings}"), "+OK")])
+            .expect(&[(&format!("CONFIG SET {settings}"), "+OK")]);
     };
     let [ada, bob] = ["ada", "bob"].map(|user| Page::new(&site, user));
     set("http-max-key-size 1kb http-client-streams 1");

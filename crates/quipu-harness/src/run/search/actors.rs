@@ -274,7 +274,7 @@ impl<'a> Actors<'a> {
                 local.replies.push(None);
             }
             Input::Answer(index, said) => {
-                local.asks[usize::from(index)].fate = Fate::Answered(said)
+                local.asks[usize::from(index)].fate = Fate::Answered(said);
             }
             Input::GiveUp(index) => {
                 let ask = &mut local.asks[usize::from(index)];

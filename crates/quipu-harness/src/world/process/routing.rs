@@ -93,7 +93,7 @@ impl ProcessWorld {
                 }
             }
             Err(Refusal::Mistake(kind, problem)) => {
-                self.refuse(node, life, kind, || example(&problem))
+                self.refuse(node, life, kind, || example(&problem));
             }
             Err(Refusal::Excused) => {}
         }
@@ -241,7 +241,7 @@ impl ProcessWorld {
                 }
             }
             Passage::Lost { envelope, cause } => {
-                self.passed(now, &envelope, TraceKind::Lost(cause))
+                self.passed(now, &envelope, TraceKind::Lost(cause));
             }
         }
     }

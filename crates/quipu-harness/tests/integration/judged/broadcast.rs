@@ -134,7 +134,7 @@ fn wrong_answers() -> Vec<Case> {
             "shows every message twice",
             "something that was never added",
             node(|log, cx, event| {
-                tell(log, cx, event, every_peer, |log| list(&[log, log].concat()))
+                tell(log, cx, event, every_peer, |log| list(&[log, log].concat()));
             }),
         ),
         Case::wrong_if_strict(

@@ -56,7 +56,7 @@ fn to_all_peers() -> MakeNode {
     node(|values, cx, event| {
         log::tell(values, cx, event, log::every_peer, |log| {
             Reply::Messages(log.into())
-        })
+        });
     })
 }
 
@@ -86,7 +86,7 @@ fn the_solution_of_every_challenge_meets_its_goals() {
 #[test]
 fn broadcast_must_meet_the_limits_of_its_challenge() {
     let over_the_grid = built_in(NodeKind::Broadcast, |settings| {
-        settings.gossip.overlay = Overlay::Given
+        settings.gossip.overlay = Overlay::Given;
     });
     assert_eq!(
         missed("3d", &over_the_grid),
@@ -95,7 +95,7 @@ fn broadcast_must_meet_the_limits_of_its_challenge() {
     assert_eq!(missed("3d", &to_all_peers()), [""; 0]);
 
     let in_batches = built_in(NodeKind::Broadcast, |settings| {
-        settings.gossip.flush = Duration::from_millis(500)
+        settings.gossip.flush = Duration::from_millis(500);
     });
     assert!(missed("3d", &in_batches).contains(&"maximum-latency"));
     assert_eq!(missed("3e", &in_batches), [""; 0]);

@@ -109,7 +109,7 @@ fn wrong() -> Vec<Case> {
             "adds what others say that their total is",
             "neither lost nor repeated",
             node(|state, cx, event| {
-                total(state, cx, event, |own, heard| (own + heard).min(1 << 40))
+                total(state, cx, event, |own, heard| (own + heard).min(1 << 40));
             }),
         ),
     ]

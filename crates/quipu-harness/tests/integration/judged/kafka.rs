@@ -206,7 +206,7 @@ fn wrong_polls() -> Vec<Case> {
             "lost",
             answering(NodeKind::Kafka, |(), _, reply| {
                 Some(polled(reply, |messages| {
-                    messages.retain(|(offset, _)| *offset != 2)
+                    messages.retain(|(offset, _)| *offset != 2);
                 }))
             }),
         ),
@@ -215,7 +215,7 @@ fn wrong_polls() -> Vec<Case> {
             "lost",
             answering(NodeKind::Kafka, |(), _, reply| {
                 Some(polled(reply, |messages| {
-                    messages.retain(|(offset, _)| *offset < 9)
+                    messages.retain(|(offset, _)| *offset < 9);
                 }))
             }),
         ),

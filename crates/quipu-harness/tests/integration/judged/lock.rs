@@ -110,7 +110,7 @@ fn cases() -> Vec<Case> {
                 |lock| {
                     lock.holder
                         .iter_mut()
-                        .for_each(|(_, expires)| *expires = Time::from_nanos(u64::MAX))
+                        .for_each(|(_, expires)| *expires = Time::from_nanos(u64::MAX));
                 },
                 same,
             ),

@@ -50,7 +50,7 @@ fn sending_each_write_by_itself_fails_challenge_6c_with_every_seed() {
                 .1
         };
         let causes = judged(node(|registers, cx, event| {
-            versioned(registers, cx, event, 1)
+            versioned(registers, cx, event, 1);
         }))
         .causes;
         assert_eq!(
@@ -60,7 +60,7 @@ fn sending_each_write_by_itself_fails_challenge_6c_with_every_seed() {
         );
 
         let whole = judged(node(|registers, cx, event| {
-            versioned(registers, cx, event, usize::MAX)
+            versioned(registers, cx, event, usize::MAX);
         }));
         assert_eq!(whole.verdict, Validity::Valid, "seed {seed}");
     }
@@ -78,7 +78,7 @@ fn a_write_that_is_not_replicated_is_followed_to_its_message() {
         checked.causes[0].sentence.clone()
     };
     let lost = cause(node(|registers, cx, event| {
-        versioned(registers, cx, event, usize::MAX)
+        versioned(registers, cx, event, usize::MAX);
     }));
     assert!(
         lost.starts_with("Write not replicated: ") && lost.contains("cut off by a partition"),
@@ -415,7 +415,7 @@ fn lists() -> Vec<Case> {
             built_in(NodeKind::StaleTxn),
         )
         .with(|options| {
-            options.consistency_models = "serializable".parse().expect("a known model")
+            options.consistency_models = "serializable".parse().expect("a known model");
         }),
     ]
 }

@@ -175,9 +175,9 @@ pub(super) fn kill(server: &mut Server, session: &mut Session, args: &[&[u8]]) -
         .collect();
     for id in &ids {
         if *id == session.client().id {
-            session.quit()
+            session.quit();
         } else {
-            _ = clients.kill(*id)
+            _ = clients.kill(*id);
         }
     }
     match (args, ids.len()) {

@@ -189,7 +189,9 @@ async fn read_all(
                     .map(|sender| sender.send(outcome));
             }
             HolderMessage::Stale(Some(keys)) => {
-                keys.iter().for_each(|key| readers.invalidate(key, clients))
+                for key in &keys {
+                    readers.invalidate(key, clients);
+                }
             }
             HolderMessage::Stale(None) => readers.invalidate_all(clients),
         }

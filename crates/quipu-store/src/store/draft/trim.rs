@@ -173,7 +173,7 @@ fn sweep(draft: &mut Store, source: &mut Store) {
         };
         match source.keys.at(cell) {
             Some((name, Content::Object(object))) if has_leftovers(object) => {
-                found.push(name.to_vec())
+                found.push(name.to_vec());
             }
             _ => in_vain += 1,
         }

@@ -173,8 +173,8 @@ const fn lane_of(change: &Change<'_>) -> Option<Lane> {
         Change::Write { .. }
         | Change::WriteFields { .. }
         | Change::Patch { .. }
-        | Change::Bit { .. } => Lane::Values,
-        Change::Field {
+        | Change::Bit { .. }
+        | Change::Field {
             change: FieldChange::Write { .. },
             ..
         } => Lane::Values,

@@ -219,7 +219,7 @@ fn every_site_shows_what_one_store_gives_for_the_edits_in_order() {
                 &mut restored(&sites.stores[site], "copy", 1),
                 &version,
                 seed,
-            )
+            );
         });
     }
 }

@@ -58,7 +58,7 @@ impl Fields {
         };
         if !is_done {
             self.change(field, seed, |scalar| {
-                scalar.apply(change, author, history, mark)
+                scalar.apply(change, author, history, mark);
             });
         }
     }

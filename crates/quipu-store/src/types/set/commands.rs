@@ -196,7 +196,7 @@ pub(crate) fn difference<'a>(store: &'a Store, keys: &[&[u8]]) -> Result<Vec<&'a
         // Each key costs time in proportion to its own size at most.
         match store.part::<Members>(key)? {
             Some(other) if other.len() < difference.len() / SMALLER => {
-                removed.extend(other.names())
+                removed.extend(other.names());
             }
             Some(other) => difference.retain(|member| !other.contains(member)),
             None => {}

@@ -291,7 +291,7 @@ impl Groups {
             _ = named
                 .iter_mut()
                 .find(|group| group.birth == birth)
-                .map(change)
+                .map(change);
         });
     }
 
@@ -331,9 +331,9 @@ impl Groups {
         let mut taken = Self::default();
         for group in std::mem::take(self).by_name.into_values().flatten() {
             if test(group.dot) {
-                taken.put(group)
+                taken.put(group);
             } else {
-                self.put(group)
+                self.put(group);
             }
         }
         taken
@@ -486,7 +486,7 @@ impl Stream {
         match change {
             GroupChange::End => {
                 self.groups.change_named(name, |named| {
-                    named.retain(|group| !author.has_seen(group.dot))
+                    named.retain(|group| !author.has_seen(group.dot));
                 });
             }
             GroupChange::Acknowledge(ids) => self.groups.change_each(name, |group| {
@@ -513,7 +513,7 @@ impl Stream {
                 };
                 let place = (*is_new, *first, next);
                 self.groups.change(name, birth, |group| {
-                    group.begin(place, progress, author, history)
+                    group.begin(place, progress, author, history);
                 });
             }
             GroupChange::Take {

@@ -134,7 +134,7 @@ impl PendingList {
         }
         for (id, write) in writes {
             self.change(id, id, &|entries| {
-                entries.put(&id, write, |dot| author.has_seen(dot))
+                entries.put(&id, write, |dot| author.has_seen(dot));
             });
         }
     }
@@ -283,7 +283,7 @@ impl PendingList {
             by_consumer
                 .entry(&owner.consumer[..])
                 .or_default()
-                .push(owner.id)
+                .push(owner.id);
         });
         let listed = self
             .by_consumer

@@ -122,10 +122,10 @@ impl<'a> SetOptions<'a> {
                 () if is_set && is(option, "xx") && !parsed.if_missing => parsed.if_there = true,
                 () if is_set && is(option, "get") => parsed.answers_old = true,
                 () if is_set && is(option, "keepttl") && parsed.time.is_none() => {
-                    parsed.keeps_expiry = true
+                    parsed.keeps_expiry = true;
                 }
                 () if !is_set && is(option, "persist") && parsed.time.is_none() => {
-                    parsed.persists = true
+                    parsed.persists = true;
                 }
                 () if is_set && let Some(new) = Comparison::parse(option) => {
                     let is_only = parsed.comparison.is_none_or(|(old, _)| old == new);
@@ -205,7 +205,7 @@ pub(crate) fn set(store: &mut Store, args: Args<'_>, out: &mut dyn Output) -> Re
                 write_string
             };
             update(store, Target::key(key), |store| {
-                write(store, key, value, keeps_expiry)
+                write(store, key, value, keeps_expiry);
             });
         } else {
             write_string(store, key, value, keeps_expiry);

@@ -632,7 +632,7 @@ impl Scalar {
         let own = |seen| own_sums(&known_sums(seen, history));
         match change {
             Change::Increment { total, by, .. } => {
-                self.increment(author.dot, total.clone(), by, mark)
+                self.increment(author.dot, total.clone(), by, mark);
             }
             Change::Fold {
                 last, total, seen, ..

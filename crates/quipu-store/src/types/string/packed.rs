@@ -89,7 +89,7 @@ impl Packed for Scalar {
                 match Increments::unpack(origin, &mut bytes) {
                     (false, increments) => more.increments.push(increments),
                     (true, Increments { last, total, .. }) => {
-                        more.folded.push(Folded { last, total })
+                        more.folded.push(Folded { last, total });
                     }
                 }
             }

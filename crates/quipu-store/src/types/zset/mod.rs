@@ -284,7 +284,7 @@ impl SortedSet {
                     let is_written = is_whole && self.write(author, *time, written, member);
                     if !is_written {
                         edit(self, member, &|scalar| {
-                            scalar.write(author, *time, &written.to_bytes(), &[])
+                            scalar.write(author, *time, &written.to_bytes(), &[]);
                         });
                     }
                 }
@@ -302,7 +302,7 @@ impl SortedSet {
                     is_whole && mark == 0 && self.increment(member, total, by, author.dot);
                 if !is_done {
                     edit(self, member, &|scalar| {
-                        scalar.increment(author.dot, total.clone(), by, mark)
+                        scalar.increment(author.dot, total.clone(), by, mark);
                     });
                 }
             }
@@ -310,7 +310,7 @@ impl SortedSet {
                 for (member, (incarnation, last), total) in increments {
                     if let Some(incarnation) = history.find(*incarnation) {
                         edit(self, member, &|scalar| {
-                            scalar.remove_increments(incarnation, *last, total)
+                            scalar.remove_increments(incarnation, *last, total);
                         });
                     }
                 }
@@ -332,7 +332,7 @@ impl SortedSet {
                 });
                 let sums: SmallVec<[SeenSum; 1]> = sums.collect();
                 edit(self, member, &|scalar| {
-                    scalar.fold(author, last, total.clone(), &sums, history)
+                    scalar.fold(author, last, total.clone(), &sums, history);
                 });
             }
         }

@@ -301,7 +301,7 @@ impl ScoreTable {
         match ScoreEntry::of_score(author.dot, time, written).filter(|_| is_simple) {
             Some(entry) => self.set(cell, entry),
             None => self.change_at(cell, |scalar| {
-                scalar.write(author, time, &written.to_bytes(), &[])
+                scalar.write(author, time, &written.to_bytes(), &[]);
             }),
         }
     }

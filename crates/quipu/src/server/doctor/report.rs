@@ -265,7 +265,7 @@ fn wrapped(paragraph: &str, indent: &str) -> Vec<String> {
     for word in printable(paragraph).split(' ') {
         match lines.last_mut() {
             Some(line) if line.chars().count() + word.chars().count() < width => {
-                line.extend([" ", word])
+                line.extend([" ", word]);
             }
             Some(_) => lines.push(format!("{indent}  {word}")),
             None => lines.push(format!("{indent}{word}")),

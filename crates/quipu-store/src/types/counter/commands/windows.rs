@@ -172,7 +172,7 @@ impl TimeWindow {
             let begin = parse_integer(name).and_then(|begin| u64::try_from(begin).ok());
             match (begin, parse_integer(&value)) {
                 (Some(begin), Some(count)) if begin >= earliest => {
-                    window.buckets.push((begin, count))
+                    window.buckets.push((begin, count));
                 }
                 (None, Some(seconds @ 1..=LONGEST)) if name == LENGTH => window.seconds = seconds,
                 _ => return Err(ErrorReply::WRONG_TYPE),

@@ -99,7 +99,7 @@ impl XclaimOptions {
                     parsed.time = Some(now.saturating_sub(number(time, "IDLE")?));
                 }
                 () if let Some(time) = options.value("time") => {
-                    parsed.time = Some(number(time, "TIME")?)
+                    parsed.time = Some(number(time, "TIME")?);
                 }
                 () if let Some(count) = options.value("retrycount") => {
                     parsed.count = u64::try_from(number(count, "RETRYCOUNT")?).ok();
